@@ -1,4 +1,4 @@
-import { CLUSTER_FOLD, clusterStream, DuplicateFact, operationStream, type Clock, type EventStore, type NewFact, type NodeReading, type OperationEvent } from '@holdfast/domain';
+import { CLUSTER_FOLD, clusterStream, operationStream, VersionConflict, type Clock, type EventStore, type NewFact, type NodeReading, type OperationEvent, type RecordedFact } from '@holdfast/domain';
 import { answerKey, resumedKey, type JournalActivities, type OperatorAnswer, type SignedAnswer, type StepContext } from '@holdfast/workflows/contracts';
 import { ApplicationFailure } from '@temporalio/common';
 import { ClusterLedger } from './lib/cluster-ledger.js';
@@ -39,18 +39,16 @@ export class JournalActivitiesOnStore implements JournalActivities {
 
   async appendJournal(context: StepContext, entries: JournalEntries): Promise<void> {
     if (entries.length === 0) return;
-    const stream = operationStream(context.operationId);
-    await refuseLateUndo(this.store, stream, entries);
-    const facts = entries.map(({ key, event }) => journalFact(context, key, event));
+    const stored = await this.ledger.journalOf(context);
+    refuseLateUndo(stored, entries);
+    // Some may be stored, by a run that was lost before it knew.
+    const missing = entries.map(({ key, event }) => journalFact(context, key, event)).filter((fact) => !stored.some(({ id }) => id === fact.id));
     try {
-      await this.store.append(stream, 'any', facts);
+      // At the version that was read: no run writes after the runner has changed.
+      if (missing.length > 0) await this.store.append(operationStream(context.operationId), stored.at(-1)?.version ?? 'no-stream', missing);
     } catch (error) {
-      if (!(error instanceof DuplicateFact)) throw error;
-      // Some of them are stored, by a run that was lost before it knew.
-      const stored = new Set((await this.store.readStream(stream)).map((fact) => fact.id));
-      const missing = facts.filter((fact) => !stored.has(fact.id));
-      if (missing.length === facts.length) throw error;
-      if (missing.length > 0) await this.store.append(stream, 'any', missing);
+      if (!(error instanceof VersionConflict)) throw error;
+      await this.appendJournal(context, entries);
     }
   }
 
@@ -110,8 +108,8 @@ const journalFact = ({ operationId, actor, reason, step }: StepContext, key: str
 });
 
 /** A workflow that Temporal restored from an earlier state does not know how far it had come. */
-const refuseLateUndo = async (store: EventStore, stream: string, entries: JournalEntries): Promise<void> => {
+const refuseLateUndo = (stored: readonly RecordedFact[], entries: JournalEntries): void => {
   if (!entries.some(({ event }) => event.type === 'UndoStarted')) return;
-  if (!(await store.readStream(stream)).some(({ type }) => type === 'PointOfNoReturnPassed')) return;
+  if (!stored.some(({ type }) => type === 'PointOfNoReturnPassed')) return;
   throw new Refused({ code: 'past-point-of-no-return', detail: 'The operation has passed its point of no return. Terminate this workflow in Temporal: it is then started again, forward.' });
 };

@@ -17,7 +17,7 @@ const TYPES: Readonly<Record<FactType, true>> = {
   ...{ EndpointProvisioned: true, EndpointRouted: true, EndpointClosed: true },
   ...{ OperationAccepted: true, OperationSucceeded: true, OperationFailed: true, OperationCancelled: true, OperationUndone: true },
   ...{ StepStarted: true, StepCompleted: true, StepFailed: true, StepSkipped: true, UndoStarted: true, StepUndone: true, PointOfNoReturnPassed: true },
-  ...{ OperationStuck: true, OperatorAnswered: true, OperationInterrupted: true, FencingTokenRaised: true, OperationResumed: true },
+  ...{ OperationStuck: true, OperatorAnswered: true, OperationInterrupted: true, FencingTokenRaised: true, OperationResumed: true, RunnerChanged: true },
   ...{ HostRegistered: true, HostKeyPinned: true, HostChecked: true, HostAssigned: true, HostFreed: true, HostRemoved: true },
   ...{ UnknownMachineFound: true, MachineKept: true, MachineReleased: true },
   ...{ NodeUnhealthy: true, NodeHealthy: true },

@@ -51,6 +51,7 @@ export const fileSuites = (env = process.env) => [
   // `check` runs the tidy test.
   suite('unit', { lanes: 2 }),
   suite('workflow', { lanes: 2 }),
+  ...['replicated', 'groups', 'sharded'].map((choice) => suite('workflow/runbooks', { choice, tier: 'further', files: [`test/workflow/runbooks.${choice}.test.ts`], env: { HOLDFAST_TEST_RUNBOOKS: 'all' } })),
   ...Object.entries(FOLDERS).flatMap(([part, [folder, pattern]]) => {
     const files = new Map();
     for (const file of readdirSync(join(root, folder)).filter((each) => pattern.test(each)).sort()) {

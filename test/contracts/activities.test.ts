@@ -134,6 +134,27 @@ describe('every activity', () => {
     expect([await scene.recorded(), worldOf(scene)]).toEqual([facts, world]);
   });
 
+  const writing: Call = (a, c) => a.appendJournal(c, [{ key: 'late', event: { type: 'UndoStarted', data: { operationId: c.operationId, clusterId: c.clusterId, step: c.step } } }]);
+  const changeRunner = (scene: Scene): Promise<void> =>
+    scene.run((a, c) => a.appendJournal(c, [{ key: 'runner', event: { type: 'RunnerChanged', data: { operationId: c.operationId, clusterId: c.clusterId, runner: 'watcher', cause: 'A test.' } } }]));
+
+  it.each(ACTIVITIES)('%s does nothing for a run whose operation has another runner', async (_, before, call) => {
+    const scene = new Scene(store, keys);
+    await before(scene);
+    await changeRunner(scene);
+    const [facts, world] = [await scene.recorded(), worldOf(scene)];
+    expect(await scene.failureOf(call)).toMatchObject({ type: 'lock-not-held', nonRetryable: true });
+    expect([await scene.recorded(), worldOf(scene)]).toEqual([facts, world]);
+  });
+
+  it('appendJournal is refused when the runner changes between its read and its write', async () => {
+    const scene = new Scene(store, keys);
+    await serving(scene);
+    scene.beforeNextWrite(() => changeRunner(scene));
+    expect(await scene.failureOf(writing)).toMatchObject({ type: 'lock-not-held' });
+    expect((await scene.journal()).map(({ type }) => type)).toEqual(['RunnerChanged']);
+  });
+
   const worldOf = (scene: Scene): unknown => JSON.parse(JSON.stringify(scene.world.snapshot()).replaceAll(scene.clusterId, 'CLUSTER'));
   const activitiesOf = (): AllActivities => {
     let all: AllActivities | undefined;

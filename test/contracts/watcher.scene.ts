@@ -112,7 +112,7 @@ export const startWatcher = (
   const write = (about: unknown, text: string): void => void log.push(`${text} ${JSON.stringify(about)}`);
   const secrets = { get: async () => credentials.superuser.password };
   const logger = { info: write, warn: write } as never;
-  const running = new Watcher({ store, operations, readings, secrets, engines, providers, clock: { now: () => new Date() }, logger }).run(ending.signal);
+  const running = new Watcher({ store, operations, direct: { isTemporalAway: false, consider: () => undefined, stop: async () => undefined }, readings, secrets, engines, providers, clock: { now: () => new Date() }, logger }).run(ending.signal);
   return {
     log,
     stop: async () => {

@@ -3,6 +3,7 @@ import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it } from '@jest/globals';
 import { Client, Connection, type WorkflowHandle } from '@temporalio/client';
 import { operationStream } from '@holdfast/domain';
+import { workflowIdOf } from '@holdfast/workflows/contracts';
 import { leftovers, readCluster, readClusterById, serversSayWhatFactsSay, stepStarted } from '../support/truth.js';
 import { TestStack } from '../support/test-stack.js';
 
@@ -19,7 +20,7 @@ describe('operations outlive Temporal, and what is done to them there', () => {
   const inTemporal = async <T>(operationId: string, work: (workflow: WorkflowHandle) => Promise<T>): Promise<T> => {
     const connection = await Connection.connect({ address: stack.configuration.temporal.address });
     try {
-      return await work(new Client({ connection }).workflow.getHandle(operationId));
+      return await work(new Client({ connection }).workflow.getHandle(workflowIdOf(operationId)));
     } finally {
       await connection.close();
     }

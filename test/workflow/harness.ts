@@ -1,5 +1,5 @@
 import { afterAll, beforeAll } from '@jest/globals';
-import { ownCallsOnly } from '@holdfast/activities';
+import { ownCallsOnly, type AllActivities } from '@holdfast/activities';
 import type { ClusterEvent, OperationPlan, OperatorVerb } from '@holdfast/domain';
 import {
   ANSWER_UPDATE,
@@ -13,11 +13,13 @@ import { WorkflowFailedError, WorkflowUpdateFailedError, type WorkflowHandle } f
 import { ApplicationFailure } from '@temporalio/common';
 import type { TestWorkflowEnvironment } from '@temporalio/testing';
 import { Worker, type WorkerOptions } from '@temporalio/worker';
+import { pino } from 'pino';
+import { runDirectly } from '../../services/worker/src/run-directly.js';
 import { eventually } from '../support/api-client.js';
 import { startTemporal } from '../support/temporal-server.js';
 import { workflowBundle } from '../support/workflow-bundle.js';
 import { fakeActivities } from './fakes/fake-activities.js';
-import { FakeOperation, VALID_SIGNATURE, type Behaviour, type Entry } from './fakes/fake-world.js';
+import { FakeOperation, journalOf, VALID_SIGNATURE, type Behaviour, type Entry } from './fakes/fake-world.js';
 
 /** An operation as a test asks for it: its input without the ids, and the cluster's history before it. */
 export interface Request {
@@ -166,3 +168,16 @@ export class Harness {
 /** Waits for the nth call of a step, which its behaviour holds up. */
 export const reached = (started: Started, step: string, nth: number): Promise<true> =>
   started.until(`call ${nth} of ${step}`, (world) => world.calls.some((call) => call.step === step && call.nth === nth));
+
+const logger = pino({ level: 'silent' });
+
+/** Runs the operation as a watcher does, after what an earlier run wrote. */
+export const runWithoutTemporal = async (request: Request, written: readonly Entry[], behaviour: (...call: [...Parameters<Behaviour>, FakeOperation]) => ReturnType<Behaviour>, signal = new AbortController().signal): Promise<FakeOperation> => {
+  const operationId = 'direct';
+  const world = new FakeOperation(operationId, request.history(operationId));
+  world.seed(written);
+  world.behaviour = (call) => behaviour(call, world);
+  const activities = fakeActivities(() => world) as unknown as AllActivities;
+  await runDirectly({ ...request.input, operationId }, { activities, logger, signal, acceptedAt: new Date().toISOString(), readJournal: async () => journalOf(world.log) });
+  return world;
+};

@@ -1,13 +1,16 @@
 import { beforeAll, describe, expect, it } from '@jest/globals';
-import { EMPTY_JOURNAL, evolveJournal, type OperationJournal, type PlannedStep } from '@holdfast/domain';
+import type { PlannedStep } from '@holdfast/domain';
 import { failing, hanging, nthOf } from './fakes/behaviours.js';
-import { begun, callsOf, endData, undone, type Entry, type FakeOperation } from './fakes/fake-world.js';
-import { Harness, type Started } from './harness.js';
+import { begun, callsOf, endData, journalOf, undone, type Entry, type FakeOperation } from './fakes/fake-world.js';
+import { Harness, runWithoutTemporal, type Started } from './harness.js';
 import { namesOf, scenesOf, undoOrder, upTo, withDeadline, type Scene } from './scenes.js';
 
 const ALL_MS = 300_000;
 /** Within it a step must come to its last call, beside all others on a busy computer. */
 const SHORT_DEADLINE_MS = 2_500;
+/** `HOLDFAST_TEST_RUNBOOKS=all`: every operation is late, cancelled and lost in each step. Else only those that change the primary are. */
+const IS_THOROUGH = process.env['HOLDFAST_TEST_RUNBOOKS'] === 'all';
+const ALWAYS_THOROUGH = ['promote-node', 'fail-over-cluster'];
 const CAUSE = 'Its workflow was terminated in Temporal.';
 
 /**
@@ -80,7 +83,24 @@ const describeScene = (harness: Harness, { request, brief }: Scene): void => {
     ALL_MS,
   );
 
-  if (brief) return;
+  // No watcher runs a deletion.
+  if (plan.kind !== 'delete-cluster') it('does the same without Temporal, from each fact of the workflow on, and so does its undo', async () => {
+    const failed = before.length === 0 ? [] : [await harness.run(request, { behaviour: failing(nthOf(before.at(-1)?.name ?? '', 1)) })];
+    for (const model of [whole, ...failed]) {
+      for (const written of prefixesOf(model)) {
+        const { steps } = journalOf(written);
+        const statusOf = (step: string): string => steps.find(({ name }) => name === step)?.status ?? 'running';
+        const world = await runWithoutTemporal(request, written, (call) => (call.undoes ? undefined : model.behaviour(call)));
+        const left = model.calls.filter(({ step, undoes }) => (undoes ? statusOf(step) !== 'undone' : statusOf(step) === 'running'));
+        const undoesOrAll = (calls: typeof left): string[] => calls.filter(({ undoes }) => undoes || model === whole).map(({ step, text }) => `${step}: ${text}`).sort();
+        expect(undoesOrAll(world.calls)).toEqual(undoesOrAll(left));
+        expect(world.journal.map(({ type }) => type).filter((type) => type !== 'StepStarted')).toEqual(model.journal.map(({ type }) => type).filter((type) => type !== 'StepStarted'));
+        expect(world.end?.type).toBe(model.end?.type);
+      }
+    }
+  }, ALL_MS);
+
+  if (brief || !(IS_THOROUGH || ALWAYS_THOROUGH.includes(plan.kind))) return;
 
   it(
     'that fails after its point of no return asks a person, and goes on after a retry',
@@ -163,7 +183,6 @@ const describeScene = (harness: Harness, { request, brief }: Scene): void => {
 
   const resumed = (written: readonly Entry[], direction: 'forward' | 'undo'): Promise<FakeOperation> =>
     harness.run(request, { written, resume: { direction, journal: journalOf(written), cause: CAUSE } });
-  const prefixesOf = ({ log }: FakeOperation): (readonly Entry[])[] => log.map((_, length) => log.slice(0, length));
 
   it(
     'that is lost after any of its facts continues where it was, or is undone before its point of no return',
@@ -205,5 +224,4 @@ const describeScene = (harness: Harness, { request, brief }: Scene): void => {
   }
 };
 
-const journalOf = (entries: readonly Entry[]): OperationJournal =>
-  entries.reduce((journal, entry) => (entry.stream === 'operation' ? evolveJournal(journal, entry.event) : journal), EMPTY_JOURNAL);
+const prefixesOf = ({ log }: FakeOperation): (readonly Entry[])[] => log.map((_, length) => log.slice(0, length));

@@ -1,4 +1,5 @@
-import type { Context } from '@temporalio/activity';
+import { setTimeout as delay } from 'node:timers/promises';
+import { asyncLocalStorage, type Context } from '@temporalio/activity';
 import { CancelledFailure } from '@temporalio/common';
 import { toApplicationFailure } from './to-application-failure.js';
 
@@ -38,6 +39,13 @@ export const activityInterceptors = (context: Context): ActivityInterceptors => 
     },
   },
 });
+
+/** Calls an activity without Temporal, with those parts of its context that activities use. Throws the failures that it would throw in Temporal. */
+export const outsideTemporal = (activity: (...args: unknown[]) => Promise<unknown>, args: unknown[], signal: AbortSignal, log: Pick<Context['log'], 'debug' | 'info' | 'warn'>): Promise<unknown> => {
+  const parts = { info: { isLocal: true, attempt: 1 }, cancellationSignal: signal, heartbeat: () => undefined, sleep: (ms: number) => delay(ms, undefined, { signal }), log };
+  const context = parts as unknown as Context;
+  return asyncLocalStorage.run(context, () => activityInterceptors(context).inbound.execute({ args }, () => activity(...args)));
+};
 
 /** Whatever breaks once it was told to stop, breaks because of that. */
 const cancelled = (signal: AbortSignal, error: unknown): unknown => (signal.reason instanceof CancelledFailure ? signal.reason : error);

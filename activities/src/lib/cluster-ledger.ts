@@ -4,6 +4,7 @@ import {
   clusterStream,
   decideRecord,
   evolveCluster,
+  operationStream,
   VersionConflict,
   type Cluster,
   type ClusterEvent,
@@ -31,13 +32,20 @@ export class ClusterLedger {
    * not act. Throws Refused with `unknown-cluster` or `lock-not-held`.
    */
   async held(context: StepContext): Promise<ExistingCluster> {
-    const known = await this.store.readState(clusterStream(context.clusterId), CLUSTER_FOLD);
+    const [known] = await Promise.all([this.store.readState(clusterStream(context.clusterId), CLUSTER_FOLD), this.journalOf(context)]);
     const cluster = known?.state ?? ABSENT_CLUSTER;
     if (cluster.status === 'absent') throw new Refused({ code: 'unknown-cluster', detail: `There is no cluster ${context.clusterId}.` });
     if (cluster.busyWith?.operationId !== context.operationId) {
       throw new Refused({ code: 'lock-not-held', detail: `Operation ${context.operationId} does not hold the lock of cluster ${cluster.name}.` });
     }
     return cluster;
+  }
+
+  /** The facts of the operation. Throws Refused with `lock-not-held` when its runner has changed since the caller's run began. */
+  async journalOf({ operationId, epoch = 0 }: StepContext): Promise<readonly RecordedFact[]> {
+    const facts = await this.store.readStream(operationStream(operationId));
+    if (facts.filter(({ type }) => type === 'RunnerChanged').length <= epoch) return facts;
+    throw new Refused({ code: 'lock-not-held', detail: `A newer run of operation ${operationId} has taken over.` });
   }
 
   /**
@@ -49,7 +57,7 @@ export class ClusterLedger {
   async record(context: StepContext, events: readonly ClusterEvent[]): Promise<void> {
     for (let attempt = 1; ; attempt += 1) {
       const stream = clusterStream(context.clusterId);
-      const [known, bounds] = await Promise.all([this.store.readState(stream, CLUSTER_FOLD), this.store.readOperationBounds(context.operationId)]);
+      const [known, bounds] = await Promise.all([this.store.readState(stream, CLUSTER_FOLD), this.store.readOperationBounds(context.operationId), this.journalOf(context)]);
       // After the state: what is recorded in between is a conflict, and not overlooked.
       const facts = await this.factsBetween(stream, bounds);
       const fresh = newFacts(context, known?.state ?? ABSENT_CLUSTER, facts, events);

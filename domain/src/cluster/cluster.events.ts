@@ -115,6 +115,8 @@ interface ProvisionedMachine {
 }
 
 interface OperationEndData {
+  /** A watcher brought it to its end. Temporal is told when it is back. */
+  withoutTemporal?: true;
   clusterId: string;
   operationId: string;
   kind: string;

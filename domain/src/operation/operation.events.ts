@@ -10,6 +10,8 @@ export interface StepProblem {
 
 export type OperatorVerb = 'cancel' | 'retry' | 'skip' | 'abort';
 
+export type Runner = 'watcher' | 'temporal';
+
 /** The journal of one operation, in stream `operation-{id}`. Its beginning and end stand in the cluster's stream: there they are the lock. */
 export type OperationEvent =
   | { type: 'StepStarted'; data: StepData & { attempt: number } }
@@ -26,6 +28,8 @@ export type OperationEvent =
   | { type: 'OperationInterrupted'; data: { operationId: string; clusterId: string; by: string; detail: string; direction?: 'forward' } }
   /** Machines had seen tokens that are higher than the clock gives; the operation holds the lock, and goes on above `above`. */
   | { type: 'FencingTokenRaised'; data: StepData & { above: number } }
+  /** A watcher runs the operation from here, since Temporal is unreachable, or Temporal gets it back. Whoever ran it before is refused. */
+  | { type: 'RunnerChanged'; data: { operationId: string; clusterId: string; runner: Runner; cause: string } }
   /** The first fact of a run that continues an interrupted operation. */
   | { type: 'OperationResumed'; data: { operationId: string; clusterId: string; direction: 'forward' | 'undo'; cause: string } };
 

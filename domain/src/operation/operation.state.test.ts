@@ -81,3 +81,11 @@ describe('words of operations', () => {
     expect(operationStream('op-1')).toBe('operation-op-1');
   });
 });
+
+describe('the runner of an operation', () => {
+  const changed = (runner: 'watcher' | 'temporal') => ({ type: 'RunnerChanged', data: { ...of('x'), runner, cause: 'A test.' } }) as const;
+  it('has a higher epoch with each change, and is pending until a workflow goes on', () => {
+    expect(fold(changed('watcher')).runner).toEqual({ name: 'watcher', epoch: 1, isPending: true });
+    expect(fold(changed('watcher'), changed('temporal'), { type: 'OperationResumed', data: { ...of('x'), direction: 'forward', cause: 'A test.' } }).runner).toEqual({ name: 'temporal', epoch: 2, isPending: false });
+  });
+});

@@ -1,4 +1,4 @@
-import type { OperationEvent, OperatorVerb, StepProblem } from './operation.events.js';
+import type { OperationEvent, OperatorVerb, Runner, StepProblem } from './operation.events.js';
 
 export type StepStatus = 'running' | 'completed' | 'failed' | 'skipped' | 'undone';
 
@@ -20,6 +20,8 @@ export interface OperationJournal {
   readonly undoing: boolean;
   /** How many runs continued it after an interruption. */
   readonly resumes: number;
+  /** Absent while only Temporal has run it. `epoch` counts the changes; `isPending` until a workflow has taken the operation up again. */
+  readonly runner?: { readonly name: Runner; readonly epoch: number; readonly isPending: boolean };
   readonly stuck?: { readonly step: string; readonly undoing: boolean; readonly problem: StepProblem; readonly answers: readonly OperatorVerb[] };
   /** Set once its workflow was interrupted from outside. */
   readonly interrupted: boolean;
@@ -51,7 +53,9 @@ export const evolveJournal = (journal: OperationJournal, event: OperationEvent):
     case 'OperationInterrupted':
       return { ...journal, interrupted: true };
     case 'OperationResumed':
-      return { ...withoutStuck(journal), resumes: journal.resumes + 1 };
+      return { ...withoutStuck(journal), resumes: journal.resumes + 1, ...(journal.runner && { runner: { ...journal.runner, isPending: false } }) };
+    case 'RunnerChanged':
+      return { ...journal, runner: { name: event.data.runner, epoch: (journal.runner?.epoch ?? 0) + 1, isPending: true } };
     case 'FencingTokenRaised':
       return journal;
     default:

@@ -7,4 +7,4 @@ export { EncryptionCodec, ENCRYPTED_ENCODING } from './encryption-codec.js';
 export { checkPayloadKeys, PayloadKeyMissing } from './payload-key-check.js';
 export { ensureSearchAttributes, SearchAttributeConflict, type WantedAttributes } from './search-attributes.js';
 export { PayloadRefused, SigningCodec } from './signing-codec.js';
-export { startAgain, startOnce, type StartOrder } from './start-once.js';
+export { startAgain, startInstead, startOnce, type StartOrder } from './start-once.js';

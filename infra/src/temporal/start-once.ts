@@ -13,9 +13,12 @@ export const startOnce = (client: Client, order: StartOrder): Promise<boolean> =
 /** Starts a workflow unless one of its id runs: for one whose earlier run was ended from outside. */
 export const startAgain = (client: Client, order: StartOrder): Promise<boolean> => start(client, order, 'ALLOW_DUPLICATE');
 
-const start = async (client: Client, { workflowType, ...options }: StartOrder, reuse: 'REJECT_DUPLICATE' | 'ALLOW_DUPLICATE'): Promise<boolean> => {
+/** Starts a workflow, and terminates one of its id that runs. */
+export const startInstead = (client: Client, order: StartOrder): Promise<boolean> => start(client, order, 'ALLOW_DUPLICATE', 'TERMINATE_EXISTING');
+
+const start = async (client: Client, { workflowType, ...options }: StartOrder, reuse: 'REJECT_DUPLICATE' | 'ALLOW_DUPLICATE', conflict: 'FAIL' | 'TERMINATE_EXISTING' = 'FAIL'): Promise<boolean> => {
   try {
-    await withinCallTimeout(client, () => client.workflow.start(workflowType, { ...options, workflowIdReusePolicy: reuse, workflowIdConflictPolicy: 'FAIL' }));
+    await withinCallTimeout(client, () => client.workflow.start(workflowType, { ...options, workflowIdReusePolicy: reuse, workflowIdConflictPolicy: conflict }));
     return true;
   } catch (error) {
     if (error instanceof WorkflowExecutionAlreadyStartedError) return false;

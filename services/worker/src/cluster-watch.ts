@@ -114,6 +114,7 @@ export class ClusterWatch {
       await pause(Math.max(0, this.intervalMs() - (performance.now() - begun)), AbortSignal.any([signal, this.waiting.signal]));
     }
     await this.remedies.settled();
+    await this.parts.direct.stop(this.clusterId);
     for (const server of this.servers.values()) server.close();
     this.endpoint?.probe.close();
   }

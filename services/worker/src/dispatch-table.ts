@@ -61,6 +61,10 @@ export class DispatchTable {
     await this.pool.query(`update dispatcher.dispatched_operations set state = 'started' where operation_id = $1`, [operationId]);
   }
 
+  async forget(operationId: string): Promise<void> {
+    await this.pool.query('delete from dispatcher.dispatched_operations where operation_id = $1', [operationId]);
+  }
+
   private async inState(state: 'accepted' | 'started'): Promise<OpenOperation[]> {
     const { rows } = await this.pool.query<{ operation_id: string; cluster_id: string }>(
       'select operation_id, cluster_id from dispatcher.dispatched_operations where state = $1 order by accepted_at collate "C"',
@@ -86,6 +90,8 @@ export class DispatchTable {
 
 const takeOver = async (client: PoolClient, fact: RecordedFact): Promise<void> => {
   const { operationId, clusterId } = fact.data as OpenOperation;
+  // It stays until the reconciler has told Temporal of its end.
+  if (isEnd(fact) && 'withoutTemporal' in fact.data) return;
   if (isEnd(fact)) {
     await client.query('delete from dispatcher.dispatched_operations where operation_id = $1', [operationId]);
     return;

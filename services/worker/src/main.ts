@@ -4,6 +4,7 @@ import { readConfiguration } from '@holdfast/infra/configuration';
 import { NodeReadings } from '@holdfast/infra/read-models';
 import { checkPayloadKeys, PayloadKeyMissing } from '@holdfast/infra/temporal';
 import { pino } from 'pino';
+import { DirectRuns } from './direct-runs.js';
 import { Dispatching } from './dispatching.js';
 import { OperationStarter } from './operation-starter.js';
 import { repeat } from './repeat.js';
@@ -32,7 +33,9 @@ const endWithoutKey = (error: unknown): never => {
 };
 
 const dispatching = new Dispatching({ store, client, providers, logger });
-const watcher = new Watcher({ store, secrets, operations: new OperationStarter(client), readings: new NodeReadings(store.pool), engines: ports.drivers.engines, providers: ports.drivers.providers, clock: ports.clock, logger, workerHost });
+const operations = new OperationStarter(client);
+const direct = new DirectRuns({ store, activities, operations, logger });
+const watcher = new Watcher({ store, secrets, operations, direct, readings: new NodeReadings(store.pool), engines: ports.drivers.engines, providers: ports.drivers.providers, clock: ports.clock, logger, workerHost });
 const ready = new AbortController();
 // The event store may come after the worker: nothing is done before its tables are there.
 await repeat({ name: 'Making the tables', intervalMs: SCHEMA_RETRY_MS, signal: AbortSignal.any([stopping.signal, ready.signal]), logger }, async () => {
@@ -45,6 +48,7 @@ await repeat({ name: 'Making the tables', intervalMs: SCHEMA_RETRY_MS, signal: A
 await Promise.all([
   runTemporalWorker({ address: configuration.temporal.address, client, activities, bundle, dataConverter, logger, workerHost }, stopping.signal),
   dispatching.run(stopping.signal),
+  direct.watchTemporal(client, stopping.signal),
   watcher.run(stopping.signal),
 ]);
 logger.info('The worker stops.');

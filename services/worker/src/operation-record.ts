@@ -1,3 +1,4 @@
+import { randomUUID } from 'node:crypto';
 import {
   CLUSTER_FOLD,
   clusterStream,
@@ -9,8 +10,9 @@ import {
   type OperationEvent,
   type OperationJournal,
   type RecordedFact,
+  type Runner,
 } from '@holdfast/domain';
-import type { OperationWorkflowInput } from '@holdfast/workflows/contracts';
+import type { OperationEnd, OperationWorkflowInput } from '@holdfast/workflows/contracts';
 
 /** The facts that end an operation and free its lock. */
 export const END_TYPES = ['OperationSucceeded', 'OperationFailed', 'OperationCancelled', 'OperationUndone'] as const;
@@ -20,7 +22,8 @@ type AcceptedEvent = Extract<ClusterEvent, { type: 'OperationAccepted' }>;
 /** What a cluster's stream says of one operation. */
 export interface OperationRecord {
   readonly input: OperationWorkflowInput;
-  readonly ended: boolean;
+  readonly acceptedAt: string;
+  readonly ended: OperationEnd | undefined;
 }
 
 /** Undefined when nobody accepted the operation. */
@@ -36,7 +39,8 @@ export const readOperation = async (store: EventStore, clusterId: string, operat
       // Operations of earlier versions have neither.
       ...(cluster === undefined ? {} : { cluster, acceptedVersion: accepted.version }),
     },
-    ended: end !== undefined,
+    acceptedAt: accepted.at,
+    ended: end && ({ type: end.type, data: end.data } as OperationEnd),
   };
 };
 
@@ -47,11 +51,20 @@ type JournalFact = RecordedFact<OperationEvent>;
 /** How far an operation has come, and when and how often it was interrupted. */
 export interface JournalRecord {
   readonly journal: OperationJournal;
+  readonly last: JournalFact | undefined;
   readonly interruptions: readonly JournalFact[];
 }
 
 export const readJournal = async (store: EventStore, operationId: string): Promise<JournalRecord> => {
   const facts = (await store.readStream(operationStream(operationId))) as JournalFact[];
   const journal = facts.reduce((state, { type, data }) => evolveJournal(state, { type, data } as OperationEvent), EMPTY_JOURNAL);
-  return { journal, interruptions: facts.filter((fact) => fact.type === 'OperationInterrupted') };
+  return { journal, last: facts.at(-1), interruptions: facts.filter((fact) => fact.type === 'OperationInterrupted') };
+};
+
+/** Refuses whoever ran the operation so far, and returns the input of the run that goes on. Throws VersionConflict when the journal has grown since `before`. */
+export const changeRunner = async (store: EventStore, input: OperationWorkflowInput, before: JournalRecord, runner: Runner, cause: string): Promise<OperationWorkflowInput> => {
+  const { operationId, clusterId } = input;
+  const event: OperationEvent = { type: 'RunnerChanged', data: { operationId, clusterId, runner, cause } };
+  await store.append(operationStream(operationId), before.last?.version ?? 'no-stream', [{ id: randomUUID(), ...event, schemaVersion: 1, meta: { actor: 'system:watcher', reason: cause, correlationId: operationId } }]);
+  return { ...input, resume: { direction: 'forward', journal: evolveJournal(before.journal, event), cause } };
 };

@@ -1,4 +1,4 @@
-import { ensureSearchAttributes, startAgain, startOnce, withinCallTimeout, type StartOrder, type WantedAttributes } from '@holdfast/infra/temporal';
+import { ensureSearchAttributes, startAgain, startInstead, startOnce, withinCallTimeout, type StartOrder, type WantedAttributes } from '@holdfast/infra/temporal';
 import { ANSWER_UPDATE, operationStart, SEARCH_ATTRIBUTES, workflowIdOf, type OperationWorkflowInput, type SignedAnswer } from '@holdfast/workflows/contracts';
 import { isGrpcServiceError, ServiceError, type Client } from '@temporalio/client';
 
@@ -25,6 +25,11 @@ export class OperationStarter {
   /** Answers whether it was started now; false when one of its id runs. Throws what the client throws. */
   again(input: OperationWorkflowInput): Promise<boolean> {
     return this.start(input, startAgain);
+  }
+
+  /** Terminates the workflow of the operation that runs, and starts another. Throws what the client throws. */
+  instead(input: OperationWorkflowInput): Promise<boolean> {
+    return this.start(input, startInstead);
   }
 
   /** Returns when the operation has taken the answer. Throws what the client throws, also where it is refused. */

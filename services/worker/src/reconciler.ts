@@ -6,7 +6,7 @@ import type { Client } from '@temporalio/client';
 import type { Logger } from 'pino';
 import type { DispatchTable, OpenOperation } from './dispatch-table.js';
 import { isTemporalAway, type OperationStarter } from './operation-starter.js';
-import { readJournal, readOperation, type JournalRecord } from './operation-record.js';
+import { changeRunner, readJournal, readOperation, type JournalRecord } from './operation-record.js';
 import { repeat } from './repeat.js';
 import { lookAtRun, type ClosedRun, type FailingRun, type RefusedRun } from './workflow-run.js';
 
@@ -17,6 +17,10 @@ const PROMPT_RESTARTS = 2;
 const RESTART_PAUSE_MS_MAX = 60_000;
 /** A worker that starts, or is short of processor time, may fail at a task now and then. */
 const FAILING_MS_MAX = 3 * 60_000;
+/** After which an operation is taken from a watcher that writes nothing to its journal. One that lives, and still cannot reach Temporal, takes it again. */
+const WATCHER_SILENT_MS_MAX = 5 * 60_000;
+/** Within which the workflow that gets an operation back writes its first fact. */
+const HANDOVER_MS_MAX = 30_000;
 
 /**
  * Finds operations whose workflow is over although no fact says how they ended: terminated by a person, failed, lost with
@@ -59,6 +63,8 @@ export class Reconciler {
 
   private async reconcileOne(operation: OpenOperation): Promise<void> {
     const run = await lookAtRun(this.client, workflowIdOf(operation.operationId));
+    const before = await readJournal(this.store, operation.operationId);
+    if (before.journal.runner?.isPending === true) return this.afterWatcher(operation, before);
     if (run.state === 'open') return;
     if (run.state === 'failing') return this.tellFailing(operation, run);
     // Only now: a run that ended well has written its end before it closed.
@@ -67,6 +73,19 @@ export class Reconciler {
     if (run.state === 'lost') await this.startLost(record.input);
     else if (run.state === 'refused') await this.replaceRefused(operation, record.input, run);
     else await this.startClosed(operation, record.input, run);
+  }
+
+  /** A watcher has run the operation. It gives back by itself what has not ended, unless it is lost. */
+  private async afterWatcher({ operationId, clusterId }: OpenOperation, before: JournalRecord): Promise<void> {
+    const record = await readOperation(this.store, clusterId, operationId);
+    if (record === undefined) return;
+    if (record.ended !== undefined) {
+      await this.starter.instead({ ...record.input, ended: record.ended });
+      return this.table.forget(operationId);
+    }
+    const limitMs = before.journal.runner?.name === 'watcher' ? WATCHER_SILENT_MS_MAX : HANDOVER_MS_MAX;
+    if (Date.now() - Date.parse(before.last?.at ?? '') < limitMs) return;
+    await this.starter.instead(await changeRunner(this.store, record.input, before, 'temporal', 'Nobody went on with the operation after a watcher had run it.'));
   }
 
   /** Nothing is lost, and nothing gets on: only a person can say whether another version will, or the operation is to end. Told once for each run. */
@@ -93,7 +112,7 @@ export class Reconciler {
   private async startLost(input: OperationWorkflowInput): Promise<void> {
     const { journal } = await readJournal(this.store, input.operationId);
     const cause = 'Temporal did not know the operation any more: its database was lost or replaced.';
-    await this.startAgain(journal.steps.length === 0 ? input : { ...input, resume: { direction: 'forward', journal, cause } }, cause);
+    await this.startAgain(journal.steps.length === 0 && journal.runner === undefined ? input : { ...input, resume: { direction: 'forward', journal, cause } }, cause);
   }
 
   /** Nobody wanted its end either. What its workflow did is in the journal; what Temporal says of it cannot be trusted. */
@@ -131,6 +150,8 @@ export class Reconciler {
   }
 
   private async startAgain(input: OperationWorkflowInput, cause: string): Promise<void> {
+    // A watcher has taken it meanwhile: the workflow would share its epoch.
+    if (input.resume?.journal.runner?.isPending === true) return;
     const started = await this.starter.again(input);
     const { operationId, clusterId, resume } = input;
     if (started) this.logger.warn({ operationId, clusterId, direction: resume?.direction ?? 'forward', cause }, 'Operation started again.');

@@ -23,7 +23,7 @@ const watch = (cluster = idle, { actor, minute: acceptedAt } = BY_WATCHER, healt
   } as unknown as EventStore;
   const away = (): Promise<never> => Promise.reject(new Error('Temporal is away.'));
   const operations = { answer: away, once: away };
-  const remedies = new Remedies({ store, operations, clock: { now: () => new Date(now) }, logger: { info: () => undefined, warn: () => undefined } });
+  const remedies = new Remedies({ store, operations, direct: { isTemporalAway: false, consider: () => undefined, stop: async () => undefined }, clock: { now: () => new Date(now) }, logger: { info: () => undefined, warn: () => undefined } });
   return async (minute: number, condition: NodeCondition, seen = cluster, more: readonly NodeReading[] = []): Promise<string[]> => {
     now = START + minute * MINUTE_MS;
     const since = new Date(START - MINUTE_MS).toISOString();

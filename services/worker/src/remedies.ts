@@ -2,9 +2,11 @@ import { randomUUID } from 'node:crypto';
 import { deterministicUuid } from '@holdfast/activities';
 import { acceptanceFacts, CLUSTER_FOLD, clusterStream, decideOperation, decideSettings, healthOfCluster, healthStream, lostEndpoint, maintenanceOf, neededFailover, neededRepair, needsCertificates, operationIdOf, statusWord, VersionConflict, type Clock, type ClusterEvent, type EventStore, type ExistingCluster, type HealthEvent, type NodeReading, type OperationRequest, type RecordedFact } from '@holdfast/domain';
 import { digestOf } from '@holdfast/infra/digest';
+import type { SignedAnswer } from '@holdfast/workflows/contracts';
 import { failOverCluster, operationNamed, planOperation, renewCertificates, repairCluster, replaceEndpoint } from '@holdfast/workflows/operations';
 import { WorkflowUpdateFailedError } from '@temporalio/client';
 import type { Logger } from 'pino';
+import type { DirectRuns } from './direct-runs.js';
 import { readOperation } from './operation-record.js';
 import type { OperationStarter } from './operation-starter.js';
 import { makeWay } from './takeover.js';
@@ -19,6 +21,7 @@ const ANSWER_INTERVAL_MS = 2_000;
 export interface RemedyParts {
   readonly store: EventStore;
   readonly operations: Pick<OperationStarter, 'answer' | 'once'>;
+  readonly direct: Pick<DirectRuns, 'isTemporalAway' | 'consider' | 'stop'>;
   readonly clock: Clock;
   readonly logger: Pick<Logger, 'info' | 'warn'>;
 }
@@ -47,6 +50,8 @@ export class Remedies {
   /** Called for every look at the cluster, so that it sees when an operation ends, whoever began it. */
   async beginIfNeeded(clusterId: string, followed: ExistingCluster, readings: readonly NodeReading[]): Promise<void> {
     const now = this.parts.clock.now();
+    const { busyWith } = followed;
+    if (busyWith !== undefined) this.parts.direct.consider(clusterId, busyWith.operationId, this.all.some(({ kind }) => kind === busyWith.kind));
     if (this.due(followed, readings, now) === undefined) return;
     // Whoever follows the facts may be held back, by a transaction that is open in the event store: then a failover that was done would be done again.
     const cluster = (await this.parts.store.readState(clusterStream(clusterId), CLUSTER_FOLD))?.state;
@@ -86,15 +91,19 @@ export class Remedies {
     const now = this.parts.clock.now().getTime();
     if (now - this.answeredAt < ANSWER_INTERVAL_MS) return;
     this.answeredAt = now;
-    const { store, operations, logger } = this.parts;
+    const { store, operations, direct, logger } = this.parts;
     const primary = nodes.find(({ role }) => role === 'primary');
+    // A direct run finds the answer in the journal.
+    const send = async (signed: SignedAnswer): Promise<void> => (direct.isTemporalAway ? undefined : operations.answer(signed));
     try {
       if (await this.mayMend(clusterId, operationId, needed === replaceEndpoint.name ? endpoint?.machineId : primary?.id)) return;
-      const verb = await makeWay(store, (signed) => operations.answer(signed), { clusterId, operationId, primary: primary?.name ?? '' }, ACTOR, `${needed} has to begin. ${evidence}`);
+      const verb = await makeWay(store, send, { clusterId, operationId, primary: primary?.name ?? '' }, ACTOR, `${needed} has to begin. ${evidence}`);
       if (verb !== undefined) logger.info({ clusterId, operationId, verb }, `${kind} ends, so that ${needed} can begin.`);
     } catch (error) {
       // It has taken an answer before, or passed its point of no return meanwhile.
       if (!(error instanceof WorkflowUpdateFailedError)) logger.warn({ err: error, clusterId, operationId }, `${kind} keeps ${needed} from beginning, and cannot be cancelled now; it is tried again.`);
+    } finally {
+      direct.consider(clusterId, operationId, true);
     }
   }
 
@@ -140,7 +149,8 @@ export class Remedies {
 
   /** As the API does. The dispatcher starts it too, and may hear of it late: see `beginIfNeeded`. */
   private async start(clusterId: string, operationId: string): Promise<void> {
-    const { store, operations, logger } = this.parts;
+    const { store, operations, direct, logger } = this.parts;
+    if (direct.isTemporalAway) return direct.consider(clusterId, operationId, true);
     try {
       const record = await readOperation(store, clusterId, operationId);
       if (record !== undefined) await operations.once(record.input);

@@ -1,4 +1,4 @@
-import { decideRecord, foldCluster, type ClusterEvent, type OperationEvent } from '@holdfast/domain';
+import { decideRecord, EMPTY_JOURNAL, evolveJournal, foldCluster, type ClusterEvent, type OperationEvent, type OperationJournal } from '@holdfast/domain';
 import type { RoutingChange, ShardOrder, SignedAnswer, StepContext } from '@holdfast/workflows/contracts';
 import { ApplicationFailure } from '@temporalio/common';
 
@@ -131,6 +131,8 @@ const itemText = (item: unknown): string => {
   const { primaryId, replicaIds } = item as ShardOrder;
   return `${argumentText(primaryId)}(${argumentText(replicaIds)})`;
 };
+
+export const journalOf = (entries: readonly Entry[]): OperationJournal => entries.reduce((journal, entry) => (entry.stream === 'operation' ? evolveJournal(journal, entry.event) : journal), EMPTY_JOURNAL);
 
 /** Steps in the order in which they were begun, each once. */
 export const begun = (world: FakeOperation): string[] => [...new Set(world.of('StepStarted').map((data) => data.step))];

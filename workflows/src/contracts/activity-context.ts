@@ -10,6 +10,8 @@ export interface StepContext {
    * highest it has seen, so a worker that was paused cannot act late. Absent in operations accepted before version 0.2.
    */
   readonly fencingToken?: number;
+  /** How often the operation's runner had changed when this run began; 0 when absent. Calls of an earlier epoch are refused. */
+  readonly epoch?: number;
   /** The activity that is called. Workers refuse a call of another one with this context. */
   readonly activity?: string;
   /** The run of the workflow that calls. Workers refuse calls of another run, and name it in their answer. Absent where answers do not name it. */

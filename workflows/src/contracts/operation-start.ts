@@ -31,10 +31,11 @@ export const operationStart = (input: OperationWorkflowInput): OperationStart =>
 export const asPlainText = (text: string): string => text.replaceAll(/\s+/g, ' ').replaceAll(/[\\`*_[\]<>#|~&!]/g, String.raw`\$&`).replaceAll(/:\/\/|\bwww\./gi, (start) => `${start.slice(0, -1)}\\${start.slice(-1)}`);
 
 /** The plan as Temporal's web UI shows it (Markdown). */
-const detailsOf = ({ operationId, reason, plan, resume }: OperationWorkflowInput): string =>
+const detailsOf = ({ operationId, reason, plan, resume, ended }: OperationWorkflowInput): string =>
   [
     ...(reason === undefined ? [] : [`**Reason:** ${asPlainText(reason)}`]),
     ...(resume === undefined ? [] : [`**Goes on after an interruption, ${resume.direction === 'undo' ? 'taking back what was begun' : 'with what is left to do'}:** ${asPlainText(resume.cause)}`]),
+    ...(ended === undefined ? [] : ['**A watcher ran this operation while Temporal was unreachable.** This workflow only shows its end.']),
     plan.steps.map((step, index) => `${index + 1}. \`${step.name}\` ${step.title}`).join('\n'),
     `What people need to know stands in Holdfast: \`./holdfast operations show ${operationId}\`. A cancellation or termination here is noticed and brought to a defined end.`,
   ].join('\n\n');

@@ -1,4 +1,4 @@
-import type { ClusterShape, OperationJournal, OperationPlan, OperatorVerb } from '@holdfast/domain';
+import type { ClusterEvent, ClusterShape, OperationJournal, OperationPlan, OperatorVerb } from '@holdfast/domain';
 
 /** Input of every operation's workflow. It holds no secret: passwords are looked up inside activities. */
 export interface OperationWorkflowInput {
@@ -20,7 +20,11 @@ export interface OperationWorkflowInput {
   readonly answersNameRun?: true;
   /** Present when an earlier run of this operation was lost or terminated: what its journal says. */
   readonly resume?: ResumeOrder;
+  /** Present when the operation has ended without Temporal: the workflow only shows how. */
+  readonly ended?: OperationEnd;
 }
+
+export type OperationEnd = Extract<ClusterEvent, { type: 'OperationSucceeded' | 'OperationFailed' | 'OperationCancelled' | 'OperationUndone' }>;
 
 /**
  * `forward`: steps that were completed are not run again (their results come from the journal), the rest is run.

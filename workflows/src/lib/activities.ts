@@ -1,10 +1,10 @@
-import type { ClusterEvent, StepProblem } from '@holdfast/domain';
+import type { StepProblem } from '@holdfast/domain';
 import { ActivityCancellationType, ActivityFailure, ApplicationFailure, CancellationScope, CancelledFailure, isCancellation, patched, proxyActivities, sleep, TimeoutFailure } from '@temporalio/workflow';
 import { FINAL_FAILURES } from '../contracts/failures.js';
-import type { ClusterActivities, EndpointActivities, EngineActivities, GroupActivities, JournalActivities, MachineActivities, ShardActivities, StepContext } from '../contracts/index.js';
-import type { InStep, StepTools } from './operation.js';
+import type { JournalActivities, StepContext } from '../contracts/index.js';
+import type { StepTools } from './operation.js';
 import { contextFor, expectAnswer } from './own-calls.js';
-import { CLUSTER_TIMEOUTS, ENDPOINT_TIMEOUTS, ENGINE_TIMEOUTS, GROUP_TIMEOUTS, MACHINE_TIMEOUTS, SHARD_TIMEOUTS, type TimeoutsOf } from './timeouts.js';
+import { activityTools, CLUSTER_TIMEOUTS } from './timeouts.js';
 
 /** What an activity call needs of the step in whose name it is made. */
 export interface StepWatch {
@@ -19,19 +19,10 @@ export interface StepWatch {
 
 /** The activities as a step's `do` and `undo` call them. */
 export const toolsFor = (context: StepContext, watch: StepWatch): StepTools => {
-  const bound = <A extends object>(timeouts: TimeoutsOf<A>, by = watch): InStep<A> =>
-    Object.fromEntries(Object.entries(timeouts).map(([name, timeout]) => [name, (...rest: unknown[]) => callInRounds(name, timeout as string, context, rest, by)])) as InStep<A>;
-  // They need no machine, so any worker will do, also when the one beside the machines is lost.
+  // Activities of the cluster need no machine, so any worker will do, also when the one beside the machines is lost.
   const { taskQueue: _, ...anywhere } = watch;
-  const { recordFacts, destroySecrets } = bound<ClusterActivities>(CLUSTER_TIMEOUTS, anywhere);
   return {
-    machines: bound<MachineActivities>(MACHINE_TIMEOUTS),
-    engine: bound<EngineActivities>(ENGINE_TIMEOUTS),
-    group: bound<GroupActivities>(GROUP_TIMEOUTS),
-    shards: bound<ShardActivities>(SHARD_TIMEOUTS),
-    endpoint: bound<EndpointActivities>(ENDPOINT_TIMEOUTS),
-    record: (...facts) => recordFacts(facts.map(({ type, ...data }) => ({ type, data: { clusterId: context.clusterId, ...data } }) as unknown as ClusterEvent)),
-    destroySecrets,
+    ...activityTools(context.clusterId, (name, timeout, args) => callInRounds(name, timeout, context, args, name in CLUSTER_TIMEOUTS ? anywhere : watch)),
     expectHostGone: () => expectNobodyAt(watch, context),
     each: inParallel,
     patched: watch.patched,

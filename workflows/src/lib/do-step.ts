@@ -3,8 +3,9 @@ import { patched } from '@temporalio/workflow';
 import { PRIMARY_LOST } from '../contracts/failures.js';
 import { HOST_AWAY } from './activities.js';
 import { now, spokenDuration, type JournalEntry } from './journal.js';
-import { HOST_ANSWERS, type AttemptEnd, type OperationRun, type StopReason } from './operation-run.js';
+import { HOST_ANSWERS, type AttemptEnd, type OperationRun } from './operation-run.js';
 import type { ListedStep } from './plan-operation.js';
+import type { StopReason } from './run-rules.js';
 
 /** Failed rounds that are written to the journal while an attempt goes on; later ones only when the problem is another. */
 const ROUNDS_JOURNALLED_MAX = 3;

@@ -10,15 +10,12 @@ import { Notices } from './notices.js';
 import type { StepTools } from './operation.js';
 import { OperatorAnswers } from './operator-answers.js';
 import { contextFor } from './own-calls.js';
+import { fencingTokenOf } from './run-rules.js';
 
 type DataOf<T extends OperationEvent['type']> = Omit<Extract<OperationEvent, { type: T }>['data'], 'operationId' | 'clusterId'>;
 
 /** Code of the problem that a computer which was said to be gone is there. */
 export const HOST_ANSWERS = 'host-answers';
-
-/** Room for the attempts of one run between the fencing tokens of two milliseconds. Safe integers last for thirty years so. */
-const ATTEMPTS_MAX = 10_000;
-const FENCING_EPOCH = Date.UTC(2026, 0, 1);
 
 /** A computer is away when nobody there has watched the cluster for so long; leases end after seconds. */
 const AWAY_MS_MIN = 30_000;
@@ -72,7 +69,8 @@ export class OperationRun {
 
   contextOf(step: string): StepContext {
     const { operationId, clusterId, actor, reason, answersNameRun } = this.input;
-    return { operationId, clusterId, step, actor, ...(reason === undefined ? {} : { reason }), ...(answersNameRun === undefined ? {} : { run: this.runKey }) };
+    const epoch = this.before?.runner?.epoch;
+    return { operationId, clusterId, step, actor, ...(epoch === undefined ? {} : { epoch }), ...(reason === undefined ? {} : { reason }), ...(answersNameRun === undefined ? {} : { run: this.runKey }) };
   }
 
   /** @param key unique within the operation, over all its runs */
@@ -175,8 +173,7 @@ export class OperationRun {
    */
   private fencing(): Pick<StepContext, 'fencingToken'> {
     if (this.input.acceptedVersion === undefined) return {};
-    const first = Math.max((workflowInfo().startTime.getTime() - FENCING_EPOCH) * ATTEMPTS_MAX, this.highestToken);
-    return { fencingToken: first + Math.min(this.attempts, ATTEMPTS_MAX - 1) };
+    return { fencingToken: fencingTokenOf(workflowInfo().startTime.getTime(), this.highestToken, this.attempts) };
   }
 
   private whyNotCancel(): string | undefined {
@@ -262,10 +259,3 @@ const staleTokenOf = (error: unknown): Pick<FailureDetail, 'highestToken'> => {
   const [{ highestToken } = {}] = (cause.details ?? []) as [FailureDetail?];
   return highestToken === undefined ? {} : { highestToken };
 };
-
-/** Why no further step begins. */
-export type StopReason =
-  | { readonly outcome: 'failed'; readonly step: string; readonly problem: StepProblem }
-  | { readonly outcome: 'cancelled'; readonly step: string }
-  | { readonly outcome: 'undone'; readonly step: string; readonly cause: string };
-

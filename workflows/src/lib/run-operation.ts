@@ -1,12 +1,13 @@
-import type { ClusterEvent, OperationJournal, PlannedStep } from '@holdfast/domain';
+import type { PlannedStep } from '@holdfast/domain';
 import { allHandlersFinished, ApplicationFailure, CancellationScope, condition, workflowInfo } from '@temporalio/workflow';
-import { resumedKey, type OperationWorkflowInput } from '../contracts/operation-workflow.js';
+import { resumedKey, type OperationEnd, type OperationWorkflowInput } from '../contracts/operation-workflow.js';
 import { clusterOf, NEW_NAMES } from './before-version-0.2.js';
 import { doStep } from './do-step.js';
 import { now, type JournalEntry } from './journal.js';
 import type { Operation } from './operation.js';
-import { OperationRun, type StopReason } from './operation-run.js';
+import { OperationRun } from './operation-run.js';
 import { givenOf, readRunbook } from './plan-operation.js';
+import { endOf, interruptedReason, isUndoing, type StopReason } from './run-rules.js';
 import { undoSteps, type RegisteredUndo } from './undo-steps.js';
 
 /**
@@ -18,6 +19,7 @@ import { undoSteps, type RegisteredUndo } from './undo-steps.js';
  * Temporal's own is noted as a fact and changes nothing. Returns a sentence for Temporal's web UI.
  */
 export const runOperation = async (operation: Operation, input: OperationWorkflowInput): Promise<string> => {
+  if (input.ended !== undefined) return resultOf(input.ended);
   const workflowScope = CancellationScope.current();
   const run = new OperationRun(input);
   run.answers.listen();
@@ -32,18 +34,29 @@ export const runOperation = async (operation: Operation, input: OperationWorkflo
     // Where a person has said so, they know.
     if (reason !== undefined && run.committed && reason.outcome !== 'undone') await askBeforeGivingUp(run, reason);
     const undone = reason === undefined || run.committed ? [] : await undoSteps(run, registered);
-    await run.journal.end(run.contextOf(run.currentStep), endOf(run, reason, undone));
-    const sentence = endSentence(reason, undone);
-    run.notices.ended(sentence);
+    const end = endOf(input, reason, undone, now() - workflowInfo().startTime.getTime());
+    await run.journal.end(run.contextOf(run.currentStep), end);
+    run.notices.ended(endSentence(end));
     await condition(allHandlersFinished);
-    if (reason !== undefined && run.isNew) {
-      // So that Temporal's UI shows it as failed; the facts have said so already. No stack, since it would say where this line is.
-      const failure = ApplicationFailure.nonRetryable(sentence, `operation-${reason.outcome}`);
-      failure.stack = '';
-      throw failure;
-    }
-    return sentence;
+    return run.isNew ? resultOf(end) : endSentence(end);
   });
+};
+
+/** Throws unless the operation succeeded, so that Temporal's UI shows it as failed; the facts have said so already. */
+const resultOf = (end: OperationEnd): string => {
+  if (end.type === 'OperationSucceeded') return endSentence(end);
+  const failure = ApplicationFailure.nonRetryable(endSentence(end), `operation-${OUTCOMES[end.type]}`);
+  // It would only say where this line is.
+  failure.stack = '';
+  throw failure;
+};
+
+const OUTCOMES = { OperationFailed: 'failed', OperationCancelled: 'cancelled', OperationUndone: 'undone' } as const;
+
+const endSentence = ({ type, data }: OperationEnd): string => {
+  if (type === 'OperationSucceeded') return 'The operation succeeded.';
+  const why = type === 'OperationFailed' ? ` ${data.problem.message}` : type === 'OperationUndone' ? ` ${data.cause}` : '';
+  return `The operation ended at \`${data.step}\`: ${OUTCOMES[type]}.${why} ${data.undone.length === 0 ? 'Nothing had to be undone.' : `Undone: ${data.undone.join(', ')}.`}`;
 };
 
 /** Does the steps of the plan. Returns why it stopped before the last, and what is to be undone then. */
@@ -82,49 +95,6 @@ const goForward = async (run: OperationRun, operation: Operation): Promise<{ rea
 const commit = (run: OperationRun, { name }: PlannedStep): JournalEntry[] => {
   run.committed = true;
   return [run.entry('point-of-no-return', 'PointOfNoReturnPassed', { step: name })];
-};
-
-/** Whether an earlier run was undoing, or this one is to. A step that failed before the point of no return and waits for nobody was being undone. */
-const isUndoing = ({ resume }: OperationWorkflowInput): boolean => {
-  if (resume === undefined || resume.journal.pointOfNoReturnPassed) return false;
-  const { undoing, answers, steps, stuck } = resume.journal;
-  const failed = stuck === undefined && steps.some(({ status }) => status === 'failed');
-  return resume.direction === 'undo' || undoing || failed || answers.some(({ verb }) => verb === 'cancel' || verb === 'abort');
-};
-
-/** How the operation ends after the undo: as it would have ended without the interruption, where the journal tells it. */
-const interruptedReason = ({ resume }: OperationWorkflowInput, step: string): StopReason => {
-  const { direction = 'undo', journal, cause = '' } = resume ?? {};
-  const { answers = [], steps = [] }: Partial<OperationJournal> = journal ?? {};
-  if (direction === 'undo') return { outcome: 'undone', step, cause };
-  if (answers.some(({ verb }) => verb === 'cancel')) return { outcome: 'cancelled', step };
-  const abort = answers.find(({ verb }) => verb === 'abort');
-  if (abort !== undefined) return { outcome: 'undone', step: abort.step, cause: `${abort.actor} aborted it.` };
-  const failed = steps.find(({ status, problem }) => status !== 'completed' && problem !== undefined);
-  return failed?.problem === undefined ? { outcome: 'undone', step, cause } : { outcome: 'failed', step: failed.name, problem: failed.problem };
-};
-
-type EndEvent = Extract<ClusterEvent, { type: 'OperationSucceeded' | 'OperationFailed' | 'OperationCancelled' | 'OperationUndone' }>;
-
-const endOf = ({ input }: OperationRun, reason: StopReason | undefined, undone: readonly string[]): EndEvent => {
-  const { operationId, clusterId, kind } = input;
-  const common = { operationId, clusterId, kind, durationMs: now() - workflowInfo().startTime.getTime() };
-  switch (reason?.outcome) {
-    case undefined:
-      return { type: 'OperationSucceeded', data: common };
-    case 'failed':
-      return { type: 'OperationFailed', data: { ...common, step: reason.step, problem: reason.problem, undone } };
-    case 'cancelled':
-      return { type: 'OperationCancelled', data: { ...common, step: reason.step, undone } };
-    case 'undone':
-      return { type: 'OperationUndone', data: { ...common, step: reason.step, cause: reason.cause, undone } };
-  }
-};
-
-const endSentence = (reason: StopReason | undefined, undone: readonly string[]): string => {
-  if (reason === undefined) return 'The operation succeeded.';
-  const why = reason.outcome === 'failed' ? ` ${reason.problem.message}` : reason.outcome === 'undone' ? ` ${reason.cause}` : '';
-  return `The operation ended at \`${reason.step}\`: ${reason.outcome}.${why} ${undone.length === 0 ? 'Nothing had to be undone.' : `Undone: ${undone.join(', ')}.`}`;
 };
 
 /** Past the point of no return only a bug of a runbook leads here: a person must know before the lock is freed on a half-done operation. */

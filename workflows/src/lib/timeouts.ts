@@ -1,9 +1,11 @@
+import type { ClusterEvent } from '@holdfast/domain';
 import type { ClusterActivities } from '../contracts/cluster-activities.js';
 import type { EndpointActivities } from '../contracts/endpoint-activities.js';
 import type { EngineActivities } from '../contracts/engine-activities.js';
 import type { GroupActivities } from '../contracts/group-activities.js';
 import type { MachineActivities } from '../contracts/machine-activities.js';
 import type { ShardActivities } from '../contracts/shard-activities.js';
+import type { InStep, StepTools } from './operation.js';
 
 /**
  * Longest run of one attempt of each activity. A step's deadline bounds all attempts together; these bound one that hangs while its worker lives,
@@ -78,3 +80,19 @@ export const SHARD_TIMEOUTS: TimeoutsOf<ShardActivities> = {
 export const ENDPOINT_TIMEOUTS: TimeoutsOf<EndpointActivities> = { installEndpoint: '15m', openEndpoint: '2m', routeEndpoint: '30s', drainNode: '7d', waiveLeases: '30s', closeEndpoint: '1m' };
 
 export const CLUSTER_TIMEOUTS: TimeoutsOf<ClusterActivities> = { recordFacts: '30s', destroySecrets: '30s' };
+
+/** The tools of a step that are activities, each of them made by `call`. */
+export const activityTools = (clusterId: string, call: (name: string, timeout: string, args: unknown[]) => Promise<unknown>): Omit<StepTools, 'expectHostGone' | 'each' | 'patched'> => {
+  const bound = <A extends object>(timeouts: TimeoutsOf<A>): InStep<A> =>
+    Object.fromEntries(Object.entries<string>(timeouts).map(([name, timeout]) => [name, (...args: unknown[]) => call(name, timeout, args)])) as InStep<A>;
+  const { recordFacts, destroySecrets } = bound<ClusterActivities>(CLUSTER_TIMEOUTS);
+  return {
+    machines: bound<MachineActivities>(MACHINE_TIMEOUTS),
+    engine: bound<EngineActivities>(ENGINE_TIMEOUTS),
+    group: bound<GroupActivities>(GROUP_TIMEOUTS),
+    shards: bound<ShardActivities>(SHARD_TIMEOUTS),
+    endpoint: bound<EndpointActivities>(ENDPOINT_TIMEOUTS),
+    record: (...facts) => recordFacts(facts.map(({ type, ...data }) => ({ type, data: { clusterId, ...data } }) as unknown as ClusterEvent)),
+    destroySecrets,
+  };
+};

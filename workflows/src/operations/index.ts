@@ -19,13 +19,15 @@ import type { Operation } from '../lib/operation.js';
 import { makePlan, type PlanResult } from '../lib/plan-operation.js';
 
 export { SEARCH_ATTRIBUTES, workflowIdOf } from '../contracts/operation-workflow.js';
-export { isAboutNode, type PlanResult } from '../lib/plan-operation.js';
+export { givenOf, isAboutNode, readRunbook, type ListedStep, type PlanResult } from '../lib/plan-operation.js';
+export { endOf, fencingTokenOf, interruptedReason, isUndoing } from '../lib/run-rules.js';
+export { activityTools } from '../lib/timeouts.js';
 export { failOverCluster } from './fail-over-cluster.js';
 export { renewCertificates } from './renew-certificates.js';
 export { repairCluster } from './repair-cluster.js';
 export { restrictAccess } from './restrict-access.js';
 export { replaceEndpoint } from './replace-endpoint.js';
-export type { Field, Operation } from '../lib/operation.js';
+export type { Field, Operation, StepTools } from '../lib/operation.js';
 
 /** Every operation. A new one is a file in this folder, a line here, and a page in `docs/operations`. */
 export const OPERATIONS: readonly Operation[] = [

@@ -27,6 +27,7 @@ const JOURNAL_TYPES = new Set<string>([
   'OperatorAnswered',
   'OperationInterrupted',
   'FencingTokenRaised',
+  'RunnerChanged',
   'OperationResumed',
 ] satisfies OperationEvent['type'][]);
 

@@ -1,0 +1,51 @@
+// What holds for every run of an operation, by a workflow or by a watcher. Imports nothing of Temporal.
+import type { OperationJournal, StepProblem } from '@holdfast/domain';
+import type { OperationEnd, OperationWorkflowInput } from '../contracts/operation-workflow.js';
+
+/** Room for the attempts of one run between the fencing tokens of two milliseconds. Safe integers last for thirty years so. */
+const ATTEMPTS_MAX = 10_000;
+const FENCING_EPOCH = Date.UTC(2026, 0, 1);
+
+/** @param highestSeen the highest token that a machine was found to have seen */
+export const fencingTokenOf = (runStartMs: number, highestSeen: number, attempt: number): number => Math.max((runStartMs - FENCING_EPOCH) * ATTEMPTS_MAX, highestSeen) + Math.min(attempt, ATTEMPTS_MAX - 1);
+
+/** Why no further step begins. */
+export type StopReason =
+  | { readonly outcome: 'failed'; readonly step: string; readonly problem: StepProblem }
+  | { readonly outcome: 'cancelled'; readonly step: string }
+  | { readonly outcome: 'undone'; readonly step: string; readonly cause: string };
+
+/** Whether an earlier run was undoing, or this one is to. A step that failed before the point of no return and waits for nobody was being undone. */
+export const isUndoing = ({ resume }: OperationWorkflowInput): boolean => {
+  if (resume === undefined || resume.journal.pointOfNoReturnPassed) return false;
+  const { undoing, answers, steps, stuck } = resume.journal;
+  const failed = stuck === undefined && steps.some(({ status }) => status === 'failed');
+  return resume.direction === 'undo' || undoing || failed || answers.some(({ verb }) => verb === 'cancel' || verb === 'abort');
+};
+
+/** How the operation ends after the undo: as it would have ended without the interruption, where the journal tells it. */
+export const interruptedReason = ({ resume }: OperationWorkflowInput, step: string): StopReason => {
+  const { direction = 'undo', journal, cause = '' } = resume ?? {};
+  const { answers = [], steps = [] }: Partial<OperationJournal> = journal ?? {};
+  if (direction === 'undo') return { outcome: 'undone', step, cause };
+  if (answers.some(({ verb }) => verb === 'cancel')) return { outcome: 'cancelled', step };
+  const abort = answers.find(({ verb }) => verb === 'abort');
+  if (abort !== undefined) return { outcome: 'undone', step: abort.step, cause: `${abort.actor} aborted it.` };
+  const failed = steps.find(({ status, problem }) => status !== 'completed' && problem !== undefined);
+  return failed?.problem === undefined ? { outcome: 'undone', step, cause } : { outcome: 'failed', step: failed.name, problem: failed.problem };
+};
+
+export const endOf = (input: OperationWorkflowInput, reason: StopReason | undefined, undone: readonly string[], durationMs: number): OperationEnd => {
+  const { operationId, clusterId, kind } = input;
+  const common = { operationId, clusterId, kind, durationMs };
+  switch (reason?.outcome) {
+    case undefined:
+      return { type: 'OperationSucceeded', data: common };
+    case 'failed':
+      return { type: 'OperationFailed', data: { ...common, step: reason.step, problem: reason.problem, undone } };
+    case 'cancelled':
+      return { type: 'OperationCancelled', data: { ...common, step: reason.step, undone } };
+    case 'undone':
+      return { type: 'OperationUndone', data: { ...common, step: reason.step, cause: reason.cause, undone } };
+  }
+};
