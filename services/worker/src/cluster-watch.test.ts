@@ -18,7 +18,7 @@ const conditionOf = async (metrics: () => Promise<unknown>): Promise<unknown> =>
       return false;
     },
   };
-  const parts = { readings, providers: { ssh: { get: async () => ({ metrics }) } }, clock: { now: () => new Date() }, stoodStillSince: () => false, logger: { warn: () => undefined } };
+  const parts = { readings, providers: { ssh: { get: async () => ({ metrics }) } }, clock: { now: () => new Date() }, stoodStillSince: () => false, direct: { stop: async () => undefined }, logger: { warn: () => undefined } };
   await new ClusterWatch(parts as unknown as WatchParts, CLUSTER_ID, () => cluster).run(ending.signal);
   return last;
 };
