@@ -133,7 +133,7 @@ export class DispatcherScene {
   /** One look of a reconciler. @param failingMsMax after which a workflow that no worker can go on with is told */
   async reconcile(failingMsMax: number): Promise<void> {
     const { store, client } = this;
-    await new Reconciler(store, new DispatchTable(store.pool), client, new OperationStarter(client), pino({ level: 'silent' }), failingMsMax).reconcile();
+    await new Reconciler(store, new DispatchTable(store.pool), client, new OperationStarter(client), { watchedMsAgo: async () => undefined }, pino({ level: 'silent' }), failingMsMax).reconcile();
   }
 
   /** Accepts as the API does, and starts nothing. */

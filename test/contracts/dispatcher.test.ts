@@ -1,5 +1,6 @@
 import { setTimeout as delay } from 'node:timers/promises';
 import { afterAll, beforeAll, describe, expect, it } from '@jest/globals';
+import { operationStream } from '@holdfast/domain';
 import { TASK_QUEUE } from '@holdfast/workflows/contracts';
 import { Connection } from '@temporalio/client';
 import { NativeConnection, Worker } from '@temporalio/worker';
@@ -92,6 +93,19 @@ describe('dispatcher and reconciler', () => {
     held.release();
     await scene.ended(accepted, 'OperationSucceeded');
     expect((await scene.clusterFacts(accepted)).filter((fact) => fact.type === 'NodeRemoved')).toHaveLength(1);
+  }, TEST_MS);
+
+  it('replaces a workflow that was superseded, where no other run has the operation', async () => {
+    const { clusterId, replica } = await scene.deployed();
+    const held = scene.hold('destroy');
+    const accepted = await scene.accept({ kind: 'remove-node', input: replica }, clusterId);
+    await held.reached;
+    const { operationId } = accepted;
+    const fact = (type: string, data: object) => ({ id: crypto.randomUUID(), type, schemaVersion: 1, data: { operationId, clusterId, cause: 'A test.', ...data }, meta: { actor: 'test', correlationId: operationId } });
+    await scene.store.append(operationStream(operationId), 'any', [fact('RunnerChanged', { runner: 'temporal' }), fact('OperationResumed', { direction: 'forward' })]);
+    held.release();
+    await scene.ended(accepted, 'OperationSucceeded');
+    expect(await scene.interruptions(accepted)).toHaveLength(1);
   }, TEST_MS);
 
   it('does an operation after the clock was set back by an hour, although its machines have seen higher fencing tokens', async () => {

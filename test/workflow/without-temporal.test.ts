@@ -1,6 +1,7 @@
 // What only a direct run does. That it does what a workflow does is shown for each operation: see runbook-suite.ts.
 import { describe, expect, it } from '@jest/globals';
 import { ApplicationFailure, Context } from '@temporalio/activity';
+import { eventually } from '../support/api-client.js';
 import { failing, faltering, nthOf } from './fakes/behaviours.js';
 import { endData, undone, type FakeOperation } from './fakes/fake-world.js';
 import { runWithoutTemporal } from './harness.js';
@@ -34,6 +35,13 @@ describe('an operation that runs without Temporal', () => {
     const world = await runWithoutTemporal(request, [], (call) => (nthOf('fence-primary', 1)(call) ? untilCancelled() : undefined));
     expect(endData(world)).toMatchObject({ step: 'fence-primary', problem: { code: 'deadline-exceeded' } });
     expect(undone(world)).toContain('fence-primary');
+  });
+
+  it('is stuck when a step is late and goes on, so that a failover may cancel it', async () => {
+    const request = { ...failover, input: { ...failover.input, plan: withDeadline(failover.input.plan, 'preflight', 1) } };
+    const world = await runWithoutTemporal(request, [], (call, own) => (nthOf('preflight', 1)(call) ? eventually('it is stuck', 30_000, async () => own.of('OperationStuck')[0]) : undefined));
+    expect(world.of('OperationStuck')).toMatchObject([{ step: 'preflight', problem: { code: 'deadline-exceeded' } }]);
+    expect(world.end?.type).toBe('OperationSucceeded');
   });
 
   it('goes on above the tokens of a clock that is an hour ahead', async () => {

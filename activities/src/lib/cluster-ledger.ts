@@ -44,7 +44,7 @@ export class ClusterLedger {
   /** The facts of the operation. Throws Refused with `lock-not-held` when its runner has changed since the caller's run began. */
   async journalOf({ operationId, epoch = 0 }: StepContext): Promise<readonly RecordedFact[]> {
     const facts = await this.store.readStream(operationStream(operationId));
-    if (facts.filter(({ type }) => type === 'RunnerChanged').length <= epoch) return facts;
+    if (facts.filter(({ type }) => type === 'RunnerChanged').length === epoch) return facts;
     throw new Refused({ code: 'lock-not-held', detail: `A newer run of operation ${operationId} has taken over.` });
   }
 

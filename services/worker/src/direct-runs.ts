@@ -14,6 +14,9 @@ const PROBE_INTERVAL_MS = 500;
 const MISSED_INTERVALS_MAX = 6;
 /** Temporal gets operations back when it has answered for so many. Workers have connected again by then, and a failover has ended. */
 const ANSWERED_INTERVALS_MIN = 20;
+/** An urgent operation that no workflow has begun for so long: Temporal answers, and runs nothing. It gets nothing back for five minutes then. */
+const UNTOUCHED_MS_MAX = 10_000;
+const DISTRUSTED_INTERVALS = 600;
 
 export interface DirectRunParts {
   readonly store: EventStore;
@@ -85,13 +88,18 @@ export class DirectRuns {
     const { store, activities, operations, logger } = this.parts;
     const before = await readJournal(store, operationId);
     const wasDirect = before.journal.runner?.name === 'watcher';
-    if (!wasDirect && !this.isTemporalAway) return;
+    const isUntouched = !wasDirect && (before.journal.runner?.isPending ?? before.journal.steps.length === 0);
+    if (!wasDirect && !isUntouched && !this.isTemporalAway) return;
     const record = await readOperation(store, clusterId, operationId);
     if (record?.input.cluster === undefined || record.ended !== undefined) return;
     if (wasDirect && this.answered >= ANSWERED_INTERVALS_MIN) {
       await operations.instead(await changeRunner(store, record.input, before, 'temporal', 'Temporal answers again.'));
-    } else if (wasDirect || this.urgent.get(clusterId) === operationId || hasPausedWrites(record.input, before.journal)) {
-      const input = await changeRunner(store, record.input, before, 'watcher', 'Temporal does not answer, and the operation cannot wait.');
+    } else if (wasDirect || this.urgent.get(clusterId) === operationId || before.journal.answers.some(({ verb }) => verb === 'cancel') || hasPausedWrites(record.input, before.journal)) {
+      if (!wasDirect && !this.isTemporalAway) {
+        if (Date.now() - Date.parse(before.last?.at ?? record.acceptedAt) < UNTOUCHED_MS_MAX) return;
+        this.answered = -DISTRUSTED_INTERVALS;
+      }
+      const input = await changeRunner(store, record.input, before, 'watcher', 'Temporal does not run the operation, which cannot wait.');
       logger.warn({ clusterId, operationId }, 'An operation runs without Temporal.');
       await runDirectly(input, { activities, logger, signal, acceptedAt: record.acceptedAt, readJournal: async () => (await readJournal(store, operationId)).journal });
     }

@@ -1,5 +1,6 @@
 import type { Provider } from '@holdfast/domain';
 import { whileLocked, type PostgresEventStore } from '@holdfast/infra/event-store-postgres';
+import { NodeReadings } from '@holdfast/infra/read-models';
 import type { Client } from '@temporalio/client';
 import type { Logger } from 'pino';
 import { DispatchTable } from './dispatch-table.js';
@@ -57,7 +58,7 @@ export class Dispatching {
     lost.addEventListener('abort', () => logger.warn({ err: lost.reason as unknown }, 'This worker lost the event store and stops dispatching.'), { once: true });
     const starter = new OperationStarter(client);
     const dispatcher = new Dispatcher(store, this.table, starter, logger);
-    const reconciler = new Reconciler(store, this.table, client, starter, logger);
+    const reconciler = new Reconciler(store, this.table, client, starter, new NodeReadings(store.pool), logger);
     const leading = AbortSignal.any([signal, lost]);
     await Promise.all([dispatcher.run(leading), reconciler.run(leading), this.reaperOf(({ workerHost }) => workerHost === undefined).run(leading)]);
   }

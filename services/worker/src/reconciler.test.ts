@@ -16,7 +16,7 @@ const lookWhile = async (describe: (workflowId: string) => void) => {
   const client = { options: {}, withDeadline: (_: number, calls: () => unknown) => calls(), workflowService: { describeWorkflowExecution, getWorkflowExecutionHistory: async () => ({}) } } as unknown as Client;
   const store = { readOperationBounds: async (id: string) => (read?.push(id), []), readState: async () => undefined, readStream: async () => [] } as unknown as EventStore;
   const warn = ({ operationId }: { operationId: string }): void => void told?.push(operationId);
-  const reconciler = new Reconciler(store, { started: async () => operations } as DispatchTable, client, {} as OperationStarter, { info: () => undefined, warn } as never);
+  const reconciler = new Reconciler(store, { started: async () => operations } as DispatchTable, client, {} as OperationStarter, { watchedMsAgo: async () => 0 }, { info: () => undefined, warn } as never);
   return { error: await reconciler.reconcile().catch((error: unknown) => error), read, told };
 };
 

@@ -1,6 +1,7 @@
 import { EventStoreUnavailable, operationStream, type EventStore } from '@holdfast/domain';
 import { factId } from '@holdfast/activities';
 import { workflowIdOf, type OperationWorkflowInput } from '@holdfast/workflows/contracts';
+import type { NodeReadings } from '@holdfast/infra/read-models';
 import { withinCallTimeout } from '@holdfast/infra/temporal';
 import type { Client } from '@temporalio/client';
 import type { Logger } from 'pino';
@@ -17,9 +18,7 @@ const PROMPT_RESTARTS = 2;
 const RESTART_PAUSE_MS_MAX = 60_000;
 /** A worker that starts, or is short of processor time, may fail at a task now and then. */
 const FAILING_MS_MAX = 3 * 60_000;
-/** After which an operation is taken from a watcher that writes nothing to its journal. One that lives, and still cannot reach Temporal, takes it again. */
-const WATCHER_SILENT_MS_MAX = 5 * 60_000;
-/** Within which the workflow that gets an operation back writes its first fact. */
+/** Within which another watcher continues a direct run, or the workflow that gets an operation back writes its first fact. */
 const HANDOVER_MS_MAX = 30_000;
 
 /**
@@ -36,6 +35,7 @@ export class Reconciler {
     private readonly table: DispatchTable,
     private readonly client: Client,
     private readonly starter: OperationStarter,
+    private readonly watches: Pick<NodeReadings, 'watchedMsAgo'>,
     private readonly logger: Pick<Logger, 'info' | 'warn'>,
     private readonly failingMsMax = FAILING_MS_MAX,
   ) {}
@@ -83,8 +83,8 @@ export class Reconciler {
       await this.starter.instead({ ...record.input, ended: record.ended });
       return this.table.forget(operationId);
     }
-    const limitMs = before.journal.runner?.name === 'watcher' ? WATCHER_SILENT_MS_MAX : HANDOVER_MS_MAX;
-    if (Date.now() - Date.parse(before.last?.at ?? '') < limitMs) return;
+    const silentMs = before.journal.runner?.name === 'watcher' ? await this.watches.watchedMsAgo(clusterId) : Date.now() - Date.parse(before.last?.at ?? '');
+    if (silentMs !== undefined && silentMs < HANDOVER_MS_MAX) return;
     await this.starter.instead(await changeRunner(this.store, record.input, before, 'temporal', 'Nobody went on with the operation after a watcher had run it.'));
   }
 

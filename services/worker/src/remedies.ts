@@ -50,11 +50,11 @@ export class Remedies {
   /** Called for every look at the cluster, so that it sees when an operation ends, whoever began it. */
   async beginIfNeeded(clusterId: string, followed: ExistingCluster, readings: readonly NodeReading[]): Promise<void> {
     const now = this.parts.clock.now();
-    const { busyWith } = followed;
-    if (busyWith !== undefined) this.parts.direct.consider(clusterId, busyWith.operationId, this.all.some(({ kind }) => kind === busyWith.kind));
-    if (this.due(followed, readings, now) === undefined) return;
+    const isUrgent = this.parts.direct.isTemporalAway && readings.some(({ condition }) => condition === 'unreachable');
+    if (this.due(followed, readings, now) === undefined && !isUrgent) return this.keepRunning(followed);
     // Whoever follows the facts may be held back, by a transaction that is open in the event store: then a failover that was done would be done again.
     const cluster = (await this.parts.store.readState(clusterStream(clusterId), CLUSTER_FOLD))?.state;
+    if (cluster?.status === 'running') this.keepRunning(cluster);
     const due = cluster?.status === 'running' ? this.due(cluster, readings, now) : undefined;
     if (cluster?.status !== 'running' || due === undefined) return;
     const { remedy, input } = due;
@@ -71,6 +71,11 @@ export class Remedies {
   /** Returns when the last call has ended: Temporal's client may be closed then. */
   async settled(): Promise<void> {
     await Promise.all(this.calls);
+  }
+
+  /** The operation that holds the cluster may have to run without Temporal. */
+  private keepRunning({ id, busyWith }: ExistingCluster): void {
+    if (busyWith !== undefined) this.parts.direct.consider(id, busyWith.operationId, this.all.some(({ kind }) => kind === busyWith.kind));
   }
 
   private aside(call: Promise<void>): void {

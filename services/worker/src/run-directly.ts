@@ -53,31 +53,40 @@ class Run {
       if (isUndoing(this.inputAt(journal))) return this.undoAll(steps, journal);
       const next = steps.find(({ planned }) => !results.has(planned.name));
       if (next === undefined) return this.end(steps.at(-1)?.planned.name ?? '', undefined, []);
-      await this.doStep(next, journal.steps.find(({ name }) => name === next.planned.name)?.attempt ?? 0);
+      await this.doStep(next, journal);
     }
   }
 
   /** Returns when the journal says that the step is completed, or that the operation is to be undone. */
-  private async doStep({ planned, skippable, do: work }: ListedStep, attemptsBefore: number): Promise<void> {
+  private async doStep({ planned, skippable, do: work }: ListedStep, journal: OperationJournal): Promise<void> {
     const { name, afterPointOfNoReturn, whenOverdue, deadlineMs } = planned;
-    let attempt = attemptsBefore + 1;
+    let attempt = (journal.steps.find((step) => step.name === name)?.attempt ?? 0) + 1;
     const entry = (what: string, type: OperationEvent['type'], data: object): Entry => [`${name}/${attempt}/${what}`, type, data];
     await this.append(name, ...(afterPointOfNoReturn ? [['point-of-no-return', 'PointOfNoReturnPassed'] as const] : []), entry('started', 'StepStarted', { attempt }));
     const begunAt = Date.now();
     const isOverdue = (): boolean => whenOverdue === 'undo' && Date.now() - begunAt >= deadlineMs;
     const isCancelled = async (): Promise<boolean> => !afterPointOfNoReturn && isUndoing(this.inputAt(await this.parts.readJournal()));
     const told = new Set<string>();
+    const late = { code: 'deadline-exceeded', message: `The step took longer than its deadline of ${deadlineMs / 1000} s.` };
+    let stuck: Promise<void> | undefined;
+    // A step that is stuck is listed for people, and may be cancelled for a failover.
+    const mustStop = async (): Promise<boolean> => {
+      const problem = journal.stuck?.problem ?? (whenOverdue === 'ask' && Date.now() - begunAt >= deadlineMs ? late : undefined);
+      if (problem !== undefined) await (stuck ??= this.append(name, entry('stuck', 'OperationStuck', { undoing: false, problem, answers: [] })));
+      return isOverdue() || isCancelled();
+    };
     for (let failures = 0; ; failures += 1) {
-      const end = await this.attempt(name, work, async () => isOverdue() || isCancelled());
+      const end = await this.attempt(name, work, mustStop);
+      await stuck;
       if ('result' in end || (end.problem.code === PRIMARY_LOST && afterPointOfNoReturn && skippable)) {
         const result = 'result' in end ? end.result : { notice: end.problem.message };
         return this.append(name, entry('completed', 'StepCompleted', { durationMs: Date.now() - begunAt, ...(result === undefined ? {} : { result }) }));
       }
-      if (await isCancelled()) return;
-      const problem = isOverdue() ? { code: 'deadline-exceeded', message: `The step took longer than its deadline of ${deadlineMs / 1000} s.` } : end.problem;
+      if ((await mustStop()) && !isOverdue()) return;
+      const problem = isOverdue() ? late : end.problem;
       const failed = entry('failed', 'StepFailed', { attempt, problem });
       if (!afterPointOfNoReturn && (end.isFinal || isOverdue())) return this.append(name, failed);
-      if (!told.has(problem.code)) {
+      if (stuck === undefined && !told.has(problem.code)) {
         told.add(problem.code);
         attempt += 1;
         await this.append(name, failed, entry('started', 'StepStarted', { attempt }));

@@ -1,5 +1,5 @@
 import type { OperationEvent } from '@holdfast/domain';
-import { proxyLocalActivities, sleep, type CancellationScope } from '@temporalio/workflow';
+import { ApplicationFailure, patched, proxyLocalActivities, sleep, type CancellationScope } from '@temporalio/workflow';
 import type { JournalActivities, StepContext } from '../contracts/index.js';
 import { problemOf } from './activities.js';
 import { contextFor, expectAnswer } from './own-calls.js';
@@ -82,7 +82,10 @@ export class Journal {
         expectAnswer('A write to the journal', context, answer);
         return;
       } catch (error) {
-        this.onRefusal(`The event store refuses a fact: ${problemOf(error).message}`);
+        const { code, message } = problemOf(error);
+        // Where no other run has the operation, the reconciler starts one.
+        if (code === 'lock-not-held' && patched('superseded-runs-end')) throw ApplicationFailure.nonRetryable(message, code);
+        this.onRefusal(`The event store refuses a fact: ${message}`);
         await sleep(REFUSED_PAUSE_MS, { summary: 'Pause before the fact is offered to the event store again' });
       }
     }
