@@ -2,6 +2,7 @@ import { endpointMachineId, MachineUnreachable, portsOfNode, type ExistingCluste
 import type { MachineActivities, StepContext } from '@holdfast/workflows/contracts';
 import type { ClusterAccess, OpenCluster } from './lib/cluster-access.js';
 import { forAll } from './lib/poll.js';
+import { withPool } from './pool.activities.js';
 
 /** Who may connect to a cluster's machines, and to its two addresses. */
 export class AccessActivities implements Pick<MachineActivities, 'enforceAllowlist'> {
@@ -13,7 +14,9 @@ export class AccessActivities implements Pick<MachineActivities, 'enforceAllowli
     const { found, silent } = await lookFor(open);
     const peers = [...new Set([...found, ...silent].flatMap(({ addresses, sources = [] }) => [addresses.peers, addresses.clients, ...sources]))];
     await forAll(found, async ({ machine, ports, isEndpoint }) => {
-      if (isEndpoint) await this.clusters.drivers.endpoint.admit(machine, clients);
+      const hasPool = isEndpoint && open.cluster.pool !== undefined;
+      if (isEndpoint) await this.clusters.drivers.endpoint.admit(machine, hasPool ? withPool(machine, clients) : clients);
+      if (hasPool) await this.clusters.drivers.pool.admit(machine, clients);
       // The cluster's own machines are no clients of its endpoint.
       await (clients.length === 0 ? machine.firewall?.open() : machine.firewall?.restrict(ports, isEndpoint ? clients : [...clients, ...peers]));
     });
@@ -34,13 +37,13 @@ interface Place {
   readonly sources?: readonly string[];
 }
 
-const placesOf = ({ id, name, engine, mode, nodes, endpoint }: ExistingCluster): Place[] => {
+const placesOf = ({ id, name, engine, mode, nodes, endpoint, pool }: ExistingCluster): Place[] => {
   const addressesOf = ({ address, addresses }: { address: string; addresses?: MachineAddresses }): Place['addresses'] => addresses ?? { peers: address, clients: address };
   const ofNodes = nodes.flatMap(({ address, addresses, ...node }) =>
     address === undefined ? [] : [{ id: node.id, name: node.name, addresses: addressesOf({ address, ...(addresses === undefined ? {} : { addresses }) }), ports: portsOfNode(engine, mode), isEndpoint: false }],
   );
   if (endpoint === undefined) return ofNodes;
-  return [...ofNodes, { id: endpointMachineId(id), name: `${name}-endpoint`, addresses: addressesOf(endpoint), ports: [endpoint.readWritePort, endpoint.readOnlyPort], isEndpoint: true }];
+  return [...ofNodes, { id: endpointMachineId(id), name: `${name}-endpoint`, addresses: addressesOf(endpoint), ports: [endpoint.readWritePort, endpoint.readOnlyPort, ...(pool ? [pool.port] : [])], isEndpoint: true }];
 };
 
 /** Throws MachineUnreachable where the endpoint, or none of the nodes answers: then nothing is enforced. */

@@ -1,5 +1,5 @@
 import type { CertificateIssuer, Clock, EventStore, Secrets } from '@holdfast/domain';
-import type { ClusterActivities, EndpointActivities, EngineActivities, GroupActivities, JournalActivities, MachineActivities, ShardActivities } from '@holdfast/workflows/contracts';
+import type { ClusterActivities, EndpointActivities, EngineActivities, GroupActivities, JournalActivities, MachineActivities, PoolActivities, ShardActivities } from '@holdfast/workflows/contracts';
 import { AccessActivities } from './access.activities.js';
 import { CertificateActivities, Certifier } from './certificate.activities.js';
 import { ClusterActivitiesOnLedger } from './cluster.activities.js';
@@ -12,6 +12,7 @@ import type { Drivers } from './lib/registries.js';
 import { ClusterAccess } from './lib/cluster-access.js';
 import { MachineActivitiesOnProviders } from './machine.activities.js';
 import { NodeActivities } from './node.activities.js';
+import { PoolActivitiesOnDriver } from './pool.activities.js';
 import { RecoveryActivities } from './recovery.activities.js';
 import { ReplicationActivities } from './replication.activities.js';
 import { ShardActivitiesOnDriver } from './shard.activities.js';
@@ -42,7 +43,8 @@ export const createActivities = ({ store, secrets, certificates, clock, signatur
     ...methodsOf<Pick<MachineActivities, keyof AccessActivities>>(new AccessActivities(clusters)),
     ...methodsOf<GroupActivities>(new GroupActivitiesOnDriver(clusters)),
     ...methodsOf<ShardActivities>(new ShardActivitiesOnDriver(clusters)),
-    ...methodsOf<EndpointActivities>(new EndpointActivitiesOnDriver(clusters)),
+    ...methodsOf<Omit<EndpointActivities, keyof PoolActivities>>(new EndpointActivitiesOnDriver(clusters, certifier)),
+    ...methodsOf<PoolActivities>(new PoolActivitiesOnDriver(certifier)),
     ...methodsOf<Pick<EngineActivities, keyof NodeActivities>>(new NodeActivities(certifier)),
     ...methodsOf<Pick<EngineActivities, keyof CertificateActivities>>(new CertificateActivities(certifier)),
     ...methodsOf<Pick<EngineActivities, keyof ConfigurationActivities>>(new ConfigurationActivities(clusters)),

@@ -1,4 +1,5 @@
 import {
+  allEncrypt,
   AUTHORITY_DAYS,
   authorityReference,
   CERTIFICATE_DAYS,
@@ -44,6 +45,11 @@ interface Certifying {
   readonly credentials?: EngineCredentials;
 }
 
+interface Issued {
+  readonly identity: ServerIdentity;
+  readonly certificate: NodeCertificate;
+}
+
 export class Certifier {
   constructor(
     readonly clusters: ClusterAccess,
@@ -57,15 +63,26 @@ export class Certifier {
     const member = memberOf(cluster, nodeId);
     const certify = certifierOf(this.clusters, open);
     if (certify === undefined) return null;
+    // Who came in clear until now may go on, unless somebody has said otherwise.
+    const onlyEncrypted = refuseClear || member.certificate?.onlyEncrypted === true;
+    const { identity, certificate } = await this.issue(cluster, member.name, certificateNames(cluster, member), onlyEncrypted);
+    return (await certify(await claimedNode(open, nodeId), identity, credentials)) ? certificate : null;
+  }
+
+  /** Returns undefined unless all serving nodes have a certificate: the pool must be able to connect to each. */
+  async issueForPool(cluster: ExistingCluster): Promise<Issued | undefined> {
+    return allEncrypt(cluster) ? this.issue(cluster, 'pool', certificateNames(cluster), true) : undefined;
+  }
+
+  private async issue(cluster: ExistingCluster, name: string, names: string[], onlyEncrypted: boolean): Promise<Issued> {
     const authority = await this.authorityOf(cluster);
     const issuedAt = this.clock.now();
     const expiresAt = daysAfter(issuedAt, CERTIFICATE_DAYS);
-    const names = certificateNames(cluster, member);
-    // Who came in clear until now may go on, unless somebody has said otherwise.
-    const onlyEncrypted = refuseClear || member.certificate?.onlyEncrypted === true;
-    const identity = await this.issuer.issue(authority, { name: member.name, addresses: names, issuedAt, expiresAt });
-    const isShown = await certify(await claimedNode(open, nodeId), { ...identity, authority: authority.certificate, onlyEncrypted }, credentials);
-    return isShown ? { issuedAt: issuedAt.toISOString(), expiresAt: expiresAt.toISOString(), names, onlyEncrypted } : null;
+    const identity = await this.issuer.issue(authority, { name, addresses: names, issuedAt, expiresAt });
+    return {
+      identity: { ...identity, authority: authority.certificate, onlyEncrypted },
+      certificate: { issuedAt: issuedAt.toISOString(), expiresAt: expiresAt.toISOString(), names, onlyEncrypted },
+    };
   }
 
   /** Made when the cluster's first node needs it. */

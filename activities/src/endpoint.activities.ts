@@ -1,25 +1,36 @@
 import { Context } from '@temporalio/activity';
 import { checkPasswordReference, endpointMachineId, traitsOf, type Backend, type ClusterNode, type Machine, type MemberCheck, type Routing } from '@holdfast/domain';
-import { NOBODY, type EndpointActivities, type RoutingChange, type StepContext } from '@holdfast/workflows/contracts';
+import { NOBODY, type EndpointActivities, type PoolActivities, type RoutingChange, type StepContext } from '@holdfast/workflows/contracts';
+import type { Certifier } from './certificate.activities.js';
 import { isGone, memberOf, type OpenCluster, type ClusterAccess } from './lib/cluster-access.js';
 import { grantLeases, waiveLease } from './lib/leases.js';
 import { ConditionNotMet } from './lib/refused.js';
+import { PAUSE_NOTICES, startPool, withPool } from './pool.activities.js';
 
 /** Each call sets the whole state of the two addresses, so each may be repeated. */
-export class EndpointActivitiesOnDriver implements EndpointActivities {
-  constructor(private readonly clusters: ClusterAccess) {}
+export class EndpointActivitiesOnDriver implements Omit<EndpointActivities, keyof PoolActivities> {
+  constructor(
+    private readonly clusters: ClusterAccess,
+    private readonly certifier: Certifier,
+  ) {}
 
   async installEndpoint(context: StepContext): Promise<void> {
-    await this.clusters.drivers.endpoint.install(await endpointMachine(await this.clusters.open(context)));
+    const open = await this.clusters.open(context);
+    const machine = await endpointMachine(open);
+    await this.clusters.drivers.endpoint.install(machine);
+    if (open.cluster.pool !== undefined) await this.clusters.drivers.pool.install(machine);
   }
 
   async openEndpoint(context: StepContext): Promise<Told> {
     const open = await this.clusters.open(context);
     const order = orderFor(open, {});
     const machine = await endpointMachine(open);
-    if (open.cluster.allowlist !== undefined) await this.clusters.drivers.endpoint.admit(machine, open.cluster.allowlist);
+    const { allowlist, pool } = open.cluster;
+    if (allowlist !== undefined) await this.clusters.drivers.endpoint.admit(machine, pool === undefined ? allowlist : withPool(machine, allowlist));
     await this.clusters.drivers.endpoint.open(machine, traitsOf(open.cluster.engine).endpointPorts, routingOf(open, order, await checkOf(this.clusters, open)));
-    return recordRouting(this.clusters, context, open, order, 'as-needed');
+    const told = await recordRouting(this.clusters, context, open, order, 'as-needed');
+    if (pool !== undefined) await startPool(this.certifier, open);
+    return told;
   }
 
   async routeEndpoint(context: StepContext, change: RoutingChange | RoutingOrder = {}): Promise<Told> {
@@ -28,6 +39,18 @@ export class EndpointActivitiesOnDriver implements EndpointActivities {
     const order = 'readOnlyNodeIds' in change ? change : orderFor(open, change);
     await this.clusters.drivers.endpoint.route(await endpointMachine(open), routingOf(open, order, await checkOf(this.clusters, open)));
     return recordRouting(this.clusters, context, open, order, 'writesTo' in change ? 'later' : 'as-needed');
+  }
+
+  async holdPooledWrites(context: StepContext): Promise<Told> {
+    const open = await this.clusters.open(context);
+    const { endpoint, pool } = this.clusters.drivers;
+    const machine = await endpointMachine(open);
+    const routing = routingOf(open, orderFor(open, { writesTo: NOBODY }), await checkOf(this.clusters, open));
+    const hold = (): Promise<void> => endpoint.route(machine, routing);
+    if ((await endpoint.inspect(machine)).routing.readWrite !== undefined) return PAUSE_NOTICES[await pool.whilePaused(machine, hold)];
+    // After an earlier attempt the pool's connections wait at the read-write address, and a pause would fail them.
+    await hold();
+    return undefined;
   }
 
   async waiveLeases(context: StepContext): Promise<void> {
@@ -54,6 +77,7 @@ export class EndpointActivitiesOnDriver implements EndpointActivities {
   async closeEndpoint(context: StepContext): Promise<void> {
     const open = await this.clusters.open(context);
     if (await isGone(open.provider, endpointMachineId(open.cluster.id))) return;
+    if (open.cluster.pool !== undefined) await this.clusters.drivers.pool.close(await endpointMachine(open));
     await this.clusters.drivers.endpoint.close(await endpointMachine(open));
   }
 }

@@ -65,7 +65,7 @@ export class MachineActivitiesOnProviders implements Omit<MachineActivities, 'en
 const createEndpoint = ({ operationId }: StepContext, { cluster, provider }: OpenCluster): Promise<Machine> => {
   const { readWrite, readOnly } = traitsOf(cluster.engine).endpointPorts;
   const named = { machineId: endpointMachineId(cluster.id), clusterId: cluster.id, operationId, name: `${cluster.name}-endpoint` };
-  return provider.create({ ...named, ports: [readWrite, readOnly], ...sizeOf(ENDPOINT_SIZE) });
+  return provider.create({ ...named, ports: [readWrite, readOnly, ...(cluster.pool ? [cluster.pool.port] : [])], ...sizeOf(ENDPOINT_SIZE) });
 };
 
 const recordEndpoint = async ({ ledger }: ClusterAccess, context: StepContext, { cluster, provider }: OpenCluster, machine: Machine): Promise<void> => {

@@ -1,13 +1,14 @@
 import { setTimeout as delay } from 'node:timers/promises';
 import { startWriter, type WriteReport } from '../../services/cli/src/demo/write-gap.js';
 import { clientUrl } from '../support/client-url.js';
+import { POOLED_CLIENTS, underPooledClients, type PooledReport } from '../support/pooled-clients.js';
 import type { TestStack } from '../support/test-stack.js';
 import { RUNS_DEFAULT, type BenchContext, type Benchmark } from './benchmark.js';
 import { median, type Figure } from './figures.js';
 import { deployBody, NODES, operate, withRaw, withStack } from './real-cluster.js';
 
 const CLUSTER = 'switch';
-const GAP_MS_MAX = 500;
+const GAP_MS_MAX = 300;
 /** The client writes for so long before and after, so that its ordinary pauses are in the figure too. */
 const CALM_MS = 700;
 
@@ -30,14 +31,16 @@ const underWriter = async (url: string | (() => string), switchOver: () => Promi
   return writer.stop();
 };
 
-const promoteOurs = async (stack: TestStack): Promise<WriteReport> => {
+const promoteUnder = async <R>(stack: TestStack, address: 'readWrite' | 'pooled', under: (url: string, switchOver: () => Promise<unknown>) => Promise<R>): Promise<R> => {
   const { body: credentials } = await stack.api.get(`/clusters/${CLUSTER}/credentials`);
   const { body: cluster } = await stack.api.get(`/clusters/${CLUSTER}`);
   const replica = (cluster['nodes'] as unknown as NodeRow[]).find((node) => node.role === 'replica');
   if (replica === undefined) throw new Error('The cluster has no replica.');
   const path = `/clusters/${CLUSTER}/nodes/${replica.name}/promote`;
-  return underWriter(clientUrl(credentials), () => operate(stack, CLUSTER, 'POST', path, { confirm: replica.name }));
+  return under(clientUrl(credentials, address), () => operate(stack, CLUSTER, 'POST', path, { confirm: replica.name }));
 };
+
+const promoteOurs = (stack: TestStack): Promise<WriteReport> => promoteUnder(stack, 'readWrite', underWriter);
 
 /** A cluster of its own, since a script leaves the old primary behind. The client tries both addresses in turn: nothing leads it. */
 const promoteRaw = (): Promise<WriteReport> =>
@@ -58,7 +61,24 @@ const measure = async (stack: TestStack, { runs = RUNS_DEFAULT, say }: BenchCont
     const [own, plain] = [ours.at(-1), raw.at(-1)];
     say(`run ${run + 1}: gap ours ${own?.longestGapMs} ms, raw ${plain?.longestGapMs} ms; missing ${own?.missingIds.length} of ${own?.acknowledgedCount}, raw ${plain?.missingIds.length} of ${plain?.acknowledgedCount}`);
   }
-  return figuresOf(ours, raw);
+  await operate(stack, CLUSTER, 'POST', `/clusters/${CLUSTER}/enable-pool`, {});
+  const pooled: PooledReport[] = [];
+  for (let run = 1; run <= runs; run += 1) {
+    const report = await promoteUnder(stack, 'pooled', underPooledClients);
+    pooled.push(report);
+    say(`pooled, run ${run}: longest transaction ${report.longestTransactionMs} ms; missing ${report.missingCount} of ${report.acknowledgedCount}; errors: ${[...new Set(report.errors)].join(', ') || 'none'}`);
+  }
+  return [...figuresOf(ours, raw), ...pooledFigures(pooled)];
+};
+
+const pooledFigures = (reports: readonly PooledReport[]): Figure[] => {
+  const common = { bench: 'promote', runs: reports.length } as const;
+  const harmed = reports.map(({ errors, missingCount }) => errors.length + missingCount);
+  const waits = reports.map(({ longestTransactionMs }) => longestTransactionMs);
+  return [
+    { ...common, what: `${POOLED_CLIENTS} pooled clients: writes that failed or are missing, all runs`, unit: 'rows', ours: sum(harmed), goal: '0', met: sum(harmed) === 0, samples: { ours: harmed } },
+    { ...common, what: `${POOLED_CLIENTS} pooled clients: longest transaction`, unit: 'ms', ours: median(waits), goal: `≤ ${GAP_MS_MAX} ms`, met: median(waits) <= GAP_MS_MAX, samples: { ours: waits } },
+  ];
 };
 
 const figuresOf = (ours: readonly WriteReport[], raw: readonly WriteReport[]): Figure[] => {
@@ -78,6 +98,6 @@ const sum = (values: readonly number[]): number => values.reduce((total, value) 
 
 export const promote: Benchmark = {
   name: 'promote',
-  measures: 'longest gap between acknowledged writes of a client that writes each 10 ms, while a replica is promoted; against pg_ctl stop and promote.',
+  measures: 'longest gap between acknowledged writes of a client that writes each 10 ms, while a replica is promoted; against pg_ctl stop and promote. Then errors of pooled clients.',
   run: (context) => withStack((stack) => measure(stack, context)),
 };

@@ -19,6 +19,7 @@ import {
   type LocalTable,
   type NodeHealth,
   type ServerParameters,
+  type PoolDriver,
   type Provider,
   type ReplicatedEngine,
   type Routing,
@@ -192,6 +193,15 @@ export const fakeEndpoint = (world: FakeWorld): EndpointDriver => ({
   admit: async (_, clients) => void (world.clients = clients),
   close: async () => void (world.endpoint = { open: false }),
   inspect: async () => ({ running: world.endpoint.open, routing: world.endpoint.routing ?? { readOnly: [] } }),
+});
+
+export const fakePool = (world: FakeWorld): PoolDriver => ({
+  install: async (machine) => void world.endpointPrograms.add(`${machine.id} pool`),
+  open: async () => undefined,
+  verify: async () => undefined,
+  admit: async () => undefined,
+  whilePaused: (_, work) => work().then(() => 'idle'),
+  close: async () => undefined,
 });
 
 export const fakeSecrets = (world: FakeWorld): Secrets => ({

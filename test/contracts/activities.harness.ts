@@ -9,7 +9,7 @@ import { ApplicationFailure } from '@temporalio/common';
 import { MockActivityEnvironment } from '@temporalio/testing';
 import type { KeyObject } from 'node:crypto';
 import { acceptedOperation, CLUSTER_ID, node, requestedCluster, reservedIn, servingCluster } from '../../domain/src/cluster/cluster.test-support.js';
-import { fakeEndpoint, fakeEngine, fakeProvider, fakeSecrets, FakeWorld, FlakyStore } from './activities.fakes.js';
+import { fakeEndpoint, fakeEngine, fakePool, fakeProvider, fakeSecrets, FakeWorld, FlakyStore } from './activities.fakes.js';
 import { fakeGroup, fakeShards } from './activities.mode-fakes.js';
 
 export const [FIRST, SECOND, THIRD] = [node(1), node(2), node(3)];
@@ -40,7 +40,7 @@ export class Scene {
       signatures: { isSigned: (signed) => verifySignedAnswer(signed, keys.publicKey) },
       drivers: {
         engines: { postgresql: { replicated: fakeEngine(this.world), ...(withModes ? { multiPrimary: fakeGroup(this.world), sharded: fakeShards(this.world) } : {}) } },
-        providers: { local: fakeProvider(this.world) }, endpoint: fakeEndpoint(this.world) },
+        providers: { local: fakeProvider(this.world) }, endpoint: fakeEndpoint(this.world), pool: fakePool(this.world) },
       watches: { watchedMsAgo: async () => undefined, kept: async () => this.readings },
     });
   }

@@ -28,7 +28,7 @@ import { startEventStoreServer, type EventStoreServer } from '../support/event-s
 import { startRelay, type TcpRelay } from '../support/tcp-relay.js';
 import { TemporalProcess } from '../support/temporal-process.js';
 import { workflowBundle } from '../support/workflow-bundle.js';
-import { fakeEndpoint, fakeEngine, fakeProvider, fakeSecrets, FakeWorld } from './activities.fakes.js';
+import { fakeEndpoint, fakeEngine, fakePool, fakeProvider, fakeSecrets, FakeWorld } from './activities.fakes.js';
 
 const WAIT_MS = 60_000;
 const END_TYPES = ['OperationSucceeded', 'OperationFailed', 'OperationCancelled', 'OperationUndone'];
@@ -89,7 +89,7 @@ export class DispatcherScene {
       certificates: new X509Issuer(),
       clock: { now: () => new Date() },
       signatures: { isSigned: (signed) => verifySignedAnswer(signed, publicKey) },
-      drivers: { engines: { postgresql: { replicated: fakeEngine(world) } }, providers: { local: this.providerOf(workerHost) }, endpoint: fakeEndpoint(world) },
+      drivers: { engines: { postgresql: { replicated: fakeEngine(world) } }, providers: { local: this.providerOf(workerHost) }, endpoint: fakeEndpoint(world), pool: fakePool(world) },
       watches: new NodeReadings(store.pool),
     });
     const bundle = { code: readFileSync(workflowBundle(), 'utf8') };

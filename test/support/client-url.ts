@@ -9,7 +9,7 @@ const PARAMETERS: Readonly<Record<string, string>> = { 'postgresql:': 'sslrootce
 type Answer = Readonly<Record<string, Readonly<Record<string, unknown>> | undefined>>;
 
 /** The URL in the API's answer about credentials, with the authority by which clients know the servers. */
-export const clientUrl = (credentials: Answer, address: 'readWrite' | 'readOnly' = 'readWrite'): string => {
+export const clientUrl = (credentials: Answer, address: 'readWrite' | 'readOnly' | 'pooled' = 'readWrite'): string => {
   const url = new URL(String(credentials[address]?.['url']));
   const authority = credentials['authority'] as unknown;
   if (typeof authority !== 'string') return url.href;

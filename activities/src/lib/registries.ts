@@ -1,4 +1,4 @@
-import type { ClusterMode, EndpointDriver, MultiPrimaryEngine, Provider, ReplicatedEngine, ShardedEngine } from '@holdfast/domain';
+import type { ClusterMode, EndpointDriver, MultiPrimaryEngine, PoolDriver, Provider, ReplicatedEngine, ShardedEngine } from '@holdfast/domain';
 import { Refused } from './refused.js';
 
 /** The drivers of one engine, by how its nodes share the work. */
@@ -21,6 +21,7 @@ export interface Drivers {
   readonly engines: EngineRegistry;
   readonly providers: ProviderRegistry;
   readonly endpoint: EndpointDriver;
+  readonly pool: PoolDriver;
 }
 
 const driversFor = ({ engines }: Drivers, engine: string): EngineDrivers => {

@@ -1,4 +1,4 @@
-import { authorityReference, certificateNames, certificateWarning, identityIn, needsCertificates } from './certificates.js';
+import { allEncrypt, authorityReference, certificateNames, certificateWarning, identityIn, needsCertificates } from './certificates.js';
 import type { ClusterEvent } from './cluster.events.js';
 import type { ClusterNode, NodeCertificate } from './cluster.shape.js';
 import { CLUSTER_ID, existing, node, servingCluster } from './cluster.test-support.js';
@@ -35,6 +35,15 @@ describe('a certificate', () => {
     expect(needsCertificates(certified(['127.0.0.9']), after(1))).toBe(true);
     expect(needsCertificates({ ...cluster, alternativeNames: ['db.example.com'] }, after(1))).toBe(true);
     expect(needsCertificates(existing(...servingCluster()), after(1_000))).toBe(false);
+  });
+  it('of the pool is renewed by its own age, as long as there is a pool', () => {
+    const opened: ClusterEvent = { type: 'PoolOpened', data: { clusterId: CLUSTER_ID, port: 6432, certificate: { issuedAt, expiresAt: after(90).toISOString(), names: [], onlyEncrypted: true } } };
+    expect([59, 60].map((days) => needsCertificates(existing(...servingCluster(), opened), after(days)))).toEqual([false, true]);
+    expect(needsCertificates(existing(...servingCluster(), opened, { type: 'PoolClosed', data: { clusterId: CLUSTER_ID } }), after(60))).toBe(false);
+    expect(certificateNames(certified())).toEqual(['127.0.0.9', '10.0.0.9']);
+  });
+  it('can be insisted on only when every serving node has one', () => {
+    expect([certified(), { nodes: [first(certified())] }, { nodes: [] }].map(allEncrypt)).toEqual([false, true, false]);
   });
   it('is told to people while it can still be renewed in time', () => {
     const cluster = certified();

@@ -33,9 +33,13 @@ interface Reached {
 const addressesOf = ({ address, addresses }: Reached = {}): string[] => [...(address === undefined ? [] : [address]), ...Object.values<string>({ ...addresses })];
 
 /** Clients verify the server behind the endpoint, which passes connections through: so every node bears the endpoint's addresses, too. */
-export const certificateNames = ({ endpoint, alternativeNames = [] }: Pick<ClusterShape, 'endpoint' | 'alternativeNames'>, node: ClusterNode): string[] => [
+export const certificateNames = ({ endpoint, alternativeNames = [] }: Pick<ClusterShape, 'endpoint' | 'alternativeNames'>, node: Reached = {}): string[] => [
   ...new Set([...addressesOf(node), ...addressesOf(endpoint), ...alternativeNames]),
 ];
+
+/** Whether clients can insist on encryption: not while only some servers have a certificate, as after a failed renewal. */
+export const allEncrypt = ({ nodes }: Pick<ClusterShape, 'nodes'>): boolean =>
+  nodes.every(({ status, certificate }) => certificate !== undefined || status !== 'active') && nodes.some(({ certificate }) => certificate !== undefined);
 
 const ALTERNATIVE_NAMES_MAX = 20;
 
@@ -51,7 +55,7 @@ const lifePassed = ({ issuedAt, expiresAt }: NodeCertificate, now: Date): number
 
 /** Whether a certificate is old, or lacks an address by which clients come now. Nodes that have none, of versions before 0.2, get one when a person asks for it. */
 export const needsCertificates = (cluster: ClusterShape, now: Date): boolean =>
-  cluster.nodes.some((node) => {
+  [...cluster.nodes, cluster.pool ?? {}].some((node: Reached & Pick<ClusterNode, 'certificate'>) => {
     const { certificate } = node;
     return certificate !== undefined && (lifePassed(certificate, now) >= RENEWED_AT || certificateNames(cluster, node).some((name) => !certificate.names.includes(name)));
   });

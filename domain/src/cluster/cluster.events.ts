@@ -3,7 +3,7 @@ import type { OperationPlan } from '../operation/operation-plan.js';
 import type { StepProblem } from '../operation/operation.events.js';
 import type { KeptData, LoginWithOwnPassword } from '../ports/engine.js';
 import type { MachineAddresses } from '../ports/machine.js';
-import type { ClusterSettings, ClusterShape, NodeCertificate, ServerParameters } from './cluster.shape.js';
+import type { ClusterPool, ClusterSettings, ClusterShape, NodeCertificate, ServerParameters } from './cluster.shape.js';
 import type { NodeRole } from './node-role.js';
 
 /** Everything that happens to one cluster, in stream `cluster-{id}`. The stream is also the lock: see OperationAccepted. */
@@ -50,6 +50,9 @@ export type ClusterLifeEvent =
   | { type: 'AllowlistChanged'; data: { clusterId: string; allowlist: readonly string[] } }
   /** Every machine has the rules that follow from the list, but for these nodes, which did not answer. */
   | { type: 'AllowlistEnforced'; data: { clusterId: string; missing: readonly string[] } }
+  /** Also when the pool gets a new certificate. */
+  | { type: 'PoolOpened'; data: { clusterId: string } & ClusterPool }
+  | { type: 'PoolClosed'; data: { clusterId: string } }
   /** A deployment was undone: nothing of it is left, and the name is free. */
   | { type: 'ClusterDiscarded'; data: { clusterId: string } }
   /** `left`: names of machines that could not be destroyed, since their computer is gone. Should it come back, they are stopped and removed there. */

@@ -51,6 +51,13 @@ export interface ClusterEndpoint {
   readonly leasedNodeId?: string;
 }
 
+/** The pooled read-write address, on the endpoint's machine. */
+export interface ClusterPool {
+  readonly port: number;
+  /** Absent where the servers do not encrypt. The pool shows a newer one after its endpoint was opened again. */
+  readonly certificate?: NodeCertificate;
+}
+
 /** What people decide about a cluster without an operation. What is about failover only of a cluster with one primary and replicas; groups and shards fail over by themselves. */
 export interface ClusterSettings {
   /** Refuses every deletion. */
@@ -108,6 +115,7 @@ export interface ClusterShape extends ClusterSettings {
   /** How many nodes were ever reserved: names are never used again. */
   readonly nodesEverReserved: number;
   readonly endpoint?: ClusterEndpoint;
+  readonly pool?: ClusterPool;
   /** Of a group that was stopped: the member that has everything. */
   readonly lastStoppedId?: string;
 }

@@ -111,6 +111,14 @@ const evolveLife = (cluster: ExistingCluster, event: Told<ClusterLifeEvent>): Ex
       const { withFormerRules: _, ...enforced } = cluster;
       return event.data.missing.length === 0 ? enforced : { ...enforced, withFormerRules: event.data.missing };
     }
+    case 'PoolOpened': {
+      const { clusterId: _, ...pool } = event.data;
+      return { ...cluster, pool };
+    }
+    case 'PoolClosed': {
+      const { pool: _, ...rest } = cluster;
+      return rest;
+    }
     case 'ClusterDiscarded':
     case 'ClusterDeleted': {
       const { endpoint: _, ...rest } = cluster;

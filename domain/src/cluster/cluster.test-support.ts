@@ -106,6 +106,7 @@ export const servingCluster = (changes: Partial<DeployClusterInput> = {}): Clust
 
 /** What must have happened before the operation can begin. */
 const BEFORE: Readonly<Record<string, ClusterEvent>> = {
+  'disable-pool': { type: 'PoolOpened', data: { clusterId: CLUSTER_ID, port: 6432 } },
   'start-cluster': { type: 'ClusterStopped', data: { clusterId: CLUSTER_ID } },
   'undrain-node': { type: 'NodeDrained', data: { clusterId: CLUSTER_ID, nodeId: node(2).nodeId } },
 };

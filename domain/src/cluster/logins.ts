@@ -12,6 +12,9 @@ export type LoginKind = keyof typeof LOGINS;
 /** Random text that a group of members is named after. No password: whoever knows it gets in nowhere. */
 export const groupIdentityReference = (clusterId: string): string => `${secretPrefix(clusterId)}group-identity`;
 
+/** The password by which a pool looks up users. */
+export const poolPasswordReference = (clusterId: string): string => `${secretPrefix(clusterId)}pool`;
+
 /** The password by which endpoints ask servers. */
 export const checkPasswordReference = (clusterId: string): string => `${secretPrefix(clusterId)}check`;
 

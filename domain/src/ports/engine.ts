@@ -244,6 +244,9 @@ export interface ReplicatedEngine {
    * (PostgreSQL: unlogged tables).
    */
   tablesLostBySwitchover?(primary: EngineNode, credentials: EngineCredentials): Promise<readonly LocalTable[]>;
+  /** Lets a pool log in with this password and look up users; see `POOL_LOOKUP`. Absent where the engine has no pool. */
+  admitPool?(primary: EngineNode, password: string, credentials: EngineCredentials): Promise<void>;
+  dismissPool?(primary: EngineNode, credentials: EngineCredentials): Promise<void>;
   /** Makes the write pause short (PostgreSQL: checkpoint) on the old and the coming primary. */
   prepareSwitchover(primary: EngineNode, candidate: EngineNode, credentials: EngineCredentials): Promise<void>;
   /**

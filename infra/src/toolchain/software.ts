@@ -5,6 +5,7 @@ import { locateHaproxy } from './locate.js';
 import { offeredMariadb } from './mariadb-programs.js';
 import { offeredMysql } from './mysql-programs.js';
 import type { InstalledSoftware, ListOffered, OfferedSoftware } from './offered-software.js';
+import { offeredPgbouncer } from './pgbouncer.js';
 import { offeredPostgresql, offeredTimescaledb } from './postgresql-programs.js';
 import { ensureRedisPrograms, offeredRedisPrograms } from './redis-programs.js';
 import { askVersion, compareVersions } from './versions.js';
@@ -22,6 +23,7 @@ const SOFTWARE: Readonly<Record<string, ListOffered>> = {
   haproxy: offeredHaproxy,
   mariadb: offeredMariadb,
   mysql: offeredMysql,
+  pgbouncer: offeredPgbouncer,
   postgresql: offeredPostgresql,
   redis: redisFamily('redis'),
   timescaledb: offeredTimescaledb,

@@ -5,6 +5,7 @@ import type { Provider } from '@holdfast/domain';
 import { X509Issuer } from '@holdfast/infra/certificates';
 import type { Configuration } from '@holdfast/infra/configuration';
 import { HaproxyEndpoint } from '@holdfast/infra/endpoints/haproxy';
+import { PgbouncerPool } from '@holdfast/infra/endpoints/pgbouncer';
 import { GaleraEngine, GroupReplicationEngine, MARIADB, MYSQL, MysqlEngine } from '@holdfast/infra/engines/mysql';
 import { PostgresqlEngine } from '@holdfast/infra/engines/postgresql';
 import { RedisEngine, RedisShardedEngine } from '@holdfast/infra/engines/redis';
@@ -62,6 +63,7 @@ export const wire = (configuration: Configuration): Wiring => {
       docker: new DockerProvider({ installation: configuration.installation, workerHost }),
     },
     endpoint: new HaproxyEndpoint(),
+    pool: new PgbouncerPool(),
   } satisfies Drivers;
   const ports = { store, secrets, certificates: new X509Issuer(), clock: { now: () => new Date() }, signatures: new AnswerVerifier(keys.answerVerifying), drivers, watches: new NodeReadings(store.pool) };
   return {

@@ -12,6 +12,7 @@ export const LOG_POSITION = '0/3000148';
 
 /** What activities answer on which later steps depend. */
 const ANSWERS: Readonly<Record<string, (args: readonly unknown[]) => unknown>> = {
+  openPool: () => ({ port: 6432 }),
   fencePrimary: () => ({ logPosition: LOG_POSITION }),
   findSuccessors: ([, replicaIds]) => ({ successorId: (replicaIds as string[])[0] }),
   promoteSuccessor: ([nodeId]) => ({ nodeId }),

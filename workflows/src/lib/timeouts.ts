@@ -77,7 +77,10 @@ export const SHARD_TIMEOUTS: TimeoutsOf<ShardActivities> = {
   verifyShards: '2m',
 };
 
-export const ENDPOINT_TIMEOUTS: TimeoutsOf<EndpointActivities> = { installEndpoint: '15m', openEndpoint: '2m', routeEndpoint: '30s', drainNode: '7d', waiveLeases: '30s', closeEndpoint: '1m' };
+export const ENDPOINT_TIMEOUTS: TimeoutsOf<EndpointActivities> = {
+  ...{ installEndpoint: '15m', openEndpoint: '2m', routeEndpoint: '30s', drainNode: '7d', waiveLeases: '30s', closeEndpoint: '1m' },
+  ...{ installPool: '15m', openPool: '2m', certifyPool: '2m', holdPooledWrites: '30s', closePool: '1m' },
+};
 
 export const CLUSTER_TIMEOUTS: TimeoutsOf<ClusterActivities> = { recordFacts: '30s', destroySecrets: '30s' };
 

@@ -2,7 +2,9 @@ import { addNode } from './add-node.js';
 import { configureCluster } from './configure-cluster.js';
 import { deleteCluster } from './delete-cluster.js';
 import { deployCluster } from './deploy-cluster.js';
+import { disablePool } from './disable-pool.js';
 import { drainNode } from './drain-node.js';
+import { enablePool } from './enable-pool.js';
 import { failOverCluster } from './fail-over-cluster.js';
 import { promoteNode } from './promote-node.js';
 import { rebootNode } from './reboot-node.js';
@@ -32,6 +34,7 @@ export type { Field, Operation, StepTools } from '../lib/operation.js';
 /** Every operation. A new one is a file in this folder, a line here, and a page in `docs/operations`. */
 export const OPERATIONS: readonly Operation[] = [
   ...[deployCluster, addNode, promoteNode, removeNode, drainNode, undrainNode, rebootNode],
+  ...[enablePool, disablePool],
   ...[failOverCluster, repairCluster, replaceEndpoint, configureCluster, restrictAccess, renewCertificates, stopCluster, startCluster, deleteCluster],
 ];
 

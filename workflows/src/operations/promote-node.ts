@@ -1,4 +1,4 @@
-import { PROMOTION_LAG_BYTES_MAX, replicasOf, servingPrimaryOf, shardPrimariesOf, traitsOf, type EngineTraits } from '@holdfast/domain';
+import { POOL_DRAIN_SECONDS, PROMOTION_LAG_BYTES_MAX, replicasOf, servingPrimaryOf, shardPrimariesOf, traitsOf, type EngineTraits } from '@holdfast/domain';
 import { NOBODY } from '../contracts/activity-context.js';
 import { operation, type InputOf, type RunbookGiven, type RunbookSummary } from '../lib/operation.js';
 import { conflict } from '../lib/plan-operation.js';
@@ -50,6 +50,7 @@ export const switchOver = ({ cluster, input, node: candidate, step, forwardStep 
   const others = replicasOf(cluster).filter((replica) => replica.id !== candidate.id);
   const otherIds = others.map(({ id }) => id);
   const dataLoss = input.allowDataLoss === true;
+  const isPooled = cluster.pool !== undefined;
 
   step('preflight', {
     title: `Check that ${candidate.name} streams from ${old.name}, is at most ${PROMOTION_LAG_BYTES_MAX / 1024 / 1024} MiB behind, and has free disk${dataLoss || localTables === undefined ? '' : `; and that ${localTables} are empty`}.`,
@@ -83,8 +84,8 @@ export const switchOver = ({ cluster, input, node: candidate, step, forwardStep 
     writes: 'paused',
     do: async ({ endpoint, engine }) => {
       // New connections wait for the new primary instead of getting errors from the old one.
-      await endpoint.routeEndpoint({ writesTo: NOBODY });
-      return engine.fencePrimary(old.id);
+      const told = await (isPooled ? endpoint.holdPooledWrites() : endpoint.routeEndpoint({ writesTo: NOBODY }));
+      return { ...(await engine.fencePrimary(old.id)), ...told };
     },
     undo: {
       title: `Let ${old.name} serve again as the primary.`,
@@ -160,10 +161,12 @@ export const switchOver = ({ cluster, input, node: candidate, step, forwardStep 
     whenLate: 'undo', // A switchover that hangs must not become an outage.
     writePauseMs: traits.switchoverPauseMs,
     dataAtRisk: `${dataLoss && localTables !== undefined ? `All rows of ${localTables}. Of other tables no` : 'No'} acknowledged write: the new primary begins only with all that ${old.name} wrote.`,
-    warnings: [`Connections to ${old.name} are closed; clients reconnect through the read-write address.`],
+    warnings: [`Connections to ${old.name} are closed; clients reconnect through the read-write address.`, ...(isPooled ? [POOLED_WARNING] : [])],
     undo: `Promote ${old.name} again.`,
   };
 };
+
+const POOLED_WARNING = `Clients of the pooled address stay connected and wait. Their running transactions get ${POOL_DRAIN_SECONDS} s to end, and are rolled back after that.`;
 
 const FENCING_TITLES: Readonly<Record<EngineTraits['fencing'], (old: string) => string>> = {
   stop: (old) => `Stop ${old}; it sends all its log to the replicas first.`,

@@ -48,6 +48,17 @@ export const renewCertificates = operation<typeof INPUT, InputOf<typeof INPUT>>(
       deadline: '1m',
       do: ({ record }) => record(...factsOf(certified.result)),
     });
+    if (cluster.pool !== undefined) {
+      forwardStep('certify-pool', {
+        title: 'Give the pooled address a new certificate. Open connections stay.',
+        deadline: '2m',
+        do: async ({ endpoint, record }) => {
+          const pool = await endpoint.certifyPool();
+          if (pool !== null) await record({ type: 'PoolOpened', ...pool });
+        },
+        skippable: true,
+      });
+    }
     if (primary !== undefined && replicas.length > 0) {
       forwardStep('follow-encrypted', {
         title: `Let the replicas ask ${primary.name} for its certificate.`,
@@ -73,6 +84,7 @@ export const renewCertificates = operation<typeof INPUT, InputOf<typeof INPUT>>(
       dataAtRisk: restarts ? 'Nothing: replicas are restarted in good order, and the primary is not.' : 'Nothing: no server is restarted.',
       warnings: [
         ...(restarts ? ['Connections to a replica end when it is restarted. A primary that has no certificate gets one as a replica: promote another node afterwards, then run this again.'] : []),
+        ...(cluster.pool !== undefined && cluster.pool.certificate === undefined ? ['The pooled address takes only encrypted connections from then on.'] : []),
         ...(input.refuseClear === true ? ['Clients that do not encrypt are refused when they connect again.'] : []),
       ],
       undo: 'There is nothing to undo.',

@@ -53,11 +53,16 @@ export const restrictAccess = operation({
       nodesTouched: cluster.nodes,
       whenLate: 'undo',
       dataAtRisk: 'Nothing: no server is restarted.',
-      warnings: isOpen ? ['The cluster is open: whoever reaches it over the network may try passwords.'] : ['Open connections from other addresses are ended.', ...enforcementOf(cluster)],
+      warnings: isOpen ? ['The cluster is open: whoever reaches it over the network may try passwords.'] : ['Open connections from other addresses are ended.', ...enforcementOf(cluster), ...poolWarnings(cluster)],
       undo: 'Give the former list again.',
     };
   },
 });
+
+const poolWarnings = ({ provider, pool }: ClusterShape): string[] =>
+  pool !== undefined && findProvider(provider)?.withoutFirewall === true
+    ? ['The pooled address enforces it, too: if one of its clients is no longer allowed, all are disconnected once. The other two addresses admit 127.0.0.1, from where the pool connects.']
+    : [];
 
 /** What a list does not do there, for those who rely on it. */
 export const enforcementOf = ({ provider, mode }: Pick<ClusterShape, 'provider' | 'mode'>): string[] => {

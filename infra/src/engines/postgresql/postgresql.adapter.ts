@@ -19,6 +19,7 @@ import { certify } from './certify.js';
 import { cloneFrom, COPY_STALL_TIMEOUT_MS } from './copy.js';
 import { FLAVOURS, type PostgresqlFlavour } from './layout.js';
 import { health, probe, tablesLostBySwitchover } from './health.js';
+import { admitPool, dismissPool } from './pool-login.js';
 import { startAsPrimary } from './primary.js';
 import { rejoinAsReplica } from './rejoin.js';
 import { followUpstream, waitUntilCaughtUp } from './replica.js';
@@ -98,6 +99,14 @@ export class PostgresqlEngine implements ReplicatedEngine {
 
   tablesLostBySwitchover(primary: EngineNode, credentials: EngineCredentials): Promise<readonly LocalTable[]> {
     return tablesLostBySwitchover(primary, credentials);
+  }
+
+  admitPool(primary: EngineNode, password: string, credentials: EngineCredentials): Promise<void> {
+    return admitPool(primary, password, credentials);
+  }
+
+  dismissPool(primary: EngineNode, credentials: EngineCredentials): Promise<void> {
+    return dismissPool(primary, credentials);
   }
 
   probe(node: ServerAddress, superuser: EngineCredentials['superuser'], onBroken?: () => void): NodeProbe<OwnHealth> {

@@ -112,7 +112,7 @@ const administratorOf = ({ username, password }: NonNullable<EngineCredentials['
 export const userOf = ({ application, administrator }: EngineCredentials, login: LoginWithOwnPassword): User | undefined =>
   login === 'application' ? application : administrator && administratorOf(administrator);
 
-const ensureUser = async (session: Session, { user, password }: User, attributes: string, setPassword: 'always' | 'when-created'): Promise<void> => {
+export const ensureUser = async (session: Session, { user, password }: User, attributes: string, setPassword: 'always' | 'when-created'): Promise<void> => {
   const stored = await storedVerifier(session, user);
   if (stored === undefined) {
     await queryUnseen(session, `create role ${quoteIdentifier(user)} login ${attributes} password ${quoteLiteral(scramVerifier(password))}`);

@@ -1,5 +1,5 @@
 import { Inject, Injectable } from '@nestjs/common';
-import { authorityReference, credentialsStream, identityIn, LOGINS, SecretNotFound, secretReference, seedsOf, traitsOf, type CredentialsRevealed, type EngineTraits, type EventStore, type ExistingCluster, type LoginWithOwnPassword, type Secrets } from '@holdfast/domain';
+import { allEncrypt, authorityReference, credentialsStream, identityIn, LOGINS, SecretNotFound, secretReference, seedsOf, traitsOf, type CredentialsRevealed, type EngineTraits, type EventStore, type ExistingCluster, type LoginWithOwnPassword, type Secrets } from '@holdfast/domain';
 import { z } from 'zod';
 import { allows, SEE_ADMINISTRATOR } from '../access/permissions.js';
 import { EVENT_STORE, SECRETS } from '../api-dependencies.js';
@@ -18,6 +18,7 @@ export const credentialsView = z
     database: z.string().optional().meta({ description: 'Absent where the engine has no named databases.' }),
     readWrite: address,
     readOnly: address,
+    pooled: address.optional().meta({ description: 'Read-write, through a pool in transaction mode: its clients stay connected during a switchover. Only after enable-pool.' }),
     direct: z
       .string()
       .optional()
@@ -60,15 +61,14 @@ export class CredentialsService {
     const at = (to: Address): CredentialsView['readWrite'] => ({ host: to.host, port: to.port, url: connectionUrl(traits, [to], login, isEncrypted) });
     return {
       ...{ engine, version, ...login, readWrite: at(addresses.readWrite), readOnly: at(addresses.readOnly), ...directOf(cluster, traits, login, isEncrypted) },
+      ...(cluster.pool === undefined ? {} : { pooled: at({ host: addresses.readWrite.host, port: cluster.pool.port }) }),
       ...(authority === undefined ? {} : { authority }),
       ...(addresses.seeds === undefined ? {} : { seeds: addresses.seeds }),
     };
   }
 
-  /** While only some servers have a certificate, as after a failed renewal, clients must be let in by all. */
   private async authority({ id, nodes }: ExistingCluster): Promise<string | undefined> {
-    const isEncrypted = nodes.every(({ status, certificate }) => certificate !== undefined || status !== 'active');
-    return isEncrypted && nodes.some(({ certificate }) => certificate !== undefined) ? identityIn(await this.secrets.get(authorityReference(id))).certificate : undefined;
+    return allEncrypt({ nodes }) ? identityIn(await this.secrets.get(authorityReference(id))).certificate : undefined;
   }
 
   private async password(clusterId: string, name: string, login: LoginWithOwnPassword): Promise<string> {

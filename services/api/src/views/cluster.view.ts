@@ -39,6 +39,7 @@ const endpointView = z
     address: z.string(),
     readWritePort: z.int(),
     readOnlyPort: z.int(),
+    pooledPort: z.int().optional().meta({ description: 'Only after enable-pool.' }),
     readWriteNode: z.string().optional().meta({ description: 'Name of the node.' }),
     readOnlyNodes: z.array(z.string()),
   })
@@ -144,6 +145,7 @@ const endpointOf = (cluster: ExistingCluster): Pick<ClusterView, 'endpoint'> => 
       address,
       readWritePort,
       readOnlyPort,
+      ...(cluster.pool === undefined ? {} : { pooledPort: cluster.pool.port }),
       ...(readWriteNodeId === undefined ? {} : { readWriteNode: nameOf(readWriteNodeId) }),
       readOnlyNodes: readOnlyNodeIds.map(nameOf),
     },

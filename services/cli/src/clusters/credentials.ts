@@ -15,9 +15,11 @@ export interface Whose {
   readonly administrator?: boolean;
   readonly readOnly?: boolean;
   readonly direct?: boolean;
+  readonly pooled?: boolean;
 }
 
 const directOption = (): Option => new Option('--direct', 'the addresses of all nodes instead of the endpoint’s; the client finds the primary (PostgreSQL)').conflicts('readOnly');
+const pooledOption = (): Option => new Option('--pooled', 'the pooled read-write address, whose clients stay connected during a switchover (PostgreSQL)').conflicts(['readOnly', 'direct']);
 export const whoseOptions = (): Option[] => [new Option('--read-only', 'the address that spreads over replicas'), new Option('--administrator', 'as the administrator, who manages databases and users')];
 
 type Shown = components['schemas']['Credentials'];
@@ -25,7 +27,7 @@ type Shown = components['schemas']['Credentials'];
 export type Credentials = Shown & Shown['readWrite'] & { readonly authorityFile?: string };
 
 /** That they were shown becomes a fact. */
-export const readCredentials = async (context: CliContext, cluster: string, { administrator, readOnly, direct }: Whose): Promise<Credentials> => {
+export const readCredentials = async (context: CliContext, cluster: string, { administrator, readOnly, direct, pooled }: Whose): Promise<Credentials> => {
   const api = new HoldfastApi(context);
   const query = administrator === true ? { login: 'administrator' as const } : {};
   const credentials = await api.answer(api.http.GET('/v1/clusters/{cluster}/credentials', { params: { path: { cluster }, query } }));
@@ -33,7 +35,10 @@ export const readCredentials = async (context: CliContext, cluster: string, { ad
     const detail = `Clients of ${credentials.engine} cannot find the primary of ${cluster} by themselves. Leave --direct out.`;
     throw new CliFailure(EXIT.refused, { title: 'No direct address', code: 'no-direct-address', detail });
   }
-  const address = readOnly === true ? credentials.readOnly : credentials.readWrite;
+  const address = credentials[pooled === true ? 'pooled' : readOnly === true ? 'readOnly' : 'readWrite'];
+  if (address === undefined) {
+    throw new CliFailure(EXIT.refused, { title: 'No pooled address', code: 'no-pool', detail: `Cluster ${cluster} has no pooled address. Open one: ./holdfast clusters enable-pool ${cluster}` });
+  }
   const url = direct === true && credentials.direct !== undefined ? credentials.direct : address.url;
   const authorityFile = saveAuthority(context, credentials);
   return { ...credentials, ...address, url: urlWithAuthority(url, authorityFile), ...(authorityFile === undefined ? {} : { authorityFile }) };
@@ -62,15 +67,15 @@ const urlWithAuthority = (url: string, file: string | undefined): string => {
 export const showCredentials = (usage: string, name: string): Leaf<Whose> => ({
   usage,
   summary: 'Show how clients connect: in a terminal user, password and addresses, else the URL alone; that they were shown becomes a fact',
-  examples: [`DATABASE_URL="$(./holdfast ${name} shop)" npm start`, `./holdfast ${name} shop --read-only`, `./holdfast ${name} shop --direct`, `./holdfast ${name} shop --administrator`, `./holdfast ${name} shop --json`],
-  options: [...whoseOptions(), directOption()],
+  examples: [`DATABASE_URL="$(./holdfast ${name} shop)" npm start`, `./holdfast ${name} shop --read-only`, `./holdfast ${name} shop --direct`, `./holdfast ${name} shop --pooled`, `./holdfast ${name} shop --administrator`, `./holdfast ${name} shop --json`],
+  options: [...whoseOptions(), directOption(), pooledOption()],
   run: async (context, [cluster = ''], whose) => {
     const credentials = await readCredentials(context, cluster, whose);
     context.document(credentials);
     if (!context.atTerminal) return context.print(`${escapeLine(credentials.url)}\n`);
-    const { url, user, password, database, readWrite, readOnly, seeds, authorityFile } = credentials;
+    const { url, user, password, database, readWrite, readOnly, pooled, seeds, authorityFile } = credentials;
     const addresses = seeds === undefined ? { 'read-write': `${readWrite.host}:${readWrite.port}`, 'read-only': `${readOnly.host}:${readOnly.port}` } : { seeds: seeds.join(', ') };
-    context.rows(Object.entries({ url, user, password, database, ...addresses, authority: authorityFile }), [{ header: 'what', cell: ([what]) => what }, { header: 'value', cell: ([, value]) => value }]);
+    context.rows(Object.entries({ url, user, password, database, ...addresses, ...(pooled && { pooled: `${pooled.host}:${pooled.port}` }), authority: authorityFile }), [{ header: 'what', cell: ([what]) => what }, { header: 'value', cell: ([, value]) => value }]);
     // A URL among the arguments of a program would show the password to every user of this computer.
     context.say(`To open a session: ./holdfast psql ${escapeLine(cluster)}${whose.administrator === true ? ' --administrator' : ''}`);
   },

@@ -1,0 +1,1 @@
+export { PgbouncerPool } from './pgbouncer-pool.adapter.js';
