@@ -73,6 +73,21 @@ export const slots = (context: Context): void => {
 
 export const leftovers = (context: Context): void => {
   it(
+    'leaves little of its log file for the stop to fill, and has the next one ready',
+    async () => {
+      const { harness, cluster, replica } = context;
+      // It gives up when the replica is slow, or when autovacuum writes much at that moment.
+      await holdsSoon(async () => {
+        await ask(cluster.primary, 'select pg_switch_wal()');
+        await harness.engine.prepareSwitchover(cluster.primary, replica, harness.credentials);
+        const sql = `select file_offset > 14 * 1024 * 1024 and exists (select from pg_ls_waldir() where length(name) = 24 and name > file_name) from pg_walfile_name_offset(pg_current_wal_lsn())`;
+        expect(await ask(cluster.primary, sql)).toEqual(['true']);
+      });
+    },
+    TEST_TIMEOUT_MS,
+  );
+
+  it(
     'takes a promotion back: the candidate follows the old primary again',
     async () => {
       const { harness, cluster, replica } = context;

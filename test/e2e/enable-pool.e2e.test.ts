@@ -3,7 +3,6 @@ import { createServer, Socket } from 'node:net';
 import type { TLSSocket } from 'node:tls';
 import { afterAll, beforeAll, describe, expect, it } from '@jest/globals';
 import { endpointMachineId, POOL_PORT, poolPasswordReference, replicasOf, secretReference, servingPrimaryOf, type Machine } from '@holdfast/domain';
-import { PgbouncerPool } from '@holdfast/infra/endpoints/pgbouncer';
 import { LocalProvider } from '@holdfast/infra/providers/local';
 import type pg from 'pg';
 import { eventually } from '../support/api-client.js';
@@ -43,6 +42,17 @@ const from = (localAddress: string): pg.ClientConfig => {
   const socket = new Socket();
   const connect = socket.connect.bind(socket);
   return { stream: () => Object.assign(socket, { connect: (port: number, host: string) => connect({ port, host, localAddress }) }) };
+};
+
+/** Begins a switchover, and answers when the pool waits for the transaction of `running`. */
+const pausedSwitchover = async (): Promise<{ id: string; running: pg.Client }> => {
+  const [machine, running, name] = [await endpoint(), await connectTo(url), replicasOf(await cluster())[0]?.name];
+  const pauses = async (): Promise<number> => (await machine.serviceLog('pgbouncer', 10_000)).filter((line) => line.includes('PAUSE command')).length;
+  const before = await pauses();
+  await running.query('begin');
+  const id = await stack.api.accepted('POST', `/clusters/${NAME}/nodes/${name}/promote`, { confirm: name });
+  await eventually('the pool is paused', 120_000, async () => (await pauses()) > before || undefined);
+  return { id, running };
 };
 
 const fingerprint = async (): Promise<string> => {
@@ -93,7 +103,7 @@ describe('the pooled address', () => {
     const { id } = await cluster();
     await expect(loginAs('holdfast', await stack.secrets.get(secretReference(id, 'superuser')))).rejects.toThrow('no such user');
     await expect(loginAs('holdfast_pool', await stack.secrets.get(poolPasswordReference(id)))).rejects.toThrow('login rejected');
-    await expect(loginAs('pgbouncer', 'any', 'pgbouncer')).rejects.toThrow('login rejected');
+    await expect(loginAs('pgbouncer', 'any', 'pgbouncer')).rejects.toThrow(/not allowed|login rejected/);
   }, PATIENCE_MS);
 
   it('gives 50 clients no error during a promotion, a renewal of certificates and the reboot of a primary', async () => {
@@ -116,12 +126,28 @@ describe('the pooled address', () => {
     expect(JSON.stringify((await stack.api.get(`/operations/${id}`)).body)).toContain('were still running after 5 s');
   }, PATIENCE_MS);
 
-  it('resumes by itself when whoever paused it never comes back', async () => {
-    const machine = await endpoint();
-    await new PgbouncerPool().whilePaused(machine, async () => {
+  it('resumes by itself when the worker dies during the pause, and no client gets an error', async () => {
+    const report = await underPooledClients(url, async () => {
+      const { id, running } = await pausedSwitchover();
+      await stack.kill('worker');
+      await running.query('commit');
+      await running.end();
       await write();
-      expect((await machine.serviceLog('pgbouncer', 10)).join('\n')).toMatch(/PAUSE command(?!.*PAUSE).*RESUME command/s);
+      await stack.startPart('worker');
+      // It goes on, or is undone because it is late.
+      await stack.ended(id, PATIENCE_MS);
     });
+    expect(report).toMatchObject(UNHARMED);
+  }, PATIENCE_MS);
+
+  it('gives no client an error when the switchover is cancelled', async () => {
+    const report = await underPooledClients(url, async () => {
+      const { id, running } = await pausedSwitchover();
+      await stack.api.post(`/operations/${id}/cancel`);
+      await running.end();
+      expect(await stack.ended(id, PATIENCE_MS)).toBe('cancelled');
+    });
+    expect(report).toMatchObject(UNHARMED);
   }, PATIENCE_MS);
 
   it('enforces the allowlist, also on clients that are connected', async () => {

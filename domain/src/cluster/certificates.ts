@@ -33,7 +33,7 @@ interface Reached {
 const addressesOf = ({ address, addresses }: Reached = {}): string[] => [...(address === undefined ? [] : [address]), ...Object.values<string>({ ...addresses })];
 
 /** Clients verify the server behind the endpoint, which passes connections through: so every node bears the endpoint's addresses, too. */
-export const certificateNames = ({ endpoint, alternativeNames = [] }: Pick<ClusterShape, 'endpoint' | 'alternativeNames'>, node: Reached = {}): string[] => [
+export const certificateNames = ({ endpoint, alternativeNames = [] }: Pick<ClusterShape, 'endpoint' | 'alternativeNames'>, node: Partial<ClusterNode> = {}): string[] => [
   ...new Set([...addressesOf(node), ...addressesOf(endpoint), ...alternativeNames]),
 ];
 
@@ -55,7 +55,7 @@ const lifePassed = ({ issuedAt, expiresAt }: NodeCertificate, now: Date): number
 
 /** Whether a certificate is old, or lacks an address by which clients come now. Nodes that have none, of versions before 0.2, get one when a person asks for it. */
 export const needsCertificates = (cluster: ClusterShape, now: Date): boolean =>
-  [...cluster.nodes, cluster.pool ?? {}].some((node: Reached & Pick<ClusterNode, 'certificate'>) => {
+  [...cluster.nodes, cluster.pool ?? {}].some((node: Partial<ClusterNode>) => {
     const { certificate } = node;
     return certificate !== undefined && (lifePassed(certificate, now) >= RENEWED_AT || certificateNames(cluster, node).some((name) => !certificate.names.includes(name)));
   });

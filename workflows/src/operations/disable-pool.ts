@@ -1,4 +1,4 @@
-import { servingPrimaryOf } from '@holdfast/domain';
+import { primaryOf, servingPrimaryOf } from '@holdfast/domain';
 import { operation } from '../lib/operation.js';
 import { conflict } from '../lib/plan-operation.js';
 
@@ -7,12 +7,12 @@ export const disablePool = operation({
   name: 'disable-pool',
   summary: 'Closes the pooled address, and ends the connections to it.',
   route: 'POST /v1/clusters/{cluster}/disable-pool',
-  permission: 'cluster.pool',
+  permission: 'pool.disable',
   command: 'clusters disable-pool <cluster>',
   examples: ['shop', 'shop --confirm shop --wait'],
   confirm: true,
   input: {},
-  refuse: ({ cluster }) => (cluster.pool === undefined ? conflict('no-pool', `Cluster ${cluster.name} has no pooled address.`) : undefined),
+  refuse: ({ cluster }) => (cluster.pool === undefined || primaryOf(cluster) === undefined ? conflict('no-pool', `Cluster ${cluster.name} has no pooled address.`) : undefined),
   runbook: ({ cluster, step, forwardStep }) => {
     const primary = servingPrimaryOf(cluster);
     step('close-pool', {

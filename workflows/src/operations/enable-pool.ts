@@ -1,4 +1,4 @@
-import { capabilitiesOf, findEngine, POOL_PORT, servingPrimaryOf } from '@holdfast/domain';
+import { capabilitiesOf, findEngine, POOL_PORT, primaryOf, servingPrimaryOf } from '@holdfast/domain';
 import { operation } from '../lib/operation.js';
 import { conflict } from '../lib/plan-operation.js';
 
@@ -7,14 +7,14 @@ export const enablePool = operation({
   name: 'enable-pool',
   summary: 'Opens a pooled read-write address (PgBouncer), whose clients stay connected during a switchover.',
   route: 'POST /v1/clusters/{cluster}/enable-pool',
-  permission: 'cluster.pool',
+  permission: 'pool.enable',
   command: 'clusters enable-pool <cluster>',
   examples: ['shop --wait', 'shop --plan-only'],
   confirm: false,
   input: {},
   refuse: ({ cluster }) => {
     const engine = findEngine(cluster.engine);
-    if (engine !== undefined && capabilitiesOf(engine, cluster.version).pool === 'works') return undefined;
+    if (engine !== undefined && primaryOf(cluster) !== undefined && capabilitiesOf(engine, cluster.version).pool === 'works') return undefined;
     return conflict('no-pool', `Holdfast has no pool for ${cluster.engine}. Let clients reconnect: new connections wait during a switchover.`);
   },
   runbook: ({ cluster, step, forwardStep }) => {

@@ -97,6 +97,8 @@ describe('a refused operation', () => {
   it.each<[string, 'invalid' | 'conflict' | 'not-found', string, OperationRequest, ClusterEvent[]]>([
     ['no such cluster', 'not-found', 'unknown-cluster', ADD, []],
     ['a deleted cluster', 'conflict', 'cluster-deleted', deletion(), [...servingCluster(), deleted]],
+    ['a pool for MariaDB', 'conflict', 'no-pool', { kind: 'enable-pool', input: {} }, servingCluster({ engine: 'mariadb', version: '10.11' })],
+    ['no pool to disable', 'conflict', 'no-pool', { kind: 'disable-pool', input: { confirm: 'orders' } }, servingCluster()],
     ['a name in use', 'conflict', 'name-in-use', DEPLOY, servingCluster()],
     ['a size nobody has', 'invalid', 'unknown-plan', { kind: 'add-node', input: { plan: 'HUGE' } }, servingCluster()],
     ['a full cluster', 'conflict', 'too-many-nodes', ADD, servingCluster({ nodes: NODES_MAX })],

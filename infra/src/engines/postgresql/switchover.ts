@@ -30,14 +30,59 @@ export const prepareSwitchover = async (primary: EngineNode, candidate: EngineNo
     credentials.superuser,
     async (session) => {
       await requireCandidate(session, primary, candidate);
-      await Promise.all([session.query('checkpoint'), withSession(candidate, credentials.superuser, (other) => other.query('checkpoint'), patient)]);
+      const restartpoint = (): Promise<unknown> => withSession(candidate, credentials.superuser, (other) => other.query('checkpoint'), patient);
+      const before = await logFileOf(session);
+      await Promise.all([session.query('checkpoint'), restartpoint()]);
+      const isFilled = await fillLogFile(session, before);
+      // In the last quarter of a log file, a checkpoint creates the next file, and so does a restartpoint. Otherwise the stop would have to.
+      if (isFilled) await session.query('checkpoint');
       const { position } = await oneRow<{ position: string }>(session, 'select pg_current_wal_flush_lsn()::text as position');
       await waitForReplay(candidate, credentials, { goal: position, isReached: (at) => compareLsn(at, position) >= 0, timeoutMs: REPLAY_TIMEOUT_MS });
+      if (isFilled) await restartpoint();
       await endSilentSenders(session, position, candidate);
       await requireCandidate(session, primary, candidate);
     },
     patient,
   );
+};
+
+/** Small enough that commits of clients hardly wait behind it. */
+const FILLER_BYTES = 1024 * 1024;
+/** Room is left for what clients write in this time, and for the pages that are logged whole after a checkpoint. */
+const UNTIL_STOP_MS = 2_000;
+const ROOM_BYTES_MIN = 512 * 1024;
+
+interface LogFile {
+  readonly position: bigint;
+  /** Where the file ends that is being written. */
+  readonly end: bigint;
+  readonly atMs: number;
+}
+
+const logFileOf = async (session: Session): Promise<LogFile> => {
+  const row = await oneRow<{ lsn: string; size: string }>(session, `select pg_current_wal_insert_lsn()::text as lsn, pg_size_bytes(current_setting('wal_segment_size'))::text as size`);
+  const [position, size] = [parseLsn(row.lsn), BigInt(row.size)];
+  return { position, end: position - (position % size) + size, atMs: performance.now() };
+};
+
+/**
+ * With archive_mode, a server that stops fills the rest of its log file with zeros, and waits until every replica has written them: up to 16 MB each,
+ * while nobody can commit. This writes most of those bytes beforehand, as messages that are rolled back, so no subscriber sees them. It gives up when a
+ * replica does not keep pace. Reports whether it has filled the file.
+ *
+ * @param before an earlier reading, from which the clients' rate of writing is estimated
+ */
+const fillLogFile = async (session: Session, before: LogFile): Promise<boolean> => {
+  const { position, end, atMs } = await logFileOf(session);
+  const roomBytes = ROOM_BYTES_MIN + (Number(position - before.position) / (atMs - before.atMs)) * UNTIL_STOP_MS;
+  for (let at = position; ; at = (await logFileOf(session)).position) {
+    const bytes = Math.min(FILLER_BYTES, Math.floor(Number(end - at) - roomBytes));
+    if (bytes <= 0) return at !== position;
+    // The commit flushes the message, which lets it be sent.
+    await session.query(`begin; set local synchronous_commit = local; savepoint filler; select pg_logical_emit_message(true, 'holdfast', repeat(' ', ${bytes})); rollback to filler; commit`);
+    const { flushed } = await oneRow<{ flushed: string }>(session, 'select pg_current_wal_flush_lsn()::text as flushed');
+    if ((await sendersBehind(session, flushed)).length > 0) return false;
+  }
 };
 
 const requireCandidate = async (session: Session, primary: EngineNode, candidate: EngineNode): Promise<void> => {

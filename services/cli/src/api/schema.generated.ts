@@ -207,6 +207,40 @@ export interface paths {
         patch?: never;
         trace?: never;
     };
+    "/v1/clusters/{cluster}/disable-pool": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        get?: never;
+        put?: never;
+        /** Closes the pooled address, and ends the connections to it. */
+        post: operations["disablepool.request"];
+        delete?: never;
+        options?: never;
+        head?: never;
+        patch?: never;
+        trace?: never;
+    };
+    "/v1/clusters/{cluster}/enable-pool": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        get?: never;
+        put?: never;
+        /** Opens a pooled read-write address (PgBouncer), whose clients stay connected during a switchover. */
+        post: operations["enablepool.request"];
+        delete?: never;
+        options?: never;
+        head?: never;
+        patch?: never;
+        trace?: never;
+    };
     "/v1/clusters/{cluster}/fail-over": {
         parameters: {
             query?: never;
@@ -1076,6 +1110,14 @@ export interface components {
             /** @enum {string} */
             operation: "reboot-node";
         } | {
+            input?: Record<string, never>;
+            /** @enum {string} */
+            operation: "enable-pool";
+        } | {
+            input?: Record<string, never>;
+            /** @enum {string} */
+            operation: "disable-pool";
+        } | {
             input?: {
                 /**
                  * @description Go on although the replicas that answer may lack acknowledged writes: they had stopped to follow before, or one that is silent has the last commits.
@@ -1229,6 +1271,13 @@ export interface components {
             direct?: string;
             engine: string;
             password: string;
+            /** @description Read-write, through a pool in transaction mode: its clients stay connected during a switchover. Only after enable-pool. */
+            pooled?: {
+                host: string;
+                port: number;
+                /** @description Holds the password. */
+                url: string;
+            };
             readOnly: {
                 host: string;
                 port: number;
@@ -1378,6 +1427,14 @@ export interface components {
             /** @enum {string} */
             operation: "deploy-cluster";
         };
+        DisablePoolBody: {
+            /** @description The name of what it is about, typed. */
+            confirm: string;
+            /** @description The plan that was agreed to: 412 when it would differ now. */
+            planHash?: string;
+            /** @description Why; goes into the facts. */
+            reason?: string;
+        };
         DrainNodeBody: {
             /**
              * @description Go on although tables that are not replicated have rows, which are lost (PostgreSQL: unlogged tables).
@@ -1394,8 +1451,16 @@ export interface components {
             /** @description Why; goes into the facts. */
             reason?: string;
         };
+        EnablePoolBody: {
+            /** @description The plan that was agreed to: 412 when it would differ now. */
+            planHash?: string;
+            /** @description Why; goes into the facts. */
+            reason?: string;
+        };
         Endpoint: {
             address: string;
+            /** @description Only after enable-pool. */
+            pooledPort?: number;
             readOnlyNodes: string[];
             readOnlyPort: number;
             /** @description Name of the node. */
@@ -1689,7 +1754,7 @@ export interface components {
             undone?: string[];
         };
         /** @enum {string} */
-        OperationKind: "deploy-cluster" | "add-node" | "promote-node" | "remove-node" | "drain-node" | "undrain-node" | "reboot-node" | "fail-over-cluster" | "repair-cluster" | "replace-endpoint" | "configure-cluster" | "restrict-access" | "renew-certificates" | "stop-cluster" | "start-cluster" | "delete-cluster";
+        OperationKind: "deploy-cluster" | "add-node" | "promote-node" | "remove-node" | "drain-node" | "undrain-node" | "reboot-node" | "enable-pool" | "disable-pool" | "fail-over-cluster" | "repair-cluster" | "replace-endpoint" | "configure-cluster" | "restrict-access" | "renew-certificates" | "stop-cluster" | "start-cluster" | "delete-cluster";
         OperationList: {
             items: components["schemas"]["OperationRow"][];
             nextCursor?: string;
@@ -2033,7 +2098,7 @@ export interface components {
             /** @description Facts name the actor `token:NAME`. A name is never used twice, also not after the token was revoked. */
             name: string;
             /** @description At most those of the token that creates it, which are also the default. */
-            permissions?: ("access.write" | "audit.read" | "catalogue.read" | "cluster.certify" | "cluster.configure" | "cluster.create" | "cluster.delete" | "cluster.fail-over" | "cluster.maintain" | "cluster.plan" | "cluster.read" | "cluster.repair" | "cluster.start" | "cluster.stop" | "codec.decode" | "credentials.administrator" | "credentials.read" | "endpoint.replace" | "host.read" | "host.write" | "machine.read" | "machine.write" | "metrics.read" | "node.add" | "node.drain" | "node.promote" | "node.reboot" | "node.remove" | "node.undrain" | "operation.answer" | "operation.override" | "operation.read" | "settings.protect" | "token.read" | "token.write")[];
+            permissions?: ("access.write" | "audit.read" | "catalogue.read" | "cluster.certify" | "cluster.configure" | "cluster.create" | "cluster.delete" | "cluster.fail-over" | "cluster.maintain" | "cluster.plan" | "cluster.pool" | "cluster.read" | "cluster.repair" | "cluster.start" | "cluster.stop" | "codec.decode" | "credentials.administrator" | "credentials.read" | "endpoint.replace" | "host.read" | "host.write" | "machine.read" | "machine.write" | "metrics.read" | "node.add" | "node.drain" | "node.promote" | "node.reboot" | "node.remove" | "node.undrain" | "operation.answer" | "operation.override" | "operation.read" | "settings.protect" | "token.read" | "token.write")[];
             /** @description Why; goes into the facts. */
             reason?: string;
         };
@@ -2584,6 +2649,84 @@ export interface operations {
                 };
                 content: {
                     "application/json": components["schemas"]["Credentials"];
+                };
+            };
+            /** @description A problem. */
+            default: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+        };
+    };
+    "disablepool.request": {
+        parameters: {
+            query?: never;
+            header?: {
+                /** @description Makes a repeat of this request answer the same. */
+                "Idempotency-Key"?: string;
+            };
+            path: {
+                /** @description Id or name. */
+                cluster: string;
+            };
+            cookie?: never;
+        };
+        requestBody: {
+            content: {
+                "application/json": components["schemas"]["DisablePoolBody"];
+            };
+        };
+        responses: {
+            /** @description Closes the pooled address, and ends the connections to it. */
+            202: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/json": components["schemas"]["AcceptedOperation"];
+                };
+            };
+            /** @description A problem. */
+            default: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+        };
+    };
+    "enablepool.request": {
+        parameters: {
+            query?: never;
+            header?: {
+                /** @description Makes a repeat of this request answer the same. */
+                "Idempotency-Key"?: string;
+            };
+            path: {
+                /** @description Id or name. */
+                cluster: string;
+            };
+            cookie?: never;
+        };
+        requestBody?: {
+            content: {
+                "application/json": components["schemas"]["EnablePoolBody"];
+            };
+        };
+        responses: {
+            /** @description Opens a pooled read-write address (PgBouncer), whose clients stay connected during a switchover. */
+            202: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/json": components["schemas"]["AcceptedOperation"];
                 };
             };
             /** @description A problem. */
