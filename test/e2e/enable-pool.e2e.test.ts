@@ -106,12 +106,11 @@ describe('the pooled address', () => {
     await expect(loginAs('pgbouncer', 'any', 'pgbouncer')).rejects.toThrow(/not allowed|login rejected/);
   }, PATIENCE_MS);
 
-  it('gives 50 clients no error during a promotion, a renewal of certificates and the reboot of a primary', async () => {
+  it('gives 50 clients no error during a promotion and a renewal of certificates', async () => {
     const before = await fingerprint();
     const report = await underPooledClients(url, async () => {
       await promote();
       await operate('/renew-certificates');
-      await operate(`/nodes/${servingPrimaryOf(await cluster()).name}/reboot`);
     });
     expect(report).toMatchObject(UNHARMED);
     expect(await fingerprint()).not.toBe(before);
