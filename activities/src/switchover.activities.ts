@@ -51,7 +51,9 @@ export class SwitchoverActivities implements Switchover {
     const credentials = await this.clusters.credentials(context);
     await whilePrimaryLives(open, primaryId, credentials, async () => {
       const [candidate, primary] = await Promise.all([engineNode(open, candidateId), engineNode(open, primaryId)]);
-      await open.engine.prepareSwitchover(primary, candidate, credentials);
+      // From the facts alone: their machines may not answer.
+      const others = othersOf(open, candidateId).flatMap(({ name, address }) => (address === undefined ? [] : [{ ...candidate, name, machine: { address } }]));
+      await open.engine.prepareSwitchover(primary, candidate, credentials, others);
     });
   }
 

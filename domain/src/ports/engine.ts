@@ -247,8 +247,8 @@ export interface ReplicatedEngine {
   /** Lets a pool log in with this password and look up users; see `POOL_LOOKUP`. Absent where the engine has no pool. */
   admitPool?(primary: EngineNode, password: string, credentials: EngineCredentials): Promise<void>;
   dismissPool?(primary: EngineNode, credentials: EngineCredentials): Promise<void>;
-  /** Makes the write pause short (PostgreSQL: checkpoint) on the old and the coming primary. */
-  prepareSwitchover(primary: EngineNode, candidate: EngineNode, credentials: EngineCredentials): Promise<void>;
+  /** Makes the write pause short (PostgreSQL: checkpoint) on the old and the coming primary, and on those of the other replicas that answer. */
+  prepareSwitchover(primary: EngineNode, candidate: EngineNode, credentials: EngineCredentials, others?: readonly ServerAddress[]): Promise<void>;
   /**
    * Keeps a primary from accepting writes, also over its restart, until `unfence`, and ends what could still write; all its log is
    * handed to connected replicas. PostgreSQL: a clean stop. Answers the last position. Throws when that takes longer than allowed,

@@ -113,8 +113,8 @@ export class PostgresqlEngine implements ReplicatedEngine {
     return probe(node, superuser, onBroken);
   }
 
-  prepareSwitchover(primary: EngineNode, candidate: EngineNode, credentials: EngineCredentials): Promise<void> {
-    return prepareSwitchover(primary, candidate, credentials);
+  prepareSwitchover(primary: EngineNode, candidate: EngineNode, credentials: EngineCredentials, others: readonly ServerAddress[] = []): Promise<void> {
+    return prepareSwitchover(primary, candidate, credentials, others);
   }
 
   /** A server that is stopped writes nothing, and hands out all its log before it is. */

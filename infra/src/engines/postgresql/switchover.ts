@@ -1,9 +1,10 @@
-import type { EngineCredentials, EngineNode, LogPosition } from '@holdfast/domain';
+import type { EngineCredentials, EngineNode, LogPosition, ServerAddress } from '@holdfast/domain';
 import { CommandFailed } from '@holdfast/domain';
+import { ServerNotProven } from '../../engine-support/certificate-checks.js';
 import { PromotionTimedOut, ReplicaNotReady, StopTimedOut, WrongNodeState } from '../../engine-support/node-errors.js';
 import { compareLsn, historyFileOf, isAhead, isCleanlyStopped, parseLsn, parseTimelineHistory, type ReceivedLog, restPosition, segmentSuffix } from './log-position.js';
 import { isInRecovery, type Server } from './server.js';
-import { isConnectionProblem, oneRow, type Session, withSession } from './sql.js';
+import { errorCode, isConnectionProblem, oneRow, type Session, withSession } from './sql.js';
 import { waitFor } from '../../engine-support/waiting.js';
 
 /** A checkpoint writes all that is dirty; on a slow disk with much memory that takes a while, and clients write on meanwhile. */
@@ -23,7 +24,7 @@ const PROMOTE_TIMEOUT_MS = 60_000;
  * all that was written: a fast shutdown waits for every connected replica, and one that answers no more would hold it up for
  * wal_sender_timeout. Such a sender is ended; the candidate's is a reason not to go on.
  */
-export const prepareSwitchover = async (primary: EngineNode, candidate: EngineNode, credentials: EngineCredentials): Promise<void> => {
+export const prepareSwitchover = async (primary: EngineNode, candidate: EngineNode, credentials: EngineCredentials, others: readonly ServerAddress[]): Promise<void> => {
   const patient = { queryTimeoutMs: CHECKPOINT_TIMEOUT_MS };
   await withSession(
     primary,
@@ -38,12 +39,22 @@ export const prepareSwitchover = async (primary: EngineNode, candidate: EngineNo
       if (isFilled) await session.query('checkpoint');
       const { position } = await oneRow<{ position: string }>(session, 'select pg_current_wal_flush_lsn()::text as position');
       await waitForReplay(candidate, credentials, { goal: position, isReached: (at) => compareLsn(at, position) >= 0, timeoutMs: REPLAY_TIMEOUT_MS });
-      if (isFilled) await restartpoint();
+      if (isFilled) await Promise.all([restartpoint(), ...others.map((other) => tryRestartpoint(other, credentials))]);
       await endSilentSenders(session, position, candidate);
       await requireCandidate(session, primary, candidate);
     },
     patient,
   );
+};
+
+/** It only saves time, so a replica that is slow or away is not waited for. */
+const tryRestartpoint = async (replica: ServerAddress, { superuser }: EngineCredentials): Promise<void> => {
+  try {
+    await withSession(replica, superuser, (session) => session.query('checkpoint'), { connectTimeoutMs: CONFIRM_TIMEOUT_MS, queryTimeoutMs: CONFIRM_TIMEOUT_MS });
+  } catch (error) {
+    // A refusal is no reason to stop either: whether a replica holds up the stop is found out on the primary.
+    if (!isConnectionProblem(error) && !(error instanceof ServerNotProven) && errorCode(error) === '') throw error;
+  }
 };
 
 /** Small enough that commits of clients hardly wait behind it. */
