@@ -51,7 +51,7 @@ export const SOFTWARE_TABLE: readonly PackagedSoftware[] = [
   { software: 'mariadb', packagings: [{ leading: 'mariadb-server', companions: ['mariadb-backup', 'galera-4', 'rsync'] }], versionParts: 2, programs: { of: ['mariadb-server', 'mariadb-server-core', 'mariadb-client', 'mariadb-client-core', 'mariadb-backup', 'galera-4', 'rsync'] }, units: ['mariadb.service'] },
   { software: 'mysql', packagings: MYSQL_PACKAGINGS, versionParts: 2, programs: { of: namesIn(MYSQL_PACKAGINGS), by: 'starters' }, units: [], profile: '/etc/apparmor.d/usr.sbin.mysqld' },
   { software: 'haproxy', packagings: [{ leading: 'haproxy', companions: [] }], versionParts: 2, programs: { in: '/usr/sbin' }, units: ['haproxy.service'] },
-  { software: 'pgbouncer', packagings: [{ leading: 'pgbouncer', companions: [] }], versionParts: 2, programs: { in: '/usr/sbin' }, units: ['pgbouncer.service'] },
+  { software: 'pgbouncer', packagings: [{ leading: 'pgbouncer', companions: [] }], versionParts: 2, programs: { in: '/usr/sbin' }, units: ['pgbouncer.service', 'pgbouncer.socket'] },
   // Its unit is left as it is: the machine's owner may load rules by it.
   { software: 'nftables', packagings: [{ leading: 'nftables', companions: [] }], versionParts: 2, programs: { in: '/usr/sbin' }, units: [] },
 ];
