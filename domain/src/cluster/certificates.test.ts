@@ -3,6 +3,7 @@ import type { ClusterEvent } from './cluster.events.js';
 import type { ClusterNode, NodeCertificate } from './cluster.shape.js';
 import { CLUSTER_ID, existing, node, servingCluster } from './cluster.test-support.js';
 import { findNode, type ExistingCluster } from './cluster.state.js';
+import { poolPasswordReference, secretPrefix } from './logins.js';
 
 const DAY_MS = 24 * 60 * 60_000;
 const issuedAt = '2026-01-01T00:00:00.000Z';
@@ -58,4 +59,8 @@ describe('a certificate', () => {
 it('reads key and certificate from one text', () => {
   expect(identityIn('-----BEGIN PRIVATE KEY-----\nA\n-----BEGIN CERTIFICATE-----\nB\n')).toEqual({ key: '-----BEGIN PRIVATE KEY-----\nA\n', certificate: '-----BEGIN CERTIFICATE-----\nB\n' });
   expect(authorityReference('c-1')).toBe('cluster/c-1/authority');
+});
+
+it('keeps the password of the pool among the secrets that are destroyed with the cluster', () => {
+  expect(poolPasswordReference(CLUSTER_ID)).toBe(`${secretPrefix(CLUSTER_ID)}pool`);
 });
