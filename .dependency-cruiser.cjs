@@ -54,7 +54,7 @@ module.exports = {
       comment: 'A client library belongs behind a port, in infra.',
       severity: 'error',
       from: { path: '^activities/src/', pathNot: TEST_FILE },
-      to: { path: OUTSIDE, pathNot: [npm('@temporalio/activity', '@temporalio/common'), '^(node:)?crypto$'] },
+      to: { path: OUTSIDE, pathNot: [npm('@temporalio/activity', '@temporalio/common'), '^(node:)?(crypto|timers/promises)$'] },
     },
     {
       name: 'workflows-only-through-contracts',
@@ -68,7 +68,7 @@ module.exports = {
       comment: 'The API and the command line read the same files as the workflow: an operation imports domain, what declares and reads it, and nothing that runs it.',
       severity: 'error',
       from: { path: '^workflows/src/operations/', pathNot: TEST_FILE },
-      to: { pathNot: '^(domain/|workflows/src/(operations/|contracts/(?!operation-start|index)|lib/(operation|plan-operation)\\.ts))' },
+      to: { pathNot: '^(domain/|workflows/src/(operations/|contracts/(?!operation-start|index)|lib/(operation|plan-operation|run-rules|timeouts)\\.ts))' },
     },
     {
       name: 'infra-knows-only-domain',

@@ -19,7 +19,7 @@ import { eventually } from '../support/api-client.js';
 import { startTemporal } from '../support/temporal-server.js';
 import { workflowBundle } from '../support/workflow-bundle.js';
 import { fakeActivities } from './fakes/fake-activities.js';
-import { FakeOperation, journalOf, VALID_SIGNATURE, type Behaviour, type Entry } from './fakes/fake-world.js';
+import { FakeOperation, journalOf, VALID_SIGNATURE, type Behaviour, type Call, type Entry } from './fakes/fake-world.js';
 
 /** An operation as a test asks for it: its input without the ids, and the cluster's history before it. */
 export interface Request {
@@ -172,7 +172,7 @@ export const reached = (started: Started, step: string, nth: number): Promise<tr
 const logger = pino({ level: 'silent' });
 
 /** Runs the operation as a watcher does, after what an earlier run wrote. */
-export const runWithoutTemporal = async (request: Request, written: readonly Entry[], behaviour: (...call: [...Parameters<Behaviour>, FakeOperation]) => ReturnType<Behaviour>, signal = new AbortController().signal): Promise<FakeOperation> => {
+export const runWithoutTemporal = async (request: Request, written: readonly Entry[], behaviour: (call: Call, world: FakeOperation) => ReturnType<Behaviour>, signal: AbortSignal = new AbortController().signal): Promise<FakeOperation> => {
   const operationId = 'direct';
   const world = new FakeOperation(operationId, request.history(operationId));
   world.seed(written);
