@@ -1,4 +1,4 @@
-import { endpointMachineId, MachineUnreachable, portsOfNode, type ExistingCluster, type Machine, type MachineAddresses } from '@holdfast/domain';
+import { endpointMachineId, MachineUnreachable, portsOfNode, traitsOf, type ExistingCluster, type Machine, type MachineAddresses } from '@holdfast/domain';
 import type { MachineActivities, StepContext } from '@holdfast/workflows/contracts';
 import type { ClusterAccess, OpenCluster } from './lib/cluster-access.js';
 import { forAll } from './lib/poll.js';
@@ -39,8 +39,10 @@ interface Place {
 
 const placesOf = ({ id, name, engine, mode, nodes, endpoint, pool }: ExistingCluster): Place[] => {
   const addressesOf = ({ address, addresses }: { address: string; addresses?: MachineAddresses }): Place['addresses'] => addresses ?? { peers: address, clients: address };
+  const { inspectionPort } = traitsOf(engine);
+  const portsOf = (hasKept: boolean): number[] => [...portsOfNode(engine, mode), ...(hasKept && inspectionPort !== undefined ? [inspectionPort] : [])];
   const ofNodes = nodes.flatMap(({ address, addresses, ...node }) =>
-    address === undefined ? [] : [{ id: node.id, name: node.name, addresses: addressesOf({ address, ...(addresses === undefined ? {} : { addresses }) }), ports: portsOfNode(engine, mode), isEndpoint: false }],
+    address === undefined ? [] : [{ id: node.id, name: node.name, addresses: addressesOf({ address, ...(addresses === undefined ? {} : { addresses }) }), ports: portsOf(node.kept !== undefined), isEndpoint: false }],
   );
   if (endpoint === undefined) return ofNodes;
   return [...ofNodes, { id: endpointMachineId(id), name: `${name}-endpoint`, addresses: addressesOf(endpoint), ports: [endpoint.readWritePort, endpoint.readOnlyPort, ...(pool ? [pool.port] : [])], isEndpoint: true }];

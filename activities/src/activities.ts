@@ -6,6 +6,7 @@ import { ClusterActivitiesOnLedger } from './cluster.activities.js';
 import { ConfigurationActivities } from './configuration.activities.js';
 import { EndpointActivitiesOnDriver } from './endpoint.activities.js';
 import { GroupActivitiesOnDriver } from './group.activities.js';
+import { InspectionActivities } from './inspection.activities.js';
 import { JournalActivitiesOnStore, type SignatureCheck, type WatchRecord } from './journal.activities.js';
 import { ClusterLedger } from './lib/cluster-ledger.js';
 import type { Drivers } from './lib/registries.js';
@@ -45,6 +46,7 @@ export const createActivities = ({ store, secrets, certificates, clock, signatur
     ...methodsOf<ShardActivities>(new ShardActivitiesOnDriver(clusters)),
     ...methodsOf<Omit<EndpointActivities, keyof PoolActivities>>(new EndpointActivitiesOnDriver(clusters, certifier)),
     ...methodsOf<PoolActivities>(new PoolActivitiesOnDriver(certifier)),
+    ...methodsOf<Pick<EngineActivities, keyof InspectionActivities>>(new InspectionActivities(clusters)),
     ...methodsOf<Pick<EngineActivities, keyof NodeActivities>>(new NodeActivities(certifier)),
     ...methodsOf<Pick<EngineActivities, keyof CertificateActivities>>(new CertificateActivities(certifier)),
     ...methodsOf<Pick<EngineActivities, keyof ConfigurationActivities>>(new ConfigurationActivities(clusters)),

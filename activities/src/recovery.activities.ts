@@ -1,5 +1,5 @@
-import { confirmsCommits, judgeDisk, MachineUnreachable, replicasBehind, replicasOf, SYNC_REPLICAS_REQUIRED, syncPolicyOf, type EngineCredentials, type EngineNode, type NodeHealth, type NodeReading } from '@holdfast/domain';
-import type { EngineActivities, FailoverAllowances, StepContext } from '@holdfast/workflows/contracts';
+import { confirmsCommits, judgeDisk, MachineUnreachable, primaryOf, replicasBehind, replicasOf, SYNC_REPLICAS_REQUIRED, syncPolicyOf, whyLossNeedsConsent, type EngineCredentials, type EngineNode, type FailoverCandidate, type FailoverFindings, type FencingMethod, type NodeHealth, type NodeReading } from '@holdfast/domain';
+import type { EngineActivities, FailoverAllowances, Reported, StepContext } from '@holdfast/workflows/contracts';
 import { Context } from '@temporalio/activity';
 import { adoptParameters } from './configuration.activities.js';
 import { setPrimaryPolicy } from './replication.activities.js';
@@ -8,6 +8,7 @@ import { expectSilent, primaryServes } from './lib/expect-silent.js';
 import { isLost, whilePrimaryLives } from './lib/lost-node.js';
 import { cancellationSignal, onEach, showProgress } from './lib/poll.js';
 import { grantAgain, isLeased, outlastLease } from './lib/leases.js';
+import { presentable } from './lib/redact.js';
 import { ConditionNotMet } from './lib/refused.js';
 import { claimedNode, engineNode, isGone, memberOf, nodesInReach, type OpenCluster, type ClusterAccess } from './lib/cluster-access.js';
 
@@ -30,24 +31,28 @@ export class RecoveryActivities implements Recovery {
     private readonly watches: WatchRecord,
   ) {}
 
-  async preflightFailover(context: StepContext, primaryId: string, replicaIds: readonly string[], allowed: FailoverAllowances): Promise<void> {
+  async preflightFailover(context: StepContext, primaryId: string, replicaIds: readonly string[], allowed: FailoverAllowances): Promise<Reported> {
     const open = await this.clusters.open(context);
     const credentials = await this.clusters.credentials(context);
-    await expectSilent(open, primaryId, allowed.primaryIsOff, (primary) => serves(open, primary, allowed, credentials));
-    await successorsOf(open, await this.watches.kept(open.cluster.id), { primaryId, replicaIds, allowed, enough: 'one' }, credentials);
+    const readings = await this.watches.kept(open.cluster.id);
+    return recordingRefusal(this.clusters, context, { readings }, async () => {
+      await expectSilent(open, primaryId, allowed.primaryIsOff, (primary) => serves(open, primary, allowed, credentials));
+      const { candidates } = await successorsOf(open, readings, { primaryId, replicaIds, allowed, enough: 'one' }, credentials);
+      return { findings: { readings, candidates } };
+    });
   }
 
-  async haltPrimary(context: StepContext, nodeId: string, allowed: FailoverAllowances): Promise<void> {
+  async haltPrimary(context: StepContext, nodeId: string, allowed: FailoverAllowances): Promise<Reported> {
     const open = await this.clusters.open(context);
     const ended = endServer(open, nodeId, allowed, await this.clusters.credentials(context));
-    if (!isLeased(open, nodeId)) return ended;
+    if (!isLeased(open, nodeId)) return { findings: { fencing: await ended } };
     // Whichever is first: the machine may be silent, and then it serves nobody once its lease is over.
-    const outlasted = outlastLease(open, nodeId);
+    const outlasted = outlastLease(open, nodeId).then((): FencingMethod => 'lease-expired');
     const onMachine = ended.catch((error: unknown) => {
       if (error instanceof MachineUnreachable) return outlasted;
       throw error;
     });
-    await Promise.race([onMachine, outlasted.catch(() => ended)]);
+    return { findings: { fencing: await Promise.race([onMachine, outlasted.catch(() => ended)]) } };
   }
 
   async unhaltPrimary(context: StepContext, nodeId: string): Promise<void> {
@@ -57,26 +62,27 @@ export class RecoveryActivities implements Recovery {
     if (inReach !== undefined) await open.engine.start(inReach, await this.clusters.credentials(context));
   }
 
-  async findSuccessors(context: StepContext, primaryId: string, replicaIds: readonly string[], allowed: FailoverAllowances): Promise<{ successorId: string }> {
+  async findSuccessors(context: StepContext, primaryId: string, replicaIds: readonly string[], allowed: FailoverAllowances): Promise<{ successorId: string } & Reported> {
     const open = await this.clusters.open(context);
     const credentials = await this.clusters.credentials(context);
-    const answering = await successorsOf(open, await this.watches.kept(open.cluster.id), { primaryId, replicaIds, allowed, enough: 'all' }, credentials);
-    return { successorId: memberOf(open.cluster, (await mostAdvanced(open, answering, credentials)).name).id };
+    const readings = await this.watches.kept(open.cluster.id);
+    const { successor, candidates } = await recordingRefusal(this.clusters, context, { readings }, () => chooseSuccessor(open, readings, { primaryId, replicaIds, allowed }, credentials));
+    return { successorId: memberOf(open.cluster, successor.name).id, findings: { candidates } };
   }
 
-  async promoteSuccessor(context: StepContext, successorId: string, otherIds: readonly string[], allowed: FailoverAllowances): Promise<{ nodeId: string }> {
+  async promoteSuccessor(context: StepContext, successorId: string, otherIds: readonly string[], allowed: FailoverAllowances): Promise<{ nodeId: string } & Reported> {
     const open = await this.clusters.open(context);
     const credentials = await this.clusters.credentials(context);
     // Only one that is gone for good can be replaced: it may have been promoted, and its answer was lost.
     const isReplaced = (await nodesInReach(open, [successorId])).length === 0 && (await isGone(open.provider, successorId));
-    const others = isReplaced ? await successorsOf(open, await this.watches.kept(open.cluster.id), { primaryId: successorId, replicaIds: otherIds, allowed, enough: 'all' }, credentials) : [];
-    const successor = isReplaced ? await mostAdvanced(open, others, credentials) : await engineNode(open, successorId);
+    const other = isReplaced ? await chooseSuccessor(open, await this.watches.kept(open.cluster.id), { primaryId: successorId, replicaIds: otherIds, allowed }, credentials) : undefined;
+    const successor = other?.successor ?? (await engineNode(open, successorId));
     await successor.machine.assertFencingToken();
     await open.engine.promote(successor, credentials);
     // Of all that are left: commits wait until one of them follows.
     const names = [successorId, ...otherIds].filter((id) => !isReplaced || id !== successorId).map((id) => memberOf(open.cluster, id).name);
     await open.engine.setSyncPolicy(successor, syncPolicyOf(open.cluster, names), credentials);
-    return { nodeId: memberOf(open.cluster, successor.name).id };
+    return { nodeId: memberOf(open.cluster, successor.name).id, ...(other && { findings: { candidates: [{ nodeId: successorId, verdict: 'machine-silent' }, ...other.candidates] } }) };
   }
 
   async attachFollowers(context: StepContext, primaryId: string, replicaIds: readonly string[]): Promise<{ leftOut: readonly string[] }> {
@@ -185,13 +191,37 @@ const freeDisks = async (open: OpenCluster, credentials: EngineCredentials): Pro
   }
 };
 
-const endServer = async (open: OpenCluster, nodeId: string, allowed: FailoverAllowances, credentials: EngineCredentials): Promise<void> => {
-  if (await isGone(open.provider, nodeId)) return;
+const endServer = async (open: OpenCluster, nodeId: string, allowed: FailoverAllowances, credentials: EngineCredentials): Promise<FencingMethod> => {
+  if (await isGone(open.provider, nodeId)) return 'machine-gone';
   const [inReach] = allowed.primaryIsOff ? await nodesInReach(open, [nodeId]) : [await engineNode(open, nodeId)];
-  if (inReach === undefined) return;
+  if (inReach === undefined) return 'declared-off';
   // It may have gone on since it was looked at: a machine was paused, a disk was slow.
   if (await serves(open, inReach, allowed, credentials)) throw primaryServes(inReach.name);
   await open.engine.halt(inReach);
+  return 'server-stopped';
+};
+
+/** No replica may take over. */
+class NoSuccessor extends ConditionNotMet {
+  constructor(
+    { code, message, node, final }: ConditionNotMet,
+    readonly candidates: readonly FailoverCandidate[],
+  ) {
+    super(code, message, node, final);
+  }
+}
+
+/** A step that fails has no result, so its findings become a fact of their own. */
+const recordingRefusal = async <T>({ ledger }: ClusterAccess, context: StepContext, known: FailoverFindings, check: () => Promise<T>): Promise<T> => {
+  try {
+    return await check();
+  } catch (error) {
+    if (error instanceof ConditionNotMet && error.final) {
+      const findings = { ...known, ...(error instanceof NoSuccessor && { candidates: error.candidates }) };
+      await ledger.record(context, [{ type: 'FailoverRefused', data: { clusterId: context.clusterId, code: error.code, findings } }]);
+    }
+    throw error;
+  }
 };
 
 interface Answering {
@@ -216,7 +246,7 @@ interface Search {
 }
 
 /** Answers those that answer, and had not stopped to follow before. Throws where there are none, or where the last commits may be on none of them. */
-const successorsOf = async (open: OpenCluster, readings: readonly NodeReading[], { primaryId, replicaIds, allowed, enough }: Search, credentials: EngineCredentials): Promise<readonly Answering[]> => {
+const successorsOf = async (open: OpenCluster, readings: readonly NodeReading[], { primaryId, replicaIds, allowed, enough }: Search, credentials: EngineCredentials): Promise<{ fit: readonly Answering[]; candidates: readonly FailoverCandidate[] }> => {
   const behind = allowed.dataLoss ? [] : replicasBehind(open.cluster, readings);
   const deadline = performance.now() + SLOW_ANSWER_MS;
   for (;;) {
@@ -224,13 +254,38 @@ const successorsOf = async (open: OpenCluster, readings: readonly NodeReading[],
     const answering = seen.filter(isAnswering);
     const fit = answering.filter(({ node, health }) => health.role === 'primary' || !behind.includes(memberOf(open.cluster, node.name).id));
     const silentIds = replicaIds.filter((id) => !answering.some(({ node }) => node.machine.id === id));
-    const problem = whyNoSuccessor(open, primaryId, { answering: answering.length, fit: fit.length, silent: silentIds.map((id) => memberOf(open.cluster, id).name) }, allowed);
+    const problem = whyNoSuccessor(open, primaryId, { answering: answering.length, fit: fit.length, silent: silentIds.map((id) => memberOf(open.cluster, id).name) }, allowed) ?? unconfirmedLoss(open, readings, fit, allowed);
     const isDown = (id: string): boolean => seen.some(({ node, health }) => node.machine.id === id && !health.reachable && health.because === 'down');
     const isOver = (problem === undefined && enough === 'one') || performance.now() >= deadline || (await areGone(open, silentIds.filter((id) => !isDown(id))));
-    if (isOver && problem !== undefined) throw problem;
-    if (isOver) return fit;
+    const candidates = replicaIds.map((id) => candidateOf(id, seen.find(({ node }) => node.machine.id === id)?.health, behind));
+    if (isOver && problem !== undefined) throw new NoSuccessor(problem, candidates);
+    if (isOver) return { fit, candidates };
     await Context.current().sleep(SLOW_ANSWER_INTERVAL_MS);
   }
+};
+
+/** @param health undefined where the machine does not answer */
+const candidateOf = (nodeId: string, health: NodeHealth | undefined, behind: readonly string[]): FailoverCandidate => {
+  if (health?.reachable !== true) return { nodeId, verdict: health === undefined ? 'machine-silent' : 'server-silent' };
+  const { role, position, logBytes } = health;
+  const verdict = role === 'primary' ? 'already-primary' : behind.includes(nodeId) ? 'stopped-following' : 'answers';
+  return { nodeId, verdict, position: presentable(position), ...(logBytes === undefined ? {} : { logBytes }) };
+};
+
+const chooseSuccessor = async (open: OpenCluster, readings: readonly NodeReading[], search: Omit<Search, 'enough'>, credentials: EngineCredentials): Promise<{ successor: EngineNode; candidates: readonly FailoverCandidate[] }> => {
+  const { fit, candidates } = await successorsOf(open, readings, { ...search, enough: 'all' }, credentials);
+  const successor = await mostAdvanced(open, fit, credentials);
+  if (candidates.some(({ verdict }) => verdict === 'already-primary')) return { successor, candidates };
+  return { successor, candidates: candidates.map((found) => (found.verdict === 'answers' ? { ...found, verdict: found.nodeId === successor.machine.id ? 'most-advanced' : 'not-ahead' } : found)) };
+};
+
+/** The owner of a synchronous cluster expects no loss. While no replica confirmed commits, the watcher's limit therefore applies to people, too. */
+const unconfirmedLoss = ({ cluster }: OpenCluster, readings: readonly NodeReading[], fit: readonly Answering[], { dataLoss }: FailoverAllowances): ConditionNotMet | undefined => {
+  if (dataLoss || cluster.replication !== 'sync' || fit.some(({ health }) => health.role === 'primary')) return undefined;
+  const primary = primaryOf(cluster);
+  const writtenBytes = Number(readings.find(({ nodeId }) => nodeId === primary?.id)?.logBytes);
+  const why = whyLossNeedsConsent(cluster, writtenBytes - Math.max(...fit.map(({ health }) => Number(health.logBytes))));
+  return why === undefined ? undefined : new ConditionNotMet('data-at-risk', why, primary?.name, true);
 };
 
 const areGone = async ({ provider }: OpenCluster, nodeIds: readonly string[]): Promise<boolean> => {

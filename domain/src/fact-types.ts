@@ -20,6 +20,7 @@ const TYPES: Readonly<Record<FactType, true>> = {
   ...{ OperationStuck: true, OperatorAnswered: true, OperationInterrupted: true, FencingTokenRaised: true, OperationResumed: true, RunnerChanged: true },
   ...{ HostRegistered: true, HostKeyPinned: true, HostChecked: true, HostAssigned: true, HostFreed: true, HostRemoved: true },
   ...{ UnknownMachineFound: true, MachineKept: true, MachineReleased: true },
+  ...{ FailoverRefused: true, InspectionStarted: true, InspectionEnded: true },
   ...{ NodeUnhealthy: true, NodeHealthy: true },
   ...{ TokenCreated: true, TokenRevoked: true },
 };

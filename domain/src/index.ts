@@ -31,6 +31,7 @@ export * from './cluster/record.decide.js';
 export * from './cluster/settings.decide.js';
 export * from './cluster/maintenance.decide.js';
 export * from './health/cluster-health.js';
+export * from './health/failover-findings.js';
 export * from './health/node-health.js';
 export * from './host/host-check.rules.js';
 export * from './host/host.events.js';

@@ -4,7 +4,7 @@ import { PostgresEventStore } from '@holdfast/infra/event-store-postgres';
 import { AnswerSigner } from '@holdfast/infra/temporal';
 import { startEventStoreServer, type EventStoreServer } from '../support/event-store-server.js';
 import { Scene, THIRD } from './activities.harness.js';
-import { serving, type Call } from './activities.stages.js';
+import { serving, withKeptData, type Call } from './activities.stages.js';
 
 const { privateKey } = generateKeyPairSync('ed25519');
 const keys = { signer: new AnswerSigner(privateKey), publicKey: createPublicKey(privateKey) };
@@ -37,6 +37,14 @@ describe('who may connect', () => {
     // As recorded: everybody.
     await scene.run((a, c) => a.enforceAllowlist(c));
     expect([scene.world.clients, scene.world.firewalls.size]).toEqual([[], 0]);
+  });
+  it('holds for the port of an inspection, which does not start on a node that missed the rules', async () => {
+    const scene = new Scene(store, keys);
+    await withKeptData(scene);
+    await scene.run(asked);
+    expect([1, 2].map((at) => scene.world.guardedPorts.get(scene.id(at)))).toEqual([[5432], [5432, 5452]]);
+    await scene.write([{ type: 'AllowlistEnforced', data: { clusterId: scene.clusterId, missing: [scene.id(2)] } }]);
+    expect(await scene.failureOf((a, c, id) => a.startInspection(c, id(2)))).toMatchObject({ type: 'cannot-inspect', nonRetryable: true });
   });
   it('is told to a node that was away once it is back', async () => {
     const scene = new Scene(store, keys);

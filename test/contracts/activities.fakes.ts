@@ -67,6 +67,7 @@ export class FakeWorld {
   /** Whom the endpoint serves; everybody where it is empty. */
   clients: readonly string[] = [];
   /** Who may connect to machines, by machine. */
+  readonly guardedPorts = new Map<string, readonly number[]>();
   readonly firewalls = new Map<string, readonly string[]>();
   /** Machines that have the endpoint's program. */
   readonly endpointPrograms = new Set<string>();
@@ -151,7 +152,10 @@ const machineOf = (world: FakeWorld, id: string): Machine => {
     if (world.lost.get(id) === 'machine') throw new MachineUnreachable(`Machine ${id} cannot be reached.`);
   };
   const firewall: Firewall = {
-    restrict: async (_, allowed) => void world.firewalls.set(id, allowed),
+    restrict: async (ports, allowed) => {
+      world.guardedPorts.set(id, ports);
+      world.firewalls.set(id, allowed);
+    },
     open: async () => void world.firewalls.delete(id),
     admitHoldfast: async () => undefined,
     sourcesTowards: async () => [machine.address.replace('127.1.', '127.2.')],
@@ -310,6 +314,8 @@ export const fakeEngine = (world: FakeWorld): ReplicatedEngine => {
     stopCleanly: stop,
     hasMore: async () => false,
     halt: stop,
+    startInspection: ({ node }) => call(`inspect ${node.name}`).then(() => ({})),
+    endInspection: (node) => call(`end inspection of ${node.name}`),
     waitForPosition: async (node) => call(`wait ${node.name}`),
     start,
     promote: async (node) => {
@@ -338,6 +344,7 @@ const healthOf = (world: FakeWorld, node: EngineNode): NodeHealth => {
     reachable: true,
     role: server.role,
     position: '0/42',
+    logBytes: 0x42,
     streaming: server.upstream !== undefined && world.servers.get(server.upstream)?.state === 'running',
     replayLagBytes: 0,
     replicas: server.role === 'primary' ? followers.map(([name]) => ({ name, streaming: true, synchronous: server.sync.includes(name), replayLagBytes: world.lagBytes })) : [],

@@ -78,7 +78,7 @@ describe('a primary on a machine with a packet filter', () => {
     }
     leases.grantedMsAgo = 2_000;
     await scene.run((a, c, id) => a.preflightFailover(c, id(1), [id(2), id(3)], ALLOWED));
-    await scene.run((a, c, id) => a.haltPrimary(c, id(1), ALLOWED));
+    expect(await scene.run((a, c, id) => a.haltPrimary(c, id(1), ALLOWED))).toEqual({ findings: { fencing: 'lease-expired' } });
     expect(leases.grantedTo).toBeUndefined();
     // Undone: it gets leases again, whether its machine answers or not.
     await scene.run((a, c, id) => a.unhaltPrimary(c, id(1)));

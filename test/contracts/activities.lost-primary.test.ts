@@ -211,19 +211,19 @@ describe('a failover', () => {
     scene.world.lost.set(scene.id(2), 'machine');
     const found = scene.run((a, c, id) => a.findSuccessors(c, id(1), [id(2), id(3)], ALLOWED));
     setTimeout(() => scene.world.lost.clear(), 2_000);
-    expect(await found).toEqual({ successorId: scene.id(2) });
+    expect(await found).toMatchObject({ successorId: scene.id(2) });
   });
   it('never chooses a replica that had stopped to follow before, unless somebody accepts the loss', async () => {
     const scene = await lost();
     const reading = (at: number, condition: NodeCondition, since: string): NodeReading => ({ nodeId: scene.id(at), condition, evidence: '', since });
     scene.readings = [reading(1, 'unreachable', '2027-01-02T00:00:00Z'), reading(2, 'replication-broken', '2027-01-01T00:00:00Z'), reading(3, 'replication-broken', '2027-01-02T00:00:00Z')];
     const find = (dataLoss: boolean): Call => (a, c, id) => a.findSuccessors(c, id(1), [id(2), id(3)], { ...ALLOWED, dataLoss });
-    expect(await scene.run(find(false))).toEqual({ successorId: scene.id(3) });
+    expect(await scene.run(find(false))).toMatchObject({ successorId: scene.id(3) });
     scene.world.machines.delete(scene.id(3));
     expect(await scene.failureOf(find(false))).toMatchObject({ type: 'data-at-risk', message: expect.stringContaining('had stopped to follow before') });
-    expect(await scene.run(find(true))).toEqual({ successorId: scene.id(2) });
+    expect(await scene.run(find(true))).toMatchObject({ successorId: scene.id(2) });
   });
-  it('of a synchronous cluster promises what it can: while no replica confirmed commits, one that answers is enough', async () => {
+  it('of a synchronous cluster promises what it can: while no replica confirmed commits, a loss that is unknown or above the limit must be accepted', async () => {
     const scene = new Scene(store, keys);
     await syncServing(scene);
     const policies = async (): Promise<unknown[]> => (await scene.facts()).flatMap(({ type, data }) => (type === 'SyncPolicyChanged' && 'required' in data ? [data.required] : []));
@@ -234,7 +234,15 @@ describe('a failover', () => {
     scene.world.server(FIRST.name).state = 'stopped';
     scene.world.machines.delete(scene.id(3));
     const find: Call = (a, c, id) => a.findSuccessors(c, id(1), [id(2), id(3)], ALLOWED);
-    expect(await scene.run(find)).toEqual({ successorId: scene.id(2) });
+    const refused = { type: 'data-at-risk', nonRetryable: true, message: expect.stringContaining('--allow-data-loss') };
+    expect(await scene.failureOf((a, c, id) => a.preflightFailover(c, id(1), [id(2), id(3)], ALLOWED))).toMatchObject(refused);
+    expect((await scene.facts()).at(-1)).toMatchObject({ type: 'FailoverRefused', data: { findings: { candidates: [{ verdict: 'answers' }, { verdict: 'machine-silent' }] } } });
+    expect(await scene.run((a, c, id) => a.findSuccessors(c, id(1), [id(2), id(3)], { ...ALLOWED, dataLoss: true }))).toMatchObject({ successorId: scene.id(2) });
+    const aheadBy = (bytes: number): NodeReading[] => [{ nodeId: scene.id(1), condition: 'unreachable', evidence: '', since: '2027-01-01T00:00:00Z', logBytes: 0x42 + bytes }];
+    scene.readings = aheadBy(16 * 1024 ** 2 + 1);
+    expect(await scene.failureOf(find)).toMatchObject(refused);
+    scene.readings = aheadBy(16 * 1024 ** 2);
+    expect(await scene.run(find)).toMatchObject({ successorId: scene.id(2) });
     scene.world.server(FIRST.name).state = 'running';
     scene.world.server(SECOND.name).upstream = FIRST.name;
     expect(await scene.run(confirm)).toEqual({ confirming: [SECOND.name] });

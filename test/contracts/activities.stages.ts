@@ -16,6 +16,12 @@ export const primaryLost = async (scene: Scene): Promise<void> => {
   await scene.serving();
   scene.world.server(FIRST.name).state = 'stopped';
 };
+/** Data was moved aside on node 2. */
+export const withKeptData = async (scene: Scene): Promise<void> => {
+  await scene.serving();
+  const kept = { path: '/data/kept/1', contents: 'data', keptUntil: '2027-01-08T00:00:00.000Z' } as const;
+  await scene.write([{ type: 'NodeRejoined', data: { clusterId: scene.clusterId, nodeId: scene.id(2), upstreamId: scene.id(1), way: 'clone', kept } }]);
+};
 /** The machine of node 3 does not answer, and not everybody may connect. */
 export const oneAway = async (scene: Scene): Promise<void> => {
   await scene.serving();

@@ -6,7 +6,7 @@ import type { AllActivities } from '@holdfast/activities';
 import { startEventStoreServer, type EventStoreServer } from '../support/event-store-server.js';
 import { Scene } from './activities.harness.js';
 import { MODE_ACTIVITIES } from './activities.mode-stages.js';
-import { deploying, end, fenced, installed, oneAway, primaryLost, promoted, provisioned, serving, syncServing, type Call } from './activities.stages.js';
+import { deploying, end, fenced, installed, oneAway, primaryLost, promoted, provisioned, serving, syncServing, withKeptData, type Call } from './activities.stages.js';
 
 const { privateKey } = generateKeyPairSync('ed25519');
 const keys = { signer: new AnswerSigner(privateKey), publicKey: createPublicKey(privateKey) };
@@ -61,6 +61,8 @@ const ACTIVITIES: readonly (readonly [keyof AllActivities, (scene: Scene) => Pro
   ['preflightFailover', primaryLost, (a, c, id) => a.preflightFailover(c, id(1), [id(2), id(3)], ALLOWED), []],
   ['findSuccessors', primaryLost, (a, c, id) => a.findSuccessors(c, id(1), [id(2), id(3)], ALLOWED), []],
   ['haltPrimary', primaryLost, (a, c, id) => a.haltPrimary(c, id(1), ALLOWED), []],
+  ['startInspection', withKeptData, (a, c, id) => a.startInspection(c, id(2)), []],
+  ['endInspection', withKeptData, (a, c, id) => a.endInspection(c, id(2)), []],
   ['unhaltPrimary', primaryLost, (a, c, id) => a.unhaltPrimary(c, id(1)), []],
   ['promoteSuccessor', primaryLost, (a, c, id) => a.promoteSuccessor(c, id(2), [id(3)], ALLOWED), []],
   ['attachFollowers', promoted, (a, c, id) => a.attachFollowers(c, id(2), [id(3)]), []],

@@ -94,7 +94,9 @@ const describeScene = (harness: Harness, { request, brief }: Scene): void => {
         const left = model.calls.filter(({ step, undoes }) => (undoes ? statusOf(step) !== 'undone' : statusOf(step) === 'running'));
         const undoesOrAll = (calls: typeof left): string[] => calls.filter(({ undoes }) => undoes || model === whole).map(({ step, text }) => `${step}: ${text}`).sort();
         expect(undoesOrAll(world.calls)).toEqual(undoesOrAll(left));
-        expect(world.journal.map(({ type }) => type).filter((type) => type !== 'StepStarted')).toEqual(model.journal.map(({ type }) => type).filter((type) => type !== 'StepStarted'));
+        // A direct run records the beginning of its undo even where no step has one.
+        const ignored = model !== whole && undoOrder(before).length === 0 ? ['StepStarted', 'UndoStarted'] : ['StepStarted'];
+        expect(world.journal.map(({ type }) => type).filter((type) => !ignored.includes(type))).toEqual(model.journal.map(({ type }) => type).filter((type) => type !== 'StepStarted'));
         expect(world.end?.type).toBe(model.end?.type);
       }
     }

@@ -11,6 +11,8 @@ export interface EngineTraits {
   readonly serverPort: number;
   /** Where they let Holdfast in when clients have taken all connections. Whoever has a password gets in there, so it is guarded as the other. */
   readonly adminPort?: number;
+  /** Port of the read-only server on a node's kept data. Absent where the engine has no such server. */
+  readonly inspectionPort?: number;
   /** By mode: ports on which its nodes speak to each other, besides the server's. */
   readonly peerPorts?: Readonly<Partial<Record<ClusterMode, readonly number[]>>>;
   /** By mode: how an endpoint asks a server whether clients may be led to it; absent where it is enough that it listens. */

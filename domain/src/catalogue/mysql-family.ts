@@ -7,6 +7,7 @@ const TRAITS: EngineTraits = {
   family: 'mysql',
   shortName: 'my',
   serverPort: 3306,
+  inspectionPort: 3326,
   adminPort: 3316,
   endpointPorts: { readWrite: 3306, readOnly: 3307 },
   urlScheme: 'mysql',

@@ -7,6 +7,7 @@ const TRAITS: EngineTraits = {
   family: 'postgresql',
   shortName: 'pg',
   serverPort: 5432,
+  inspectionPort: 5452,
   memberChecks: checksOfReplicas(POSTGRESQL_CHECK),
   endpointPorts: { readWrite: 5432, readOnly: 5433 },
   urlScheme: 'postgresql',

@@ -1,9 +1,10 @@
 import type { ClusterMode, Replication } from '../catalogue/engine-capabilities.js';
+import type { FailoverFindings, FailoverTrigger } from '../health/failover-findings.js';
 import type { OperationPlan } from '../operation/operation-plan.js';
 import type { StepProblem } from '../operation/operation.events.js';
-import type { KeptData, LoginWithOwnPassword } from '../ports/engine.js';
+import type { LoginWithOwnPassword } from '../ports/engine.js';
 import type { MachineAddresses } from '../ports/machine.js';
-import type { ClusterPool, ClusterSettings, ClusterShape, NodeCertificate, ServerParameters } from './cluster.shape.js';
+import type { ClusterPool, ClusterSettings, ClusterShape, KeptData, NodeCertificate, ServerParameters } from './cluster.shape.js';
 import type { NodeRole } from './node-role.js';
 
 /** Everything that happens to one cluster, in stream `cluster-{id}`. The stream is also the lock: see OperationAccepted. */
@@ -53,6 +54,8 @@ export type ClusterLifeEvent =
   /** Also when the pool gets a new certificate. */
   | { type: 'PoolOpened'; data: { clusterId: string } & ClusterPool }
   | { type: 'PoolClosed'; data: { clusterId: string } }
+  /** A check of a failover did not pass. `code` is that of the step's problem. */
+  | { type: 'FailoverRefused'; data: { clusterId: string; code: string; findings: FailoverFindings } }
   /** A deployment was undone: nothing of it is left, and the name is free. */
   | { type: 'ClusterDiscarded'; data: { clusterId: string } }
   /** `left`: names of machines that could not be destroyed, since their computer is gone. Should it come back, they are stopped and removed there. */
@@ -87,6 +90,9 @@ export type ClusterNodeEvent =
   /** It was put back: clients are led to it again. */
   | { type: 'NodeUndrained'; data: NodeData }
   | { type: 'NodeRebooted'; data: NodeData }
+  /** A read-only server runs on a copy of the node's kept data. */
+  | { type: 'InspectionStarted'; data: NodeData & { port: number } }
+  | { type: 'InspectionEnded'; data: NodeData }
   | { type: 'NodeRemoved'; data: NodeData }
   | { type: 'EndpointProvisioned'; data: ProvisionedMachine & { clusterId: string; machineId: string; readWritePort: number; readOnlyPort: number } }
   /** `leasedNodeId`: the primary, where its server's answers leave its machine only during a lease from the endpoint's. See `MachineLeases`. */
@@ -137,6 +143,8 @@ export interface OperationAcceptedData {
   planHash: string;
   /** Digest of the request's body: the same Idempotency-Key with another body is refused. */
   requestHash: string;
+  /** Only of a failover that the watcher began. */
+  trigger?: FailoverTrigger;
 }
 
 /**

@@ -15,6 +15,18 @@ export interface NodeCertificate {
   readonly onlyEncrypted: boolean;
 }
 
+/** Former data of a node that became a replica again: moved aside on its machine, and removed from there after some days. */
+export interface KeptData {
+  /** Absolute path on the node's machine. */
+  readonly path: string;
+  /** `data`: a whole data directory, on which a server can be started. `log`: only the log that the new primary does not have. */
+  readonly contents: 'data' | 'log';
+  /** ISO 8601. It is removed earlier when the disk is nearly full. */
+  readonly keptUntil: string;
+  /** MySQL and MariaDB: the transactions that the primary had when the data was moved aside. */
+  readonly upstreamPosition?: string;
+}
+
 export interface ClusterNode {
   readonly id: string;
   readonly name: string;
@@ -34,6 +46,10 @@ export interface ClusterNode {
   readonly port?: number;
   /** Clients are led to others until it is put back. */
   readonly drained?: true;
+  /** The data that was last moved aside on its machine. It may have been removed since. */
+  readonly kept?: KeptData;
+  /** Port of the read-only server on its kept data, while there is one. */
+  readonly inspectionPort?: number;
   /** Absent where the server was built without TLS, and on nodes of versions before 0.2 until they get one. */
   readonly certificate?: NodeCertificate;
 }

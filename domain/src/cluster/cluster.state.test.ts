@@ -1,7 +1,7 @@
 import { createHash } from 'node:crypto';
 import type { ClusterEvent } from './cluster.events.js';
 import { ABSENT_CLUSTER, CLUSTER_FOLD, evolveCluster, findNode, foldCluster, primaryOf, replicasOf, seedsOf, servingPrimaryOf, statusWord } from './cluster.state.js';
-import { acceptedOperation, activated, CLUSTER_ID, existing, failed, node, requestedCluster, reserved, servingCluster, succeeded } from './cluster.test-support.js';
+import { acceptedOperation, activated, CLUSTER_ID, clusterFor, KEPT, existing, failed, node, requestedCluster, reserved, servingCluster, succeeded } from './cluster.test-support.js';
 
 const about = (ordinal: number) => ({ clusterId: CLUSTER_ID, nodeId: node(ordinal).nodeId });
 const statusOf = (ordinal: number, ...more: ClusterEvent[]): unknown => findNode(existing(...servingCluster(), ...more), node(ordinal).nodeId);
@@ -233,12 +233,19 @@ describe('states that the event store keeps', () => {
   ];
   it('have the shape whose number they carry: if this fails, raise CLUSTER_FOLD.shape and write down both anew', () => {
     const digest = createHash('sha256').update(JSON.stringify(histories.map(foldCluster))).digest('hex').slice(0, 16);
-    expect({ shape: CLUSTER_FOLD.shape, digest }).toEqual({ shape: 5, digest: 'd99b7bc0f3f80e11' });
+    expect({ shape: CLUSTER_FOLD.shape, digest }).toEqual({ shape: 6, digest: 'd99b7bc0f3f80e11' });
   });
   it('are made by the same rules', () => {
     const fold = (events: ClusterEvent[]): unknown => events.reduce((state, event) => CLUSTER_FOLD.evolve(state, event as never), CLUSTER_FOLD.initial);
     expect(histories.map(fold)).toEqual(histories.map(foldCluster));
   });
+});
+
+it('a node remembers its kept data, and its inspection until that ends', () => {
+  const inspected = clusterFor('end-inspection');
+  expect(existing(...inspected).nodes[1]).toMatchObject({ kept: KEPT, inspectionPort: 5452 });
+  const later = existing(...inspected, { type: 'NodeRejoined', data: { ...about(2), upstreamId: node(1).nodeId, way: 'as-is' } }, { type: 'InspectionEnded', data: about(2) });
+  expect(later).toEqual(existing(...clusterFor('inspect-node')));
 });
 
 describe('questions to the state', () => {

@@ -58,7 +58,7 @@ export const foldCluster = (events: Iterable<ClusterEvent>): Cluster => {
 /** How the event store keeps the state of a cluster's stream. A test fails when `shape` must be raised. */
 export const CLUSTER_FOLD: StateFold<Cluster> = {
   name: 'cluster',
-  shape: 5,
+  shape: 6,
   initial: ABSENT_CLUSTER,
   evolve: (cluster, fact) => evolveCluster(cluster, fact as unknown as ClusterEvent),
 };
@@ -198,7 +198,11 @@ const evolveNode = (cluster: ExistingCluster, event: ClusterNodeEvent): Existing
     case 'NodePromoted':
       return promoted(cluster, event.data);
     case 'NodeRejoined':
-      return patchNode(cluster, event.data.nodeId, { role: 'replica', status: 'active' });
+      return patchNode(cluster, event.data.nodeId, { role: 'replica', status: 'active', ...(event.data.kept && { kept: event.data.kept }) });
+    case 'InspectionStarted':
+      return patchNode(cluster, event.data.nodeId, { inspectionPort: event.data.port });
+    case 'InspectionEnded':
+      return { ...cluster, nodes: cluster.nodes.map((node) => (node.id === event.data.nodeId ? withoutInspection(node) : node)) };
     // As it was before.
     case 'NodeRebooted':
       return cluster;
@@ -237,6 +241,8 @@ const patchNode = (cluster: ExistingCluster, nodeId: string, patch: Partial<Clus
   ...cluster,
   nodes: cluster.nodes.map((node) => (node.id === nodeId ? { ...node, ...patch } : node)),
 });
+
+const withoutInspection = ({ inspectionPort: _, ...node }: ClusterNode): ClusterNode => node;
 
 const putBack = (cluster: ExistingCluster, nodeId: string): ExistingCluster => ({
   ...cluster,

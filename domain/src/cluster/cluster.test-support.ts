@@ -111,8 +111,18 @@ const BEFORE: Readonly<Record<string, ClusterEvent>> = {
   'undrain-node': { type: 'NodeDrained', data: { clusterId: CLUSTER_ID, nodeId: node(2).nodeId } },
 };
 
+export const KEPT = { path: '/data/kept/2027-01-01', contents: 'data', keptUntil: '2027-01-08T00:00:00.000Z' } as const;
+
+/** Only nodes of a cluster with one primary keep data. */
+const keptFor = (kind: string, { mode = 'primary-replica' }: Partial<DeployClusterInput>): ClusterEvent[] => {
+  if (!kind.includes('inspect') || mode !== 'primary-replica') return [];
+  const about = { clusterId: CLUSTER_ID, nodeId: node(2).nodeId };
+  const rejoined: ClusterEvent = { type: 'NodeRejoined', data: { ...about, upstreamId: node(1).nodeId, way: 'clone', kept: KEPT } };
+  return kind === 'inspect-node' ? [rejoined] : [rejoined, { type: 'InspectionStarted', data: { ...about, port: 5452 } }];
+};
+
 /** A serving cluster on which the operation can begin, about its second node where it is about one. */
-export const clusterFor = (kind: string, changes: Partial<DeployClusterInput> = {}): ClusterEvent[] => [...servingCluster(changes), ...(BEFORE[kind] === undefined ? [] : [BEFORE[kind]])];
+export const clusterFor = (kind: string, changes: Partial<DeployClusterInput> = {}): ClusterEvent[] => [...servingCluster(changes), ...keptFor(kind, changes), ...(BEFORE[kind] === undefined ? [] : [BEFORE[kind]])];
 
 /** The folded state; throws where the history makes no cluster. */
 export const existing = (...history: ClusterEvent[]): ExistingCluster => {

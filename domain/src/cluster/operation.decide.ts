@@ -1,7 +1,7 @@
 import { accept, refuse, type Decision, type Refusal } from '../kernel/decision.js';
 import type { FactMetadata, NewFact } from '../kernel/fact.js';
 import type { OperationPlan } from '../operation/operation-plan.js';
-import type { ClusterEvent, ClusterLifeEvent } from './cluster.events.js';
+import type { ClusterEvent, ClusterLifeEvent, OperationAcceptedData } from './cluster.events.js';
 import type { ClusterShape } from './cluster.shape.js';
 import { ABSENT_CLUSTER, evolveCluster, type Cluster, type ExistingCluster } from './cluster.state.js';
 import type { DeployClusterInput, Offer } from './deployment.rules.js';
@@ -51,7 +51,7 @@ export const acceptanceFacts = (
   events.map(({ type, data }, index) => ({ id: uuidFrom(ACCEPTANCE_NAMESPACE, `${operationId}#accepted#${index}`), type, schemaVersion: 1, data, meta: { ...by, correlationId: operationId } }));
 
 /** What identifies an accepted request. */
-export interface AcceptanceIds {
+export interface AcceptanceIds extends Pick<OperationAcceptedData, 'trigger'> {
   readonly operationId: string;
   readonly requestHash: string;
   readonly planHash: string;

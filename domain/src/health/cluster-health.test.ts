@@ -1,7 +1,7 @@
 import type { ClusterEvent } from '../cluster/cluster.events.js';
 import { evolveCluster, type ExistingCluster } from '../cluster/cluster.state.js';
 import { acceptedOperation, CLUSTER_ID, existing, node, servingCluster } from '../cluster/cluster.test-support.js';
-import { healthOfCluster, lostEndpoint, neededFailover, neededRepair, needsRepair, replicasBehind, whyNoFailover } from './cluster-health.js';
+import { failoverTrigger, healthOfCluster, lostEndpoint, neededFailover, neededRepair, needsRepair, replicasBehind, whyNoFailover } from './cluster-health.js';
 import type { NodeCondition, NodeReading } from './node-health.js';
 
 const SINCE = Date.parse('2027-01-01T00:00:00.000Z');
@@ -165,6 +165,10 @@ describe('automatic failover', () => {
     expect(neededFailover(unconfirmed, behind(17 * MIB), after(60_000))).toBeUndefined();
     expect(neededFailover(unconfirmed, behind(16 * MIB), after(60_000))).toEqual({});
     expect(whyNoFailover(unconfirmed, [{ ...primary, logBytes: 100 * MIB }, near, far])).toContain('how much they lack is not known');
+  });
+  it('names the rule that fired', () => {
+    const ruleFor = (found: object, of = cluster): string => failoverTrigger(of, seen('unreachable').map((reading) => ({ ...reading, isDown: false, ...found }))).rule;
+    expect([ruleFor({ isDown: true }), ruleFor({ isQuiet: true }), ruleFor({}), ruleFor({}, { ...cluster, mode: 'sharded' })]).toEqual(['server-down', 'machine-silent', 'no-answer', 'shard-primary-lost']);
   });
   it('is needed also while another operation holds the cluster, and people are told which', () => {
     const silent = seen('unreachable', 'replication-broken', 'replication-broken');

@@ -4,6 +4,7 @@ import { FAILOVER, REPAIR, statusWord, type ExistingCluster } from '../cluster/c
 import { maintenanceOf } from '../cluster/maintenance.decide.js';
 import type { NodeRole } from '../cluster/node-role.js';
 import { confirmsCommits } from '../cluster/sync-policy.js';
+import type { FailoverTrigger } from './failover-findings.js';
 import { healthOfNode, watchedNodes, type ClusterReadings, type NodeCondition, type NodeHealthNow, type NodeReading } from './node-health.js';
 
 export interface ClusterHealth {
@@ -190,6 +191,13 @@ const patienceMs = ({ provider }: ExistingCluster, { isDown, isQuiet }: NodeRead
   return isQuiet === true ? 0 : HANGING_MS;
 };
 
+/** The rule by which `neededFailover` has asked for a failover. */
+export const failoverTrigger = (cluster: ExistingCluster, readings: readonly NodeReading[]): FailoverTrigger => {
+  const silent = silentPrimary(cluster, readings);
+  if (silent === undefined) return { rule: 'shard-primary-lost', afterMs: ELECTION_MS, readings };
+  return { rule: silent.isDown === true ? 'server-down' : silent.isQuiet === true ? 'machine-silent' : 'no-answer', afterMs: patienceMs(cluster, silent), readings };
+};
+
 /** Why a person is needed for a primary that does not answer, and what they can do. Undefined where there is no such primary, or a replica takes over by itself. */
 export const whyNoFailover = (cluster: ExistingCluster, readings: readonly NodeReading[], now?: Date): string | undefined => {
   const silent = silentPrimary(cluster, readings);
@@ -211,13 +219,18 @@ export const whyNoFailover = (cluster: ExistingCluster, readings: readonly NodeR
   if (!cluster.autoFailover) return `Automatic failover is off: ${byHand}`;
   // What is not known does not keep a replica from taking over.
   const lossBytes = Math.min(...answering.map((reading) => Number(silent.logBytes) - Number(reading.logBytes)));
-  if (cluster.replication === 'sync' && !confirmsCommits(cluster) && Number.isNaN(lossBytes)) {
-    return `No replica confirmed what it wrote last, and how much they lack is not known. Bring the primary back, or accept that loss: ./holdfast clusters fail-over ${cluster.name}.`;
-  }
-  if (!confirmsCommits(cluster) && lossBytes > cluster.maxLossBytes) {
-    return `Every replica that answers lacks at least ${lossBytes} bytes of what it had written, and ${cluster.maxLossBytes} may be lost without asking. Bring the primary back, or accept that loss: ./holdfast clusters fail-over ${cluster.name}.`;
-  }
+  const tooMuch = whyLossNeedsConsent(cluster, lossBytes);
+  if (tooMuch !== undefined) return tooMuch;
   return lostEndpoint(cluster, readings) === undefined ? undefined : 'No replica can take over before the endpoint has another machine.';
+};
+
+/** Why a person must accept what a failover loses; undefined where nobody has to. @param lossBytes what the best replica lacks; NaN where that is unknown */
+export const whyLossNeedsConsent = (cluster: ExistingCluster, lossBytes: number): string | undefined => {
+  if (confirmsCommits(cluster)) return undefined;
+  const isSync = cluster.replication === 'sync';
+  const advice = `Bring the primary back, or accept that loss: ./holdfast clusters fail-over ${cluster.name}${isSync ? ' --allow-data-loss' : ''}.`;
+  if (isSync && Number.isNaN(lossBytes)) return `No replica confirmed what the primary wrote last, and how much they lack is not known. ${advice}`;
+  return lossBytes > cluster.maxLossBytes ? `Every replica that answers lacks at least ${lossBytes} bytes of what the primary had written, and ${cluster.maxLossBytes} may be lost without asking. ${advice}` : undefined;
 };
 
 /** The watcher cancels it where that is safe: see `answerThatMakesWay` in the worker. */

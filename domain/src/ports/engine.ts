@@ -1,4 +1,4 @@
-import type { ServerParameters } from '../cluster/cluster.shape.js';
+import type { KeptData, ServerParameters } from '../cluster/cluster.shape.js';
 import type { Identity } from './certificate-issuer.js';
 import type { Machine } from './machine.js';
 
@@ -159,14 +159,13 @@ export class WorkerStopping extends Error {
   }
 }
 
-/** Former data of a node that became a replica again: moved aside on its machine, and removed from there after some days. */
-export interface KeptData {
-  /** Absolute path on the node's machine. */
-  readonly path: string;
-  /** `data`: a whole data directory, on which a server can be started. `log`: only the log that the new primary does not have. */
-  readonly contents: 'data' | 'log';
-  /** ISO 8601. It is removed earlier when the disk is nearly full. */
-  readonly keptUntil: string;
+/** A read-only server on a copy of kept data, beside the node's own server. */
+export interface Inspection {
+  readonly node: EngineNode;
+  readonly kept: KeptData;
+  readonly port: number;
+  readonly credentials: EngineCredentials;
+  readonly signal: AbortSignal;
 }
 
 /** How a former primary became a replica: see `ReplicatedEngine.rejoinAsReplica`. */
@@ -279,6 +278,13 @@ export interface ReplicatedEngine {
   reopenPrimary?(node: EngineNode, replicas: readonly EngineNode[], credentials: EngineCredentials, options: ReopenOptions): Promise<Reopened>;
   /** Only where servers keep their log for days (MySQL, MariaDB): removes from the node the log that each of the others has applied. */
   dropLog?(node: EngineNode, others: readonly EngineNode[], credentials: EngineCredentials): Promise<void>;
+  /**
+   * Replaces any earlier inspection of the node. The server replicates with nobody, and admits only the application, the administrator and Holdfast,
+   * with their current passwords. Returns a sentence about the lost statements where the engine logs them.
+   */
+  startInspection?(inspection: Inspection): Promise<{ readonly statements?: string }>;
+  /** Removes the server and its copy. The kept data stays. */
+  endInspection?(node: EngineNode): Promise<void>;
   /** Makes a replica the primary; answers when it accepts writes. Nothing to do when it is one. */
   promote(node: EngineNode, credentials: EngineCredentials): Promise<void>;
   /**

@@ -1,6 +1,6 @@
 import { randomUUID } from 'node:crypto';
 import { deterministicUuid } from '@holdfast/activities';
-import { acceptanceFacts, CLUSTER_FOLD, clusterStream, decideOperation, decideSettings, healthOfCluster, healthStream, lostEndpoint, maintenanceOf, neededFailover, neededRepair, needsCertificates, operationIdOf, statusWord, VersionConflict, type Clock, type ClusterEvent, type EventStore, type ExistingCluster, type HealthEvent, type NodeReading, type OperationRequest, type RecordedFact } from '@holdfast/domain';
+import { acceptanceFacts, CLUSTER_FOLD, clusterStream, decideOperation, decideSettings, failoverTrigger, healthOfCluster, healthStream, lostEndpoint, maintenanceOf, neededFailover, neededRepair, needsCertificates, operationIdOf, statusWord, VersionConflict, type Clock, type ClusterEvent, type EventStore, type ExistingCluster, type FailoverTrigger, type HealthEvent, type NodeReading, type OperationRequest, type RecordedFact } from '@holdfast/domain';
 import { digestOf } from '@holdfast/infra/digest';
 import type { SignedAnswer } from '@holdfast/workflows/contracts';
 import { failOverCluster, operationNamed, planOperation, renewCertificates, repairCluster, replaceEndpoint } from '@holdfast/workflows/operations';
@@ -63,7 +63,8 @@ export class Remedies {
     if (remedy.kind === failOverCluster.name && cluster.mode !== 'sharded' && (await this.failoversWithinHour(cluster, now)) >= cluster.failoversPerHour) return this.leaveToPeople(cluster, evidence);
     // Not waited for: Temporal may be away, and the nodes are to be looked at meanwhile.
     if (cluster.busyWith !== undefined) return this.aside(this.takeOver(clusterId, cluster, cluster.busyWith, remedy.kind, evidence));
-    if (!(await this.accept(clusterId, { kind: remedy.kind, input }, evidence))) return;
+    const trigger = remedy.kind === failOverCluster.name ? failoverTrigger(cluster, readings) : undefined;
+    if (!(await this.accept(clusterId, { kind: remedy.kind, input }, evidence, trigger))) return;
     remedy.begun(now);
     this.parts.logger.info({ clusterId, evidence, operation: remedy.kind }, 'A cluster needs an operation; it begins.');
   }
@@ -137,7 +138,7 @@ export class Remedies {
     if (switchedOff !== undefined) this.parts.logger.warn({ clusterId, evidence }, 'A cluster has failed over too often; automatic failover is off until somebody switches it on.');
   }
 
-  private async accept(clusterId: string, { kind, input }: OperationRequest, reason: string): Promise<boolean> {
+  private async accept(clusterId: string, { kind, input }: OperationRequest, reason: string, trigger?: FailoverTrigger): Promise<boolean> {
     const accepted = await this.append(clusterId, (cluster) => {
       // It is the watcher's decision, as it would be a person's.
       const request = { kind, input: operationNamed(kind).confirm ? { ...input, confirm: cluster.name } : input };
@@ -145,7 +146,7 @@ export class Remedies {
       const planned = planOperation(cluster, request, context);
       if (!planned.planned) return undefined;
       const operationId = operationIdOf(kind, cluster.name, randomUUID());
-      const decision = decideOperation(cluster, request, context, planned.plan, { operationId, requestHash: digestOf(request), planHash: digestOf(planned.plan) });
+      const decision = decideOperation(cluster, request, context, planned.plan, { operationId, requestHash: digestOf(request), planHash: digestOf(planned.plan), ...(trigger && { trigger }) });
       return decision.accepted ? { events: decision.events, reason, operationId } : undefined;
     });
     if (accepted !== undefined) this.aside(this.start(clusterId, accepted));

@@ -1,5 +1,10 @@
-import type { Configured, LoginWithOwnPassword, NodeCertificate, NodeSettings, ServerParameters } from '@holdfast/domain';
+import type { Configured, FailoverFindings, LoginWithOwnPassword, NodeCertificate, NodeSettings, ServerParameters } from '@holdfast/domain';
 import type { StepContext } from './activity-context.js';
+
+/** A step returns this as its result, and the failover report reads it from the journal. */
+export interface Reported {
+  readonly findings?: FailoverFindings;
+}
 
 /** What a person has said about a primary that is lost. */
 export interface FailoverAllowances {
@@ -64,15 +69,19 @@ export interface EngineActivities {
    * Throws `primary-serves` where the primary answers as one, `no-replica-answers`, `machine-unreachable` where its machine cannot be asked and
    * nobody says that it is off, and `data-at-risk` where a synchronous commit may be on none of the replicas that answer.
    */
-  preflightFailover(context: StepContext, primaryId: string, replicaIds: readonly string[], allowed: FailoverAllowances): Promise<void>;
+  preflightFailover(context: StepContext, primaryId: string, replicaIds: readonly string[], allowed: FailoverAllowances): Promise<Reported>;
   /** Answers the replica that has the most; throws as preflightFailover does. */
-  findSuccessors(context: StepContext, primaryId: string, replicaIds: readonly string[], allowed: FailoverAllowances): Promise<{ successorId: string }>;
+  findSuccessors(context: StepContext, primaryId: string, replicaIds: readonly string[], allowed: FailoverAllowances): Promise<{ successorId: string } & Reported>;
   /** Ends the server of a primary that does not serve, so that it cannot come back as a second one. */
-  haltPrimary(context: StepContext, nodeId: string, allowed: FailoverAllowances): Promise<void>;
+  haltPrimary(context: StepContext, nodeId: string, allowed: FailoverAllowances): Promise<Reported>;
+  /** Starts a read-only server on a new copy of the node's kept data. The notice says how to connect. */
+  startInspection(context: StepContext, nodeId: string): Promise<{ notice: string }>;
+  /** Removes that server and its copy. */
+  endInspection(context: StepContext, nodeId: string): Promise<void>;
   /** Starts a server that haltPrimary has ended, where its machine answers. */
   unhaltPrimary(context: StepContext, nodeId: string): Promise<void>;
   /** Makes this replica the primary, and no other one unless its machine is gone. Its commits wait for one of the others. Answers who it is. */
-  promoteSuccessor(context: StepContext, successorId: string, otherIds: readonly string[], allowed: FailoverAllowances): Promise<{ nodeId: string }>;
+  promoteSuccessor(context: StepContext, successorId: string, otherIds: readonly string[], allowed: FailoverAllowances): Promise<{ nodeId: string } & Reported>;
   /** Lets the replicas follow the primary. Those that do not answer are left out. */
   attachFollowers(context: StepContext, primaryId: string, replicaIds: readonly string[]): Promise<{ leftOut: readonly string[] }>;
   /**

@@ -40,6 +40,8 @@ export const ENGINE_TIMEOUTS: TimeoutsOf<EngineActivities> = {
   haltPrimary: '2m',
   confirmByFollowers: '1m',
   promoteSuccessor: '5m',
+  startInspection: '12h',
+  endInspection: '5m',
   unhaltPrimary: '5m',
   attachFollowers: '2m',
   startPrimaryAgain: '7d',

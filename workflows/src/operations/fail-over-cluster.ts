@@ -1,4 +1,4 @@
-import { confirmsCommits, replicasOf, servingPrimaryOf, shardPrimariesOf, type ClusterNode } from '@holdfast/domain';
+import { confirmsCommits, replicasOf, servingPrimaryOf, shardPrimariesOf, traitsOf, type ClusterNode } from '@holdfast/domain';
 import { NOBODY } from '../contracts/activity-context.js';
 import { operation, type InputOf, type RunbookGiven, type RunbookSummary } from '../lib/operation.js';
 import { conflict, invalid, namesOf, notFound } from '../lib/plan-operation.js';
@@ -6,7 +6,7 @@ import { ONLY_READS } from './common-steps.js';
 
 const INPUT = {
   primaryIsOff: { type: 'flag', description: 'The machine of the primary is switched off, or cut off from every client. Needed where it cannot be reached.' },
-  allowDataLoss: { type: 'flag', description: 'Go on although the replicas that answer may lack acknowledged writes: they had stopped to follow before, or one that is silent has the last commits.' },
+  allowDataLoss: { type: 'flag', description: 'Go on although the replicas that answer may lack acknowledged writes: they had stopped to follow before, none confirmed the commits of a synchronous cluster, or one that is silent has the last commits.' },
   shard: { type: 'number', description: 'Sharded cluster: number of the shard whose primary is lost.' },
 } as const;
 
@@ -65,7 +65,7 @@ const replacePrimary = ({ cluster, input, step, forwardStep }: RunbookGiven<Inpu
     writes: 'none',
     do: async ({ endpoint, engine }) => {
       await endpoint.routeEndpoint({ writesTo: NOBODY });
-      await engine.haltPrimary(old.id, allowed);
+      return engine.haltPrimary(old.id, allowed);
     },
     undo: {
       title: `Start ${old.name} again where its machine answers, and lead clients to it.`,
@@ -133,9 +133,12 @@ const replacePrimary = ({ cluster, input, step, forwardStep }: RunbookGiven<Inpu
     nodesTouched: [old, ...replicas],
     writes: 'none',
     dataAtRisk:
-      confirmsCommits(cluster) && !allowed.dataLoss
+      // Valkey and Redis acknowledge a write before a replica has it.
+      confirmsCommits(cluster) && !allowed.dataLoss && traitsOf(cluster.engine).family !== 'redis'
         ? 'No acknowledged write: one replica that answers has each of them.'
-        : `Writes that ${old.name} acknowledged and had not sent when it stopped: less than a second of them while replication worked. What only ${old.name} has is kept on its machine when it comes back.`,
+        : cluster.unconfirmed === true
+          ? `Every write that ${old.name} has not sent: no replica confirmed its commits. What only ${old.name} has is kept on its machine when it comes back.`
+          : `Writes that ${old.name} acknowledged and had not sent when it stopped: less than a second of them while replication worked. What only ${old.name} has is kept on its machine when it comes back.`,
     warnings: [`The cluster has one replica less. When the machine of ${old.name} answers, a repair makes it a replica; where it is gone for good, remove it and add a node.`],
     undo: `Promote ${old.name} again, once it is back as a replica.`,
   };

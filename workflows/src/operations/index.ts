@@ -5,7 +5,9 @@ import { deployCluster } from './deploy-cluster.js';
 import { disablePool } from './disable-pool.js';
 import { drainNode } from './drain-node.js';
 import { enablePool } from './enable-pool.js';
+import { endInspection } from './end-inspection.js';
 import { failOverCluster } from './fail-over-cluster.js';
+import { inspectNode } from './inspect-node.js';
 import { promoteNode } from './promote-node.js';
 import { rebootNode } from './reboot-node.js';
 import { removeNode } from './remove-node.js';
@@ -33,7 +35,7 @@ export type { Field, Operation, StepTools } from '../lib/operation.js';
 
 /** Every operation. A new one is a file in this folder, a line here, and a page in `docs/operations`. */
 export const OPERATIONS: readonly Operation[] = [
-  ...[deployCluster, addNode, promoteNode, removeNode, drainNode, undrainNode, rebootNode],
+  ...[deployCluster, addNode, promoteNode, removeNode, drainNode, undrainNode, rebootNode, inspectNode, endInspection],
   ...[enablePool, disablePool],
   ...[failOverCluster, repairCluster, replaceEndpoint, configureCluster, restrictAccess, renewCertificates, stopCluster, startCluster, deleteCluster],
 ];

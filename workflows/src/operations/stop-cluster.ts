@@ -1,6 +1,6 @@
 import type { ClusterNode } from '@holdfast/domain';
 import { operation, type RunbookGiven, type StepUndo } from '../lib/operation.js';
-import { namesOf } from '../lib/plan-operation.js';
+import { conflict, namesOf } from '../lib/plan-operation.js';
 import { closeEndpoint, stopNodes } from './common-steps.js';
 
 /**
@@ -16,6 +16,10 @@ export const stopCluster = operation({
   examples: ['shop', 'shop --plan-only', 'shop --confirm shop --wait --reason "no tests at the weekend"'],
   confirm: true,
   input: {},
+  refuse: ({ cluster }) => {
+    const name = cluster.nodes.find(({ inspectionPort }) => inspectionPort !== undefined)?.name;
+    return name === undefined ? undefined : conflict('inspection-runs', `The read-only server on ${name} would go on running. First run ./holdfast nodes end-inspection ${name}`);
+  },
   runbook: (given) => {
     const { cluster, forwardStep } = given;
     const { name, nodes, mode } = cluster;

@@ -26,7 +26,7 @@ export const serverIdOf = (name: string): number => createHash('sha256').update(
 /** Half of the memory, as the rest goes to connections and the system (https://mariadb.com/kb/en/innodb-buffer-pool/ gives up to 80 % to a dedicated server). */
 const bufferPoolBytes = (memoryBytes: number): number => Math.max(Math.floor(memoryBytes / 2 / MIB), 16) * MIB;
 
-const lines = (settings: readonly Setting[]): string => settings.map((setting) => `${setting.join('=')}\n`).join('');
+export const lines = (settings: readonly Setting[]): string => settings.map((setting) => `${setting.join('=')}\n`).join('');
 
 /** What every server is told, whatever its part. */
 export const renderServer = (dialect: Dialect, { address, port, memoryBytes, paths, encrypts = false }: ServerSource): string =>

@@ -28,10 +28,10 @@ const mark = ({ machine }: EngineNode, state: Unfinished): Promise<void> => mach
  *
  * @param isPrecious the data may exist nowhere else, so they are kept for some days: all of them, or only the server's log where the disk has no room for both
  */
-export const condemnData = async (node: EngineNode, upstream: EngineNode, isPrecious: boolean): Promise<void> => {
+export const condemnData = async (node: EngineNode, upstream: EngineNode, isPrecious: boolean, upstreamPosition?: string): Promise<void> => {
   if (!isPrecious) return mark(node, {});
   const hasRoom = await hasRoomBesideKept(node.machine, await copyBytes(upstream));
-  await mark(node, { kept: await planToKeep(node.machine, hasRoom ? 'data' : 'log') });
+  await mark(node, { kept: { ...(await planToKeep(node.machine, hasRoom ? 'data' : 'log')), ...(upstreamPosition === undefined ? {} : { upstreamPosition }) } });
 };
 
 /**

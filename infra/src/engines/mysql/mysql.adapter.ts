@@ -1,7 +1,9 @@
-import type { Configured, CopyProgress, EngineCredentials, EngineNode, LogPosition, NodeHealth, NodeProbe, NodeSettings, OwnHealth, Rejoined, ReplicatedEngine, ServerAddress, ServerIdentity, SyncPolicy } from '@holdfast/domain';
+import type { Configured, CopyProgress, EngineCredentials, EngineNode, Inspection, LogPosition, NodeHealth, NodeProbe, NodeSettings, OwnHealth, Rejoined, ReplicatedEngine, ServerAddress, ServerIdentity, SyncPolicy } from '@holdfast/domain';
 import { releaseReplica, reserveReplica } from './accounts.js';
 import { certify } from './certify.js';
 import type { Dialect } from './dialect.js';
+import { endInspection } from '../../engine-support/inspection.js';
+import { startInspection } from './inspection.js';
 import { configure } from './settings.js';
 import { fence, prepareSwitchover, promote, setSyncPolicy, startAsPrimary, unfence, waitForPosition } from './primary.js';
 import { cloneFrom, dropLog, followUpstream, hasMore, rejoinAsReplica, waitUntilCaughtUp } from './replica.js';
@@ -89,6 +91,14 @@ export class MysqlEngine implements ReplicatedEngine {
 
   hasMore(replica: EngineNode, other: EngineNode, credentials: EngineCredentials): Promise<boolean> {
     return hasMore(this.server.dialect, replica, other, credentials);
+  }
+
+  startInspection(inspection: Inspection): Promise<{ readonly statements?: string }> {
+    return startInspection(this.server, inspection);
+  }
+
+  endInspection(node: EngineNode): Promise<void> {
+    return endInspection(node);
   }
 
   halt(node: EngineNode): Promise<void> {

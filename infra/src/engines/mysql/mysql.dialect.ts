@@ -40,6 +40,8 @@ const settings = (memoryBytes: number): readonly Setting[] => [
   ['partial_revokes', '1'],
   ['gtid_mode', 'ON'],
   ['enforce_gtid_consistency', 'ON'],
+  // Logs the statement beside its rows, as MariaDB does by default: an inspection lists it.
+  ['binlog_rows_query_log_events', 'ON'],
   ['replica_net_timeout', '10'],
   ['plugin_load_add', 'semisync_source.so;semisync_replica.so;mysql_clone.so'],
   ['rpl_semi_sync_replica_enabled', '1'],

@@ -171,7 +171,7 @@ export const rejoinAsReplica = async (rejoin: Clone): Promise<RejoinResult> => {
     }
     const gap = await goOn(rejoin, role);
     if (gap === undefined) return wayOf(node, upstream);
-    await condemnData(node, upstream, gap.hasMore);
+    await condemnData(node, upstream, gap.hasMore, (await withSession(server.dialect, upstream, credentials.superuser, readState)).applied);
   }
   await copyAnew(rejoin, { upstream: addressOf(upstream), way: 'clone' });
   await followUpstream(server, node, upstream, credentials);

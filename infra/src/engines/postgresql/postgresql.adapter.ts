@@ -3,6 +3,7 @@ import type {
   CopyProgress,
   EngineCredentials,
   EngineNode,
+  Inspection,
   LocalTable,
   LogPosition,
   NodeHealth,
@@ -20,6 +21,8 @@ import { cloneFrom, COPY_STALL_TIMEOUT_MS } from './copy.js';
 import { FLAVOURS, type PostgresqlFlavour } from './layout.js';
 import { health, probe, tablesLostBySwitchover } from './health.js';
 import { admitPool, dismissPool } from './pool-login.js';
+import { endInspection } from '../../engine-support/inspection.js';
+import { startInspection } from './inspection.js';
 import { startAsPrimary } from './primary.js';
 import { rejoinAsReplica } from './rejoin.js';
 import { followUpstream, waitUntilCaughtUp } from './replica.js';
@@ -136,6 +139,14 @@ export class PostgresqlEngine implements ReplicatedEngine {
 
   hasMore(replica: EngineNode, other: EngineNode, credentials: EngineCredentials): Promise<boolean> {
     return hasMore(replica, other, credentials);
+  }
+
+  startInspection(inspection: Inspection): Promise<{ readonly statements?: string }> {
+    return startInspection(this.server, inspection);
+  }
+
+  endInspection(node: EngineNode): Promise<void> {
+    return endInspection(node);
   }
 
   halt(node: EngineNode): Promise<void> {

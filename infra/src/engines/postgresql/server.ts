@@ -33,7 +33,7 @@ export class Server {
 
   constructor(
     readonly flavour: Flavour,
-    private readonly clientNetworks: ClientNetworks,
+    readonly clientNetworks: ClientNetworks,
     readonly copyStallTimeoutMs: number,
   ) {}
 

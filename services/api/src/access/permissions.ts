@@ -32,6 +32,7 @@ export const PERMISSIONS = {
   'POST /v1/machines/{machine}/release': 'machine.write',
   'GET /v1/operations': 'operation.read',
   'GET /v1/operations/{operation}': 'operation.read',
+  'GET /v1/operations/{operation}/failover-report': 'operation.read',
   'POST /v1/operations/{operation}/cancel': 'operation.answer',
   'POST /v1/operations/{operation}/retry': 'operation.answer',
   'POST /v1/operations/{operation}/skip': 'operation.override',

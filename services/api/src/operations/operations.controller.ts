@@ -1,18 +1,24 @@
 import { Body, Controller, Get, Inject, Param, Post, Query } from '@nestjs/common';
 import { ApiBody, ApiTags } from '@nestjs/swagger';
-import type { OperatorVerb } from '@holdfast/domain';
+import { FAILOVER, type EventStore, type OperatorVerb } from '@holdfast/domain';
 import { z } from 'zod';
-import { READ_MODELS } from '../api-dependencies.js';
+import { EVENT_STORE, READ_MODELS } from '../api-dependencies.js';
 import { ClusterLocator } from '../clusters/cluster-locator.js';
 import { waitFor } from '../facts/wait-for-position.js';
 import { Answers } from '../http/answers.js';
 import { flag, listOf, pageFields, pageOf, reason } from '../http/queries.js';
 import { Context, type RequestContext } from '../http/request-context.js';
+import { notFound } from '../problems/problem.js';
 import type { Page, ReadModels } from '../read-models.port.js';
+import { failoverReport, type FailoverReport } from '../views/failover-report.view.js';
 import { operationState, operationView, operatorVerb, operationRow, type OperationView, type OperationRow } from '../views/operation.view.js';
 import { OperationAnswers } from './operation-answers.js';
 import { OperationReader } from './operation-history.js';
+import { reportFailover } from './report-failover.js';
 import { viewOperation } from './view-operation.js';
+
+/** How far a report looks ahead for the fact that the old primary has rejoined. */
+const REPORT_FACTS_MAX = 1_000;
 
 const listQuery = z.strictObject({
   ...pageFields,
@@ -43,6 +49,7 @@ export class OperationsController {
     @Inject(READ_MODELS) private readonly readModels: ReadModels,
     @Inject(ClusterLocator) private readonly locator: ClusterLocator,
     @Inject(OperationAnswers) private readonly answers: OperationAnswers,
+    @Inject(EVENT_STORE) private readonly store: EventStore,
   ) {}
 
   @Get()
@@ -57,6 +64,15 @@ export class OperationsController {
   @Answers(200, 'Shows an operation: plan, steps, problem, and what may be answered.', operationView)
   async show(@Param('operation') operation: string): Promise<OperationView> {
     return viewOperation(await this.reader.read(operation));
+  }
+
+  @Get(':operation/failover-report')
+  @Answers(200, 'Explains a failover, also one that was refused: readings, rule, candidates, fencing, possible loss, phases.', failoverReport)
+  async failoverReport(@Param('operation') operation: string): Promise<FailoverReport> {
+    const history = await this.reader.read(operation);
+    const { stream, version, data } = history.accepted;
+    if (data.kind !== FAILOVER) throw notFound('not-a-failover', `Operation ${operation} is ${data.kind}; only a failover has a report.`);
+    return reportFailover(history, await this.store.readStream(stream, { fromVersion: version, limit: REPORT_FACTS_MAX }));
   }
 
   @Post(':operation/cancel')

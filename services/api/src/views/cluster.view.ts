@@ -11,6 +11,10 @@ const maintenance = changeNote
   .optional()
   .meta({ description: 'Until then the watcher leaves it alone: who has said so, and why.' });
 
+export const keptData = z
+  .object({ path: z.string(), contents: z.enum(['data', 'log']), keptUntil: z.iso.datetime(), upstreamPosition: z.string().optional() })
+  .meta({ id: 'KeptData', description: 'Data that was moved aside on the machine when the node became a replica again. Removed earlier when the disk is nearly full.' });
+
 export const nodeView = z
   .object({
     id: z.string(),
@@ -25,6 +29,8 @@ export const nodeView = z
     version: z.string().optional().meta({ description: 'Of the engine there; the cluster’s where it is absent.' }),
     address: z.string().optional(),
     port: z.int().optional(),
+    kept: keptData.optional(),
+    inspectionPort: z.int().optional().meta({ description: 'Port of the read-only server on its kept data, while there is one.' }),
     health: z
       .object({ condition: z.enum(NODE_CONDITIONS), evidence, since })
       .optional()

@@ -327,6 +327,40 @@ export interface paths {
         patch?: never;
         trace?: never;
     };
+    "/v1/clusters/{cluster}/nodes/{node}/end-inspection": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        get?: never;
+        put?: never;
+        /** Removes the read-only server on the kept data of a node. The kept data stays. */
+        post: operations["endinspection.request"];
+        delete?: never;
+        options?: never;
+        head?: never;
+        patch?: never;
+        trace?: never;
+    };
+    "/v1/clusters/{cluster}/nodes/{node}/inspect": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        get?: never;
+        put?: never;
+        /** Starts a read-only server on the data that a former primary had, including the writes that it never replicated. */
+        post: operations["inspectnode.request"];
+        delete?: never;
+        options?: never;
+        head?: never;
+        patch?: never;
+        trace?: never;
+    };
     "/v1/clusters/{cluster}/nodes/{node}/promote": {
         parameters: {
             query?: never;
@@ -787,6 +821,23 @@ export interface paths {
         patch?: never;
         trace?: never;
     };
+    "/v1/operations/{operation}/failover-report": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        /** Explains a failover, also one that was refused: readings, rule, candidates, fencing, possible loss, phases. */
+        get: operations["operations.failoverReport"];
+        put?: never;
+        post?: never;
+        delete?: never;
+        options?: never;
+        head?: never;
+        patch?: never;
+        trace?: never;
+    };
     "/v1/operations/{operation}/retry": {
         parameters: {
             query?: never;
@@ -1110,6 +1161,20 @@ export interface components {
             /** @enum {string} */
             operation: "reboot-node";
         } | {
+            input?: {
+                /** @description Id or name. */
+                node: string;
+            };
+            /** @enum {string} */
+            operation: "inspect-node";
+        } | {
+            input?: {
+                /** @description Id or name. */
+                node: string;
+            };
+            /** @enum {string} */
+            operation: "end-inspection";
+        } | {
             input?: Record<string, never>;
             /** @enum {string} */
             operation: "enable-pool";
@@ -1120,7 +1185,7 @@ export interface components {
         } | {
             input?: {
                 /**
-                 * @description Go on although the replicas that answer may lack acknowledged writes: they had stopped to follow before, or one that is silent has the last commits.
+                 * @description Go on although the replicas that answer may lack acknowledged writes: they had stopped to follow before, none confirmed the commits of a synchronous cluster, or one that is silent has the last commits.
                  * @enum {boolean}
                  */
                 allowDataLoss?: true;
@@ -1457,6 +1522,12 @@ export interface components {
             /** @description Why; goes into the facts. */
             reason?: string;
         };
+        EndInspectionBody: {
+            /** @description The plan that was agreed to: 412 when it would differ now. */
+            planHash?: string;
+            /** @description Why; goes into the facts. */
+            reason?: string;
+        };
         Endpoint: {
             address: string;
             /** @description Only after enable-pool. */
@@ -1542,7 +1613,7 @@ export interface components {
         };
         FailOverClusterBody: {
             /**
-             * @description Go on although the replicas that answer may lack acknowledged writes: they had stopped to follow before, or one that is silent has the last commits.
+             * @description Go on although the replicas that answer may lack acknowledged writes: they had stopped to follow before, none confirmed the commits of a synchronous cluster, or one that is silent has the last commits.
              * @enum {boolean}
              */
             allowDataLoss?: true;
@@ -1559,6 +1630,75 @@ export interface components {
             reason?: string;
             /** @description Sharded cluster: number of the shard whose primary is lost. */
             shard?: number;
+        };
+        FailoverReport: {
+            /** Format: date-time */
+            acceptedAt: string;
+            actor: string;
+            candidates: {
+                chosen: boolean;
+                code: string;
+                /** @description How much log the node had. Absent where the engine does not count bytes. */
+                logBytes?: number;
+                node: string;
+                position?: string;
+                text: string;
+            }[];
+            cluster: {
+                id: string;
+                name: string;
+            };
+            fencing?: {
+                /** Format: date-time */
+                at: string;
+                /** @enum {string} */
+                code: "server-stopped" | "lease-expired" | "machine-gone" | "declared-off";
+                text: string;
+                undone: boolean;
+            };
+            kept?: components["schemas"]["KeptData"];
+            /** @description Acknowledged writes that could be lost. Absent while no promotion is recorded. */
+            loss?: {
+                /** @description No write up to this position in the log is lost. */
+                afterPosition?: string;
+                /** @description Log that the old primary was seen to have and the new one lacks. A lower bound. */
+                bytesMin?: number;
+                possible: boolean;
+                text: string;
+                /**
+                 * Format: date-time
+                 * @description The old primary acknowledged nothing after this time.
+                 */
+                until?: string;
+            };
+            newPrimary?: string;
+            oldPrimary?: string;
+            operation: string;
+            /** @description `detect` from the first failed probe, `dispatch`, then the steps that began. */
+            phases: {
+                durationMs?: number;
+                name: string;
+                status: string;
+            }[];
+            /** @description Why it was refused, has failed, or is stuck. */
+            problem?: components["schemas"]["StepProblem"];
+            readings: {
+                /** @enum {string} */
+                condition: "healthy" | "closed" | "replication-broken" | "wrong-role" | "not-serving" | "unreachable" | "unknown";
+                evidence: string;
+                /** @description How much log the node had. Absent where the engine does not count bytes. */
+                logBytes?: number;
+                node: string;
+                /** Format: date-time */
+                since: string;
+            }[];
+            rule: {
+                /** @enum {string} */
+                code: "server-down" | "machine-silent" | "no-answer" | "shard-primary-lost" | "requested" | "not-recorded";
+                text: string;
+            };
+            /** @enum {string} */
+            state: "accepted" | "running" | "stuck" | "succeeded" | "failed" | "cancelled" | "undone";
         };
         /** @description One wrong field of a request. */
         Fault: {
@@ -1587,6 +1727,9 @@ export interface components {
                 since?: string;
             };
             id: string;
+            /** @description Port of the read-only server on its kept data, while there is one. */
+            inspectionPort?: number;
+            kept?: components["schemas"]["KeptData"];
             /** @description Until then the watcher leaves it alone: who has said so, and why. */
             maintenance?: {
                 at: string;
@@ -1641,9 +1784,24 @@ export interface components {
         HostList: {
             items: components["schemas"]["Host"][];
         };
+        InspectNodeBody: {
+            /** @description The plan that was agreed to: 412 when it would differ now. */
+            planHash?: string;
+            /** @description Why; goes into the facts. */
+            reason?: string;
+        };
         KeepMachineBody: {
             /** @description Why; goes into the facts. */
             reason?: string;
+        };
+        /** @description Data that was moved aside on the machine when the node became a replica again. Removed earlier when the disk is nearly full. */
+        KeptData: {
+            /** @enum {string} */
+            contents: "data" | "log";
+            /** Format: date-time */
+            keptUntil: string;
+            path: string;
+            upstreamPosition?: string;
         };
         MaintenanceBody: {
             /** @description How long from now; 0 ends it. */
@@ -1670,6 +1828,9 @@ export interface components {
                 since?: string;
             };
             id: string;
+            /** @description Port of the read-only server on its kept data, while there is one. */
+            inspectionPort?: number;
+            kept?: components["schemas"]["KeptData"];
             /** @description Until then the watcher leaves it alone: who has said so, and why. */
             maintenance?: {
                 at: string;
@@ -1754,7 +1915,7 @@ export interface components {
             undone?: string[];
         };
         /** @enum {string} */
-        OperationKind: "deploy-cluster" | "add-node" | "promote-node" | "remove-node" | "drain-node" | "undrain-node" | "reboot-node" | "enable-pool" | "disable-pool" | "fail-over-cluster" | "repair-cluster" | "replace-endpoint" | "configure-cluster" | "restrict-access" | "renew-certificates" | "stop-cluster" | "start-cluster" | "delete-cluster";
+        OperationKind: "deploy-cluster" | "add-node" | "promote-node" | "remove-node" | "drain-node" | "undrain-node" | "reboot-node" | "inspect-node" | "end-inspection" | "enable-pool" | "disable-pool" | "fail-over-cluster" | "repair-cluster" | "replace-endpoint" | "configure-cluster" | "restrict-access" | "renew-certificates" | "stop-cluster" | "start-cluster" | "delete-cluster";
         OperationList: {
             items: components["schemas"]["OperationRow"][];
             nextCursor?: string;
@@ -2098,7 +2259,7 @@ export interface components {
             /** @description Facts name the actor `token:NAME`. A name is never used twice, also not after the token was revoked. */
             name: string;
             /** @description At most those of the token that creates it, which are also the default. */
-            permissions?: ("access.write" | "audit.read" | "catalogue.read" | "cluster.certify" | "cluster.configure" | "cluster.create" | "cluster.delete" | "cluster.fail-over" | "cluster.maintain" | "cluster.plan" | "cluster.read" | "cluster.repair" | "cluster.start" | "cluster.stop" | "codec.decode" | "credentials.administrator" | "credentials.read" | "endpoint.replace" | "host.read" | "host.write" | "machine.read" | "machine.write" | "metrics.read" | "node.add" | "node.drain" | "node.promote" | "node.reboot" | "node.remove" | "node.undrain" | "operation.answer" | "operation.override" | "operation.read" | "pool.disable" | "pool.enable" | "settings.protect" | "token.read" | "token.write")[];
+            permissions?: ("access.write" | "audit.read" | "catalogue.read" | "cluster.certify" | "cluster.configure" | "cluster.create" | "cluster.delete" | "cluster.fail-over" | "cluster.maintain" | "cluster.plan" | "cluster.read" | "cluster.repair" | "cluster.start" | "cluster.stop" | "codec.decode" | "credentials.administrator" | "credentials.read" | "endpoint.replace" | "host.read" | "host.write" | "machine.read" | "machine.write" | "metrics.read" | "node.add" | "node.drain" | "node.end-inspection" | "node.inspect" | "node.promote" | "node.reboot" | "node.remove" | "node.undrain" | "operation.answer" | "operation.override" | "operation.read" | "pool.disable" | "pool.enable" | "settings.protect" | "token.read" | "token.write")[];
             /** @description Why; goes into the facts. */
             reason?: string;
         };
@@ -2954,6 +3115,88 @@ export interface operations {
         };
         responses: {
             /** @description Leads all clients away from a node, until it is put back. Of a primary, a replica takes over first. */
+            202: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/json": components["schemas"]["AcceptedOperation"];
+                };
+            };
+            /** @description A problem. */
+            default: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+        };
+    };
+    "endinspection.request": {
+        parameters: {
+            query?: never;
+            header?: {
+                /** @description Makes a repeat of this request answer the same. */
+                "Idempotency-Key"?: string;
+            };
+            path: {
+                /** @description Id or name. */
+                cluster: string;
+                /** @description Id or name. */
+                node: string;
+            };
+            cookie?: never;
+        };
+        requestBody?: {
+            content: {
+                "application/json": components["schemas"]["EndInspectionBody"];
+            };
+        };
+        responses: {
+            /** @description Removes the read-only server on the kept data of a node. The kept data stays. */
+            202: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/json": components["schemas"]["AcceptedOperation"];
+                };
+            };
+            /** @description A problem. */
+            default: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+        };
+    };
+    "inspectnode.request": {
+        parameters: {
+            query?: never;
+            header?: {
+                /** @description Makes a repeat of this request answer the same. */
+                "Idempotency-Key"?: string;
+            };
+            path: {
+                /** @description Id or name. */
+                cluster: string;
+                /** @description Id or name. */
+                node: string;
+            };
+            cookie?: never;
+        };
+        requestBody?: {
+            content: {
+                "application/json": components["schemas"]["InspectNodeBody"];
+            };
+        };
+        responses: {
+            /** @description Starts a read-only server on the data that a former primary had, including the writes that it never replicated. */
             202: {
                 headers: {
                     [name: string]: unknown;
@@ -3951,6 +4194,37 @@ export interface operations {
                 };
                 content: {
                     "application/json": components["schemas"]["AnswerTaken"];
+                };
+            };
+            /** @description A problem. */
+            default: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+        };
+    };
+    "operations.failoverReport": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path: {
+                operation: string;
+            };
+            cookie?: never;
+        };
+        requestBody?: never;
+        responses: {
+            /** @description Explains a failover, also one that was refused: readings, rule, candidates, fencing, possible loss, phases. */
+            200: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/json": components["schemas"]["FailoverReport"];
                 };
             };
             /** @description A problem. */

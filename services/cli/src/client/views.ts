@@ -9,3 +9,4 @@ export type AcceptedOperation = Schemas['AcceptedOperation'];
 export type OperationView = Schemas['Operation'];
 export type StepView = Schemas['Step'];
 export type FactView = Schemas['Fact'];
+export type FailoverReport = Schemas['FailoverReport'];

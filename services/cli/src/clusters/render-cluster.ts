@@ -74,6 +74,7 @@ export const renderCluster = (cluster: ClusterView, context: CliContext, at: str
     `Protection    ${cluster.terminationProtection ? 'on: it cannot be deleted' : 'off'}${noteText(cluster.settingsChanged?.['terminationProtection'], context)}`,
     ...(cluster.autoFailover === undefined ? [] : [failoverLine(cluster, context)]),
     ...maintenanceLines(cluster, context),
+    ...cluster.nodes.flatMap(({ name, address, inspectionPort }) => (inspectionPort === undefined ? [] : [`Inspection    ${address}:${inspectionPort}, until ./holdfast nodes end-inspection ${name}`])),
     ...(cluster.alternativeNames.length === 0 ? [] : [`Names         ${cluster.alternativeNames.join(', ')}`]),
     ...(parameters.length === 0 ? [] : [`Parameters    ${parameters.map(([name, value]) => `${name}=${value}`).join(', ')}`]),
     `Operation     ${operation === undefined ? 'none' : `${operation.kind} (${operation.id})`}`,

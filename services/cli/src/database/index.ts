@@ -1,8 +1,9 @@
 import { spawn } from 'node:child_process';
 import { join } from 'node:path';
-import type { Command } from 'commander';
+import { Option, type Command } from 'commander';
 import { traitsOf, type EngineFamily } from '@holdfast/domain';
 import { findProgram, findSoftware, isExecutable, runProgram } from '@holdfast/infra/toolchain';
+import { HoldfastApi } from '../client/holdfast-api.js';
 import { readCredentials, whoseOptions, type Credentials, type Whose } from '../clusters/credentials.js';
 import type { CliContext } from '../context.js';
 import { EXIT, type ExitCode } from '../exit-codes.js';
@@ -76,8 +77,21 @@ const fits = async (program: string, engine: string, version: string, purpose: P
   return purpose === 'session' ? Number.parseInt(found, 10) >= Number(version) : Number.parseInt(found, 10) === Number(version);
 };
 
-const run = async (context: CliContext, [cluster = '', ...more]: readonly string[], purpose: Purpose, whose: Whose): Promise<ExitCode> => {
-  const credentials = await readCredentials(context, cluster, whose);
+type Target = Whose & { readonly inspection?: string };
+
+const targetOptions = (): Option[] => [...whoseOptions(), new Option('--inspection <node>', 'the read-only server that ./holdfast nodes inspect has started on this node')];
+
+const inspectionAddress = async (context: CliContext, cluster: string, node: string): Promise<{ host: string; port: number }> => {
+  const api = new HoldfastApi(context);
+  const { nodes } = await api.answer(api.http.GET('/v1/clusters/{cluster}', { params: { path: { cluster } } }));
+  const { address: host, inspectionPort: port } = nodes.find(({ id, name }) => id === node || name === node) ?? {};
+  if (host !== undefined && port !== undefined) return { host, port };
+  throw new CliFailure(EXIT.refused, { title: 'No inspection', code: 'no-inspection', detail: `Cluster ${cluster} has no inspection on ${node}.` }, `./holdfast nodes inspect ${node} --wait`);
+};
+
+const run = async (context: CliContext, [cluster = '', ...more]: readonly string[], purpose: Purpose, whose: Target): Promise<ExitCode> => {
+  const address = whose.inspection === undefined ? {} : await inspectionAddress(context, cluster, whose.inspection);
+  const credentials = { ...(await readCredentials(context, cluster, whose)), ...address };
   const client = clientOf(credentials, purpose);
   const program = await locate(credentials, client, purpose, context);
   return start(context, program, [...client.argv, ...more], { ...context.env, ...client.env });
@@ -105,19 +119,19 @@ const start = (context: CliContext, program: string, argv: readonly string[], en
     });
   });
 
-const openSession: Leaf<Whose> = {
+const openSession: Leaf<Target> = {
   usage: 'psql <cluster> [arguments...]',
   summary: "Connect with the engine's own client: psql, mysql, mariadb, valkey-cli or redis-cli",
   examples: ['./holdfast psql shop', './holdfast psql shop -- -c "select count(*) from orders"', './holdfast psql shop --administrator', './holdfast psql cache -- PING'],
-  options: whoseOptions(),
+  options: targetOptions(),
   run: (context, args, whose) => run(context, args, 'session', whose),
 };
 
-const dumpDatabase: Leaf<Whose> = {
+const dumpDatabase: Leaf<Target> = {
   usage: 'dump <cluster> [arguments...]',
   summary: 'Write the database to standard output, with the pg_dump, mysqldump or mariadb-dump that fits the server',
   examples: ['./holdfast dump shop > shop.sql', './holdfast dump shop --read-only -- --format=custom > shop.dump'],
-  options: whoseOptions(),
+  options: targetOptions(),
   run: (context, args, whose) => run(context, args, 'dump', whose),
 };
 

@@ -1,0 +1,39 @@
+import type { Inspection } from '@holdfast/domain';
+import { copyForInspection, INSPECTED_DATA, INSPECTION, inspectorsOf, PREPARE_TIMEOUT_MS, serveInspection } from '../../engine-support/inspection.js';
+import { LAYOUT, pathOn } from './layout.js';
+import { isInRecovery, type Server } from './server.js';
+import { quoteIdentifier, quoteLiteral, withSession } from './sql.js';
+import { scramVerifier } from './users.js';
+
+const HBA = `${INSPECTION}/pg_hba.conf`;
+/** Given as arguments, which override the node's configuration and what ALTER SYSTEM left in the copy. */
+const ISOLATED = ['primary_conninfo=', 'primary_slot_name=', 'restore_command=', 'synchronous_standby_names=', 'archive_mode=off', 'shared_buffers=32MB'];
+
+/** Runs the copy as a standby without an upstream: unlike `default_transaction_read_only`, no session can turn that off. */
+export const startInspection = async (server: Server, inspection: Inspection): Promise<object> => {
+  const { node, port, credentials, signal } = inspection;
+  const { machine } = node;
+  await copyForInspection(inspection, LAYOUT.data);
+  for (const file of ['postmaster.pid', 'standby.signal']) await machine.removePath(`${INSPECTED_DATA}/${file}`);
+  const logins = inspectorsOf(inspection);
+  const users = logins.map(({ user }) => quoteIdentifier(user)).join(',');
+  const rules = server.clientNetworks(node).map((network) => `${node.onlyEncrypted === true && !network.startsWith('127.') ? 'hostssl' : 'host'} all ${users} ${network} scram-sha-256\n`);
+  await machine.writeFile(HBA, rules.join(''), { mode: 0o600 });
+
+  const postgres = await server.program(node, 'postgres');
+  const options = (...more: string[]): string[] => [
+    ...['-D', pathOn(node, INSPECTED_DATA)],
+    ...[`config_file=${pathOn(node, LAYOUT.config)}`, `hba_file=${pathOn(node, HBA)}`, ...ISOLATED, ...more].flatMap((setting) => ['-c', setting]),
+  ];
+  // Single-user mode recovers from a crash and sets the passwords while no client can connect. A role may be younger than the data.
+  await machine.run({
+    argv: [postgres, '--single', ...options('exit_on_error=on', 'default_transaction_read_only=off', 'log_statement=none', 'log_min_duration_statement=-1', 'log_min_error_statement=panic'), 'template1'],
+    stdin: logins.map(({ user, password }) => `update pg_catalog.pg_authid set rolpassword = ${quoteLiteral(scramVerifier(password))}, rolvaliduntil = null, rolcanlogin = true where rolname = ${quoteLiteral(user)}\n`).join(''),
+    timeoutMs: PREPARE_TIMEOUT_MS,
+    signal,
+  });
+  await machine.writeFile(`${INSPECTED_DATA}/standby.signal`, '');
+  const argv = [postgres, ...options(`listen_addresses=${machine.address}`, `port=${port}`, 'wal_retrieve_retry_interval=1h')] as const;
+  await serveInspection(inspection, { argv, stopSignal: 'SIGINT' }, () => withSession({ ...node, port }, credentials.superuser, isInRecovery));
+  return {};
+};

@@ -1,0 +1,122 @@
+import { confirmsCommits, traitsOf, type ClusterEvent, type ClusterNode, type FailoverCandidate, type FailoverFindings, type FailoverTrigger, type FencingMethod, type NodeReading, type RecordedFact } from '@holdfast/domain';
+import type { FailoverReport } from '../views/failover-report.view.js';
+import type { OperationView } from '../views/operation.view.js';
+import type { OperationHistory } from './operation-history.js';
+import { viewOperation } from './view-operation.js';
+
+const RULES: Readonly<Record<FailoverTrigger['rule'], (afterMs: number) => string>> = {
+  'server-down': (ms) => `No server listened on the primary for ${ms} ms.`,
+  'machine-silent': () => 'The primary answered no probe and stopped asking for leases.',
+  'no-answer': (ms) => `The primary answered no probe for ${ms} ms.`,
+  'shard-primary-lost': (ms) => `The primary of the shard answered no probe for ${ms} ms.`,
+};
+
+const VERDICTS: Readonly<Record<FailoverCandidate['verdict'] | 'not-active' | 'not-recorded', string>> = {
+  'most-advanced': 'No eligible replica had received more.',
+  'already-primary': 'It was accepting writes already.',
+  'not-ahead': 'It had received no more than the chosen replica.',
+  answers: 'It answered; the replicas were not compared.',
+  'stopped-following': 'It had stopped replicating before the primary was lost.',
+  'server-silent': 'Its server did not answer.',
+  'machine-silent': 'Its machine did not answer.',
+  'not-active': 'It was not an active replica.',
+  'not-recorded': 'No examination of it is recorded.',
+};
+
+const FENCING: Readonly<Record<FencingMethod, string>> = {
+  'server-stopped': 'The old primary was stopped, and stays stopped over a reboot.',
+  'lease-expired': 'The last lease of the old primary expired, and it gets no other.',
+  'machine-gone': 'The machine of the old primary no longer exists.',
+  'declared-off': 'A person declared the machine of the old primary off. Holdfast could not verify that.',
+};
+
+type ClusterFact = ClusterEvent & Pick<RecordedFact, 'at' | 'meta'>;
+
+/** The report of a failover, in any state. @param since facts of the cluster from the acceptance of the failover on */
+export const reportFailover = (history: OperationHistory, since: readonly RecordedFact[]): FailoverReport => {
+  const operation = viewOperation(history);
+  const { cluster, trigger } = history.accepted.data;
+  const facts = since as unknown as readonly ClusterFact[];
+  const own = facts.filter(({ meta }) => meta.correlationId === operation.id);
+  const findings = findingsOf(history, own);
+  const readings = trigger?.readings ?? findings.find((found) => found.readings)?.readings ?? [];
+  const examined = findings.findLast((found) => found.candidates)?.candidates ?? [];
+  const nameOf = (nodeId: string): string => cluster?.nodes.find(({ id }) => id === nodeId)?.name ?? 'endpoint';
+  const nodes = cluster?.nodes.filter(({ shard }) => shard === operation.input['shard']) ?? [];
+  const old = nodes.find(({ role }) => role === 'primary' || role === 'shard-primary');
+  const lastSeen = readings.find(({ nodeId }) => nodeId === old?.id);
+  const promotion = own.find((fact) => fact.type === 'NodePromoted');
+  const successor = nodes.find(({ id }) => id === promotion?.data.nodeId);
+  const fencing = fencingOf(operation, findings);
+  // Each commit was confirmed by one replica, so none is lost when all were compared. Valkey and Redis acknowledge before a replica confirms.
+  const wereCompared = examined.length > 0 && examined.every(({ verdict }) => verdict === 'most-advanced' || verdict === 'not-ahead');
+  const isSafe = cluster !== undefined && confirmsCommits(cluster) && wereCompared && traitsOf(cluster.engine).family !== 'redis';
+  return {
+    operation: operation.id,
+    cluster: operation.cluster,
+    state: operation.state,
+    problem: operation.stuck?.problem ?? operation.problem,
+    actor: operation.actor,
+    acceptedAt: operation.acceptedAt,
+    oldPrimary: old?.name,
+    newPrimary: successor?.name,
+    rule: ruleOf(operation, trigger),
+    readings: readings.map(({ nodeId, condition, evidence, since, logBytes }) => ({ node: nameOf(nodeId), condition, evidence, since, logBytes })),
+    candidates: nodes.filter((node) => node !== old).map((node) => candidateOf(node, examined, node === successor)),
+    fencing,
+    loss: promotion && (isSafe ? noLoss(cluster.engine) : possibleLoss(lastSeen, examined.find(({ nodeId }) => nodeId === successor?.id), fencing?.at)),
+    kept: promotion && facts.filter((fact) => fact.type === 'NodeRejoined').find(({ data }) => data.nodeId === old?.id)?.data.kept,
+    phases: phasesOf(operation, lastSeen),
+  };
+};
+
+type DatedFindings = FailoverFindings & { readonly at: string; readonly step?: string };
+
+/** Oldest first. */
+const findingsOf = ({ journalFacts }: OperationHistory, own: readonly ClusterFact[]): DatedFindings[] => [
+  ...journalFacts.flatMap(({ data, at }) => ('result' in data ? [{ ...(data.result as { findings?: FailoverFindings } | null)?.findings, at, step: data.step }] : [])),
+  ...own.flatMap((fact) => (fact.type === 'FailoverRefused' ? [{ ...fact.data.findings, at: fact.at }] : [])),
+].sort((one, other) => Date.parse(one.at) - Date.parse(other.at));
+
+const ruleOf = ({ actor, reason, input }: OperationView, trigger: FailoverTrigger | undefined): FailoverReport['rule'] => {
+  if (trigger !== undefined) return { code: trigger.rule, text: RULES[trigger.rule](trigger.afterMs) };
+  const given = reason === undefined ? '' : ` Reason: ${reason}`;
+  if (actor.startsWith('system:')) return { code: 'not-recorded', text: `The version that began it recorded no rule.${given}` };
+  return { code: 'requested', text: `${actor} requested it${input['allowDataLoss'] === true ? ' and accepted a loss of data' : ''}.${given}` };
+};
+
+const candidateOf = ({ id, name, status }: ClusterNode, examined: readonly FailoverCandidate[], isPromoted: boolean): FailoverReport['candidates'][number] => {
+  const found = examined.find(({ nodeId }) => nodeId === id);
+  const code = found?.verdict ?? (status === 'active' ? 'not-recorded' : 'not-active');
+  return { node: name, chosen: isPromoted || code === 'most-advanced', code, text: VERDICTS[code], position: found?.position, logBytes: found?.logBytes };
+};
+
+const fencingOf = ({ steps }: OperationView, findings: readonly DatedFindings[]): FailoverReport['fencing'] => {
+  const found = findings.findLast(({ fencing }) => fencing);
+  return found?.fencing && { code: found.fencing, text: FENCING[found.fencing], at: found.at, undone: steps.some(({ name, status }) => name === found.step && status === 'undone') };
+};
+
+const noLoss = (engine: string): FailoverReport['loss'] => {
+  const caveat = traitsOf(engine).family === 'mysql' ? ' This assumes that no replica restarted after the primary was lost: a restart discards its relay log.' : '';
+  return { possible: false, text: `No acknowledged write: a replica confirmed each commit, and the most advanced of all replicas took over.${caveat}` };
+};
+
+const possibleLoss = (lastSeen: NodeReading | undefined, candidate: FailoverCandidate | undefined, until: string | undefined): FailoverReport['loss'] => {
+  // The position of a node that was promoted earlier includes its own writes.
+  const { position: afterPosition, logBytes } = candidate?.verdict === 'most-advanced' ? candidate : {};
+  const bytesMin = lastSeen?.logBytes === undefined || logBytes === undefined ? undefined : Math.max(0, lastSeen.logBytes - logBytes);
+  const range = `${afterPosition === undefined ? 'and had not replicated' : `after position ${afterPosition}`}${until === undefined ? '' : `, until ${until} at the latest`}`;
+  const amount = bytesMin === undefined ? 'The amount is unknown.' : bytesMin === 0 ? 'The new primary has all that the last probe saw.' : `At least ${bytesMin} bytes of log are missing.`;
+  return { possible: true, text: `Writes that the old primary acknowledged ${range}. ${amount}`, afterPosition, until, bytesMin };
+};
+
+const phasesOf = ({ acceptedAt, steps }: OperationView, lastSeen: NodeReading | undefined): FailoverReport['phases'] => {
+  // Readings carry the time of the worker, facts that of the event store.
+  const between = (name: string, from?: string, to?: string): FailoverReport['phases'] =>
+    from === undefined || to === undefined ? [] : [{ name, status: 'completed', durationMs: Math.max(0, Date.parse(to) - Date.parse(from)) }];
+  return [
+    ...between('detect', lastSeen?.condition === 'unreachable' ? lastSeen.since : undefined, acceptedAt),
+    ...between('dispatch', acceptedAt, steps[0]?.startedAt),
+    ...steps.filter(({ status }) => status !== 'pending').map(({ name, status, durationMs }) => ({ name, status, durationMs })),
+  ];
+};

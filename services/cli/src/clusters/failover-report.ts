@@ -1,0 +1,50 @@
+import { Option } from 'commander';
+import { HoldfastApi } from '../client/holdfast-api.js';
+import type { FailoverReport } from '../client/views.js';
+import { EXIT } from '../exit-codes.js';
+import type { Leaf } from '../leaf.js';
+import { escapeLine } from '../output/escape.js';
+import { CliFailure } from '../problem.js';
+
+export const showFailoverReport: Leaf<{ operation?: string }> = {
+  usage: 'failover-report <cluster>',
+  summary: 'Explain the newest failover: why it began, who took over, what could be lost, how long it took',
+  examples: ['./holdfast clusters failover-report shop', './holdfast clusters failover-report shop --json'],
+  options: [new Option('--operation <id>', 'an earlier failover, from ./holdfast operations list')],
+  run: async (context, [cluster = ''], options) => {
+    const api = new HoldfastApi(context);
+    const operation = options.operation ?? (await newestFailover(api, cluster));
+    const report = await api.answer(api.http.GET('/v1/operations/{operation}/failover-report', { params: { path: { operation } } }));
+    if (![report.cluster.id, report.cluster.name].includes(cluster)) throw new CliFailure(EXIT.refused, { title: 'Another cluster', code: 'other-cluster', detail: `${operation} is a failover of ${report.cluster.name}, not of ${cluster}.` });
+    context.document(report);
+    context.print(renderReport(report));
+  },
+};
+
+const newestFailover = async (api: HoldfastApi, cluster: string, cursor?: string): Promise<string> => {
+  // Loaded late: the other commands of `clusters` start faster without it.
+  const { FAILOVER } = await import('@holdfast/domain');
+  const { items, nextCursor } = await api.answer(api.http.GET('/v1/operations', { params: { query: { cluster, ...(cursor === undefined ? {} : { cursor }) } } }));
+  const found = items.find(({ kind }) => kind === FAILOVER);
+  if (found !== undefined) return found.id;
+  if (nextCursor !== undefined) return newestFailover(api, cluster, nextCursor);
+  throw new CliFailure(EXIT.refused, { title: 'No failover', code: 'no-failover', detail: `No failover of ${cluster} has begun.` }, `./holdfast clusters show ${cluster}`);
+};
+
+const renderReport = ({ problem, fencing, loss, kept, oldPrimary = 'unknown', newPrimary, ...report }: FailoverReport): string => {
+  const sections: Record<string, readonly string[] | undefined> = {
+    Failover: [`${report.cluster.name}: ${report.state}`],
+    Because: problem && [`${problem.message} (${problem.code})`],
+    Operation: [report.operation],
+    Accepted: [`${report.acceptedAt}, from ${report.actor}`],
+    Primary: [newPrimary === undefined ? `${oldPrimary}; no promotion is recorded` : `${oldPrimary} → ${newPrimary}`],
+    Rule: [`${report.rule.text} (${report.rule.code})`],
+    Readings: report.readings.flatMap(({ node, condition, since, evidence }) => [`${node} ${condition} since ${since}`, ...(evidence === '' ? [] : [`  ${evidence.replace(`${node}: `, '')}`])]),
+    Candidates: report.candidates.map(({ node, chosen, text, position }) => `${node}${position === undefined ? '' : ` at ${position}`}: ${chosen ? 'chosen' : 'not chosen'}. ${text}`),
+    Fencing: [fencing === undefined ? 'None is recorded.' : `${fencing.text}${fencing.undone ? ' This was undone.' : ''} (${fencing.code})`],
+    'May be lost': loss && [loss.text],
+    Kept: kept && [`${kept.path} until ${kept.keptUntil}`, `To read it: ./holdfast nodes inspect ${oldPrimary} --wait`],
+    Phases: report.phases.map(({ name, status, durationMs }) => `${name.padEnd(17)}${String(durationMs ?? '-').padStart(6)} ms${status === 'completed' ? '' : `, ${status}`}`),
+  };
+  return Object.entries(sections).flatMap(([title, lines = []]) => lines.map((line, at) => `${(at === 0 ? title : '').padEnd(13)}${escapeLine(line)}\n`)).join('');
+};

@@ -1,0 +1,26 @@
+import { operation } from '../lib/operation.js';
+import { conflict } from '../lib/plan-operation.js';
+
+/** Removes what `inspect-node` has made, also where its undo was skipped and no fact names the server. */
+export const endInspection = operation({
+  name: 'end-inspection',
+  summary: 'Removes the read-only server on the kept data of a node. The kept data stays.',
+  route: 'POST /v1/clusters/{cluster}/nodes/{node}/end-inspection',
+  permission: 'node.end-inspection',
+  command: 'nodes end-inspection <node>',
+  examples: ['pg-3f9a1c --wait'],
+  confirm: false,
+  input: {},
+  refuse: ({ node }) => (node.kept === undefined ? conflict('nothing-kept', `No data was moved aside on ${node.name}, so it has no inspection.`) : undefined),
+  runbook: ({ node, step, forwardStep }) => {
+    step('remove-server', {
+      title: `Remove the read-only server on ${node.name}, and its copy of the data.`,
+      nodes: [node],
+      deadline: '1m',
+      do: ({ engine }) => engine.endInspection(node.id),
+      noUndo: 'It removes only a copy.',
+    });
+    forwardStep('publish', { title: 'Record the end of the inspection.', deadline: '1m', do: ({ record }) => record({ type: 'InspectionEnded', nodeId: node.id }) });
+    return { nodesTouched: [node], whenLate: 'undo', dataAtRisk: 'The copy, which is the last one where the kept data has expired.', undo: `Inspect ${node.name} again, while its data is kept.` };
+  },
+});
