@@ -4,6 +4,7 @@ import { AccessActivities } from './access.activities.js';
 import { CertificateActivities, Certifier } from './certificate.activities.js';
 import { ClusterActivitiesOnLedger } from './cluster.activities.js';
 import { ConfigurationActivities } from './configuration.activities.js';
+import { CredentialActivities } from './credential.activities.js';
 import { EndpointActivitiesOnDriver } from './endpoint.activities.js';
 import { GroupActivitiesOnDriver } from './group.activities.js';
 import { JournalActivitiesOnStore, type SignatureCheck, type WatchRecord } from './journal.activities.js';
@@ -48,6 +49,7 @@ export const createActivities = ({ store, secrets, certificates, clock, signatur
     ...methodsOf<Pick<EngineActivities, keyof NodeActivities>>(new NodeActivities(certifier)),
     ...methodsOf<Pick<EngineActivities, keyof CertificateActivities>>(new CertificateActivities(certifier)),
     ...methodsOf<Pick<EngineActivities, keyof ConfigurationActivities>>(new ConfigurationActivities(clusters)),
+    ...methodsOf<Pick<EngineActivities, keyof CredentialActivities>>(new CredentialActivities(clusters, clock)),
     ...methodsOf<Pick<EngineActivities, keyof ReplicationActivities>>(new ReplicationActivities(clusters)),
     ...methodsOf<Pick<EngineActivities, keyof RecoveryActivities>>(new RecoveryActivities(clusters, watches)),
     ...methodsOf<Pick<EngineActivities, keyof SwitchoverActivities>>(new SwitchoverActivities(clusters)),

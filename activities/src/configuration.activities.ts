@@ -1,4 +1,4 @@
-import { secretReference, type Configured, type EngineCredentials, type EngineNode, type LoginWithOwnPassword, type NodeSettings, type ReplicatedEngine, type ServerParameters } from '@holdfast/domain';
+import { loginOf, type Configured, type EngineCredentials, type EngineNode, type LoginWithOwnPassword, type NodeSettings, type ReplicatedEngine, type ServerParameters } from '@holdfast/domain';
 import type { EngineActivities, StepContext } from '@holdfast/workflows/contracts';
 import { claimedNode, type ClusterAccess, type OpenCluster } from './lib/cluster-access.js';
 import { multiPrimaryFor, shardedFor } from './lib/registries.js';
@@ -13,8 +13,8 @@ export class ConfigurationActivities implements Pick<EngineActivities, 'configur
   }
 
   async activatePasswords(context: StepContext, logins: readonly LoginWithOwnPassword[]): Promise<void> {
-    await this.clusters.ledger.held(context);
-    for (const login of logins) await this.clusters.secrets.activateNext(secretReference(context.clusterId, login));
+    const cluster = await this.clusters.ledger.held(context);
+    for (const login of logins) await this.clusters.secrets.activateNext(loginOf(cluster, login).reference);
   }
 
   /** One at a time: a name that the node refuses was never set, and has nothing to be taken back. */
@@ -32,15 +32,15 @@ export class ConfigurationActivities implements Pick<EngineActivities, 'configur
 const configure = async (clusters: ClusterAccess, context: StepContext, nodeId: string, settings: NodeSettings): Promise<Configured> => {
   const open = await clusters.open(context);
   const node = await claimedNode(open, nodeId);
-  const credentials = await withNextPasswords(clusters, context, settings.resetPasswords);
+  const credentials = await withNextPasswords(clusters, context, open, settings.resetPasswords);
   return driverOf(clusters, open).configure(node, { ...settings, parameters: { ...open.cluster.parameters, ...settings.parameters } }, credentials);
 };
 
 /** The former password may be what somebody else knows: who gets a new one gets the next, which is the same for each node. */
-const withNextPasswords = async (clusters: ClusterAccess, context: StepContext, logins: readonly LoginWithOwnPassword[] = []): Promise<EngineCredentials> => {
+const withNextPasswords = async (clusters: ClusterAccess, context: StepContext, { cluster }: OpenCluster, logins: readonly LoginWithOwnPassword[] = []): Promise<EngineCredentials> => {
   const current = await clusters.credentials(context, { makesAdministrator: true });
   const next = async <T extends object>(login: LoginWithOwnPassword, known: T): Promise<T> =>
-    logins.includes(login) ? { ...known, password: await clusters.secrets.prepareNext(secretReference(context.clusterId, login)) } : known;
+    logins.includes(login) ? { ...known, password: await clusters.secrets.prepareNext(loginOf(cluster, login).reference) } : known;
   const { application, administrator } = current;
   return { ...current, application: await next('application', application), ...(administrator === undefined ? {} : { administrator: await next('administrator', administrator) }) };
 };

@@ -9,6 +9,7 @@ type FactType = ClusterEvent['type'] | CredentialsRevealed['type'] | OperationEv
 
 /** The compiler finds a type that is missing here. */
 const TYPES: Readonly<Record<FactType, true>> = {
+  ...{ CredentialsRotated: true, CredentialsRetired: true },
   ...{ ClusterRequested: true, ClusterDeployed: true, SettingsChanged: true, ParametersChanged: true, SyncPolicyChanged: true, AllowlistChanged: true, AllowlistEnforced: true, CredentialsRevealed: true, ClusterDiscarded: true, ClusterDeleted: true },
   ...{ MaintenanceBegan: true, MaintenanceEnded: true, ClusterStopped: true, ClusterStarted: true, NodeDrained: true, NodeUndrained: true, NodeRebooted: true },
   ...{ NodeReserved: true, NodeReleased: true, NodeProvisioned: true, NodeConfigured: true, NodeCertified: true, NodeAdded: true, NodeRemoved: true },

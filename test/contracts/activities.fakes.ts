@@ -44,6 +44,8 @@ export interface FakeServer {
   /** What people have set. */
   parameters?: ServerParameters;
   isCertified?: boolean;
+  /** The users that a rotation has let in. */
+  logins?: string;
   /** What it was told last to take from these users. */
   passwords?: Readonly<Record<string, string | undefined>>;
 }
@@ -297,6 +299,12 @@ export const fakeEngine = (world: FakeWorld): ReplicatedEngine => {
     dropLog: (node, others) => call(`drop log of ${node.name} that is on ${others.map(({ name }) => name).join()}`),
     probe: notWatched,
     configure: configuring(world),
+    passwords: {
+      areReplicated: false,
+      set: async (node, _, logins) => void (of(node).logins = logins.map(({ user }) => user).join()),
+      compare: async (node) => ({ hasAll: of(node).logins !== 'changed', hasOthers: false }),
+      endSessions: (node) => call(`end sessions on ${node.name}`),
+    },
     tablesLostBySwitchover: async () => world.localTables,
     prepareSwitchover: async (primary) => {
       await call('prepare');

@@ -94,6 +94,28 @@ describe('what people have set', () => {
   });
 });
 
+describe('a rotation of credentials', () => {
+  const rotation = { login: 'application', user: 'app_alt', graceMs: 60_000 } as const;
+  it('promises no grace period for a password that its owner has changed, and needs an administrator to rotate one', async () => {
+    const scene = new Scene(store, keys);
+    await serving(scene);
+    scene.world.server(FIRST.name).logins = 'changed';
+    expect(await scene.failureOf((a, c) => a.preflightRotation(c, rotation))).toMatchObject({ type: 'password-changed', nonRetryable: true });
+    await scene.run((a, c) => a.preflightRotation(c, { ...rotation, graceMs: 0 }));
+    scene.world.passwords.delete(secretReference(scene.clusterId, 'administrator'));
+    expect(await scene.failureOf((a, c) => a.preflightRotation(c, { ...rotation, login: 'administrator' }))).toMatchObject({ type: 'no-administrator' });
+  });
+  it('removes a password from the other nodes while one is away, and names that one', async () => {
+    const scene = new Scene(store, keys);
+    await serving(scene);
+    scene.world.machines.delete(scene.id(1));
+    expect(await scene.failureOf((a, c) => a.addPassword(c, rotation))).toMatchObject({ type: 'password-not-added', nonRetryable: true });
+    expect(scene.world.server(THIRD.name).logins).toBe('app_alt,app');
+    expect(await scene.failureOf((a, c) => a.removeFormerPassword(c, 'application'))).toMatchObject({ type: 'password-not-retired', message: expect.stringContaining(FIRST.name) });
+    expect(scene.world.server(THIRD.name).logins).toBe('app');
+  });
+});
+
 describe('facts of an operation', () => {
   it('carry who, why, and which step', async () => {
     const scene = new Scene(store, keys);

@@ -11,6 +11,8 @@ import { deploying, end, fenced, installed, oneAway, primaryLost, promoted, prov
 const { privateKey } = generateKeyPairSync('ed25519');
 const keys = { signer: new AnswerSigner(privateKey), publicKey: createPublicKey(privateKey) };
 
+const ROTATION = { login: 'application', user: 'app_alt', graceMs: 60_000 } as const;
+
 let server: EventStoreServer;
 let store: PostgresEventStore;
 beforeAll(async () => {
@@ -69,6 +71,13 @@ const ACTIVITIES: readonly (readonly [keyof AllActivities, (scene: Scene) => Pro
   ['mendReplicas', promoted, (a, c, id) => a.mendReplicas(c, id(2), [id(1), id(3)]), ['NodeRejoined']],
   ['configureNode', serving, (a, c, id) => a.configureNode(c, id(1), { parameters: { work_mem: '8MB' }, resetPasswords: ['application'] }), []],
   ['activatePasswords', serving, (a, c) => a.activatePasswords(c, ['application']), []],
+  ['preflightRotation', serving, (a, c) => a.preflightRotation(c, ROTATION), []],
+  ['addPassword', serving, (a, c) => a.addPassword(c, ROTATION), []],
+  ['withdrawPassword', serving, (a, c) => a.withdrawPassword(c, 'application'), []],
+  ['publishPassword', serving, (a, c) => a.publishPassword(c, ROTATION), ['CredentialsRotated']],
+  ['removeFormerPassword', serving, (a, c) => a.removeFormerPassword(c, 'application'), []],
+  ['revokePasswords', serving, (a, c) => a.revokePasswords(c, 'application'), []],
+  ['destroyPasswords', serving, (a, c) => a.destroyPasswords(c, [`cluster/${c.clusterId}/application`]), []],
   ['restoreParameters', serving, (a, c, id) => a.restoreParameters(c, id(1), { work_mem: '8MB', jit: null }), []],
   ['stopNode', serving, (a, c, id) => a.stopNode(c, id(3)), []],
   ['startNode', serving, (a, c, id) => a.startNode(c, id(3)), []],
@@ -160,7 +169,7 @@ describe('every activity', () => {
     expect((await scene.journal()).map(({ type }) => type)).toEqual(['RunnerChanged']);
   });
 
-  const worldOf = (scene: Scene): unknown => JSON.parse(JSON.stringify(scene.world.snapshot()).replaceAll(scene.clusterId, 'CLUSTER'));
+  const worldOf = (scene: Scene): unknown => JSON.parse(JSON.stringify(scene.world.snapshot()).replaceAll(scene.clusterId, 'CLUSTER').replaceAll(/op-[0-9a-f-]{36}/g, 'OPERATION'));
   const activitiesOf = (): AllActivities => {
     let all: AllActivities | undefined;
     void new Scene(store, keys).run(async (activities) => void (all = activities));

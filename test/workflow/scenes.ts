@@ -69,7 +69,7 @@ export const scenesOf = (sort: keyof typeof SHAPES): Scene[] => {
       const flags = Object.entries(operation.input).flatMap(([name, field]) => (field.type in samples ? [{ [name]: samples[field.type] }] : field.type === 'choice' ? [{ [name]: field.of[0] }] : []));
       const required = 'allow' in operation.input ? { allow: ['203.0.113.0/24'] } : {};
       // On the first shape alone: on others flags do nothing else.
-      const inputs = operation.name === 'deploy-cluster' || index > 0 ? [{}] : [{}, ...('shard' in operation.input ? [{ shard: 2 }] : []), ...flags];
+      const inputs = operation.name === 'deploy-cluster' || index > 0 ? [{}] : [{}, ...('shard' in operation.input ? [{ shard: 2 }] : []), ...(operation.name === 'rotate-credentials' ? [{ graceMs: 0 }] : []), ...flags];
       // The second node is a replica or a member; some operations do something else with a primary.
       const cases = inputs.flatMap((input) => (shape.mode !== 'multi-primary' && isAboutNode(operation) ? [{ input, target: 2 }, { input, target: 1 }] : [{ input, target: 2 }]));
       return cases.flatMap(({ input, target }) => {

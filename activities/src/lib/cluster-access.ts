@@ -36,6 +36,9 @@ export interface OpenCluster {
 
 /** What activities of nodes share: from ids to nodes with machines, and the passwords that go with them. */
 export class ClusterAccess {
+  /** What `open` has read for a call, so that `credentials` does not read the stream again while writes are paused. */
+  private readonly opened = new WeakMap<StepContext, ExistingCluster>();
+
   constructor(
     readonly ledger: ClusterLedger,
     readonly drivers: Drivers,
@@ -45,14 +48,16 @@ export class ClusterAccess {
   /** Throws Refused when the operation no longer holds the lock, and WrongWorkerHost where the cluster's machines cannot be reached from here. */
   async open(context: StepContext): Promise<OpenCluster> {
     const cluster = await this.ledger.held(context);
+    this.opened.set(context, cluster);
     const provider = providerFor(this.drivers, cluster.provider);
     requireWorkerHost(provider, cluster.workerHost);
     const authority = await findAuthority(this.secrets, cluster);
     return { cluster, engine: engineFor(this.drivers, cluster.engine), provider, fencing: fencingOf(context), authority: authority?.certificate };
   }
 
-  credentials(context: StepContext, options?: CredentialsOptions): Promise<EngineCredentials> {
-    return ensureCredentials(this.secrets, context.clusterId, () => this.ledger.held(context), options);
+  async credentials(context: StepContext, options?: CredentialsOptions): Promise<EngineCredentials> {
+    const { logins } = this.opened.get(context) ?? (await this.ledger.held(context));
+    return ensureCredentials(this.secrets, context.clusterId, () => this.ledger.held(context), { ...options, logins });
   }
 }
 

@@ -1,9 +1,10 @@
 import type { ClusterMode, Replication } from '../catalogue/engine-capabilities.js';
 import type { OperationPlan } from '../operation/operation-plan.js';
 import type { StepProblem } from '../operation/operation.events.js';
-import type { KeptData, LoginWithOwnPassword } from '../ports/engine.js';
+import type { KeptData } from '../ports/engine.js';
 import type { MachineAddresses } from '../ports/machine.js';
 import type { ClusterPool, ClusterSettings, ClusterShape, NodeCertificate, ServerParameters } from './cluster.shape.js';
+import type { ClientLogin, LoginWithOwnPassword } from './logins.js';
 import type { NodeRole } from './node-role.js';
 
 /** Everything that happens to one cluster, in stream `cluster-{id}`. The stream is also the lock: see OperationAccepted. */
@@ -44,6 +45,10 @@ export type ClusterLifeEvent =
   | { type: 'ClusterStarted'; data: { clusterId: string } }
   /** What every node is set to from now on; null: to Holdfast's own value again. Names that are missing stay as they were. */
   | { type: 'ParametersChanged'; data: { clusterId: string; parameters: ServerParameters } }
+  /** Clients are given this login from now on. */
+  | { type: 'CredentialsRotated'; data: { clusterId: string; login: LoginWithOwnPassword } & ClientLogin }
+  /** Every server refuses the login's former passwords. */
+  | { type: 'CredentialsRetired'; data: { clusterId: string; login: LoginWithOwnPassword } }
   /** How many replicas confirm each commit of a synchronous cluster. 0: no replica followed its primary, so commits are on that alone. */
   | { type: 'SyncPolicyChanged'; data: { clusterId: string; required: number } }
   /** Who may connect from now on: addresses and ranges in canonical form. Empty: everybody. */

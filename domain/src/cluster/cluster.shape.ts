@@ -1,5 +1,6 @@
 import type { ClusterMode, Replication } from '../catalogue/engine-capabilities.js';
 import type { MachineAddresses } from '../ports/machine.js';
+import type { ClientLogins } from './logins.js';
 import type { NodeRole } from './node-role.js';
 
 /** `reserved` → `provisioned` → `configured` → `active`; a primary is `fenced` while another takes over. */
@@ -106,6 +107,8 @@ export interface ClusterShape extends ClusterSettings {
   readonly unconfirmed?: true;
   /** What people have set on every node. Null where it was taken back: a node that was away then may still have it. */
   readonly parameters?: ServerParameters;
+  /** Those that were rotated; read them with `loginOf`. */
+  readonly logins?: ClientLogins;
   /** Of the settings that somebody has changed. */
   readonly settingsChanged?: Readonly<Partial<Record<keyof ClusterSettings, ChangeNote>>>;
   /** Its machines have rules about who may connect, or had some and were away when they were taken back. The list itself is long, and stays out of plans. */

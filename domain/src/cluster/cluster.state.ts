@@ -2,6 +2,7 @@ import type { RecordedFact } from '../kernel/fact.js';
 import type { StateFold } from '../ports/event-store.js';
 import type { ClusterEvent, ClusterLifeEvent, ClusterNodeEvent, OperationBoundaryEvent } from './cluster.events.js';
 import type { ChangeNote, ClusterNode, ClusterSettings, ClusterShape } from './cluster.shape.js';
+import { loginOf } from './logins.js';
 
 export type OperationOutcome = 'running' | 'succeeded' | 'failed' | 'cancelled' | 'undone';
 
@@ -58,7 +59,7 @@ export const foldCluster = (events: Iterable<ClusterEvent>): Cluster => {
 /** How the event store keeps the state of a cluster's stream. A test fails when `shape` must be raised. */
 export const CLUSTER_FOLD: StateFold<Cluster> = {
   name: 'cluster',
-  shape: 5,
+  shape: 6,
   initial: ABSENT_CLUSTER,
   evolve: (cluster, fact) => evolveCluster(cluster, fact as unknown as ClusterEvent),
 };
@@ -123,6 +124,21 @@ const evolveLife = (cluster: ExistingCluster, event: Told<ClusterLifeEvent>): Ex
     case 'ClusterDeleted': {
       const { endpoint: _, ...rest } = cluster;
       return { ...rest, status: 'deleted', nodes: [] };
+    }
+    default:
+      return evolveLogins(cluster, event);
+  }
+};
+
+const evolveLogins = (cluster: ExistingCluster, event: ClusterLifeEvent): ExistingCluster => {
+  switch (event.type) {
+    case 'CredentialsRotated': {
+      const { clusterId: _, login, ...rotated } = event.data;
+      return { ...cluster, logins: { ...cluster.logins, [login]: rotated } };
+    }
+    case 'CredentialsRetired': {
+      const { user, reference } = loginOf(cluster, event.data.login);
+      return { ...cluster, logins: { ...cluster.logins, [event.data.login]: { user, reference } } };
     }
     default:
       return cluster;

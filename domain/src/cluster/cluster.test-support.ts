@@ -109,6 +109,10 @@ const BEFORE: Readonly<Record<string, ClusterEvent>> = {
   'disable-pool': { type: 'PoolOpened', data: { clusterId: CLUSTER_ID, port: 6432 } },
   'start-cluster': { type: 'ClusterStopped', data: { clusterId: CLUSTER_ID } },
   'undrain-node': { type: 'NodeDrained', data: { clusterId: CLUSTER_ID, nodeId: node(2).nodeId } },
+  'retire-credentials': {
+    type: 'CredentialsRotated',
+    data: { clusterId: CLUSTER_ID, login: 'application', user: 'app_alt', reference: 'new', former: { user: 'app', reference: 'old' }, formerValidUntil: '2027-01-01T00:00:00.000Z' },
+  },
 };
 
 /** A serving cluster on which the operation can begin, about its second node where it is about one. */

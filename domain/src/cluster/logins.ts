@@ -23,3 +23,43 @@ export const secretReference = (clusterId: string, login: LoginKind): string => 
 
 /** What all secrets of a cluster begin with. */
 export const secretPrefix = (clusterId: string): string => `cluster/${clusterId}/`;
+
+/** The logins of clients. */
+export const CLIENT_LOGINS = ['application', 'administrator'] as const;
+export type LoginWithOwnPassword = (typeof CLIENT_LOGINS)[number];
+
+/** A user name, and the reference of its password. */
+export interface StoredLogin {
+  readonly user: string;
+  readonly reference: string;
+}
+
+/** What clients are given, and what is left of the last rotation. */
+export interface ClientLogin extends StoredLogin {
+  /** What clients were given before. Absent once it is retired, and after a rotation without a grace period. */
+  readonly former?: StoredLogin;
+  /** End of the grace period, RFC 3339 UTC. Present until every server is known to refuse former passwords. */
+  readonly formerValidUntil?: string;
+}
+
+export type ClientLogins = Readonly<Partial<Record<LoginWithOwnPassword, ClientLogin>>>;
+
+interface WithLogins {
+  readonly id: string;
+  readonly logins?: ClientLogins;
+}
+
+export const loginOf = ({ id, logins }: WithLogins, login: LoginWithOwnPassword): ClientLogin => logins?.[login] ?? { user: LOGINS[login].user, reference: secretReference(id, login) };
+
+/** Each rotation has a secret of its own, so that one fact switches user name and password together. */
+export const rotationReference = (clusterId: string, operationId: string): string => `${secretPrefix(clusterId)}rotation/${operationId}/password`;
+
+/** A role of PostgreSQL has one password, so rotations alternate between the role and this one, which acts as it. */
+export const alternateUser = (user: string): string => `${user}_alt`;
+
+/** The logins whose grace period is over, and whose former password a server may still accept. */
+export const loginsToRetire = (cluster: WithLogins, now: Date): LoginWithOwnPassword[] =>
+  CLIENT_LOGINS.filter((login) => {
+    const { formerValidUntil } = loginOf(cluster, login);
+    return formerValidUntil !== undefined && Date.parse(formerValidUntil) <= now.getTime();
+  });

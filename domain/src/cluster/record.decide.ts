@@ -2,6 +2,7 @@ import { accept, refuse, type Decision } from '../kernel/decision.js';
 import type { ClusterEvent } from './cluster.events.js';
 import type { ClusterNode } from './cluster.shape.js';
 import { findNode, type Cluster, type ExistingCluster } from './cluster.state.js';
+import { loginOf } from './logins.js';
 import type { NodeRole } from './node-role.js';
 
 /**
@@ -70,6 +71,11 @@ const isRecorded = (cluster: ExistingCluster, event: ClusterEvent): boolean => {
       return cluster.endpoint === undefined;
     case 'ParametersChanged':
       return Object.entries(event.data.parameters).every(([name, value]) => cluster.parameters?.[name] === value);
+    // A repeat must not move the end of the grace period.
+    case 'CredentialsRotated':
+      return loginOf(cluster, event.data.login).reference === event.data.reference;
+    case 'CredentialsRetired':
+      return loginOf(cluster, event.data.login).formerValidUntil === undefined;
     case 'NodeDrained':
       return findNode(cluster, event.data.nodeId)?.drained === true;
     case 'NodeUndrained':

@@ -1,3 +1,4 @@
+import type { LoginWithOwnPassword } from '../cluster/logins.js';
 import type { ServerParameters } from '../cluster/cluster.shape.js';
 import type { Identity } from './certificate-issuer.js';
 import type { Machine } from './machine.js';
@@ -46,13 +47,33 @@ export interface EngineCredentials {
   readonly application: { readonly user: string; readonly password: string; readonly database: string };
   /** Who manages databases and users, but neither the server nor replication. Absent where there shall be none. */
   readonly administrator?: { readonly username: string; readonly password: string };
+  /** Of the accounts whose credentials were rotated. */
+  readonly rotated?: Readonly<Partial<Record<LoginWithOwnPassword, AcceptedLogins>>>;
   /** By which endpoints ask a server of PostgreSQL whether it serves; absent where nobody asks. */
   readonly checkPassword?: string;
   /** Random text that a new group of members is named after; absent where the driver shall choose. A group keeps the name that it began with. */
   readonly groupIdentity?: string;
 }
 
-export type LoginWithOwnPassword = 'application' | 'administrator';
+export interface PasswordLogin {
+  readonly user: string;
+  readonly password: string;
+}
+
+/** How clients get into one account: the current login, and during a grace period the former one. */
+export type AcceptedLogins = readonly [current: PasswordLogin] | readonly [current: PasswordLogin, former: PasswordLogin];
+
+/** Passwords of clients' accounts on a running server, in any mode. `account` is the name that the account was created with. */
+export interface ClientPasswords {
+  /** Whether replication carries passwords: then they are set on one node that takes writes, else on every node. */
+  readonly areReplicated: boolean;
+  /** Makes these the only logins of the account, also after a restart. One that was valid and stays so is never refused in between. Sessions stay. */
+  set(node: EngineNode, account: string, logins: AcceptedLogins, credentials: EngineCredentials): Promise<void>;
+  /** Whether the server has all of these logins, and whether it has others for the account. */
+  compare(node: EngineNode, account: string, logins: AcceptedLogins, credentials: EngineCredentials): Promise<{ readonly hasAll: boolean; readonly hasOthers: boolean }>;
+  /** Ends the account's sessions on this server, whichever password opened them. */
+  endSessions(node: EngineNode, account: string, credentials: EngineCredentials): Promise<void>;
+}
 
 /** What is wanted of a node apart from its role. What is not named stays as it is. */
 export interface NodeSettings {
@@ -198,6 +219,7 @@ export interface Reopened {
  * repeated after it was killed in the middle, and answers the same.
  */
 export interface ReplicatedEngine {
+  readonly passwords: ClientPasswords;
   /** Programs on the machine, in the right version. */
   install(node: EngineNode): Promise<void>;
   /**

@@ -1,9 +1,9 @@
 import { randomUUID } from 'node:crypto';
 import { deterministicUuid } from '@holdfast/activities';
-import { acceptanceFacts, CLUSTER_FOLD, clusterStream, decideOperation, decideSettings, healthOfCluster, healthStream, lostEndpoint, maintenanceOf, neededFailover, neededRepair, needsCertificates, operationIdOf, statusWord, VersionConflict, type Clock, type ClusterEvent, type EventStore, type ExistingCluster, type HealthEvent, type NodeReading, type OperationRequest, type RecordedFact } from '@holdfast/domain';
+import { acceptanceFacts, CLUSTER_FOLD, CLIENT_LOGINS, clusterStream, decideOperation, decideSettings, healthOfCluster, healthStream, loginsToRetire, lostEndpoint, maintenanceOf, neededFailover, neededRepair, needsCertificates, operationIdOf, statusWord, VersionConflict, type Clock, type ClusterEvent, type EventStore, type ExistingCluster, type HealthEvent, type NodeReading, type OperationRequest, type RecordedFact } from '@holdfast/domain';
 import { digestOf } from '@holdfast/infra/digest';
 import type { SignedAnswer } from '@holdfast/workflows/contracts';
-import { failOverCluster, operationNamed, planOperation, renewCertificates, repairCluster, replaceEndpoint } from '@holdfast/workflows/operations';
+import { failOverCluster, operationNamed, planOperation, renewCertificates, repairCluster, replaceEndpoint, retireCredentials } from '@holdfast/workflows/operations';
 import { WorkflowUpdateFailedError } from '@temporalio/client';
 import type { Logger } from 'pino';
 import type { DirectRuns } from './direct-runs.js';
@@ -44,6 +44,8 @@ export class Remedies {
       new Remedy(failOverCluster.name, neededFailover, { min: 15_000, max: 10 * 60_000 }, ({ mode, busyWith }) => mode !== 'sharded' && busyWith?.kind !== replaceEndpoint.name),
       new Remedy(repairCluster.name, neededRepair, { min: 5 * 60_000, max: 12 * HOUR_MS }),
       new Remedy(renewCertificates.name, (cluster, _, now) => (needsCertificates(cluster, now) ? {} : undefined), { min: HOUR_MS, max: 24 * HOUR_MS }),
+      // One for each login: while a node is away, neither is ever finished.
+      ...CLIENT_LOGINS.map((login) => new Remedy(retireCredentials.name, (cluster, _, now) => (loginsToRetire(cluster, now).includes(login) ? { login } : undefined), { min: 15_000, max: 10 * 60_000 })),
     ];
   }
 
@@ -58,7 +60,7 @@ export class Remedies {
     const due = cluster?.status === 'running' ? this.due(cluster, readings, now) : undefined;
     if (cluster?.status !== 'running' || due === undefined) return;
     const { remedy, input } = due;
-    const { evidence = 'Its certificates are old, or lack an address by which clients come.' } = healthOfCluster(cluster, { nodes: readings }) ?? {};
+    const { evidence = 'Its certificates are old, or lack an address by which clients come.' } = remedy.kind === retireCredentials.name ? { evidence: 'The grace period of a former password is over.' } : (healthOfCluster(cluster, { nodes: readings }) ?? {});
     // More do not help, and a person looks for the cause. Shards choose their primaries themselves, as often as they must.
     if (remedy.kind === failOverCluster.name && cluster.mode !== 'sharded' && (await this.failoversWithinHour(cluster, now)) >= cluster.failoversPerHour) return this.leaveToPeople(cluster, evidence);
     // Not waited for: Temporal may be away, and the nodes are to be looked at meanwhile.

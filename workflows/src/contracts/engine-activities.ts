@@ -1,5 +1,6 @@
 import type { Configured, LoginWithOwnPassword, NodeCertificate, NodeSettings, ServerParameters } from '@holdfast/domain';
 import type { StepContext } from './activity-context.js';
+import type { CredentialCalls } from './credential-activities.js';
 
 /** What a person has said about a primary that is lost. */
 export interface FailoverAllowances {
@@ -13,7 +14,7 @@ export interface FailoverAllowances {
  * What the engine's driver does on nodes. Addresses, ports and versions come from the cluster's facts, passwords from Secrets. What needs a primary that is
  * lost while a replica could take over throws `primary-lost`, for good.
  */
-export interface EngineActivities {
+export interface EngineActivities extends CredentialCalls {
   /** Programs on the machine, and a certificate. Facts NodeCertified, where the server can encrypt, and NodeConfigured. */
   installEngine(context: StepContext, nodeId: string): Promise<void>;
   /**

@@ -1,5 +1,6 @@
 export * from './activity-context.js';
 export * from './cluster-activities.js';
+export type * from './credential-activities.js';
 export * from './endpoint-activities.js';
 export * from './engine-activities.js';
 export * from './failures.js';

@@ -2,6 +2,7 @@ import { LOGINS, replicasOf, servingPrimaryOf, traitsOf, whyParameterIsClosed, t
 import { operation, type InputOf, type RunbookGiven, type RunbookSummary } from '../lib/operation.js';
 import { invalid } from '../lib/plan-operation.js';
 import { ONLY_READS } from './common-steps.js';
+import { unfinishedRotation } from './rotate-credentials.js';
 import { shardsOf } from './shards.js';
 
 const INPUT = {
@@ -25,7 +26,8 @@ export const configureCluster = operation({
   input: INPUT,
   refuse: ({ cluster, input }) => {
     const [fault] = faultsOf(cluster, input);
-    return fault === undefined ? undefined : invalid(fault);
+    if (fault !== undefined) return invalid(fault);
+    return input.resetPassword === undefined ? undefined : unfinishedRotation(cluster, input.resetPassword);
   },
   runbook: (given) => configure(given),
 });

@@ -13,6 +13,8 @@ import { renewCertificates } from './renew-certificates.js';
 import { repairCluster } from './repair-cluster.js';
 import { restrictAccess } from './restrict-access.js';
 import { replaceEndpoint } from './replace-endpoint.js';
+import { retireCredentials } from './retire-credentials.js';
+import { rotateCredentials } from './rotate-credentials.js';
 import { startCluster } from './start-cluster.js';
 import { stopCluster } from './stop-cluster.js';
 import { undrainNode } from './undrain-node.js';
@@ -30,12 +32,14 @@ export { repairCluster } from './repair-cluster.js';
 export { restrictAccess } from './restrict-access.js';
 export { replaceEndpoint } from './replace-endpoint.js';
 export type { Field, Operation, StepTools } from '../lib/operation.js';
+export { retireCredentials } from './retire-credentials.js';
 
 /** Every operation. A new one is a file in this folder, a line here, and a page in `docs/operations`. */
 export const OPERATIONS: readonly Operation[] = [
   ...[deployCluster, addNode, promoteNode, removeNode, drainNode, undrainNode, rebootNode],
   ...[enablePool, disablePool],
   ...[failOverCluster, repairCluster, replaceEndpoint, configureCluster, restrictAccess, renewCertificates, stopCluster, startCluster, deleteCluster],
+  ...[rotateCredentials, retireCredentials],
 ];
 
 export const findOperation = (name: string): Operation | undefined => OPERATIONS.find((operation) => operation.name === name);

@@ -1,5 +1,5 @@
 import { ABSENT_CLUSTER, decideOperation, foldCluster, NODES_MAX, type Cluster, type ClusterEvent, type ClusterShape, type DeployClusterInput, type OperationContext, type OperationRequest } from '@holdfast/domain';
-import { acceptedOperation, CLUSTER_ID, deployInput, existing, failed, given, node, requestedCluster, reserved, servingCluster } from '../../../domain/src/cluster/cluster.test-support.js';
+import { acceptedOperation, CLUSTER_ID, clusterFor, deployInput, existing, failed, given, node, requestedCluster, reserved, servingCluster } from '../../../domain/src/cluster/cluster.test-support.js';
 import type { AddNodeInput } from './add-node.js';
 import { failOverCluster, planOperation } from './index.js';
 
@@ -71,6 +71,8 @@ describe('an accepted operation', () => {
     ['start-cluster', start, [...servingCluster(), stopped]],
     ['delete-cluster of a stopped cluster', deletion(), [...servingCluster(), stopped]],
     ['restrict-access', { kind: 'restrict-access', input: { allow: ['203.0.113.0/24'] } }, servingCluster()],
+    ['rotate-credentials after a leak in a grace period', { kind: 'rotate-credentials', input: { graceMs: 0 } }, clusterFor('retire-credentials')],
+    ['rotate-credentials of the other login in a grace period', { kind: 'rotate-credentials', input: { login: 'administrator' } }, clusterFor('retire-credentials')],
     ['delete-cluster', deletion(), servingCluster()],
     ['delete-cluster of a half deployed cluster', deletion(), [...requestedCluster(), reserved(1), failed('op-deploy', 'deploy-cluster')]],
   ])('%s takes the lock', (_, request, history) => {
@@ -99,6 +101,10 @@ describe('a refused operation', () => {
     ['a deleted cluster', 'conflict', 'cluster-deleted', deletion(), [...servingCluster(), deleted]],
     ['a pool for MariaDB', 'conflict', 'no-pool', { kind: 'enable-pool', input: {} }, servingCluster({ engine: 'mariadb', version: '10.11' })],
     ['no pool to disable', 'conflict', 'no-pool', { kind: 'disable-pool', input: { confirm: 'orders' } }, servingCluster()],
+    ['a second rotation in a grace period', 'conflict', 'rotation-unfinished', { kind: 'rotate-credentials', input: {} }, clusterFor('retire-credentials')],
+    ['a reset of a password in a grace period', 'conflict', 'rotation-unfinished', configure({ resetPassword: 'application' }), clusterFor('retire-credentials')],
+    ['a grace period of 31 days', 'invalid', 'grace-too-long', { kind: 'rotate-credentials', input: { graceMs: 31 * 86_400_000 } }, servingCluster()],
+    ['a retirement without a rotation', 'conflict', 'nothing-to-retire', { kind: 'retire-credentials', input: {} }, servingCluster()],
     ['a name in use', 'conflict', 'name-in-use', DEPLOY, servingCluster()],
     ['a size nobody has', 'invalid', 'unknown-plan', { kind: 'add-node', input: { plan: 'HUGE' } }, servingCluster()],
     ['a full cluster', 'conflict', 'too-many-nodes', ADD, servingCluster({ nodes: NODES_MAX })],

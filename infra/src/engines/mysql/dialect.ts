@@ -1,4 +1,4 @@
-import type { CopyProgress, EngineCredentials, EngineNode, SyncPolicy } from '@holdfast/domain';
+import type { AcceptedLogins, CopyProgress, EngineCredentials, EngineNode, SyncPolicy } from '@holdfast/domain';
 import type { Address, Role } from './layout.js';
 
 export interface Login {
@@ -85,6 +85,13 @@ export interface Dialect {
   identifiedBy(login: Login, credentials: EngineCredentials): string;
   /** The same for one that has none. */
   readonly noPassword: string;
+  readonly passwords: {
+    hashOf(login: Login, credentials: EngineCredentials): string;
+    /** One for each way into the account. */
+    storedHashes(session: Session, user: string): Promise<readonly string[]>;
+    /** Ends of ALTER USER statements that, in this order, leave an account with exactly these passwords. */
+    clauses(logins: AcceptedLogins, credentials: EngineCredentials): readonly string[];
+  };
   /** Removes accounts that a new server has without a password. */
   readonly removeOpenAccounts: readonly string[];
   /** Statements for the account that endpoints ask replicas with. */

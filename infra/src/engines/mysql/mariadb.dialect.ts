@@ -18,6 +18,16 @@ const hashOf = (password: string): string => {
   return `*${sha1(sha1(password)).toString('hex').toUpperCase()}`;
 };
 
+/** The server tries an account's ways of authentication in turn: https://mariadb.com/kb/en/create-user/ */
+const passwords: Dialect['passwords'] = {
+  hashOf: ({ password }) => hashOf(password),
+  storedHashes: async (session, user) => {
+    const [row] = await session.query("SELECT JSON_EXTRACT(Priv, '$.authentication_string', '$.auth_or[*].authentication_string') AS hashes FROM mysql.global_priv WHERE User = ? AND Host = '%'", [user]);
+    return JSON.parse(row?.['hashes'] ?? '[]') as string[];
+  },
+  clauses: (logins) => [`IDENTIFIED VIA ${logins.map(({ password }) => `mysql_native_password USING '${hashOf(password)}'`).join(' OR ')}`],
+};
+
 const NO_PASSWORD = "IDENTIFIED VIA mysql_native_password USING ''";
 
 /** States of a receiver that is past its greeting (https://mariadb.com/kb/en/replica-io-thread-states/). */
@@ -129,6 +139,7 @@ export const MARIADB: Dialect = {
   },
 
   identifiedBy: ({ password }) => `IDENTIFIED VIA mysql_native_password USING '${hashOf(password)}'`,
+  passwords,
   noPassword: NO_PASSWORD,
   checkAccount: renderCheckAccount(MARIADB_REPLICA_CHECK, NO_PASSWORD, ['SLAVE MONITOR ON *.*']),
   administration: mariadbAdministration,

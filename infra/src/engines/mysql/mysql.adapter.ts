@@ -2,6 +2,7 @@ import type { Configured, CopyProgress, EngineCredentials, EngineNode, LogPositi
 import { releaseReplica, reserveReplica } from './accounts.js';
 import { certify } from './certify.js';
 import type { Dialect } from './dialect.js';
+import { passwordsOf } from './passwords.js';
 import { configure } from './settings.js';
 import { fence, prepareSwitchover, promote, setSyncPolicy, startAsPrimary, unfence, waitForPosition } from './primary.js';
 import { cloneFrom, dropLog, followUpstream, hasMore, rejoinAsReplica, waitUntilCaughtUp } from './replica.js';
@@ -57,6 +58,10 @@ export class MysqlEngine implements ReplicatedEngine {
 
   health(node: EngineNode, credentials: EngineCredentials): Promise<NodeHealth> {
     return health(this.dialect, node, credentials);
+  }
+
+  get passwords(): ReplicatedEngine['passwords'] {
+    return passwordsOf(this.dialect);
   }
 
   configure(node: EngineNode, settings: NodeSettings, credentials: EngineCredentials): Promise<Configured> {

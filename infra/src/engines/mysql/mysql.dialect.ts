@@ -31,6 +31,20 @@ const saltOf = ({ user }: Login, { replication }: EngineCredentials): string =>
 
 const hashOf = (login: Login, credentials: EngineCredentials): string => cachingSha2(login.password, saltOf(login, credentials));
 
+const identifiedBy: Dialect['identifiedBy'] = (login, credentials) => `IDENTIFIED WITH caching_sha2_password AS ${escape(hashOf(login, credentials))}`;
+
+/** https://dev.mysql.com/doc/refman/9.7/en/password-management.html#dual-passwords */
+const passwords: Dialect['passwords'] = {
+  hashOf,
+  storedHashes: async (session, user) => {
+    const rows = await session.query("SELECT authentication_string, User_attributes->>'$.additional_password' AS additional FROM mysql.user WHERE User = ? AND Host = '%'", [user]);
+    return rows.flatMap((row) => Object.values(row)).filter((hash) => typeof hash === 'string');
+  },
+  // RETAIN keeps the primary password, which after an interrupted rotation is not the one that clients use.
+  clauses: ([current, former], credentials) =>
+    former === undefined ? [identifiedBy(current, credentials), 'DISCARD OLD PASSWORD'] : [identifiedBy(former, credentials), `${identifiedBy(current, credentials)} RETAIN CURRENT PASSWORD`],
+};
+
 const NO_PASSWORD = "IDENTIFIED WITH caching_sha2_password BY ''";
 
 const settings = (memoryBytes: number): readonly Setting[] => [
@@ -115,7 +129,8 @@ export const MYSQL: Dialect = {
     await node.machine.run({ argv: [await server.program(node, 'mysqld'), '--no-defaults', '--initialize-insecure', `--datadir=${data}`, `--tmpdir=${temporary}`], timeoutMs: INITIALISE_TIMEOUT_MS });
   },
 
-  identifiedBy: (login, credentials) => `IDENTIFIED WITH caching_sha2_password AS ${escape(hashOf(login, credentials))}`,
+  identifiedBy,
+  passwords,
   noPassword: NO_PASSWORD,
   checkAccount: renderCheckAccount(MYSQL_REPLICA_CHECK, NO_PASSWORD, ['REPLICATION CLIENT, SYSTEM_USER ON *.*']),
   administration: mysqlAdministration,

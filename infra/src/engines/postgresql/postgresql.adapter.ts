@@ -25,6 +25,7 @@ import { rejoinAsReplica } from './rejoin.js';
 import { followUpstream, waitUntilCaughtUp } from './replica.js';
 import { type ClientNetworks, defaultClientNetworks, Server } from './server.js';
 import { releaseReplica, reserveReplica } from './streaming.js';
+import { PASSWORDS } from './passwords.js';
 import { configure, setSyncPolicy } from './settings.js';
 import { hasMore, prepareSwitchover, promote, stopCleanly, waitForPosition } from './switchover.js';
 
@@ -47,6 +48,7 @@ export interface PostgresqlOptions {
  * by SQL as the superuser, and keeps no state but where programs are. See the functions it calls for what each does and throws.
  */
 export class PostgresqlEngine implements ReplicatedEngine {
+  readonly passwords = PASSWORDS;
   private readonly server: Server;
 
   constructor(options: PostgresqlOptions = {}) {

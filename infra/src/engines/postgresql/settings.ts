@@ -5,7 +5,7 @@ import { renderSyncConfig, synchronousStandbyNames } from './configuration.js';
 import { LAYOUT, majorOf, pathOn } from './layout.js';
 import { isInRecovery, type Server, TOOL_TIMEOUT_MS } from './server.js';
 import { inEachDatabase, isConnectionProblem, oneRow, OWNED_RELOADABLE, quoteIdentifier, quoteLiteral, resetOwnedSettings, type Session, withSession } from './sql.js';
-import { ensureAdministratorFunctions, ensureDatabase, ensureUsers, resetPassword, userOf, usersWithOtherPassword } from './users.js';
+import { clientUserOf, ensureAdministratorFunctions, ensureDatabase, ensureUsers, resetPassword, userOf, usersWithOtherPassword } from './users.js';
 
 const IN_FORCE_TIMEOUT_MS = 15_000;
 
@@ -31,7 +31,7 @@ export const configure = async (server: Server, node: EngineNode, settings: Node
   return withSession(node, credentials.superuser, async (session) => {
     for (const [name, value] of parameters) await setParameter(node, session, name, value);
     for (const login of isPrimary ? (settings.resetPasswords ?? []) : []) {
-      const user = userOf(credentials, login);
+      const user = clientUserOf(credentials, login);
       if (user) await resetPassword(session, user);
     }
     await reloadAndWait(node, session);

@@ -112,6 +112,12 @@ const administratorOf = ({ username, password }: NonNullable<EngineCredentials['
 export const userOf = ({ application, administrator }: EngineCredentials, login: LoginWithOwnPassword): User | undefined =>
   login === 'application' ? application : administrator && administratorOf(administrator);
 
+/** As `userOf`, with the name that clients log in with: after a rotation that may be the alternate role. */
+export const clientUserOf = (credentials: EngineCredentials, login: LoginWithOwnPassword): User | undefined => {
+  const account = userOf(credentials, login);
+  return account && { ...account, user: credentials.rotated?.[login]?.[0].user ?? account.user };
+};
+
 export const ensureUser = async (session: Session, { user, password }: User, attributes: string, setPassword: 'always' | 'when-created'): Promise<void> => {
   const stored = await storedVerifier(session, user);
   if (stored === undefined) {
@@ -139,7 +145,7 @@ const queryUnseen = async (session: Session, sql: string): Promise<void> => {
 export const usersWithOtherPassword = async (session: Session, credentials: EngineCredentials): Promise<LoginWithOwnPassword[]> => {
   const found: LoginWithOwnPassword[] = [];
   for (const login of ['application', 'administrator'] as const) {
-    const user = userOf(credentials, login);
+    const user = clientUserOf(credentials, login);
     if (user && !verifierMatches((await storedVerifier(session, user.user)) ?? null, user.password)) found.push(login);
   }
   return found;

@@ -26,7 +26,7 @@ import { cloneFrom, followUpstream, rejoinAsReplica, waitUntilCaughtUp } from '.
 import { Server } from './server.js';
 import { hasMore } from './lost-primary.js';
 import { reopenPrimary } from './unclean-stop.js';
-import { ensureOwnUsers, releaseReplica, removeUser, reserveReplica, setUser } from './users.js';
+import { ensureOwnUsers, PASSWORDS, releaseReplica, removeUser, reserveReplica, setUser } from './users.js';
 
 /** Users and parameters are no data here: each node has its own. All parameters that are open take effect at once. */
 export const configure = async (node: EngineNode, { parameters = {}, resetPasswords = [] }: NodeSettings, credentials: EngineCredentials): Promise<Configured> => {
@@ -41,6 +41,7 @@ type OnProgress = (progress: CopyProgress) => void;
  * own protocol as the superuser, and keeps no state of its own. See the functions it calls for what each does and throws.
  */
 export class RedisEngine implements ReplicatedEngine {
+  readonly passwords = PASSWORDS;
   private readonly server: Server;
 
   constructor(flavour: RedisFlavour) {

@@ -1,5 +1,5 @@
 import { createHash } from 'node:crypto';
-import { type DatabaseUser, type EngineCredentials, type EngineNode, type LoginWithOwnPassword, REDIS_CHECK } from '@holdfast/domain';
+import { type ClientPasswords, type DatabaseUser, type EngineCredentials, type EngineNode, type LoginWithOwnPassword, REDIS_CHECK } from '@holdfast/domain';
 import { type Session, withSession } from './session.js';
 
 /**
@@ -62,13 +62,14 @@ export const renderUsers = (credentials: EngineCredentials, former = '', sharded
   const before = former.split('\n').filter((text) => text.startsWith('user '));
   const people = before.filter((text) => !isReserved(nameIn(text), credentials));
   const isThere = (user: string): boolean => people.some((text) => nameIn(text) === user);
+  const inGrace = (login: LoginWithOwnPassword): string[] => credentials.rotated?.[login]?.slice(1).map(({ password }) => hashOf(password)) ?? [];
   return [
     // Every client must authenticate.
     line('default', ['reset', 'off', '-@all']),
     line(REDIS_CHECK.account, CHECK_RULE),
     line(superuser.user, rule(superuser.password, SUPERUSER_RIGHTS)),
-    ...(isThere(application.user) ? [] : [line(application.user, rule(application.password, APPLICATION_RIGHTS))]),
-    ...(administrator === undefined || isThere(administrator.username) ? [] : [line(administrator.username, rule(administrator.password, ADMINISTRATOR_RIGHTS))]),
+    ...(isThere(application.user) ? [] : [line(application.user, rule(application.password, [...inGrace('application'), ...APPLICATION_RIGHTS]))]),
+    ...(administrator === undefined || isThere(administrator.username) ? [] : [line(administrator.username, rule(administrator.password, [...inGrace('administrator'), ...ADMINISTRATOR_RIGHTS]))]),
     ...(sharded ? [line(replication.user, rule(replication.password, MEMBER_RIGHTS))] : []),
     ...before.filter((text) => replicaNameOf(credentials, nameIn(text)) !== undefined),
     ...people,
@@ -149,6 +150,24 @@ export const ensureOwnUsers = (node: EngineNode, reset: readonly LoginWithOwnPas
     }
     return changed;
   });
+
+/** A user has any number of passwords, on each node by itself. */
+export const PASSWORDS: ClientPasswords = {
+  areReplicated: false,
+  set: (node, account, logins, { superuser }) =>
+    withSession(node, superuser, async (session) => {
+      await session.ask('ACL', 'SETUSER', account, 'resetpass', ...logins.map(({ password }) => hashOf(password)));
+      await session.ask('ACL', 'SAVE');
+    }),
+  compare: (node, account, logins, { superuser }) =>
+    withSession(node, superuser, async (session) => {
+      const line = ((await session.ask('ACL', 'LIST')) as string[]).find((text) => nameIn(text) === account);
+      const stored = wordsIn(line ?? '').filter((word) => word.startsWith('#'));
+      const wanted = logins.map(({ password }) => hashOf(password));
+      return { hasAll: wanted.every((hash) => stored.includes(hash)), hasOthers: stored.some((hash) => !wanted.includes(hash)) };
+    }),
+  endSessions: (node, account, { superuser }) => withSession(node, superuser, async (session) => void (await session.ask('CLIENT', 'KILL', 'USER', account))),
+};
 
 /** Removes the user from each node and ends its connections. Nothing to do when there is none. */
 export const removeUser = async (nodes: readonly EngineNode[], name: string, credentials: EngineCredentials): Promise<void> => {

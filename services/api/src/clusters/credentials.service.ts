@@ -1,5 +1,5 @@
 import { Inject, Injectable } from '@nestjs/common';
-import { allEncrypt, authorityReference, credentialsStream, identityIn, LOGINS, SecretNotFound, secretReference, seedsOf, traitsOf, type CredentialsRevealed, type EngineTraits, type EventStore, type ExistingCluster, type LoginWithOwnPassword, type Secrets } from '@holdfast/domain';
+import { allEncrypt, authorityReference, credentialsStream, identityIn, loginOf, LOGINS, SecretNotFound, seedsOf, traitsOf, type CredentialsRevealed, type EngineTraits, type EventStore, type ExistingCluster, type LoginWithOwnPassword, type Secrets } from '@holdfast/domain';
 import { z } from 'zod';
 import { allows, SEE_ADMINISTRATOR } from '../access/permissions.js';
 import { EVENT_STORE, SECRETS } from '../api-dependencies.js';
@@ -15,6 +15,7 @@ export const credentialsView = z
     version: z.string(),
     user: z.string(),
     password: z.string(),
+    formerValidUntil: z.string().optional().meta({ description: 'After a rotation: when the former password is due to be retired. Absent once every server refuses it.' }),
     database: z.string().optional().meta({ description: 'Absent where the engine has no named databases.' }),
     readWrite: address,
     readOnly: address,
@@ -48,20 +49,22 @@ export class CredentialsService {
     return view;
   }
 
-  private async viewOf({ cluster, clusterId }: ExistingHistory, kind: LoginWithOwnPassword): Promise<CredentialsView> {
+  private async viewOf({ cluster }: ExistingHistory, kind: LoginWithOwnPassword): Promise<CredentialsView> {
     const { engine, version, name } = cluster;
     if (cluster.status === 'deleted') throw new Problem(409, 'cluster-deleted', `Cluster ${name} is deleted.`);
     const addresses = addressesOf(cluster);
     if (addresses === undefined) throw new Problem(409, 'cluster-not-running', `Cluster ${name} has no addresses yet.`);
     const traits = traitsOf(engine);
     const { database } = LOGINS.application;
-    const login = { user: LOGINS[kind].user, password: await this.password(clusterId, name, kind), ...(traits.namedDatabases ? { database } : {}) };
+    const { user, reference, formerValidUntil } = loginOf(cluster, kind);
+    const login = { user, password: await this.password(reference, name, kind), ...(traits.namedDatabases ? { database } : {}) };
     const authority = await this.authority(cluster);
     const isEncrypted = authority !== undefined;
     const at = (to: Address): CredentialsView['readWrite'] => ({ host: to.host, port: to.port, url: connectionUrl(traits, [to], login, isEncrypted) });
     return {
       ...{ engine, version, ...login, readWrite: at(addresses.readWrite), readOnly: at(addresses.readOnly), ...directOf(cluster, traits, login, isEncrypted) },
       ...(cluster.pool === undefined ? {} : { pooled: at({ host: addresses.readWrite.host, port: cluster.pool.port }) }),
+      ...(formerValidUntil === undefined ? {} : { formerValidUntil }),
       ...(authority === undefined ? {} : { authority }),
       ...(addresses.seeds === undefined ? {} : { seeds: addresses.seeds }),
     };
@@ -71,9 +74,9 @@ export class CredentialsService {
     return allEncrypt({ nodes }) ? identityIn(await this.secrets.get(authorityReference(id))).certificate : undefined;
   }
 
-  private async password(clusterId: string, name: string, login: LoginWithOwnPassword): Promise<string> {
+  private async password(reference: string, name: string, login: LoginWithOwnPassword): Promise<string> {
     try {
-      return await this.secrets.get(secretReference(clusterId, login));
+      return await this.secrets.get(reference);
     } catch (error) {
       if (error instanceof SecretNotFound && login === 'administrator') throw new Problem(409, 'no-administrator', `Cluster ${name} has no administrator yet. Configure it, without any change, to make one.`);
       if (error instanceof SecretNotFound) throw new Problem(409, 'cluster-not-running', `Cluster ${name} has no application user yet.`);

@@ -446,6 +446,40 @@ export interface paths {
         patch?: never;
         trace?: never;
     };
+    "/v1/clusters/{cluster}/retire-credentials": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        get?: never;
+        put?: never;
+        /** Ends the grace period of a rotation: servers refuse the old password. Open connections stay. */
+        post: operations["retirecredentials.request"];
+        delete?: never;
+        options?: never;
+        head?: never;
+        patch?: never;
+        trace?: never;
+    };
+    "/v1/clusters/{cluster}/rotate-credentials": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        get?: never;
+        put?: never;
+        /** Gives clients a new password. The old one stays valid for a grace period. */
+        post: operations["rotatecredentials.request"];
+        delete?: never;
+        options?: never;
+        head?: never;
+        patch?: never;
+        trace?: never;
+    };
     "/v1/clusters/{cluster}/settings": {
         parameters: {
             query?: never;
@@ -1215,6 +1249,31 @@ export interface components {
             };
             /** @enum {string} */
             operation: "delete-cluster";
+        } | {
+            input?: {
+                /**
+                 * @description How long the old password stays valid. Default: 24 hours; at most 30 days. 0, for a leak, also ends the login’s sessions.
+                 * @example 3600000
+                 */
+                graceMs?: number;
+                /**
+                 * @description Whose password. Default: `application`. `administrator` needs the permission `credentials.administrator`, too.
+                 * @enum {string}
+                 */
+                login?: "application" | "administrator";
+            };
+            /** @enum {string} */
+            operation: "rotate-credentials";
+        } | {
+            input?: {
+                /**
+                 * @description Whose password. Default: `application`. `administrator` needs the permission `credentials.administrator`, too.
+                 * @enum {string}
+                 */
+                login?: "application" | "administrator";
+            };
+            /** @enum {string} */
+            operation: "retire-credentials";
         };
         ClusterRow: {
             /** Format: date-time */
@@ -1270,6 +1329,8 @@ export interface components {
             /** @description URL of all nodes, past the endpoint: the client finds the one that takes writes. Only where clients of the engine can (PostgreSQL), and there are replicas. */
             direct?: string;
             engine: string;
+            /** @description After a rotation: when the former password is due to be retired. Absent once every server refuses it. */
+            formerValidUntil?: string;
             password: string;
             /** @description Read-write, through a pool in transaction mode: its clients stay connected during a switchover. Only after enable-pool. */
             pooled?: {
@@ -1754,7 +1815,7 @@ export interface components {
             undone?: string[];
         };
         /** @enum {string} */
-        OperationKind: "deploy-cluster" | "add-node" | "promote-node" | "remove-node" | "drain-node" | "undrain-node" | "reboot-node" | "enable-pool" | "disable-pool" | "fail-over-cluster" | "repair-cluster" | "replace-endpoint" | "configure-cluster" | "restrict-access" | "renew-certificates" | "stop-cluster" | "start-cluster" | "delete-cluster";
+        OperationKind: "deploy-cluster" | "add-node" | "promote-node" | "remove-node" | "drain-node" | "undrain-node" | "reboot-node" | "enable-pool" | "disable-pool" | "fail-over-cluster" | "repair-cluster" | "replace-endpoint" | "configure-cluster" | "restrict-access" | "renew-certificates" | "stop-cluster" | "start-cluster" | "delete-cluster" | "rotate-credentials" | "retire-credentials";
         OperationList: {
             items: components["schemas"]["OperationRow"][];
             nextCursor?: string;
@@ -2009,6 +2070,33 @@ export interface components {
             /** @description Why; goes into the facts. */
             reason?: string;
         };
+        RetireCredentialsBody: {
+            /**
+             * @description Whose password. Default: `application`. `administrator` needs the permission `credentials.administrator`, too.
+             * @enum {string}
+             */
+            login?: "application" | "administrator";
+            /** @description The plan that was agreed to: 412 when it would differ now. */
+            planHash?: string;
+            /** @description Why; goes into the facts. */
+            reason?: string;
+        };
+        RotateCredentialsBody: {
+            /**
+             * @description How long the old password stays valid. Default: 24 hours; at most 30 days. 0, for a leak, also ends the login’s sessions.
+             * @example 3600000
+             */
+            graceMs?: number;
+            /**
+             * @description Whose password. Default: `application`. `administrator` needs the permission `credentials.administrator`, too.
+             * @enum {string}
+             */
+            login?: "application" | "administrator";
+            /** @description The plan that was agreed to: 412 when it would differ now. */
+            planHash?: string;
+            /** @description Why; goes into the facts. */
+            reason?: string;
+        };
         /** @description What is left out stays as it is. */
         SettingsBody: {
             /** @description All DNS names and addresses by which clients come, besides those of the machines. Certificates that lack one are renewed by themselves. Needs the permission `cluster.certify`. */
@@ -2098,7 +2186,7 @@ export interface components {
             /** @description Facts name the actor `token:NAME`. A name is never used twice, also not after the token was revoked. */
             name: string;
             /** @description At most those of the token that creates it, which are also the default. */
-            permissions?: ("access.write" | "audit.read" | "catalogue.read" | "cluster.certify" | "cluster.configure" | "cluster.create" | "cluster.delete" | "cluster.fail-over" | "cluster.maintain" | "cluster.plan" | "cluster.read" | "cluster.repair" | "cluster.start" | "cluster.stop" | "codec.decode" | "credentials.administrator" | "credentials.read" | "endpoint.replace" | "host.read" | "host.write" | "machine.read" | "machine.write" | "metrics.read" | "node.add" | "node.drain" | "node.promote" | "node.reboot" | "node.remove" | "node.undrain" | "operation.answer" | "operation.override" | "operation.read" | "pool.disable" | "pool.enable" | "settings.protect" | "token.read" | "token.write")[];
+            permissions?: ("access.write" | "audit.read" | "catalogue.read" | "cluster.certify" | "cluster.configure" | "cluster.create" | "cluster.delete" | "cluster.fail-over" | "cluster.maintain" | "cluster.plan" | "cluster.read" | "cluster.repair" | "cluster.start" | "cluster.stop" | "codec.decode" | "credentials.administrator" | "credentials.read" | "credentials.retire" | "credentials.rotate" | "endpoint.replace" | "host.read" | "host.write" | "machine.read" | "machine.write" | "metrics.read" | "node.add" | "node.drain" | "node.promote" | "node.reboot" | "node.remove" | "node.undrain" | "operation.answer" | "operation.override" | "operation.read" | "pool.disable" | "pool.enable" | "settings.protect" | "token.read" | "token.write")[];
             /** @description Why; goes into the facts. */
             reason?: string;
         };
@@ -3229,6 +3317,84 @@ export interface operations {
         };
         responses: {
             /** @description Makes a new machine for the read-write and the read-only address where the old one is lost. One that answers is kept. */
+            202: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/json": components["schemas"]["AcceptedOperation"];
+                };
+            };
+            /** @description A problem. */
+            default: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+        };
+    };
+    "retirecredentials.request": {
+        parameters: {
+            query?: never;
+            header?: {
+                /** @description Makes a repeat of this request answer the same. */
+                "Idempotency-Key"?: string;
+            };
+            path: {
+                /** @description Id or name. */
+                cluster: string;
+            };
+            cookie?: never;
+        };
+        requestBody?: {
+            content: {
+                "application/json": components["schemas"]["RetireCredentialsBody"];
+            };
+        };
+        responses: {
+            /** @description Ends the grace period of a rotation: servers refuse the old password. Open connections stay. */
+            202: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/json": components["schemas"]["AcceptedOperation"];
+                };
+            };
+            /** @description A problem. */
+            default: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+        };
+    };
+    "rotatecredentials.request": {
+        parameters: {
+            query?: never;
+            header?: {
+                /** @description Makes a repeat of this request answer the same. */
+                "Idempotency-Key"?: string;
+            };
+            path: {
+                /** @description Id or name. */
+                cluster: string;
+            };
+            cookie?: never;
+        };
+        requestBody?: {
+            content: {
+                "application/json": components["schemas"]["RotateCredentialsBody"];
+            };
+        };
+        responses: {
+            /** @description Gives clients a new password. The old one stays valid for a grace period. */
             202: {
                 headers: {
                     [name: string]: unknown;

@@ -6,7 +6,8 @@ import type { components } from '../api/schema.generated.js';
 import { HoldfastApi } from '../client/holdfast-api.js';
 import type { CliContext } from '../context.js';
 import { EXIT } from '../exit-codes.js';
-import { addLeaf, type Leaf, type Running } from '../leaf.js';
+import type { Leaf, Running } from '../leaf.js';
+import { addWithOperations } from '../operations/add-with-operations.js';
 import { escapeLine } from '../output/escape.js';
 import { CliFailure } from '../problem.js';
 
@@ -75,13 +76,13 @@ export const showCredentials = (usage: string, name: string): Leaf<Whose> => ({
     if (!context.atTerminal) return context.print(`${escapeLine(credentials.url)}\n`);
     const { url, user, password, database, readWrite, readOnly, pooled, seeds, authorityFile } = credentials;
     const addresses = seeds === undefined ? { 'read-write': `${readWrite.host}:${readWrite.port}`, 'read-only': `${readOnly.host}:${readOnly.port}` } : { seeds: seeds.join(', ') };
-    context.rows(Object.entries({ url, user, password, database, ...addresses, ...(pooled && { pooled: `${pooled.host}:${pooled.port}` }), authority: authorityFile }), [{ header: 'what', cell: ([what]) => what }, { header: 'value', cell: ([, value]) => value }]);
+    context.rows(Object.entries({ url, user, password, database, ...addresses, ...(pooled && { pooled: `${pooled.host}:${pooled.port}` }), authority: authorityFile, 'old password until': credentials.formerValidUntil }), [{ header: 'what', cell: ([what]) => what }, { header: 'value', cell: ([, value]) => value }]);
     // A URL among the arguments of a program would show the password to every user of this computer.
     context.say(`To open a session: ./holdfast psql ${escapeLine(cluster)}${whose.administrator === true ? ' --administrator' : ''}`);
   },
 });
 
-export const addCredentialCommands = (program: Command, running: Running): void => {
+export const addCredentialCommands = (program: Command, running: Running, verb: string | undefined): Promise<void> => {
   const noun = program.command('credentials').summary("A cluster's credentials").description("A cluster's credentials.");
-  addLeaf(noun, running, showCredentials('show <cluster>', 'credentials show'));
+  return addWithOperations(noun, running, verb, [showCredentials('show <cluster>', 'credentials show')]);
 };

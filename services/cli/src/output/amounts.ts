@@ -16,6 +16,7 @@ export const showDuration = (ms: number): string => {
 
 /** `90s`, `10m`, `2h` in milliseconds; throws what commander tells people. */
 export const millisecondsOf = (text: string): number => {
+  if (text === '0') return 0;
   const [, amount, unit] = /^(\d+(?:\.\d+)?)([smhd])$/.exec(text) ?? [];
   if (amount === undefined) throw new InvalidArgumentError('It is a duration such as 90s, 10m or 2h.');
   return Math.round(Number(amount) * { s: 1_000, m: 60_000, h: 3_600_000, d: 86_400_000 }[unit as 's' | 'm' | 'h' | 'd']);

@@ -1,0 +1,155 @@
+import { LOGINS, loginOf, rotationReference, type AcceptedLogins, type Clock, type ClusterNode, type EngineCredentials, type EngineNode, type LoginWithOwnPassword, type StoredLogin } from '@holdfast/domain';
+import type { CredentialCalls, Rotation, StepContext } from '@holdfast/workflows/contracts';
+import { Context } from '@temporalio/activity';
+import { claimedNode, hasServed, type ClusterAccess, type OpenCluster } from './lib/cluster-access.js';
+import { acceptedLogins } from './lib/engine-credentials.js';
+import { ConditionNotMet, Refused } from './lib/refused.js';
+import { toApplicationFailure } from './lib/to-application-failure.js';
+
+/** So long a replica may take to apply a password. Short, since a failover may be waiting for the cluster's lock. */
+const APPLIED_MS = 10_000;
+const LOOK_INTERVAL_MS = 100;
+
+/** The rotation of clients' passwords. Servers are always told all logins that they shall accept, so every call can be repeated. */
+export class CredentialActivities implements CredentialCalls {
+  constructor(
+    private readonly clusters: ClusterAccess,
+    private readonly clock: Clock,
+  ) {}
+
+  async preflightRotation(context: StepContext, { login, graceMs }: Rotation): Promise<void> {
+    const account = await openAccount(this.clusters, context, login);
+    const { open, name, credentials, current } = account;
+    const { cluster, engine } = open;
+    if (login === 'administrator' && credentials.administrator === undefined) {
+      throw new Refused({ code: 'no-administrator', detail: `Cluster ${cluster.name} has no administrator yet. To make one, run ./holdfast clusters configure ${cluster.name}.` });
+    }
+    const logins = await acceptedLogins(this.clusters.secrets, current);
+    const asked = graceMs === 0 ? account.writers : account.nodes;
+    const changedOn: string[] = [];
+    const problems = await problemsOn(open, asked, async (node) => {
+      if (!(await engine.passwords.compare(node, name, logins, credentials)).hasAll) changedOn.push(node.name);
+    });
+    if (graceMs === 0 && problems.length < asked.length) return;
+    if (problems.length > 0) throw new ConditionNotMet('node-not-answering', `Nothing was changed. ${problems.join(' ')} ${remedyFor(open)}`, undefined, true);
+    if (changedOn.length === 0) return;
+    const sentence = `On ${changedOn.join(', ')}, ${current.user} has another password than the one that Holdfast shows, so Holdfast cannot keep it valid. Set the password back, or rotate with --grace 0.`;
+    throw new ConditionNotMet('password-changed', sentence, changedOn[0], true);
+  }
+
+  async addPassword(context: StepContext, { login, user }: Rotation): Promise<void> {
+    const account = await openAccount(this.clusters, context, login);
+    const reference = await newSecret(this.clusters, context);
+    const problems = await enforce(account, await acceptedLogins(this.clusters.secrets, { user, reference, former: account.current }));
+    if (problems.length > 0) throw new ConditionNotMet('password-not-added', `Not every server accepts the new password; the present one stays valid. ${problems.join(' ')} ${remedyFor(account.open)}`, undefined, true);
+  }
+
+  async withdrawPassword(context: StepContext, login: LoginWithOwnPassword): Promise<void> {
+    const account = await openAccount(this.clusters, context, login);
+    const problems = await enforce(account, await acceptedLogins(this.clusters.secrets, account.current));
+    if (problems.length > 0) Context.current().log.warn('A password that was shown to nobody stays on some servers until the next rotation.', { problems });
+    await this.clusters.secrets.destroy(rotationReference(context.clusterId, context.operationId));
+  }
+
+  async publishPassword(context: StepContext, { login, user, graceMs }: Rotation): Promise<{ formerValidUntil: string }> {
+    const { ledger } = this.clusters;
+    const before = loginOf(await ledger.held(context), login);
+    const reference = await newSecret(this.clusters, context);
+    const formerValidUntil = (before.reference === reference ? before.formerValidUntil : undefined) ?? new Date(this.clock.now().getTime() + graceMs).toISOString();
+    const former = graceMs === 0 ? {} : { former: { user: before.user, reference: before.reference } };
+    await ledger.record(context, [{ type: 'CredentialsRotated', data: { clusterId: context.clusterId, login, user, reference, formerValidUntil, ...former } }]);
+    return { formerValidUntil };
+  }
+
+  async removeFormerPassword(context: StepContext, login: LoginWithOwnPassword): Promise<void> {
+    const account = await openAccount(this.clusters, context, login);
+    const problems = await enforce(account, await acceptedLogins(this.clusters.secrets, account.current));
+    if (problems.length > 0) throw new ConditionNotMet('password-not-retired', stillAccepted(account, problems), undefined, true);
+  }
+
+  async revokePasswords(context: StepContext, login: LoginWithOwnPassword): Promise<{ notice?: string }> {
+    const account = await openAccount(this.clusters, context, login);
+    const { open, name, nodes, credentials } = account;
+    const logins = await acceptedLogins(this.clusters.secrets, account.current);
+    const endSessions = (): Promise<string[]> => problemsOn(open, nodes, (node) => open.engine.passwords.endSessions(node, name, credentials));
+    // Twice: an open session can block the change with a lock, or set a password of its own just after it.
+    const problems = new Set<string>();
+    for (let round = 1; round <= 2; round += 1) for (const problem of [...(await endSessions()), ...(await enforce(account, logins))]) problems.add(problem);
+    return problems.size === 0 ? {} : { notice: `${stillAccepted(account, [...problems])} Holdfast keeps trying to remove the password, but ends no more sessions.` };
+  }
+
+  async destroyPasswords(context: StepContext, references: readonly string[]): Promise<void> {
+    await this.clusters.ledger.held(context);
+    for (const reference of references) await this.clusters.secrets.destroy(reference);
+  }
+}
+
+/** An account of clients on the servers of a cluster. */
+interface Account {
+  readonly open: OpenCluster;
+  readonly credentials: EngineCredentials;
+  readonly name: string;
+  readonly current: StoredLogin;
+  readonly nodes: readonly ClusterNode[];
+  /** The nodes on which a password can be set. */
+  readonly writers: readonly ClusterNode[];
+}
+
+const openAccount = async (clusters: ClusterAccess, context: StepContext, login: LoginWithOwnPassword): Promise<Account> => {
+  const open = await clusters.open(context);
+  const { user, reference } = loginOf(open.cluster, login);
+  const nodes = open.cluster.nodes.filter(hasServed);
+  const writers = nodes.filter(({ role }) => role !== 'replica' || !open.engine.passwords.areReplicated);
+  return { open, credentials: await clusters.credentials(context), name: LOGINS[login].user, current: { user, reference }, nodes, writers };
+};
+
+/** Returns the reference of this operation's password, which the first call generates. */
+const newSecret = async ({ secrets }: ClusterAccess, { clusterId, operationId }: StepContext): Promise<string> => {
+  const reference = rotationReference(clusterId, operationId);
+  await secrets.ensure(reference);
+  return reference;
+};
+
+/** Makes these the account's only logins wherever it can. Returns what went wrong; nothing when every server has them, so that no failover can lose them. */
+const enforce = async ({ open, name, nodes, writers, credentials }: Account, logins: AcceptedLogins): Promise<string[]> => {
+  const { passwords } = open.engine;
+  const set = (node: EngineNode): Promise<void> => passwords.set(node, name, logins, credentials);
+  if (!passwords.areReplicated) return problemsOn(open, nodes, set);
+  const waitUntilApplied = async (node: EngineNode): Promise<void> => {
+    const deadline = performance.now() + APPLIED_MS;
+    for (;;) {
+      const { hasAll, hasOthers } = await passwords.compare(node, name, logins, credentials);
+      if (hasAll && !hasOthers) return;
+      if (performance.now() >= deadline) throw new ConditionNotMet('password-not-applied', `${node.name} has not applied the change within ${APPLIED_MS / 1000} s: it lags, or does not replicate.`, node.name, false);
+      await Context.current().sleep(LOOK_INTERVAL_MS);
+    }
+  };
+  const problems: string[] = [];
+  // Of a group, the first member that can.
+  for (const writer of writers) {
+    const failed = await problemsOn(open, [writer], set);
+    if (failed.length === 0) return problemsOn(open, nodes, waitUntilApplied);
+    problems.push(...failed);
+  }
+  return problems;
+};
+
+/** Does the work on all nodes at once, and returns a sentence for each on which it failed: a broken node must not keep a leaked password valid on the others. */
+const problemsOn = async (open: OpenCluster, nodes: readonly ClusterNode[], work: (node: EngineNode) => Promise<void>): Promise<string[]> => {
+  const attempt = async ({ id, name }: ClusterNode): Promise<string[]> => {
+    try {
+      await work(await claimedNode(open, id));
+      return [];
+    } catch (error) {
+      const { message } = toApplicationFailure(error);
+      return [message.includes(name) ? message : `${name}: ${message}`];
+    }
+  };
+  const problems = await Promise.all(nodes.map(attempt));
+  Context.current().cancellationSignal.throwIfAborted();
+  return problems.flat();
+};
+
+const remedyFor = ({ cluster }: OpenCluster): string => `Run ./holdfast clusters repair ${cluster.name}, or remove the node.`;
+
+const stillAccepted = ({ open, name }: Account, problems: readonly string[]): string => `Some servers may still accept the former password of ${name}. ${problems.join(' ')} ${remedyFor(open)}`;

@@ -1,0 +1,60 @@
+import { alternateUser, type ClientPasswords } from '@holdfast/domain';
+import { oneRow, quoteIdentifier, quoteLiteral, type Session, withSession } from './sql.js';
+import { resetPassword, verifierMatches } from './users.js';
+
+/** The comment that tells Holdfast's alternate role from a role of the same name that somebody else has created. */
+const MARK = 'Created by Holdfast for the rotation of credentials.';
+const TERMINATE_TIMEOUT_MS = 5_000;
+
+/**
+ * A role has one password. The second belongs to an alternate role whose sessions begin as the account itself, which therefore owns all
+ * that they create. The role that is not in use has no password. It keeps LOGIN, without which TimescaleDB would not run its jobs.
+ */
+export const PASSWORDS: ClientPasswords = {
+  areReplicated: true,
+  set: (node, account, logins, { superuser }) =>
+    withSession(node, superuser, async (session) => {
+      await session.query('begin');
+      if (logins[0].user !== account) await ensureAlternate(session, account);
+      for (const { name, verifier } of await rolesOf(session, account)) {
+        const login = logins.find(({ user }) => user === name);
+        if (login === undefined) await session.query(`alter role ${quoteIdentifier(name)} password null`);
+        else if (!verifierMatches(verifier, login.password)) await resetPassword(session, login);
+      }
+      await session.query('commit');
+    }),
+  compare: (node, account, logins, { superuser }) =>
+    withSession(node, superuser, async (session) => {
+      const roles = (await rolesOf(session, account)).filter(({ verifier }) => verifier !== null);
+      const known = roles.filter(({ name, verifier }) => logins.some(({ user, password }) => user === name && verifierMatches(verifier, password)));
+      return { hasAll: known.length === logins.length, hasOthers: known.length < roles.length };
+    }),
+  endSessions: (node, account, { superuser }) =>
+    withSession(node, superuser, async (session) => {
+      const names = (await rolesOf(session, account)).map(({ name }) => name);
+      // All are signalled first: waiting takes 100 ms for each that is still there.
+      for (const waitMs of [0, TERMINATE_TIMEOUT_MS]) {
+        await session.query(`select pg_terminate_backend(pid, $2) from pg_stat_activity where usename = any($1) and backend_type = 'client backend'`, [names, waitMs]);
+      }
+    }),
+};
+
+/** The account's role, and its alternate where there is one. */
+const rolesOf = (session: Session, account: string): Promise<{ name: string; verifier: string | null }[]> =>
+  session.query(
+    `select rolname as name, rolpassword as verifier from pg_authid where rolname = $1 or (rolname = $2 and shobj_description(oid, 'pg_authid') = $3)`,
+    [account, alternateUser(account), MARK],
+  );
+
+/** Also copies the account's settings and connection limit, which members of a role do not inherit. */
+const ensureAlternate = async (session: Session, account: string): Promise<void> => {
+  const [role, alternate] = [quoteIdentifier(account), quoteIdentifier(alternateUser(account))];
+  if ((await rolesOf(session, account)).every(({ name }) => name === account)) {
+    await session.query(`create role ${alternate} in role ${role}; comment on role ${alternate} is ${quoteLiteral(MARK)}`);
+  }
+  // In the catalogue: ALTER ROLE would need each value parsed, since it quotes lists such as search_path again.
+  await session.query('delete from pg_db_role_setting where setrole = $1::regrole', [alternate]);
+  await session.query('insert into pg_db_role_setting select setdatabase, $1::regrole, setconfig from pg_db_role_setting where setrole = $2::regrole', [alternate, role]);
+  const { rolconnlimit } = await oneRow<{ rolconnlimit: number }>(session, 'select rolconnlimit from pg_roles where rolname = $1', [account]);
+  await session.query(`alter role ${alternate} connection limit ${rolconnlimit}; alter role ${alternate} set role = ${quoteLiteral(account)}`);
+};

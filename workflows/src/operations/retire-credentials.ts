@@ -1,0 +1,45 @@
+import { loginOf } from '@holdfast/domain';
+import { operation, type InputOf } from '../lib/operation.js';
+import { conflict } from '../lib/plan-operation.js';
+import { LOGIN_INPUT, permissionForLogin } from './rotate-credentials.js';
+
+/** Holdfast begins it by itself when the grace period of a rotation is over: see `Remedies` in the worker. */
+export const retireCredentials = operation<typeof LOGIN_INPUT, InputOf<typeof LOGIN_INPUT>>({
+  name: 'retire-credentials',
+  summary: 'Ends the grace period of a rotation: servers refuse the old password. Open connections stay.',
+  route: 'POST /v1/clusters/{cluster}/retire-credentials',
+  permission: 'credentials.retire',
+  furtherPermission: permissionForLogin,
+  command: 'credentials retire <cluster>',
+  examples: ['shop --wait', 'shop --login administrator'],
+  confirm: false,
+  input: LOGIN_INPUT,
+  refuse: ({ cluster, input: { login = 'application' } }) =>
+    loginOf(cluster, login).formerValidUntil === undefined ? conflict('nothing-to-retire', `The ${login} of ${cluster.name} has no former password that is still valid.`) : undefined,
+  runbook: ({ cluster, input: { login = 'application' }, step, forwardStep }) => {
+    const { nodes } = cluster;
+    const { former } = loginOf(cluster, login);
+    step('remove-password', {
+      title: `Have every server refuse the former password of the ${login}.`,
+      nodes,
+      deadline: '2m',
+      do: ({ engine }) => engine.removeFormerPassword(login),
+      noUndo: 'A password that was removed stays removed.',
+    });
+    forwardStep('publish', {
+      title: 'Record that the former password is retired, and destroy it.',
+      deadline: '1m',
+      do: async ({ engine, record }) => {
+        await record({ type: 'CredentialsRetired', login });
+        if (former !== undefined) await engine.destroyPasswords([former.reference]);
+      },
+    });
+    return {
+      nodesTouched: nodes,
+      whenLate: 'undo',
+      dataAtRisk: 'Nothing: no server is restarted, and open connections stay.',
+      warnings: ['Clients that connect with the former password are refused.'],
+      undo: 'It cannot be undone: give clients the new password.',
+    };
+  },
+});

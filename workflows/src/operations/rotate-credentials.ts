@@ -1,0 +1,128 @@
+import { alternateUser, CLIENT_LOGINS, LOGINS, loginOf, traitsOf, type ClusterShape, type LoginWithOwnPassword, type Refusal } from '@holdfast/domain';
+import { operation, type InputOf, type RunbookGiven, type RunbookSummary } from '../lib/operation.js';
+import { conflict, invalid, msOf } from '../lib/plan-operation.js';
+import { ONLY_READS } from './common-steps.js';
+
+const GRACE_MS = msOf('24h');
+const GRACE_MS_MAX = 30 * GRACE_MS;
+
+export const LOGIN_INPUT = {
+  login: { type: 'choice', of: CLIENT_LOGINS, description: 'Whose password. Default: `application`. `administrator` needs the permission `credentials.administrator`, too.' },
+} as const;
+
+/** Else who runs an application could lock out who owns the data. */
+export const permissionForLogin = ({ login }: InputOf<typeof LOGIN_INPUT>): string | undefined => (login === 'administrator' ? 'credentials.administrator' : undefined);
+
+const INPUT = {
+  ...LOGIN_INPUT,
+  graceMs: { type: 'duration', description: 'How long the old password stays valid. Default: 24 hours; at most 30 days. 0, for a leak, also ends the login’s sessions.', example: 3_600_000 },
+} as const;
+
+export const rotateCredentials = operation<typeof INPUT, InputOf<typeof INPUT>>({
+  name: 'rotate-credentials',
+  summary: 'Gives clients a new password. The old one stays valid for a grace period.',
+  route: 'POST /v1/clusters/{cluster}/rotate-credentials',
+  permission: 'credentials.rotate',
+  furtherPermission: permissionForLogin,
+  command: 'credentials rotate <cluster>',
+  examples: ['shop --wait', 'shop --login administrator --grace 1h', 'shop --grace 0 --wait'],
+  confirm: false,
+  input: INPUT,
+  refuse: ({ cluster, input: { login = 'application', graceMs = GRACE_MS } }) => {
+    if (graceMs > GRACE_MS_MAX) return invalid({ field: 'graceMs', code: 'grace-too-long', detail: 'The grace period is at most 30 days.' });
+    return graceMs === 0 ? undefined : unfinishedRotation(cluster, login);
+  },
+  runbook: (given) => {
+    const { login = 'application', graceMs = GRACE_MS } = given.input;
+    return graceMs === 0 ? revoke(given, login) : overlap(given, login, graceMs);
+  },
+});
+
+/** A login has at most two passwords, and the former one was promised for a time. */
+export const unfinishedRotation = (cluster: ClusterShape, login: LoginWithOwnPassword): Refusal | undefined => {
+  const { formerValidUntil } = loginOf(cluster, login);
+  if (formerValidUntil === undefined) return undefined;
+  return conflict(
+    'rotation-unfinished',
+    `The former password of the ${login} is not retired yet; that is due at ${formerValidUntil}. To retire it now, run ./holdfast credentials retire ${cluster.name} --login ${login}. After a leak, rotate with --grace 0.`,
+  );
+};
+
+/** Nobody is shown the new password before every server accepts it. The operation ends there; `retire-credentials` ends the grace period. */
+const overlap = ({ cluster, step, forwardStep }: RunbookGiven, login: LoginWithOwnPassword, graceMs: number): RunbookSummary => {
+  const { nodes } = cluster;
+  const [account, present] = [LOGINS[login].user, loginOf(cluster, login).user];
+  const user = traitsOf(cluster.engine).family === 'postgresql' && present === account ? alternateUser(account) : account;
+  const rotation = { login, user, graceMs };
+  const renamed = user === present ? [] : [`The user name changes with the password, from ${present} to ${user}: clients must take both.`];
+
+  step('preflight', {
+    title: `Check that every server has the present password of ${present}.`,
+    nodes,
+    deadline: '1m',
+    do: ({ engine }) => engine.preflightRotation(rotation),
+    noUndo: ONLY_READS,
+  });
+  step('add-password', {
+    title: `Have every server accept a new password for ${user}, beside the present login.`,
+    nodes,
+    deadline: '2m',
+    do: ({ engine }) => engine.addPassword(rotation),
+    undo: { title: 'Remove the new password, which nobody was shown.', do: ({ engine }) => engine.withdrawPassword(login), skippable: true },
+  });
+  // Point of no return: clients may have taken the new password.
+  forwardStep('publish', {
+    title: 'Show the new password from now on, and begin the grace period.',
+    deadline: '1m',
+    do: async ({ engine }) => {
+      const { formerValidUntil } = await engine.publishPassword(rotation);
+      return { notice: [`The old password is valid until ${formerValidUntil}.`, ...renamed].join(' ') };
+    },
+  });
+  return {
+    nodesTouched: nodes,
+    whenLate: 'undo',
+    dataAtRisk: 'Nothing: no server is restarted, and open connections stay.',
+    warnings: [`After ${inWords(graceMs)}, clients that connect with the old password are refused. \`credentials show\` gives the new one.`, ...renamed],
+    undo: 'It cannot be undone: give clients the new password.',
+  };
+};
+
+const inWords = (ms: number): string => {
+  const unit = (['h', 'm'] as const).find((each) => ms % msOf(`1${each}`) === 0) ?? 's';
+  return `${ms / msOf(`1${unit}`)}${unit}`;
+};
+
+/** For a leak. The fact comes first: whatever fails afterwards, the watcher goes on until every server refuses the old passwords. */
+const revoke = ({ cluster, step, forwardStep }: RunbookGiven, login: LoginWithOwnPassword): RunbookSummary => {
+  const { nodes } = cluster;
+  const { user, reference, former } = loginOf(cluster, login);
+  const rotation = { login, user, graceMs: 0 };
+
+  step('preflight', {
+    title: 'Check that a server answers on which the password can be changed.',
+    nodes,
+    deadline: '1m',
+    do: ({ engine }) => engine.preflightRotation(rotation),
+    noUndo: ONLY_READS,
+  });
+  forwardStep('publish', { title: 'Show a new password from now on.', deadline: '1m', do: ({ engine }) => engine.publishPassword(rotation) });
+  forwardStep('revoke-passwords', {
+    title: `Have every server that answers accept only the new password, and end the sessions of the ${login}.`,
+    nodes,
+    deadline: '5m',
+    do: async ({ engine, record }) => {
+      const revoked = await engine.revokePasswords(login);
+      if (revoked.notice === undefined) await record({ type: 'CredentialsRetired', login });
+      await engine.destroyPasswords(former === undefined ? [reference] : [reference, former.reference]);
+      return revoked;
+    },
+  });
+  return {
+    nodesTouched: nodes,
+    whenLate: 'undo',
+    dataAtRisk: `Open transactions of the ${login} are rolled back.`,
+    warnings: [`Clients of the ${login} are disconnected, and refused until they have the new password, which \`credentials show\` gives.`],
+    undo: 'It cannot be undone: give clients the new password.',
+  };
+};
