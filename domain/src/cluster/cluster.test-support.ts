@@ -109,6 +109,10 @@ const BEFORE: Readonly<Record<string, ClusterEvent>> = {
   'disable-pool': { type: 'PoolOpened', data: { clusterId: CLUSTER_ID, port: 6432 } },
   'start-cluster': { type: 'ClusterStopped', data: { clusterId: CLUSTER_ID } },
   'undrain-node': { type: 'NodeDrained', data: { clusterId: CLUSTER_ID, nodeId: node(2).nodeId } },
+  'retire-credentials': {
+    type: 'CredentialsRotated',
+    data: { clusterId: CLUSTER_ID, login: 'application', user: 'app_alt', reference: 'new', former: { user: 'app', reference: 'old' }, formerValidUntil: '2027-01-01T00:00:00.000Z' },
+  },
 };
 
 export const KEPT = { path: '/data/kept/2027-01-01', contents: 'data', keptUntil: '2027-01-08T00:00:00.000Z' } as const;

@@ -1,5 +1,6 @@
 import type { Configured, FailoverFindings, LoginWithOwnPassword, NodeCertificate, NodeSettings, ServerParameters } from '@holdfast/domain';
 import type { StepContext } from './activity-context.js';
+import type { CredentialCalls } from './credential-activities.js';
 
 /** A step returns this as its result, and the failover report reads it from the journal. */
 export interface Reported {
@@ -18,7 +19,7 @@ export interface FailoverAllowances {
  * What the engine's driver does on nodes. Addresses, ports and versions come from the cluster's facts, passwords from Secrets. What needs a primary that is
  * lost while a replica could take over throws `primary-lost`, for good.
  */
-export interface EngineActivities {
+export interface EngineActivities extends CredentialCalls {
   /** Programs on the machine, and a certificate. Facts NodeCertified, where the server can encrypt, and NodeConfigured. */
   installEngine(context: StepContext, nodeId: string): Promise<void>;
   /**
