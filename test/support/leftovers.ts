@@ -9,7 +9,7 @@ export const leftovers = async (stack: TestStack, id: string): Promise<{ process
 };
 
 /** By arguments or by working directory: some servers put a title of their own in place of their arguments. */
-const processesNaming = (text: string): string[] =>
+export const processesNaming = (text: string): string[] =>
   readdirSync('/proc')
     .filter((entry) => /^\d+$/.test(entry) && Number(entry) !== process.pid)
     .flatMap((pid) => {
