@@ -19,8 +19,9 @@ import { replay } from './replay.js';
 import { resharding } from './resharding.js';
 import { stepOverhead } from './step-overhead.js';
 import { pauses } from './pauses.js';
+import { watch } from './watch.js';
 
-const BENCHMARKS: readonly Benchmark[] = [append, replay, longHistory, stepOverhead, accept, deploy, addNode, promote, failover, pauses, resharding, docker];
+const BENCHMARKS: readonly Benchmark[] = [append, replay, longHistory, stepOverhead, accept, deploy, addNode, promote, failover, watch, pauses, resharding, docker];
 
 interface Outcome {
   readonly bench: string;
