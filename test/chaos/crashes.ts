@@ -2,6 +2,7 @@ import { execFile } from 'node:child_process';
 import { promisify } from 'node:util';
 import type { ClusterNode } from '@holdfast/domain';
 import { LocalProvider } from '@holdfast/infra/providers/local';
+import { unprivilegedUser } from '@holdfast/infra/toolchain';
 import { leftovers } from '../support/leftovers.js';
 import { signalAll } from '../support/signal-all.js';
 import type { TestStack } from '../support/test-stack.js';
@@ -15,7 +16,10 @@ const CUT = `add table inet cut; ${['input', 'output'].map((hook) => `add chain 
 
 const restartsByItself = async (): Promise<void> => undefined;
 
-export const localProviderOf = ({ configuration }: TestStack): LocalProvider => new LocalProvider({ rootDirectory: configuration.machinesDirectory, toolsDirectory: configuration.tools });
+export const localProviderOf = ({ configuration }: TestStack): LocalProvider => {
+  const runAs = unprivilegedUser();
+  return new LocalProvider({ rootDirectory: configuration.machinesDirectory, toolsDirectory: configuration.tools, ...(runAs && { runAs }) });
+};
 
 /** Signals the processes of a `local` machine whose command lines match, and returns them. */
 export const signalNode = async (stack: TestStack, node: ClusterNode, signal: NodeJS.Signals, program = /./): Promise<readonly string[]> => {

@@ -8,7 +8,7 @@ import type { TestStack } from '../support/test-stack.js';
 import { watchWritableNodes } from '../support/writable-nodes.js';
 import type { Crash } from './crashes.js';
 
-export const PATIENCE_MS = 180_000;
+export const PATIENCE_MS = 120_000;
 const DEPLOY_MS = 600_000;
 const LOOK_MS = 200;
 /** Before and after each crash. More than one, since an acknowledgement may be on its way when the primary fails. */
@@ -28,6 +28,8 @@ export const awaitWrites = async (writer: Writer): Promise<void> => {
 
 /** A PostgreSQL cluster of three nodes whose primary is crashed again and again. */
 export class FailoverRounds {
+  private hasFailed = false;
+
   private constructor(
     private readonly stack: TestStack,
     readonly name: string,
@@ -47,6 +49,7 @@ export class FailoverRounds {
    * Throws when two nodes took writes at the same time, or one that the facts do not call the primary.
    */
   async run(crash: Crash): Promise<Round> {
+    if (this.hasFailed) throw new Error(`An earlier round has left ${this.name} broken.`);
     // Switching it on starts the count of failovers per hour anew.
     for (const isOn of [false, true]) await this.setAutoFailover(isOn);
     const before = await this.healthy();
@@ -66,6 +69,7 @@ export class FailoverRounds {
       if (names[0] !== old.name || names.at(-1) !== primary.name) throw new Error(`The primary was ${old.name} and is ${primary.name}, but these took writes: ${names.join(', ')}.`);
       return { ...(await writer.stop()), failedOver: primary.id !== old.id, samples };
     } catch (cause) {
+      this.hasFailed = true;
       const [cluster, operations] = await Promise.all([this.stack.api.get(`/clusters/${this.name}`), this.stack.api.get(`/operations?cluster=${this.name}&limit=3`)]);
       throw new Error(`After the crash of ${old.name}: ${String(cause)}\nHealth: ${JSON.stringify(cluster.body['health'])}\nOperations: ${JSON.stringify(operations.body)}`, { cause });
     } finally {
