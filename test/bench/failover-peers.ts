@@ -33,7 +33,7 @@ type Argv = readonly [string, ...string[]];
 export const installPeers = async (say: (line: string) => void): Promise<void> => {
   const extension = join(POSTGRESQL, '../lib/pgautofailover.so');
   await installMissing({ pg_autoctl: 'pg-auto-failover-cli', ...(existsSync(extension) ? {} : { [extension]: 'postgresql-15-auto-failover' }) });
-  await installFolder(ETCD, 'usr/bin/etcd', (made, scratch) => unpackPackage('etcd-server', made, scratch, say));
+  await installFolder(ETCD, 'usr/bin/etcd', async (made, scratch) => void (await unpackPackage('etcd-server', made, scratch, say)));
   await installFolder(PATRONI, 'bin/patroni', async (made, scratch) => {
     const [program, ...argv] = await pipCommand(scratch, say);
     await execute(program, [...argv, '--python', PYTHON, 'install', '--quiet', '--target', made, `patroni[etcd3,psycopg2-binary]==${PATRONI_VERSION}`]);
@@ -47,6 +47,12 @@ export abstract class PeerCluster {
   private readonly agents = new Map<number, Argv>();
   private ports: readonly number[] = [];
 
+  /** @param cycleMs how often the manager looks at its nodes */
+  constructor(
+    private readonly cycleMs: number,
+    protected readonly timings: Readonly<Record<string, number>> = {},
+  ) {}
+
   protected abstract create(ports: readonly number[]): Promise<void>;
   /** Returns the primary's port once the manager is ready for another failover, with both replicas following. */
   protected abstract settledPrimary(): Promise<number | undefined>;
@@ -58,6 +64,9 @@ export abstract class PeerCluster {
 
   /** The client tries the nodes in turn, as with a multi-host URL: no proxy's health check adds to the gap. */
   async crashPrimary(kind: 'process' | 'machine'): Promise<WriteReport> {
+    await this.until('the cluster is whole', () => this.settledPrimary());
+    // The manager has just looked: a crash now would always be its worst case.
+    await delay(Math.random() * this.cycleMs);
     const primary = await this.until('the cluster is whole', () => this.settledPrimary());
     let turn = 0;
     const writer = await startWriter({ url: () => `postgresql://postgres@${HOST}:${this.ports[(turn += 1) % this.ports.length]}/postgres` });
@@ -124,10 +133,6 @@ const killAllIn = (folder: string): void => {
 class Patroni extends PeerCluster {
   private api = '';
 
-  constructor(private readonly timings: object) {
-    super();
-  }
-
   protected async create(ports: readonly number[]): Promise<void> {
     const [etcd = 0, etcdPeer = 0] = await freePorts(2);
     const url = `http://${HOST}:${etcd}`;
@@ -167,10 +172,6 @@ class Patroni extends PeerCluster {
 class PgAutoFailover extends PeerCluster {
   private monitor = '';
 
-  constructor(private readonly timings: Readonly<Record<string, number>>) {
-    super();
-  }
-
   protected async create(ports: readonly number[]): Promise<void> {
     const common = (port: number): string[] => ['--pgport', String(port), '--pgctl', join(POSTGRESQL, 'pg_ctl'), '--hostname', HOST, '--listen', HOST, '--auth', 'trust', '--no-ssl'];
     const psql = (port: number, sql: string): Promise<true> => this.until(sql, () => this.run(port, ['psql', '-h', HOST, '-p', String(port), '-d', 'postgres', '-c', sql]).then(() => true));
@@ -198,11 +199,11 @@ class PgAutoFailover extends PeerCluster {
 }
 
 export const PEERS: Readonly<Record<string, () => PeerCluster>> = {
-  'Patroni, default': () => new Patroni({}),
+  'Patroni, default': () => new Patroni(10_000),
   // The least values that Patroni accepts.
-  'Patroni, tightest': () => new Patroni({ ttl: 20, loop_wait: 1, retry_timeout: 3 }),
-  'pg_auto_failover, default': () => new PgAutoFailover({}),
+  'Patroni, tightest': () => new Patroni(1_000, { ttl: 20, loop_wait: 1, retry_timeout: 3 }),
+  'pg_auto_failover, default': () => new PgAutoFailover(5_000),
   // Its nodes report once a second, which limits how soon one can be missed.
   'pg_auto_failover, tuned': () =>
-    new PgAutoFailover({ health_check_period: 500, health_check_timeout: 500, health_check_max_retries: 1, health_check_retry_delay: 200, node_considered_unhealthy_timeout: 2_000, primary_demote_timeout: 2_000 }),
+    new PgAutoFailover(1_000, { health_check_period: 500, health_check_timeout: 500, health_check_max_retries: 1, health_check_retry_delay: 200, node_considered_unhealthy_timeout: 2_000, primary_demote_timeout: 2_000 }),
 };

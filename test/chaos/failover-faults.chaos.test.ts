@@ -1,7 +1,7 @@
 // What else goes wrong while a synchronous cluster of PostgreSQL fails over. Needs root, to mount a small disk.
 // HOLDFAST_TEST_FAULTS chooses a group: `servers` (default), `machines` or `worker`.
 import { execFileSync } from 'node:child_process';
-import { mkdirSync, readFileSync, rmSync, statfsSync } from 'node:fs';
+import { mkdirSync, readFileSync, statfsSync } from 'node:fs';
 import { join } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
 import { afterAll, beforeAll, describe, expect, it } from '@jest/globals';
@@ -123,7 +123,9 @@ if (GROUP === 'machines') describe('a failover', () => {
     await survives(async () => {
       signalWorker('SIGSTOP');
       await delay(60_000);
-      return async () => signalWorker('SIGCONT');
+      signalWorker('SIGCONT');
+      // Time for a false alarm: a primary that does not answer is replaced after 10 s.
+      return () => delay(12_000);
     });
     expect(await failovers()).toEqual(before);
   }, TEST_MS);
@@ -148,8 +150,9 @@ if (GROUP === 'machines') describe('a failover', () => {
   it('happens once, and not in a loop, when the disk of the primary is full', async () => {
     const nodeId = nextNodes(await rounds.state(), 1)[0]?.nodeId ?? '';
     const disk = join(folderOf(nodeId), 'data');
+    const resize = (size: string): unknown => execFileSync('mount', ['-o', `remount,size=${size}`, disk]);
     mkdirSync(disk, { recursive: true });
-    execFileSync('mount', ['-t', 'tmpfs', '-o', 'size=500m,mode=0755', 'holdfast-test', disk]);
+    execFileSync('mount', ['-t', 'tmpfs', '-o', 'size=8g,mode=0755', 'holdfast-test', disk]);
     try {
       await stack.succeeded(await stack.api.accepted('POST', `/clusters/${rounds.name}/nodes`, {}));
       const name = (await rounds.state()).nodes.find(({ id }) => id === nodeId)?.name;
@@ -157,12 +160,12 @@ if (GROUP === 'machines') describe('a failover', () => {
       const before = await failovers();
       const { failedOver } = await survives(async (old) => {
         const cluster = await rounds.state();
-        const { bavail, bsize } = statfsSync(disk);
+        const { blocks, bfree, bsize } = statfsSync(disk);
         // Less than a file of log is left, and the server needs more than all that it has.
-        execFileSync('fallocate', ['--length', String(bavail * bsize - 1024 ** 2), join(disk, 'ballast')]);
+        resize(String((blocks - bfree) * bsize + 4 * 1024 ** 2));
         await expect(onNode(stack, cluster, old, (client) => client.query(`select pg_logical_emit_message(false, '', ''), pg_switch_wal() from generate_series(1, 40)`))).rejects.toThrow();
         await eventually('a replica takes over', PATIENCE_MS, async () => servingPrimaryOf(await rounds.state()).id !== old.id || undefined);
-        return async () => rmSync(join(disk, 'ballast'));
+        return async () => resize('8g');
       });
       expect(failedOver).toBe(true);
       const { operations } = await rounds.state();
