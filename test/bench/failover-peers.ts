@@ -115,7 +115,7 @@ export abstract class PeerCluster {
 
   private optionsOf(port: number): { cwd: string; env: NodeJS.ProcessEnv } {
     const cwd = this.folderOf(port);
-    const env = { PATH: `${POSTGRESQL}:${process.env['PATH']}`, HOME: cwd, XDG_RUNTIME_DIR: cwd, PG_REGRESS_SOCK_DIR: cwd, PGDATA: join(cwd, 'data'), PYTHONPATH: PATRONI };
+    const env = { PATH: `${POSTGRESQL}:${process.env['PATH']}`, HOME: cwd, XDG_RUNTIME_DIR: cwd, PG_REGRESS_SOCK_DIR: cwd, PGHOST: cwd, PGDATA: join(cwd, 'data'), PYTHONPATH: PATRONI };
     return { cwd, env, ...this.user };
   }
 
