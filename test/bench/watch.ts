@@ -5,6 +5,7 @@ import { LOGINS, type EngineCredentials } from '@holdfast/domain';
 import { PostgresqlEngine } from '@holdfast/infra/engines/postgresql';
 import { PostgresEventStore } from '@holdfast/infra/event-store-postgres';
 import { startWatcher, WatchedScene } from '../contracts/watcher.scene.js';
+import { eventually } from '../support/api-client.js';
 import { startEventStoreServer } from '../support/event-store-server.js';
 import { freePorts } from '../support/free-ports.js';
 import { using, type Benchmark } from './benchmark.js';
@@ -74,10 +75,10 @@ const measure = async (store: PostgresEventStore, [primaryPort = 0, replicaPort 
   for (const scene of scenes) await scene.deploy();
   const engine = new CountingEngine();
   const credentials = { superuser: { ...LOGINS.superuser, password: 'never asked for' } } as EngineCredentials;
-  const countFacts = async (): Promise<number> => Number((await store.pool.query<{ count: string }>('select count(*) from event_store.events')).rows[0]?.count);
-  const factsBefore = await countFacts();
+  const count = async (rows: string): Promise<number> => Number((await store.pool.query<{ count: string }>(`select count(*) from ${rows}`)).rows[0]?.count);
+  const factsBefore = await count('event_store.events');
   return using(async () => startWatcher(store, { postgresql: { replicated: engine } }, credentials), (watcher) => watcher.stop(), async () => {
-    for (const scene of scenes) await scene.isWhole();
+    await eventually('all nodes are found healthy', 120_000, async () => ((await count(`node_health.readings where condition = 'healthy'`)) === nodeCount ? true : undefined));
     await delay(WARM_UP_MS);
     const heapBefore = await heapMb();
     const [cpuBefore, answersBefore] = [process.cpuUsage(), engine.answers];
@@ -88,7 +89,7 @@ const measure = async (store: PostgresEventStore, [primaryPort = 0, replicaPort 
       corePercent: (user + system) / durationMs / 10,
       probeMicroseconds: (user + system) / probes,
       growthMb: (await heapMb()) - heapBefore,
-      facts: (await countFacts()) - factsBefore,
+      facts: (await count('event_store.events')) - factsBefore,
     };
   });
 };

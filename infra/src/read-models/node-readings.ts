@@ -1,8 +1,10 @@
 import type { ClusterReadings, NodeCondition, NodeReading } from '@holdfast/domain';
-import type { Pool } from 'pg';
+import type { Pool, QueryConfig, QueryResult, QueryResultRow } from 'pg';
 
 /** A cluster is watched by the worker that renewed its lease within this time. */
 export const LEASE_MS = 3_000;
+
+const LANES = 4;
 
 /** A reading as the watcher keeps it. */
 export interface KeptReading extends NodeReading {
@@ -34,6 +36,9 @@ const toReading = (row: ReadingRow & { node_id: string }): KeptReading => ({
  * seen again a second later. The tables are made by the event store's migrations; times are those of its server.
  */
 export class NodeReadings {
+  private readonly lanes: Promise<unknown>[] = [];
+  private lane = 0;
+
   constructor(private readonly pool: Pool) {}
 
   /**
@@ -82,7 +87,7 @@ export class NodeReadings {
 
   /** Stores readings of a cluster and removes those of its former nodes. Does nothing, and answers false, when the worker no longer has the lease. */
   async save(worker: string, clusterId: string, readings: readonly KeptReading[]): Promise<boolean> {
-    const { rows } = await this.pool.query<{ held: boolean }>({
+    const { rows } = await this.inTurn<{ held: boolean }>({
       name: 'save-readings',
       text: `
         with held as materialized (
@@ -102,8 +107,19 @@ export class NodeReadings {
   }
 
   async kept(clusterId: string): Promise<readonly KeptReading[]> {
-    const { rows } = await this.pool.query<ReadingRow & { node_id: string }>('select * from node_health.readings where cluster_id = $1', [clusterId]);
+    const { rows } = await this.inTurn<ReadingRow & { node_id: string }>({ text: 'select * from node_health.readings where cluster_id = $1', values: [clusterId] });
     return rows.map(toReading);
+  }
+
+  /**
+   * Runs a few queries at a time. A worker that takes over a thousand clusters would otherwise fill the pool's queue: its leases would end
+   * before they are renewed, no reading could be stored, and all would be tried again each second.
+   */
+  private inTurn<Row extends QueryResultRow>(query: QueryConfig): Promise<QueryResult<Row>> {
+    this.lane = (this.lane + 1) % LANES;
+    const result = Promise.allSettled([this.lanes[this.lane]]).then(() => this.pool.query<Row>(query));
+    this.lanes[this.lane] = result;
+    return result;
   }
 
   /** What is known of these clusters; nothing of one that was never watched. */
