@@ -75,7 +75,7 @@ if (GROUP === 'servers') describe('a failover', () => {
   it('fails while all replicas are down, and begins by itself when they are back', async () => {
     let reboots: (() => Promise<unknown>)[] = [];
     await failsOver(async () => {
-      const id = await eventually('the request is accepted', PATIENCE_MS, async () => (await requestFailover()).body['operation']?.['id']);
+      const id = await eventually<string>('the request is accepted', PATIENCE_MS, async () => (await requestFailover()).body['operation']?.['id']);
       expect(await stack.ended(id, PATIENCE_MS)).toBe('failed');
       expect((await stack.api.get(`/operations/${id}`)).body).toMatchObject({ failedStep: 'preflight', problem: { code: 'no-replica-answers' } });
       await Promise.all(reboots.map((reboot) => reboot()));
