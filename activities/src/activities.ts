@@ -15,6 +15,7 @@ import { NodeActivities } from './node.activities.js';
 import { PoolActivitiesOnDriver } from './pool.activities.js';
 import { RecoveryActivities } from './recovery.activities.js';
 import { ReplicationActivities } from './replication.activities.js';
+import { ResyncActivities } from './resync.activities.js';
 import { ShardActivitiesOnDriver } from './shard.activities.js';
 import { SwitchoverActivities } from './switchover.activities.js';
 
@@ -50,6 +51,7 @@ export const createActivities = ({ store, secrets, certificates, clock, signatur
     ...methodsOf<Pick<EngineActivities, keyof ConfigurationActivities>>(new ConfigurationActivities(clusters)),
     ...methodsOf<Pick<EngineActivities, keyof ReplicationActivities>>(new ReplicationActivities(clusters)),
     ...methodsOf<Pick<EngineActivities, keyof RecoveryActivities>>(new RecoveryActivities(clusters, watches)),
+    ...methodsOf<Pick<EngineActivities, keyof ResyncActivities>>(new ResyncActivities(clusters)),
     ...methodsOf<Pick<EngineActivities, keyof SwitchoverActivities>>(new SwitchoverActivities(clusters)),
   };
 };

@@ -204,7 +204,7 @@ const lookAt = async (open: OpenCluster, nodeIds: readonly string[], credentials
 
 const isAnswering = (seen: { readonly node: EngineNode; readonly health: NodeHealth }): seen is Answering => seen.health.reachable;
 
-const answeringOf = async (...look: Parameters<typeof lookAt>): Promise<Answering[]> => (await lookAt(...look)).filter(isAnswering);
+export const answeringOf = async (...look: Parameters<typeof lookAt>): Promise<Answering[]> => (await lookAt(...look)).filter(isAnswering);
 
 interface Search {
   /** Who is to be succeeded. */

@@ -155,7 +155,7 @@ const keepAsSuccessor = async (clusters: ClusterAccess, context: StepContext, op
 };
 
 /** False where its data are not whole: the primary was lost while they were copied or rewound. */
-const starts = async ({ engine }: OpenCluster, node: EngineNode, credentials: EngineCredentials): Promise<boolean> => {
+export const starts = async ({ engine }: OpenCluster, node: EngineNode, credentials: EngineCredentials): Promise<boolean> => {
   try {
     await engine.start(node, credentials);
     return true;

@@ -48,6 +48,7 @@ export * from './ports/leases.js';
 export * from './ports/machine.js';
 export * from './ports/multi-primary-engine.js';
 export * from './ports/pool.js';
+export * from './ports/notifier.js';
 export * from './ports/provider.js';
 export * from './ports/secrets.js';
 export * from './ports/sharded-engine.js';

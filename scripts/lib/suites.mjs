@@ -24,6 +24,7 @@ const CHOICES = {
   },
   'e2e/every-engine': { setting: 'HOLDFAST_TEST_ENGINES', first: ['postgresql'], usual: ['valkey', 'mysql', 'mariadb'], further: ['redis', 'timescaledb', 'postgresql 17', 'postgresql 16', 'postgresql 15', 'postgresql 14'] },
   'e2e/multi-primary-cluster': { setting: 'HOLDFAST_TEST_ENGINES', usual: ['mariadb'], further: ['mysql'] },
+  'e2e/resync-cluster': { setting: 'HOLDFAST_TEST_ENGINES', usual: ['postgresql'], further: ['valkey', 'mariadb', 'mysql', 'redis'] },
   'e2e/five-members': { setting: 'HOLDFAST_TEST_ENGINES', further: ['mariadb', 'mysql'] },
   'e2e/sharded-cluster': { setting: 'HOLDFAST_TEST_SHARDS', usual: ['valkey-9'], further: ['valkey-8', 'redis-8', 'redis-7'] },
 };

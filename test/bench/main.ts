@@ -17,10 +17,11 @@ import { promote } from './promote.js';
 import { failover } from './failover.js';
 import { replay } from './replay.js';
 import { resharding } from './resharding.js';
+import { resync } from './resync.js';
 import { stepOverhead } from './step-overhead.js';
 import { pauses } from './pauses.js';
 
-const BENCHMARKS: readonly Benchmark[] = [append, replay, longHistory, stepOverhead, accept, deploy, addNode, promote, failover, pauses, resharding, docker];
+const BENCHMARKS: readonly Benchmark[] = [append, replay, longHistory, stepOverhead, accept, deploy, addNode, resync, promote, failover, pauses, resharding, docker];
 
 interface Outcome {
   readonly bench: string;

@@ -110,6 +110,7 @@ export const OPERATIONS: Readonly<Record<Scene['mode'], readonly Operation[]>> =
     restrict(THREE),
     promote(THREE, last('replica')),
     { label: 'replace-endpoint', shape: THREE, request: () => ({ kind: 'replace-endpoint', input: {} }) },
+    { label: 'resync-cluster', shape: THREE, subject: last('replica'), request: (cluster, node) => ({ kind: 'resync-cluster', input: { confirm: cluster.name, node: node?.name, copy: true } }) },
     remove(THREE, last('replica')),
     ...maintain(THREE),
     end(THREE),

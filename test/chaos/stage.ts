@@ -141,6 +141,8 @@ export class Stage {
       await this.isGone(await readClusterById(this.stack, String(body['cluster']?.['id'])));
       return;
     }
+    // A replica that is half aligned is left to a repair, which the watcher would begin after a minute.
+    if (operation.label === 'resync-cluster') await this.stack.succeeded(await this.stack.api.accepted('POST', `/clusters/${name}/repair`, {}), OPERATION_MS);
     const shapeOf = ({ nodes }: ExistingCluster): object => nodes.map(({ id, role, status, shard }) => ({ id, role, status, shard }));
     expect(shapeOf(await readCluster(this.stack, name))).toEqual(shapeOf(before));
     // The one that is lost is still among the facts, and not among the servers.

@@ -31,6 +31,7 @@ const GIB = 1024 ** 3;
 export interface FakeServer {
   state: 'installed' | 'running' | 'stopped';
   role: 'primary' | 'replica';
+  isAhead?: true;
   hasData: boolean;
   /** How it became a replica again; a repeated call answers the same. */
   rejoined?: 'as-is' | 'rewind';
@@ -308,7 +309,11 @@ export const fakeEngine = (world: FakeWorld): ReplicatedEngine => {
     },
     unfence: start,
     stopCleanly: stop,
-    hasMore: async () => false,
+    hasMore: async (node) => of(node).isAhead === true,
+    findDivergence: async (node, primary) => (of(node).upstream === primary.name ? undefined : { problem: 'it does not follow', needsCopy: false }),
+    compareRows: async () => ({ different: [], skipped: [] }),
+    condemnData: async (node) => void (of(node).hasData = false),
+    hasCompleteData: async (node) => of(node).hasData,
     halt: stop,
     waitForPosition: async (node) => call(`wait ${node.name}`),
     start,
@@ -324,7 +329,7 @@ export const fakeEngine = (world: FakeWorld): ReplicatedEngine => {
       if (world.lost.get(node.machine.id) === 'server') world.lost.delete(node.machine.id);
       const way = of(node).role === 'primary' ? 'rewind' : (of(node).rejoined ?? 'as-is');
       await follow(node, upstream);
-      of(node).rejoined = way;
+      Object.assign(of(node), { rejoined: way, hasData: true });
       return { way };
     },
   };

@@ -93,7 +93,7 @@ describe('a primary that is lost in the middle of another operation', () => {
     return [step, what, { role: world.server(primary?.name ?? '').role, isLost: world.lost.has(primary?.id ?? ''), writesTo: world.endpoint.routing?.readWrite?.name === primary?.name }];
   };
 
-  it.each([['promote-node', promotion], ['add-node', addition]] as const)('is replaced, whichever step of %s it was', async (kind, input) => {
+  it.each([['promote-node', promotion], ['add-node', addition], ['resync-cluster', ({ id }: Scene): object => ({ node: id(2), copy: true })]] as const)('is replaced, whichever step of %s it was', async (kind, input) => {
     const steps = await stepsOf(kind, input);
     const cases = steps.flatMap((step) => (['machine', 'server'] as const).map((what) => [step, what] as const));
     const outcomes: unknown[] = [];
@@ -115,6 +115,43 @@ describe('a primary that is lost in the middle of another operation', () => {
     await run(scene, 'repair-cluster', {});
     expect((await clusterOf(scene)).nodes.map(({ role, status }) => [role, status])).toEqual([['replica', 'active'], ['primary', 'active'], ['replica', 'active']]);
   }, ALL_MS);
+});
+
+describe('a resync of a synchronous cluster', () => {
+  const serving = async (): Promise<Scene> => {
+    const scene = new Scene(store, keys);
+    await scene.serving('sync');
+    return scene;
+  };
+
+  it.each([
+    ['has the newest commits', { hasData: true, isAhead: true }, 'active', 'running'],
+    ['is half copied, whatever its log says', { hasData: false, isAhead: true }, 'fenced', 'stopped'],
+    ['has nothing that the other lacks', { hasData: true }, 'fenced', 'stopped'],
+  ])('that loses its primary settles a replica that %s', async (_, found, status, state) => {
+    const scene = await serving();
+    await scene.run((all, context, id) => all.withdrawReplica(context, id(2), id(1), true));
+    Object.assign(scene.world.server(SECOND.name), { state: 'running', ...found });
+    scene.world.server(FIRST.name).state = 'stopped';
+    await scene.run((all, context, id) => all.settleReplicas(context, [id(2)]));
+    expect([(await clusterOf(scene)).nodes[1]?.status, scene.world.server(SECOND.name).state]).toEqual([status, state]);
+  });
+
+  it('does not fence a replica whose commits no other has, and starts it again', async () => {
+    const scene = await serving();
+    scene.world.server(THIRD.name).state = 'stopped';
+    expect(await scene.failureOf((all, context, id) => all.withdrawReplica(context, id(2), id(1), true))).toMatchObject({ type: 'last-replica' });
+    await scene.run((all, context, id) => all.settleReplicas(context, [id(2)]));
+    expect((await clusterOf(scene)).nodes[1]?.status).toBe('active');
+    expect(scene.world.server(SECOND.name)).toMatchObject({ state: 'running', hasData: true });
+  });
+
+  it('aligns a broken replica before the one that serves', async () => {
+    const scene = await serving();
+    scene.world.server(THIRD.name).state = 'stopped';
+    expect(await run(scene, 'resync-cluster', { copy: true })).toBe('succeeded');
+    expect((await scene.facts()).filter(({ type }) => type === 'NodeFenced')).toMatchObject([{ data: { nodeId: scene.id(3) } }, { data: { nodeId: scene.id(2) } }]);
+  });
 });
 
 describe('a machine that does not come back', () => {

@@ -1,7 +1,7 @@
 import type { ClusterMode, Replication } from '../catalogue/engine-capabilities.js';
 import type { OperationPlan } from '../operation/operation-plan.js';
 import type { StepProblem } from '../operation/operation.events.js';
-import type { KeptData, LoginWithOwnPassword } from '../ports/engine.js';
+import type { Divergence, KeptData, LoginWithOwnPassword } from '../ports/engine.js';
 import type { MachineAddresses } from '../ports/machine.js';
 import type { ClusterPool, ClusterSettings, ClusterShape, NodeCertificate, ServerParameters } from './cluster.shape.js';
 import type { NodeRole } from './node-role.js';
@@ -53,6 +53,10 @@ export type ClusterLifeEvent =
   /** Also when the pool gets a new certificate. */
   | { type: 'PoolOpened'; data: { clusterId: string } & ClusterPool }
   | { type: 'PoolClosed'; data: { clusterId: string } }
+  /** Replicas were compared with the primary, and left as they were. */
+  | { type: 'ClusterCompared'; data: { clusterId: string; differences: readonly ReplicaDifference[] } }
+  /** Replicas were compared with the primary, and these were aligned. NodeRejoined says how. */
+  | { type: 'ClusterResynced'; data: { clusterId: string; differences: readonly ReplicaDifference[] } }
   /** A deployment was undone: nothing of it is left, and the name is free. */
   | { type: 'ClusterDiscarded'; data: { clusterId: string } }
   /** `left`: names of machines that could not be destroyed, since their computer is gone. Should it come back, they are stopped and removed there. */
@@ -102,6 +106,10 @@ export type OperationBoundaryEvent =
   | { type: 'OperationCancelled'; data: OperationEndData & { step: string; undone: readonly string[] } }
   /** It was stopped by an answer to a stuck step, or from outside; what had been done was undone. */
   | { type: 'OperationUndone'; data: OperationEndData & { step: string; cause: string; undone: readonly string[] } };
+
+export interface ReplicaDifference extends Divergence {
+  readonly nodeId: string;
+}
 
 interface NodeData {
   clusterId: string;

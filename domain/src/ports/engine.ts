@@ -176,6 +176,21 @@ export interface Rejoined {
   readonly kept?: KeptData;
 }
 
+/** Why a replica must be aligned with its primary. */
+export interface Divergence {
+  /** Part of a sentence about the replica: `it has transactions that …`. */
+  readonly problem: string;
+  /** Its data must be replaced, whatever its log says. */
+  readonly needsCopy: boolean;
+}
+
+/** The result of comparing the rows of a replica with those of its primary. Both lists name tables or count keys; they hold no data. */
+export interface RowComparison {
+  readonly different: readonly string[];
+  /** What could not be compared, each with the reason. */
+  readonly skipped: readonly string[];
+}
+
 export interface ReopenOptions {
   readonly signal: AbortSignal;
   /** Replicas that do not answer are not waited for: what only they have is lost. A decision of an operation or a person. */
@@ -279,6 +294,14 @@ export interface ReplicatedEngine {
   reopenPrimary?(node: EngineNode, replicas: readonly EngineNode[], credentials: EngineCredentials, options: ReopenOptions): Promise<Reopened>;
   /** Only where servers keep their log for days (MySQL, MariaDB): removes from the node the log that each of the others has applied. */
   dropLog?(node: EngineNode, others: readonly EngineNode[], credentials: EngineCredentials): Promise<void>;
+  /** Compares the replication state of a running replica with its primary. Returns undefined when it follows it and has nothing of its own. Changes nothing. */
+  findDivergence(node: EngineNode, primary: EngineNode, credentials: EngineCredentials): Promise<Divergence | undefined>;
+  /** Compares hashes of the rows of a replica that follows. Clients may write meanwhile: what they change is compared exactly or skipped, never reported as different. */
+  compareRows(node: EngineNode, primary: EngineNode, credentials: EngineCredentials, signal: AbortSignal): Promise<RowComparison>;
+  /** Marks the data of a halted replica, so that the next `rejoinAsReplica` moves it aside and makes a new copy. */
+  condemnData(node: EngineNode, primary: EngineNode, credentials: EngineCredentials): Promise<void>;
+  /** False from `condemnData` until the new copy is complete, and during any other copy or rewind. A server may answer meanwhile. */
+  hasCompleteData(node: EngineNode): Promise<boolean>;
   /** Makes a replica the primary; answers when it accepts writes. Nothing to do when it is one. */
   promote(node: EngineNode, credentials: EngineCredentials): Promise<void>;
   /**

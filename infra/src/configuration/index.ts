@@ -23,6 +23,13 @@ export interface Configuration {
   readonly tokenFile: string;
   /** Root of the `local` provider's machines. */
   readonly machinesDirectory: string;
+  readonly notifications: NotificationSettings;
+}
+
+/** Where the end of operations is reported; see docs/notifications.md. The addresses may hold secrets: never to be logged. */
+export interface NotificationSettings {
+  readonly webhook?: { readonly url: string; readonly key: Buffer };
+  readonly mail?: { readonly url: string; readonly from: string; readonly to: string };
 }
 
 export interface KeyFiles {
@@ -75,6 +82,7 @@ export const readConfiguration = (env: NodeJS.ProcessEnv, repository: string): C
     api: { host, port: apiPort, url: env['HOLDFAST_API_URL'] ?? `http://${host}:${apiPort}` },
     tokenFile: path(env['HOLDFAST_TOKEN_FILE'] ?? join(home, 'admin-token')),
     machinesDirectory: path(env['HOLDFAST_MACHINES'] ?? join(home, 'local')),
+    notifications: { ...webhook(env), ...mail(env) },
   };
 };
 
@@ -92,6 +100,23 @@ const temporalUi = (env: NodeJS.ProcessEnv): { ui?: string } => {
   if (named !== undefined && !URL.canParse(named)) throw new ConfigurationError(`HOLDFAST_TEMPORAL_UI_URL is ${JSON.stringify(named)}; say an address such as https://temporal.example.org.`);
   if (named !== undefined) return { ui: named.replace(/\/+$/, '') };
   return env['TEMPORAL_ADDRESS'] === undefined ? { ui: `http://127.0.0.1:${port('HOLDFAST_TEMPORAL_UI_PORT', env, DEFAULT_PORTS.temporalUi)}` } : {};
+};
+
+const WEBHOOK_KEY_BYTES_MIN = 24;
+
+const webhook = ({ HOLDFAST_WEBHOOK_URL: url, HOLDFAST_WEBHOOK_SECRET: secret = '' }: NodeJS.ProcessEnv): NotificationSettings => {
+  if (!url) return {};
+  if (!/^https?:\/\/[^/@]+(?:\/|$)/.test(url) || !URL.canParse(url)) throw new ConfigurationError('HOLDFAST_WEBHOOK_URL must be an address such as https://example.org/hook, without a user name or password.');
+  const key = Buffer.from(/^whsec_([A-Za-z0-9+/]+=*)$/.exec(secret)?.[1] ?? '', 'base64');
+  if (key.length < WEBHOOK_KEY_BYTES_MIN) throw new ConfigurationError(`HOLDFAST_WEBHOOK_SECRET must be whsec_ and at least ${WEBHOOK_KEY_BYTES_MIN} bytes in base64. To make one: echo whsec_$(openssl rand -base64 32)`);
+  return { webhook: { url, key } };
+};
+
+const mail = ({ HOLDFAST_SMTP_URL: url, HOLDFAST_MAIL_FROM: from = '', HOLDFAST_MAIL_TO: to = '' }: NodeJS.ProcessEnv): NotificationSettings => {
+  if (!url && !to) return {};
+  if (url === undefined || !/^smtps?:\/\/./.test(url) || !URL.canParse(url)) throw new ConfigurationError('HOLDFAST_SMTP_URL must be an address such as smtps://user:password@mail.example.org.');
+  if (!from.includes('@') || !to.includes('@')) throw new ConfigurationError('HOLDFAST_MAIL_FROM and HOLDFAST_MAIL_TO must be mail addresses when HOLDFAST_SMTP_URL is set.');
+  return { mail: { url, from, to } };
 };
 
 const path = (text: string): string => {

@@ -1,3 +1,4 @@
+import { addAbortListener } from 'node:events';
 import { setTimeout as sleep } from 'node:timers/promises';
 
 /** How often a wait looks again. Short, because every wait of a switchover is a write pause; one query costs well under 1 ms. */
@@ -26,3 +27,10 @@ export const waitFor = async <T>(look: () => Promise<T | undefined>, options: Wa
     await sleep(options.intervalMs ?? POLL_INTERVAL_MS, undefined, options.signal ? { signal: options.signal } : {});
   }
 };
+
+/** Stops waiting for a long statement when the signal is aborted. The caller closes its connection. */
+export const unlessAborted = <T>(work: Promise<T>, signal: AbortSignal): Promise<T> =>
+  new Promise((resolve, reject) => {
+    const listener = addAbortListener(signal, () => reject(signal.reason as Error));
+    void work.then(resolve, reject).finally(() => listener[Symbol.dispose]());
+  });

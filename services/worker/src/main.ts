@@ -1,11 +1,13 @@
 import { dirname, join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { readConfiguration } from '@holdfast/infra/configuration';
+import { notifiersFor } from '@holdfast/infra/notifiers';
 import { NodeReadings } from '@holdfast/infra/read-models';
 import { checkPayloadKeys, PayloadKeyMissing } from '@holdfast/infra/temporal';
 import { pino } from 'pino';
 import { DirectRuns } from './direct-runs.js';
 import { Dispatching } from './dispatching.js';
+import { Notifications } from './notifications.js';
 import { OperationStarter } from './operation-starter.js';
 import { repeat } from './repeat.js';
 import { installRuntime, runTemporalWorker } from './temporal-worker.js';
@@ -47,6 +49,7 @@ await repeat({ name: 'Making the tables', intervalMs: SCHEMA_RETRY_MS, signal: A
 
 await Promise.all([
   runTemporalWorker({ address: configuration.temporal.address, client, activities, bundle, dataConverter, logger, workerHost }, stopping.signal),
+  new Notifications(store, notifiersFor(configuration.notifications), ports.clock, logger).run(stopping.signal),
   dispatching.run(stopping.signal),
   direct.watchTemporal(client, stopping.signal),
   watcher.run(stopping.signal),

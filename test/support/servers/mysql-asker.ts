@@ -34,7 +34,7 @@ const using = async <T>(options: ConnectionOptions, work: (connection: Connectio
   }
 };
 
-const onServer = <T>(target: ServerTarget, work: (connection: Connection) => Promise<T>, database?: string): Promise<T> =>
+export const onServer = <T>(target: ServerTarget, work: (connection: Connection) => Promise<T>, database?: string): Promise<T> =>
   using({ ...addressOf(target), ...target.superuser, ...(database === undefined ? {} : { database }) }, work);
 
 const isMariadb = async (connection: Connection): Promise<boolean> => String((await rowsOf(connection, 'select version() as version'))[0]?.['version']).includes('MariaDB');

@@ -20,6 +20,7 @@ const ANSWERS: Readonly<Record<string, (args: readonly unknown[]) => unknown>> =
   confirmByFollowers: () => ({ confirming: ['pg-1'] }),
   replaceShardPrimary: ([replicaIds]) => ({ nodeId: (replicaIds as string[])[0] }),
   mendReplicas: () => ({ leftOut: [] }),
+  compareReplicas: ([, replicaIds, depth]) => ({ differences: (replicaIds as string[]).map((nodeId) => ({ nodeId, problem: 'it differs', needsCopy: depth !== 'log' })), notice: 'All differ.' }),
   activatePasswords: () => undefined,
   certifyNode: ([, refuseClear]) => ({ issuedAt: '2027-01-01T00:00:00.000Z', expiresAt: '2027-04-01T00:00:00.000Z', names: ['127.0.0.1'], onlyEncrypted: refuseClear }),
   configureNode: () => ({ restartNeeded: ['max_connections'], changedPasswords: [] }),

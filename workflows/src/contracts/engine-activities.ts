@@ -1,4 +1,4 @@
-import type { Configured, LoginWithOwnPassword, NodeCertificate, NodeSettings, ServerParameters } from '@holdfast/domain';
+import type { Configured, LoginWithOwnPassword, NodeCertificate, NodeSettings, ReplicaDifference, ServerParameters } from '@holdfast/domain';
 import type { StepContext } from './activity-context.js';
 
 /** What a person has said about a primary that is lost. */
@@ -87,6 +87,20 @@ export interface EngineActivities {
   startPrimaryAgain(context: StepContext, nodeId: string, replicaIds: readonly string[], withoutSilent: boolean): Promise<{ notice?: string }>;
   /** Lets every replica follow the primary that does not: as it is, by rewind or by a new copy. Those whose machines do not answer are left out. Facts NodeRejoined. */
   mendReplicas(context: StepContext, primaryId: string, replicaIds: readonly string[]): Promise<{ leftOut: readonly string[] }>;
+
+  /**
+   * Returns the replicas that differ from the primary, those that do not follow it first. `rows` also compares row hashes; with `copy` every replica counts
+   * as different. Replicas whose machines do not answer are left out, and the notice says so.
+   */
+  compareReplicas(context: StepContext, primaryId: string, replicaIds: readonly string[], depth: 'log' | 'rows' | 'copy'): Promise<{ differences: readonly ReplicaDifference[]; notice: string }>;
+  /** Where no other replica follows, commits stop waiting for one (fact SyncPolicyChanged). Throws `last-replica` instead if this one follows, unless that is allowed. */
+  prepareWithdrawal(context: StepContext, nodeId: string, primaryId: string, allowNoReplica: boolean): Promise<void>;
+  /** Stops a replica and excludes it from failovers, once another one has the commits that it confirmed. Fact NodeFenced. With `needsCopy`, mendReplicas then replaces its data. */
+  withdrawReplica(context: StepContext, nodeId: string, primaryId: string, needsCopy: boolean): Promise<void>;
+  /** Waits until a replica has applied what the primary has now. */
+  awaitReplica(context: StepContext, nodeId: string, primaryId: string): Promise<void>;
+  /** After an interrupted resync, and without the primary: starts replicas that were only stopped, admits those that may have confirmed commits (fact NodeUnfenced), and halts other fenced ones. */
+  settleReplicas(context: StepContext, replicaIds: readonly string[]): Promise<void>;
 
   /**
    * Brings a node to what the facts say of its parameters, with the changes in `settings`, and its users to what they are to be. Those in

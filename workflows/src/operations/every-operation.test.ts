@@ -50,14 +50,14 @@ describe('every plan', () => {
   it('is there for every operation, in each mode that has it', () => {
     const kinds = (shape: Partial<DeployClusterInput>) => [...new Set(plansFor(shape).map(({ kind }) => kind))].sort();
     expect(kinds({ nodes: 3 })).toEqual(OPERATIONS.map(({ name }) => name).sort());
-    expect(kinds({ mode: 'multi-primary', nodes: 4 })).toEqual(OPERATIONS.map(({ name }) => name).filter((name) => !['deploy-cluster', 'disable-pool', 'enable-pool', 'fail-over-cluster', 'promote-node', 'renew-certificates'].includes(name)).sort());
-    expect(kinds({ mode: 'sharded', shards: 4, replicasPerShard: 2, nodes: 12 })).toEqual(OPERATIONS.map(({ name }) => name).filter((name) => !['deploy-cluster', 'disable-pool', 'enable-pool', 'renew-certificates', 'replace-endpoint'].includes(name)).sort());
+    expect(kinds({ mode: 'multi-primary', nodes: 4 })).toEqual(OPERATIONS.map(({ name }) => name).filter((name) => !['deploy-cluster', 'disable-pool', 'enable-pool', 'fail-over-cluster', 'promote-node', 'renew-certificates', 'resync-cluster'].includes(name)).sort());
+    expect(kinds({ mode: 'sharded', shards: 4, replicasPerShard: 2, nodes: 12 })).toEqual(OPERATIONS.map(({ name }) => name).filter((name) => !['deploy-cluster', 'disable-pool', 'enable-pool', 'renew-certificates', 'replace-endpoint', 'resync-cluster'].includes(name)).sort());
   });
   it('has steps with names of their own, sentences, and a deadline', () => {
     everyPlan((plan) => {
       expect(new Set(plan.steps.map((step) => step.name)).size).toBe(plan.steps.length);
       for (const step of plan.steps) {
-        expect(step.name).toMatch(/^[a-z]+(-[a-z]+)*$/);
+        expect(step.name).toMatch(/^[a-z]+(-[a-z]+)*(-\d+)?$/);
         expect(step.title).toMatch(/^[A-Z].*\.$/);
         expect(step.title).not.toMatch(/undefined|\[object|NaN| {2}/);
         expect(step.deadlineMs).toBeGreaterThanOrEqual(1000);

@@ -12,6 +12,7 @@ import { removeNode } from './remove-node.js';
 import { renewCertificates } from './renew-certificates.js';
 import { repairCluster } from './repair-cluster.js';
 import { restrictAccess } from './restrict-access.js';
+import { resyncCluster } from './resync-cluster.js';
 import { replaceEndpoint } from './replace-endpoint.js';
 import { startCluster } from './start-cluster.js';
 import { stopCluster } from './stop-cluster.js';
@@ -33,7 +34,7 @@ export type { Field, Operation, StepTools } from '../lib/operation.js';
 
 /** Every operation. A new one is a file in this folder, a line here, and a page in `docs/operations`. */
 export const OPERATIONS: readonly Operation[] = [
-  ...[deployCluster, addNode, promoteNode, removeNode, drainNode, undrainNode, rebootNode],
+  ...[deployCluster, addNode, promoteNode, removeNode, drainNode, undrainNode, rebootNode, resyncCluster],
   ...[enablePool, disablePool],
   ...[failOverCluster, repairCluster, replaceEndpoint, configureCluster, restrictAccess, renewCertificates, stopCluster, startCluster, deleteCluster],
 ];

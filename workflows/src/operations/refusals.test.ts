@@ -34,6 +34,20 @@ const stopped: ClusterEvent = { type: 'ClusterStopped', data: { clusterId: CLUST
 const drained = (ordinal: number): ClusterEvent => ({ type: 'NodeDrained', data: { clusterId: CLUSTER_ID, nodeId: node(ordinal).nodeId } });
 const isProtected: ClusterEvent = { type: 'SettingsChanged', data: { clusterId: CLUSTER_ID, terminationProtection: true } };
 
+describe('a resync', () => {
+  it.each([
+    [GROUP, {}, 'conflict', 'no-primary'],
+    [SHARDS, {}, 'conflict', 'no-primary'],
+    [{ mode: 'single', nodes: 1 }, {}, 'conflict', 'no-replica'],
+    [{}, { node: node(1).name }, 'conflict', 'not-a-replica'],
+    [{}, { node: '' }, 'not-found', 'unknown-node'],
+    [{}, { copy: true, checkOnly: true }, 'invalid', 'copy-compares-nothing'],
+    [{}, { confirm: 'other' }, 'invalid', 'wrong-confirmation'],
+  ] as const)('of %j with %j is refused', (shape, input, kind, code) => {
+    given(...servingCluster(shape)).when(ask({ kind: 'resync-cluster', input: { confirm: 'orders', ...input } })).thenRefused(kind, code);
+  });
+});
+
 describe('a renewal of certificates', () => {
   const RENEW: OperationRequest = { kind: 'renew-certificates', input: {} };
   const SHARDED = servingCluster({ ...SHARDS, engine: 'valkey', version: '9' });

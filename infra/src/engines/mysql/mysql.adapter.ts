@@ -1,10 +1,12 @@
-import type { Configured, CopyProgress, EngineCredentials, EngineNode, LogPosition, NodeHealth, NodeProbe, NodeSettings, OwnHealth, Rejoined, ReplicatedEngine, ServerAddress, ServerIdentity, SyncPolicy } from '@holdfast/domain';
+import type { Configured, CopyProgress, Divergence, EngineCredentials, EngineNode, LogPosition, NodeHealth, NodeProbe, NodeSettings, OwnHealth, Rejoined, ReplicatedEngine, RowComparison, ServerAddress, ServerIdentity, SyncPolicy } from '@holdfast/domain';
 import { releaseReplica, reserveReplica } from './accounts.js';
 import { certify } from './certify.js';
+import { compareRows } from './compare-rows.js';
 import type { Dialect } from './dialect.js';
+import { LAYOUT } from './layout.js';
 import { configure } from './settings.js';
 import { fence, prepareSwitchover, promote, setSyncPolicy, startAsPrimary, unfence, waitForPosition } from './primary.js';
-import { cloneFrom, dropLog, followUpstream, hasMore, rejoinAsReplica, waitUntilCaughtUp } from './replica.js';
+import { cloneFrom, condemnReplica, dropLog, findDivergence, followUpstream, hasMore, rejoinAsReplica, waitUntilCaughtUp } from './replica.js';
 import { Server } from './server.js';
 import { health, probe } from './state.js';
 
@@ -101,6 +103,22 @@ export class MysqlEngine implements ReplicatedEngine {
 
   dropLog(node: EngineNode, others: readonly EngineNode[], credentials: EngineCredentials): Promise<void> {
     return dropLog(this.dialect, node, others, credentials);
+  }
+
+  findDivergence(node: EngineNode, primary: EngineNode, credentials: EngineCredentials): Promise<Divergence | undefined> {
+    return findDivergence(this.dialect, node, primary, credentials);
+  }
+
+  compareRows(node: EngineNode, primary: EngineNode, credentials: EngineCredentials, signal: AbortSignal): Promise<RowComparison> {
+    return compareRows({ dialect: this.dialect, node, primary, credentials, signal });
+  }
+
+  condemnData(node: EngineNode, primary: EngineNode): Promise<void> {
+    return condemnReplica(node, primary);
+  }
+
+  async hasCompleteData({ machine }: EngineNode): Promise<boolean> {
+    return (await machine.fileExists(LAYOUT.data)) && !(await machine.fileExists(LAYOUT.unfinished));
   }
 
   promote(node: EngineNode, credentials: EngineCredentials): Promise<void> {

@@ -1,5 +1,5 @@
 import { randomInt } from 'node:crypto';
-import type { EngineCredentials, EngineNode, Rejoined as RejoinResult } from '@holdfast/domain';
+import type { Divergence, EngineCredentials, EngineNode, Rejoined as RejoinResult } from '@holdfast/domain';
 import { CERTIFICATE_FILES } from '../../engine-support/certificate-checks.js';
 import { ReplicaNotReady, WrongNodeState } from '../../engine-support/node-errors.js';
 import { waitFor } from '../../engine-support/waiting.js';
@@ -125,7 +125,7 @@ export const dropLog = async (dialect: Dialect, node: EngineNode, others: readon
   });
 };
 
-const isVisible = async (session: Session, goal: string): Promise<boolean> => {
+export const isVisible = async (session: Session, goal: string): Promise<boolean> => {
   const { isVisible: expression } = session.dialect;
   if (expression === undefined) return true;
   const [row] = await session.query(`SELECT ${expression} AS seen`, [goal]);
@@ -181,6 +181,24 @@ export const rejoinAsReplica = async (rejoin: Clone): Promise<RejoinResult> => {
     { timeoutMs: DECISION_TIMEOUT_MS, signal: rejoin.signal, onTimeout: () => new ReplicaNotReady(node.name, `${upstream.name} does not feed it.`) },
   ));
   return wayOf(node, upstream);
+};
+
+/** Data that is marked already keeps its mark, which says where it was moved. */
+export const condemnReplica = async (node: EngineNode, primary: EngineNode): Promise<void> => {
+  if (!(await node.machine.fileExists(LAYOUT.unfinished))) await condemnData(node, primary, true);
+};
+
+/** Finds errant transactions also on a replica that follows: the servers do not look for them. */
+export const findDivergence = async (dialect: Dialect, node: EngineNode, primary: EngineNode, credentials: EngineCredentials): Promise<Divergence | undefined> => {
+  const state = await withSession(dialect, node, credentials.superuser, readState);
+  const gap = await gapOf(state, dialect, primary, credentials);
+  if (gap !== undefined) return { problem: gap.problem, needsCopy: true };
+  if (!state.readOnly) return { problem: 'it takes writes', needsCopy: false };
+  if (isFollowing(state, primary)) return undefined;
+  // Only the number: the server's message may quote rows.
+  const { applyError = 0, receiveError = 0 } = state.upstream ?? {};
+  const error = applyError || receiveError;
+  return { problem: `it does not replicate from ${primary.name}${error === 0 ? '' : ` (error ${error})`}`, needsCopy: applyError !== 0 };
 };
 
 /** How it became a replica of this upstream, also for a call that is repeated. */

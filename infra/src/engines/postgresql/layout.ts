@@ -31,6 +31,8 @@ export const LAYOUT = {
   copyOrder: 'copy.json',
   /** The copy's exit code, once it has ended. */
   copyResult: 'copy.exit',
+  /** Present while the data directory waits to be replaced by a new copy. */
+  condemned: 'condemned',
   /** How this node last became a replica of which upstream: a repeated call answers the same. */
   rejoined: 'rejoined.json',
 } as const;

@@ -1,6 +1,7 @@
 import type {
   Configured,
   CopyProgress,
+  Divergence,
   EngineCredentials,
   EngineNode,
   LocalTable,
@@ -11,17 +12,19 @@ import type {
   OwnHealth,
   Rejoined,
   ReplicatedEngine,
+  RowComparison,
   ServerAddress,
   ServerIdentity,
   SyncPolicy,
 } from '@holdfast/domain';
 import { certify } from './certify.js';
+import { compareRows } from './compare-rows.js';
 import { cloneFrom, COPY_STALL_TIMEOUT_MS } from './copy.js';
-import { FLAVOURS, type PostgresqlFlavour } from './layout.js';
+import { FLAVOURS, LAYOUT, type PostgresqlFlavour } from './layout.js';
 import { health, probe, tablesLostBySwitchover } from './health.js';
 import { admitPool, dismissPool } from './pool-login.js';
 import { startAsPrimary } from './primary.js';
-import { rejoinAsReplica } from './rejoin.js';
+import { condemnData, findDivergence, rejoinAsReplica } from './rejoin.js';
 import { followUpstream, waitUntilCaughtUp } from './replica.js';
 import { type ClientNetworks, defaultClientNetworks, Server } from './server.js';
 import { releaseReplica, reserveReplica } from './streaming.js';
@@ -144,6 +147,22 @@ export class PostgresqlEngine implements ReplicatedEngine {
 
   start(node: EngineNode, credentials: EngineCredentials): Promise<void> {
     return this.server.start(node, credentials);
+  }
+
+  findDivergence(node: EngineNode, primary: EngineNode, credentials: EngineCredentials): Promise<Divergence | undefined> {
+    return findDivergence(node, primary, credentials);
+  }
+
+  compareRows(node: EngineNode, primary: EngineNode, credentials: EngineCredentials, signal: AbortSignal): Promise<RowComparison> {
+    return compareRows({ server: this.server, node, upstream: primary, credentials, signal });
+  }
+
+  condemnData(node: EngineNode): Promise<void> {
+    return condemnData(node);
+  }
+
+  async hasCompleteData({ machine }: EngineNode): Promise<boolean> {
+    return (await machine.fileExists(LAYOUT.data)) && !(await machine.fileExists(LAYOUT.condemned));
   }
 
   promote(node: EngineNode, credentials: EngineCredentials): Promise<void> {

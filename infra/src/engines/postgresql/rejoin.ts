@@ -1,4 +1,4 @@
-import type { EngineNode, KeptData, LogPosition, Rejoined } from '@holdfast/domain';
+import type { Divergence, EngineCredentials, EngineNode, KeptData, LogPosition, Rejoined } from '@holdfast/domain';
 import { CommandFailed } from '@holdfast/domain';
 import { copyToKept, freeBytesBesideKept, hasRoomBesideKept, moveToKept, planToKeep, sizeOnDisk } from '../../engine-support/kept-data.js';
 import { NoRoomForFormerData, NotEnoughDisk, ServerDidNotStart, WrongNodeState } from '../../engine-support/node-errors.js';
@@ -47,13 +47,14 @@ export const rejoinAsReplica = async (rejoin: Rejoin): Promise<Rejoined> => {
   const log = await withSession(upstream, credentials.superuser, (session) => readUpstreamLog(upstream, session));
   const memory = new Memory(rejoin, log);
   await reserveReplica(upstream, node.name, credentials);
-  if (await isFollowing(node, upstream, credentials)) return memory.finished();
+  const isCondemned = await node.machine.fileExists(LAYOUT.condemned);
+  if (!isCondemned && (await isFollowing(node, upstream, credentials))) return memory.finished();
 
   await server.stopInAnyCase(node, STOP_TIMEOUT_MS);
   await memory.begin();
   const possible = await possibleWays(rejoin, log);
   let { relation } = possible;
-  for (const way of possible.ways) {
+  for (const way of isCondemned ? ONLY_CLONE.ways : possible.ways) {
     rejoin.signal.throwIfAborted();
     await memory.write({ way });
     if (await attempt(rejoin, way, relation, memory)) return memory.finished();
@@ -62,6 +63,16 @@ export const rejoinAsReplica = async (rejoin: Rejoin): Promise<Rejoined> => {
     if (way === 'as-is') relation = { kind: 'diverged', forkedAt: possible.equalUntil };
   }
   throw new WrongNodeState(node.name, `${upstream.name} does not feed it, not even after a new copy.`, await server.logTail(node));
+};
+
+export const condemnData = (node: EngineNode): Promise<void> => node.machine.writeFile(LAYOUT.condemned, '');
+
+/** A standby that streams has the primary's history: the server itself checks that. */
+export const findDivergence = async (node: EngineNode, primary: EngineNode, credentials: EngineCredentials): Promise<Divergence | undefined> => {
+  if (await isFollowing(node, primary, credentials)) return undefined;
+  if (!(await withSession(node, credentials.superuser, isInRecovery))) return { problem: `it takes writes, on a timeline that has diverged from that of ${primary.name}`, needsCopy: false };
+  const refusal = await findRefusal(node);
+  return { problem: `it does not replay the log of ${primary.name}${refusal === undefined ? '' : ` (${refusal})`}`, needsCopy: false };
 };
 
 interface Possible {
@@ -129,6 +140,7 @@ const attempt = async (rejoin: Rejoin, way: Rejoined['way'], relation: LogRelati
   if (way === 'rewind' && !(await rewind(rejoin, relation, memory))) return false;
   if (way === 'clone') {
     await clearForCopy(rejoin, relation, memory);
+    await node.machine.removePath(LAYOUT.condemned);
     await cloneFrom(rejoin);
   }
   await forgetSlots(node);

@@ -19,6 +19,8 @@ export interface Login {
   readonly user: string;
   readonly password: string;
   readonly database?: string;
+  /** Leaves out the settings that only a superuser may change. */
+  readonly isUnprivileged?: true;
 }
 
 export type Row = Readonly<Record<string, unknown>>;
@@ -119,7 +121,7 @@ const withConnection = async <T>(
     connectionTimeoutMillis: options.connectTimeoutMs ?? CONNECT_TIMEOUT_MS,
     query_timeout: options.queryTimeoutMs ?? QUERY_TIMEOUT_MS,
     ssl: tls ?? false,
-    options: OWN_SETTINGS.map((setting) => `-c ${setting}`).join(' '),
+    options: OWN_SETTINGS.filter((setting) => login.isUnprivileged !== true || !setting.startsWith('pg_stat_statements.')).map((setting) => `-c ${setting}`).join(' '),
     ...kind,
   };
   const client = new pg.Client(config);

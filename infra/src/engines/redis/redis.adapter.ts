@@ -2,6 +2,7 @@ import type {
   Configured,
   CopyProgress,
   DatabaseUser,
+  Divergence,
   EngineCredentials,
   EngineNode,
   LogPosition,
@@ -13,16 +14,18 @@ import type {
   Reopened,
   ReopenOptions,
   ReplicatedEngine,
+  RowComparison,
   ServerAddress,
   ServerIdentity,
   SyncPolicy,
 } from '@holdfast/domain';
 import { certify } from './certify.js';
+import { compareRows } from './compare-rows.js';
 import { health, probe } from './info.js';
-import { FLAVOURS, type RedisFlavour } from './layout.js';
+import { FLAVOURS, LAYOUT, type RedisFlavour } from './layout.js';
 import { setParameters } from './parameters.js';
 import { fence, prepareSwitchover, promote, setSyncPolicy, startAsPrimary, unfence, waitForPosition } from './primary.js';
-import { cloneFrom, followUpstream, rejoinAsReplica, waitUntilCaughtUp } from './replica.js';
+import { cloneFrom, condemnData, findDivergence, followUpstream, rejoinAsReplica, waitUntilCaughtUp } from './replica.js';
 import { Server } from './server.js';
 import { hasMore } from './lost-primary.js';
 import { reopenPrimary } from './unclean-stop.js';
@@ -137,6 +140,22 @@ export class RedisEngine implements ReplicatedEngine {
 
   reopenPrimary(node: EngineNode, replicas: readonly EngineNode[], credentials: EngineCredentials, options: ReopenOptions): Promise<Reopened> {
     return reopenPrimary(this.server, node, replicas, credentials, options);
+  }
+
+  findDivergence(node: EngineNode, primary: EngineNode, credentials: EngineCredentials): Promise<Divergence | undefined> {
+    return findDivergence(node, primary, credentials);
+  }
+
+  compareRows(node: EngineNode, primary: EngineNode, credentials: EngineCredentials, signal: AbortSignal): Promise<RowComparison> {
+    return compareRows({ server: this.server, node, upstream: primary, credentials, signal });
+  }
+
+  condemnData(node: EngineNode, primary: EngineNode, credentials: EngineCredentials): Promise<void> {
+    return condemnData(node, primary, credentials);
+  }
+
+  async hasCompleteData({ machine }: EngineNode): Promise<boolean> {
+    return (await machine.fileExists(LAYOUT.data)) && !(await machine.fileExists(LAYOUT.unfinished));
   }
 
   promote(node: EngineNode, credentials: EngineCredentials): Promise<void> {

@@ -1,4 +1,4 @@
-import { type CopyProgress, type EngineCredentials, type EngineNode, type KeptData, type Rejoined, WorkerStopping } from '@holdfast/domain';
+import { type CopyProgress, type Divergence, type EngineCredentials, type EngineNode, type KeptData, type Rejoined, WorkerStopping } from '@holdfast/domain';
 import { hasRoomBesideKept, moveToKept, planToKeep } from '../../engine-support/kept-data.js';
 import { EngineNodeError, NotEnoughDisk, ReplicaNotReady, WrongNodeState } from '../../engine-support/node-errors.js';
 import { readIfThere } from '../../engine-support/read-if-there.js';
@@ -171,7 +171,8 @@ export const rejoinAsReplica = async (copy: Copy): Promise<Rejoined> => {
   const role = await roleOf(node);
   if ((await node.machine.fileExists(LAYOUT.unfinished)) || role === undefined) {
     await cloneFrom(copy);
-    return { way: 'clone' };
+    const kept = await settleFormerData(node, upstream, 'clone');
+    return { way: 'clone', ...(kept ? { kept } : {}) };
   }
   const before = await server.look(node, credentials);
   if (before === undefined || !isFollowing(before, upstream) || !isReplicaOf(role, upstream)) {
@@ -183,6 +184,22 @@ export const rejoinAsReplica = async (copy: Copy): Promise<Rejoined> => {
   const way = wayIn(await node.machine.serviceLog(SERVICE, LOG_LINES));
   const kept = await settleFormerData(node, upstream, way);
   return { way, ...(kept ? { kept } : {}) };
+};
+
+export const condemnData = async (node: EngineNode, primary: EngineNode, credentials: EngineCredentials): Promise<void> => {
+  const { machine } = node;
+  if (await machine.fileExists(LAYOUT.unfinished)) return;
+  if (await machine.fileExists(`${LAYOUT.data}/${LOG_FOLDER}`)) {
+    await setAside(node, primary, credentials);
+    await keepFormerData(node);
+  }
+  await machine.writeFile(LAYOUT.unfinished, '');
+};
+
+export const findDivergence = async (node: EngineNode, primary: EngineNode, credentials: EngineCredentials): Promise<Divergence | undefined> => {
+  const state = await withSession(node, credentials.superuser, readState);
+  if (state.role === 'primary') return { problem: `it takes writes, in a history that has diverged from that of ${primary.name}`, needsCopy: true };
+  return isFollowing(state, primary) ? undefined : { problem: `it does not replicate from ${primary.name}`, needsCopy: false };
 };
 
 const isFollowing = (state: ReplicationState, upstream: EngineNode): boolean => isPointedTo(state, upstream) && state.linkUp;

@@ -33,7 +33,7 @@ export interface Session {
   /** By which all servers of the cluster are known; see `ServerAddress`. */
   readonly authority?: string | undefined;
   /** Sends a command and returns its reply: strings, numbers, null or lists of these. Errors hold the server's message. */
-  ask(...command: readonly string[]): Promise<unknown>;
+  ask(...command: readonly (string | Buffer)[]): Promise<unknown>;
   /** Returns the reply as a string. */
   text(...command: readonly string[]): Promise<string>;
 }
@@ -64,7 +64,7 @@ export const withSessionAt = async <T>(name: string, { host, port }: Address, lo
   });
   // The running command reports a broken connection. Without this listener, Node would end the process.
   client.on('error', options.onBroken ?? (() => undefined));
-  const ask = async (command: readonly string[]): Promise<unknown> => within(options.commandTimeoutMs ?? COMMAND_TIMEOUT_MS, client.sendCommand([...command]));
+  const ask = async (command: readonly (string | Buffer)[]): Promise<unknown> => within(options.commandTimeoutMs ?? COMMAND_TIMEOUT_MS, client.sendCommand([...command]));
   try {
     await within(connectTimeout, client.connect());
     return await work({ authority, ask: (...command) => ask(command), text: async (...command) => String(await ask(command)) });

@@ -1,0 +1,148 @@
+import { confirmsCommits, replicasOf, syncPolicyOf, type Divergence, type EngineCredentials, type EngineNode, type ReplicaDifference } from '@holdfast/domain';
+import type { EngineActivities, StepContext } from '@holdfast/workflows/contracts';
+import { claimedNode, engineNode, memberOf, nodesInReach, type ClusterAccess, type OpenCluster } from './lib/cluster-access.js';
+import { whilePrimaryLives } from './lib/lost-node.js';
+import { cancellationSignal, onEach } from './lib/poll.js';
+import { presentable } from './lib/redact.js';
+import { ConditionNotMet } from './lib/refused.js';
+import { answeringOf } from './recovery.activities.js';
+import { setPrimaryPolicy } from './replication.activities.js';
+import { starts } from './switchover.activities.js';
+
+const LISTED_MAX = 5;
+
+type Resync = Pick<EngineActivities, 'compareReplicas' | 'prepareWithdrawal' | 'withdrawReplica' | 'awaitReplica' | 'settleReplicas'>;
+type Depth = Parameters<Resync['compareReplicas']>[3];
+
+/** Finds replicas that differ, and takes them out of service safely. `mendReplicas` aligns them. */
+export class ResyncActivities implements Resync {
+  constructor(private readonly clusters: ClusterAccess) {}
+
+  compareReplicas(context: StepContext, primaryId: string, replicaIds: readonly string[], depth: Depth): ReturnType<Resync['compareReplicas']> {
+    return withPrimary(this.clusters, context, primaryId, async (source) => {
+      const { open } = source;
+      const nodes = await nodesInReach(open, replicaIds);
+      const silent = replicaIds.map((id) => memberOf(open.cluster, id).name).filter((name) => !nodes.some((node) => node.name === name));
+      const sentences = silent.map((name) => `${name} was left out: its machine does not answer. Bring it back, or remove the node.`);
+      if (nodes.length === 0) throw new ConditionNotMet('no-replica-answers', sentences.join(' '), silent[0], true);
+      const differences: ReplicaDifference[] = [];
+      for (const node of nodes) {
+        const { divergence, skipped = [] } = await compare(source, node, depth);
+        const problem = presentable(divergence?.problem ?? 'no difference was found');
+        if (divergence !== undefined) differences.push({ ...divergence, problem, nodeId: memberOf(open.cluster, node.name).id });
+        sentences.push(`${node.name}: ${problem}.${skipped.length === 0 ? '' : ` Not compared: ${listed(skipped)}.`}`);
+      }
+      // Broken replicas come first, so that they serve when it is the turn of those that still do.
+      const following = (await followersOf(source)).map(({ machine }) => machine.id);
+      differences.sort((one, other) => Number(following.includes(one.nodeId)) - Number(following.includes(other.nodeId)));
+      return { differences, notice: sentences.join(' ') };
+    });
+  }
+
+  prepareWithdrawal(context: StepContext, nodeId: string, primaryId: string, allowNoReplica: boolean): Promise<void> {
+    return withPrimary(this.clusters, context, primaryId, async (source) => {
+      const { open, primary } = source;
+      const { name } = memberOf(open.cluster, nodeId);
+      const followers = await followersOf(source);
+      if (followers.some((node) => node.name !== name)) return;
+      if (followers.length > 0 && !allowNoReplica) {
+        const sentence = `${name} is the only replica that follows ${primary.name}: while it is aligned, no failover is possible. Add or repair another replica first, or accept that (--allow-no-replica).`;
+        throw new ConditionNotMet('last-replica', sentence, name, true);
+      }
+      await setPrimaryPolicy(this.clusters, context, open, await claimedNode(open, primaryId), syncPolicyOf(open.cluster, []));
+    });
+  }
+
+  withdrawReplica(context: StepContext, nodeId: string, primaryId: string, needsCopy: boolean): Promise<void> {
+    return withPrimary(this.clusters, context, primaryId, async (source) => {
+      const { open, primary, credentials } = source;
+      const node = await claimedNode(open, nodeId);
+      await open.engine.halt(node);
+      // A failover does not ask a fenced node, so no acknowledged commit may be on this replica alone.
+      if (confirmsCommits(open.cluster)) {
+        const [other] = await followersOf(source);
+        if (other === undefined) throw new ConditionNotMet('last-replica', `No other replica follows ${primary.name} any more, so ${node.name} is not aligned. Repair the cluster first.`, node.name, true);
+        await open.engine.waitUntilCaughtUp(other, primary, credentials, cancellationSignal());
+      }
+      await this.clusters.ledger.record(context, [{ type: 'NodeFenced', data: { clusterId: context.clusterId, nodeId } }]);
+      if (needsCopy) await open.engine.condemnData(node, primary, credentials);
+    });
+  }
+
+  awaitReplica(context: StepContext, nodeId: string, primaryId: string): Promise<void> {
+    return withPrimary(this.clusters, context, primaryId, async ({ open, primary, credentials }) => {
+      const { name, status } = memberOf(open.cluster, nodeId);
+      if (status !== 'active') throw new ConditionNotMet('machine-unreachable', `${name} was not aligned: its machine does not answer. Bring it back, or remove the node.`, name, true);
+      await open.engine.waitUntilCaughtUp(await engineNode(open, nodeId), primary, credentials, cancellationSignal());
+    });
+  }
+
+  async settleReplicas(context: StepContext, replicaIds: readonly string[]): Promise<void> {
+    const open = await this.clusters.open(context);
+    const credentials = await this.clusters.credentials(context);
+    await onEach(await nodesInReach(open, replicaIds), async (node) => {
+      const { id: nodeId, status } = memberOf(open.cluster, node.name);
+      if (status === 'active') {
+        // One that does not start stays active: a failover must know that it may have commits.
+        if (!(await open.engine.health(node, credentials)).reachable) await starts(open, node, credentials);
+      } else if (await mayHaveConfirmed(open, node, credentials)) {
+        await this.clusters.ledger.record(context, [{ type: 'NodeUnfenced', data: { clusterId: context.clusterId, nodeId } }]);
+      } else {
+        // It must not begin to confirm commits while it is fenced.
+        await open.engine.halt(node);
+      }
+    });
+  }
+}
+
+/** The primary that replicas are aligned with. */
+interface Source {
+  readonly open: OpenCluster;
+  readonly primary: EngineNode;
+  readonly credentials: EngineCredentials;
+}
+
+/** Runs the work only if the primary serves: otherwise a replica may have the best data there is. */
+const withPrimary = async <R>(clusters: ClusterAccess, context: StepContext, primaryId: string, work: (source: Source) => Promise<R>): Promise<R> => {
+  const open = await clusters.open(context);
+  const credentials = await clusters.credentials(context);
+  return whilePrimaryLives(open, primaryId, credentials, async () => {
+    const primary = await engineNode(open, primaryId);
+    const health = await open.engine.health(primary, credentials);
+    if (!health.reachable) throw new ConditionNotMet('primary-not-answering', health.problem, primary.name, false);
+    if (health.role !== 'primary') throw new ConditionNotMet('not-the-primary', `${primary.name} takes no writes, so no replica is aligned with it. Repair the cluster first.`, primary.name, true);
+    return work({ open, primary, credentials });
+  });
+};
+
+const compare = async (source: Source, node: EngineNode, depth: Depth): Promise<{ divergence?: Divergence; skipped?: readonly string[] }> => {
+  if (depth === 'copy') return { divergence: { problem: 'a new copy was requested', needsCopy: true } };
+  const divergence = await divergenceOf(source, node);
+  if (divergence !== undefined) return { divergence, skipped: depth === 'rows' && !divergence.needsCopy ? ['its rows (run this again when it follows)'] : [] };
+  if (depth === 'log') return {};
+  const { different, skipped } = await source.open.engine.compareRows(node, source.primary, source.credentials, cancellationSignal());
+  return { skipped, ...(different.length === 0 ? {} : { divergence: { problem: `its data differs in ${listed(different)}`, needsCopy: true } }) };
+};
+
+const divergenceOf = async ({ open, primary, credentials }: Source, node: EngineNode): Promise<Divergence | undefined> => {
+  if (memberOf(open.cluster, node.name).status === 'fenced') return { problem: 'an earlier operation has taken it out of service', needsCopy: false };
+  if (!(await open.engine.health(node, credentials)).reachable) return { problem: 'its server does not answer', needsCopy: false };
+  return open.engine.findDivergence(node, primary, credentials);
+};
+
+const listed = (names: readonly string[]): string => `${names.slice(0, LISTED_MAX).join(', ')}${names.length > LISTED_MAX ? ` and ${names.length - LISTED_MAX} more` : ''}`;
+
+const activeReplicas = (open: OpenCluster, credentials: EngineCredentials): ReturnType<typeof answeringOf> =>
+  answeringOf(open, replicasOf(open.cluster).filter(({ status }) => status === 'active').map(({ id }) => id), credentials);
+
+const followersOf = async ({ open, credentials }: Source): Promise<EngineNode[]> => (await activeReplicas(open, credentials)).filter(({ health }) => health.streaming).map(({ node }) => node);
+
+/** Whether a fenced replica follows already, or has log that every active one lacks: then it had begun to follow when the primary was lost. */
+const mayHaveConfirmed = async (open: OpenCluster, node: EngineNode, credentials: EngineCredentials): Promise<boolean> => {
+  if (!(await open.engine.hasCompleteData(node))) return false;
+  const health = await open.engine.health(node, credentials);
+  if (!health.reachable || health.role !== 'replica') return false;
+  if (health.streaming) return true;
+  const others = confirmsCommits(open.cluster) ? await activeReplicas(open, credentials) : [];
+  return others.length > 0 && (await Promise.all(others.map((other) => open.engine.hasMore(node, other.node, credentials)))).every(Boolean);
+};

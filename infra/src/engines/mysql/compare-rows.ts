@@ -1,0 +1,110 @@
+import { setTimeout as sleep } from 'node:timers/promises';
+import type { EngineCredentials, EngineNode, RowComparison } from '@holdfast/domain';
+import { escapeId } from 'mysql2';
+import { POLL_INTERVAL_MS, unlessAborted } from '../../engine-support/waiting.js';
+import type { Dialect } from './dialect.js';
+import { isVisible, waitUntilCaughtUp } from './replica.js';
+import { errorCode, type Session, withSession } from './session.js';
+import { readState } from './state.js';
+
+/** Limit for getting a table's lock, and again for the replica to catch up under it. */
+const LOCK_SECONDS = 1;
+/** The server ends the session of a worker that freezes while it holds a lock. */
+const IDLE_SECONDS = 5;
+const ROUNDS = 3;
+const HASH_TIMEOUT_MS = 24 * 60 * 60_000;
+const BUSY = ['ER_LOCK_WAIT_TIMEOUT', 'ER_LOCK_DEADLOCK', 'ER_TABLE_DEF_CHANGED'];
+const MISSING = ['ER_NO_SUCH_TABLE', 'ER_BAD_DB_ERROR'];
+
+const TABLES = `
+  SELECT table_schema AS db, table_name AS name, engine AS engine FROM information_schema.tables
+  WHERE table_type IN ('BASE TABLE', 'SYSTEM VERSIONED') AND table_schema NOT IN ('mysql', 'sys', 'performance_schema', 'information_schema') ORDER BY 1, 2`;
+
+interface Comparison {
+  readonly dialect: Dialect;
+  readonly node: EngineNode;
+  readonly primary: EngineNode;
+  readonly credentials: EngineCredentials;
+  readonly signal: AbortSignal;
+}
+
+/**
+ * Compares a hash of each table, first without a lock. Where the hashes differ, writes to that table are held until the replica has caught up and both servers
+ * have taken a snapshot. The snapshots are hashed after the lock is released, and only they can show a difference.
+ */
+export const compareRows = async (comparison: Comparison): Promise<RowComparison> => {
+  const { dialect, node, primary, credentials, signal } = comparison;
+  const found = { different: [] as string[], skipped: [] as string[] };
+  for (const { db, name, engine } of await withSession(dialect, primary, credentials.superuser, (session) => session.query(TABLES))) {
+    if (engine !== 'InnoDB') {
+      found.skipped.push(`${db}.${name} (not InnoDB)`);
+      continue;
+    }
+    const table = `${escapeId(db, true)}.${escapeId(name, true)}`;
+    if ((await isSame(comparison, table, 'unlocked')) === true) continue;
+    let same: boolean | undefined;
+    for (let round = 0; round < ROUNDS && same === undefined; round += 1) {
+      await waitUntilCaughtUp(dialect, node, primary, credentials, signal);
+      same = await isSame(comparison, table, 'locked');
+    }
+    if (same === false) found.different.push(`${db}.${name}`);
+    if (same === undefined) found.skipped.push(`${db}.${name} (too busy)`);
+  }
+  return found;
+};
+
+/** Returns undefined when the table is busy or has been dropped. */
+const isSame = async ({ dialect, node, primary, credentials, signal }: Comparison, table: string, how: 'locked' | 'unlocked'): Promise<boolean | undefined> => {
+  const on = <T>(server: EngineNode, work: (session: Session) => Promise<T>): Promise<T> =>
+    withSession(dialect, server, credentials.superuser, async (session) => {
+      await session.query(`SET lock_wait_timeout = ${LOCK_SECONDS}, time_zone = '+00:00', ${dialect.software === 'mysql' ? 'max_execution_time' : 'max_statement_time'} = 0`);
+      return work(session);
+    });
+  const compare = async (source: Session, replica: Session): Promise<boolean | undefined> => {
+    const snapshots = () => Promise.all([takeSnapshot(source, table), takeSnapshot(replica, table)]);
+    const hashes = await (how === 'locked' ? on(primary, (locker) => whileAtRest(locker, replica, table, snapshots)) : snapshots());
+    if (hashes === undefined) return undefined;
+    const [original, copy] = await unlessAborted(Promise.all(hashes.map((hash) => hash())), signal);
+    return original === copy;
+  };
+  try {
+    return await on(primary, (source) => on(node, (replica) => compare(source, replica)));
+  } catch (error) {
+    if ([...BUSY, ...MISSING].includes(errorCode(error))) return undefined;
+    throw error;
+  }
+};
+
+/** Runs the work while nobody writes to the table and the replica has all earlier writes. Returns undefined when the replica is too slow. */
+const whileAtRest = async <T>(locker: Session, replica: Session, table: string, work: () => Promise<T>): Promise<T | undefined> => {
+  await locker.query(`SET wait_timeout = ${IDLE_SECONDS}`);
+  await locker.query(`LOCK TABLES ${table} READ`);
+  const goal = (await readState(locker)).position;
+  const deadline = performance.now() + LOCK_SECONDS * 1000;
+  while (!replica.dialect.hasReached((await readState(replica)).applied, goal) || !(await isVisible(replica, goal))) {
+    if (performance.now() > deadline) return undefined;
+    await sleep(POLL_INTERVAL_MS);
+  }
+  const result = await work();
+  // Fails if the session, and so the lock, has ended early.
+  await locker.query('UNLOCK TABLES');
+  return result;
+};
+
+/** Returns a function that hashes the table as it is now. */
+const takeSnapshot = async (session: Session, table: string): Promise<() => Promise<string>> => {
+  await session.query('SET TRANSACTION ISOLATION LEVEL REPEATABLE READ');
+  await session.query('START TRANSACTION WITH CONSISTENT SNAPSHOT, READ ONLY');
+  try {
+    // Keeps the table from being altered until the session ends.
+    await session.query(`SELECT 1 FROM ${table} LIMIT 1`);
+  } catch (error) {
+    if (MISSING.includes(errorCode(error))) return async () => 'missing';
+    throw error;
+  }
+  return async () => {
+    const stored = (await session.query(`SHOW COLUMNS FROM ${table}`)).filter((column) => column['Extra']?.includes('VIRTUAL') !== true);
+    const values = stored.map((column) => `COALESCE(SHA2(CAST(${escapeId(column['Field'], true)} AS BINARY), 256), '-')`);
+    return JSON.stringify(await session.query(`SELECT COUNT(*) AS n, SUM(CAST(CONV(LEFT(SHA2(CONCAT(${values.join(', ')}), 256), 15), 16, 10) AS UNSIGNED)) AS hash FROM ${table}`, [], HASH_TIMEOUT_MS));
+  };
+};

@@ -1,0 +1,139 @@
+import { randomBytes } from 'node:crypto';
+import type { RowComparison } from '@holdfast/domain';
+import { unlessAborted } from '../../engine-support/waiting.js';
+import type { Copy } from './copy.js';
+import { waitUntilCaughtUp } from './replica.js';
+import { errorCode, oneRow, quoteIdentifier, quoteLiteral, type Session, withSession } from './sql.js';
+import { scramVerifier } from './users.js';
+
+/** Planning a query may run functions of the table's owner, so tables are not read as a superuser. */
+const READER = 'holdfast_compare';
+/** 8 MiB. Short statements hold no lock or snapshot for long. */
+const CHUNK_PAGES = 1024;
+/** More transactions than begin while one chunk is compared. */
+const RECENT_XIDS = 2 ** 24;
+const ROUNDS = 3;
+const CLEANUP_MS = 1_000;
+/** A chunk's values may be stored out of line, and be much larger than its pages. */
+const LIMITS = { queryTimeoutMs: 10 * 60_000 };
+/** Dropped or renamed, locked, or in conflict with recovery. */
+const BUSY = ['42P01', '3F000', '55P03', '40001', '40P01'];
+/** Corrupted data, a corrupted index, a missing file. */
+const DAMAGED = ['XX001', 'XX002', '58P01'];
+/** Both servers must print values alike. */
+const BEGIN = `begin read only; set local lock_timeout = '2s'; set local timezone = 'UTC'; set local datestyle = 'ISO'; set local intervalstyle = 'postgres';
+  set local extra_float_digits = 3; set local bytea_output = 'hex'; set local lc_monetary = 'C'; set local jit = off`;
+
+const TABLES = `
+  select format('%I.%I', nspname, relname) as name, (pg_relation_size(c.oid) / current_setting('block_size')::int)::text as pages
+  from pg_class c join pg_namespace n on n.oid = relnamespace
+  where relkind = 'r' and relpersistence = 'p' and nspname not in ('pg_catalog', 'information_schema') order by 1`;
+
+interface Pair {
+  readonly primary: Session;
+  readonly replica: Session;
+  /** Returns when the replica shows every commit that the primary showed at the call. */
+  readonly catchUp: () => Promise<void>;
+  readonly signal: AbortSignal;
+}
+
+/**
+ * Compares tables page by page; a physical replica has each row in the same place. Only rows are hashed whose transactions had ended before. That set can
+ * only shrink, so a page that is the same on the primary before and after the replica was read must be the same there.
+ */
+export const compareRows = ({ server, node, upstream, credentials, signal }: Copy): Promise<RowComparison> =>
+  withSession(upstream, credentials.superuser, async (superuser) => {
+    await superuser.query('set synchronous_commit = local');
+    const catchUp = async (): Promise<void> => {
+      // Flushes the log, also that of clients who commit asynchronously.
+      await superuser.query(`select pg_logical_emit_message(true, 'holdfast', '')`);
+      await waitUntilCaughtUp(server, node, upstream, credentials, signal);
+    };
+    const found = { different: [] as string[], skipped: [] as string[] };
+    const password = randomBytes(24).toString('hex');
+    await dropReader(superuser);
+    await superuser.query(`create role ${READER} login bypassrls in role pg_read_all_data password ${quoteLiteral(scramVerifier(password))}`);
+    try {
+      for (const { database } of await superuser.query<{ database: string }>('select datname as database from pg_database where datallowconn and datconnlimit <> -2 order by 1')) {
+        await superuser.query(`grant connect on database ${quoteIdentifier(database)} to ${READER}`);
+        await catchUp();
+        const login = { user: READER, password, database, isUnprivileged: true } as const;
+        const compare = async (primary: Session, replica: Session): Promise<void> => {
+          for (const { name, pages } of await primary.query<{ name: string; pages: string | null }>(TABLES)) {
+            const skippedPages = await compareTable({ primary, replica, catchUp, signal }, name, Number(pages));
+            if (skippedPages === 'different') found.different.push(`${database}.${name}`);
+            else if (skippedPages > 0) found.skipped.push(`${database}.${name} (${skippedPages} pages were being changed)`);
+          }
+        };
+        await withSession(upstream, login, (primary) => withSession(node, login, (replica) => unlessAborted(compare(primary, replica), signal), LIMITS), LIMITS);
+      }
+      return found;
+    } finally {
+      // A cancel may be for a failover, and must not wait long for the primary. The next comparison drops a role that is left.
+      await (signal.aborted ? unlessAborted(dropReader(superuser), AbortSignal.timeout(CLEANUP_MS)) : dropReader(superuser));
+    }
+  });
+
+const dropReader = async (superuser: Session): Promise<void> => {
+  if ((await superuser.query('select from pg_roles where rolname = $1', [READER])).length > 0) await superuser.query(`drop owned by ${READER}; drop role ${READER}`);
+};
+
+/** Returns how many pages could not be compared, unless one differs. */
+const compareTable = async (pair: Pair, table: string, pages: number): Promise<number | 'different'> => {
+  let skipped = 0;
+  for (let first = 0; first < pages; first += CHUNK_PAGES) {
+    let open = Array.from({ length: Math.min(CHUNK_PAGES, pages - first) }, (_, index) => first + index);
+    let different = open;
+    for (let round = 0; round < ROUNDS && open.length > 0; round += 1) {
+      pair.signal.throwIfAborted();
+      const verdictOf = await compareChunk(pair, table, first);
+      open = open.filter((page) => verdictOf(page) !== 'same');
+      different = different.filter((page) => verdictOf(page) === 'different');
+    }
+    if (different.length > 0) return 'different';
+    skipped += open.length;
+  }
+  return skipped;
+};
+
+/** `isChanging`: a row is being replaced. A replica shows a synchronous commit before the primary does. */
+type Page = { readonly page: number; readonly hash: string; readonly isChanging: boolean };
+
+const compareChunk = async ({ primary, replica, catchUp }: Pair, table: string, first: number): Promise<(page: number) => 'same' | 'different' | 'busy'> => {
+  try {
+    // The transaction's lock keeps the table from being altered or rewritten meanwhile.
+    return await inTransaction(primary, async () => {
+      const { horizon } = await oneRow<{ horizon: string }>(primary, 'select pg_snapshot_xmin(pg_current_snapshot())::text as horizon');
+      const isRecent = (xid: string): string => `((t.${xid}::text::bigint - ${BigInt(horizon)}) & 4294967295) < ${RECENT_XIDS}`;
+      const hashes = async (session: Session): Promise<Map<number, Page>> => {
+        const rows = await session.query<Page>(
+          `select (t.ctid::text::point)[0] as page, sum(hashtextextended(format('%s', row(t.ctid, t.*)) collate "C", 0))::text as hash, bool_or(${isRecent('xmax')}) as "isChanging"
+           from only ${table} t where t.ctid >= '(${first},0)' and t.ctid < '(${first + CHUNK_PAGES},0)' and not ${isRecent('xmin')} group by 1`,
+        );
+        return new Map(rows.map((row) => [row.page, row]));
+      };
+      const before = await hashes(primary);
+      await catchUp();
+      const copy = await inTransaction(replica, () => hashes(replica)).catch((error: unknown) => {
+        if (!DAMAGED.includes(errorCode(error))) throw error;
+      });
+      if (copy === undefined) return () => 'different';
+      const isSame = (page: number): boolean => before.get(page)?.hash === copy.get(page)?.hash;
+      const after = [...before.keys(), ...copy.keys()].every(isSame) ? before : await hashes(primary);
+      const isAtRest = (page: number): boolean => before.get(page)?.hash === after.get(page)?.hash && after.get(page)?.isChanging !== true;
+      return (page: number) => (isSame(page) ? 'same' : isAtRest(page) ? 'different' : 'busy');
+    });
+  } catch (error) {
+    if (BUSY.includes(errorCode(error))) return () => 'busy';
+    throw error;
+  }
+};
+
+const inTransaction = async <T>(session: Session, work: () => Promise<T>): Promise<T> => {
+  await session.query(BEGIN);
+  try {
+    return await work();
+  } finally {
+    await session.query('rollback');
+  }
+};

@@ -1,0 +1,116 @@
+import { findNode, replicasOf, servingPrimaryOf, type ClusterNode, type ReplicaDifference } from '@holdfast/domain';
+import { operation, type InputOf, type RunbookGiven, type StepTools } from '../lib/operation.js';
+import { conflict, invalid, namesOf, notFound } from '../lib/plan-operation.js';
+
+const INPUT = {
+  node: { type: 'text', description: 'Only this replica, by id or name. Default: every replica.', example: 'pg-3f9a1c' },
+  rows: { type: 'flag', description: 'Also compare hashes of the rows. This reads all data on the primary and on the replicas.' },
+  copy: { type: 'flag', description: 'Do not compare: replace the data of the replicas by a new copy.' },
+  checkOnly: { type: 'flag', description: 'Report what differs, and align nothing.' },
+  allowNoReplica: { type: 'flag', description: 'Also align the last replica that follows. Meanwhile no failover is possible, and commits wait for no replica.' },
+} as const;
+
+/**
+ * Compares replicas with the primary, and aligns those that differ, one at a time. All of that comes before the point of no return, so that a person or a
+ * failover can cancel it. A replica is fenced while its data is changed: it has no clients, and no failover chooses it. See decision 0060.
+ */
+export const resyncCluster = operation({
+  name: 'resync-cluster',
+  summary: 'Finds replicas that differ from the primary and aligns them one at a time, by rewind or by a new copy.',
+  route: 'POST /v1/clusters/{cluster}/resync',
+  permission: 'cluster.resync',
+  command: 'clusters resync <cluster>',
+  examples: ['shop --plan-only', 'shop --confirm shop --wait', 'shop --rows --check-only --confirm shop --wait', 'shop --node pg-3f9a1c --copy --confirm shop'],
+  confirm: true,
+  input: INPUT,
+  refuse: ({ cluster, input }) => {
+    const { name, mode } = cluster;
+    if (mode === 'multi-primary' || mode === 'sharded') {
+      return conflict('no-primary', `Cluster ${name} is ${mode}; only a cluster with one primary can be resynchronised. To start nodes that are down, repair it. To replace the data of a node, add a node and remove that one.`);
+    }
+    if (input.copy === true && (input.rows ?? input.checkOnly) === true) return invalid({ field: 'copy', code: 'copy-compares-nothing', detail: '--copy compares nothing, so it cannot be combined with --rows or --check-only.' });
+    if (replicasOf(cluster).length === 0) return conflict('no-replica', `Cluster ${name} has no replica.`);
+    if (input.node === undefined) return undefined;
+    const node = findNode(cluster, input.node);
+    if (node === undefined) return notFound('unknown-node', `Cluster ${name} has no node ${input.node}. It has: ${namesOf(cluster.nodes).join(', ')}.`);
+    return node.role === 'replica' ? undefined : conflict('not-a-replica', `${node.name} is the primary, which the others are aligned with. If its data is damaged, promote a replica first.`);
+  },
+  runbook: (given) => {
+    const { cluster, input, step, forwardStep } = given;
+    const primary = servingPrimaryOf(cluster);
+    const replicas = replicasOf(cluster).filter((node) => input.node === undefined || node === findNode(cluster, input.node));
+    const names = namesOf(replicas).join(', ');
+    const depth = input.copy === true ? 'copy' : input.rows === true ? 'rows' : 'log';
+    const aligns = input.checkOnly !== true;
+
+    const compared = step('compare', {
+      title: `Compare the replication state${depth === 'rows' ? ' and the rows' : ''} of ${names} with ${primary.name}.`,
+      nodes: [primary, ...replicas],
+      deadline: depth === 'rows' ? '12h' : '2m',
+      do: ({ engine }) => engine.compareReplicas(primary.id, replicas.map(({ id }) => id), depth),
+      noUndo: 'It changes no data.',
+    });
+    if (aligns) for (const index of replicas.keys()) alignReplica(given, replicas, index + 1, () => compared.result.differences[index]);
+    forwardStep('publish', {
+      title: 'Record what differed.',
+      deadline: '1m',
+      do: ({ record }) => record({ type: aligns ? 'ClusterResynced' : 'ClusterCompared', differences: compared.result.differences }),
+    });
+
+    const warnings = depth === 'rows' ? [`All data is read on ${primary.name}, once for each replica. MySQL and MariaDB: writes to a busy table may wait for a few seconds.`] : [];
+    if (!aligns) return { nodesTouched: [], dataAtRisk: 'Nothing: it only compares.', warnings, undo: 'There is nothing to undo.' };
+    return {
+      nodesTouched: replicas,
+      dataAtRisk: `${depth === 'copy' ? `All data on ${names}` : `Data on ${names} that differs`} is erased and replaced by that of ${primary.name}. The former data stays on its machine for 7 days if the disk has room.`,
+      warnings: [...warnings, 'Connections to a replica are closed when its turn comes.', `If no other replica follows meanwhile, no failover is possible, and commits are on ${primary.name} alone.`],
+      undo: 'It cannot be undone; the fact NodeRejoined says where the former data of a replica is kept.',
+    };
+  },
+});
+
+/** Lists the steps for one replica. The comparison decides which one; they do nothing where fewer replicas differ. */
+const alignReplica = ({ cluster, input, step }: RunbookGiven<InputOf<typeof INPUT>>, replicas: readonly ClusterNode[], turn: number, chosen: () => ReplicaDifference | undefined): void => {
+  const primary = servingPrimaryOf(cluster);
+  const ifAny = (work: (tools: StepTools, difference: ReplicaDifference) => Promise<unknown>) => async (tools: StepTools) => {
+    const difference = chosen();
+    return difference && work(tools, difference);
+  };
+  const undo = {
+    title: 'Let replicas serve whose data is complete. One that is half aligned stays out of service until a repair has finished it.',
+    do: async ({ engine, endpoint }: StepTools) => {
+      await engine.settleReplicas(replicas.map(({ id }) => id));
+      await endpoint.routeEndpoint();
+    },
+  };
+  const covered = { noUndo: 'What is aligned stays so; the undo of withdraw-replica-1 covers every replica.' };
+  step(`withdraw-replica-${turn}`, {
+    title: `Take the ${turn === 1 ? 'first' : 'next'} replica that differs, if any, out of service.`,
+    nodes: replicas,
+    deadline: '10m',
+    do: ifAny(async ({ engine, endpoint }, { nodeId, needsCopy }) => {
+      await engine.prepareWithdrawal(nodeId, primary.id, input.allowNoReplica === true);
+      await endpoint.routeEndpoint({ without: [nodeId] });
+      await engine.withdrawReplica(nodeId, primary.id, needsCopy);
+    }),
+    ...(turn === 1 ? { undo } : covered),
+  });
+  step(`align-replica-${turn}`, {
+    title: `Let it follow ${primary.name}: as it is, by rewind, or by a new copy.`,
+    nodes: replicas,
+    // A copy goes on after the deadline; a person is told.
+    deadline: '12h',
+    do: ifAny(({ engine }, { nodeId }) => engine.mendReplicas(primary.id, [nodeId])),
+    ...covered,
+  });
+  step(`return-replica-${turn}`, {
+    title: 'Wait until it has caught up, and lead clients to it.',
+    nodes: replicas,
+    deadline: '1h',
+    do: ifAny(async ({ engine, endpoint }, { nodeId }) => {
+      await engine.awaitReplica(nodeId, primary.id);
+      if (cluster.replication === 'sync') await engine.confirmByFollowers(primary.id);
+      return endpoint.routeEndpoint();
+    }),
+    ...covered,
+  });
+};
