@@ -6,6 +6,7 @@ import { text } from 'node:stream/consumers';
 import { afterAll, beforeAll, describe, expect, it } from '@jest/globals';
 import { clusterStream, defaultVersionOf, deployableEngines, servingPrimaryOf, traitsOf, type ClusterEvent, type ClusterNode, type EngineFamily } from '@holdfast/domain';
 import type { Writer } from '../../services/cli/src/demo/write-gap.js';
+import { eventually } from '../support/api-client.js';
 import { holdsSoon } from '../support/holds-soon.js';
 import { loseMachine } from '../support/lose-machine.js';
 import type { ServerTarget } from '../support/servers/index.js';
@@ -52,7 +53,7 @@ const FAMILIES: Readonly<Record<EngineFamily, Family>> = {
       });
       await restart();
     },
-    damaged: 'app.public.cold',
+    damaged: 'app.holdfast.cold',
     diverge: ['select pg_promote()', 'set synchronous_commit = local', "insert into cold values (3, 'errant')"],
     diverged: /timeline that has diverged/,
   },
@@ -86,7 +87,8 @@ describe.each(deployableEngines().filter(({ id }) => ENGINES.includes(id)))('a r
   let primary: ClusterNode, second: ClusterNode, third: ClusterNode;
 
   const target = async (node: ClusterNode): Promise<ServerTarget> => targetOf(stack, await readCluster(stack, name), node);
-  const begin = (input: object): Promise<string> => stack.api.accepted('POST', `/clusters/${name}/resync`, { confirm: name, ...input });
+  /** After the failover, a repair by the watcher may hold the cluster. */
+  const begin = (input: object): Promise<string> => eventually('the resync is accepted', 120_000, () => stack.api.accepted('POST', `/clusters/${name}/resync`, { confirm: name, ...input }));
   /** Returns the facts that it recorded. */
   const resync = async (input: object): Promise<ClusterEvent[]> => {
     const operation = await begin(input);
