@@ -97,7 +97,8 @@ class Run {
 
   private async undoAll(steps: readonly ListedStep[], journal: OperationJournal): Promise<void> {
     const last = journal.steps.at(-1)?.name ?? steps[0]?.planned.name ?? '';
-    await this.append(last, ['undo-started', 'UndoStarted']);
+    const hasUndo = steps.some(({ planned, undo }) => undo?.always ?? (undo !== undefined && journal.steps.some(({ name }) => name === planned.name)));
+    if (hasUndo) await this.append(last, ['undo-started', 'UndoStarted']);
     const undone: string[] = [];
     for (const { planned, undo } of steps.toReversed()) {
       const status = journal.steps.find(({ name }) => name === planned.name)?.status;
