@@ -3,11 +3,12 @@ import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
-import { clusterStream, LOGINS, operationStream, replicasOf, secretReference, servingPrimaryOf, type ClusterEvent, type OperationEvent } from '@holdfast/domain';
+import { clusterStream, foldCluster, LOGINS, operationStream, replicasOf, secretReference, servingPrimaryOf, type ClusterEvent, type ExistingCluster, type OperationEvent } from '@holdfast/domain';
 import { locatePostgres } from '@holdfast/infra/toolchain';
+import { clusterIdFor } from '../../services/api/src/clusters/cluster-locator.js';
 import { toolsDirectory } from '../support/event-store-server.js';
+import { onServer } from '../support/servers/postgresql-asker.js';
 import type { TestStack } from '../support/test-stack.js';
-import { onNode, readCluster } from '../support/truth.js';
 import { using, type Benchmark } from './benchmark.js';
 import { paired, timed } from './figures.js';
 import { deployBody, operate, takeTurns, withStack } from './real-cluster.js';
@@ -44,22 +45,26 @@ export const resync: Benchmark = {
   },
 };
 
+const readFacts = async ({ store }: TestStack): Promise<ClusterEvent[]> => (await store.readStream(clusterStream(clusterIdFor(CLUSTER, 1)))) as unknown as ClusterEvent[];
+const readCluster = async (stack: TestStack): Promise<ExistingCluster> => foldCluster(await readFacts(stack)) as ExistingCluster;
+
 const fill = async (stack: TestStack, megabytes: number): Promise<void> => {
-  const cluster = await readCluster(stack, CLUSTER);
-  await onNode(stack, cluster, servingPrimaryOf(cluster), async (client) => {
+  const cluster = await readCluster(stack);
+  const login = { members: cluster.nodes, superuser: { ...LOGINS.superuser, password: await stack.secrets.get(secretReference(cluster.id, 'superuser')) } };
+  await onServer({ ...login, node: servingPrimaryOf(cluster) }, async (client) => {
     await client.query('create table filler (id int, body text) with (autovacuum_enabled = off); set synchronous_commit = remote_apply');
     for (let left = megabytes; left > 0; left -= MB_AT_ONCE) {
       await client.query('insert into filler select n, repeat(md5(n::text), 30) from generate_series(1, $1::int) n', [Math.min(left, MB_AT_ONCE) * ROWS_PER_MB]);
     }
   });
-  for (const node of cluster.nodes) await onNode(stack, cluster, node, (client) => client.query('checkpoint'));
+  for (const node of cluster.nodes) await onServer({ ...login, node }, (client) => client.query('checkpoint'));
 };
 
 /** The former data is removed outside the measured time. */
 const copyOurs = async (stack: TestStack): Promise<{ operationMs: number; stepMs: number }> => {
-  const cluster = await readCluster(stack, CLUSTER);
+  const cluster = await readCluster(stack);
   const operationMs = await operate(stack, CLUSTER, 'POST', `/clusters/${CLUSTER}/resync`, { confirm: CLUSTER, node: replicasOf(cluster)[0]?.name, copy: true });
-  const facts = (await stack.store.readStream(clusterStream(cluster.id))) as unknown as ClusterEvent[];
+  const facts = await readFacts(stack);
   const kept = facts.findLast((fact) => fact.type === 'NodeRejoined')?.data.kept;
   if (kept !== undefined) await rm(kept.path, { recursive: true, force: true });
   const journal = (await stack.store.readStream(operationStream(facts.findLast((fact) => fact.type === 'OperationSucceeded')?.data.operationId ?? ''))) as unknown as OperationEvent[];
@@ -70,7 +75,7 @@ const copyOurs = async (stack: TestStack): Promise<{ operationMs: number; stepMs
 
 /** Encrypted and synced to disk, as Holdfast's copy is. */
 const copyRaw = async (stack: TestStack): Promise<number> => {
-  const cluster = await readCluster(stack, CLUSTER);
+  const cluster = await readCluster(stack);
   const { address, port, certificate } = servingPrimaryOf(cluster);
   const login = { PGUSER: LOGINS.replication.user, PGPASSWORD: await stack.secrets.get(secretReference(cluster.id, 'replication')) };
   const env = { ...login, PGHOST: address, PGPORT: String(port), PGSSLMODE: certificate === undefined ? 'disable' : 'require' };
