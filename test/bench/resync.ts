@@ -1,12 +1,12 @@
 import { execFile } from 'node:child_process';
-import { mkdtemp, rm } from 'node:fs/promises';
+import { mkdtemp, readFile, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
-import { clusterStream, foldCluster, LOGINS, operationStream, replicasOf, secretReference, servingPrimaryOf, type ClusterEvent, type ExistingCluster, type OperationEvent } from '@holdfast/domain';
-import { locatePostgres } from '@holdfast/infra/toolchain';
+import { clusterStream, foldCluster, LOGINS, operationStream, replicasOf, secretReference, servingPrimaryOf, type ClusterEvent, type ClusterNode, type ExistingCluster, type OperationEvent } from '@holdfast/domain';
+import type { Client } from 'pg';
+import { LAYOUT } from '../../infra/src/engines/postgresql/layout.js';
 import { clusterIdFor } from '../../services/api/src/clusters/cluster-locator.js';
-import { toolsDirectory } from '../support/event-store-server.js';
 import { onServer } from '../support/servers/postgresql-asker.js';
 import type { TestStack } from '../support/test-stack.js';
 import { using, type Benchmark } from './benchmark.js';
@@ -48,16 +48,18 @@ export const resync: Benchmark = {
 const readFacts = async ({ store }: TestStack): Promise<ClusterEvent[]> => (await store.readStream(clusterStream(clusterIdFor(CLUSTER, 1)))) as unknown as ClusterEvent[];
 const readCluster = async (stack: TestStack): Promise<ExistingCluster> => foldCluster(await readFacts(stack)) as ExistingCluster;
 
+const onNode = async <T>({ secrets }: TestStack, node: ClusterNode, work: (client: Client) => Promise<T>): Promise<T> =>
+  onServer({ node, members: [], superuser: { ...LOGINS.superuser, password: await secrets.get(secretReference(clusterIdFor(CLUSTER, 1), 'superuser')) } }, work);
+
 const fill = async (stack: TestStack, megabytes: number): Promise<void> => {
   const cluster = await readCluster(stack);
-  const login = { members: cluster.nodes, superuser: { ...LOGINS.superuser, password: await stack.secrets.get(secretReference(cluster.id, 'superuser')) } };
-  await onServer({ ...login, node: servingPrimaryOf(cluster) }, async (client) => {
+  await onNode(stack, servingPrimaryOf(cluster), async (client) => {
     await client.query('create table filler (id int, body text) with (autovacuum_enabled = off); set synchronous_commit = remote_apply');
     for (let left = megabytes; left > 0; left -= MB_AT_ONCE) {
       await client.query('insert into filler select n, repeat(md5(n::text), 30) from generate_series(1, $1::int) n', [Math.min(left, MB_AT_ONCE) * ROWS_PER_MB]);
     }
   });
-  for (const node of cluster.nodes) await onServer({ ...login, node }, (client) => client.query('checkpoint'));
+  for (const node of cluster.nodes) await onNode(stack, node, (client) => client.query('checkpoint'));
 };
 
 /** The former data is removed outside the measured time. */
@@ -73,13 +75,14 @@ const copyOurs = async (stack: TestStack): Promise<{ operationMs: number; stepMs
   return { operationMs, stepMs: step.data.durationMs };
 };
 
-/** Encrypted and synced to disk, as Holdfast's copy is. */
+/** By the program that made Holdfast's copy, and also encrypted and synced to disk. */
 const copyRaw = async (stack: TestStack): Promise<number> => {
   const cluster = await readCluster(stack);
   const { address, port, certificate } = servingPrimaryOf(cluster);
   const login = { PGUSER: LOGINS.replication.user, PGPASSWORD: await stack.secrets.get(secretReference(cluster.id, 'replication')) };
   const env = { ...login, PGHOST: address, PGPORT: String(port), PGSSLMODE: certificate === undefined ? 'disable' : 'require' };
-  const program = join(locatePostgres(toolsDirectory()) ?? '', 'pg_basebackup');
+  const { rows } = await onNode(stack, replicasOf(cluster)[0] as ClusterNode, (client) => client.query<{ data_directory: string }>('show data_directory'));
+  const [program] = JSON.parse(await readFile(join(rows[0]?.data_directory ?? '', '..', LAYOUT.copyOrder), 'utf8')) as [string];
   return using(
     () => mkdtemp(join(tmpdir(), 'holdfast-raw-')),
     (folder) => rm(folder, { recursive: true, force: true }),
