@@ -28,7 +28,7 @@ export const resyncCluster = operation({
     if (mode === 'multi-primary' || mode === 'sharded') {
       return conflict('no-primary', `Cluster ${name} is ${mode}; only a cluster with one primary can be resynchronised. To start nodes that are down, repair it. To replace the data of a node, add a node and remove that one.`);
     }
-    if (input.copy === true && (input.rows ?? input.checkOnly) === true) return invalid({ field: 'copy', code: 'copy-compares-nothing', detail: '--copy compares nothing, so it cannot be combined with --rows or --check-only.' });
+    if (input.copy === true && (input.rows ?? input.checkOnly) === true) return invalid({ field: 'copy', code: 'copy-compares-nothing', detail: 'A new copy compares nothing, so --copy cannot be combined with --rows or --check-only.' });
     if (replicasOf(cluster).length === 0) return conflict('no-replica', `Cluster ${name} has no replica.`);
     if (input.node === undefined) return undefined;
     const node = findNode(cluster, input.node);
