@@ -446,6 +446,23 @@ export interface paths {
         patch?: never;
         trace?: never;
     };
+    "/v1/clusters/{cluster}/resync": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        get?: never;
+        put?: never;
+        /** Finds replicas that differ from the primary and aligns them one at a time, by rewind or by a new copy. */
+        post: operations["resynccluster.request"];
+        delete?: never;
+        options?: never;
+        head?: never;
+        patch?: never;
+        trace?: never;
+    };
     "/v1/clusters/{cluster}/settings": {
         parameters: {
             query?: never;
@@ -1110,6 +1127,36 @@ export interface components {
             /** @enum {string} */
             operation: "reboot-node";
         } | {
+            input?: {
+                /**
+                 * @description Also align the last replica that follows. Meanwhile no failover is possible, and commits wait for no replica.
+                 * @enum {boolean}
+                 */
+                allowNoReplica?: true;
+                /**
+                 * @description Report what differs, and align nothing.
+                 * @enum {boolean}
+                 */
+                checkOnly?: true;
+                /**
+                 * @description Do not compare: replace the data of the replicas by a new copy.
+                 * @enum {boolean}
+                 */
+                copy?: true;
+                /**
+                 * @description Only this replica, by id or name. Default: every replica.
+                 * @example pg-3f9a1c
+                 */
+                node?: string;
+                /**
+                 * @description Also compare hashes of the rows. This reads all data on the primary and on the replicas.
+                 * @enum {boolean}
+                 */
+                rows?: true;
+            };
+            /** @enum {string} */
+            operation: "resync-cluster";
+        } | {
             input?: Record<string, never>;
             /** @enum {string} */
             operation: "enable-pool";
@@ -1754,7 +1801,7 @@ export interface components {
             undone?: string[];
         };
         /** @enum {string} */
-        OperationKind: "deploy-cluster" | "add-node" | "promote-node" | "remove-node" | "drain-node" | "undrain-node" | "reboot-node" | "enable-pool" | "disable-pool" | "fail-over-cluster" | "repair-cluster" | "replace-endpoint" | "configure-cluster" | "restrict-access" | "renew-certificates" | "stop-cluster" | "start-cluster" | "delete-cluster";
+        OperationKind: "deploy-cluster" | "add-node" | "promote-node" | "remove-node" | "drain-node" | "undrain-node" | "reboot-node" | "resync-cluster" | "enable-pool" | "disable-pool" | "fail-over-cluster" | "repair-cluster" | "replace-endpoint" | "configure-cluster" | "restrict-access" | "renew-certificates" | "stop-cluster" | "start-cluster" | "delete-cluster";
         OperationList: {
             items: components["schemas"]["OperationRow"][];
             nextCursor?: string;
@@ -2009,6 +2056,39 @@ export interface components {
             /** @description Why; goes into the facts. */
             reason?: string;
         };
+        ResyncClusterBody: {
+            /**
+             * @description Also align the last replica that follows. Meanwhile no failover is possible, and commits wait for no replica.
+             * @enum {boolean}
+             */
+            allowNoReplica?: true;
+            /**
+             * @description Report what differs, and align nothing.
+             * @enum {boolean}
+             */
+            checkOnly?: true;
+            /** @description The name of what it is about, typed. */
+            confirm: string;
+            /**
+             * @description Do not compare: replace the data of the replicas by a new copy.
+             * @enum {boolean}
+             */
+            copy?: true;
+            /**
+             * @description Only this replica, by id or name. Default: every replica.
+             * @example pg-3f9a1c
+             */
+            node?: string;
+            /** @description The plan that was agreed to: 412 when it would differ now. */
+            planHash?: string;
+            /** @description Why; goes into the facts. */
+            reason?: string;
+            /**
+             * @description Also compare hashes of the rows. This reads all data on the primary and on the replicas.
+             * @enum {boolean}
+             */
+            rows?: true;
+        };
         /** @description What is left out stays as it is. */
         SettingsBody: {
             /** @description All DNS names and addresses by which clients come, besides those of the machines. Certificates that lack one are renewed by themselves. Needs the permission `cluster.certify`. */
@@ -2098,7 +2178,7 @@ export interface components {
             /** @description Facts name the actor `token:NAME`. A name is never used twice, also not after the token was revoked. */
             name: string;
             /** @description At most those of the token that creates it, which are also the default. */
-            permissions?: ("access.write" | "audit.read" | "catalogue.read" | "cluster.certify" | "cluster.configure" | "cluster.create" | "cluster.delete" | "cluster.fail-over" | "cluster.maintain" | "cluster.plan" | "cluster.read" | "cluster.repair" | "cluster.start" | "cluster.stop" | "codec.decode" | "credentials.administrator" | "credentials.read" | "endpoint.replace" | "host.read" | "host.write" | "machine.read" | "machine.write" | "metrics.read" | "node.add" | "node.drain" | "node.promote" | "node.reboot" | "node.remove" | "node.undrain" | "operation.answer" | "operation.override" | "operation.read" | "pool.disable" | "pool.enable" | "settings.protect" | "token.read" | "token.write")[];
+            permissions?: ("access.write" | "audit.read" | "catalogue.read" | "cluster.certify" | "cluster.configure" | "cluster.create" | "cluster.delete" | "cluster.fail-over" | "cluster.maintain" | "cluster.plan" | "cluster.read" | "cluster.repair" | "cluster.resync" | "cluster.start" | "cluster.stop" | "codec.decode" | "credentials.administrator" | "credentials.read" | "endpoint.replace" | "host.read" | "host.write" | "machine.read" | "machine.write" | "metrics.read" | "node.add" | "node.drain" | "node.promote" | "node.reboot" | "node.remove" | "node.undrain" | "operation.answer" | "operation.override" | "operation.read" | "pool.disable" | "pool.enable" | "settings.protect" | "token.read" | "token.write")[];
             /** @description Why; goes into the facts. */
             reason?: string;
         };
@@ -3229,6 +3309,45 @@ export interface operations {
         };
         responses: {
             /** @description Makes a new machine for the read-write and the read-only address where the old one is lost. One that answers is kept. */
+            202: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/json": components["schemas"]["AcceptedOperation"];
+                };
+            };
+            /** @description A problem. */
+            default: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+        };
+    };
+    "resynccluster.request": {
+        parameters: {
+            query?: never;
+            header?: {
+                /** @description Makes a repeat of this request answer the same. */
+                "Idempotency-Key"?: string;
+            };
+            path: {
+                /** @description Id or name. */
+                cluster: string;
+            };
+            cookie?: never;
+        };
+        requestBody: {
+            content: {
+                "application/json": components["schemas"]["ResyncClusterBody"];
+            };
+        };
+        responses: {
+            /** @description Finds replicas that differ from the primary and aligns them one at a time, by rewind or by a new copy. */
             202: {
                 headers: {
                     [name: string]: unknown;
