@@ -17,6 +17,7 @@ import { NodeActivities } from './node.activities.js';
 import { PoolActivitiesOnDriver } from './pool.activities.js';
 import { RecoveryActivities } from './recovery.activities.js';
 import { ReplicationActivities } from './replication.activities.js';
+import { ResyncActivities } from './resync.activities.js';
 import { ShardActivitiesOnDriver } from './shard.activities.js';
 import { SwitchoverActivities } from './switchover.activities.js';
 
@@ -54,6 +55,7 @@ export const createActivities = ({ store, secrets, certificates, clock, signatur
     ...methodsOf<Pick<EngineActivities, keyof CredentialActivities>>(new CredentialActivities(clusters, clock)),
     ...methodsOf<Pick<EngineActivities, keyof ReplicationActivities>>(new ReplicationActivities(clusters)),
     ...methodsOf<Pick<EngineActivities, keyof RecoveryActivities>>(new RecoveryActivities(clusters, watches)),
+    ...methodsOf<Pick<EngineActivities, keyof ResyncActivities>>(new ResyncActivities(clusters)),
     ...methodsOf<Pick<EngineActivities, keyof SwitchoverActivities>>(new SwitchoverActivities(clusters)),
   };
 };

@@ -17,11 +17,12 @@ import { promote } from './promote.js';
 import { failover } from './failover.js';
 import { replay } from './replay.js';
 import { resharding } from './resharding.js';
+import { resync } from './resync.js';
 import { stepOverhead } from './step-overhead.js';
 import { pauses } from './pauses.js';
 import { watch } from './watch.js';
 
-const BENCHMARKS: readonly Benchmark[] = [append, replay, longHistory, stepOverhead, accept, deploy, addNode, promote, failover, watch, pauses, resharding, docker];
+const BENCHMARKS: readonly Benchmark[] = [append, replay, longHistory, stepOverhead, accept, deploy, addNode, resync, promote, failover, watch, pauses, resharding, docker];
 
 interface Outcome {
   readonly bench: string;

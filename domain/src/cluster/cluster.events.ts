@@ -2,6 +2,7 @@ import type { ClusterMode, Replication } from '../catalogue/engine-capabilities.
 import type { FailoverFindings, FailoverTrigger } from '../health/failover-findings.js';
 import type { OperationPlan } from '../operation/operation-plan.js';
 import type { StepProblem } from '../operation/operation.events.js';
+import type { Divergence } from '../ports/engine.js';
 import type { MachineAddresses } from '../ports/machine.js';
 import type { ClusterPool, ClusterSettings, ClusterShape, KeptData, NodeCertificate, ServerParameters } from './cluster.shape.js';
 import type { ClientLogin, LoginWithOwnPassword } from './logins.js';
@@ -60,6 +61,10 @@ export type ClusterLifeEvent =
   | { type: 'PoolClosed'; data: { clusterId: string } }
   /** A check of a failover did not pass. `code` is that of the step's problem. */
   | { type: 'FailoverRefused'; data: { clusterId: string; code: string; findings: FailoverFindings } }
+  /** Replicas were compared with the primary, and left as they were. */
+  | { type: 'ClusterCompared'; data: { clusterId: string; differences: readonly ReplicaDifference[] } }
+  /** Replicas were compared with the primary, and these were aligned. NodeRejoined says how. */
+  | { type: 'ClusterResynced'; data: { clusterId: string; differences: readonly ReplicaDifference[] } }
   /** A deployment was undone: nothing of it is left, and the name is free. */
   | { type: 'ClusterDiscarded'; data: { clusterId: string } }
   /** `left`: names of machines that could not be destroyed, since their computer is gone. Should it come back, they are stopped and removed there. */
@@ -112,6 +117,10 @@ export type OperationBoundaryEvent =
   | { type: 'OperationCancelled'; data: OperationEndData & { step: string; undone: readonly string[] } }
   /** It was stopped by an answer to a stuck step, or from outside; what had been done was undone. */
   | { type: 'OperationUndone'; data: OperationEndData & { step: string; cause: string; undone: readonly string[] } };
+
+export interface ReplicaDifference extends Divergence {
+  readonly nodeId: string;
+}
 
 interface NodeData {
   clusterId: string;

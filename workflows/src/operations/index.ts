@@ -14,6 +14,7 @@ import { removeNode } from './remove-node.js';
 import { renewCertificates } from './renew-certificates.js';
 import { repairCluster } from './repair-cluster.js';
 import { restrictAccess } from './restrict-access.js';
+import { resyncCluster } from './resync-cluster.js';
 import { replaceEndpoint } from './replace-endpoint.js';
 import { retireCredentials } from './retire-credentials.js';
 import { rotateCredentials } from './rotate-credentials.js';
@@ -38,7 +39,7 @@ export { retireCredentials } from './retire-credentials.js';
 
 /** Every operation. A new one is a file in this folder, a line here, and a page in `docs/operations`. */
 export const OPERATIONS: readonly Operation[] = [
-  ...[deployCluster, addNode, promoteNode, removeNode, drainNode, undrainNode, rebootNode, inspectNode, endInspection],
+  ...[deployCluster, addNode, promoteNode, removeNode, drainNode, undrainNode, rebootNode, inspectNode, endInspection, resyncCluster],
   ...[enablePool, disablePool],
   ...[failOverCluster, repairCluster, replaceEndpoint, configureCluster, restrictAccess, renewCertificates, stopCluster, startCluster, deleteCluster],
   ...[rotateCredentials, retireCredentials],
