@@ -53,3 +53,4 @@ export * from './ports/notifier.js';
 export * from './ports/provider.js';
 export * from './ports/secrets.js';
 export * from './ports/sharded-engine.js';
+export * from './health/node-reading.js';

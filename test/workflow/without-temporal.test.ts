@@ -44,6 +44,12 @@ describe('an operation that runs without Temporal', () => {
     expect(world.end?.type).toBe('OperationSucceeded');
   });
 
+  it('is undone when a stuck step fails for good', async () => {
+    const request = { ...failover, input: { ...failover.input, plan: withDeadline(failover.input.plan, 'find-successors', 0) } };
+    const world = await runWithoutTemporal(request, [], failing(nthOf('find-successors', 1)));
+    expect([world.of('OperationStuck').length, world.end?.type, undone(world)]).toEqual([1, 'OperationFailed', ['stop-primary']]);
+  });
+
   it('goes on above the tokens of a clock that is an hour ahead', async () => {
     let highestToken: number | undefined;
     const world = await runWithoutTemporal(failover, [], async ({ fencingToken = 0 }) => {

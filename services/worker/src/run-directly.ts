@@ -1,3 +1,4 @@
+import { AsyncLocalStorage } from 'node:async_hooks';
 import { once } from 'node:events';
 import { outsideTemporal, toApplicationFailure, type AllActivities } from '@holdfast/activities';
 import type { OperationEvent, OperationJournal, StepProblem } from '@holdfast/domain';
@@ -32,6 +33,9 @@ export const runDirectly = (input: OperationWorkflowInput, parts: DirectRun): Pr
 type Attempt = { readonly result: unknown } | { readonly problem: StepProblem; readonly isFinal: boolean };
 /** The key, which is unique within the operation, the type and the data of a fact about a step. */
 type Entry = readonly [string, OperationEvent['type'], object?];
+
+/** What cancels the calls inside an `each`. A step may catch its failure and go on. */
+const scopes = new AsyncLocalStorage<AbortSignal>();
 
 class Run {
   private readonly begunAt = Date.now();
@@ -85,7 +89,10 @@ class Run {
       if ((await mustStop()) && !isOverdue()) return;
       const problem = isOverdue() ? late : end.problem;
       const failed = entry('failed', 'StepFailed', { attempt, problem });
-      if (!afterPointOfNoReturn && (end.isFinal || isOverdue())) return this.append(name, failed);
+      if (!afterPointOfNoReturn && (end.isFinal || isOverdue())) {
+        // Of a stuck step, the failure alone would not say that the operation stops.
+        return this.append(name, failed, ...(stuck === undefined ? [] : [['undo-started', 'UndoStarted'] as const]));
+      }
       if (stuck === undefined && !told.has(problem.code)) {
         told.add(problem.code);
         attempt += 1;
@@ -132,11 +139,12 @@ class Run {
     const looking = setInterval(() => void look(), CANCEL_INTERVAL_MS);
     try {
       const result = await work({
-        ...activityTools(context.clusterId, (name, timeout, args) => this.call(name, msToNumber(timeout as Duration), [context, ...args], scope.signal)),
+        ...activityTools(context.clusterId, (name, timeout, args) => this.call(name, msToNumber(timeout as Duration), [context, ...args], scopes.getStore() ?? scope.signal)),
         each: async (items, each) => {
-          const running = items.map(each);
+          const siblings = new AbortController();
+          const running = scopes.run(AbortSignal.any([scopes.getStore() ?? scope.signal, siblings.signal]), () => items.map(each));
           return Promise.all(running).catch(async (error: unknown) => {
-            cancel();
+            siblings.abort(new CancelledFailure('CANCELLED'));
             await Promise.allSettled(running);
             throw error;
           });
