@@ -70,7 +70,7 @@ export class RecoveryActivities implements Recovery {
     return { successorId: memberOf(open.cluster, successor.name).id, findings: { candidates } };
   }
 
-  async promoteSuccessor(context: StepContext, successorId: string, otherIds: readonly string[], allowed: FailoverAllowances): Promise<{ nodeId: string } & Reported> {
+  async promoteSuccessor(context: StepContext, successorId: string, otherIds: readonly string[], allowed: FailoverAllowances): Promise<{ nodeId: string; notice?: string } & Reported> {
     const open = await this.clusters.open(context);
     const credentials = await this.clusters.credentials(context);
     // Only one that is gone for good can be replaced: it may have been promoted, and its answer was lost.
@@ -82,17 +82,21 @@ export class RecoveryActivities implements Recovery {
     // Of all that are left: commits wait until one of them follows.
     const names = [successorId, ...otherIds].filter((id) => !isReplaced || id !== successorId).map((id) => memberOf(open.cluster, id).name);
     await open.engine.setSyncPolicy(successor, syncPolicyOf(open.cluster, names), credentials);
-    return { nodeId: memberOf(open.cluster, successor.name).id, ...(other && { findings: { candidates: [{ nodeId: successorId, verdict: 'machine-silent' }, ...other.candidates] } }) };
+    const notice = `The machine of ${memberOf(open.cluster, successorId).name}, the chosen replica, is gone too. ${successor.name} takes over, and may lack acknowledged writes, also with synchronous replication.`;
+    return { nodeId: memberOf(open.cluster, successor.name).id, ...(other && { notice, findings: { candidates: [{ nodeId: successorId, verdict: 'machine-silent' }, ...other.candidates] } }) };
   }
 
   async attachFollowers(context: StepContext, primaryId: string, replicaIds: readonly string[]): Promise<{ leftOut: readonly string[] }> {
     const open = await this.clusters.open(context);
-    const [primary, credentials] = [await engineNode(open, primaryId), await this.clusters.credentials(context)];
+    const credentials = await this.clusters.credentials(context);
     const answering = await answeringOf(open, replicaIds, credentials);
-    await onEach(answering.map(({ node }) => node), async (node) => {
-      await open.engine.reserveReplica(primary, node.name, credentials);
-      await node.machine.assertFencingToken();
-      await open.engine.followUpstream(node, primary, credentials);
+    await whilePrimaryLives(open, primaryId, credentials, async () => {
+      const primary = await engineNode(open, primaryId);
+      await onEach(answering.map(({ node }) => node), async (node) => {
+        await open.engine.reserveReplica(primary, node.name, credentials);
+        await node.machine.assertFencingToken();
+        await open.engine.followUpstream(node, primary, credentials);
+      });
     });
     return { leftOut: replicaIds.map((id) => memberOf(open.cluster, id).name).filter((name) => !answering.some(({ node }) => node.name === name)) };
   }

@@ -240,8 +240,14 @@ describe('a failover', () => {
     expect(roles(scene)).toEqual(['primary', 'replica']);
     const other = await lost();
     other.world.machines.delete(other.id(2));
-    await other.run(promote);
+    expect(await other.run(promote)).toMatchObject({ notice: expect.stringContaining('may lack acknowledged writes') });
     expect(roles(other)).toEqual(['replica', 'primary']);
+  });
+  it('does not hold the cluster when the new primary is lost before the others follow it', async () => {
+    const scene = await lost();
+    await scene.run((a, c, id) => a.recordFacts(c, [{ type: 'NodePromoted', data: { clusterId: c.clusterId, nodeId: id(2), demotedId: id(1) } }]));
+    scene.world.machines.delete(scene.id(2));
+    expect(await scene.failureOf((a, c, id) => a.attachFollowers(c, id(2), [id(3)]))).toMatchObject({ type: 'primary-lost' });
   });
   it('hears a replica that answers late: it may have the most', async () => {
     const scene = await lost();

@@ -82,7 +82,7 @@ export interface EngineActivities extends CredentialCalls {
   /** Starts a server that haltPrimary has ended, where its machine answers. */
   unhaltPrimary(context: StepContext, nodeId: string): Promise<void>;
   /** Makes this replica the primary, and no other one unless its machine is gone. Its commits wait for one of the others. Answers who it is. */
-  promoteSuccessor(context: StepContext, successorId: string, otherIds: readonly string[], allowed: FailoverAllowances): Promise<{ nodeId: string } & Reported>;
+  promoteSuccessor(context: StepContext, successorId: string, otherIds: readonly string[], allowed: FailoverAllowances): Promise<{ nodeId: string; notice?: string } & Reported>;
   /** Lets the replicas follow the primary. Those that do not answer are left out. */
   attachFollowers(context: StepContext, primaryId: string, replicaIds: readonly string[]): Promise<{ leftOut: readonly string[] }>;
   /**

@@ -43,7 +43,8 @@ const OUTCOMES = {
 
 /** What may be answered now; the workflow has the last word. */
 export const allowedAnswers = ({ end, journal }: OperationHistory): readonly OperatorVerb[] => {
-  if (end !== undefined) return [];
+  // Answers reach an operation through Temporal.
+  if (end !== undefined || journal.runner?.name === 'watcher') return [];
   if (journal.stuck !== undefined) return journal.stuck.answers;
   return journal.pointOfNoReturnPassed || journal.interrupted ? [] : ['cancel'];
 };
@@ -104,7 +105,8 @@ const stuckOf = ({ journal, journalFacts, end }: OperationHistory): Pick<Operati
   const since = journalFacts.findLast((fact) => fact.type === 'OperationStuck')?.at;
   if (end !== undefined || journal.stuck === undefined || since === undefined) return {};
   const { step, undoing, problem } = journal.stuck;
-  return { stuck: { step, undoing, problem: { ...problem }, since } };
+  const message = journal.runner?.name === 'watcher' ? `${problem.message} The operation runs without Temporal and retries by itself; to answer it, start Temporal.` : problem.message;
+  return { stuck: { step, undoing, problem: { ...problem, message }, since } };
 };
 
 const answersOf = ({ journalFacts }: OperationHistory): OperationView['answers'] =>
