@@ -1,6 +1,8 @@
+import { ADDRESS_UNREACHABLE_CODES, HOST_UNREACHABLE_CODES } from '../networks/index.js';
+
 /** SQLSTATE classes of a server that cannot serve now: 08 connection, 53 resources, 57P operator's shutdown, 58 system. */
 const UNAVAILABLE_STATES = /^(?:08|53|57P|58)/;
-const UNAVAILABLE_CODES = new Set(['ECONNREFUSED', 'ECONNRESET', 'EPIPE', 'ETIMEDOUT', 'EHOSTUNREACH', 'ENETUNREACH', 'ENOTFOUND', 'EAI_AGAIN', 'ENOENT']);
+const UNAVAILABLE_CODES = new Set([...ADDRESS_UNREACHABLE_CODES, ...HOST_UNREACHABLE_CODES, 'ENOENT']);
 /** What `pg` says without any code. */
 const UNAVAILABLE_SENTENCES = /Connection terminated|timeout exceeded|Query read timeout|Client has encountered a connection error/i;
 

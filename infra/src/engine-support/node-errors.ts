@@ -102,3 +102,9 @@ export class NotASyncPolicy extends Error {
     super(`${policy.required} of ${policy.among.length} replicas cannot be required.`);
   }
 }
+
+/** Reads a field of an error. Not by `instanceof`: in tests, system errors are of another realm. */
+export const fieldOf = (error: unknown, field: 'message' | 'code'): string => {
+  const value: unknown = typeof error === 'object' && error !== null ? (error as Record<string, unknown>)[field] : undefined;
+  return typeof value === 'string' ? value : '';
+};

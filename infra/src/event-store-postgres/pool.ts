@@ -1,5 +1,6 @@
 import { EventStoreUnavailable } from '@holdfast/domain';
 import { Pool, type QueryConfig, type QueryResultRow } from 'pg';
+import { HOST_UNREACHABLE_CODES } from '../networks/index.js';
 
 const CONNECT_TIMEOUT_MS = 2_000;
 /** Nothing that the store does takes long; a statement that does is stuck. */
@@ -46,7 +47,6 @@ export const UNIQUE_VIOLATION = '23505';
 
 /** SQLSTATE classes and codes that say "not now", see appendix A of PostgreSQL's manual. */
 const UNAVAILABLE = /^(08|57014|57P0[1-5]|53|25006|25P0[234])/;
-const UNREACHABLE = new Set(['ECONNREFUSED', 'ECONNRESET', 'EPIPE', 'ETIMEDOUT', 'ENOTFOUND', 'EHOSTUNREACH', 'EAI_AGAIN']);
 /** Wrong password, user refused, no such database. */
 const REFUSED = new Set(['28P01', '28000', '3D000']);
 /** What the driver says, without a code, when the connection is lost, a time limit has passed, or the URL has no password. */
@@ -70,7 +70,7 @@ export const toPortError = (error: unknown): unknown => {
   if (REFUSED.has(code) || (code === '' && NO_PASSWORD.test(message))) {
     return new EventStoreUnavailable(`The event store refuses the user, password or database (${message}). Check HOLDFAST_EVENT_STORE_URL.`);
   }
-  if (UNREACHABLE.has(code) || UNAVAILABLE.test(code) || (code === '' && LOST.test(message))) {
+  if (HOST_UNREACHABLE_CODES.includes(code) || UNAVAILABLE.test(code) || (code === '' && LOST.test(message))) {
     return new EventStoreUnavailable(`The event store cannot be reached (${message}).`);
   }
   return error;

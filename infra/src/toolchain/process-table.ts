@@ -1,5 +1,5 @@
-import { readdirSync, readFileSync, readlinkSync } from 'node:fs';
 import { setTimeout as delay } from 'node:timers/promises';
+import { argumentsOf, processIds, readProc, readProcLink } from '../processes/index.js';
 
 const POLL_MS = 25;
 
@@ -33,30 +33,9 @@ export const gone = async (pid: number, timeoutMs: number): Promise<boolean> => 
 };
 
 /** The second number after the program's name, which may itself hold anything, is the parent. */
-export const childrenOf = (parent: number): number[] => processes().filter((pid) => Number(/\) \S (\d+)/.exec(readProc(pid, 'stat'))?.[1]) === parent);
+export const childrenOf = (parent: number): number[] => processIds().filter((pid) => Number(/\) \S (\d+)/.exec(readProc(pid, 'stat'))?.[1]) === parent);
 
-export const hasArgument = (pid: number, argument: string): boolean => readProc(pid, 'cmdline').split('\0').includes(argument);
+export const hasArgument = (pid: number, argument: string): boolean => argumentsOf(pid).includes(argument);
 
 /** Processes that work in a directory. */
-export const processesIn = (directory: string): number[] => processes().filter((pid) => workingDirectory(pid) === directory);
-
-const processes = (): number[] =>
-  readdirSync('/proc')
-    .filter((name) => /^\d+$/.test(name))
-    .map(Number);
-
-const readProc = (pid: number, file: string): string => {
-  try {
-    return readFileSync(`/proc/${pid}/${file}`, 'utf8');
-  } catch {
-    return ''; // The process is gone.
-  }
-};
-
-const workingDirectory = (pid: number): string => {
-  try {
-    return readlinkSync(`/proc/${pid}/cwd`);
-  } catch {
-    return ''; // The process is gone, or another user's.
-  }
-};
+export const processesIn = (directory: string): number[] => processIds().filter((pid) => readProcLink(pid, 'cwd') === directory);

@@ -1,5 +1,6 @@
 import type { Pool, PoolClient } from 'pg';
 import { EventStoreUnavailable, type EventStore, type Position, type RecordedFact } from '@holdfast/domain';
+import { HOST_UNREACHABLE_CODES } from '@holdfast/infra/networks';
 import { LIVE_SCHEMA, type ReadModelName } from '@holdfast/infra/read-models';
 
 /** One read model: how facts change its tables. Runs in the transaction that also moves its checkpoint. */
@@ -125,7 +126,6 @@ class CannotApply extends Error {
  * an operator's intervention, a time limit (PostgreSQL's manual, appendix A).
  */
 const TRANSIENT_STATES = /^(08|40|53|55P03|57|25P0[234])/;
-const NETWORK_CODES = new Set(['ECONNREFUSED', 'ECONNRESET', 'EPIPE', 'ETIMEDOUT', 'ENOTFOUND', 'EHOSTUNREACH', 'EAI_AGAIN']);
 /** Messages of `pg`, without any code, when the connection is lost or a time limit has passed. */
 const CLIENT_MESSAGES = /connection (terminated|error|timeout)|connection.*not queryable|query read timeout|timeout exceeded when trying to connect/i;
 
@@ -133,5 +133,5 @@ const CLIENT_MESSAGES = /connection (terminated|error|timeout)|connection.*not q
 export const isTransient = (error: unknown): boolean => {
   const code = typeof error === 'object' && error !== null && 'code' in error && typeof error.code === 'string' ? error.code : undefined;
   if (code === undefined) return error instanceof Error && CLIENT_MESSAGES.test(error.message);
-  return NETWORK_CODES.has(code) || TRANSIENT_STATES.test(code);
+  return HOST_UNREACHABLE_CODES.includes(code) || TRANSIENT_STATES.test(code);
 };

@@ -4,7 +4,8 @@ import type { ServerAddress } from '@holdfast/domain';
 import { type Connection, type ConnectionOptions, createConnection, type RowDataPacket } from 'mysql2/promise';
 import { withAnswerLimit } from '../../engine-support/answer-limit.js';
 import { unprovenOr } from '../../engine-support/certificate-checks.js';
-import { NodeNotAnswering } from '../../engine-support/node-errors.js';
+import { fieldOf, NodeNotAnswering } from '../../engine-support/node-errors.js';
+import { ADDRESS_UNREACHABLE_CODES } from '../../networks/index.js';
 import type { Dialect, Login, Row, Session } from './dialect.js';
 import { type Address, addressOf, adminPortOf } from './layout.js';
 
@@ -82,11 +83,6 @@ const ask = async (name: string, connection: Connection, sql: string, values: re
   return Array.isArray(rows) ? rows : [];
 };
 
-const fieldOf = (error: unknown, field: 'message' | 'code'): string => {
-  const value: unknown = typeof error === 'object' && error !== null ? (error as Record<string, unknown>)[field] : undefined;
-  return typeof value === 'string' ? value : '';
-};
-
 /** What an error says of itself; some of the client's have an empty message and only a code. */
 export const messageOf = (error: unknown): string => fieldOf(error, 'message') || fieldOf(error, 'code') || String(error);
 
@@ -95,7 +91,7 @@ export const errorCode = (error: unknown): string => fieldOf(error, 'code');
 
 /** "Not now", by the system, the client, and a server that is coming up or going down. */
 const PASSING = [
-  ...['ECONNREFUSED', 'ECONNRESET', 'EPIPE', 'ETIMEDOUT', 'EHOSTUNREACH', 'ENETUNREACH'],
+  ...ADDRESS_UNREACHABLE_CODES,
   ...['PROTOCOL_CONNECTION_LOST', 'PROTOCOL_SEQUENCE_TIMEOUT'],
   ...['ER_SERVER_SHUTDOWN', 'ER_CONNECTION_KILLED', 'ER_QUERY_INTERRUPTED', 'ER_CON_COUNT_ERROR'],
 ];

@@ -6,6 +6,7 @@ import type { ServerAddress } from '@holdfast/domain';
 import { withAnswerLimit } from '../../engine-support/answer-limit.js';
 import { ServerNotProven, tlsTo, unprovenOr } from '../../engine-support/certificate-checks.js';
 import { NodeNotAnswering } from '../../engine-support/node-errors.js';
+import { ADDRESS_UNREACHABLE_CODES } from '../../networks/index.js';
 
 /** Limits of one look at a server; waits have deadlines of their own around it. */
 const CONNECT_TIMEOUT_MS = 3_000;
@@ -192,7 +193,7 @@ export const isConnectionProblem = (error: unknown): boolean => {
   if (error instanceof NodeNotAnswering) return true;
   const code = errorCode(error);
   if (code === TOO_MANY_CONNECTIONS || code.startsWith('57P') || code.startsWith('08')) return true;
-  if (['ECONNREFUSED', 'ECONNRESET', 'EPIPE', 'ETIMEDOUT', 'EHOSTUNREACH', 'ENETUNREACH'].includes(code)) return true;
+  if (ADDRESS_UNREACHABLE_CODES.includes(code)) return true;
   // pg reports its own time limits and broken connections by text only.
   // A server without a process to spare says so before it encrypts.
   return /error establishing an SSL connection|Connection terminated|Query read timeout|timeout expired|Client has encountered a connection error/.test(messageOf(error));

@@ -2,7 +2,8 @@ import { ClientClosedError, ClientOfflineError, ConnectionTimeoutError, createCl
 import type { ServerAddress } from '@holdfast/domain';
 import { tlsTo, unprovenOr } from '../../engine-support/certificate-checks.js';
 import { requireOwnListener } from '../../engine-support/listener-owner.js';
-import { NodeNotAnswering } from '../../engine-support/node-errors.js';
+import { fieldOf, NodeNotAnswering } from '../../engine-support/node-errors.js';
+import { ADDRESS_UNREACHABLE_CODES } from '../../networks/index.js';
 
 /** Limits of one connection. Callers that wait have deadlines of their own. */
 const CONNECT_TIMEOUT_MS = 3_000;
@@ -97,12 +98,6 @@ const within = async <T>(timeoutMs: number, work: Promise<T>): Promise<T> => {
   }
 };
 
-/** Reads a field of an error. Not by `instanceof`: in tests, system errors are of another realm. */
-const fieldOf = (error: unknown, field: 'message' | 'code' | 'name'): string => {
-  const value: unknown = typeof error === 'object' && error !== null ? (error as Record<string, unknown>)[field] : undefined;
-  return typeof value === 'string' ? value : '';
-};
-
 export const messageOf = (error: unknown): string => fieldOf(error, 'message') || String(error);
 
 /** Code of the refusal of a running server that has reached `maxclients`. */
@@ -114,10 +109,9 @@ const isFull = (error: unknown): boolean => ['max number of clients reached', CL
 /** The system's code (`ECONNREFUSED`), else the word that a server's error begins with (`READONLY`), else empty. */
 export const errorCode = (error: unknown): string => isFull(error) ? FULL : fieldOf(error, 'code') || (/^-?([A-Z]{3,})\b/.exec(messageOf(error))?.[1] ?? '');
 
-const SYSTEM_CODES = ['ECONNREFUSED', 'ECONNRESET', 'EPIPE', 'ETIMEDOUT', 'EHOSTUNREACH', 'ENETUNREACH'];
 /** Errors of @redis/client for a connection that broke or was not made in time. They have no names of their own. */
 const CLIENT_ERRORS = [SocketClosedUnexpectedlyError, ConnectionTimeoutError, ClientClosedError, ClientOfflineError, DisconnectsClientError];
 
 /** Reports whether the error may pass by itself. False for wrong passwords and refused commands. */
 export const isConnectionProblem = (error: unknown): boolean =>
-  error instanceof NodeNotAnswering || isFull(error) || error instanceof NoAnswerInTime || SYSTEM_CODES.includes(errorCode(error)) || CLIENT_ERRORS.some((known) => error instanceof known);
+  error instanceof NodeNotAnswering || isFull(error) || error instanceof NoAnswerInTime || ADDRESS_UNREACHABLE_CODES.includes(errorCode(error)) || CLIENT_ERRORS.some((known) => error instanceof known);

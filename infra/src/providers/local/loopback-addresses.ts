@@ -1,7 +1,8 @@
 import { createHash } from 'node:crypto';
 import { readFileSync } from 'node:fs';
 import { createServer } from 'node:net';
-import { openFiles, processIds, programName } from './process-table.js';
+import { openFiles, processIds } from '../../processes/index.js';
+import { programName } from './process-table.js';
 
 /** All of 127.0.0.0/8 is the computer itself on Linux; the first 65536 addresses are used by others (127.0.0.1, 127.0.1.1, 127.0.0.53). */
 export const DEFAULT_ADDRESS_RANGE: AddressRange = { first: '127.1.0.1', last: '127.254.255.254' };

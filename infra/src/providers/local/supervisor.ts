@@ -4,8 +4,9 @@ import { chownSync, closeSync, existsSync, openSync, readFileSync } from 'node:f
 import { join } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
 import { CommandFailed, type ServiceSpec } from '@holdfast/domain';
+import { argumentsOf } from '../../processes/index.js';
 import { baseEnvironment, replaceFile, type MachinePlace } from './machine-directory.js';
-import { argumentsOf, isAlive, killGroup, programName, waitUntilGone } from './process-table.js';
+import { isAlive, killGroup, programName, waitUntilGone } from './process-table.js';
 import { newestLines, type ServiceFiles } from './service-files.js';
 
 /** Generous, for an overloaded computer. */

@@ -1,25 +1,12 @@
 import { createHash } from 'node:crypto';
-import { mkdirSync, readdirSync, readFileSync, readlinkSync, renameSync, rmSync, writeFileSync } from 'node:fs';
+import { mkdirSync, readFileSync, renameSync, rmSync, writeFileSync } from 'node:fs';
 import { createServer, type Server } from 'node:net';
 import { basename, dirname, join } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
+import { argumentsOf, openFiles, processIds, processTable, readProc, readProcLink, type ProcessIdentity } from '@holdfast/infra/processes';
 
-/** A process, told apart from a later one that was given the same number. */
-export interface ProcessIdentity {
-  readonly pid: number;
-  /** Clock ticks after the boot at which it was started. */
-  readonly startTicks: string;
-  /** The boot of the machine it belongs to. */
-  readonly bootId: string;
-}
-
-/** Undefined when there is no such process, or only its zombie. */
-export const identifyProcess = (pid: number): ProcessIdentity | undefined => {
-  const startTicks = startTicksOf(pid);
-  return startTicks === undefined ? undefined : { pid, startTicks, bootId: bootId() };
-};
-
-export const isAlive = ({ pid, startTicks, bootId: boot }: ProcessIdentity): boolean => boot === bootId() && startTicksOf(pid) === startTicks;
+export type { ProcessIdentity };
+export const { identifyProcess, isAlive, signalProcess } = processTable('main-thread');
 
 /** How long the process has lived. */
 export const ageMs = ({ startTicks }: ProcessIdentity): number => {
@@ -30,36 +17,15 @@ export const ageMs = ({ startTicks }: ProcessIdentity): number => {
 /** USER_HZ, in which Linux reports times to programs: 100 on every platform that Node runs on; see proc(5), sysconf(3). */
 const TICKS_PER_SECOND = 100;
 
-/** Sends the signal only while the number still means this process; false when it is gone. */
-export const signalProcess = (identity: ProcessIdentity, signal: NodeJS.Signals): boolean => {
-  if (!isAlive(identity)) return false;
-  try {
-    return process.kill(identity.pid, signal);
-  } catch (problem) {
-    if ((problem as NodeJS.ErrnoException).code === 'ESRCH') return false;
-    throw problem;
-  }
-};
-
-let knownBootId: string | undefined;
-const bootId = (): string => (knownBootId ??= readFileSync('/proc/sys/kernel/random/boot_id', 'utf8').trim());
-
-/** Fields of /proc/<pid>/stat after the name in brackets, which may itself hold blanks and brackets; see proc(5). */
-const startTicksOf = (pid: number): string | undefined => {
-  const stat = textOf(`/proc/${pid}/stat`);
-  const fields = stat.slice(stat.lastIndexOf(')') + 2).split(' ');
-  return fields[0] === 'Z' || fields[0] === 'X' ? undefined : fields[19];
-};
-
 /**
  * Processes of this home whose command line is accepted, oldest first: a young one may be a child that has not yet become its own
  * program. Processes of other users are found by root only.
  */
 export const findProcesses = (home: string, isWanted: (argv: readonly string[]) => boolean): readonly ProcessIdentity[] =>
   processIds()
-    .filter((pid) => isWanted(textOf(`/proc/${pid}/cmdline`).split('\0').slice(0, -1)))
-    .filter((pid) => textOf(`/proc/${pid}/environ`).split('\0').includes(`HOLDFAST_HOME=${home}`))
-    .map((pid) => identifyProcess(Number(pid)))
+    .filter((pid) => isWanted(argumentsOf(pid).slice(0, -1)))
+    .filter((pid) => readProc(pid, 'environ').split('\0').includes(`HOLDFAST_HOME=${home}`))
+    .map(identifyProcess)
     .filter((identity) => identity !== undefined)
     .sort((one, other) => Number(one.startTicks) - Number(other.startTicks));
 
@@ -147,7 +113,7 @@ const replaceFile = (file: string, content: object): void => {
 /** Empty when there is no such file, or another version has written it. */
 const jsonOf = <T extends object>(file: string): Partial<T> => {
   try {
-    return JSON.parse(textOf(file)) as Partial<T>;
+    return JSON.parse(readFileSync(file, 'utf8')) as Partial<T>;
   } catch {
     return {};
   }
@@ -182,10 +148,10 @@ const LISTEN = '0A';
 
 /** Undefined when nobody listens on that port of 127.0.0.1 (or of all addresses). */
 export const findPortHolder = (port: number): PortHolder | undefined => {
-  const inodes = new Set([...listeningInodes('/proc/net/tcp', port), ...listeningInodes('/proc/net/tcp6', port)]);
-  if (inodes.size === 0) return undefined;
+  const inodes = [...listeningInodes('/proc/net/tcp', port), ...listeningInodes('/proc/net/tcp6', port)];
+  if (inodes.length === 0) return undefined;
   const pid = processIds().find((id) => holdsSocket(id, inodes));
-  return pid === undefined ? { name: 'a process of another user' } : { pid: Number(pid), name: programName(pid) };
+  return pid === undefined ? { name: 'a process of another user' } : { pid, name: programName(pid) };
 };
 
 /** Lines of /proc/net/tcp: number, local address, remote address, state, …, inode; numbers in hexadecimal, see proc(5). */
@@ -205,41 +171,13 @@ const isOurAddress = (local: string): boolean => {
   return ['0100007F', '00000000', '0'.repeat(32), '00000000000000000000000001000000', '0000000000000000FFFF00000100007F'].includes(address);
 };
 
-const holdsSocket = (pid: string, inodes: ReadonlySet<string>): boolean => {
-  try {
-    return readdirSync(`/proc/${pid}/fd`).some((fd) => {
-      const inode = /^socket:\[(\d+)\]$/.exec(linkOf(`/proc/${pid}/fd/${fd}`))?.[1];
-      return inode !== undefined && inodes.has(inode);
-    });
-  } catch {
-    return false; // It ended meanwhile, or it is another user's.
-  }
-};
+const holdsSocket = (pid: number, inodes: readonly string[]): boolean => openFiles(pid).some((path) => inodes.some((inode) => path === `socket:[${inode}]`));
 
 /** Node names its first thread `MainThread`; the program's file says more. */
-const programName = (pid: string): string => {
-  const name = textOf(`/proc/${pid}/comm`).trim();
+const programName = (pid: number): string => {
+  const name = readProc(pid, 'comm').trim();
   if (name === '') return 'a process that ended meanwhile';
-  return name === 'MainThread' ? basename(linkOf(`/proc/${pid}/exe`)) : name;
-};
-
-const processIds = (): string[] => readdirSync('/proc').filter((name) => /^\d+$/.test(name));
-
-/** Empty when there is no such file, as for a process that ended meanwhile, or when it may not be read. */
-const textOf = (file: string): string => {
-  try {
-    return readFileSync(file, 'utf8');
-  } catch {
-    return '';
-  }
-};
-
-const linkOf = (path: string): string => {
-  try {
-    return readlinkSync(path);
-  } catch {
-    return '';
-  }
+  return name === 'MainThread' ? basename(readProcLink(pid, 'exe')) : name;
 };
 
 const RETRY_MS = 100;
