@@ -1,13 +1,10 @@
 import type { EngineNode, Inspection, ServiceSpec } from '@holdfast/domain';
-import { hasRoomBesideKept } from './kept-data.js';
+import { COPY_TIMEOUT_MS, hasRoomBesideKept, INSPECTED_DATA, INSPECTION, restartSweeper } from './kept-data.js';
 import { EngineNodeError, LOG_TAIL_LINES, NodeNotAnswering } from './node-errors.js';
 import { waitFor } from './waiting.js';
 
-/** Name of the service, and of its folder in the machine's data directory. */
-export const INSPECTION = 'inspection';
-export const INSPECTED_DATA = `${INSPECTION}/data`;
-/** For copying or recovering a data directory. */
-export const PREPARE_TIMEOUT_MS = 6 * 60 * 60_000;
+/** Room for what both servers write after the copy, before the sweeper removes it. */
+const MARGIN_RATIO = 0.25;
 const START_TIMEOUT_MS = 5 * 60_000;
 const START_POLL_MS = 100;
 const STOP_TIMEOUT_MS = 5_000;
@@ -25,11 +22,12 @@ class CannotInspect extends EngineNodeError {
 export const copyForInspection = async ({ node, kept, signal }: Inspection, directory: string): Promise<void> => {
   const { machine, name } = node;
   const source = `${kept.path}/${directory}`;
-  const limits = { timeoutMs: PREPARE_TIMEOUT_MS, signal };
+  const limits = { timeoutMs: COPY_TIMEOUT_MS, signal };
   await endInspection(node);
   if (!(await machine.fileExists(source))) throw new CannotInspect(name, `${kept.path} was removed. Data is kept until ${kept.keptUntil}, or until the disk is nearly full.`);
   const bytes = Number.parseInt((await machine.run({ argv: ['du', '-s', '-B1', '--', source], ...limits })).stdout, 10);
-  if (!(await hasRoomBesideKept(machine, bytes))) throw new CannotInspect(name, `a copy of ${bytes} bytes would nearly fill its disk. Free disk space, or copy ${source} to another machine.`);
+  if (!(await hasRoomBesideKept(machine, bytes * (1 + MARGIN_RATIO)))) throw new CannotInspect(name, `a copy of ${bytes} bytes would nearly fill its disk. Free disk space, or copy ${source} to another machine.`);
+  await restartSweeper(machine);
   await machine.run({ argv: ['mkdir', '-m', '700', INSPECTION], ...limits });
   await machine.run({ argv: ['cp', '-a', '--reflink=auto', '--', source, INSPECTED_DATA], ...limits });
 };

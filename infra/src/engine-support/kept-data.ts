@@ -9,16 +9,22 @@ const KEPT_DAYS = 7;
 const FREE_PERCENT_MIN = 15;
 const FREE_BYTES_ENOUGH = 32 * 1024 ** 3;
 const TOOL_TIMEOUT_MS = 60_000;
-const COPY_TIMEOUT_MS = 60 * 60_000;
+/** For commands whose time grows with the data: as long as their activity may run. The step's deadline reports a slow one without ending it. */
+export const COPY_TIMEOUT_MS = 7 * 24 * 60 * 60_000;
+
+/** Name of an inspection's service, and of its folder in the machine's data directory. */
+export const INSPECTION = 'inspection';
+export const INSPECTED_DATA = `${INSPECTION}/data`;
+const SWEPT_COPY = `${INSPECTION}/swept`;
 
 const SWEEPER = 'kept-data';
 const SWEEPER_SCRIPT = 'sweep-kept-data.sh';
 
 /**
  * Removes what is older than its days, and the oldest while the disk is nearly full. It runs on the machine itself, so former data is
- * removed although nobody changes the cluster, and while Holdfast is away.
+ * removed although nobody changes the cluster, and while Holdfast is away. The copy of an inspection goes before any original.
  */
-const sweeperScript = `#!/bin/sh
+export const sweeperScript = `#!/bin/sh
 # Written by Holdfast. sh ${SWEEPER_SCRIPT}: keeps the folder "${KEPT}" beside this script small.
 cd "$(dirname "$0")" || exit 1
 nearly_full() {
@@ -30,11 +36,24 @@ nearly_full() {
     [ "$free" -lt "$enough" ]
   }
 }
+remove_copy() {
+  echo "removes because the disk is nearly full: ${INSPECTED_DATA}"
+  # Renamed so that its server cannot start again. The server is ended because open files keep their space.
+  mv -T ${INSPECTED_DATA} ${SWEPT_COPY}
+  for process in /proc/[0-9]*; do
+    [ "$process/cwd" -ef ${SWEPT_COPY} ] && kill -KILL "\${process#/proc/}"
+  done
+  rm -rf ${INSPECTED_DATA} ${SWEPT_COPY}
+}
 while :; do
   if [ -d ${KEPT} ]; then
     find ${KEPT} -mindepth 1 -maxdepth 1 -mmin +${KEPT_DAYS * 24 * 60} -exec echo "removes after ${KEPT_DAYS} days:" {} \\; -exec rm -rf {} +
     for oldest in ${KEPT}/*; do
       [ -e "$oldest" ] && nearly_full || break
+      if [ -d ${INSPECTED_DATA} ] || [ -d ${SWEPT_COPY} ]; then
+        remove_copy
+        break # The file system may report the freed space only later.
+      fi
       echo "removes because the disk is nearly full: $oldest"
       rm -rf "$oldest"
     done
@@ -62,10 +81,20 @@ export const sizeOnDisk = async (machine: Machine, path: string, signal?: AbortS
  * call that is repeated after a kill knows it too.
  */
 export const planToKeep = async (machine: Machine, contents: KeptData['contents'], now = new Date()): Promise<KeptData> => {
-  await machine.writeFile(SWEEPER_SCRIPT, sweeperScript);
-  await machine.ensureService({ name: SWEEPER, argv: ['/bin/sh', absolute(machine, SWEEPER_SCRIPT)], stopSignal: 'SIGTERM' });
+  await ensureSweeper(machine);
   const name = now.toISOString().replace(/[:.]/g, '-');
   return { path: absolute(machine, `${KEPT}/${name}`), contents, keptUntil: new Date(now.getTime() + KEPT_DAYS * 24 * 60 * 60_000).toISOString() };
+};
+
+/** A sweeper that an earlier version started still runs its old script. */
+export const restartSweeper = async (machine: Machine): Promise<void> => {
+  await machine.removeService(SWEEPER);
+  await ensureSweeper(machine);
+};
+
+const ensureSweeper = async (machine: Machine): Promise<void> => {
+  await machine.writeFile(SWEEPER_SCRIPT, sweeperScript);
+  await machine.ensureService({ name: SWEEPER, argv: ['/bin/sh', absolute(machine, SWEEPER_SCRIPT)], stopSignal: 'SIGTERM' });
 };
 
 /** Renames, which costs nothing and is whole or not done for each path. */

@@ -40,7 +40,7 @@ export const ENGINE_TIMEOUTS: TimeoutsOf<EngineActivities> = {
   haltPrimary: '2m',
   confirmByFollowers: '1m',
   promoteSuccessor: '5m',
-  startInspection: '12h',
+  startInspection: '7d',
   endInspection: '5m',
   unhaltPrimary: '5m',
   attachFollowers: '2m',

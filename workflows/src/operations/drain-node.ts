@@ -1,7 +1,7 @@
 import type { ClusterNode, ClusterShape } from '@holdfast/domain';
 import { operation, type InputOf, type RunbookGiven, type RunbookSummary } from '../lib/operation.js';
 import { conflict, invalid } from '../lib/plan-operation.js';
-import { PROMOTION_INPUT, switchOver, takeShardOver } from './promote-node.js';
+import { PROMOTION_INPUT, refuseInspected, switchOver, takeShardOver } from './promote-node.js';
 
 const INPUT = {
   graceMs: { type: 'duration', description: 'So long clients may finish what they do on a replica or a member; what is open then is closed. Default: a minute.', example: 300_000 },
@@ -26,7 +26,9 @@ export const drainNode = operation({
     if (!(graceMs >= 0 && graceMs <= GRACE_MS_MAX)) return invalid({ field: 'graceMs', code: 'invalid-grace', detail: 'Clients may be given at most 24 hours.' });
     if (node.drained === true) return conflict('already-drained', `${node.name} is drained already.`);
     if (node.status !== 'active') return conflict('node-not-active', `${node.name} is ${node.status}; it has no clients.`);
-    if (node.role === 'replica' || node.role === 'shard-replica' || successorOf(cluster, node) !== undefined) return undefined;
+    if (node.role === 'replica' || node.role === 'shard-replica') return undefined;
+    const successor = successorOf(cluster, node);
+    if (successor !== undefined) return refuseInspected(successor);
     return conflict('no-other-node', `No other node could serve the clients of ${node.name}. Add a node, or put one back that is drained.`);
   },
   runbook: (given) => {
@@ -62,7 +64,8 @@ const waitForClients = ({ node, input: { graceMs = GRACE_MS }, step }: RunbookGi
 /** Whoever can have the clients of a node that needs somebody for them: of a primary, a replica; of a member, any other. */
 export const successorOf = ({ nodes }: Pick<ClusterShape, 'nodes'>, { id, role, shard }: ClusterNode): ClusterNode | undefined => {
   const wanted: ClusterNode['role'] = role === 'primary' ? 'replica' : role === 'shard-primary' ? 'shard-replica' : role;
-  return nodes.find((other) => other.id !== id && other.role === wanted && other.shard === shard && other.status === 'active' && other.drained !== true);
+  const able = nodes.filter((other) => other.id !== id && other.role === wanted && other.shard === shard && other.status === 'active' && other.drained !== true);
+  return able.find(({ inspectionPort }) => inspectionPort === undefined) ?? able[0];
 };
 
 /** Lists the steps of promote-node that make another node the primary. Undefined, and nothing, for a node that is none, or has no successor. */

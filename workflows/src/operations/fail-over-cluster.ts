@@ -1,4 +1,4 @@
-import { confirmsCommits, replicasOf, servingPrimaryOf, shardPrimariesOf, traitsOf, type ClusterNode } from '@holdfast/domain';
+import { confirmsCommits, replicasOf, servingPrimaryOf, shardPrimariesOf, traitsOf, type ClusterNode, type ClusterShape } from '@holdfast/domain';
 import { NOBODY } from '../contracts/activity-context.js';
 import { operation, type InputOf, type RunbookGiven, type RunbookSummary } from '../lib/operation.js';
 import { conflict, invalid, namesOf, notFound } from '../lib/plan-operation.js';
@@ -132,16 +132,22 @@ const replacePrimary = ({ cluster, input, step, forwardStep }: RunbookGiven<Inpu
   return {
     nodesTouched: [old, ...replicas],
     writes: 'none',
-    dataAtRisk:
-      // Valkey and Redis acknowledge a write before a replica has it.
-      confirmsCommits(cluster) && !allowed.dataLoss && traitsOf(cluster.engine).family !== 'redis'
-        ? 'No acknowledged write: one replica that answers has each of them.'
-        : cluster.unconfirmed === true
-          ? `Every write that ${old.name} has not sent: no replica confirmed its commits. What only ${old.name} has is kept on its machine when it comes back.`
-          : `Writes that ${old.name} acknowledged and had not sent when it stopped: less than a second of them while replication worked. What only ${old.name} has is kept on its machine when it comes back.`,
+    dataAtRisk: dataAtRiskOf(cluster, old, allowed.dataLoss),
     warnings: [`The cluster has one replica less. When the machine of ${old.name} answers, a repair makes it a replica; where it is gone for good, remove it and add a node.`],
     undo: `Promote ${old.name} again, once it is back as a replica.`,
   };
+};
+
+const dataAtRiskOf = (cluster: ClusterShape, old: ClusterNode, allowsLoss: boolean): string => {
+  const { family, localTables } = traitsOf(cluster.engine);
+  const emptied = localTables === undefined ? '' : `All rows of ${localTables}. `;
+  // Valkey and Redis acknowledge a write before a replica has it.
+  if (confirmsCommits(cluster) && !allowsLoss && family !== 'redis') return `${emptied}${emptied === '' ? 'No' : 'Of other tables no'} acknowledged write: one replica that answers has each of them.`;
+  const unsent =
+    cluster.unconfirmed === true
+      ? `Every write that ${old.name} has not sent: no replica confirmed its commits.`
+      : `Writes that ${old.name} acknowledged and had not sent when it stopped: less than a second of them while replication worked.`;
+  return `${emptied}${unsent} These writes are kept on the machine of ${old.name} when it comes back.`;
 };
 
 /** The servers of a sharded cluster do this by themselves within seconds, unless most of their primaries are lost. */

@@ -19,3 +19,22 @@ it.each<[string, string, Partial<ClusterNode>, string]>([
   const input = kind === 'stop-cluster' ? { confirm: cluster.name } : { nodeId };
   expect(planOperation({ ...cluster, engine, nodes }, { kind, input }, { clusterId: CLUSTER_ID, generation: 1, offer: { engineVersions: [] } })).toMatchObject({ refusal: { code } });
 });
+
+describe('with a replica under inspection', () => {
+  const cluster = existing(...clusterFor('end-inspection'));
+  const plan = (kind: string, input: Record<string, unknown>, change: object = {}) =>
+    planOperation({ ...cluster, ...change }, { kind, input }, { clusterId: CLUSTER_ID, generation: 1, offer: { engineVersions: [] } });
+  const refused = { refusal: { code: 'inspection-runs' } };
+
+  it('its promotion is refused', () => {
+    expect(plan('promote-node', { nodeId, confirm: node(2).name })).toMatchObject(refused);
+  });
+  it.each(['drain-node', 'reboot-node'])('%s of the primary takes another replica, or is refused', (kind) => {
+    const input = { nodeId: node(1).nodeId };
+    expect(JSON.stringify(plan(kind, input))).toContain(`Make ${node(3).name} the primary.`);
+    expect(plan(kind, input, { nodes: cluster.nodes.slice(0, 2) })).toMatchObject(refused);
+  });
+  it.each(['sync', 'async'])('a failover is planned (%s), and says that unlogged tables are emptied', (replication) => {
+    expect(JSON.stringify(plan('fail-over-cluster', { confirm: cluster.name }, { replication }))).toContain('All rows of unlogged tables.');
+  });
+});

@@ -1,4 +1,4 @@
-import { POOL_DRAIN_SECONDS, PROMOTION_LAG_BYTES_MAX, replicasOf, servingPrimaryOf, shardPrimariesOf, traitsOf, type EngineTraits } from '@holdfast/domain';
+import { POOL_DRAIN_SECONDS, PROMOTION_LAG_BYTES_MAX, replicasOf, servingPrimaryOf, shardPrimariesOf, traitsOf, type ClusterNode, type EngineTraits, type Refusal } from '@holdfast/domain';
 import { NOBODY } from '../contracts/activity-context.js';
 import { operation, type InputOf, type RunbookGiven, type RunbookSummary } from '../lib/operation.js';
 import { conflict } from '../lib/plan-operation.js';
@@ -25,7 +25,7 @@ export const promoteNode = operation({
     if (node.role === 'shard-primary') return conflict('already-primary', `${node.name} is the primary of shard ${node.shard} already.`);
     if (node.drained === true) return conflict('node-drained', `${node.name} is drained: put it back first (nodes undrain).`);
     if (node.status !== 'active') return conflict('node-not-active', `${node.name} is ${node.status}; only an active replica can be promoted.`);
-    return undefined;
+    return refuseInspected(node);
   },
   runbook: (given) => {
     if (given.cluster.mode === 'sharded') return takeShardOver(given);
@@ -35,6 +35,12 @@ export const promoteNode = operation({
     return summary;
   },
 });
+
+/** Refuses a planned promotion of a node under inspection. A failover does not ask. */
+export const refuseInspected = (candidate: ClusterNode | undefined): Refusal | undefined =>
+  candidate?.inspectionPort === undefined
+    ? undefined
+    : conflict('inspection-runs', `${candidate.name} would become the primary while an inspection takes its disk and memory. First run ./holdfast nodes end-inspection ${candidate.name}`);
 
 type Given = Pick<RunbookGiven<InputOf<typeof PROMOTION_INPUT>>, 'cluster' | 'node' | 'input' | 'step' | 'forwardStep'>;
 

@@ -3,7 +3,7 @@ import { operation, type InputOf, type RunbookGiven } from '../lib/operation.js'
 import { conflict } from '../lib/plan-operation.js';
 import { ONLY_READS } from './common-steps.js';
 import { moveRoleAway, successorOf } from './drain-node.js';
-import { PROMOTION_INPUT } from './promote-node.js';
+import { PROMOTION_INPUT, refuseInspected } from './promote-node.js';
 
 const INPUT = {
   allowDowntime: { type: 'flag', description: 'Go on although clients have to wait: no other node can do what this one does.' },
@@ -28,6 +28,8 @@ export const rebootNode = operation({
   input: INPUT,
   refuse: ({ cluster, node, input }) => {
     if (node.status !== 'active') return conflict('node-not-active', `${node.name} is ${node.status}; only an active node can be restarted.`);
+    const inspected = node.role === 'primary' ? refuseInspected(successorOf(cluster, node)) : undefined;
+    if (inspected !== undefined) return inspected;
     const pause = pauseWithout(cluster, node);
     return pause === undefined || input.allowDowntime === true ? undefined : conflict('no-other-node', `While ${node.name} restarts, ${pause}. Add a node first, or accept that (--allow-downtime).`);
   },

@@ -1,7 +1,8 @@
 import type { Inspection } from '@holdfast/domain';
 import { escape } from 'mysql2';
 import { AnswerTooLarge } from '../../engine-support/answer-limit.js';
-import { copyForInspection, INSPECTED_DATA, INSPECTION, inspectorsOf, serveInspection } from '../../engine-support/inspection.js';
+import { copyForInspection, inspectorsOf, serveInspection } from '../../engine-support/inspection.js';
+import { INSPECTED_DATA, INSPECTION } from '../../engine-support/kept-data.js';
 import { lines, renderServer } from './configuration.js';
 import type { Dialect } from './dialect.js';
 import { LAYOUT, pathOn, pathsOf } from './layout.js';

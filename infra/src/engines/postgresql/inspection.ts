@@ -1,5 +1,6 @@
 import type { Inspection } from '@holdfast/domain';
-import { copyForInspection, INSPECTED_DATA, INSPECTION, inspectorsOf, PREPARE_TIMEOUT_MS, serveInspection } from '../../engine-support/inspection.js';
+import { copyForInspection, inspectorsOf, serveInspection } from '../../engine-support/inspection.js';
+import { COPY_TIMEOUT_MS, INSPECTED_DATA, INSPECTION } from '../../engine-support/kept-data.js';
 import { LAYOUT, pathOn } from './layout.js';
 import { isInRecovery, type Server } from './server.js';
 import { quoteIdentifier, quoteLiteral, withSession } from './sql.js';
@@ -29,7 +30,7 @@ export const startInspection = async (server: Server, inspection: Inspection): P
   await machine.run({
     argv: [postgres, '--single', ...options('exit_on_error=on', 'default_transaction_read_only=off', 'log_statement=none', 'log_min_duration_statement=-1', 'log_min_error_statement=panic'), 'template1'],
     stdin: logins.map(({ user, password }) => `update pg_catalog.pg_authid set rolpassword = ${quoteLiteral(scramVerifier(password))}, rolvaliduntil = null, rolcanlogin = true where rolname = ${quoteLiteral(user)}\n`).join(''),
-    timeoutMs: PREPARE_TIMEOUT_MS,
+    timeoutMs: COPY_TIMEOUT_MS,
     signal,
   });
   await machine.writeFile(`${INSPECTED_DATA}/standby.signal`, '');

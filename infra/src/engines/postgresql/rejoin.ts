@@ -1,6 +1,6 @@
 import type { Divergence, EngineCredentials, EngineNode, KeptData, LogPosition, Rejoined } from '@holdfast/domain';
 import { CommandFailed } from '@holdfast/domain';
-import { copyToKept, freeBytesBesideKept, hasRoomBesideKept, moveToKept, planToKeep, sizeOnDisk } from '../../engine-support/kept-data.js';
+import { COPY_TIMEOUT_MS, copyToKept, freeBytesBesideKept, hasRoomBesideKept, moveToKept, planToKeep, sizeOnDisk } from '../../engine-support/kept-data.js';
 import { NoRoomForFormerData, NotEnoughDisk, ServerDidNotStart, WrongNodeState } from '../../engine-support/node-errors.js';
 import { readIfThere } from '../../engine-support/read-if-there.js';
 import { conninfoOf } from './configuration.js';
@@ -28,8 +28,6 @@ import { isFollowing, reserveReplica, waitForStreaming } from './streaming.js';
 
 /** A former primary is not served from any more: its clean stop may take this long, then it is ended by force. */
 const STOP_TIMEOUT_MS = 60_000;
-/** pg_rewind reads all of the diverged log and copies what changed. */
-const REWIND_TIMEOUT_MS = 6 * 60 * 60_000;
 /** Copying this much takes about ten minutes on an ordinary disk; meanwhile the cluster has a replica less. Of more, only the log is kept. */
 const WHOLE_COPY_BYTES_MAX = 64 * 1024 ** 3;
 /** A record's header: it holds the position of the record before it, and a checksum over the record. */
@@ -217,7 +215,7 @@ const rewind = async (rejoin: Rejoin, relation: LogRelation, memory: Memory): Pr
         ...['--target-pgdata', pathOn(node, LAYOUT.rewinding)],
         ...['--source-server', conninfoOf(upstreamSettings(node, upstream, credentials), { dbname: 'postgres' })],
       ],
-      timeoutMs: REWIND_TIMEOUT_MS,
+      timeoutMs: COPY_TIMEOUT_MS,
       signal,
     });
   } catch (error) {
@@ -262,7 +260,7 @@ const recoverFromCrash = async ({ server, node, signal }: Rejoin): Promise<void>
       ...['--single', '-D', pathOn(node, LAYOUT.data), '-c', `config_file=${pathOn(node, LAYOUT.config)}`, 'template1'],
     ],
     stdin: '',
-    timeoutMs: REWIND_TIMEOUT_MS,
+    timeoutMs: COPY_TIMEOUT_MS,
     signal,
   });
 };

@@ -19,7 +19,7 @@ const reportOf = (cluster: object, other?: FailoverCandidate['verdict'], promote
 
 describe('a failover report', () => {
   it('rules out a loss when commits were confirmed and all replicas were compared', () => {
-    expect(reportOf({}, 'not-ahead').loss).toMatchObject({ possible: false });
+    expect(reportOf({}, 'not-ahead').loss).toMatchObject({ possible: false, text: expect.stringContaining('unlogged tables') });
   });
   it.each([[{ replication: 'async' }, 'not-ahead'], [{ unconfirmed: true }, 'not-ahead'], [{ engine: 'valkey' }, 'not-ahead'], [{}, 'machine-silent']] as const)('gives the range of the loss for %j with a replica that is %s', (cluster, other) => {
     expect(reportOf(cluster, other).loss).toMatchObject({ possible: true, afterPosition: '0/2BC', bytesMin: 300 });

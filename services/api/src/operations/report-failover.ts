@@ -64,7 +64,7 @@ export const reportFailover = (history: OperationHistory, since: readonly Record
     readings: readings.map(({ nodeId, condition, evidence, since, logBytes }) => ({ node: nameOf(nodeId), condition, evidence, since, logBytes })),
     candidates: nodes.filter((node) => node !== old).map((node) => candidateOf(node, examined, node === successor)),
     fencing,
-    loss: promotion && (isSafe ? noLoss(cluster.engine) : possibleLoss(lastSeen, examined.find(({ nodeId }) => nodeId === successor?.id), fencing?.at)),
+    loss: promotion && (isSafe ? noLoss(cluster.engine) : possibleLoss(cluster?.engine, lastSeen, examined.find(({ nodeId }) => nodeId === successor?.id), fencing?.at)),
     kept: promotion && facts.filter((fact) => fact.type === 'NodeRejoined').find(({ data }) => data.nodeId === old?.id)?.data.kept,
     phases: phasesOf(operation, lastSeen),
   };
@@ -98,16 +98,21 @@ const fencingOf = ({ steps }: OperationView, findings: readonly DatedFindings[])
 
 const noLoss = (engine: string): FailoverReport['loss'] => {
   const caveat = traitsOf(engine).family === 'mysql' ? ' This assumes that no replica restarted after the primary was lost: a restart discards its relay log.' : '';
-  return { possible: false, text: `No acknowledged write: a replica confirmed each commit, and the most advanced of all replicas took over.${caveat}` };
+  return { possible: false, text: `No acknowledged write: a replica confirmed each commit, and the most advanced of all replicas took over.${caveat}${emptiedTables(engine)}` };
 };
 
-const possibleLoss = (lastSeen: NodeReading | undefined, candidate: FailoverCandidate | undefined, until: string | undefined): FailoverReport['loss'] => {
+const emptiedTables = (engine: string | undefined): string => {
+  const tables = engine === undefined ? undefined : traitsOf(engine).localTables;
+  return tables === undefined ? '' : ` Apart from that, all rows of ${tables} are lost.`;
+};
+
+const possibleLoss = (engine: string | undefined, lastSeen: NodeReading | undefined, candidate: FailoverCandidate | undefined, until: string | undefined): FailoverReport['loss'] => {
   // The position of a node that was promoted earlier includes its own writes.
   const { position: afterPosition, logBytes } = candidate?.verdict === 'most-advanced' ? candidate : {};
   const bytesMin = lastSeen?.logBytes === undefined || logBytes === undefined ? undefined : Math.max(0, lastSeen.logBytes - logBytes);
   const range = `${afterPosition === undefined ? 'and had not replicated' : `after position ${afterPosition}`}${until === undefined ? '' : `, until ${until} at the latest`}`;
   const amount = bytesMin === undefined ? 'The amount is unknown.' : bytesMin === 0 ? 'The new primary has all that the last probe saw.' : `At least ${bytesMin} bytes of log are missing.`;
-  return { possible: true, text: `Writes that the old primary acknowledged ${range}. ${amount}`, afterPosition, until, bytesMin };
+  return { possible: true, text: `Writes that the old primary acknowledged ${range}. ${amount}${emptiedTables(engine)}`, afterPosition, until, bytesMin };
 };
 
 const phasesOf = ({ acceptedAt, steps }: OperationView, lastSeen: NodeReading | undefined): FailoverReport['phases'] => {

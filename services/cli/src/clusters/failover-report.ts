@@ -1,6 +1,6 @@
 import { Option } from 'commander';
 import { HoldfastApi } from '../client/holdfast-api.js';
-import type { FailoverReport } from '../client/views.js';
+import type { ClusterView, FailoverReport } from '../client/views.js';
 import { EXIT } from '../exit-codes.js';
 import type { Leaf } from '../leaf.js';
 import { escapeLine } from '../output/escape.js';
@@ -16,8 +16,10 @@ export const showFailoverReport: Leaf<{ operation?: string }> = {
     const operation = options.operation ?? (await newestFailover(api, cluster));
     const report = await api.answer(api.http.GET('/v1/operations/{operation}/failover-report', { params: { path: { operation } } }));
     if (![report.cluster.id, report.cluster.name].includes(cluster)) throw new CliFailure(EXIT.refused, { title: 'Another cluster', code: 'other-cluster', detail: `${operation} is a failover of ${report.cluster.name}, not of ${cluster}.` });
+    // The report is shown also when the cluster is gone, or this token may not read it.
+    const current = report.kept && (await api.http.GET('/v1/clusters/{cluster}', { params: { path: { cluster: report.cluster.id } } })).data;
     context.document(report);
-    context.print(renderReport(report));
+    context.print(renderReport(report, current && (await commandToRead(current, report))));
   },
 };
 
@@ -31,7 +33,16 @@ const newestFailover = async (api: HoldfastApi, cluster: string, cursor?: string
   throw new CliFailure(EXIT.refused, { title: 'No failover', code: 'no-failover', detail: `No failover of ${cluster} has begun.` }, `./holdfast clusters show ${cluster}`);
 };
 
-const renderReport = ({ problem, fencing, loss, kept, oldPrimary = 'unknown', newPrimary, ...report }: FailoverReport): string => {
+/** Returns undefined where an inspection would be refused, or would open other data than this failover left. */
+export const commandToRead = async ({ engine, status, nodes }: ClusterView, { oldPrimary, kept }: Pick<FailoverReport, 'oldPrimary' | 'kept'>): Promise<string | undefined> => {
+  const { traitsOf } = await import('@holdfast/domain');
+  const node = nodes.find(({ name }) => name === oldPrimary);
+  if (node?.kept?.contents !== 'data' || node.kept.path !== kept?.path || Date.parse(node.kept.keptUntil) < Date.now()) return undefined;
+  if (traitsOf(engine).inspectionPort === undefined || status === 'stopped' || status === 'deleted') return undefined;
+  return node.role === 'replica' && node.status === 'active' && node.inspectionPort === undefined ? `./holdfast nodes inspect ${node.name} --wait` : undefined;
+};
+
+const renderReport = ({ problem, fencing, loss, kept, oldPrimary = 'unknown', newPrimary, ...report }: FailoverReport, readCommand: string | undefined): string => {
   const sections: Record<string, readonly string[] | undefined> = {
     Failover: [`${report.cluster.name}: ${report.state}`],
     Because: problem && [`${problem.message} (${problem.code})`],
@@ -43,7 +54,7 @@ const renderReport = ({ problem, fencing, loss, kept, oldPrimary = 'unknown', ne
     Candidates: report.candidates.map(({ node, chosen, text, position }) => `${node}${position === undefined ? '' : ` at ${position}`}: ${chosen ? 'chosen' : 'not chosen'}. ${text}`),
     Fencing: [fencing === undefined ? 'None is recorded.' : `${fencing.text}${fencing.undone ? ' This was undone.' : ''} (${fencing.code})`],
     'May be lost': loss && [loss.text],
-    Kept: kept && [`${kept.path} until ${kept.keptUntil}`, `To read it: ./holdfast nodes inspect ${oldPrimary} --wait`],
+    Kept: kept && [`${kept.path} until ${kept.keptUntil}${kept.contents === 'log' ? ' (only the log)' : ''}`, ...(readCommand === undefined ? [] : [`To read it: ${readCommand}`])],
     Phases: report.phases.map(({ name, status, durationMs }) => `${name.padEnd(17)}${String(durationMs ?? '-').padStart(6)} ms${status === 'completed' ? '' : `, ${status}`}`),
   };
   return Object.entries(sections).flatMap(([title, lines = []]) => lines.map((line, at) => `${(at === 0 ? title : '').padEnd(13)}${escapeLine(line)}\n`)).join('');
