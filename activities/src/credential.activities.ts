@@ -2,9 +2,10 @@ import { LOGINS, loginOf, rotationReference, type AcceptedLogins, type Clock, ty
 import type { CredentialCalls, Rotation, StepContext } from '@holdfast/workflows/contracts';
 import { Context } from '@temporalio/activity';
 import { claimedNode, hasServed, type ClusterAccess, type OpenCluster } from './lib/cluster-access.js';
-import { acceptedLogins } from './lib/engine-credentials.js';
+import { acceptedLogins, unknownPassword } from './lib/engine-credentials.js';
+import { problemOf } from './lib/problem-of.js';
 import { ConditionNotMet, Refused } from './lib/refused.js';
-import { toApplicationFailure } from './lib/to-application-failure.js';
+import { disconnectPool } from './pool.activities.js';
 
 /** So long a replica may take to apply a password. Short, since a failover may be waiting for the cluster's lock. */
 const APPLIED_MS = 10_000;
@@ -24,7 +25,8 @@ export class CredentialActivities implements CredentialCalls {
     if (login === 'administrator' && credentials.administrator === undefined) {
       throw new Refused({ code: 'no-administrator', detail: `Cluster ${cluster.name} has no administrator yet. To make one, run ./holdfast clusters configure ${cluster.name}.` });
     }
-    const logins = await acceptedLogins(this.clusters.secrets, current);
+    // Without a grace period only an answer is needed, and the present password may be lost.
+    const logins: AcceptedLogins = graceMs === 0 ? [{ user: current.user, password: unknownPassword() }] : await acceptedLogins(this.clusters.secrets, current);
     const asked = graceMs === 0 ? account.writers : account.nodes;
     const changedOn: string[] = [];
     const problems = await problemsOn(open, asked, async (node) => {
@@ -64,6 +66,7 @@ export class CredentialActivities implements CredentialCalls {
   async removeFormerPassword(context: StepContext, login: LoginWithOwnPassword): Promise<void> {
     const account = await openAccount(this.clusters, context, login);
     const problems = await enforce(account, await acceptedLogins(this.clusters.secrets, account.current));
+    problems.push(...(await endInspections(this.clusters, context, account.open)));
     if (problems.length > 0) throw new ConditionNotMet('password-not-retired', stillAccepted(account, problems), undefined, true);
   }
 
@@ -73,8 +76,8 @@ export class CredentialActivities implements CredentialCalls {
     const logins = await acceptedLogins(this.clusters.secrets, account.current);
     const endSessions = (): Promise<string[]> => problemsOn(open, nodes, (node) => open.engine.passwords.endSessions(node, name, credentials));
     // Twice: an open session can block the change with a lock, or set a password of its own just after it.
-    const problems = new Set<string>();
-    for (let round = 1; round <= 2; round += 1) for (const problem of [...(await endSessions()), ...(await enforce(account, logins))]) problems.add(problem);
+    const round = async (): Promise<string[]> => [...(await endSessions()), ...(await enforce(account, logins))];
+    const problems = new Set([...(await round()), ...(await disconnectPool(this.clusters, open)), ...(await round()), ...(await endInspections(this.clusters, context, open))]);
     return problems.size === 0 ? {} : { notice: `${stillAccepted(account, [...problems])} Holdfast keeps trying to remove the password, but ends no more sessions.` };
   }
 
@@ -134,16 +137,23 @@ const enforce = async ({ open, name, nodes, writers, credentials }: Account, log
   return problems;
 };
 
+/** The server of an inspection is read-only, and keeps the passwords that it was started with. Returns what went wrong. */
+const endInspections = async ({ ledger }: ClusterAccess, context: StepContext, open: OpenCluster): Promise<string[]> => {
+  const problems: string[] = [];
+  for (const inspected of open.cluster.nodes.filter(({ inspectionPort }) => inspectionPort !== undefined)) {
+    const failed = await problemsOn(open, [inspected], async (node) => open.engine.endInspection?.(node));
+    if (failed.length === 0) await ledger.record(context, [{ type: 'InspectionEnded', data: { clusterId: context.clusterId, nodeId: inspected.id } }]);
+    problems.push(...failed);
+  }
+  return problems;
+};
+
 /** Does the work on all nodes at once, and returns a sentence for each on which it failed: a broken node must not keep a leaked password valid on the others. */
 const problemsOn = async (open: OpenCluster, nodes: readonly ClusterNode[], work: (node: EngineNode) => Promise<void>): Promise<string[]> => {
   const attempt = async ({ id, name }: ClusterNode): Promise<string[]> => {
-    try {
-      await work(await claimedNode(open, id));
-      return [];
-    } catch (error) {
-      const { message } = toApplicationFailure(error);
-      return [message.includes(name) ? message : `${name}: ${message}`];
-    }
+    const problem = await problemOf(async () => work(await claimedNode(open, id)));
+    if (problem === undefined) return [];
+    return [problem.includes(name) ? problem : `${name}: ${problem}`];
   };
   const problems = await Promise.all(nodes.map(attempt));
   Context.current().cancellationSignal.throwIfAborted();

@@ -5,7 +5,7 @@ import type { Certifier } from './certificate.activities.js';
 import { isGone, memberOf, type OpenCluster, type ClusterAccess } from './lib/cluster-access.js';
 import { grantLeases, waiveLease } from './lib/leases.js';
 import { ConditionNotMet } from './lib/refused.js';
-import { PAUSE_NOTICES, startPool, withPool } from './pool.activities.js';
+import { PAUSE_NOTICES, restorePool, withPool } from './pool.activities.js';
 
 /** Each call sets the whole state of the two addresses, so each may be repeated. */
 export class EndpointActivitiesOnDriver implements Omit<EndpointActivities, keyof PoolActivities> {
@@ -18,7 +18,6 @@ export class EndpointActivitiesOnDriver implements Omit<EndpointActivities, keyo
     const open = await this.clusters.open(context);
     const machine = await endpointMachine(open);
     await this.clusters.drivers.endpoint.install(machine);
-    if (open.cluster.pool !== undefined) await this.clusters.drivers.pool.install(machine);
   }
 
   async openEndpoint(context: StepContext): Promise<Told> {
@@ -29,8 +28,8 @@ export class EndpointActivitiesOnDriver implements Omit<EndpointActivities, keyo
     if (allowlist !== undefined) await this.clusters.drivers.endpoint.admit(machine, pool === undefined ? allowlist : withPool(machine, allowlist));
     await this.clusters.drivers.endpoint.open(machine, traitsOf(open.cluster.engine).endpointPorts, routingOf(open, order, await checkOf(this.clusters, open)));
     const told = await recordRouting(this.clusters, context, open, order, 'as-needed');
-    if (pool !== undefined) await startPool(this.certifier, open);
-    return told;
+    const notice = pool && (await restorePool(this.certifier, open));
+    return notice === undefined ? told : { notice: `${told?.notice ?? ''} ${notice}`.trim() };
   }
 
   async routeEndpoint(context: StepContext, change: RoutingChange | RoutingOrder = {}): Promise<Told> {

@@ -1,8 +1,13 @@
+import { setTimeout as delay } from 'node:timers/promises';
 import { endpointMachineId, MachineUnreachable, POOL_DRAIN_SECONDS, POOL_PORT, poolPasswordReference, servingPrimaryOf, traitsOf, type ClusterPool, type Machine, type PoolPause } from '@holdfast/domain';
 import type { PoolActivities, StepContext } from '@holdfast/workflows/contracts';
 import type { Certifier } from './certificate.activities.js';
-import { claimedNode, type ClusterAccess, type OpenCluster } from './lib/cluster-access.js';
-import { isLost } from './lib/lost-node.js';
+import { claimedNode, isGone, type ClusterAccess, type OpenCluster } from './lib/cluster-access.js';
+import { isLost, whilePrimaryLives } from './lib/lost-node.js';
+import { problemOf } from './lib/problem-of.js';
+
+/** Half of what an attempt to open the endpoint may take. */
+const INSTALL_MS = 60_000;
 
 /** The pooled address. Once the facts have it, it is opened and closed with the endpoint. */
 export class PoolActivitiesOnDriver implements PoolActivities {
@@ -21,9 +26,13 @@ export class PoolActivitiesOnDriver implements PoolActivities {
     const open = await this.clusters.open(context);
     const { cluster, engine } = open;
     const password = await secrets.ensure(poolPasswordReference(cluster.id));
-    await engine.admitPool?.(await claimedNode(open, servingPrimaryOf(cluster).id), password, await this.clusters.credentials(context));
+    const credentials = await this.clusters.credentials(context);
+    const { id: primaryId } = servingPrimaryOf(cluster);
     const pool = await startPool(this.certifier, open);
-    await drivers.pool.verify(await machineOf(open));
+    await whilePrimaryLives(open, primaryId, credentials, async () => {
+      await engine.admitPool?.(await claimedNode(open, primaryId), password, credentials);
+      await drivers.pool.verify(await machineOf(open));
+    });
     return pool;
   }
 
@@ -49,6 +58,7 @@ export class PoolActivitiesOnDriver implements PoolActivities {
       // Waiting would keep a replica from taking over. The role's password is removed from the machine in any case.
       if (!(await isLost(open, primaryId, credentials))) throw error;
     }
+    if (await isGone(open.provider, endpointMachineId(cluster.id))) return;
     const machine = await machineOf(open);
     await drivers.pool.close(machine);
     if (cluster.allowlist !== undefined) await drivers.endpoint.admit(machine, cluster.allowlist);
@@ -58,7 +68,7 @@ export class PoolActivitiesOnDriver implements PoolActivities {
 const machineOf = ({ cluster, provider, fencing }: OpenCluster): Promise<Machine> => provider.get(endpointMachineId(cluster.id), fencing);
 
 /** Starts the pool with a new certificate, or gives the running one a new certificate. */
-export const startPool = async (certifier: Certifier, open: OpenCluster): Promise<ClusterPool> => {
+const startPool = async (certifier: Certifier, open: OpenCluster): Promise<ClusterPool> => {
   const { drivers, secrets } = certifier.clusters;
   const { cluster } = open;
   const { allowlist: clients = [] } = cluster;
@@ -68,6 +78,21 @@ export const startPool = async (certifier: Certifier, open: OpenCluster): Promis
   const password = await secrets.ensure(poolPasswordReference(cluster.id));
   await drivers.pool.open(machine, { port: POOL_PORT, readWritePort: traitsOf(cluster.engine).endpointPorts.readWrite, password, clients, ...(issued && { identity: issued.identity }) });
   return { port: POOL_PORT, ...(issued && { certificate: issued.certificate }) };
+};
+
+/** Installs and starts the pool on an endpoint that serves. Returns a notice when that fails: the cluster must not stay locked for the pool. */
+export const restorePool = async (certifier: Certifier, open: OpenCluster): Promise<string | undefined> => {
+  const install = async (): Promise<void> => certifier.clusters.drivers.pool.install(await machineOf(open));
+  const late = delay(INSTALL_MS, `PgBouncer was not installed within ${INSTALL_MS / 1000} s.`, { ref: false });
+  const problem = (await Promise.race([problemOf(install), late])) ?? (await problemOf(() => startPool(certifier, open)));
+  return problem === undefined ? undefined : `The pooled address is not open; the other addresses are. To open it, run ./holdfast clusters enable-pool ${open.cluster.name}. ${problem}`;
+};
+
+/** Makes all pooled clients log in again. Returns what went wrong. */
+export const disconnectPool = async ({ drivers }: ClusterAccess, open: OpenCluster): Promise<string[]> => {
+  if (open.cluster.pool === undefined) return [];
+  const problem = await problemOf(async () => drivers.pool.disconnect(await machineOf(open)));
+  return problem === undefined ? [] : [`Pooled clients may still be logged in; disable and enable the pool. ${problem}`];
 };
 
 /** Adds the address from which the pool connects to the read-write address. Linux connects to every loopback address from 127.0.0.1. */

@@ -1,10 +1,11 @@
 import { createPublicKey, generateKeyPairSync } from 'node:crypto';
 import { afterAll, beforeAll, describe, expect, it } from '@jest/globals';
+import { secretReference } from '@holdfast/domain';
 import { PostgresEventStore } from '@holdfast/infra/event-store-postgres';
 import { AnswerSigner } from '@holdfast/infra/temporal';
 import { startEventStoreServer, type EventStoreServer } from '../support/event-store-server.js';
 import { Scene, THIRD } from './activities.harness.js';
-import { serving, withKeptData, type Call } from './activities.stages.js';
+import { primaryLost, serving, withKeptData, type Call } from './activities.stages.js';
 
 const { privateKey } = generateKeyPairSync('ed25519');
 const keys = { signer: new AnswerSigner(privateKey), publicKey: createPublicKey(privateKey) };
@@ -65,5 +66,61 @@ describe('who may connect', () => {
       expect(await scene.failureOf(asked)).toMatchObject({ type: 'machine-unreachable', nonRetryable: false });
       expect([scene.world.clients, scene.world.firewalls.size]).toEqual([[], 0]);
     }
+  });
+});
+
+const sceneAt = async (stage: (scene: Scene) => Promise<void>, failingCall?: string): Promise<Scene> => {
+  const scene = new Scene(store, keys);
+  await stage(scene);
+  await scene.write([{ type: 'PoolOpened', data: { clusterId: scene.clusterId, port: 6432 } }]);
+  scene.world.gate = (call) => (call === failingCall ? Promise.reject(new Error('It broke.')) : Promise.resolve());
+  return scene;
+};
+
+describe('the pool', () => {
+  it.each(['install pool', 'open pool'])('lets the endpoint open when "%s" fails', async (call) => {
+    const scene = await sceneAt(serving, call);
+    await scene.run((a, c) => a.installEndpoint(c));
+    expect(await scene.run((a, c) => a.openEndpoint(c))).toEqual({ notice: expect.stringMatching(/enable-pool.*It broke/) });
+    expect(scene.world.endpoint.open).toBe(true);
+    expect(await scene.failureOf((a, c) => a.installPool(c).then(() => a.openPool(c)))).toMatchObject({ message: 'It broke.' });
+  });
+  it('waits neither for a primary nor for an endpoint that is gone', async () => {
+    const scene = await sceneAt(serving, 'verify pool');
+    scene.world.machines.delete(scene.id(1));
+    expect(await scene.failureOf((a, c) => a.openPool(c))).toMatchObject({ type: 'primary-lost', nonRetryable: true });
+    scene.world.machines.delete(`${scene.clusterId}-endpoint`);
+    await scene.run((a, c) => a.closePool(c));
+  });
+});
+
+describe('an old password', () => {
+  it.each(['revokePasswords', 'removeFormerPassword'] as const)('does not outlive %s in an inspection', async (activity) => {
+    const scene = await sceneAt(withKeptData);
+    await scene.write([{ type: 'InspectionStarted', data: { clusterId: scene.clusterId, nodeId: scene.id(2), port: 5452 } }]);
+    await scene.run<unknown>((a, c) => a[activity](c, 'application'));
+    expect(scene.world.calls.at(-1)).toContain('end inspection');
+    expect(await scene.recorded()).toEqual(['InspectionEnded']);
+    expect(scene.world.calls.includes('disconnect pool')).toBe(activity === 'revokePasswords');
+  });
+  it('is revoked although the pool fails, but not by an attempt that was overtaken', async () => {
+    const scene = await sceneAt(serving, 'disconnect pool');
+    const revoke: Call = (a, c) => a.revokePasswords(c, 'application');
+    expect(await scene.run(revoke)).toEqual({ notice: expect.stringContaining('Pooled clients may still be logged in') });
+    scene.world.overtaken.add(scene.id(3));
+    expect(await scene.failureOf(revoke)).toMatchObject({ type: 'stale-fencing-token' });
+  });
+  it.each([false, true])('that restored facts name is needed neither for a failover nor to replace it (rotated: %s)', async (isRotated) => {
+    const scene = await sceneAt(primaryLost);
+    const [{ clusterId }, rotation] = [scene, { login: 'application', user: 'app', graceMs: 0 } as const];
+    const former = { user: 'app', reference: secretReference(clusterId, 'application') };
+    if (isRotated) await scene.write([{ type: 'CredentialsRotated', data: { clusterId, login: 'application', user: 'app_alt', reference: 'destroyed', former, formerValidUntil: '2027-01-08T00:00:00.000Z' } }]);
+    scene.world.passwords.delete(former.reference);
+    await scene.run((a, c, id) => a.promoteSuccessor(c, id(2), [id(3)], { primaryIsOff: false, dataLoss: false }));
+    expect(await scene.failureOf((a, c) => a.removeFormerPassword(c, 'application'))).toMatchObject({ type: 'password-unknown', nonRetryable: true });
+    await scene.run((a, c) => a.preflightRotation(c, rotation));
+    await scene.run((a, c) => a.publishPassword(c, rotation));
+    await scene.run((a, c) => a.revokePasswords(c, 'application'));
+    expect(scene.world.server(THIRD.name).logins).toBe('app');
   });
 });

@@ -203,9 +203,10 @@ export const fakeEndpoint = (world: FakeWorld): EndpointDriver => ({
 });
 
 export const fakePool = (world: FakeWorld): PoolDriver => ({
-  install: async (machine) => void world.endpointPrograms.add(`${machine.id} pool`),
-  open: async () => undefined,
-  verify: async () => undefined,
+  install: (machine) => world.enter('install pool').then(() => void world.endpointPrograms.add(`${machine.id} pool`)),
+  open: () => world.enter('open pool'),
+  disconnect: () => world.enter('disconnect pool'),
+  verify: () => world.enter('verify pool'),
   admit: async () => undefined,
   whilePaused: (_, work) => work().then(() => 'idle'),
   close: async () => undefined,

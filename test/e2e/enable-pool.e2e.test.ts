@@ -166,6 +166,21 @@ describe('the pooled address', () => {
     await operate('/allowlist', { allow: [] }, 'PUT');
   }, PATIENCE_MS);
 
+  it('admits both logins of a rotation, and after a leak no client that had an old one', async () => {
+    const first = url;
+    await operate('/rotate-credentials');
+    const second = await pooledUrl();
+    await write();
+    const intruder = await connectTo(second);
+    expect((await intruder.query('select session_user, current_user')).rows).toEqual([{ session_user: 'app_alt', current_user: 'app' }]);
+    await operate('/rotate-credentials', { graceMs: 0 });
+    url = await pooledUrl();
+    // First, so that the pool has a connection that it could lend to the intruder.
+    await write();
+    await expect(intruder.query('select 1')).rejects.toThrow();
+    for (const old of [first, second]) await expect(queryOnce(old, 'select 1')).rejects.toThrow(/authentication failed|no such user/);
+  }, PATIENCE_MS);
+
   it('is closed on request, and can be opened again', async () => {
     await operate('/disable-pool', { confirm: NAME });
     await expect(write()).rejects.toThrow('ECONNREFUSED');

@@ -1,3 +1,4 @@
+import { randomUUID } from 'node:crypto';
 import { checkPasswordReference, CLIENT_LOGINS, LOGINS, SecretNotFound, secretReference, type AcceptedLogins, type ClientLogin, type ClientLogins, type Cluster, type EngineCredentials, type LoginKind, type PasswordLogin, type Secrets, type StoredLogin } from '@holdfast/domain';
 import { ConditionNotMet } from './refused.js';
 
@@ -10,19 +11,16 @@ export interface CredentialsOptions {
 
 /**
  * The passwords of a cluster's users, created while the cluster is deployed. They live in this process's memory for one call.
- * Throws ConditionNotMet for a cluster that runs and whose passwords are missing: its servers have them, and new ones would lock
- * everybody out.
+ * Throws ConditionNotMet for a cluster that runs and lacks Holdfast's own passwords: its servers have them, and new ones would lock
+ * everybody out. Those of clients may be missing: restored facts can name one that a later rotation has destroyed, and no failover needs it.
  */
 export const ensureCredentials = async (secrets: Secrets, clusterId: string, readCluster: () => Promise<Cluster>, { makesAdministrator = false, logins = {} }: CredentialsOptions = {}): Promise<EngineCredentials> => {
   const referenceOf = (login: LoginKind): string => (logins as Partial<Record<LoginKind, ClientLogin>>)[login]?.reference ?? secretReference(clusterId, login);
   /** Undefined where there is none and the cluster runs. */
   const findPassword = async (login: LoginKind): Promise<string | undefined> => {
     const reference = referenceOf(login);
-    try {
-      return await secrets.get(reference);
-    } catch (error) {
-      if (!(error instanceof SecretNotFound)) throw error;
-    }
+    const password = await findSecret(secrets, reference);
+    if (password !== undefined) return password;
     return ['running', 'stopped'].includes((await readCluster()).status) ? undefined : secrets.ensure(reference);
   };
   const passwordOf = async (login: LoginKind): Promise<string> => {
@@ -30,10 +28,11 @@ export const ensureCredentials = async (secrets: Secrets, clusterId: string, rea
     if (password === undefined) throw secretMissing(await readCluster(), referenceOf(login));
     return password;
   };
-  const [superuser, replication, application, known] = await Promise.all([passwordOf('superuser'), passwordOf('replication'), passwordOf('application'), findPassword('administrator')]);
+  const [superuser, replication, application = unknownPassword(), known] = await Promise.all([passwordOf('superuser'), passwordOf('replication'), findPassword('application'), findPassword('administrator')]);
   // Another one locks nobody out.
   const checkPassword = await secrets.ensure(checkPasswordReference(clusterId));
-  const administrator = known ?? (makesAdministrator ? await secrets.ensure(secretReference(clusterId, 'administrator')) : undefined);
+  const lost = logins.administrator && unknownPassword();
+  const administrator = known ?? lost ?? (makesAdministrator ? await secrets.ensure(secretReference(clusterId, 'administrator')) : undefined);
   return {
     superuser: { ...LOGINS.superuser, password: superuser },
     replication: { ...LOGINS.replication, password: replication },
@@ -46,13 +45,29 @@ export const ensureCredentials = async (secrets: Secrets, clusterId: string, rea
 
 const rotatedOf = async (secrets: Secrets, logins: ClientLogins): Promise<Pick<EngineCredentials, 'rotated'>> => {
   let rotated: EngineCredentials['rotated'];
-  for (const kind of CLIENT_LOGINS) if (logins[kind] !== undefined) rotated = { ...rotated, [kind]: await acceptedLogins(secrets, logins[kind]) };
+  for (const kind of CLIENT_LOGINS) if (logins[kind] !== undefined) rotated = { ...rotated, [kind]: await acceptedLogins(secrets, logins[kind], unknownPassword) };
   return rotated === undefined ? {} : { rotated };
 };
 
-/** Looks up the passwords. Throws SecretNotFound. */
-export const acceptedLogins = async (secrets: Secrets, login: ClientLogin): Promise<AcceptedLogins> => {
-  const read = async ({ user, reference }: StoredLogin): Promise<PasswordLogin> => ({ user, password: await secrets.get(reference) });
+const findSecret = async (secrets: Secrets, reference: string): Promise<string | undefined> => {
+  try {
+    return await secrets.get(reference);
+  } catch (error) {
+    if (error instanceof SecretNotFound) return undefined;
+    throw error;
+  }
+};
+
+/** Stands in for a lost password of clients, and is stored nowhere. Drivers leave the password of an existing user alone. */
+export const unknownPassword = (): string => randomUUID();
+
+const refuseUnknown = (user: string): never => {
+  throw new ConditionNotMet('password-unknown', `Holdfast no longer has the password of ${user}, as after a restore of facts from before a rotation. Rotate with --grace 0.`, undefined, true);
+};
+
+/** Looks up the passwords. By default, throws ConditionNotMet when one is missing. */
+export const acceptedLogins = async (secrets: Secrets, login: ClientLogin, whenMissing: (user: string) => string = refuseUnknown): Promise<AcceptedLogins> => {
+  const read = async ({ user, reference }: StoredLogin): Promise<PasswordLogin> => ({ user, password: (await findSecret(secrets, reference)) ?? whenMissing(user) });
   return login.former === undefined ? [await read(login)] : [await read(login), await read(login.former)];
 };
 

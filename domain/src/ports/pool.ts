@@ -39,6 +39,8 @@ export interface PoolDriver {
    * The machine resumes by itself after some seconds if the caller dies.
    */
   whilePaused(machine: Machine, work: () => Promise<void>): Promise<PoolPause>;
+  /** Ends the connections of all clients, so that they must log in again. */
+  disconnect(machine: Machine): Promise<void>;
   /** Ends all connections, and removes its key and password from the machine. */
   close(machine: Machine): Promise<void>;
 }

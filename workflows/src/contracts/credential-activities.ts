@@ -18,9 +18,9 @@ export interface CredentialCalls {
   withdrawPassword(context: StepContext, login: LoginWithOwnPassword): Promise<void>;
   /** Makes the new password the one that Holdfast shows, and begins the grace period. Fact CredentialsRotated. */
   publishPassword(context: StepContext, rotation: Rotation): Promise<{ formerValidUntil: string }>;
-  /** Leaves only the password that Holdfast shows on every server that answers. Then throws `password-not-retired` unless these were all. */
+  /** Leaves only the password that Holdfast shows on every server that answers, and ends inspections (fact InspectionEnded). Then throws `password-not-retired` unless these were all. */
   removeFormerPassword(context: StepContext, login: LoginWithOwnPassword): Promise<void>;
-  /** As `removeFormerPassword`, and ends the login's sessions. Returns a notice instead of throwing when servers were left out. */
+  /** As `removeFormerPassword`, and ends the login's sessions and all pooled ones. Returns a notice instead of throwing when servers were left out. */
   revokePasswords(context: StepContext, login: LoginWithOwnPassword): Promise<{ notice?: string }>;
   destroyPasswords(context: StepContext, references: readonly string[]): Promise<void>;
 }

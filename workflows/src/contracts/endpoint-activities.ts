@@ -5,7 +5,7 @@ import type { RoutingChange, StepContext } from './activity-context.js';
 export interface EndpointActivities extends PoolActivities {
   /** Installs its program on its machine. */
   installEndpoint(context: StepContext): Promise<void>;
-  /** Fact EndpointRouted. As `routeEndpoint`, it tells why the primary has no leases where it should. */
+  /** Fact EndpointRouted. As `routeEndpoint`, it tells why the primary has no leases where it should. Then it installs and starts the pool, or tells why it could not. */
   openEndpoint(context: StepContext): Promise<{ readonly notice: string } | undefined>;
   /** Fact EndpointRouted, unless writes go to nobody. */
   routeEndpoint(context: StepContext, change?: RoutingChange): Promise<{ readonly notice: string } | undefined>;

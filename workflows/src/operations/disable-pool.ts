@@ -17,10 +17,9 @@ export const disablePool = operation({
     const primary = servingPrimaryOf(cluster);
     step('close-pool', {
       title: `Lock the pool's role on ${primary.name}, and stop PgBouncer.`,
-      nodes: [primary],
       deadline: '2m',
       do: ({ endpoint }) => endpoint.closePool(),
-      undo: { title: 'Open the pooled address again.', do: ({ endpoint }) => endpoint.openPool() },
+      undo: { title: 'Open the pooled address again.', do: ({ endpoint }) => endpoint.openPool(), skippable: true },
     });
 
     // Point of no return: the pool is no longer opened with the endpoint.

@@ -22,10 +22,9 @@ export const enablePool = operation({
     step('install-pool', { title: 'Install PgBouncer on the machine of the endpoint.', deadline: '15m', do: ({ endpoint }) => endpoint.installPool(), noUndo: 'The program does not run yet.' });
     const opened = step('open-pool', {
       title: `Open port ${POOL_PORT}, and check that the pool can look up users on ${primary.name}.`,
-      nodes: [primary],
       deadline: '2m',
       do: ({ endpoint }) => endpoint.openPool(),
-      ...(cluster.pool === undefined ? { undo: { title: 'Close the pooled address.', do: ({ endpoint }) => endpoint.closePool() } } : { noUndo: 'The pooled address was open before.' }),
+      ...(cluster.pool === undefined ? { undo: { title: 'Close the pooled address.', do: ({ endpoint }) => endpoint.closePool(), skippable: true } } : { noUndo: 'The pooled address was open before.' }),
     });
 
     // Point of no return: clients are told the address.

@@ -1,7 +1,7 @@
 import { loginOf } from '@holdfast/domain';
 import { operation, type InputOf } from '../lib/operation.js';
 import { conflict } from '../lib/plan-operation.js';
-import { LOGIN_INPUT, permissionForLogin } from './rotate-credentials.js';
+import { endingInspections, LOGIN_INPUT, noticeOf, permissionForLogin } from './rotate-credentials.js';
 
 /** Holdfast begins it by itself when the grace period of a rotation is over: see `Remedies` in the worker. */
 export const retireCredentials = operation<typeof LOGIN_INPUT, InputOf<typeof LOGIN_INPUT>>({
@@ -32,13 +32,14 @@ export const retireCredentials = operation<typeof LOGIN_INPUT, InputOf<typeof LO
       do: async ({ engine, record }) => {
         await record({ type: 'CredentialsRetired', login });
         if (former !== undefined) await engine.destroyPasswords([former.reference]);
+        return noticeOf(endingInspections(cluster));
       },
     });
     return {
       nodesTouched: nodes,
       whenLate: 'undo',
       dataAtRisk: 'Nothing: no server is restarted, and open connections stay.',
-      warnings: ['Clients that connect with the former password are refused.'],
+      warnings: ['Clients that connect with the former password are refused.', ...endingInspections(cluster)],
       undo: 'It cannot be undone: give clients the new password.',
     };
   },

@@ -48,6 +48,12 @@ export const unfinishedRotation = (cluster: ClusterShape, login: LoginWithOwnPas
   );
 };
 
+/** For plans and notices: one sentence for each inspection that runs. */
+export const endingInspections = ({ nodes }: ClusterShape): string[] =>
+  nodes.filter(({ inspectionPort }) => inspectionPort !== undefined).map(({ name }) => `The inspection of ${name} ends with the old password, and its copy is removed. While the data is kept, it can be inspected again.`);
+
+export const noticeOf = (sentences: readonly string[]): { notice?: string } => (sentences.length === 0 ? {} : { notice: sentences.join(' ') });
+
 /** Nobody is shown the new password before every server accepts it. The operation ends there; `retire-credentials` ends the grace period. */
 const overlap = ({ cluster, step, forwardStep }: RunbookGiven, login: LoginWithOwnPassword, graceMs: number): RunbookSummary => {
   const { nodes } = cluster;
@@ -76,14 +82,14 @@ const overlap = ({ cluster, step, forwardStep }: RunbookGiven, login: LoginWithO
     deadline: '1m',
     do: async ({ engine }) => {
       const { formerValidUntil } = await engine.publishPassword(rotation);
-      return { notice: [`The old password is valid until ${formerValidUntil}.`, ...renamed].join(' ') };
+      return { notice: [`The old password is valid until ${formerValidUntil}.`, ...renamed, ...endingInspections(cluster)].join(' ') };
     },
   });
   return {
     nodesTouched: nodes,
     whenLate: 'undo',
     dataAtRisk: 'Nothing: no server is restarted, and open connections stay.',
-    warnings: [`After ${inWords(graceMs)}, clients that connect with the old password are refused. \`credentials show\` gives the new one.`, ...renamed],
+    warnings: [`After ${inWords(graceMs)}, clients that connect with the old password are refused. \`credentials show\` gives the new one.`, ...renamed, ...endingInspections(cluster)],
     undo: 'It cannot be undone: give clients the new password.',
   };
 };
@@ -98,6 +104,7 @@ const revoke = ({ cluster, step, forwardStep }: RunbookGiven, login: LoginWithOw
   const { nodes } = cluster;
   const { user, reference, former } = loginOf(cluster, login);
   const rotation = { login, user, graceMs: 0 };
+  const pooled = cluster.pool === undefined ? [] : ['The pool is restarted: pooled clients of every login must connect again.'];
 
   step('preflight', {
     title: 'Check that a server answers on which the password can be changed.',
@@ -115,14 +122,14 @@ const revoke = ({ cluster, step, forwardStep }: RunbookGiven, login: LoginWithOw
       const revoked = await engine.revokePasswords(login);
       if (revoked.notice === undefined) await record({ type: 'CredentialsRetired', login });
       await engine.destroyPasswords(former === undefined ? [reference] : [reference, former.reference]);
-      return revoked;
+      return noticeOf([...(revoked.notice === undefined ? pooled : [revoked.notice]), ...endingInspections(cluster)]);
     },
   });
   return {
     nodesTouched: nodes,
     whenLate: 'undo',
     dataAtRisk: `Open transactions of the ${login} are rolled back.`,
-    warnings: [`Clients of the ${login} are disconnected, and refused until they have the new password, which \`credentials show\` gives.`],
+    warnings: [`Clients of the ${login} are disconnected, and refused until they have the new password, which \`credentials show\` gives.`, ...pooled, ...endingInspections(cluster)],
     undo: 'It cannot be undone: give clients the new password.',
   };
 };

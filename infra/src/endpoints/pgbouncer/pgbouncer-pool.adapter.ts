@@ -51,9 +51,13 @@ export class PgbouncerPool implements PoolDriver {
     await askWhenUp(machine, 'reload');
     if (clients.length === 0 || machine.firewall !== undefined) return;
     const connected = (await askWhenUp(machine, 'clients')).match(/\S+/g) ?? [];
-    if (connected.every(inNetworks(clients))) return;
+    if (!connected.every(inNetworks(clients))) await this.disconnect(machine);
+  }
+
+  async disconnect(machine: Machine): Promise<void> {
     // Before 1.24, PgBouncer cannot end the connection of one client. Its supervisor starts it again, also if this worker dies.
-    const { pid } = await machine.serviceStatus(PGBOUNCER);
+    const { state, pid } = await machine.serviceStatus(PGBOUNCER);
+    if (state !== 'running') return;
     await machine.run({ argv: ['sh', '-c', 'kill -s KILL "$1"', 'sh', String(pid)], timeoutMs: ANSWER_TIMEOUT_MS });
     await start(machine);
   }

@@ -79,7 +79,7 @@ export class CredentialsService {
       return await this.secrets.get(reference);
     } catch (error) {
       if (error instanceof SecretNotFound && login === 'administrator') throw new Problem(409, 'no-administrator', `Cluster ${name} has no administrator yet. Configure it, without any change, to make one.`);
-      if (error instanceof SecretNotFound) throw new Problem(409, 'cluster-not-running', `Cluster ${name} has no application user yet.`);
+      if (error instanceof SecretNotFound) throw new Problem(409, 'cluster-not-running', `Cluster ${name} has no application user yet, or its facts were restored from before a rotation: then rotate with --grace 0.`);
       throw error;
     }
   }
