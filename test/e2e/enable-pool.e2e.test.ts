@@ -99,7 +99,7 @@ describe('the pooled address', () => {
     await loginAs('ann', 'second', 'anns');
     await queryOnce(administrator, `alter role ann valid until '2000-01-01'`);
     await expect(loginAs('ann', 'second', 'anns')).rejects.toThrow('no such user');
-    await expect(queryOnce(administrator, `select holdfast.pool_login('app')`)).rejects.toThrow('permission denied');
+    expect(await queryOnce(administrator, `select * from holdfast_pool_login('app')`)).toEqual([]);
     const { id } = await cluster();
     await expect(loginAs('holdfast', await stack.secrets.get(secretReference(id, 'superuser')))).rejects.toThrow('no such user');
     await expect(loginAs('holdfast_pool', await stack.secrets.get(poolPasswordReference(id)))).rejects.toThrow('login rejected');

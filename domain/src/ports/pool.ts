@@ -5,7 +5,7 @@ import type { Machine } from './machine.js';
 export const POOL_PORT = 6432;
 
 /** The role by which a pool looks up the password verifiers of its clients, and the function that it calls in the client's database. */
-export const POOL_LOOKUP = { user: 'holdfast_pool', routine: 'holdfast.pool_login' } as const;
+export const POOL_LOOKUP = { user: 'holdfast_pool', routine: 'pg_catalog.holdfast_pool_login' } as const;
 
 /** How long a switchover waits for running transactions of pooled clients. All other pooled clients wait as long. */
 export const POOL_DRAIN_SECONDS = 5;

@@ -1,13 +1,15 @@
 import { randomBytes } from 'node:crypto';
-import type { RowComparison } from '@holdfast/domain';
+import type { EngineNode, RowComparison } from '@holdfast/domain';
 import { unlessAborted } from '../../engine-support/waiting.js';
 import type { Copy } from './copy.js';
 import { waitUntilCaughtUp } from './replica.js';
-import { errorCode, oneRow, quoteIdentifier, quoteLiteral, type Session, withSession } from './sql.js';
+import { errorCode, type Login, oneRow, quoteIdentifier, quoteLiteral, type Session, withSession } from './sql.js';
 import { scramVerifier } from './users.js';
 
-/** Planning a query may run functions of the table's owner, so tables are not read as a superuser. */
-const READER = 'holdfast_compare';
+/** Planning a query may run functions of the table's owner, so each owner's tables are read by a new role that has no more rights than the owner. */
+const READER_PREFIX = 'holdfast_compare_';
+const NOT_PERMITTED = '42501';
+const STILL_REFERENCED = '2BP01';
 /** 8 MiB. Short statements hold no lock or snapshot for long. */
 const CHUNK_PAGES = 1024;
 /** More transactions than begin while one chunk is compared. */
@@ -22,12 +24,17 @@ const BUSY = ['42P01', '3F000', '55P03', '40001', '40P01'];
 const DAMAGED = ['XX001', 'XX002', '58P01'];
 /** Both servers must print values alike. */
 const BEGIN = `begin read only; set local lock_timeout = '2s'; set local timezone = 'UTC'; set local datestyle = 'ISO'; set local intervalstyle = 'postgres';
-  set local extra_float_digits = 3; set local bytea_output = 'hex'; set local lc_monetary = 'C'; set local jit = off`;
+  set local extra_float_digits = 3; set local bytea_output = 'hex'; set local lc_monetary = 'C'; set local jit = off; set local row_security = off`;
 
-const TABLES = `
-  select format('%I.%I', nspname, relname) as name, (pg_relation_size(c.oid) / current_setting('block_size')::int)::text as pages
-  from pg_class c join pg_namespace n on n.oid = relnamespace
-  where relkind = 'r' and relpersistence = 'p' and nspname not in ('pg_catalog', 'information_schema') order by 1`;
+/** The role pg_database_owner can have no members. */
+const OWNERS = `
+  select rolname as owner, rolsuper as "isSuperuser", string_agg(distinct quote_ident(nspname), ',') as schemas,
+    json_agg(json_build_object('name', format('%I.%I', nspname, relname), 'pages', pg_relation_size(c.oid) / current_setting('block_size')::int)) as tables
+  from pg_class c join pg_namespace n on n.oid = relnamespace join pg_database on datname = current_database()
+    join pg_roles r on r.oid = case relowner when 'pg_database_owner'::regrole then datdba else relowner end
+  where relkind = 'r' and relpersistence = 'p' and nspname not in ('pg_catalog', 'information_schema') group by 1, 2 order by 1`;
+
+type Owner = { readonly owner: string; readonly isSuperuser: boolean; readonly schemas: string; readonly tables: readonly { readonly name: string; readonly pages: number | null }[] };
 
 interface Pair {
   readonly primary: Session;
@@ -50,32 +57,62 @@ export const compareRows = ({ server, node, upstream, credentials, signal }: Cop
       await waitUntilCaughtUp(server, node, upstream, credentials, signal);
     };
     const found = { different: [] as string[], skipped: [] as string[] };
-    const password = randomBytes(24).toString('hex');
-    await dropReader(superuser);
-    await superuser.query(`create role ${READER} login bypassrls in role pg_read_all_data password ${quoteLiteral(scramVerifier(password))}`);
+    const cleanUp = (): Promise<void> => dropReaders(superuser, upstream, credentials.superuser);
     try {
       for (const { database } of await superuser.query<{ database: string }>('select datname as database from pg_database where datallowconn and datconnlimit <> -2 order by 1')) {
-        await superuser.query(`grant connect on database ${quoteIdentifier(database)} to ${READER}`);
-        await catchUp();
-        const login = { user: READER, password, database, isUnprivileged: true } as const;
-        const compare = async (primary: Session, replica: Session): Promise<void> => {
-          for (const { name, pages } of await primary.query<{ name: string; pages: string | null }>(TABLES)) {
-            const skippedPages = await compareTable({ primary, replica, catchUp, signal }, name, Number(pages));
-            if (skippedPages === 'different') found.different.push(`${database}.${name}`);
-            else if (skippedPages > 0) found.skipped.push(`${database}.${name} (${skippedPages} pages were being changed)`);
-          }
-        };
-        await withSession(upstream, login, (primary) => withSession(node, login, (replica) => unlessAborted(compare(primary, replica), signal), LIMITS), LIMITS);
+        const inDatabase = <T>(work: (session: Session) => Promise<T>): Promise<T> => withSession(upstream, { ...credentials.superuser, database }, (session) => unlessAborted(work(session), signal), LIMITS);
+        for (const owner of await inDatabase((session) => session.query<Owner>(OWNERS))) {
+          await cleanUp();
+          const login = await inDatabase((session) => createReader(session, database, owner));
+          await catchUp();
+          const compare = async (primary: Session, replica: Session): Promise<void> => {
+            for (const { name, pages } of owner.tables) {
+              try {
+                const skippedPages = await compareTable({ primary, replica, catchUp, signal }, name, Number(pages));
+                if (skippedPages === 'different') found.different.push(`${database}.${name}`);
+                else if (skippedPages > 0) found.skipped.push(`${database}.${name} (${skippedPages} pages were being changed)`);
+              } catch (error) {
+                if (errorCode(error) !== NOT_PERMITTED) throw error;
+                found.skipped.push(`${database}.${name} (row security or a missing privilege prevents reading it)`);
+              }
+            }
+          };
+          await withSession(upstream, login, (primary) => withSession(node, login, (replica) => unlessAborted(compare(primary, replica), signal), LIMITS), LIMITS);
+        }
       }
-      return found;
+      return { different: found.different.sort(), skipped: found.skipped.sort() };
     } finally {
       // A cancel may be for a failover, and must not wait long for the primary. The next comparison drops a role that is left.
-      await (signal.aborted ? unlessAborted(dropReader(superuser), AbortSignal.timeout(CLEANUP_MS)) : dropReader(superuser));
+      await (signal.aborted ? unlessAborted(cleanUp(), AbortSignal.timeout(CLEANUP_MS)) : cleanUp());
     }
   });
 
-const dropReader = async (superuser: Session): Promise<void> => {
-  if ((await superuser.query('select from pg_roles where rolname = $1', [READER])).length > 0) await superuser.query(`drop owned by ${READER}; drop role ${READER}`);
+const createReader = async (session: Session, database: string, { owner, isSuperuser, schemas, tables }: Owner): Promise<Login> => {
+  const [user, password] = [READER_PREFIX + randomBytes(8).toString('hex'), randomBytes(24).toString('hex')];
+  // A member of a superuser could become that superuser.
+  const rights = isSuperuser ? [`usage on schema ${schemas}`, `select on ${tables.map(({ name }) => name).join(',')}`] : [quoteIdentifier(owner)];
+  const grants = [`connect on database ${quoteIdentifier(database)}`, ...rights].map((right) => `grant ${right} to ${user}`);
+  await session.query('set synchronous_commit = local; set track_activities = off');
+  await session.query([`create role ${user} login password ${quoteLiteral(scramVerifier(password))}`, ...grants].join(';'));
+  return { user, password, database, isUnprivileged: true };
+};
+
+/** Anybody can grant something to a role, and so keep it from being dropped. */
+const dropReaders = async (session: Session, primary: EngineNode, superuser: Login): Promise<void> => {
+  for (const { role } of await session.query<{ role: string }>('select rolname as role from pg_roles where rolname ~ $1', [`^${READER_PREFIX}[0-9a-f]{16}$`])) {
+    await session.query(`alter role ${role} nologin password null`);
+    const databases = await session.query<{ database: string }>(
+      'select datname as database from pg_database where datallowconn and datconnlimit <> -2 and oid in (select dbid from pg_shdepend where refobjid = $1::regrole)',
+      [role],
+    );
+    try {
+      for (const { database } of databases) await withSession(primary, { ...superuser, database }, (other) => other.query(`set synchronous_commit = local; drop owned by ${role}`));
+      await session.query(`drop owned by ${role}; drop role ${role}`);
+    } catch (error) {
+      // DROP OWNED misses closed databases, and grants by others than an object's owner. The role stays locked, and the next reader has another name.
+      if (errorCode(error) !== STILL_REFERENCED) throw error;
+    }
+  }
 };
 
 /** Returns how many pages could not be compared, unless one differs. */

@@ -1,13 +1,17 @@
-import type { Inspection } from '@holdfast/domain';
+import { CLIENT_LOGINS, type Inspection } from '@holdfast/domain';
 import { copyForInspection, INSPECTED_DATA, INSPECTION, inspectorsOf, PREPARE_TIMEOUT_MS, serveInspection } from '../../engine-support/inspection.js';
 import { LAYOUT, pathOn } from './layout.js';
 import { isInRecovery, type Server } from './server.js';
 import { quoteIdentifier, quoteLiteral, withSession } from './sql.js';
-import { scramVerifier } from './users.js';
+import { clientUserOf, scramVerifier, userOf } from './users.js';
 
 const HBA = `${INSPECTION}/pg_hba.conf`;
 /** Given as arguments, which override the node's configuration and what ALTER SYSTEM left in the copy. */
 const ISOLATED = ['primary_conninfo=', 'primary_slot_name=', 'restore_command=', 'synchronous_standby_names=', 'archive_mode=off', 'shared_buffers=32MB'];
+
+/** For data from before the first rotation of credentials. One line, as single-user mode reads it. */
+const createAlternate = ({ user, account }: { readonly user: string; readonly account: string }): string =>
+  `do $$ begin create role ${quoteIdentifier(user)} in role ${quoteIdentifier(account)}; alter role ${quoteIdentifier(user)} set role = ${quoteLiteral(account)}; exception when duplicate_object or undefined_object then null; end $$\n`;
 
 /** Runs the copy as a standby without an upstream: unlike `default_transaction_read_only`, no session can turn that off. */
 export const startInspection = async (server: Server, inspection: Inspection): Promise<object> => {
@@ -15,7 +19,11 @@ export const startInspection = async (server: Server, inspection: Inspection): P
   const { machine } = node;
   await copyForInspection(inspection, LAYOUT.data);
   for (const file of ['postmaster.pid', 'standby.signal']) await machine.removePath(`${INSPECTED_DATA}/${file}`);
-  const logins = inspectorsOf(inspection);
+  const alternates = CLIENT_LOGINS.flatMap((login) => {
+    const [account, client] = [userOf(credentials, login), clientUserOf(credentials, login)];
+    return account && client && account.user !== client.user ? [{ ...client, account: account.user }] : [];
+  });
+  const logins = [...inspectorsOf(inspection), ...alternates];
   const users = logins.map(({ user }) => quoteIdentifier(user)).join(',');
   const rules = server.clientNetworks(node).map((network) => `${node.onlyEncrypted === true && !network.startsWith('127.') ? 'hostssl' : 'host'} all ${users} ${network} scram-sha-256\n`);
   await machine.writeFile(HBA, rules.join(''), { mode: 0o600 });
@@ -27,8 +35,8 @@ export const startInspection = async (server: Server, inspection: Inspection): P
   ];
   // Single-user mode recovers from a crash and sets the passwords while no client can connect. A role may be younger than the data.
   await machine.run({
-    argv: [postgres, '--single', ...options('exit_on_error=on', 'default_transaction_read_only=off', 'log_statement=none', 'log_min_duration_statement=-1', 'log_min_error_statement=panic'), 'template1'],
-    stdin: logins.map(({ user, password }) => `update pg_catalog.pg_authid set rolpassword = ${quoteLiteral(scramVerifier(password))}, rolvaliduntil = null, rolcanlogin = true where rolname = ${quoteLiteral(user)}\n`).join(''),
+    argv: [postgres, '--single', ...options('exit_on_error=on', 'search_path=pg_catalog,pg_temp', 'default_transaction_read_only=off', 'log_statement=none', 'log_min_duration_statement=-1', 'log_min_error_statement=panic'), 'template1'],
+    stdin: alternates.map(createAlternate).join('') + logins.map(({ user, password }) => `update pg_catalog.pg_authid set rolpassword = ${quoteLiteral(scramVerifier(password))}, rolvaliduntil = null, rolcanlogin = true where rolname = ${quoteLiteral(user)}\n`).join(''),
     timeoutMs: PREPARE_TIMEOUT_MS,
     signal,
   });

@@ -1,6 +1,6 @@
-import { alternateUser, type ClientPasswords } from '@holdfast/domain';
+import { alternateUser, CLIENT_LOGINS, type ClientPasswords, type EngineCredentials, type LoginWithOwnPassword } from '@holdfast/domain';
 import { oneRow, quoteIdentifier, quoteLiteral, type Session, withSession } from './sql.js';
-import { resetPassword, verifierMatches } from './users.js';
+import { clientUserOf, resetPassword, userOf, verifierMatches } from './users.js';
 
 /** The comment that tells Holdfast's alternate role from a role of the same name that somebody else has created. */
 const MARK = 'Created by Holdfast for the rotation of credentials.';
@@ -37,6 +37,31 @@ export const PASSWORDS: ClientPasswords = {
         await session.query(`select pg_terminate_backend(pid, $2) from pg_stat_activity where usename = any($1) and backend_type = 'client backend'`, [names, waitMs]);
       }
     }),
+};
+
+/** Sets the password that clients are given, and removes one that Holdfast does not know from the account's other role. */
+export const resetLogin = async (session: Session, credentials: EngineCredentials, login: LoginWithOwnPassword): Promise<void> => {
+  const current = clientUserOf(credentials, login);
+  if (!current) return;
+  await resetPassword(session, current);
+  for (const name of await changedRoles(session, credentials, login)) if (name !== current.user) await session.query(`alter role ${quoteIdentifier(name)} password null`);
+};
+
+/** The logins to which somebody has given another password than those in `credentials`. */
+export const usersWithOtherPassword = async (session: Session, credentials: EngineCredentials): Promise<LoginWithOwnPassword[]> => {
+  const found: LoginWithOwnPassword[] = [];
+  for (const login of CLIENT_LOGINS) if ((await changedRoles(session, credentials, login)).length > 0) found.push(login);
+  return found;
+};
+
+/** Looks at both roles of the account: a session of the alternate role can set the password of either. */
+const changedRoles = async (session: Session, credentials: EngineCredentials, login: LoginWithOwnPassword): Promise<string[]> => {
+  const [account, current] = [userOf(credentials, login), clientUserOf(credentials, login)];
+  if (!account || !current) return [];
+  const accepted = [current, ...(credentials.rotated?.[login]?.slice(1) ?? [])];
+  const verifiers = new Map((await rolesOf(session, account.user)).filter(({ verifier }) => verifier !== null).map(({ name, verifier }) => [name, verifier]));
+  const isKnown = (name: string): boolean => accepted.some(({ user, password }) => user === name && verifierMatches(verifiers.get(name) ?? null, password));
+  return [...new Set([current.user, ...verifiers.keys()])].filter((name) => !isKnown(name));
 };
 
 /** The account's role, and its alternate where there is one. */

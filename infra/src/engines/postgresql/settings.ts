@@ -3,9 +3,10 @@ import { ParameterRefused, SettingNotInForce } from '../../engine-support/node-e
 import { waitFor } from '../../engine-support/waiting.js';
 import { renderSyncConfig, synchronousStandbyNames } from './configuration.js';
 import { LAYOUT, majorOf, pathOn } from './layout.js';
+import { resetLogin, usersWithOtherPassword } from './passwords.js';
 import { isInRecovery, type Server, TOOL_TIMEOUT_MS } from './server.js';
 import { inEachDatabase, isConnectionProblem, oneRow, OWNED_RELOADABLE, quoteIdentifier, quoteLiteral, resetOwnedSettings, type Session, withSession } from './sql.js';
-import { clientUserOf, ensureAdministratorFunctions, ensureDatabase, ensureUsers, resetPassword, userOf, usersWithOtherPassword } from './users.js';
+import { ensureAdministratorFunctions, ensureDatabase, ensureUsers, userOf } from './users.js';
 
 const IN_FORCE_TIMEOUT_MS = 15_000;
 
@@ -30,10 +31,7 @@ export const configure = async (server: Server, node: EngineNode, settings: Node
   if (isPrimary) await prepareForUsers(server, node, credentials);
   return withSession(node, credentials.superuser, async (session) => {
     for (const [name, value] of parameters) await setParameter(node, session, name, value);
-    for (const login of isPrimary ? (settings.resetPasswords ?? []) : []) {
-      const user = clientUserOf(credentials, login);
-      if (user) await resetPassword(session, user);
-    }
+    for (const login of isPrimary ? (settings.resetPasswords ?? []) : []) await resetLogin(session, credentials, login);
     await reloadAndWait(node, session);
     const pending = await session.query<{ name: string }>('select name from pg_settings where pending_restart order by name');
     return { restartNeeded: pending.map(({ name }) => name), changedPasswords: await usersWithOtherPassword(session, credentials) };

@@ -141,16 +141,6 @@ const queryUnseen = async (session: Session, sql: string): Promise<void> => {
   await session.query(sql);
 };
 
-/** Those whom the password in `credentials` no longer lets in, because somebody has given them another one. */
-export const usersWithOtherPassword = async (session: Session, credentials: EngineCredentials): Promise<LoginWithOwnPassword[]> => {
-  const found: LoginWithOwnPassword[] = [];
-  for (const login of ['application', 'administrator'] as const) {
-    const user = clientUserOf(credentials, login);
-    if (user && !verifierMatches((await storedVerifier(session, user.user)) ?? null, user.password)) found.push(login);
-  }
-  return found;
-};
-
 /** May do what managed services give their customers: everything but what leads out of the database or into Holdfast's own users. */
 const ensureAdministrator = async (session: Session, administrator: User, application: string, major: number): Promise<void> => {
   const name = quoteIdentifier(administrator.user);
