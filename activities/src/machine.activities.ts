@@ -51,12 +51,12 @@ export class MachineActivitiesOnProviders implements Omit<MachineActivities, 'en
   }
 
   async destroyNode(context: StepContext, nodeId: string): Promise<void> {
-    const { cluster, provider } = await this.clusters.open(context);
+    const { cluster, provider } = await this.clusters.openProvider(context);
     await provider.destroy(nodeId, takenBack(context, findNode(cluster, nodeId)?.status !== 'reserved'));
   }
 
   async destroyEndpoint(context: StepContext): Promise<void> {
-    const { cluster, provider } = await this.clusters.open(context);
+    const { cluster, provider } = await this.clusters.openProvider(context);
     await provider.destroy(endpointMachineId(cluster.id), takenBack(context, cluster.endpoint !== undefined));
     await this.clusters.ledger.record(context, [{ type: 'EndpointClosed', data: { clusterId: cluster.id } }]);
   }

@@ -47,12 +47,18 @@ export class ClusterAccess {
 
   /** Throws Refused when the operation no longer holds the lock, and WrongWorkerHost where the cluster's machines cannot be reached from here. */
   async open(context: StepContext): Promise<OpenCluster> {
-    const cluster = await this.ledger.held(context);
+    const { cluster, provider } = await this.openProvider(context);
     this.opened.set(context, cluster);
-    const provider = providerFor(this.drivers, cluster.provider);
-    requireWorkerHost(provider, cluster.workerHost);
     const authority = await findAuthority(this.secrets, cluster);
     return { cluster, engine: engineFor(this.drivers, cluster.engine), provider, fencing: fencingOf(context), authority: authority?.certificate };
+  }
+
+  /** As `open`, but reads no secret: a deployment that is undone has destroyed its secrets before its machines. */
+  async openProvider(context: StepContext): Promise<Pick<OpenCluster, 'cluster' | 'provider'>> {
+    const cluster = await this.ledger.held(context);
+    const provider = providerFor(this.drivers, cluster.provider);
+    requireWorkerHost(provider, cluster.workerHost);
+    return { cluster, provider };
   }
 
   async credentials(context: StepContext, options?: CredentialsOptions): Promise<EngineCredentials> {
