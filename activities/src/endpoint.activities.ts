@@ -4,6 +4,7 @@ import { NOBODY, type EndpointActivities, type PoolActivities, type RoutingChang
 import type { Certifier } from './certificate.activities.js';
 import { isGone, memberOf, type OpenCluster, type ClusterAccess } from './lib/cluster-access.js';
 import { grantLeases, waiveLease } from './lib/leases.js';
+import { isEndpointLost } from './lib/lost-node.js';
 import { ConditionNotMet } from './lib/refused.js';
 import { PAUSE_NOTICES, startPool, withPool } from './pool.activities.js';
 
@@ -35,6 +36,7 @@ export class EndpointActivitiesOnDriver implements Omit<EndpointActivities, keyo
 
   async routeEndpoint(context: StepContext, change: RoutingChange | RoutingOrder = {}): Promise<Told> {
     const open = await this.clusters.open(context);
+    if ('unlessLost' in change && (await isEndpointLost(open))) return undefined;
     // Workflows of versions before 0.2 say where everything leads.
     const order = 'readOnlyNodeIds' in change ? change : orderFor(open, change);
     await this.clusters.drivers.endpoint.route(await endpointMachine(open), routingOf(open, order, await checkOf(this.clusters, open)));

@@ -1,7 +1,7 @@
-import { confirmsCommits, replicasOf, syncPolicyOf, type Divergence, type EngineCredentials, type EngineNode, type ReplicaDifference } from '@holdfast/domain';
+import { confirmsCommits, replicasOf, servingPrimaryOf, syncPolicyOf, type Divergence, type EngineCredentials, type EngineNode, type ReplicaDifference } from '@holdfast/domain';
 import type { EngineActivities, StepContext } from '@holdfast/workflows/contracts';
 import { claimedNode, engineNode, memberOf, nodesInReach, type ClusterAccess, type OpenCluster } from './lib/cluster-access.js';
-import { whilePrimaryLives } from './lib/lost-node.js';
+import { isLost, whilePrimaryLives } from './lib/lost-node.js';
 import { cancellationSignal, onEach } from './lib/poll.js';
 import { presentable } from './lib/redact.js';
 import { ConditionNotMet } from './lib/refused.js';
@@ -35,18 +35,22 @@ export class ResyncActivities implements Resync {
       // Broken replicas come first, so that they serve when it is the turn of those that still do.
       const following = (await followersOf(source)).map(({ machine }) => machine.id);
       differences.sort((one, other) => Number(following.includes(one.nodeId)) - Number(following.includes(other.nodeId)));
+      if (depth !== 'copy' && differences.length > 0) {
+        sentences.push(`Until a replica that differs is aligned, a failover can choose it. If this run only checks or ends early, align it soon: ./holdfast clusters resync ${open.cluster.name}${depth === 'rows' ? ' --rows' : ''}`);
+      }
       return { differences, notice: sentences.join(' ') };
     });
   }
 
-  prepareWithdrawal(context: StepContext, nodeId: string, primaryId: string, allowNoReplica: boolean): Promise<void> {
+  prepareWithdrawal(context: StepContext, nodeId: string, primaryId: string, allowNoReplica: boolean, needsCopy: boolean): Promise<void> {
     return withPrimary(this.clusters, context, primaryId, async (source) => {
-      const { open, primary } = source;
-      const { name } = memberOf(open.cluster, nodeId);
+      const { open, primary, credentials } = source;
+      const { name, status } = memberOf(open.cluster, nodeId);
+      if (needsCopy && status === 'active') await open.engine.requireRoomForCopy(await engineNode(open, nodeId), primary, credentials);
       const followers = await followersOf(source);
       if (followers.some((node) => node.name !== name)) return;
-      if (followers.length > 0 && !allowNoReplica) {
-        const sentence = `${name} is the only replica that follows ${primary.name}: while it is aligned, no failover is possible. Add or repair another replica first, or accept that (--allow-no-replica).`;
+      if ((followers.length > 0 || confirmsCommits(open.cluster)) && !allowNoReplica) {
+        const sentence = `No other replica follows ${primary.name}: while ${name} is aligned, commits are on the primary alone and no failover is possible. Add or repair another replica first, or accept that (--allow-no-replica).`;
         throw new ConditionNotMet('last-replica', sentence, name, true);
       }
       await setPrimaryPolicy(this.clusters, context, open, await claimedNode(open, primaryId), syncPolicyOf(open.cluster, []));
@@ -57,13 +61,14 @@ export class ResyncActivities implements Resync {
     return withPrimary(this.clusters, context, primaryId, async (source) => {
       const { open, primary, credentials } = source;
       const node = await claimedNode(open, nodeId);
+      if (confirmsCommits(open.cluster) && open.engine.setConfirming !== undefined) {
+        // A restart discards what it has confirmed and not applied, so it runs until another replica has that.
+        if ((await open.engine.health(node, credentials)).reachable) await open.engine.setConfirming(node, false, credentials);
+        await awaitOtherReplica(source, node);
+      }
       await open.engine.halt(node);
       // A failover does not ask a fenced node, so no acknowledged commit may be on this replica alone.
-      if (confirmsCommits(open.cluster)) {
-        const [other] = await followersOf(source);
-        if (other === undefined) throw new ConditionNotMet('last-replica', `No other replica follows ${primary.name} any more, so ${node.name} is not aligned. Repair the cluster first.`, node.name, true);
-        await open.engine.waitUntilCaughtUp(other, primary, credentials, cancellationSignal());
-      }
+      if (confirmsCommits(open.cluster)) await awaitOtherReplica(source, node);
       await this.clusters.ledger.record(context, [{ type: 'NodeFenced', data: { clusterId: context.clusterId, nodeId } }]);
       if (needsCopy) await open.engine.condemnData(node, primary, credentials);
     });
@@ -80,11 +85,18 @@ export class ResyncActivities implements Resync {
   async settleReplicas(context: StepContext, replicaIds: readonly string[]): Promise<void> {
     const open = await this.clusters.open(context);
     const credentials = await this.clusters.credentials(context);
-    await onEach(await nodesInReach(open, replicaIds), async (node) => {
+    const nodes = await nodesInReach(open, replicaIds);
+    const isFencedAndSilent = (id: string): boolean => memberOf(open.cluster, id).status === 'fenced' && !nodes.some(({ machine }) => machine.id === id);
+    if (confirmsCommits(open.cluster) && replicaIds.some(isFencedAndSilent) && (await isLost(open, servingPrimaryOf(open.cluster).id, credentials))) {
+      // It may have begun to confirm commits, so the failover must not assume that an active replica has them all.
+      await this.clusters.ledger.record(context, [{ type: 'SyncPolicyChanged', data: { clusterId: context.clusterId, required: 0 } }]);
+    }
+    await onEach(nodes, async (node) => {
       const { id: nodeId, status } = memberOf(open.cluster, node.name);
       if (status === 'active') {
         // One that does not start stays active: a failover must know that it may have commits.
         if (!(await open.engine.health(node, credentials)).reachable) await starts(open, node, credentials);
+        else await open.engine.setConfirming?.(node, true, credentials);
       } else if (await mayHaveConfirmed(open, node, credentials)) {
         await this.clusters.ledger.record(context, [{ type: 'NodeUnfenced', data: { clusterId: context.clusterId, nodeId } }]);
       } else {
@@ -136,6 +148,13 @@ const activeReplicas = (open: OpenCluster, credentials: EngineCredentials): Retu
   answeringOf(open, replicasOf(open.cluster).filter(({ status }) => status === 'active').map(({ id }) => id), credentials);
 
 const followersOf = async ({ open, credentials }: Source): Promise<EngineNode[]> => (await activeReplicas(open, credentials)).filter(({ health }) => health.streaming).map(({ node }) => node);
+
+const awaitOtherReplica = async (source: Source, { name }: EngineNode): Promise<void> => {
+  const { open, primary, credentials } = source;
+  const other = (await followersOf(source)).find((node) => node.name !== name);
+  if (other === undefined) throw new ConditionNotMet('last-replica', `No other replica follows ${primary.name} any more, so ${name} is not aligned. Repair the cluster first.`, name, true);
+  await open.engine.waitUntilCaughtUp(other, primary, credentials, cancellationSignal());
+};
 
 /** Whether a fenced replica follows already, or has log that every active one lacks: then it had begun to follow when the primary was lost. */
 const mayHaveConfirmed = async (open: OpenCluster, node: EngineNode, credentials: EngineCredentials): Promise<boolean> => {

@@ -324,6 +324,8 @@ export const fakeEngine = (world: FakeWorld): ReplicatedEngine => {
     hasMore: async (node) => of(node).isAhead === true,
     findDivergence: async (node, primary) => (of(node).upstream === primary.name ? undefined : { problem: 'it does not follow', needsCopy: false }),
     compareRows: async () => ({ different: [], skipped: [] }),
+    setConfirming: (node, confirms) => call(`confirming ${node.name} ${confirms}`),
+    requireRoomForCopy: (node) => call(`room on ${node.name}`),
     condemnData: async (node) => void (of(node).hasData = false),
     hasCompleteData: async (node) => of(node).hasData,
     halt: stop,

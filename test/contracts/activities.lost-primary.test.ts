@@ -1,6 +1,6 @@
 import { createPublicKey, generateKeyPairSync } from 'node:crypto';
 import { afterAll, beforeAll, describe, expect, it } from '@jest/globals';
-import { foldCluster, primaryOf, type ClusterEvent, type ExistingCluster, type NodeCondition, type NodeReading } from '@holdfast/domain';
+import { confirmsCommits, endpointMachineId, foldCluster, primaryOf, type ClusterEvent, type ExistingCluster, type NodeCondition, type NodeReading } from '@holdfast/domain';
 import { PostgresEventStore } from '@holdfast/infra/event-store-postgres';
 import { AnswerSigner } from '@holdfast/infra/temporal';
 import { operationNamed } from '@holdfast/workflows/operations';
@@ -137,13 +137,49 @@ describe('a resync of a synchronous cluster', () => {
     expect([(await clusterOf(scene)).nodes[1]?.status, scene.world.server(SECOND.name).state]).toEqual([status, state]);
   });
 
-  it('does not fence a replica whose commits no other has, and starts it again', async () => {
+  it('does not fence a replica whose commits no other has, and lets it serve', async () => {
     const scene = await serving();
     scene.world.server(THIRD.name).state = 'stopped';
     expect(await scene.failureOf((all, context, id) => all.withdrawReplica(context, id(2), id(1), true))).toMatchObject({ type: 'last-replica' });
     await scene.run((all, context, id) => all.settleReplicas(context, [id(2)]));
     expect((await clusterOf(scene)).nodes[1]?.status).toBe('active');
     expect(scene.world.server(SECOND.name)).toMatchObject({ state: 'running', hasData: true });
+  });
+
+  it('keeps a replica running until another has what it confirmed, and lets it confirm again in the undo', async () => {
+    const scene = await serving();
+    scene.world.gate = (call) => (call.startsWith('catch up') ? Promise.reject(new Error('It lags.')) : Promise.resolve());
+    expect(await run(scene, 'resync-cluster', { node: scene.id(2), copy: true })).toBe('undone');
+    expect(scene.world.calls.slice(-3)).toEqual([`confirming ${SECOND.name} false`, `catch up ${THIRD.name}`, `confirming ${SECOND.name} true`]);
+  });
+
+  it('leaves a replica in service whose copy would not fit', async () => {
+    const scene = await serving();
+    scene.world.gate = (call) => (call.startsWith('room on') ? Promise.reject(new Error('No space left on device')) : Promise.resolve());
+    expect(await run(scene, 'resync-cluster', { copy: true })).toBe('undone');
+    expect(scene.world.server(SECOND.name)).toMatchObject({ state: 'running', hasData: true });
+  });
+
+  it('does not give up synchronous commits unasked while all replicas are silent', async () => {
+    const scene = await serving();
+    for (const { name } of [SECOND, THIRD]) scene.world.server(name).state = 'stopped';
+    expect(await scene.failureOf((all, context, id) => all.prepareWithdrawal(context, id(2), id(1), false, false))).toMatchObject({ type: 'last-replica' });
+  });
+
+  it('is undone without the machine of the endpoint', async () => {
+    const scene = await serving();
+    const lose = async ({ planned }: ListedStep): Promise<void> => void (planned.name === 'align-replica-1' && scene.world.silent.add(endpointMachineId(scene.clusterId)));
+    expect(await run(scene, 'resync-cluster', { copy: true }, lose)).toBe('undone');
+  }, ALL_MS);
+
+  it('withdraws the promise of no loss when the fenced replica and the primary are both lost', async () => {
+    const scene = await serving();
+    await scene.run((all, context, id) => all.withdrawReplica(context, id(2), id(1), true));
+    for (const [lost, isPromised] of [[2, true], [1, false]] as const) {
+      scene.world.machines.delete(scene.id(lost));
+      await scene.run((all, context, id) => all.settleReplicas(context, [id(2)]));
+      expect(confirmsCommits(await clusterOf(scene))).toBe(isPromised);
+    }
   });
 
   it('aligns a broken replica before the one that serves', async () => {

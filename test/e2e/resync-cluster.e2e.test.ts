@@ -134,6 +134,7 @@ describe.each(deployableEngines().filter(({ id }) => ENGINES.includes(id)))('a r
     expect(facts.map(({ type }) => type).filter((type) => /^(Node|Sync)/.test(type))).toEqual(['NodeFenced', 'NodeRejoined', 'NodeFenced', 'NodeRejoined']);
     const rejoined = facts.filter((fact) => fact.type === 'NodeRejoined').map(({ data }) => [data.nodeId, { way: data.way, isKept: existsSync(data.kept?.path ?? '') }]);
     expect(Object.fromEntries(rejoined)).toEqual({ [second.id]: { way: 'clone', isKept: true }, [third.id]: { way: family === FAMILIES.postgresql ? 'rewind' : 'clone', isKept: true } });
+    expect((await readCluster(stack, name)).nodes[2]?.kept?.upstreamPosition !== undefined).toBe(family === FAMILIES.mysql);
     expect(differencesIn(await resync({ rows: true, checkOnly: true }))).toEqual([]);
     await serversSayWhatFactsSay(stack, name);
   }, LIMIT_MS);

@@ -1,4 +1,4 @@
-import type { EngineCredentials } from '@holdfast/domain';
+import { endpointMachineId, MachineUnreachable, type EngineCredentials } from '@holdfast/domain';
 import { Context } from '@temporalio/activity';
 import { isGone, memberOf, nodesInReach, type OpenCluster } from './cluster-access.js';
 import { ConditionNotMet } from './refused.js';
@@ -21,6 +21,21 @@ export const isLost = async (open: OpenCluster, nodeId: string, credentials?: En
     if (performance.now() >= deadline) return true;
     await Context.current().sleep(LOOK_INTERVAL_MS);
   }
+};
+
+/** Whether the endpoint's machine is gone or stays silent. */
+export const isEndpointLost = async ({ cluster, provider, fencing }: OpenCluster): Promise<boolean> => {
+  const id = endpointMachineId(cluster.id);
+  if (await isGone(provider, id)) return true;
+  for (const deadline = performance.now() + SILENT_MS; performance.now() < deadline; await Context.current().sleep(LOOK_INTERVAL_MS)) {
+    try {
+      // Connecting to a dead machine may take longer than the activity has.
+      return (await Promise.race([provider.get(id, fencing).then((machine) => machine.metrics()), Context.current().sleep(SILENT_MS)])) === undefined;
+    } catch (error) {
+      if (!(error instanceof MachineUnreachable)) throw error;
+    }
+  }
+  return true;
 };
 
 /**

@@ -326,6 +326,10 @@ export interface ReplicatedEngine {
   findDivergence(node: EngineNode, primary: EngineNode, credentials: EngineCredentials): Promise<Divergence | undefined>;
   /** Compares hashes of the rows of a replica that follows. Clients may write meanwhile: what they change is compared exactly or skipped, never reported as different. */
   compareRows(node: EngineNode, primary: EngineNode, credentials: EngineCredentials, signal: AbortSignal): Promise<RowComparison>;
+  /** Only where a restart discards log that was received and not applied (MySQL, MariaDB): whether a running replica confirms commits, until its next start. */
+  setConfirming?(node: EngineNode, confirms: boolean, credentials: EngineCredentials): Promise<void>;
+  /** Throws if a copy of the primary would not fit in place of the replica's data. Changes nothing. */
+  requireRoomForCopy(node: EngineNode, primary: EngineNode, credentials: EngineCredentials): Promise<void>;
   /** Marks the data of a halted replica, so that the next `rejoinAsReplica` moves it aside and makes a new copy. */
   condemnData(node: EngineNode, primary: EngineNode, credentials: EngineCredentials): Promise<void>;
   /** False from `condemnData` until the new copy is complete, and during any other copy or rewind. A server may answer meanwhile. */

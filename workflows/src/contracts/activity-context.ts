@@ -31,6 +31,8 @@ export interface RoutingChange {
   readonly writesTo?: string;
   /** Nodes that get no clients although they serve. */
   readonly without?: readonly string[];
+  /** For an undo: do nothing if the endpoint's machine is lost. Its replacement is routed by the facts. */
+  readonly unlessLost?: true;
 }
 
 /** For `writesTo`. */

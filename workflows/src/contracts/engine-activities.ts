@@ -103,8 +103,11 @@ export interface EngineActivities extends CredentialCalls {
    * as different. Replicas whose machines do not answer are left out, and the notice says so.
    */
   compareReplicas(context: StepContext, primaryId: string, replicaIds: readonly string[], depth: 'log' | 'rows' | 'copy'): Promise<{ differences: readonly ReplicaDifference[]; notice: string }>;
-  /** Where no other replica follows, commits stop waiting for one (fact SyncPolicyChanged). Throws `last-replica` instead if this one follows, unless that is allowed. */
-  prepareWithdrawal(context: StepContext, nodeId: string, primaryId: string, allowNoReplica: boolean): Promise<void>;
+  /**
+   * Throws `disk-full` if a needed copy would not fit. Where no other replica follows, commits stop waiting for one (fact SyncPolicyChanged). Unless that is
+   * allowed, throws `last-replica` instead if this one follows or commits are still confirmed.
+   */
+  prepareWithdrawal(context: StepContext, nodeId: string, primaryId: string, allowNoReplica: boolean, needsCopy: boolean): Promise<void>;
   /** Stops a replica and excludes it from failovers, once another one has the commits that it confirmed. Fact NodeFenced. With `needsCopy`, mendReplicas then replaces its data. */
   withdrawReplica(context: StepContext, nodeId: string, primaryId: string, needsCopy: boolean): Promise<void>;
   /** Waits until a replica has applied what the primary has now. */

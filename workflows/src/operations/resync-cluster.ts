@@ -50,7 +50,7 @@ export const resyncCluster = operation({
       do: ({ engine }) => engine.compareReplicas(primary.id, replicas.map(({ id }) => id), depth),
       noUndo: 'It changes no data.',
     });
-    if (aligns) for (const index of replicas.keys()) alignReplica(given, replicas, index + 1, () => compared.result.differences[index]);
+    if (aligns) for (const index of replicas.keys()) alignReplica(given, replicas, index + 1, () => compared.result.differences);
     forwardStep('publish', {
       title: 'Record what differed.',
       deadline: '1m',
@@ -69,17 +69,17 @@ export const resyncCluster = operation({
 });
 
 /** Lists the steps for one replica. The comparison decides which one; they do nothing where fewer replicas differ. */
-const alignReplica = ({ cluster, input, step }: RunbookGiven<InputOf<typeof INPUT>>, replicas: readonly ClusterNode[], turn: number, chosen: () => ReplicaDifference | undefined): void => {
+const alignReplica = ({ cluster, input, step }: RunbookGiven<InputOf<typeof INPUT>>, replicas: readonly ClusterNode[], turn: number, differences: () => readonly ReplicaDifference[]): void => {
   const primary = servingPrimaryOf(cluster);
   const ifAny = (work: (tools: StepTools, difference: ReplicaDifference) => Promise<unknown>) => async (tools: StepTools) => {
-    const difference = chosen();
+    const difference = differences()[turn - 1];
     return difference && work(tools, difference);
   };
   const undo = {
     title: 'Let replicas serve whose data is complete. One that is half aligned stays out of service until a repair has finished it.',
     do: async ({ engine, endpoint }: StepTools) => {
-      await engine.settleReplicas(replicas.map(({ id }) => id));
-      await endpoint.routeEndpoint();
+      await engine.settleReplicas(differences().map(({ nodeId }) => nodeId));
+      await endpoint.routeEndpoint({ unlessLost: true });
     },
   };
   const covered = { noUndo: 'What is aligned stays so; the undo of withdraw-replica-1 covers every replica.' };
@@ -88,7 +88,7 @@ const alignReplica = ({ cluster, input, step }: RunbookGiven<InputOf<typeof INPU
     nodes: replicas,
     deadline: '10m',
     do: ifAny(async ({ engine, endpoint }, { nodeId, needsCopy }) => {
-      await engine.prepareWithdrawal(nodeId, primary.id, input.allowNoReplica === true);
+      await engine.prepareWithdrawal(nodeId, primary.id, input.allowNoReplica === true, needsCopy);
       await endpoint.routeEndpoint({ without: [nodeId] });
       await engine.withdrawReplica(nodeId, primary.id, needsCopy);
     }),

@@ -5,7 +5,7 @@ import { POLL_INTERVAL_MS, unlessAborted } from '../../engine-support/waiting.js
 import type { Dialect } from './dialect.js';
 import { isVisible, waitUntilCaughtUp } from './replica.js';
 import { errorCode, type Session, withSession } from './session.js';
-import { readState } from './state.js';
+import { killConnection, listConnections, readState } from './state.js';
 
 /** Limit for getting a table's lock, and again for the replica to catch up under it. */
 const LOCK_SECONDS = 1;
@@ -13,6 +13,8 @@ const LOCK_SECONDS = 1;
 const IDLE_SECONDS = 5;
 const ROUNDS = 3;
 const HASH_TIMEOUT_MS = 24 * 60 * 60_000;
+const WAITERS_INTERVAL_MS = 500;
+const WAITING = /^Waiting for table (metadata lock|flush)/;
 const BUSY = ['ER_LOCK_WAIT_TIMEOUT', 'ER_LOCK_DEADLOCK', 'ER_TABLE_DEF_CHANGED'];
 const MISSING = ['ER_NO_SUCH_TABLE', 'ER_BAD_DB_ERROR'];
 
@@ -64,14 +66,34 @@ const isSame = async ({ dialect, node, primary, credentials, signal }: Compariso
     const snapshots = () => Promise.all([takeSnapshot(source, table), takeSnapshot(replica, table)]);
     const hashes = await (how === 'locked' ? on(primary, (locker) => whileAtRest(locker, replica, table, snapshots)) : snapshots());
     if (hashes === undefined) return undefined;
-    const [original, copy] = await unlessAborted(Promise.all(hashes.map((hash) => hash())), signal);
-    return original === copy;
+    const areEqual = async (): Promise<boolean> => new Set(await Promise.all(hashes.map((hash) => hash()))).size === 1;
+    return on(primary, (first) => on(node, (second) => unlessBlocking([{ reader: source, monitor: first }, { reader: replica, monitor: second }], areEqual, signal)));
   };
   try {
     return await on(primary, (source) => on(node, (replica) => compare(source, replica)));
   } catch (error) {
     if ([...BUSY, ...MISSING].includes(errorCode(error))) return undefined;
     throw error;
+  }
+};
+
+/**
+ * Runs long work of the readers. A statement that waits for their metadata lock blocks all later ones on that table, and a query outlives its client. So the
+ * readers are killed when the work fails or is cancelled, or when any session waits for such a lock; in the last case the result is undefined.
+ */
+export const unlessBlocking = async (servers: readonly { reader: Session; monitor: Session }[], work: () => Promise<boolean>, signal: AbortSignal): Promise<boolean | undefined> => {
+  const readers = await Promise.all(servers.map(async ({ reader, monitor }) => ({ monitor, id: Number((await reader.query('SELECT CONNECTION_ID() AS id'))[0]?.['id']) })));
+  const running = unlessAborted(work(), signal);
+  let result: boolean | undefined;
+  try {
+    for (;;) {
+      result = await Promise.race([running, sleep(WAITERS_INTERVAL_MS, undefined)]);
+      if (result !== undefined) return result;
+      const connections = await Promise.all(servers.map(({ monitor }) => listConnections(monitor)));
+      if (connections.flat().some(({ state }) => WAITING.test(state))) return undefined;
+    }
+  } finally {
+    if (result === undefined) await Promise.all(readers.map(({ monitor, id }) => killConnection(monitor, id)));
   }
 };
 

@@ -80,7 +80,7 @@ export const dataBytes = async (machine: Machine): Promise<number> => {
 
 const copyBytes = async (upstream: EngineNode): Promise<number> => Math.ceil((await dataBytes(upstream.machine)) * COPY_SHARE) + COPY_BYTES_BESIDES;
 
-const requireRoom = async ({ machine, name }: EngineNode, upstream: EngineNode, { kept, isMoved }: Unfinished): Promise<void> => {
+export const requireRoom = async ({ machine, name }: EngineNode, upstream: EngineNode, { kept, isMoved }: Unfinished = {}): Promise<void> => {
   const staysWhole = kept?.contents === 'data' && isMoved !== true;
   const [needed, { diskFreeBytes }, given] = await Promise.all([copyBytes(upstream), machine.metrics(), staysWhole ? 0 : dataBytes(machine)]);
   if (diskFreeBytes + given < needed) throw new NotEnoughDisk(name, upstream.name, needed, diskFreeBytes + given);

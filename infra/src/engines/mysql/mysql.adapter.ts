@@ -2,6 +2,7 @@ import type { Configured, CopyProgress, Divergence, EngineCredentials, EngineNod
 import { releaseReplica, reserveReplica } from './accounts.js';
 import { certify } from './certify.js';
 import { compareRows } from './compare-rows.js';
+import { requireRoom } from './data-directory.js';
 import type { Dialect } from './dialect.js';
 import { endInspection } from '../../engine-support/inspection.js';
 import { startInspection } from './inspection.js';
@@ -9,7 +10,7 @@ import { passwordsOf } from './passwords.js';
 import { LAYOUT } from './layout.js';
 import { configure } from './settings.js';
 import { fence, prepareSwitchover, promote, setSyncPolicy, startAsPrimary, unfence, waitForPosition } from './primary.js';
-import { cloneFrom, condemnReplica, dropLog, findDivergence, followUpstream, hasMore, rejoinAsReplica, waitUntilCaughtUp } from './replica.js';
+import { cloneFrom, condemnReplica, dropLog, findDivergence, followUpstream, hasMore, rejoinAsReplica, setConfirming, waitUntilCaughtUp } from './replica.js';
 import { Server } from './server.js';
 import { health, probe } from './state.js';
 
@@ -128,8 +129,16 @@ export class MysqlEngine implements ReplicatedEngine {
     return compareRows({ dialect: this.dialect, node, primary, credentials, signal });
   }
 
-  condemnData(node: EngineNode, primary: EngineNode): Promise<void> {
-    return condemnReplica(node, primary);
+  setConfirming(node: EngineNode, confirms: boolean, credentials: EngineCredentials): Promise<void> {
+    return setConfirming(this.dialect, node, confirms, credentials);
+  }
+
+  requireRoomForCopy(node: EngineNode, primary: EngineNode): Promise<void> {
+    return requireRoom(node, primary);
+  }
+
+  condemnData(node: EngineNode, primary: EngineNode, credentials: EngineCredentials): Promise<void> {
+    return condemnReplica(this.dialect, node, primary, credentials);
   }
 
   async hasCompleteData({ machine }: EngineNode): Promise<boolean> {

@@ -183,9 +183,21 @@ export const rejoinAsReplica = async (rejoin: Clone): Promise<RejoinResult> => {
   return wayOf(node, upstream);
 };
 
+/** The receiver reads the setting when it starts. It goes on receiving, because a failover passes over a replica that had stopped to follow. */
+export const setConfirming = (dialect: Dialect, node: EngineNode, confirms: boolean, credentials: EngineCredentials): Promise<void> =>
+  withSession(dialect, node, credentials.superuser, async (session) => {
+    const setting = `@@global.rpl_semi_sync_${dialect.software === 'mysql' ? 'replica' : 'slave'}_enabled`;
+    const [row] = await session.query(`SELECT ${setting} + 0 AS enabled`);
+    if ((confirms && row?.['enabled'] === '1') || (await readState(session)).upstream === undefined) return;
+    await session.query('STOP REPLICA IO_THREAD');
+    await session.query(`SET ${setting} = ${Number(confirms)}`);
+    // MariaDB discards the relay log when a thread starts while both are stopped.
+    if ((await readState(session)).upstream?.applying === true) await session.query('START REPLICA IO_THREAD');
+  });
+
 /** Data that is marked already keeps its mark, which says where it was moved. */
-export const condemnReplica = async (node: EngineNode, primary: EngineNode): Promise<void> => {
-  if (!(await node.machine.fileExists(LAYOUT.unfinished))) await condemnData(node, primary, true);
+export const condemnReplica = async (dialect: Dialect, node: EngineNode, primary: EngineNode, credentials: EngineCredentials): Promise<void> => {
+  if (!(await node.machine.fileExists(LAYOUT.unfinished))) await condemnData(node, primary, true, (await withSession(dialect, primary, credentials.superuser, readState)).applied);
 };
 
 /** Finds errant transactions also on a replica that follows: the servers do not look for them. */

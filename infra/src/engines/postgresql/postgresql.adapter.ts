@@ -27,7 +27,7 @@ import { admitPool, dismissPool } from './pool-login.js';
 import { endInspection } from '../../engine-support/inspection.js';
 import { startInspection } from './inspection.js';
 import { startAsPrimary } from './primary.js';
-import { condemnData, findDivergence, rejoinAsReplica } from './rejoin.js';
+import { condemnData, findDivergence, rejoinAsReplica, requireRoomForCopy } from './rejoin.js';
 import { followUpstream, waitUntilCaughtUp } from './replica.js';
 import { type ClientNetworks, defaultClientNetworks, Server } from './server.js';
 import { releaseReplica, reserveReplica } from './streaming.js';
@@ -168,6 +168,10 @@ export class PostgresqlEngine implements ReplicatedEngine {
 
   compareRows(node: EngineNode, primary: EngineNode, credentials: EngineCredentials, signal: AbortSignal): Promise<RowComparison> {
     return compareRows({ server: this.server, node, upstream: primary, credentials, signal });
+  }
+
+  requireRoomForCopy(node: EngineNode, primary: EngineNode, credentials: EngineCredentials): Promise<void> {
+    return requireRoomForCopy(node, primary, credentials);
   }
 
   condemnData(node: EngineNode): Promise<void> {

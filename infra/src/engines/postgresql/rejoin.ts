@@ -65,6 +65,13 @@ export const rejoinAsReplica = async (rejoin: Rejoin): Promise<Rejoined> => {
   throw new WrongNodeState(node.name, `${upstream.name} does not feed it, not even after a new copy.`, await server.logTail(node));
 };
 
+export const requireRoomForCopy = async ({ machine, name }: EngineNode, upstream: EngineNode, credentials: EngineCredentials): Promise<void> => {
+  const [copyBytes, { diskFreeBytes }] = await Promise.all([withSession(upstream, credentials.superuser, copyBytesOf), machine.metrics()]);
+  if (diskFreeBytes >= copyBytes || !(await machine.fileExists(LAYOUT.data))) return;
+  const freeBytes = diskFreeBytes + (await sizeOnDisk(machine, LAYOUT.data));
+  if (freeBytes < copyBytes) throw new NotEnoughDisk(name, upstream.name, copyBytes, freeBytes);
+};
+
 export const condemnData = (node: EngineNode): Promise<void> => node.machine.writeFile(LAYOUT.condemned, '');
 
 /** A standby that streams has the primary's history: the server itself checks that. */

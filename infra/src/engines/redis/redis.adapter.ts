@@ -25,7 +25,7 @@ import { health, probe } from './info.js';
 import { FLAVOURS, LAYOUT, type RedisFlavour } from './layout.js';
 import { setParameters } from './parameters.js';
 import { fence, prepareSwitchover, promote, setSyncPolicy, startAsPrimary, unfence, waitForPosition } from './primary.js';
-import { cloneFrom, condemnData, findDivergence, followUpstream, rejoinAsReplica, waitUntilCaughtUp } from './replica.js';
+import { cloneFrom, condemnData, findDivergence, followUpstream, rejoinAsReplica, requireRoomForCopy, waitUntilCaughtUp } from './replica.js';
 import { Server } from './server.js';
 import { hasMore } from './lost-primary.js';
 import { reopenPrimary } from './unclean-stop.js';
@@ -149,6 +149,10 @@ export class RedisEngine implements ReplicatedEngine {
 
   compareRows(node: EngineNode, primary: EngineNode, credentials: EngineCredentials, signal: AbortSignal): Promise<RowComparison> {
     return compareRows({ server: this.server, node, upstream: primary, credentials, signal });
+  }
+
+  requireRoomForCopy(node: EngineNode, primary: EngineNode, credentials: EngineCredentials): Promise<void> {
+    return requireRoomForCopy(node, primary, credentials);
   }
 
   condemnData(node: EngineNode, primary: EngineNode, credentials: EngineCredentials): Promise<void> {

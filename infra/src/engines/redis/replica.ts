@@ -44,7 +44,7 @@ export const cloneFrom = async (copy: Copy): Promise<void> => {
   if (!unfinished && (await roleOf(node)) !== undefined) return;
   signal.throwIfAborted();
   if (!unfinished || !(await isCopying(copy))) {
-    await requireRoom(node, upstream, await copyBytesOf(node, upstream, credentials));
+    await requireRoomForCopy(node, upstream, credentials);
     await machine.writeFile(LAYOUT.unfinished, '');
     await server.stopInAnyCase(node);
     await machine.removePath(LAYOUT.data);
@@ -185,6 +185,9 @@ export const rejoinAsReplica = async (copy: Copy): Promise<Rejoined> => {
   const kept = await settleFormerData(node, upstream, way);
   return { way, ...(kept ? { kept } : {}) };
 };
+
+export const requireRoomForCopy = async (node: EngineNode, upstream: EngineNode, credentials: EngineCredentials): Promise<void> =>
+  requireRoom(node, upstream, await copyBytesOf(node, upstream, credentials));
 
 export const condemnData = async (node: EngineNode, primary: EngineNode, credentials: EngineCredentials): Promise<void> => {
   const { machine } = node;
