@@ -20,7 +20,7 @@ const HELP = `./holdfast test [NAME …] [options]
   NAME                 a part (${PARTS.join(', ')}) or a suite, such as contract/api
   --all                every engine, version, machine and mode, and all cells of test/chaos; what has passed with the same files is not run again
   --again              with --all: runs it all the same
-  --within MINUTES     with --all: starts only what is expected to end in this time; what ./holdfast test runs is always started
+  --within MINUTES     with --all: starts only what was measured and ends in this time; what ./holdfast test runs is always started
   --repeat-failed      runs a suite that failed once more, by itself; when it passes then, it counts as passed and is listed as unstable
   --record             writes how long suites took to test/durations.json
   --list               prints the suites in their order, and runs nothing`;

@@ -25,7 +25,7 @@ export const openRecord = (folder) => {
     /** As measured here, else as committed, else a guess. */
     expect: (suite) => {
       const known = measured[suite.name] ?? committed[suite.name];
-      return { ...suite, expectedMs: known === undefined ? (suite.expectedMs ?? GUESSES_MS[suite.part] ?? 120_000) : known * 1000 };
+      return { ...suite, isMeasured: known !== undefined, expectedMs: known === undefined ? (suite.expectedMs ?? GUESSES_MS[suite.part] ?? 120_000) : known * 1000 };
     },
     remember: ({ suite, passed: count, skipped, durationMs }) => {
       measured[suite.name] = Math.ceil(durationMs / 1000);

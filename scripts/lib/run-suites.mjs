@@ -4,7 +4,7 @@
 /**
  * Starts the first suite of the list that fits, each time another has ended. One that needs more lanes than are free holds back those
  * after it; one that waits for what another uses does not. Of the first tier every suite is started; of the others only those that are
- * expected to end before `deadline`. What `run` answers is run next, before all others.
+ * expected to end before `deadline`, by a measured duration: guesses were wrong by a factor of five. What `run` answers is run next, before all others.
  * @param {import('./suites.mjs').Suite[]} suites in the order in which they are to be run, each with `expectedMs`
  * @param {{ lanes: number, deadline: number, run: (suite: object) => Promise<object | undefined>, now?: () => number, stop?: AbortSignal }} options
  *   `deadline` and `now` as performance.now()
@@ -14,7 +14,7 @@ export const runSuites = async (suites, { lanes, deadline, run, now = () => perf
   const waiting = [...suites];
   const left = [];
   const running = new Map();
-  const isInTime = (suite) => stop?.aborted !== true && (suite.tier === 'first' || now() + suite.expectedMs <= deadline);
+  const isInTime = (suite) => stop?.aborted !== true && (suite.tier === 'first' || now() + (suite.isMeasured === false ? Infinity : suite.expectedMs) <= deadline);
   const next = () => {
     const free = lanes - [...running.keys()].reduce((sum, suite) => sum + Math.min(suite.lanes, lanes), 0);
     const used = new Set([...running.keys()].flatMap((suite) => suite.uses));

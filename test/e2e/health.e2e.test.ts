@@ -13,6 +13,7 @@ describe('the health of a cluster', () => {
   beforeAll(async () => {
     stack = await TestStack.start();
     await stack.deploy('guarded', { nodes: 2 });
+    await stack.api.request('PUT', '/clusters/guarded/settings', { autoFailover: false });
   }, 240_000);
   afterAll(() => stack.stop(), 120_000);
 

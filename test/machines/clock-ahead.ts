@@ -10,7 +10,7 @@ install='apt-get -q -y -o Acquire::Retries=3 -o DPkg::Lock::Timeout=120 install 
 $install > /tmp/faketime.log 2>&1 || { apt-get -q update && $install; } > /tmp/faketime.log 2>&1 || { cat /tmp/faketime.log; exit 1; }
 library=$(dpkg --listfiles libfaketime | grep 'libfaketime.so.1$')
 preload=$library:$(ldconfig -p | sed -n 's/^.*libc\\.so\\.6 .* => //p' | head -n 1)
-unit=$(cd /etc/systemd/system; ls holdfast-*.service)
+unit=$(cd /etc/systemd/system; ls holdfast-*.service | grep -Ev 'access|lease|kept|sweep')
 mkdir -p /etc/systemd/system/$unit.d
 printf '[Service]\\nEnvironment=LD_PRELOAD=%s FAKETIME=+1h DONT_FAKE_MONOTONIC=1\\n' $preload > /etc/systemd/system/$unit.d/clock.conf
 systemctl daemon-reload
@@ -20,7 +20,7 @@ grep -qz '^FAKETIME=+1h' /proc/$main/environ && grep -q libfaketime /proc/$main/
 [ $(($(LD_PRELOAD=$preload FAKETIME=+1h date +%s) - $(date +%s))) -ge 3599 ] && echo ahead`;
 
 /**
- * Restarts the only service of a machine that is a container, with a clock that is an hour ahead. Containers share the clock of their
+ * Restarts the database server of a machine that is a container, with a clock that is an hour ahead. Containers share the clock of their
  * computer, and Linux has no namespace for it: a library fakes it for the server and what it starts. Throws with what was said.
  */
 export const putClockAhead = async (socketPath: string, containerName: string): Promise<void> => {

@@ -3,11 +3,10 @@ import { once } from 'node:events';
 import { BlockList, isIP } from 'node:net';
 import ipaddr from 'ipaddr.js';
 
-const CONNECTION_CODES = ['ECONNREFUSED', 'ECONNRESET', 'EPIPE', 'ETIMEDOUT', 'EHOSTUNREACH'];
 /** System codes of a failed or lost connection to an IP address, such as a node's. */
-export const ADDRESS_UNREACHABLE_CODES: readonly string[] = [...CONNECTION_CODES, 'ENETUNREACH'];
+export const ADDRESS_UNREACHABLE_CODES: readonly string[] = ['ECONNREFUSED', 'ECONNRESET', 'EPIPE', 'ETIMEDOUT', 'EHOSTUNREACH', 'ENETUNREACH'];
 /** System codes of a failed or lost connection to a host name, such as the event store's. */
-export const HOST_UNREACHABLE_CODES: readonly string[] = [...CONNECTION_CODES, 'ENOTFOUND', 'EAI_AGAIN'];
+export const HOST_UNREACHABLE_CODES: readonly string[] = [...ADDRESS_UNREACHABLE_CODES, 'ENOTFOUND', 'EAI_AGAIN'];
 
 interface Network {
   readonly address: ipaddr.IPv4 | ipaddr.IPv6;

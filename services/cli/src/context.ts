@@ -91,11 +91,11 @@ export class CliContext {
     return this.colorful() ? `\u001b[${SGR[color]}m${text}\u001b[0m` : text;
   }
 
-  /** NO_COLOR and FORCE_COLOR as no-color.org and force-color.org say; the options come first; JSON never has colour. */
+  /** NO_COLOR and FORCE_COLOR as no-color.org and force-color.org say, and FORCE_COLOR=0 as in Node.js; the options come first; JSON never has colour. */
   private colorful(): boolean {
     if (this.options.json === true) return false;
     if (this.options.color !== undefined) return this.options.color;
-    if ((this.env['NO_COLOR'] ?? '') !== '') return false;
+    if ((this.env['NO_COLOR'] ?? '') !== '' || this.env['FORCE_COLOR'] === '0') return false;
     return (this.env['FORCE_COLOR'] ?? '') !== '' || this.streams.out.isTTY === true;
   }
 }
