@@ -179,10 +179,11 @@ describe('the suites', () => {
       named('docker-2', { uses: ['docker'] }),
       named('small'),
       named('long', { expectedMs: 1000 }),
+      { ...named('never-measured'), isMeasured: false },
       named('must', { tier: 'first', expectedMs: 1000 }),
     ];
     const left = await runner.runSuites(suites, { lanes: 2, deadline: 500, run, now: () => now });
-    expect(left.map(({ name }) => name)).toEqual(['long']);
+    expect(left.map(({ name }) => name)).toEqual(['long', 'never-measured']);
     expect(log.slice(0, 3)).toEqual(['both', 'docker-1', 'docker-1+small']);
     expect(log.filter((line) => line.split('+').includes('must'))).not.toEqual([]);
     expect(log.filter((line) => line.includes('docker-1') && line.includes('docker-2'))).toEqual([]);
