@@ -104,6 +104,8 @@ const installTools = async () => {
 const jestCommand = (suite, jsonFile) => [
   ...[node, '--experimental-vm-modules', '--disable-warning=ExperimentalWarning', join(root, 'node_modules/jest/bin/jest.js')],
   ...[`--selectProjects=${suite.part}`, '--ci', '--json', `--outputFile=${jsonFile}`],
+  // A test that failed may leave a client that writes for ever.
+  '--forceExit',
   ...(suite.lanes > 1 ? [`--maxWorkers=${suite.lanes}`] : ['--runInBand']),
   // `check` runs the tidy test already.
   ...(suite.part === 'unit' ? ['--testPathIgnorePatterns', '/node_modules/', 'test/tidy\\.test'] : []),

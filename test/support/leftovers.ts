@@ -5,16 +5,18 @@ import type { TestStack } from './test-stack.js';
 /** Processes and directories that carry the id of a cluster, or of a node, whose own begins with its cluster's. */
 export const leftovers = async (stack: TestStack, id: string): Promise<{ processes: string[]; directories: string[] }> => {
   await Promise.resolve();
-  return { processes: processesNaming(id), directories: filesNaming(stack.configuration.machinesDirectory, id) };
+  // Another installation may have a cluster of the same name, and so of the same id.
+  return { processes: processesNaming(id, stack.configuration.home), directories: filesNaming(stack.configuration.machinesDirectory, id) };
 };
 
 /** By arguments or by working directory: some servers put a title of their own in place of their arguments. */
-export const processesNaming = (text: string): string[] =>
+export const processesNaming = (...texts: readonly string[]): string[] =>
   readdirSync('/proc')
     .filter((entry) => /^\d+$/.test(entry) && Number(entry) !== process.pid)
     .flatMap((pid) => {
       const line = `${pid} ${unlessEnded(() => readFileSync(`/proc/${pid}/cmdline`, 'utf8')).replaceAll('\0', ' ')}`;
-      return line.includes(text) || unlessEnded(() => readlinkSync(`/proc/${pid}/cwd`)).includes(text) ? [line] : [];
+      const named = `${line} ${unlessEnded(() => readlinkSync(`/proc/${pid}/cwd`))}`;
+      return texts.every((text) => named.includes(text)) ? [line] : [];
     });
 
 const unlessEnded = (read: () => string): string => {
