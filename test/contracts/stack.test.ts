@@ -80,7 +80,7 @@ describe('up, status, down', () => {
 
   it('a port that somebody else has is named with its holder and its variable, and nothing is left half done', async () => {
     const port = Number(env['HOLDFAST_API_PORT']);
-    const stranger: Server = createServer();
+    const stranger: Server = createServer((socket) => socket.destroy());
     await new Promise<void>((resolve) => stranger.listen(port, '127.0.0.1', resolve));
     const { code, err } = await holdfast(['up']);
     expect(code).toBe(1);
