@@ -62,7 +62,8 @@ const SUDOERS = { 'without-password': 'admin ALL=(ALL) NOPASSWD: ALL', 'with-pas
 const STATE = `dpkg-query -W -f '\${Package} \${db:Status-Status}\\n'
 cat /etc/passwd /etc/group
 systemctl list-unit-files --no-legend
-nft list ruleset
+# Docker's resolver gets other ports when a container restarts.
+nft list ruleset | grep -vF 127.0.0.11
 ls -A /var/lib /var/log /usr/local/lib /usr/local/bin /etc/systemd/system /etc /etc/apt/sources.list.d /etc/sudoers.d /root /home /srv /opt`;
 
 /** The sessions of the old server end with it: who comes again sees the new key. */
