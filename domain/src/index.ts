@@ -39,6 +39,7 @@ export * from './host/host.state.js';
 export * from './host/host.decide.js';
 export * from './machine/unknown-machine.js';
 export * from './ports/certificate-issuer.js';
+export * from './ports/backups.js';
 export * from './ports/clock.js';
 export * from './ports/endpoint.js';
 export * from './ports/engine.js';

@@ -1,0 +1,172 @@
+import type { CopyProgress, EngineCredentials, EngineNode } from './engine.js';
+import type { Command, Machine } from './machine.js';
+
+export type RepositoryKind = 'local' | 'borg' | 's3';
+
+/** Where a cluster's backups are stored. Holds no secret. */
+export interface RepositoryLocation {
+  readonly kind: RepositoryKind;
+  /** `local` and `borg`: an absolute path that nodes and workers share, or `ssh://user@host:port/path`. `s3`: `s3://bucket/prefix`. */
+  readonly url: string;
+  /** Over SSH: the server's public key, `ssh-ed25519 AAAA…`. */
+  readonly hostKey?: string;
+  /** S3: the service's address; Amazon's when absent. */
+  readonly endpoint?: string;
+  readonly region?: string;
+  readonly pathStyle?: boolean;
+  /** S3: false for services that refuse the CRC32 headers of newer clients. */
+  readonly checksums?: boolean;
+}
+
+export interface RepositoryLogin {
+  readonly accessKeyId?: string;
+  readonly secretAccessKey?: string;
+  readonly sshPrivateKey?: string;
+}
+
+/** All that is needed to read and write one cluster's objects. They lie under `{url}/{clusterId}`; nothing else is touched. */
+export interface RepositoryAccess {
+  readonly clusterId: string;
+  readonly location: RepositoryLocation;
+  readonly login: RepositoryLogin;
+  /** From `BackupRepositories.generateKey`. */
+  readonly key: string;
+}
+
+export interface BackupRepositories {
+  generateKey(): Promise<string>;
+  /** Opens no connection. */
+  open(access: RepositoryAccess): BackupRepository;
+}
+
+/**
+ * One cluster's objects in one repository, as the control plane sees them. Names are paths of letters, digits, `.`, `_` and `-`.
+ * Every object is compressed and encrypted before it leaves its machine, and appears whole or not at all. Methods throw RepositoryFailed.
+ */
+export interface BackupRepository {
+  /** Creates the cluster's place if needed, then writes, reads and removes a test object. */
+  check(): Promise<void>;
+  /** Names that begin with the prefix, sorted. Throws, and never returns an empty list, when the repository cannot be reached. */
+  list(prefix: string): Promise<readonly string[]>;
+  /** For small texts. Replaces an earlier one. */
+  writeText(name: string, text: string): Promise<void>;
+  readText(name: string): Promise<string>;
+  /** Objects that do not exist are ignored. */
+  remove(names: readonly string[]): Promise<void>;
+  /** Removes all objects and unfinished uploads with the prefix, and throws if a listing still shows one. The empty prefix removes the cluster's place. */
+  purge(prefix: string): Promise<void>;
+  /** A shell pipeline of standard tools that prints the object's content, given the key in the file `backup.key`. For S3 it holds an address that is signed for an hour. */
+  downloadCommand(name: string): Promise<string>;
+  /** Installs the tools, login and key on a machine, so that data moves directly between it and the repository. Cheap when repeated. */
+  attach(machine: Machine): Promise<AttachedRepository>;
+  /** Ends the machine's transfers with this repository, and removes login and key from it. */
+  detach(machine: Machine): Promise<void>;
+}
+
+export interface StoredObject {
+  readonly name: string;
+  /** Before compression. */
+  readonly bytes: number;
+  readonly storedBytes: number;
+  /** Opaque; `get` refuses an object that has another. */
+  readonly checksum: string;
+}
+
+export interface TransferOptions {
+  readonly signal: AbortSignal;
+  /** Called every few seconds while bytes move. A transfer has no time limit, but fails when it stands still for long. */
+  readonly onProgress?: (progress: CopyProgress) => void;
+}
+
+export type PipedCommand = Pick<Command, 'argv' | 'env' | 'cwd'>;
+
+/** A repository as one machine uses it. */
+export interface AttachedRepository {
+  /** Stores the producer's standard output, but only if it exits with 0. Replaces an earlier object of the name, and ends an earlier transfer of it. */
+  put(name: string, producer: PipedCommand, options: TransferOptions): Promise<StoredObject>;
+  /** Pipes an object into the consumer. Throws when it was changed, cut or swapped; the consumer's output must then be discarded. */
+  get(object: StoredObject, consumer: PipedCommand, options: TransferOptions): Promise<void>;
+  /**
+   * Absolute path of a program for scripts on the machine, which work while Holdfast is away:
+   * - `push NAME FILE` stores a file. An existing object is never replaced: the same content exits with 0, another with 3.
+   * - `pull NAME FILE` fetches what `push` has stored under that name, or exits with 4 if there is none.
+   * - `list PREFIX` prints names, sorted.
+   * Every other failure exits with 1 and explains itself on standard error.
+   */
+  readonly program: string;
+}
+
+export class RepositoryFailed extends Error {
+  override readonly name = 'RepositoryFailed';
+  constructor(
+    readonly code: 'repository-unreachable' | 'repository-refused' | 'repository-missing' | 'repository-full' | 'object-missing' | 'object-damaged',
+    message: string,
+    options?: ErrorOptions,
+  ) {
+    super(message, options);
+  }
+}
+
+/** The backup of one server. A backup of a sharded cluster has one for each shard. It is recorded as a fact: small, and without secrets. */
+export interface ServerBackup {
+  readonly objects: readonly StoredObject[];
+  /** Whether it needs the parent that `take` was given. */
+  readonly isIncremental: boolean;
+  /** It holds no commit from after this time. RFC 3339, by the node's clock. */
+  readonly consistentAt: string;
+  /** Size of the restored data. */
+  readonly dataBytes: number;
+  /** Read by the driver alone: log positions, slots of a shard. */
+  readonly details: Readonly<Record<string, string>>;
+}
+
+export interface BackupJob extends TransferOptions {
+  readonly node: EngineNode;
+  readonly credentials: EngineCredentials;
+  readonly repository: AttachedRepository;
+}
+
+export interface RestoreJob extends BackupJob {
+  /** A full backup, then the incremental ones that build on it. */
+  readonly chain: readonly [ServerBackup, ...ServerBackup[]];
+  /** Also replays the archived log: every commit up to this time and none after it. Fails if the log does not reach it. */
+  readonly at?: string;
+}
+
+/** Backups of one engine in one mode. Every method may be repeated after it was killed. */
+export interface EngineBackups {
+  /**
+   * Backs up a running server of any role into objects whose names begin with `prefix`. They can be restored without the archived log.
+   * Takes a full backup where an incremental one on `parent` is impossible.
+   */
+  take(job: BackupJob & { readonly prefix: string; readonly parent?: ServerBackup }): Promise<ServerBackup>;
+  /**
+   * Fills an installed node that has never run. The mode's usual first steps (`startAsPrimary`, bootstrapping the group, starting and forming
+   * the shards) then serve this data. The accounts in `credentials` get these passwords, and no other; nothing of the source's replication or archiving remains.
+   */
+  restore(job: RestoreJob): Promise<void>;
+  /** Restores into a sandbox beside the node's own server, starts and checks it, and removes it. Refuses when disk or memory would run short. Returns what was checked. */
+  verify(job: RestoreJob): Promise<string>;
+  /** Ends and removes whatever a killed `take` or `verify` has left on the node. */
+  cleanUp(node: EngineNode): Promise<void>;
+  /** Absent where the engine has no point-in-time recovery. */
+  readonly log?: LogArchiving;
+}
+
+/** Continuous archiving of WAL or binary logs, into objects under `log/`. */
+export interface LogArchiving {
+  /**
+   * For every node, in any role, without a restart; cheap when repeated. Archiving goes on without a gap after a switchover or failover, and is at most
+   * about a minute behind. While the repository is away the log is kept; before that fills the disk it is dropped, which leaves a gap.
+   */
+  start(node: EngineNode, credentials: EngineCredentials, repository: AttachedRepository): Promise<void>;
+  stop(node: EngineNode, credentials: EngineCredentials): Promise<void>;
+  /** Returns when everything that the primary has committed is in the repository. */
+  flush(primary: EngineNode, credentials: EngineCredentials, signal: AbortSignal): Promise<void>;
+  /** Why the primary's archiving fails or lags, as a sentence; undefined when it keeps up. @param archived names under `log/` */
+  findProblem(primary: EngineNode, credentials: EngineCredentials, archived: readonly string[]): Promise<string | undefined>;
+  /** The latest time to which the backup can be rolled forward without a gap; its `consistentAt` when there is no such log. */
+  restorableUntil(backup: ServerBackup, archived: readonly string[]): string;
+  /** Those of the names that none of the backups needs, nor any later one. */
+  obsolete(backups: readonly [ServerBackup, ...ServerBackup[]], archived: readonly string[]): readonly string[];
+}
