@@ -1,6 +1,7 @@
-import type { CertificateIssuer, Clock, EventStore, Secrets } from '@holdfast/domain';
-import type { ClusterActivities, EndpointActivities, EngineActivities, GroupActivities, JournalActivities, MachineActivities, PoolActivities, ShardActivities } from '@holdfast/workflows/contracts';
+import type { CertificateIssuer } from '@holdfast/domain';
+import type { BackupActivities, ClusterActivities, EndpointActivities, EngineActivities, GroupActivities, JournalActivities, MachineActivities, PoolActivities, ShardActivities } from '@holdfast/workflows/contracts';
 import { AccessActivities } from './access.activities.js';
+import { BackupActivitiesOnRepositories } from './backup.activities.js';
 import { CertificateActivities, Certifier } from './certificate.activities.js';
 import { ClusterActivitiesOnLedger } from './cluster.activities.js';
 import { ConfigurationActivities } from './configuration.activities.js';
@@ -10,7 +11,7 @@ import { GroupActivitiesOnDriver } from './group.activities.js';
 import { InspectionActivities } from './inspection.activities.js';
 import { JournalActivitiesOnStore, type SignatureCheck, type WatchRecord } from './journal.activities.js';
 import { ClusterLedger } from './lib/cluster-ledger.js';
-import type { Drivers } from './lib/registries.js';
+import type { BackupPorts } from './lib/backup-access.js';
 import { ClusterAccess } from './lib/cluster-access.js';
 import { MachineActivitiesOnProviders } from './machine.activities.js';
 import { NodeActivities } from './node.activities.js';
@@ -22,20 +23,17 @@ import { ShardActivitiesOnDriver } from './shard.activities.js';
 import { SwitchoverActivities } from './switchover.activities.js';
 
 /** Every activity that workflows may call. */
-export type AllActivities = JournalActivities & ClusterActivities & MachineActivities & EngineActivities & GroupActivities & ShardActivities & EndpointActivities;
+export type AllActivities = JournalActivities & BackupActivities & ClusterActivities & MachineActivities & EngineActivities & GroupActivities & ShardActivities & EndpointActivities;
 
-export interface ActivityPorts {
-  readonly store: EventStore;
-  readonly secrets: Secrets;
+export interface ActivityPorts extends BackupPorts {
   readonly certificates: CertificateIssuer;
-  readonly clock: Clock;
   readonly signatures: SignatureCheck;
-  readonly drivers: Drivers;
   readonly watches: WatchRecord;
 }
 
 /** The activities as the worker registers them: plain functions by name. */
-export const createActivities = ({ store, secrets, certificates, clock, signatures, drivers, watches }: ActivityPorts): AllActivities => {
+export const createActivities = (ports: ActivityPorts): AllActivities => {
+  const { store, secrets, certificates, clock, signatures, drivers, watches } = ports;
   const ledger = new ClusterLedger(store);
   const clusters = new ClusterAccess(ledger, drivers, secrets);
   const certifier = new Certifier(clusters, certificates, clock);
@@ -44,6 +42,7 @@ export const createActivities = ({ store, secrets, certificates, clock, signatur
     ...methodsOf<ClusterActivities>(new ClusterActivitiesOnLedger(ledger, secrets)),
     ...methodsOf<Omit<MachineActivities, keyof AccessActivities>>(new MachineActivitiesOnProviders(clusters)),
     ...methodsOf<Pick<MachineActivities, keyof AccessActivities>>(new AccessActivities(clusters)),
+    ...methodsOf<BackupActivities>(new BackupActivitiesOnRepositories(clusters, ports)),
     ...methodsOf<GroupActivities>(new GroupActivitiesOnDriver(clusters)),
     ...methodsOf<ShardActivities>(new ShardActivitiesOnDriver(clusters)),
     ...methodsOf<Omit<EndpointActivities, keyof PoolActivities>>(new EndpointActivitiesOnDriver(clusters, certifier)),

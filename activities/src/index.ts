@@ -6,3 +6,4 @@ export { deterministicUuid, factId } from './lib/deterministic-uuid.js';
 export type { Drivers, EngineDrivers, EngineRegistry, ProviderRegistry } from './lib/registries.js';
 export { presentable } from './lib/redact.js';
 export { toApplicationFailure } from './lib/to-application-failure.js';
+export * from './lib/backup-access.js';

@@ -1,11 +1,12 @@
 import type { TokenEvent } from './access/token.events.js';
+import type { BackupEvent } from './backup/backups.state.js';
 import type { ClusterEvent, CredentialsRevealed } from './cluster/cluster.events.js';
 import type { HealthEvent } from './health/node-health.js';
 import type { HostEvent } from './host/host.events.js';
 import type { MachineEvent } from './machine/unknown-machine.js';
 import type { OperationEvent } from './operation/operation.events.js';
 
-type FactType = ClusterEvent['type'] | CredentialsRevealed['type'] | OperationEvent['type'] | HostEvent['type'] | HealthEvent['type'] | MachineEvent['type'] | TokenEvent['type'];
+type FactType = BackupEvent['type'] | ClusterEvent['type'] | CredentialsRevealed['type'] | OperationEvent['type'] | HostEvent['type'] | HealthEvent['type'] | MachineEvent['type'] | TokenEvent['type'];
 
 /** The compiler finds a type that is missing here. */
 const TYPES: Readonly<Record<FactType, true>> = {
@@ -24,6 +25,9 @@ const TYPES: Readonly<Record<FactType, true>> = {
   ...{ UnknownMachineFound: true, MachineKept: true, MachineReleased: true },
   ...{ FailoverRefused: true, InspectionStarted: true, InspectionEnded: true },
   ...{ NodeUnhealthy: true, NodeHealthy: true },
+  ...{ RepositoryConfigured: true, RepositoryPurged: true, LogArchiveChosen: true, RecoveryFileRevealed: true, BackupsImported: true, BackupProblemFound: true, BackupProblemSolved: true },
+  ...{ BackupStarted: true, BackupTaken: true, BackupVerified: true, BackupDeleted: true, BackupPurged: true, BackupDownloaded: true, RestoreStarted: true },
+  ...{ BackupsRetained: true, RetentionDayCounted: true, BackupKeysDestroyed: true },
   ...{ TokenCreated: true, TokenRevoked: true },
 };
 

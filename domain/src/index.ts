@@ -3,6 +3,8 @@ export * from './kernel/decision.js';
 export * from './kernel/never.js';
 export * from './fact-types.js';
 export * from './access/token.events.js';
+export * from './backup/backups.rules.js';
+export * from './backup/backups.state.js';
 export * from './catalogue/catalogue-engine.js';
 export * from './catalogue/engine-capabilities.js';
 export * from './catalogue/engines.js';

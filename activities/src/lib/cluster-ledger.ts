@@ -35,7 +35,7 @@ export class ClusterLedger {
     const [known] = await Promise.all([this.store.readState(clusterStream(context.clusterId), CLUSTER_FOLD), this.journalOf(context)]);
     const cluster = known?.state ?? ABSENT_CLUSTER;
     if (cluster.status === 'absent') throw new Refused({ code: 'unknown-cluster', detail: `There is no cluster ${context.clusterId}.` });
-    if (cluster.busyWith?.operationId !== context.operationId) {
+    if (cluster.busyWith?.operationId !== context.operationId && cluster.backupWork?.operationId !== context.operationId) {
       throw new Refused({ code: 'lock-not-held', detail: `Operation ${context.operationId} does not hold the lock of cluster ${cluster.name}.` });
     }
     return cluster;

@@ -6,6 +6,7 @@ import {
   MachineGone,
   MachineUnreachable,
   PortTaken,
+  RepositoryFailed,
   SecretNotFound,
   SoftwareNotAvailable,
   StaleFencingToken,
@@ -61,6 +62,7 @@ const verdictOf = (error: unknown): Verdict => {
   if (error instanceof DuplicateFact) return { code: 'duplicate-fact', final: true };
   if (error instanceof Refused) return { code: error.code, final: true };
   if (error instanceof ConditionNotMet) return { code: error.code, final: error.final, ...(error.node === undefined ? {} : { detail: { node: error.node } }) };
+  if (error instanceof RepositoryFailed) return { code: error.code, final: error.code !== 'repository-unreachable' };
   if (isDiskFull(error)) return { code: 'disk-full', final: true, detail: detailOf(error) };
   if (error instanceof CommandFailed) return { code: 'command-failed', final: false, detail: detailOf(error) };
   if (error instanceof SoftwareNotAvailable) return { code: 'software-not-available', final: true };

@@ -77,6 +77,8 @@ export interface ClusterPool {
 
 /** What people decide about a cluster without an operation. What is about failover only of a cluster with one primary and replicas; groups and shards fail over by themselves. */
 export interface ClusterSettings {
+  /** Decides how long scheduled backups are kept. */
+  readonly supportLevel: 1 | 2 | 3;
   /** Refuses every deletion. */
   readonly terminationProtection: boolean;
   /** Replaces a lost primary without asking anybody. */
@@ -116,7 +118,6 @@ export interface ClusterShape extends ClusterSettings {
   readonly workerHost?: string;
   readonly region: string;
   readonly plan: string;
-  readonly supportLevel: 1 | 2 | 3;
   /** Replicas that a new shard gets; only of a sharded cluster. */
   readonly replicasPerShard?: number;
   /** Of a synchronous cluster whose commits wait for no replica, since none followed its primary: they are on that alone. */

@@ -17,6 +17,8 @@ export interface OperationRecord {
 export interface ExistingCluster extends ClusterShape {
   /** The operation that holds the lock. */
   readonly busyWith?: { readonly operationId: string; readonly kind: string };
+  /** The operation that holds the second lock, that of the backups. It is not among `operations`, and changes nothing of the cluster. */
+  readonly backupWork?: { readonly operationId: string; readonly kind: string };
   /** The newest operations, by id. Older ones are found by EventStore.readOperationBounds. */
   readonly operations: Readonly<Record<string, OperationRecord>>;
   /** Who may connect: addresses and ranges in canonical form; absent: everybody. */
@@ -65,7 +67,7 @@ export const CLUSTER_FOLD: StateFold<Cluster> = {
 };
 
 /** Values of a new cluster. */
-const SETTINGS: ClusterSettings = { terminationProtection: false, autoFailover: true, maxLossBytes: 16 * 1024 ** 2, failoversPerHour: 3 };
+const SETTINGS: Omit<ClusterSettings, 'supportLevel'> = { terminationProtection: false, autoFailover: true, maxLossBytes: 16 * 1024 ** 2, failoversPerHour: 3 };
 
 const requested = (data: Extract<ClusterLifeEvent, { type: 'ClusterRequested' }>['data']): ExistingCluster => {
   const { clusterId, ...rest } = data;
@@ -159,7 +161,14 @@ const OUTCOMES = {
 /** The state must not grow with the age of a cluster. */
 const OPERATIONS_MAX = 20;
 
+/** Whether the operation takes the lock of the backups instead of the cluster's. */
+export const isBackupWork = (kind: string): boolean => ['back-up-cluster', 'verify-backup', 'delete-backup'].includes(kind);
+
 const evolveBoundary = (cluster: ExistingCluster, event: OperationBoundaryEvent): ExistingCluster => {
+  if (isBackupWork(event.data.kind)) {
+    const { backupWork: _, ...free } = cluster;
+    return event.type === 'OperationAccepted' ? { ...free, backupWork: { operationId: event.data.operationId, kind: event.data.kind } } : free;
+  }
   if (event.type === 'OperationAccepted') {
     const { operationId, kind, requestHash, planHash } = event.data;
     const record: OperationRecord = { id: operationId, kind, requestHash, planHash, outcome: 'running' };
@@ -319,7 +328,9 @@ export type ClusterStatusWord = (typeof CLUSTER_STATUS_WORDS)[number];
 export const FAILOVER = 'fail-over-cluster';
 export const REPAIR = 'repair-cluster';
 
-const WORDS: Readonly<Record<string, ClusterStatusWord>> = { 'delete-cluster': 'deleting', [FAILOVER]: 'failing-over', 'stop-cluster': 'stopping', 'start-cluster': 'starting' };
+export const DELETION = 'delete-cluster';
+
+const WORDS: Readonly<Record<string, ClusterStatusWord>> = { [DELETION]: 'deleting', [FAILOVER]: 'failing-over', 'stop-cluster': 'stopping', 'start-cluster': 'starting' };
 
 export const statusWord = (cluster: ExistingCluster): ClusterStatusWord => {
   if (cluster.status === 'deploying' || cluster.status === 'deleted' || cluster.busyWith === undefined) return cluster.status;

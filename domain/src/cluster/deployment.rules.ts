@@ -6,6 +6,7 @@ import type { Fault } from '../kernel/decision.js';
 import type { ClusterMode, Replication } from '../catalogue/engine-capabilities.js';
 import type { MachineSupply } from '../ports/provider.js';
 import { alternativeNamesFault } from './certificates.js';
+import type { ServerParameters } from './cluster.shape.js';
 
 /** A new cluster, with everything said that may be left out of a request. */
 export interface DeployClusterInput {
@@ -29,6 +30,20 @@ export interface DeployClusterInput {
   readonly allowLockout?: true;
   /** Names that certificates bear besides the machines' addresses. */
   readonly alternativeNames?: readonly string[];
+  /** Absent: the cluster begins empty. */
+  readonly source?: RestoreSource;
+}
+
+/** The backup that a new cluster is filled from. */
+export interface RestoreSource {
+  readonly clusterId: string;
+  readonly backupId: string;
+  readonly backupAt: string;
+  /** The archived log is replayed up to this time. */
+  readonly at?: string;
+  readonly parameters?: ServerParameters;
+  /** The new cluster also gets the credentials and backup schedules of the source. */
+  readonly isUndeletion?: true;
 }
 
 /** DNS label without capitals (RFC 1123), at least 3 characters: names become host names and file names. */

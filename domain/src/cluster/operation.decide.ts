@@ -3,7 +3,7 @@ import type { FactMetadata, NewFact } from '../kernel/fact.js';
 import type { OperationPlan } from '../operation/operation-plan.js';
 import type { ClusterEvent, ClusterLifeEvent, OperationAcceptedData } from './cluster.events.js';
 import type { ClusterShape } from './cluster.shape.js';
-import { ABSENT_CLUSTER, evolveCluster, type Cluster, type ExistingCluster } from './cluster.state.js';
+import { ABSENT_CLUSTER, evolveCluster, isBackupWork, type Cluster, type ExistingCluster } from './cluster.state.js';
 import type { DeployClusterInput, Offer } from './deployment.rules.js';
 
 /** One requested change: the name of its operation, and the input with everything filled in. */
@@ -29,8 +29,10 @@ export interface Caller {
   isIn(networks: readonly string[]): boolean;
 }
 
-/** The operation that makes its cluster. */
 export const DEPLOYMENT = 'deploy-cluster';
+
+/** Whether the operation makes its cluster; its input is then a DeployClusterInput. */
+export const makesCluster = (kind: string): boolean => [DEPLOYMENT, 'restore-backup', 'undelete-cluster'].includes(kind);
 
 /** Of an operation: `promote-node.shop.9b0e6f2b8f8e7a11`. @param uuid random, or made from the request so that a repeat gets the same */
 export const operationIdOf = (kind: string, clusterName: string, uuid: string): string => `${kind}.${clusterName}.${uuid.replaceAll('-', '').slice(-16)}`;
@@ -65,22 +67,29 @@ export const decideOperation = (cluster: Cluster, request: OperationRequest, con
   const before = findRepeat(cluster, ids.operationId, ids.requestHash);
   if (before.repeat === 'same') return accept();
   if (before.repeat === 'other') return { accepted: false, refusal: before.refusal };
-  if (cluster.status !== 'absent' && cluster.busyWith !== undefined) {
-    const { operationId, kind } = cluster.busyWith;
+  const holder = cluster.status === 'absent' ? undefined : holderAgainst(cluster, request.kind);
+  if (cluster.status !== 'absent' && holder !== undefined) {
+    const { operationId, kind } = holder;
     return refuse('conflict', 'cluster-busy', `Cluster ${cluster.name} is busy with ${kind}.`, { operationId });
   }
   const accepted: ClusterEvent = {
     type: 'OperationAccepted',
     data: { clusterId: context.clusterId, kind: request.kind, input: request.input, plan, cluster: clusterToPlan(cluster, request, context), ...ids },
   };
-  return request.kind === DEPLOYMENT ? accept<ClusterEvent>(requested(request.input as DeployClusterInput, context), accepted) : accept<ClusterEvent>(accepted);
+  return makesCluster(request.kind) ? accept<ClusterEvent>(clusterRequested(request.input as DeployClusterInput, context), accepted) : accept<ClusterEvent>(accepted);
+};
+
+/** A deletion needs both locks. */
+const holderAgainst = ({ busyWith, backupWork }: ExistingCluster, kind: string): ExistingCluster['busyWith'] => {
+  if (kind === 'delete-cluster' || busyWith?.kind === 'delete-cluster') return busyWith ?? backupWork;
+  return isBackupWork(kind) ? backupWork : busyWith;
 };
 
 /** The cluster as its plan is made from it: as it is now, or the new one without nodes. Throws when there is none. */
 export const clusterToPlan = (cluster: Cluster, { kind, input }: OperationRequest, context: OperationContext): ClusterShape => {
-  const existing = kind === DEPLOYMENT ? evolveCluster(ABSENT_CLUSTER, requested(input as DeployClusterInput, context)) : cluster;
+  const existing = makesCluster(kind) ? evolveCluster(ABSENT_CLUSTER, clusterRequested(input as DeployClusterInput, context)) : cluster;
   if (existing.status === 'absent') throw new Error('There is no cluster to plan for.');
-  const { operations: _, busyWith: __, autoFailoverSince: ___, maintenance: ____, allowlist, withFormerRules, ...shape }: ExistingCluster = existing;
+  const { operations: _, busyWith: __, autoFailoverSince: ___, maintenance: ____, backupWork: _____, allowlist, withFormerRules, ...shape }: ExistingCluster = existing;
   return allowlist === undefined && withFormerRules === undefined ? shape : { ...shape, restricted: true };
 };
 
@@ -97,7 +106,7 @@ export const findRepeat = (cluster: Cluster, operationId: string, requestHash: s
   };
 };
 
-const requested = (input: DeployClusterInput, context: OperationContext): ClusterLifeEvent => {
-  const { nodes: _, shards: __, allowLockout: ___, ...rest } = input;
+export const clusterRequested = (input: DeployClusterInput, context: Pick<OperationContext, 'clusterId' | 'generation'>): ClusterLifeEvent => {
+  const { nodes: _, shards: __, allowLockout: ___, source: ____, ...rest } = input;
   return { type: 'ClusterRequested', data: { ...rest, clusterId: context.clusterId, generation: context.generation } };
 };

@@ -1,7 +1,7 @@
 import { accept, refuse, type Decision } from '../kernel/decision.js';
 import type { ClusterEvent } from './cluster.events.js';
 import type { ClusterNode } from './cluster.shape.js';
-import { findNode, type Cluster, type ExistingCluster } from './cluster.state.js';
+import { findNode, isBackupWork, type Cluster, type ExistingCluster } from './cluster.state.js';
 import { loginOf } from './logins.js';
 import type { NodeRole } from './node-role.js';
 
@@ -11,6 +11,8 @@ import type { NodeRole } from './node-role.js';
  */
 export const decideRecord = (cluster: Cluster, operationId: string, event: ClusterEvent): Decision<ClusterEvent> => {
   if (cluster.status === 'absent') return refuse('not-found', 'unknown-cluster', 'There is no such cluster.');
+  // All that work on backups records here is its own end.
+  if ('kind' in event.data && isBackupWork(event.data.kind)) return cluster.backupWork?.operationId === operationId ? accept(event) : accept();
   if (isRecorded(cluster, event)) return accept();
   if (cluster.busyWith?.operationId !== operationId) {
     return refuse('conflict', 'lock-not-held', `Operation ${operationId} does not hold the lock of cluster ${cluster.name}.`);

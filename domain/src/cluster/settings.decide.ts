@@ -10,8 +10,10 @@ export type SettingsChange = { readonly [K in keyof ClusterSettings]?: ClusterSe
 /** The state of a cluster knows its newest operations only, and counts the failovers among them. */
 export const FAILOVERS_PER_HOUR_MAX = 10;
 
-/** Changes the settings that are named. Takes no lock: settings change no server at once. */
-export const decideSettings = (cluster: Cluster, settings: SettingsChange): Decision<ClusterEvent> => {
+const MONTH_MS = 30 * 24 * 60 * 60_000;
+
+/** Changes the settings that are named. Takes no lock: settings change no server at once. @param now needed to change the support level again */
+export const decideSettings = (cluster: Cluster, settings: SettingsChange, now?: Date): Decision<ClusterEvent> => {
   if (cluster.status === 'absent') return refuse('not-found', 'unknown-cluster', 'There is no such cluster.');
   if (cluster.status === 'deleted') return refuse('conflict', 'cluster-deleted', `Cluster ${cluster.name} is deleted.`);
   const changes = Object.fromEntries(Object.entries(settings).filter(([name, value]) => value !== undefined && JSON.stringify(cluster[name as keyof ClusterSettings] ?? []) !== JSON.stringify(value))) as Partial<ClusterSettings>;
@@ -21,6 +23,10 @@ export const decideSettings = (cluster: Cluster, settings: SettingsChange): Deci
   }
   if (changes.terminationProtection === true && cluster.busyWith?.kind === 'delete-cluster') {
     return refuse('conflict', 'cluster-busy', `Cluster ${cluster.name} is being deleted.`, { operationId: cluster.busyWith.operationId });
+  }
+  const levelChanged = changes.supportLevel && cluster.settingsChanged?.supportLevel;
+  if (levelChanged && !(Number(now) >= Date.parse(levelChanged.at) + MONTH_MS)) {
+    return refuse('conflict', 'changed-this-month', `The support level can be changed once a month, next at ${new Date(Date.parse(levelChanged.at) + MONTH_MS).toISOString()}.`);
   }
   const fault = alternativeNamesFault(settings.alternativeNames ?? []);
   if (fault !== undefined) return refuse('invalid', fault.code, fault.detail, { errors: [fault] });

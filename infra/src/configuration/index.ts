@@ -23,6 +23,8 @@ export interface Configuration {
   readonly tokenFile: string;
   /** Root of the `local` provider's machines. */
   readonly machinesDirectory: string;
+  /** The repository of clusters of provider `local` that have no other. */
+  readonly backupsDirectory: string;
   readonly notifications: NotificationSettings;
 }
 
@@ -82,6 +84,7 @@ export const readConfiguration = (env: NodeJS.ProcessEnv, repository: string): C
     api: { host, port: apiPort, url: env['HOLDFAST_API_URL'] ?? `http://${host}:${apiPort}` },
     tokenFile: path(env['HOLDFAST_TOKEN_FILE'] ?? join(home, 'admin-token')),
     machinesDirectory: path(env['HOLDFAST_MACHINES'] ?? join(home, 'local')),
+    backupsDirectory: path(env['HOLDFAST_BACKUPS'] || join(home, 'backups')),
     notifications: { ...webhook(env), ...mail(env) },
   };
 };

@@ -2,9 +2,10 @@ import { dirname, join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { readConfiguration } from '@holdfast/infra/configuration';
 import { notifiersFor } from '@holdfast/infra/notifiers';
-import { NodeReadings } from '@holdfast/infra/read-models';
+import { NodeReadings, PostgresBackupReadings } from '@holdfast/infra/read-models';
 import { checkPayloadKeys, PayloadKeyMissing } from '@holdfast/infra/temporal';
 import { pino } from 'pino';
+import { keepBackups } from './backup-keeper.js';
 import { DirectRuns } from './direct-runs.js';
 import { Dispatching } from './dispatching.js';
 import { Notifications } from './notifications.js';
@@ -42,7 +43,7 @@ const ready = new AbortController();
 // The event store may come after the worker: nothing is done before its tables are there.
 await repeat({ name: 'Making the tables', intervalMs: SCHEMA_RETRY_MS, signal: AbortSignal.any([stopping.signal, ready.signal]), logger }, async () => {
   await store.migrate();
-  await Promise.all([secrets.migrate(), dispatching.migrate()]);
+  await Promise.all([secrets.migrate(), dispatching.migrate(), new PostgresBackupReadings(store.pool).migrate()]);
   await checkPayloadKeys(store.pool, configuration.keys.codec).catch(endWithoutKey);
   ready.abort();
 });
@@ -53,6 +54,7 @@ await Promise.all([
   dispatching.run(stopping.signal),
   direct.watchTemporal(client, stopping.signal),
   watcher.run(stopping.signal),
+  keepBackups({ ...ports, store }, workerHost, logger, stopping.signal),
 ]);
 logger.info('The worker stops.');
 await client.connection.close();

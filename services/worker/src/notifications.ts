@@ -1,7 +1,8 @@
-import { CLUSTER_STREAM_PREFIX, operationStream, PositionLost, type Clock, type ClusterEvent, type EventStore, type Notification, type Notifier, type Position, type RecordedFact } from '@holdfast/domain';
+import { clusterStream, operationStream, PositionLost, type Clock, type ClusterEvent, type EventStore, type Notification, type Notifier, type Position, type RecordedFact } from '@holdfast/domain';
 import { whileLocked, type PostgresEventStore } from '@holdfast/infra/event-store-postgres';
 import type { Logger } from 'pino';
-import { END_TYPES } from './operation-record.js';
+import { KEEPER } from './backup-keeper.js';
+import { END_TYPES, isEnd } from './operation-record.js';
 import { pause, repeat } from './repeat.js';
 
 /** Advisory lock of the one worker that sends: "note" in ASCII. */
@@ -15,7 +16,7 @@ const SCHEMA = `
   create schema if not exists notifications;
   create table if not exists notifications.checkpoints (channel text primary key, position text not null);`;
 
-/** Reports the end of every operation on each channel, in order and at least once. Each channel has its own checkpoint, so one that fails does not delay another. */
+/** Reports the end of operations, and problems with backups, on each channel, in order and at least once. Each channel has its own checkpoint, so one that fails does not delay another. */
 export class Notifications {
   constructor(
     private readonly store: PostgresEventStore,
@@ -44,9 +45,10 @@ export class Notifications {
     // A new channel does not report the past.
     const after = rows[0]?.position ?? (await this.save(notifier, await store.head()));
     try {
-      for await (const { facts } of store.subscribe({ after, types: END_TYPES, streamPrefix: CLUSTER_STREAM_PREFIX, signal })) {
+      for await (const { facts } of store.subscribe({ after, types: [...END_TYPES, 'BackupProblemFound', 'BackupProblemSolved'], signal })) {
         for (const fact of facts) {
-          await this.deliver(notifier, await notificationOf(store, fact), signal);
+          const isRoutine = fact.type === 'OperationSucceeded' && fact.meta.actor === KEEPER;
+          if (!isRoutine) await this.deliver(notifier, await (isEnd(fact) ? notificationOf(store, fact) : backupAlertOf(store, fact)), signal);
           await this.save(notifier, fact.position);
         }
       }
@@ -82,8 +84,7 @@ type DataOf<T> = Extract<ClusterEvent, { type: T }>['data'];
 const notificationOf = async (store: EventStore, fact: RecordedFact): Promise<Notification> => {
   const end = fact.data as DataOf<(typeof END_TYPES)[number]>;
   const { operationId, clusterId, kind, durationMs } = end;
-  const [[requested], journal] = await Promise.all([store.readStream(fact.stream, { limit: 1 }), store.readStream(operationStream(operationId))]);
-  const cluster = (requested?.data as DataOf<'ClusterRequested'> | undefined)?.name ?? clusterId;
+  const [cluster, journal] = await Promise.all([nameOf(store, clusterId), store.readStream(operationStream(operationId))]);
   const outcome = fact.type.replace('Operation', '').toLowerCase();
   const notices = journal.flatMap(({ data }) => (data as { result?: { notice?: string } | null }).result?.notice ?? []);
   // Without the further lines, which quote the logs of servers.
@@ -97,4 +98,17 @@ const notificationOf = async (store: EventStore, fact: RecordedFact): Promise<No
     text: [subject, ...notices, ...(problem ? [`Step ${problem.step}: ${problem.message}`] : []), `Details: ./holdfast operations show ${operationId}`].join('\n'),
     data: { operationId, kind, clusterId, cluster, actor: fact.meta.actor, durationMs, notices, problem },
   };
+};
+
+const backupAlertOf = async (store: EventStore, { id, at, data }: RecordedFact): Promise<Notification> => {
+  const { clusterId, problem: told } = data as { clusterId: string; problem?: string };
+  const [cluster, problem] = [await nameOf(store, clusterId), told?.split('\n')[0]];
+  const outcome = problem === undefined ? 'recovered' : 'failing';
+  const subject = `backups of ${cluster}: ${outcome}`;
+  return { id, type: `backups.${outcome}`, timestamp: at, subject, text: [subject, ...(problem ? [problem] : []), `Details: ./holdfast backups show ${cluster}`].join('\n'), data: { clusterId, cluster, problem } };
+};
+
+const nameOf = async (store: EventStore, clusterId: string): Promise<string> => {
+  const [requested] = await store.readStream(clusterStream(clusterId), { limit: 1 });
+  return (requested?.data as DataOf<'ClusterRequested'> | undefined)?.name ?? clusterId;
 };

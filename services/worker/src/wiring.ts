@@ -14,7 +14,8 @@ import { EventStoreHostRegistry } from '@holdfast/infra/hosts';
 import { DockerProvider } from '@holdfast/infra/providers/docker';
 import { LocalProvider } from '@holdfast/infra/providers/local';
 import { SshProvider } from '@holdfast/infra/providers/ssh';
-import { NodeReadings } from '@holdfast/infra/read-models';
+import { NodeReadings, PostgresBackupReadings } from '@holdfast/infra/read-models';
+import { createBackupRepositories } from '@holdfast/infra/repositories';
 import { loadOrCreateKeyFile, PostgresSecrets } from '@holdfast/infra/secrets';
 import { AnswerVerifier, connectTemporal, createDataConverter } from '@holdfast/infra/temporal';
 import { unprivilegedUser } from '@holdfast/infra/toolchain';
@@ -22,7 +23,7 @@ import type { Client } from '@temporalio/client';
 import type { DataConverter } from '@temporalio/common';
 
 /** Connections of a worker to the event store; activities hold one for milliseconds. */
-const DATABASE_CONNECTIONS = 16;
+const DATABASE_CONNECTIONS = 18;
 
 /** Who acts, in the facts of hosts; each names the machine that it was done for. */
 const SSH_PROVIDER = { actor: 'system:provider', correlationId: 'ssh' };
@@ -65,7 +66,9 @@ export const wire = (configuration: Configuration): Wiring => {
     endpoint: new HaproxyEndpoint(),
     pool: new PgbouncerPool(),
   } satisfies Drivers;
-  const ports = { store, secrets, certificates: new X509Issuer(), clock: { now: () => new Date() }, signatures: new AnswerVerifier(keys.answerVerifying), drivers, watches: new NodeReadings(store.pool) };
+  const repositories = createBackupRepositories({ toolsDirectory: configuration.tools, workDirectory: join(configuration.home, 'repositories') });
+  const backups = { repositories, readings: new PostgresBackupReadings(store.pool), defaultFolder: configuration.backupsDirectory };
+  const ports = { store, secrets, backups, certificates: new X509Issuer(), clock: { now: () => new Date() }, signatures: new AnswerVerifier(keys.answerVerifying), drivers, watches: new NodeReadings(store.pool) };
   return {
     store,
     secrets,

@@ -1,4 +1,5 @@
 export * from './activity-context.js';
+export type * from './backup-activities.js';
 export * from './cluster-activities.js';
 export type * from './credential-activities.js';
 export * from './endpoint-activities.js';

@@ -1,4 +1,5 @@
-import type { Caller, ClusterEvent, ClusterNode, ClusterShape, NodeReading, Offer, Refusal } from '@holdfast/domain';
+import type { BackupSubject, Caller, ClusterEvent, ClusterNode, ClusterShape, NodeReading, Offer, Refusal } from '@holdfast/domain';
+import type { BackupActivities } from '../contracts/backup-activities.js';
 import type { EndpointActivities } from '../contracts/endpoint-activities.js';
 import type { EngineActivities } from '../contracts/engine-activities.js';
 import type { GroupActivities } from '../contracts/group-activities.js';
@@ -29,6 +30,8 @@ export interface Operation<F extends Fields = Fields, I extends object = object>
   readonly input: F;
   /** Fills in what was left out of the request; the result stands in the facts. */
   readonly complete?: (input: InputOf<F>) => I;
+  /** As `complete`, from the backups of the route's cluster. It may refuse. */
+  readonly withBackups?: (input: InputOf<F>, subject: BackupSubject) => Resolved<I>;
   /** Whether it makes nodes of a cluster that exists: the provider is asked for free machines before the plan is made. */
   readonly makesNodes?: true;
   /** Whether the operation that holds the cluster is cancelled for it, where the primary is lost. */
@@ -43,6 +46,8 @@ export interface Operation<F extends Fields = Fields, I extends object = object>
   readonly whyNotNow?: (given: Pick<Given<I>, 'cluster' | 'input'>, seen: readonly NodeReading[]) => string | undefined;
   readonly runbook: (given: RunbookGiven<I>) => RunbookSummary;
 }
+
+export type Resolved<I> = { readonly input: I; readonly refusal?: Refusal | undefined } | { readonly refusal: Refusal };
 
 /** Declares an operation. `I` is what its runbook gets: the fields themselves, or what `complete` makes of them. */
 export const operation = <F extends Fields, I extends object = InputOf<F>>(declaration: Operation<F, I>): Operation => declaration as unknown as Operation;
@@ -159,6 +164,7 @@ export type ClusterFact = FactOf<ClusterEvent>;
 export interface StepTools {
   readonly machines: InStep<MachineActivities>;
   readonly engine: InStep<EngineActivities>;
+  readonly backups: InStep<BackupActivities>;
   readonly group: InStep<GroupActivities>;
   readonly shards: InStep<ShardActivities>;
   readonly endpoint: InStep<EndpointActivities>;

@@ -1,9 +1,9 @@
 import {
   clusterToPlan,
-  DEPLOYMENT,
   findNode,
   findProvider,
   HOURS_PER_MONTH,
+  makesCluster,
   supplyRefusal,
   type Cluster,
   type ClusterNode,
@@ -151,7 +151,7 @@ export const invalid = (...faults: readonly [Fault, ...Fault[]]): Refusal => ({
 });
 
 const clusterRefusal = (operation: Operation, cluster: Cluster): Refusal | undefined => {
-  if (operation.name === DEPLOYMENT) return undefined;
+  if (makesCluster(operation.name)) return undefined;
   if (cluster.status === 'absent') return notFound('unknown-cluster', 'There is no such cluster.');
   if (cluster.status === 'deleted') return conflict('cluster-deleted', `Cluster ${cluster.name} is deleted.`);
   if (cluster.status === 'stopped' && operation.evenWhenStopped !== true) {
@@ -162,7 +162,7 @@ const clusterRefusal = (operation: Operation, cluster: Cluster): Refusal | undef
 };
 
 const nameRefusal = (operation: Operation, cluster: Cluster): Refusal | undefined =>
-  operation.name !== DEPLOYMENT || cluster.status === 'absent' || cluster.status === 'deleted'
+  !makesCluster(operation.name) || cluster.status === 'absent' || cluster.status === 'deleted'
     ? undefined
     : { ...conflict('name-in-use', `There is a cluster ${cluster.name} already.`), extra: busyWith(cluster) };
 

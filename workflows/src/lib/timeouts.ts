@@ -1,4 +1,5 @@
 import type { ClusterEvent } from '@holdfast/domain';
+import type { BackupActivities } from '../contracts/backup-activities.js';
 import type { ClusterActivities } from '../contracts/cluster-activities.js';
 import type { EndpointActivities } from '../contracts/endpoint-activities.js';
 import type { EngineActivities } from '../contracts/engine-activities.js';
@@ -96,6 +97,11 @@ export const ENDPOINT_TIMEOUTS: TimeoutsOf<EndpointActivities> = {
   ...{ installPool: '15m', openPool: '2m', certifyPool: '2m', holdPooledWrites: '30s', closePool: '1m' },
 };
 
+export const BACKUP_TIMEOUTS: TimeoutsOf<BackupActivities> = {
+  ...{ takeBackup: '7d', verifyBackup: '7d', restoreNode: '7d', cleanUpBackup: '6h', deleteBackup: '6h', purgeBackups: '6h' },
+  ...{ publishBackup: '6h', publishProof: '1m', expectUnneeded: '1m', retainBackups: '1m', claimBackup: '1m', inheritRepositories: '15m' },
+};
+
 export const CLUSTER_TIMEOUTS: TimeoutsOf<ClusterActivities> = { recordFacts: '30s', destroySecrets: '30s' };
 
 /** The tools of a step that are activities, each of them made by `call`. */
@@ -106,6 +112,7 @@ export const activityTools = (clusterId: string, call: (name: string, timeout: s
   return {
     machines: bound<MachineActivities>(MACHINE_TIMEOUTS),
     engine: bound<EngineActivities>(ENGINE_TIMEOUTS),
+    backups: bound<BackupActivities>(BACKUP_TIMEOUTS),
     group: bound<GroupActivities>(GROUP_TIMEOUTS),
     shards: bound<ShardActivities>(SHARD_TIMEOUTS),
     endpoint: bound<EndpointActivities>(ENDPOINT_TIMEOUTS),

@@ -1,4 +1,4 @@
-import { nextNodes, type ClusterNode, type ClusterShape, type NodeRole } from '@holdfast/domain';
+import { nextNodes, type ClusterNode, type ClusterShape, type DeployClusterInput, type NodeRole, type RestoreSource } from '@holdfast/domain';
 import type { RunbookGiven } from '../lib/operation.js';
 import { namesOf } from '../lib/plan-operation.js';
 
@@ -7,7 +7,7 @@ export const newNodes = (cluster: ClusterShape, places: readonly { readonly role
   nextNodes(cluster, places.length).map(({ nodeId: id, ...named }, index) => ({ id, ...named, role: 'replica' as const, ...places[index], status: 'reserved' as const, plan, version: cluster.version }));
 
 /** The first steps of every new node: a name, a machine, the programs. Undone, nothing of it is left; of a deployment not even the cluster. */
-export const makeNodes = ({ cluster, step }: Pick<RunbookGiven, 'cluster' | 'step'>, nodes: readonly ClusterNode[], { endpoint }: { readonly endpoint: boolean }): void => {
+export const makeNodes = ({ cluster, step }: Pick<RunbookGiven, 'cluster' | 'step'>, nodes: readonly ClusterNode[], { endpoint, source }: { readonly endpoint: boolean; readonly source?: RestoreSource | undefined }): void => {
   const [{ plan }] = nodes as [ClusterNode];
   // Accepting a deployment made the cluster, so that has to be undone even when nothing was reserved.
   const makesCluster = cluster.status === 'deploying';
@@ -25,6 +25,9 @@ export const makeNodes = ({ cluster, step }: Pick<RunbookGiven, 'cluster' | 'ste
       ...(makesCluster ? { always: true } : {}),
     },
   });
+  if (source !== undefined) {
+    step('claim-backup', { title: `Keep backup ${source.backupId} from expiring meanwhile.`, deadline: '1m', do: ({ backups }) => backups.claimBackup(source), noUndo: 'The claim ends with the operation.' });
+  }
   step('provision-machines', {
     title: `Create ${nodes.length === 1 ? '1 machine' : `${nodes.length} machines`} of size ${plan}${endpoint ? ' and one for the endpoint' : ''}.`,
     nodes,
@@ -47,6 +50,16 @@ export const makeNodes = ({ cluster, step }: Pick<RunbookGiven, 'cluster' | 'ste
     do: ({ engine, endpoint: { installEndpoint }, each, patched }) =>
       // Operations of earlier versions install the endpoint's program when they open it.
       each([...(endpoint && patched('endpoint-installed-with-nodes') ? [undefined] : []), ...nodes], (node) => (node === undefined ? installEndpoint() : engine.installEngine(node.id))),
+    noUndo: GOES_WITH_THE_MACHINE,
+  });
+  if (source === undefined) return;
+  // The others get their copies from these.
+  const filled = cluster.mode === 'sharded' ? nodes.filter(({ role }) => role === 'shard-primary') : nodes.slice(0, 1);
+  step('restore-data', {
+    title: `Restore backup ${source.backupId} of ${source.backupAt}${source.at === undefined ? '' : `, and replay the log up to ${source.at}`}.`,
+    nodes: filled,
+    deadline: '12h',
+    do: ({ backups, each }) => each(filled, ({ id }) => backups.restoreNode(id, source)),
     noUndo: GOES_WITH_THE_MACHINE,
   });
 };
@@ -135,8 +148,24 @@ export const stopNodes = ({ cluster, step }: Pick<RunbookGiven, 'cluster' | 'ste
 };
 
 /** Point of no return: clients may have written, so the cluster is only ended by delete-cluster. */
-export const publishCluster = ({ forwardStep }: Pick<RunbookGiven, 'forwardStep'>): void => {
+export const publishCluster = ({ input: { source }, step, forwardStep }: RunbookGiven<DeployClusterInput>, nodes: readonly ClusterNode[]): void => {
+  const parameters = source?.parameters;
+  if (parameters !== undefined) {
+    step('set-parameters', {
+      title: 'Set the parameters that the source has.',
+      nodes,
+      deadline: '5m',
+      do: async ({ engine, record, each }) => {
+        const pending = (await each(nodes, ({ id }) => engine.configureNode(id, { parameters }))).flatMap(({ restartNeeded }) => restartNeeded);
+        await record({ type: 'ParametersChanged', parameters });
+        return pending.length === 0 ? {} : { notice: `In force after a restart: ${[...new Set(pending)].join(', ')}.` };
+      },
+      noUndo: GOES_WITH_THE_MACHINE,
+    });
+  }
   forwardStep('publish', { title: 'Declare the cluster running.', deadline: '1m', writes: 'possible', do: ({ record }) => record({ type: 'ClusterDeployed' }) });
+  if (source?.isUndeletion !== true) return;
+  forwardStep('resume-backups', { title: 'Configure the repositories and schedules that it had.', deadline: '15m', writes: 'possible', do: ({ backups }) => backups.inheritRepositories(source) });
 };
 
 export const GOES_WITH_THE_MACHINE = 'It goes with the machine.';

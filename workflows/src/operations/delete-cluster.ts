@@ -1,43 +1,53 @@
-import type { ClusterShape } from '@holdfast/domain';
-import { operation, type RunbookGiven, type RunbookSummary } from '../lib/operation.js';
+import { DELETED_DAYS, repositoryRefusal, type ClusterShape } from '@holdfast/domain';
+import { operation, type InputOf, type RunbookGiven, type RunbookSummary } from '../lib/operation.js';
 import { conflict, invalid, namesOf } from '../lib/plan-operation.js';
+import { CLEAN_UP } from './back-up-cluster.js';
 import { closeEndpoint, ONLY_READS, stopNodes } from './common-steps.js';
 
 const INPUT = {
+  noBackup: { type: 'flag', description: 'Take no last backup, and destroy all earlier ones at once. Nothing can be brought back.' },
+  skipLastBackup: { type: 'flag', description: `Take no last backup, as for a cluster that is broken or stopped. Earlier backups are kept for ${DELETED_DAYS} days.` },
   hostIsGone: { type: 'flag', description: 'The computer that has its machines is gone for good: nothing there is stopped or destroyed. Refused while Holdfast answers there.' },
 } as const;
 
 /**
- * Takes a cluster down with all its data. Clients are cut off first. Until `destroy-machines` begins a cancel brings everything back; from then
- * on the data is gone, and the operation is tried until nothing is left.
+ * Cuts clients off, takes a last backup, and destroys the machines. Until the servers have stopped a cancel brings everything back; from then
+ * on the operation is tried until only the backups are left, from which undelete-cluster brings the cluster back.
  */
 export const deleteCluster = operation({
   name: 'delete-cluster',
-  summary: 'Deletes a cluster with all its data. Refused under termination protection.',
+  summary: `Deletes a cluster; a last backup is kept for ${DELETED_DAYS} days. Refused under termination protection.`,
   route: 'DELETE /v1/clusters/{cluster}',
   permission: 'cluster.delete',
+  furtherPermission: ({ noBackup, skipLastBackup }) => (noBackup ?? skipLastBackup) && 'backup.delete',
   command: 'clusters delete <cluster>',
-  examples: ['shop', 'shop --plan-only', 'shop --confirm shop --wait', 'shop --confirm shop --host-is-gone'],
+  examples: ['shop', 'shop --plan-only', 'shop --confirm shop --wait', 'shop --confirm shop --no-backup', 'shop --confirm shop --host-is-gone'],
   confirm: true,
   input: INPUT,
   evenWhenNotDeployed: true,
   evenWhenStopped: true,
+  withBackups: (input, subject) => {
+    const refusal = takesLastBackup(subject.cluster, input) && !subject.cluster.terminationProtection ? repositoryRefusal(subject) : undefined;
+    return { input, refusal: refusal && { ...refusal, detail: `${refusal.detail} To delete it for good instead, add --no-backup.` } };
+  },
   refuse: ({ cluster, input }) => {
     if (cluster.terminationProtection) return conflict('termination-protected', `Cluster ${cluster.name} is protected from deletion${protectedBy(cluster)}. Switch the protection off first.`);
+    if (cluster.status === 'stopped' && takesLastBackup(cluster, input)) return conflict('cluster-stopped', `Cluster ${cluster.name} is stopped, so no last backup can be taken. Start it first, or add --skip-last-backup.`);
+    if (input.noBackup && (input.skipLastBackup ?? input.hostIsGone)) return invalid({ field: 'noBackup', code: 'contradicting-options', detail: 'noBackup destroys the earlier backups, which skipLastBackup and hostIsGone keep.' });
     if (input.hostIsGone !== true || cluster.workerHost !== undefined) return undefined;
     return invalid({ field: 'hostIsGone', code: 'no-host', detail: `The machines of ${cluster.name} do not belong to one computer. Delete it without hostIsGone; a machine that cannot be destroyed may be skipped.` });
   },
   runbook: (given) => {
     if (given.input.hostIsGone === true) return forgetCluster(given);
-    const { cluster, forwardStep } = given;
+    const { cluster, input, step, forwardStep } = given;
     const { nodes, mode, name } = cluster;
-    if (cluster.status !== 'stopped') {
-      if (mode !== 'sharded') closeEndpoint(given);
-      // The primary last: a replica without one would only look for it.
-      stopNodes(given, { primaries: 'last' });
-    }
+    if (cluster.status !== 'stopped' && mode !== 'sharded') closeEndpoint(given);
+    const last = takesLastBackup(cluster, input) && step('take-last-backup', { title: 'Take a last backup, and read it back.', deadline: '12h', do: ({ backups }) => backups.takeBackup({ origin: 'last' }), undo: CLEAN_UP });
+    // The primary last: a replica without one would only look for it.
+    if (cluster.status !== 'stopped') stopNodes(given, { primaries: 'last' });
 
     // Point of no return: data is destroyed.
+    if (last) forwardStep('publish-backup', { title: 'Record the last backup.', deadline: '1h', do: ({ backups }) => backups.publishBackup(last.result) });
     forwardStep('destroy-machines', {
       title: 'Destroy the machines with their data.',
       nodes,
@@ -46,21 +56,47 @@ export const deleteCluster = operation({
       // What is left of a machine is reported by `doctor` once the facts have released it.
       skippable: true,
     });
+    if (input.noBackup === true) destroyBackups(given);
+    else retainBackups(given);
     forwardStep('destroy-secrets', { title: 'Destroy the passwords.', deadline: '1m', do: (tools) => tools.destroySecrets() });
     forwardStep('publish', { title: 'Record that the cluster is deleted; its name is free.', deadline: '1m', do: ({ record }) => record({ type: 'ClusterDeleted' }) });
     return {
       nodesTouched: nodes,
       writes: 'none',
       destroys: nodes,
-      dataAtRisk: `All data of ${name}.`,
+      dataAtRisk: dataAtRisk(cluster, input),
       warnings: [
-        `All data of ${name} is destroyed. No backup is kept: this version of Holdfast makes none.`,
+        input.noBackup === true ? `All data of ${name} is destroyed, and all its backups.` : `After ${DELETED_DAYS} days all backups of ${name} are destroyed, manual ones too.`,
         ...(cluster.settingsChanged?.terminationProtection === undefined ? [] : [`Its termination protection was switched off${protectedBy(cluster)}.`]),
       ],
-      undo: 'None once the machines are destroyed.',
+      undo: input.noBackup === true ? 'None once the machines are destroyed.' : `./holdfast clusters undelete ${name}, while it has a backup.`,
     };
   },
 });
+
+type Input = InputOf<typeof INPUT>;
+
+const takesLastBackup = ({ status }: ClusterShape, { noBackup, skipLastBackup, hostIsGone }: Input): boolean => (status === 'running' || status === 'stopped') && (noBackup ?? skipLastBackup ?? hostIsGone) === undefined;
+
+const dataAtRisk = (cluster: ClusterShape, input: Input): string => {
+  if (takesLastBackup(cluster, input)) return 'What clients write directly to a node once the last backup has begun, and tables that are not logged.';
+  return input.noBackup === true ? `All data of ${cluster.name}.` : `All data of ${cluster.name} that is in no earlier backup.`;
+};
+
+const retainBackups = ({ forwardStep }: RunbookGiven): void => {
+  forwardStep('retain-backups', { title: `Keep the backups for ${DELETED_DAYS} days.`, deadline: '1m', do: ({ backups }) => backups.retainBackups(DELETED_DAYS) });
+};
+
+const destroyBackups = ({ forwardStep }: RunbookGiven): void => {
+  forwardStep('destroy-backups', {
+    title: 'Destroy all backups and their key.',
+    deadline: '1h',
+    do: async ({ backups }) => {
+      await backups.retainBackups(0);
+      return backups.purgeBackups();
+    },
+  });
+};
 
 /** Who has switched the protection, when, and why; empty where nobody has. */
 const protectedBy = ({ settingsChanged }: ClusterShape): string => {
@@ -91,6 +127,7 @@ const forgetCluster = (given: RunbookGiven): RunbookSummary => {
       await tools.destroySecrets();
     },
   });
+  retainBackups(given);
   forwardStep('publish', { title: `Record that the cluster is deleted, and that ${left.join(', ')} were left; its name is free.`, deadline: '1m', do: ({ record }) => record({ type: 'ClusterDeleted', left }) });
   return {
     nodesTouched: nodes,

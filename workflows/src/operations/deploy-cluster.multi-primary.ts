@@ -10,7 +10,7 @@ export const deployGroup = (given: RunbookGiven<DeployClusterInput>): RunbookSum
   const [first, ...others] = nodes as [ClusterNode, ...ClusterNode[]];
   const members = nodes.map(({ id }) => id);
 
-  makeNodes(given, nodes, { endpoint: true });
+  makeNodes(given, nodes, { endpoint: true, source: input.source });
   step('bootstrap-group', {
     title: `Begin the group with ${first.name}.`,
     nodes: [first],
@@ -36,6 +36,6 @@ export const deployGroup = (given: RunbookGiven<DeployClusterInput>): RunbookSum
     do: ({ group }) => group.verifyGroup(members),
     noUndo: ONLY_READS,
   });
-  publishCluster(given);
+  publishCluster(given, nodes);
   return { ...NEW_CLUSTER, nodesTouched: nodes, makes: nodes, makesEndpoint: true, warnings: evenGroupWarnings(nodes.length) };
 };

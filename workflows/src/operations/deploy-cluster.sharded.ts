@@ -8,7 +8,7 @@ export const deployShards = (given: RunbookGiven<DeployClusterInput>): RunbookSu
   const { cluster, input, step } = given;
   const nodes = newShards(cluster, { first: 1, count: input.shards ?? 0, plan: cluster.plan });
 
-  makeNodes(given, nodes, { endpoint: false });
+  makeNodes(given, nodes, { endpoint: false, source: input.source });
   step('start-nodes', {
     title: 'Start every node empty, in cluster mode.',
     nodes,
@@ -30,7 +30,7 @@ export const deployShards = (given: RunbookGiven<DeployClusterInput>): RunbookSu
     do: ({ shards }) => shards.verifyShards(shardsOf(nodes)),
     noUndo: ONLY_READS,
   });
-  publishCluster(given);
+  publishCluster(given, nodes);
   return { ...NEW_CLUSTER, nodesTouched: nodes, makes: nodes, warnings: warningsOf(cluster) };
 };
 

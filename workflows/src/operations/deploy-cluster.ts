@@ -99,13 +99,13 @@ const shapeOf = ({ mode, nodes, shards, replicasPerShard }: InputOf<typeof INPUT
  * fails or is cancelled before leaves no machine, process, port, file or password, and the name is free again.
  */
 const deployReplicated = (given: RunbookGiven<DeployClusterInput>): RunbookSummary => {
-  const { cluster, input, step, forwardStep } = given;
+  const { cluster, input, step } = given;
   const places = Array.from({ length: input.nodes }, (_, index) => ({ role: index === 0 ? ('primary' as const) : ('replica' as const) }));
   const nodes = newNodes(cluster, places, cluster.plan);
   const [primary, ...replicas] = nodes as [ClusterNode, ...ClusterNode[]];
   const replicaIds = replicas.map(({ id }) => id);
 
-  makeNodes(given, nodes, { endpoint: true });
+  makeNodes(given, nodes, { endpoint: true, source: input.source });
   step('start-primary', {
     title: `Start ${primary.name} as the primary.`,
     nodes: [primary],
@@ -145,7 +145,7 @@ const deployReplicated = (given: RunbookGiven<DeployClusterInput>): RunbookSumma
     do: ({ engine }) => engine.verifyReplication(primary.id, replicaIds),
     noUndo: ONLY_READS,
   });
-  publishCluster({ forwardStep });
+  publishCluster(given, nodes);
   return {
     ...NEW_CLUSTER,
     nodesTouched: nodes,

@@ -1,5 +1,7 @@
 import { addNode } from './add-node.js';
+import { backUpCluster } from './back-up-cluster.js';
 import { configureCluster } from './configure-cluster.js';
+import { deleteBackup } from './delete-backup.js';
 import { deleteCluster } from './delete-cluster.js';
 import { deployCluster } from './deploy-cluster.js';
 import { disablePool } from './disable-pool.js';
@@ -13,6 +15,7 @@ import { rebootNode } from './reboot-node.js';
 import { removeNode } from './remove-node.js';
 import { renewCertificates } from './renew-certificates.js';
 import { repairCluster } from './repair-cluster.js';
+import { restoreBackup } from './restore-backup.js';
 import { restrictAccess } from './restrict-access.js';
 import { resyncCluster } from './resync-cluster.js';
 import { replaceEndpoint } from './replace-endpoint.js';
@@ -20,7 +23,9 @@ import { retireCredentials } from './retire-credentials.js';
 import { rotateCredentials } from './rotate-credentials.js';
 import { startCluster } from './start-cluster.js';
 import { stopCluster } from './stop-cluster.js';
+import { undeleteCluster } from './undelete-cluster.js';
 import { undrainNode } from './undrain-node.js';
+import { verifyBackup } from './verify-backup.js';
 import type { Cluster, OperationContext, OperationRequest } from '@holdfast/domain';
 import type { Operation } from '../lib/operation.js';
 import { makePlan, type PlanResult } from '../lib/plan-operation.js';
@@ -29,6 +34,8 @@ export { SEARCH_ATTRIBUTES, workflowIdOf } from '../contracts/operation-workflow
 export { givenOf, isAboutNode, readRunbook, type ListedStep, type PlanResult } from '../lib/plan-operation.js';
 export { endOf, fencingTokenOf, interruptedReason, isUndoing } from '../lib/run-rules.js';
 export { activityTools } from '../lib/timeouts.js';
+export { backUpCluster } from './back-up-cluster.js';
+export { verifyBackup } from './verify-backup.js';
 export { failOverCluster } from './fail-over-cluster.js';
 export { renewCertificates } from './renew-certificates.js';
 export { repairCluster } from './repair-cluster.js';
@@ -43,6 +50,7 @@ export const OPERATIONS: readonly Operation[] = [
   ...[enablePool, disablePool],
   ...[failOverCluster, repairCluster, replaceEndpoint, configureCluster, restrictAccess, renewCertificates, stopCluster, startCluster, deleteCluster],
   ...[rotateCredentials, retireCredentials],
+  ...[backUpCluster, verifyBackup, restoreBackup, deleteBackup, undeleteCluster],
 ];
 
 export const findOperation = (name: string): Operation | undefined => OPERATIONS.find((operation) => operation.name === name);

@@ -1,0 +1,355 @@
+import { randomUUID } from 'node:crypto';
+import {
+  authorityReference,
+  backupKeyReference,
+  backupSecretPrefix,
+  chainOf,
+  CLIENT_LOGINS,
+  currentRepository,
+  decideRepository,
+  DELETION,
+  deploymentLike,
+  findBackup,
+  loginOf,
+  MANIFEST,
+  newRepositoryId,
+  objectPrefix,
+  parentFor,
+  REPAIR,
+  RepositoryFailed,
+  repositoryLoginReference,
+  repositoryOf,
+  repositoryRefusal,
+  SecretNotFound,
+  shardPrimariesOf,
+  timeOf,
+  type Backup,
+  type ClusterBackups,
+  type ClusterNode,
+  type CopyProgress,
+  type EngineNode,
+  type ExistingCluster,
+  type Proof,
+  type Repository,
+  type RestoreJob,
+  type RestoreSource,
+  type Secrets,
+  type ServerBackup,
+  type TakenBackup,
+} from '@holdfast/domain';
+import type { BackupActivities, BackupOrder, StepContext } from '@holdfast/workflows/contracts';
+import { Context } from '@temporalio/activity';
+import { ApplicationFailure } from '@temporalio/common';
+import type { WatchRecord } from './journal.activities.js';
+import { BackupAccess, type BackupPorts } from './lib/backup-access.js';
+import { engineNode, hasServed, type ClusterAccess } from './lib/cluster-access.js';
+import { cancellationSignal, forAll } from './lib/poll.js';
+import { ConditionNotMet, Refused } from './lib/refused.js';
+import { engineFor } from './lib/registries.js';
+import { toApplicationFailure } from './lib/to-application-failure.js';
+
+/** A backup that kept trying would hold up all others of its cluster. The schedule tries again later. */
+const ATTEMPTS_MAX = 3;
+const CATCH_UP_MS_MAX = 60_000;
+const DAY_MS = 24 * 60 * 60_000;
+
+type Ports = BackupPorts & { readonly watches: WatchRecord };
+
+/** Backups are taken, proven, restored and deleted. */
+export class BackupActivitiesOnRepositories implements BackupActivities {
+  constructor(
+    private readonly clusters: ClusterAccess,
+    private readonly ports: Ports,
+  ) {}
+
+  takeBackup(context: StepContext, order: BackupOrder): Promise<TakenBackup> {
+    return givingUp(() => take(this.clusters, this.ports, context, order));
+  }
+
+  async publishBackup(context: StepContext, backup: TakenBackup): Promise<{ notice: string }> {
+    await this.clusters.ledger.held(context);
+    const access = accessFor(this.ports, context);
+    const { id } = backupOf(await access.record(({ started }) => (started?.backupId === backup.id ? [{ type: 'BackupTaken', data: { backup } }] : [])), backup.id);
+    // What earlier attempts have stored.
+    await orLater(async () => {
+      const repository = await access.open(repositoryOf(await access.read(), backup));
+      const own = [objectPrefix(id) + MANIFEST, ...objectNamesOf(backup.parts)];
+      await repository.remove((await repository.list(objectPrefix(id))).filter((name) => !own.includes(name)));
+    });
+    return { notice: `Backup ${id} holds the data of ${timeOf(backup)}.` };
+  }
+
+  async cleanUpBackup(context: StepContext): Promise<void> {
+    const { cluster } = await this.clusters.openProvider(context);
+    const access = accessFor(this.ports, context);
+    await cleanUpNodes(access, cluster);
+    await access.record(({ started }) => (started?.backupId === backupIdOf(context) ? [{ type: 'BackupDeleted', data: { ...started, cause: 'unfinished' } }] : []));
+    await orLater(() => access.purge());
+  }
+
+  async verifyBackup(context: StepContext, backupId: string): Promise<Proof> {
+    const { cluster } = await this.clusters.openProvider(context);
+    const access = accessFor(this.ports, context);
+    const state = await access.read();
+    const backup = backupOf(state, backupId);
+    const began = performance.now();
+    const proofOf = (outcome: Proof['outcome'], detail: string): Proof => ({ outcome, detail, at: this.ports.clock.now().toISOString(), durationMs: Math.round(performance.now() - began) });
+    // The newest backup proves the log after it, too.
+    const until = backup === state.backups.at(-1) ? (await this.ports.backups.readings.read(cluster.id)).restorableUntil?.[backupId] : undefined;
+    const at = until !== undefined && Date.parse(until) > Date.parse(timeOf(backup)) ? { at: until } : {};
+    return givingUp(
+      async () => {
+        await cleanUpNodes(access, cluster);
+        const nodes = await chooseNodes(this.ports, cluster, 'replica');
+        const sentences: string[] = [];
+        for (const part of backup.parts.keys()) {
+          const node = await access.node(cluster, (nodes[part % nodes.length] as ClusterNode).id);
+          sentences.push(await access.driver(cluster).verify({ ...(await restoreJob(access, context, node, backupId, part)), credentials: await access.credentials(cluster), ...at }));
+        }
+        return proofOf('proven', sentences.join(' '));
+      },
+      ({ type, message }) => this.publishProof(context, backupId, proofOf(type === 'object-damaged' || type === 'object-missing' ? 'damaged' : 'failed', message)),
+    );
+  }
+
+  async publishProof(context: StepContext, backupId: string, proof: Proof): Promise<{ notice: string }> {
+    await this.clusters.ledger.held(context);
+    await accessFor(this.ports, context).record((state) => (findBackup(state, backupId)?.proof?.at === proof.at ? [] : [{ type: 'BackupVerified', data: { backupId, proof } }]));
+    return { notice: proof.detail };
+  }
+
+  async expectUnneeded(context: StepContext, backupId: string): Promise<void> {
+    await this.clusters.ledger.held(context);
+    const access = accessFor(this.ports, context);
+    await expectUnneeded(access, await access.read(), backupId);
+  }
+
+  async deleteBackup(context: StepContext, backupId: string): Promise<{ notice?: string }> {
+    await this.clusters.ledger.held(context);
+    const access = accessFor(this.ports, context);
+    await access.record(async (state) => {
+      await expectUnneeded(access, state, backupId);
+      const backup = findBackup(state, backupId);
+      return backup === undefined ? [] : [{ type: 'BackupDeleted', data: { backupId, repositoryId: backup.repositoryId, cause: 'requested' } }];
+    });
+    return orLater(() => access.purge());
+  }
+
+  async retainBackups(context: StepContext, wantedDays: number): Promise<{ notice?: string }> {
+    const cluster = await this.clusters.ledger.held(context);
+    const access = accessFor(this.ports, context);
+    const { repositories, backups } = await access.read();
+    if (repositories.length === 0) return {};
+    const days = backups.length === 0 ? 0 : wantedDays;
+    if (days > 0) for (const [name, reference] of clientSecrets(cluster)) await copySecret(this.ports.secrets, reference, backupSecretPrefix(cluster.id) + name);
+    const until = new Date(this.ports.clock.now().getTime() + days * DAY_MS).toISOString();
+    await access.record(({ retention, isDestroyed }) => (retention === undefined && isDestroyed !== true ? [{ type: 'BackupsRetained', data: { until, days } }] : []));
+    return days === 0 ? {} : { notice: `Its backups are kept until ${until}. To bring it back: ./holdfast clusters undelete ${cluster.name}` };
+  }
+
+  async purgeBackups(context: StepContext): Promise<{ notice?: string }> {
+    await this.clusters.ledger.held(context);
+    const access = accessFor(this.ports, context);
+    await access.expire();
+    return orLater(() => access.purge());
+  }
+
+  async claimBackup(context: StepContext, { clusterId, backupId, isUndeletion }: RestoreSource): Promise<void> {
+    const cluster = await this.clusters.ledger.held(context);
+    await accessFor(this.ports, context, clusterId).record((state) => (state.targetIds.includes(cluster.id) ? [] : [{ type: 'RestoreStarted', data: { backupId: backupOf(state, backupId).id, targetId: cluster.id } }]));
+    if (isUndeletion === true) for (const [name, reference] of clientSecrets(cluster)) await copySecret(this.ports.secrets, backupSecretPrefix(clusterId) + name, reference);
+  }
+
+  async restoreNode(context: StepContext, nodeId: string, { clusterId, backupId, at }: RestoreSource): Promise<void> {
+    const open = await this.clusters.open(context);
+    const source = accessFor(this.ports, context, clusterId);
+    const node = await engineNode(open, nodeId);
+    const part = Math.max(0, shardPrimariesOf(open.cluster).findIndex(({ id }) => id === nodeId));
+    const credentials = await this.clusters.credentials(context);
+    await givingUp(async () => source.driver(open.cluster).restore({ ...(await restoreJob(source, context, node, backupId, part)), credentials, ...(at !== undefined && { at }) }));
+    // The new cluster must not keep the key and login of the source.
+    const state = await source.read();
+    await (await source.open(repositoryOf(state, backupOf(state, backupId)))).detach(node.machine);
+  }
+
+  async inheritRepositories(context: StepContext, { clusterId }: RestoreSource): Promise<void> {
+    const cluster = await this.clusters.ledger.held(context);
+    const access = accessFor(this.ports, context);
+    for (const { id, isRetired, ...settings } of (await accessFor(this.ports, context, clusterId).read()).repositories) {
+      if (isRetired !== true) await addRepository(access, cluster, settings, await this.ports.secrets.get(repositoryLoginReference(clusterId, id)));
+    }
+  }
+}
+
+const accessFor = (ports: Ports, { actor, reason, operationId, step, clusterId: own }: StepContext, clusterId = own): BackupAccess =>
+  new BackupAccess(ports, clusterId, { actor, ...(reason !== undefined && { reason }), correlationId: operationId, step });
+
+const backupIdOf = ({ operationId }: StepContext): string => `b-${operationId.slice(-12)}`;
+
+const backupOf = (state: ClusterBackups, backupId: string): Backup => {
+  const backup = findBackup(state, backupId);
+  if (backup === undefined) throw new Refused({ code: 'unknown-backup', detail: `Backup ${backupId} has expired or was deleted meanwhile.` });
+  return backup;
+};
+
+const objectNamesOf = (parts: readonly ServerBackup[]): string[] => parts.flatMap(({ objects }) => objects.map(({ name }) => name));
+
+const take = async (clusters: ClusterAccess, ports: Ports, context: StepContext, order: BackupOrder): Promise<TakenBackup> => {
+  const { cluster } = await clusters.openProvider(context);
+  const access = accessFor(ports, context);
+  const id = backupIdOf(context);
+  const { state, target } = await begin(access, cluster, id, order);
+  const repository = await access.open(target);
+  const driver = access.driver(cluster);
+  const credentials = await access.credentials(cluster);
+  const [startedAt, began, signal] = [ports.clock.now().toISOString(), performance.now(), cancellationSignal()];
+  const parent = order.incremental && parentFor(state, target.id);
+  const isLast = order.origin === 'last';
+
+  expectSameSlots(cluster, cluster);
+  await cleanUpNodes(access, cluster);
+  // The log must be archived from the backup's beginning. A node that is away is reported by the keeper.
+  if (state.archiveId === target.id) await onNodesInReach(access, cluster, async (node) => driver.log?.start(node, credentials, await repository.attach(node.machine)));
+  const sources = await chooseNodes(ports, cluster, isLast || Context.current().info.attempt >= ATTEMPTS_MAX ? 'primary' : 'replica');
+  const progress = progressOf(access, context, state.backups.at(-1)?.parts.reduce((sum, { dataBytes }) => sum + dataBytes, 0));
+  // Each attempt has its own objects: one that is late cannot overwrite those that were recorded.
+  const attempt = randomUUID().slice(0, 8);
+  const parts = (await forAll([...sources.entries()], async ([index, { id: nodeId, role }]) => {
+    const node = await access.node(cluster, nodeId);
+    const primary = role === 'replica' ? cluster.nodes.find((other) => other.role === 'primary') : undefined;
+    if (primary) await engineFor(ports.drivers, cluster.engine).waitUntilCaughtUp(node, await access.node(cluster, primary.id), credentials, AbortSignal.any([signal, AbortSignal.timeout(CATCH_UP_MS_MAX)]));
+    const attached = await repository.attach(node.machine);
+    const before = parent?.parts[index];
+    const part = await driver.take({ node, credentials, repository: attached, signal, onProgress: progress(index), prefix: `${objectPrefix(id)}${attempt}-${index + 1}/`, ...(before && { parent: before }) });
+    // It is about to be the only copy.
+    if (isLast) for (const object of part.objects) await attached.get(object, { argv: ['wc', '-c'] }, { signal });
+    return part;
+  })) as [ServerBackup, ...ServerBackup[]];
+
+  expectSameSlots(cluster, await clusters.ledger.held(context));
+  const listed = await repository.list(objectPrefix(id));
+  if (!objectNamesOf(parts).every((name) => listed.includes(name))) throw new RepositoryFailed('repository-missing', `Holdfast does not see what the node has stored in ${target.location.url}. Both must reach the same folder.`);
+  const { version, mode, supportLevel } = cluster;
+  const backup: TakenBackup = {
+    ...{ id, repositoryId: target.id, origin: order.origin, startedAt, durationMs: Math.round(performance.now() - began), parts },
+    shape: { version, mode, supportLevel, nodes: cluster.nodes.length, ...(mode === 'sharded' && { shards: parts.length }) },
+    ...(parent && parts[0].isIncremental && { parentId: parent.id }),
+  };
+  await repository.writeText(objectPrefix(id) + MANIFEST, JSON.stringify({ backup, cluster: deploymentLike(cluster, backup) }));
+  return backup;
+};
+
+/** Records where the objects go before any is stored, so that they can always be found and removed. */
+const begin = async (access: BackupAccess, cluster: ExistingCluster, backupId: string, { to }: BackupOrder): Promise<{ state: ClusterBackups; target: Repository }> => {
+  const before = await access.read();
+  const refusal = repositoryRefusal({ cluster, backups: before }, to);
+  if (refusal !== undefined) throw new Refused(refusal);
+  if (currentRepository(before, to) === undefined) await addRepository(access, cluster, { location: { kind: 'local', url: access.ports.backups.defaultFolder } }, '{}');
+  const state = await access.record((now) => {
+    if (now.started?.backupId === backupId || findBackup(now, backupId) !== undefined) return [];
+    // Somebody has skipped its undo.
+    const abandoned = now.started ? [{ type: 'BackupDeleted', data: { ...now.started, cause: 'unfinished' } } as const] : [];
+    return [...abandoned, { type: 'BackupStarted', data: { backupId, repositoryId: (currentRepository(now, to) as Repository).id } }];
+  });
+  return { state, target: repositoryOf(state, state.started ?? backupOf(state, backupId)) };
+};
+
+/** Does nothing when the cluster has one of the kind. */
+const addRepository = async (access: BackupAccess, cluster: ExistingCluster, settings: Omit<Repository, 'id'>, login: string): Promise<void> => {
+  const { secrets, backups } = access.ports;
+  await access.record(async (state) => {
+    if (currentRepository(state, settings.location.kind) !== undefined) return [];
+    const repository = { ...settings, id: newRepositoryId(cluster.id, randomUUID()) };
+    const decision = decideRepository(cluster, state, repository);
+    if (!decision.accepted) throw new Refused(decision.refusal);
+    await secrets.ensure(backupKeyReference(cluster.id), () => backups.repositories.generateKey());
+    await secrets.put(repositoryLoginReference(cluster.id, repository.id), login);
+    await (await access.open(repository)).check();
+    return decision.events;
+  });
+};
+
+/** One node for each shard, or one in all. In a group, the member that gets the writes stands for the primary. */
+const chooseNodes = async ({ watches }: Ports, cluster: ExistingCluster, wanted: 'primary' | 'replica'): Promise<ClusterNode[]> => {
+  const readings = await watches.kept(cluster.id);
+  const isFit = ({ id, status }: ClusterNode): boolean => status === 'active' && readings.some(({ nodeId, condition }) => nodeId === id && condition === 'healthy');
+  const members = cluster.nodes.filter((node) => node.role === 'member' && hasServed(node));
+  const primaries = members.length > 0 ? [members.find(isFit) ?? (members[0] as ClusterNode)] : cluster.mode === 'sharded' ? shardPrimariesOf(cluster) : cluster.nodes.filter(({ role }) => role === 'primary');
+  return primaries.map((primary) => (wanted === 'replica' && cluster.nodes.findLast((node) => node !== primary && node.shard === primary.shard && isFit(node))) || primary);
+};
+
+/** Shards are copied one beside the other, so a key that moves meanwhile could be in none of the copies. */
+const expectSameSlots = (before: ExistingCluster, after: ExistingCluster): void => {
+  const moves = Object.values(after.operations).some(({ id, kind }) => kind !== REPAIR && kind !== DELETION && (before.operations[id]?.outcome ?? 'running') === 'running');
+  if (after.mode === 'sharded' && moves) throw new ConditionNotMet('slots-moving', `Another operation changes ${after.name}, so keys may move between shards. Back it up afterwards.`, undefined, true);
+};
+
+const restoreJob = async (access: BackupAccess, context: StepContext, node: EngineNode, backupId: string, part: number): Promise<Omit<RestoreJob, 'credentials'>> => {
+  const state = await access.read();
+  const backup = backupOf(state, backupId);
+  const chain = chainOf(state, backup).map(({ parts }) => parts[part]) as [ServerBackup, ...ServerBackup[]];
+  const repository = await (await access.open(repositoryOf(state, backup))).attach(node.machine);
+  return { node, chain, repository, signal: cancellationSignal(), onProgress: progressOf(access, context, chain[0].dataBytes)(0) };
+};
+
+/** Adds up the progress of the parts, and shows it in Temporal and in the API. */
+const progressOf = ({ ports }: BackupAccess, { clusterId, operationId }: StepContext, expectedBytes: number | undefined): ((part: number) => (progress: CopyProgress) => void) => {
+  const { heartbeat, log } = Context.current();
+  const began = performance.now();
+  const parts: CopyProgress[] = [];
+  const sum = (field: keyof CopyProgress): number => parts.reduce((total, part) => total + (part[field] ?? 0), 0);
+  return (part) => (told) => {
+    parts[part] = told;
+    const totalBytes = sum('totalBytes') || expectedBytes;
+    const progress = { operationId, doneBytes: sum('doneBytes'), elapsedMs: Math.round(performance.now() - began), ...(totalBytes !== undefined && { totalBytes }) };
+    heartbeat(progress);
+    ports.backups.readings.write(clusterId, { progress }).catch((error: unknown) => log.warn('Progress was not stored.', { err: error }));
+  };
+};
+
+const expectUnneeded = async (access: BackupAccess, state: ClusterBackups, backupId: string): Promise<void> => {
+  const child = state.backups.find(({ parentId }) => parentId === backupId);
+  if (child !== undefined) throw new Refused({ code: 'backup-needed', detail: `The incremental backup ${child.id} builds on ${backupId}, and has to go first.` });
+  if (await access.isBeingRestored(state)) throw new Refused({ code: 'backup-needed', detail: 'A cluster is being restored from these backups. Try again when that has ended.' });
+};
+
+const cleanUpNodes = (access: BackupAccess, cluster: ExistingCluster): Promise<unknown> => onNodesInReach(access, cluster, (node) => access.driver(cluster).cleanUp(node));
+
+const onNodesInReach = (access: BackupAccess, cluster: ExistingCluster, work: (node: EngineNode) => Promise<unknown>): Promise<unknown> =>
+  forAll(cluster.nodes.filter(hasServed), ({ id }) => orLater(async () => work(await access.node(cluster, id))));
+
+/** For work that the keeper or the next backup repeats. */
+const orLater = async (work: () => Promise<unknown>): Promise<{ notice?: string }> => {
+  try {
+    await work();
+    return {};
+  } catch (error) {
+    const notice = `${toApplicationFailure(error).message} Holdfast tries again later.`;
+    Context.current().log.warn(notice);
+    return { notice };
+  }
+};
+
+const givingUp = async <R>(work: () => Promise<R>, beforeGivingUp?: (failure: ApplicationFailure) => Promise<unknown>): Promise<R> => {
+  try {
+    return await work();
+  } catch (error) {
+    const { info, cancellationSignal: told } = Context.current();
+    const failure = toApplicationFailure(error);
+    if (told.aborted || failure.type === 'event-store-unavailable' || (failure.nonRetryable !== true && info.attempt < ATTEMPTS_MAX)) throw error;
+    await beforeGivingUp?.(failure);
+    throw ApplicationFailure.nonRetryable(failure.message, failure.type, ...(failure.details ?? []));
+  }
+};
+
+/** What clients have, and an undeletion gives back: names among the backups' secrets, with the cluster's references. */
+const clientSecrets = (cluster: ExistingCluster): (readonly [string, string])[] => [['authority', authorityReference(cluster.id)], ...CLIENT_LOGINS.map((login) => [login, loginOf(cluster, login).reference] as const)];
+
+/** Not every cluster has an authority or an administrator, and imported backups have none of these secrets. */
+const copySecret = async (secrets: Secrets, from: string, to: string): Promise<void> => {
+  try {
+    await secrets.put(to, await secrets.get(from));
+  } catch (error) {
+    if (!(error instanceof SecretNotFound)) throw error;
+  }
+};

@@ -1,0 +1,124 @@
+import { randomUUID } from 'node:crypto';
+import {
+  accessTo,
+  backupSecretPrefix,
+  CLUSTER_FOLD,
+  clusterStream,
+  expiredBackups,
+  objectPrefix,
+  readBackups,
+  recordBackups,
+  repositoryOf,
+  retentionStep,
+  type BackupEvent,
+  type BackupReadings,
+  type BackupRepositories,
+  type BackupRepository,
+  type Clock,
+  type ClusterBackups,
+  type EngineBackups,
+  type EngineCredentials,
+  type EngineNode,
+  type EventStore,
+  type ExistingCluster,
+  type FactMetadata,
+  type Repository,
+  type Secrets,
+} from '@holdfast/domain';
+import { engineNode, findAuthority } from './cluster-access.js';
+import { ensureCredentials } from './engine-credentials.js';
+import { forAll } from './poll.js';
+import { Refused } from './refused.js';
+import { engineFor, multiPrimaryFor, providerFor, shardedFor, type Drivers } from './registries.js';
+
+export interface BackupPorts {
+  readonly store: EventStore;
+  readonly secrets: Secrets;
+  readonly clock: Clock;
+  readonly drivers: Drivers;
+  readonly backups: {
+    readonly repositories: BackupRepositories;
+    readonly readings: BackupReadings;
+    /** The repository of clusters of provider `local` that have no other. */
+    readonly defaultFolder: string;
+  };
+}
+
+/** The backups of one cluster, as activities and the worker's backup keeper work on them. */
+export class BackupAccess {
+  constructor(
+    readonly ports: BackupPorts,
+    readonly clusterId: string,
+    private readonly meta: FactMetadata,
+  ) {}
+
+  read(): Promise<ClusterBackups> {
+    return readBackups(this.ports.store, this.clusterId);
+  }
+
+  record(decide: (state: ClusterBackups) => readonly BackupEvent[] | Promise<readonly BackupEvent[]>): Promise<ClusterBackups> {
+    return recordBackups(this.ports.store, { clusterId: this.clusterId, meta: this.meta, newId: randomUUID }, decide);
+  }
+
+  async open(repository: Repository): Promise<BackupRepository> {
+    return this.ports.backups.repositories.open(await accessTo(this.ports.secrets, this.clusterId, repository));
+  }
+
+  driver({ engine, mode }: ExistingCluster): EngineBackups {
+    const { drivers } = this.ports;
+    const { backups } = mode === 'sharded' ? shardedFor(drivers, engine) : mode === 'multi-primary' ? multiPrimaryFor(drivers, engine) : engineFor(drivers, engine);
+    if (backups === undefined) throw new Refused({ code: 'engine-not-built', detail: `This worker cannot back up ${engine} in mode ${mode}.` });
+    return backups;
+  }
+
+  /** Without a fencing token: backups run beside the holder of the cluster's lock, and must neither end its commands nor be ended by them. */
+  async node(cluster: ExistingCluster, nodeId: string): Promise<EngineNode> {
+    const { drivers, secrets } = this.ports;
+    const authority = (await findAuthority(secrets, cluster))?.certificate;
+    return engineNode({ cluster, engine: engineFor(drivers, cluster.engine), provider: providerFor(drivers, cluster.provider), fencing: {}, authority }, nodeId);
+  }
+
+  credentials(cluster: ExistingCluster): Promise<EngineCredentials> {
+    return ensureCredentials(this.ports.secrets, cluster.id, () => Promise.resolve(cluster), { logins: cluster.logins });
+  }
+
+  /** Whether a cluster is being deployed from one of these backups. */
+  async isBeingRestored({ targetIds }: ClusterBackups): Promise<boolean> {
+    for (const id of targetIds) if ((await this.ports.store.readState(clusterStream(id), CLUSTER_FOLD))?.state.status === 'deploying') return true;
+    return false;
+  }
+
+  /** Records which backups are no longer kept. A restore that has claimed one before postpones this; one that comes later is refused. */
+  async expire(): Promise<void> {
+    const now = this.ports.clock.now();
+    await this.record(async (state) => {
+      const step = retentionStep(state, now);
+      if (step === 'count') return [{ type: 'RetentionDayCounted', data: { countedAt: now.toISOString() } }];
+      const expired = step === 'purge' ? state.backups : expiredBackups(state);
+      if (expired.length === 0 || state.isImported === true || (await this.isBeingRestored(state))) return [];
+      return expired.map(({ id, repositoryId }) => ({ type: 'BackupDeleted', data: { backupId: id, repositoryId, cause: 'expired' } }));
+    });
+  }
+
+  /** Removes only what facts have given up: objects that no fact names may be newer than a restored event store. Throws RepositoryFailed. */
+  async purge(): Promise<void> {
+    const state = await this.read();
+    if (state.isImported === true) return;
+    const isOver = retentionStep(state, this.ports.clock.now()) === 'purge' && state.backups.length === 0;
+    await forAll(state.repositories, async (repository) => {
+      const isUsed = [state.started, ...state.backups].some((backup) => backup?.repositoryId === repository.id);
+      if (isOver || (repository.isRetired === true && !isUsed)) {
+        await (await this.open(repository)).purge('');
+        await this.record(() => [{ type: 'RepositoryPurged', data: { repositoryId: repository.id } }]);
+        return;
+      }
+      for (const { backupId } of state.toPurge.filter((place) => repositoryOf(state, place) === repository)) {
+        await (await this.open(repository)).purge(objectPrefix(backupId));
+        await this.record(() => [{ type: 'BackupPurged', data: { backupId } }]);
+      }
+    });
+    if (!isOver) return;
+    await this.ports.secrets.destroy(backupSecretPrefix(this.clusterId));
+    await this.record(({ isDestroyed }) => (isDestroyed === true ? [] : [{ type: 'BackupKeysDestroyed', data: {} }]));
+  }
+}

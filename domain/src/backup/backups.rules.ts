@@ -1,0 +1,158 @@
+import { capabilitiesOf, findEngine } from '../catalogue/engines.js';
+import type { ClusterShape } from '../cluster/cluster.shape.js';
+import type { ExistingCluster } from '../cluster/cluster.state.js';
+import type { DeployClusterInput } from '../cluster/deployment.rules.js';
+import { accept, refuse, type Decision, type Refusal } from '../kernel/decision.js';
+import type { RepositoryKind } from '../ports/backups.js';
+import { chainOf, currentRepository, findBackup, repositoryOf, timeOf, type Backup, type BackupEvent, type BackupReading, type BackupSchedule, type ClusterBackups, type Repository } from './backups.state.js';
+
+const HOUR_MS = 3_600_000;
+const DAY_MS = 24 * HOUR_MS;
+
+/** What a support level keeps of scheduled backups: days of remote ones, and a number of local ones (snapshots). */
+export const RETENTION = { 1: { days: 7, snapshots: 0 }, 2: { days: 14, snapshots: 2 }, 3: { days: 30, snapshots: 4 } } as const;
+/** How long the backups of a deleted cluster are kept. */
+export const DELETED_DAYS = 15;
+/** A full backup and the incremental ones after it. */
+const CHAIN_LENGTH_MAX = 7;
+export const DEFAULT_SCHEDULE: BackupSchedule = { everyMs: DAY_MS, offsetMs: 3 * HOUR_MS };
+
+/** A cluster with what is known of its backups. */
+export interface BackupSubject {
+  readonly cluster: ExistingCluster;
+  readonly backups: ClusterBackups;
+  readonly reading: BackupReading;
+}
+
+export const hasPointInTime = ({ engine, version, mode }: ClusterShape): boolean => {
+  const known = findEngine(engine);
+  return known !== undefined && mode !== 'multi-primary' && capabilitiesOf(known, version).pointInTimeRecovery === 'works';
+};
+
+/** Machines of provider `local` share a folder with Holdfast, which is their repository until another is configured. */
+export const repositoryRefusal = ({ cluster, backups }: Omit<BackupSubject, 'reading'>, kind?: RepositoryKind): Refusal | undefined =>
+  currentRepository(backups, kind) !== undefined || (cluster.provider === 'local' && (kind ?? 'local') === 'local')
+    ? undefined
+    : refuse('conflict', 'no-repository', `Cluster ${cluster.name} has no ${kind ?? 'backup'} repository. To add one, see ./holdfast backups configure --help.`).refusal;
+
+/**
+ * Configures a repository, or changes its schedule. The log goes to the safest repository with a schedule: without new backups it would grow without a limit.
+ * A repository that is retired keeps its backups until they expire.
+ */
+export const decideRepository = (cluster: ClusterShape, state: ClusterBackups, repository: Repository): Decision<BackupEvent> => {
+  if (cluster.status === 'deleted' || state.retention !== undefined) return refuse('conflict', 'cluster-deleted', `Cluster ${cluster.name} is deleted.`);
+  const { schedule, location } = repository;
+  if (schedule !== undefined && location.kind === 'local' && RETENTION[cluster.supportLevel].snapshots === 0) {
+    return refuse('invalid', 'no-snapshots', `Support level 1 keeps no scheduled local backups. Configure a borg or s3 repository, or run ./holdfast clusters support ${cluster.name} 2.`);
+  }
+  const scheduled = [repository, ...state.repositories.filter((other) => other.location.kind !== location.kind)].filter((other) => other.schedule !== undefined);
+  const archive = hasPointInTime(cluster) ? currentRepository({ ...state, repositories: scheduled }) : undefined;
+  const configured: BackupEvent = { type: 'RepositoryConfigured', data: { repository } };
+  return archive?.id === state.archiveId ? accept(configured) : accept<BackupEvent>(configured, { type: 'LogArchiveChosen', data: { ...(archive && { repositoryId: archive.id }) } });
+};
+
+/** The newest time at which a run was due, in milliseconds. */
+export const lastRunOf = ({ everyMs, offsetMs }: BackupSchedule, now: Date): number => Math.floor((now.getTime() - offsetMs) / everyMs) * everyMs + offsetMs;
+
+export const nextRunsOf = (schedule: BackupSchedule, now: Date): string[] => [1, 2, 3].map((count) => new Date(lastRunOf(schedule, now) + count * schedule.everyMs).toISOString());
+
+/** `every day at 03:00 UTC`. */
+export const scheduleInWords = ({ everyMs, offsetMs }: BackupSchedule): string => {
+  const [count, unit, word] = everyMs < DAY_MS ? [everyMs / HOUR_MS, 'hour', 'from'] : [everyMs / DAY_MS, 'day', 'at'];
+  return `every ${count === 1 ? unit : `${count} ${unit}s`} ${word} ${new Date(offsetMs).toISOString().slice(11, 16)} UTC`;
+};
+
+const isSound = (state: ClusterBackups, backup: Backup): boolean => chainOf(state, backup).every(({ proof }) => proof?.outcome !== 'damaged');
+
+/** Whether the newest run of its schedule has left no sound backup. However many runs were missed, one backup catches up. */
+export const isBackupDue = (state: ClusterBackups, { id, schedule, isRetired }: Repository, now: Date): boolean => {
+  if (schedule === undefined || isRetired === true) return false;
+  const run = lastRunOf(schedule, now);
+  // Equal and not later: a backup from a time when the clock was ahead must not stop the schedule.
+  return !state.backups.some((backup) => backup.repositoryId === id && backup.origin === 'scheduled' && lastRunOf(schedule, new Date(backup.startedAt)) === run && isSound(state, backup));
+};
+
+/** The newest backup that was never restored, or whose restore failed more than a day ago. */
+export const backupToVerify = ({ backups }: ClusterBackups, now: Date): Backup | undefined =>
+  backups.findLast(({ proof }) => proof === undefined || (proof.outcome === 'failed' && now.getTime() - Date.parse(proof.at) > DAY_MS));
+
+/** What an incremental backup builds on; undefined when it is time for a full one. */
+export const parentFor = (state: ClusterBackups, repositoryId: string): Backup | undefined => {
+  const newest = state.backups.findLast((backup) => backup.repositoryId === repositoryId);
+  const chain = newest === undefined ? [] : chainOf(state, newest);
+  return chain.length < CHAIN_LENGTH_MAX && chain.every(({ proof }) => proof === undefined || proof.outcome === 'proven') ? newest : undefined;
+};
+
+/**
+ * Scheduled backups that are no longer kept. Only newer backups make one expire, never the clock alone: the time between two of them counts for one interval of the
+ * schedule at most. The newest proven backup of each kind stays, and so does whatever a kept backup builds on.
+ */
+export const expiredBackups = (state: ClusterBackups): readonly Backup[] => {
+  const kept = state.backups.filter((backup, index) => {
+    const { location, schedule = DEFAULT_SCHEDULE } = repositoryOf(state, backup);
+    const later = state.backups.slice(index + 1).filter((other) => other.origin === 'scheduled' && repositoryOf(state, other).location.kind === location.kind && other.proof?.outcome !== 'damaged');
+    if (backup.origin !== 'scheduled' || (backup.proof?.outcome === 'proven' && later.every(({ proof }) => proof?.outcome !== 'proven'))) return true;
+    const { days, snapshots } = RETENTION[backup.shape.supportLevel];
+    if (location.kind === 'local') return later.length < Math.max(snapshots, 1);
+    const times = later.map(({ startedAt }) => Date.parse(startedAt));
+    const coveredMs = times.slice(1).reduce((sum, time, before) => sum + Math.max(0, Math.min(time - Number(times[before]), Math.max(schedule.everyMs, DAY_MS) + HOUR_MS)), 0);
+    return coveredMs < days * DAY_MS;
+  });
+  const needed = new Set(kept.flatMap((backup) => chainOf(state, backup)));
+  return state.backups.filter((backup) => !needed.has(backup));
+};
+
+/** For a deleted cluster. Days are counted one by one, so a clock that jumps ahead costs one of them at most. */
+export const retentionStep = ({ retention }: ClusterBackups, now: Date): 'wait' | 'count' | 'purge' => {
+  if (retention === undefined) return 'wait';
+  if (retention.daysLeft <= 0) return now.getTime() >= Date.parse(retention.until) ? 'purge' : 'wait';
+  return retention.countedAt === undefined || Math.abs(now.getTime() - Date.parse(retention.countedAt)) >= DAY_MS ? 'count' : 'wait';
+};
+
+export interface TimeRange {
+  readonly from: string;
+  readonly to: string;
+}
+
+const spansOf = ({ backups, reading }: Omit<BackupSubject, 'cluster'>): (TimeRange & { readonly backup: Backup })[] =>
+  backups.backups
+    .filter((backup) => isSound(backups, backup))
+    .map((backup) => ({ backup, from: timeOf(backup), to: new Date(reading.restorableUntil?.[backup.id] ?? timeOf(backup)).toISOString() }))
+    .sort((one, other) => one.from.localeCompare(other.from));
+
+/** The times that can be restored, in order. A backup without archived log is a range of one instant. */
+export const restorableRanges = (subject: Omit<BackupSubject, 'cluster'>): TimeRange[] =>
+  spansOf(subject).reduce<TimeRange[]>((ranges, { from, to }) => {
+    const last = ranges.at(-1);
+    return last === undefined || from > last.to ? [...ranges, { from, to }] : ranges.with(-1, { from: last.from, to: to > last.to ? to : last.to });
+  }, []);
+
+/** The backup with this id, or the newest that is not known to be damaged. */
+export const chooseBackup = ({ cluster, backups }: Omit<BackupSubject, 'reading'>, backupId?: string): { readonly backup: Backup } | { readonly refusal: Refusal } => {
+  const backup = backupId === undefined ? backups.backups.findLast((each) => isSound(backups, each)) : findBackup(backups, backupId);
+  return backup === undefined ? refuse('not-found', 'unknown-backup', `Cluster ${cluster.name} has no backup ${backupId ?? 'that can be restored'}. See ./holdfast backups list ${cluster.name}.`) : { backup };
+};
+
+const TIME_PATTERN = /^\d{4}-\d\d-\d\d[T ]\d\d:\d\d:\d\d(?:\.\d+)?(?:Z|[+-]\d\d:\d\d)$/;
+
+/** The backup to start from, and the time to replay the log to where that is needed. With neither an id nor a time: the newest data there is. */
+export const chooseRestorePoint = (subject: BackupSubject, asked: { readonly backup?: string; readonly at?: string }): { readonly backup: Backup; readonly at?: string } | { readonly refusal: Refusal } => {
+  const named = chooseBackup(subject, asked.backup);
+  if ('refusal' in named || (asked.at === undefined && (asked.backup !== undefined || named.backup.origin === 'last'))) return named;
+  if (asked.at !== undefined && (!TIME_PATTERN.test(asked.at) || Number.isNaN(Date.parse(asked.at)))) return refuse('invalid', 'invalid-time', 'Expected a time with its zone, such as 2026-11-21T12:00:01Z.');
+  const spans = spansOf(subject).filter(({ backup }) => (asked.backup ?? backup.id) === backup.id);
+  const ends = spans.map(({ to }) => to).sort();
+  const at = new Date(asked.at ?? String(ends.at(-1))).toISOString();
+  const span = spans.findLast(({ from, to }) => from <= at && at <= to);
+  if (span !== undefined) return { backup: span.backup, ...(span.from !== span.to && { at }) };
+  const nearest = [ends.findLast((to) => to < at), spans.find(({ from }) => from > at)?.from].filter((time) => time !== undefined);
+  return refuse('invalid', 'time-not-restorable', `Cluster ${subject.cluster.name} cannot be restored to ${at}. The nearest possible: ${nearest.join(' and ') || 'none'}.`, { nearest });
+};
+
+/** How to deploy a cluster like the one that the backup was taken of. */
+export const deploymentLike = ({ name, engine, replication, provider, region, plan, replicasPerShard, allowlist, alternativeNames }: ExistingCluster, { shape }: Pick<Backup, 'shape'>): DeployClusterInput => ({
+  ...{ name, engine, replication, provider, region, plan, ...shape },
+  ...(replicasPerShard !== undefined && { replicasPerShard, nodes: Number(shape.shards) * (1 + replicasPerShard) }),
+  ...(allowlist && { allowlist }),
+  ...(alternativeNames && { alternativeNames }),
+});

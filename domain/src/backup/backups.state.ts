@@ -1,0 +1,232 @@
+import type { DeployClusterInput } from '../cluster/deployment.rules.js';
+import type { FactMetadata } from '../kernel/fact.js';
+import type { RepositoryAccess, RepositoryKind, RepositoryLocation, RepositoryLogin, ServerBackup } from '../ports/backups.js';
+import { VersionConflict, type EventStore, type StateFold } from '../ports/event-store.js';
+import type { Secrets } from '../ports/secrets.js';
+
+/** Runs are due at `offsetMs` after each multiple of `everyMs` since 1970, in UTC. */
+export interface BackupSchedule {
+  readonly everyMs: number;
+  readonly offsetMs: number;
+}
+
+export interface Repository {
+  /** Also the name of its folder. Partly random: two installations with a cluster of the same name may share a bucket. */
+  readonly id: string;
+  readonly location: RepositoryLocation;
+  readonly schedule?: BackupSchedule;
+  /** Another one of its kind gets the new backups. */
+  readonly isRetired?: true;
+}
+
+export interface TakenBackup {
+  readonly id: string;
+  readonly repositoryId: string;
+  /** `last`: taken when the cluster was deleted. */
+  readonly origin: 'manual' | 'scheduled' | 'last';
+  readonly startedAt: string;
+  readonly durationMs: number;
+  /** Of an incremental backup. */
+  readonly parentId?: string;
+  /** The cluster at that time. Its support level decides how long the backup is kept. */
+  readonly shape: Pick<DeployClusterInput, 'version' | 'mode' | 'nodes' | 'shards' | 'supportLevel'>;
+  /** In the order of the shards. */
+  readonly parts: readonly [ServerBackup, ...ServerBackup[]];
+}
+
+/** The result of restoring a backup in a sandbox. `failed` may be the sandbox's fault; `damaged` is the backup's. */
+export interface Proof {
+  readonly outcome: 'proven' | 'failed' | 'damaged';
+  readonly at: string;
+  readonly durationMs: number;
+  readonly detail: string;
+}
+
+export interface Backup extends TakenBackup {
+  readonly proof?: Proof;
+}
+
+interface BackupPlace {
+  readonly backupId: string;
+  readonly repositoryId: string;
+}
+
+/** The facts of stream `backups-{clusterId}`, by type. */
+interface BackupFacts {
+  /** Retires another repository of the same kind. */
+  RepositoryConfigured: { repository: Repository };
+  /** A listing has shown that nothing is left there. */
+  RepositoryPurged: { repositoryId: string };
+  /** Without a repository, archiving is off. */
+  LogArchiveChosen: { repositoryId?: string };
+  BackupStarted: BackupPlace;
+  BackupTaken: { backup: TakenBackup };
+  BackupVerified: { backupId: string; proof: Proof };
+  /** It can no longer be restored. Its objects stay until BackupPurged. */
+  BackupDeleted: BackupPlace & { cause: 'unfinished' | 'expired' | 'requested' };
+  BackupPurged: { backupId: string };
+  BackupDownloaded: { backupId: string };
+  RestoreStarted: { backupId: string; targetId: string };
+  BackupProblemFound: { problem: string };
+  BackupProblemSolved: object;
+  RecoveryFileRevealed: object;
+  /** They belong to another installation, and are only read. */
+  BackupsImported: object;
+  /** The cluster was deleted. Everything is purged once the time has come and as many days were counted. */
+  BackupsRetained: { until: string; days: number };
+  RetentionDayCounted: { countedAt: string };
+  BackupKeysDestroyed: object;
+}
+
+export type BackupEvent = { [T in keyof BackupFacts]: { type: T; data: BackupFacts[T] } }[keyof BackupFacts];
+
+/** The backups of one cluster. They outlive it. */
+export interface ClusterBackups {
+  readonly repositories: readonly Repository[];
+  /** Oldest first. */
+  readonly backups: readonly Backup[];
+  /** The repository that receives the log. */
+  readonly archiveId?: string | undefined;
+  readonly started?: BackupPlace | undefined;
+  readonly toPurge: readonly BackupPlace[];
+  /** Repositories whose newest attempt did not finish. */
+  readonly unfinishedIn: readonly string[];
+  /** The newest clusters that were restored from these backups. */
+  readonly targetIds: readonly string[];
+  readonly problem?: { readonly text: string; readonly since: string } | undefined;
+  /** Whether a recovery file was shown that names every repository. */
+  readonly isRevealed?: boolean;
+  readonly isImported?: true;
+  readonly retention?: { readonly until: string; readonly daysLeft: number; readonly countedAt?: string };
+  readonly isDestroyed?: true;
+}
+
+export const NO_BACKUPS: ClusterBackups = { repositories: [], backups: [], toPurge: [], unfinishedIn: [], targetIds: [] };
+const TARGETS_MAX = 100;
+
+export const evolveBackups = (state: ClusterBackups, { type, data }: BackupEvent, at: string): ClusterBackups => {
+  switch (type) {
+    case 'RepositoryConfigured': {
+      const { id, location } = data.repository;
+      const others = state.repositories.filter((other) => other.id !== id).map((other) => (other.location.kind === location.kind ? { ...other, isRetired: true as const } : other));
+      return { ...state, repositories: [...others, data.repository], isRevealed: state.isRevealed === true && others.length < state.repositories.length };
+    }
+    case 'RepositoryPurged': {
+      const isElsewhere = ({ repositoryId }: Pick<Backup, 'repositoryId'>): boolean => repositoryId !== data.repositoryId;
+      return { ...state, repositories: state.repositories.filter(({ id }) => id !== data.repositoryId), backups: state.backups.filter(isElsewhere), toPurge: state.toPurge.filter(isElsewhere) };
+    }
+    case 'LogArchiveChosen':
+      return { ...state, archiveId: data.repositoryId };
+    case 'BackupStarted':
+      return { ...state, started: { backupId: data.backupId, repositoryId: data.repositoryId } };
+    case 'BackupTaken':
+      return { ...state, started: undefined, backups: [...state.backups, data.backup], unfinishedIn: state.unfinishedIn.filter((id) => id !== data.backup.repositoryId) };
+    case 'BackupVerified':
+      return { ...state, backups: state.backups.map((backup) => (backup.id === data.backupId ? { ...backup, proof: data.proof } : backup)) };
+    case 'BackupDeleted': {
+      const { backupId, repositoryId, cause } = data;
+      const unfinished = cause === 'unfinished' && { started: undefined, unfinishedIn: [...new Set([...state.unfinishedIn, repositoryId])] };
+      return { ...state, ...unfinished, backups: state.backups.filter(({ id }) => id !== backupId), toPurge: [...state.toPurge, { backupId, repositoryId }] };
+    }
+    case 'BackupPurged':
+      return { ...state, toPurge: state.toPurge.filter(({ backupId }) => backupId !== data.backupId) };
+    case 'RestoreStarted':
+      return { ...state, targetIds: [...state.targetIds, data.targetId].slice(-TARGETS_MAX) };
+    case 'BackupProblemFound':
+      return { ...state, problem: { text: data.problem, since: at } };
+    case 'BackupProblemSolved':
+      return { ...state, problem: undefined };
+    case 'RecoveryFileRevealed':
+      return { ...state, isRevealed: true };
+    case 'BackupsImported':
+      return { ...state, isImported: true, isRevealed: true };
+    case 'BackupsRetained':
+      return { ...state, retention: { until: data.until, daysLeft: data.days } };
+    case 'RetentionDayCounted':
+      return { ...state, ...(state.retention && { retention: { ...state.retention, daysLeft: state.retention.daysLeft - 1, countedAt: data.countedAt } }) };
+    case 'BackupKeysDestroyed':
+      return { ...NO_BACKUPS, isDestroyed: true };
+    default:
+      return state;
+  }
+};
+
+export const BACKUPS_STREAM_PREFIX = 'backups-';
+export const backupsStream = (clusterId: string): string => `${BACKUPS_STREAM_PREFIX}${clusterId}`;
+export const BACKUPS_FOLD: StateFold<ClusterBackups> = { name: 'backups', shape: 1, initial: NO_BACKUPS, evolve: (state, fact) => evolveBackups(state, fact as unknown as BackupEvent, fact.at) };
+
+export const readBackups = async (store: Pick<EventStore, 'readState'>, clusterId: string): Promise<ClusterBackups> => (await store.readState(backupsStream(clusterId), BACKUPS_FOLD))?.state ?? NO_BACKUPS;
+
+const ATTEMPTS_MAX = 8;
+
+/** Appends what `decide` makes of the newest state, and asks it again when somebody else was faster. Returns the state after it. */
+export const recordBackups = async (
+  store: Pick<EventStore, 'readState' | 'append'>,
+  { clusterId, meta, newId }: { readonly clusterId: string; readonly meta: FactMetadata; readonly newId: () => string },
+  decide: (state: ClusterBackups) => readonly BackupEvent[] | Promise<readonly BackupEvent[]>,
+): Promise<ClusterBackups> => {
+  for (let attempt = 1; ; attempt += 1) {
+    const { state = NO_BACKUPS, last } = (await store.readState(backupsStream(clusterId), BACKUPS_FOLD)) ?? {};
+    const facts = (await decide(state)).map(({ type, data }) => ({ id: newId(), type, schemaVersion: 1, data: { clusterId, ...data }, meta }));
+    if (facts.length === 0) return state;
+    try {
+      await store.append(backupsStream(clusterId), last?.version ?? 'no-stream', facts);
+      return await readBackups(store, clusterId);
+    } catch (error) {
+      if (!(error instanceof VersionConflict) || attempt >= ATTEMPTS_MAX) throw error;
+    }
+  }
+};
+
+export const newRepositoryId = (clusterId: string, uuid: string): string => `${clusterId}-${uuid.slice(0, 8)}`;
+
+/** The safest first. */
+export const REPOSITORY_KINDS = ['s3', 'borg', 'local'] as const satisfies readonly RepositoryKind[];
+
+/** The repository that gets new backups: that of the kind, or else the safest. */
+export const currentRepository = ({ repositories }: ClusterBackups, kind?: RepositoryKind): Repository | undefined =>
+  (kind === undefined ? REPOSITORY_KINDS : [kind]).flatMap((wanted) => repositories.filter(({ location, isRetired }) => location.kind === wanted && isRetired !== true))[0];
+
+/** A backup's repository is there as long as the backup. */
+export const repositoryOf = ({ repositories }: ClusterBackups, { repositoryId }: Pick<Backup, 'repositoryId'>): Repository => repositories.find(({ id }) => id === repositoryId) as Repository;
+
+export const findBackup = ({ backups }: ClusterBackups, backupId: string | undefined): Backup | undefined => backups.find(({ id }) => id === backupId);
+
+/** The full backup first, this one last. */
+export const chainOf = (state: ClusterBackups, backup: Backup): readonly Backup[] => {
+  const parent = findBackup(state, backup.parentId);
+  return parent === undefined ? [backup] : [...chainOf(state, parent), backup];
+};
+
+/** The time of its newest data. */
+export const timeOf = ({ parts }: Pick<Backup, 'parts'>): string => new Date(Math.max(...parts.map(({ consistentAt }) => Date.parse(consistentAt)))).toISOString();
+
+/** Where a backup's objects lie in its repository. */
+export const objectPrefix = (backupId: string): string => `base/${backupId}/`;
+/** Written last, and read by an installation that imports the backups. */
+export const MANIFEST = 'manifest.json';
+
+/** These secrets are not under the cluster's prefix, since they outlive it. */
+export const backupSecretPrefix = (clusterId: string): string => `backup/${clusterId}/`;
+export const backupKeyReference = (clusterId: string): string => `${backupSecretPrefix(clusterId)}key`;
+export const repositoryLoginReference = (clusterId: string, repositoryId: string): string => `${backupSecretPrefix(clusterId)}login/${repositoryId}`;
+
+export const accessTo = async (secrets: Pick<Secrets, 'get'>, clusterId: string, { id, location }: Repository): Promise<RepositoryAccess> => ({
+  clusterId: id,
+  location,
+  login: JSON.parse(await secrets.get(repositoryLoginReference(clusterId, id))) as RepositoryLogin,
+  key: await secrets.get(backupKeyReference(clusterId)),
+});
+
+/** What changes too often to be a fact. */
+export interface BackupReading {
+  /** How far the archived log rolls each backup forward, by its id. */
+  readonly restorableUntil?: Readonly<Record<string, string>>;
+  readonly progress?: { readonly operationId: string; readonly doneBytes: number; readonly totalBytes?: number; readonly elapsedMs: number };
+}
+
+export interface BackupReadings {
+  read(clusterId: string): Promise<BackupReading>;
+  /** Replaces the fields that are given. */
+  write(clusterId: string, reading: BackupReading): Promise<void>;
+}

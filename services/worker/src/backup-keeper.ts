@@ -1,0 +1,216 @@
+import { randomUUID } from 'node:crypto';
+import { BackupAccess, deterministicUuid, toApplicationFailure, type BackupPorts } from '@holdfast/activities';
+import {
+  acceptanceFacts,
+  BACKUPS_STREAM_PREFIX,
+  backupToVerify,
+  CLUSTER_FOLD,
+  clusterStream,
+  decideOperation,
+  DELETION,
+  isBackupDue,
+  lastRunOf,
+  operationIdOf,
+  primaryOf,
+  type ClusterBackups,
+  type ExistingCluster,
+  type OperationRequest,
+  type Repository,
+} from '@holdfast/domain';
+import { digestOf } from '@holdfast/infra/digest';
+import { whileLocked, type PostgresEventStore } from '@holdfast/infra/event-store-postgres';
+import { backUpCluster, planOperation, verifyBackup } from '@holdfast/workflows/operations';
+import type { Logger } from 'pino';
+import { repeat } from './repeat.js';
+
+export const KEEPER = 'system:backups';
+/** Advisory lock of the keeper of clusters that belong to no computer: "bkup" in ASCII. */
+const KEEPER_LOCK = 0x626b7570;
+/** A cluster is looked at when its backups have changed, and otherwise at the longer interval. */
+const TICK_MS = 3_000;
+const LOOK_INTERVAL_MS = 30_000;
+/** Before an operation that did not help is begun again. */
+const RETRY_MS = 15 * 60_000;
+/** The archive is about a minute behind. When it works and the newest backup reaches less far than this, there is a gap. */
+const LAG_MS_MAX = 5 * 60_000;
+
+type Log = Pick<Logger, 'warn'>;
+
+/** Keeps the backups of this computer's clusters, and of those that belong to no computer; each of the two by one worker at a time. Until the signal. */
+export const keepBackups = async (ports: BackupPorts & { readonly store: PostgresEventStore }, workerHost: string, logger: Log, stopping: AbortSignal): Promise<void> => {
+  const rhythm = { name: 'Keeping backups', intervalMs: TICK_MS, logger };
+  const keep = async (host: string | undefined, signal: AbortSignal): Promise<void> => {
+    const keepers = new Map<string, BackupKeeper>();
+    await repeat({ ...rhythm, signal }, async () => {
+      for (const stream of await ports.store.listStreams(BACKUPS_STREAM_PREFIX)) {
+        const keeper = keepers.get(stream) ?? new BackupKeeper(ports, stream.slice(BACKUPS_STREAM_PREFIX.length), logger);
+        keepers.set(stream, keeper);
+        await keeper.tick(host);
+      }
+    });
+  };
+  await Promise.all(
+    [workerHost, undefined].map((host) =>
+      repeat({ ...rhythm, signal: stopping }, async () => {
+        await whileLocked(ports.store.pool, host === undefined ? KEEPER_LOCK : Number.parseInt(host.slice(0, 7), 16), (lost) => keep(host, AbortSignal.any([stopping, lost])));
+      }),
+    ),
+  );
+};
+
+/** Does for one cluster what its backup facts ask for: archives the log, begins scheduled backups and proofs, expires, purges, and reports what goes wrong. */
+export class BackupKeeper {
+  private readonly access: BackupAccess;
+  private isLooking = false;
+  private isFinished = false;
+  private last = { atMs: -Infinity, digest: '' };
+  private readonly begunAt = new Map<string, number>();
+  /** Nodes that are known not to archive. */
+  private readonly stopped = new Set<string>();
+  /** When each of the present problems was first seen, by its subject. */
+  private problemsSince = new Map<string, number>();
+  private reported: string | undefined;
+
+  constructor(
+    private readonly ports: BackupPorts,
+    private readonly clusterId: string,
+    private readonly logger: Log,
+  ) {
+    this.access = new BackupAccess(ports, clusterId, { actor: KEEPER, correlationId: `keep-backups.${clusterId}` });
+  }
+
+  /** Does not wait for the look: a repository that hangs must not delay other clusters. */
+  async tick(workerHost: string | undefined): Promise<void> {
+    if (this.isFinished) return;
+    const [known, state] = await Promise.all([this.ports.store.readState(clusterStream(this.clusterId), CLUSTER_FOLD), this.access.read()]);
+    if (known === undefined || known.state.status === 'absent' || known.state.status === 'deploying') return;
+    this.isFinished = state.isDestroyed === true || known.state.workerHost !== workerHost;
+    if (this.isFinished) return;
+    const warn = (error: unknown): void => this.logger.warn({ err: error, clusterId: this.clusterId }, 'Keeping the backups of a cluster failed; it is tried again.');
+    await this.beginWhatIsDue(known.state, known.last.version).catch(warn);
+    const digest = digestOf([known.last.version, state.backups.length, state.repositories]);
+    if (this.isLooking || (digest === this.last.digest && performance.now() - this.last.atMs < LOOK_INTERVAL_MS)) return;
+    this.last = { atMs: performance.now(), digest };
+    this.isLooking = true;
+    void this.look(known.state).catch(warn).finally(() => (this.isLooking = false));
+  }
+
+  async look(cluster: ExistingCluster): Promise<void> {
+    // Its nodes and secrets are going.
+    if (cluster.busyWith?.kind === DELETION) return;
+    const problems = new Map<string, string>();
+    const check = async (subject: string, work: () => Promise<string | undefined | void>): Promise<void> => {
+      const problem = await work().catch((error: unknown) => toApplicationFailure(error).message);
+      if (problem) problems.set(subject, `${subject}: ${problem}`);
+    };
+    await this.access.expire();
+    const state = await this.access.read();
+    const before = (await this.ports.backups.readings.read(cluster.id)).restorableUntil ?? {};
+    const restorableUntil = Object.fromEntries(Object.entries(before).filter(([id]) => state.backups.some((backup) => backup.id === id)));
+    const nodes = cluster.status === 'running' ? cluster.nodes.filter(({ status }) => status === 'active') : [];
+    await Promise.all([
+      ...nodes.map(({ id, name }) => check(`Archiving on ${name}`, () => this.setArchiving(cluster, state, id))),
+      ...state.repositories.map((repository) => check(subjectOf(repository), () => this.lookAtRepository(cluster, state, repository, restorableUntil))),
+      check('Removing backups', () => this.access.purge()),
+    ]);
+
+    const archive = state.repositories.find(({ id }) => id === state.archiveId);
+    const until = restorableUntil[state.backups.findLast(({ repositoryId }) => repositoryId === archive?.id)?.id ?? ''];
+    if (archive && until && cluster.status === 'running' && !problems.has(subjectOf(archive)) && this.ports.clock.now().getTime() - Date.parse(until) > LAG_MS_MAX) {
+      problems.set(GAP, `The archived log has a gap after ${until}. A new backup is taken, from which times can be restored again.`);
+    }
+    for (const problem of cluster.status === 'running' ? problemsInFacts(cluster, state, this.ports.clock.now()) : []) problems.set(problem, problem);
+    await this.report(problems);
+  }
+
+  private async setArchiving(cluster: ExistingCluster, state: ClusterBackups, nodeId: string): Promise<void> {
+    const { log } = this.access.driver(cluster);
+    const archive = state.repositories.find(({ id }) => id === state.archiveId);
+    if (log === undefined || (archive === undefined && this.stopped.has(nodeId))) return;
+    const [node, credentials] = await Promise.all([this.access.node(cluster, nodeId), this.access.credentials(cluster)]);
+    this.stopped.delete(nodeId);
+    if (archive !== undefined) return log.start(node, credentials, await (await this.access.open(archive)).attach(node.machine));
+    await log.stop(node, credentials);
+    this.stopped.add(nodeId);
+  }
+
+  /** Updates `restorableUntil` for its backups, and removes log that none of them needs. Returns why archiving fails. */
+  private async lookAtRepository(cluster: ExistingCluster, state: ClusterBackups, repository: Repository, restorableUntil: Record<string, string>): Promise<string | undefined> {
+    const opened = await this.access.open(repository);
+    // Also for engines without a log: it shows that the repository is there.
+    const archived = await opened.list('log/');
+    const { log } = this.access.driver(cluster);
+    if (log === undefined) return undefined;
+    const backups = state.backups.filter(({ repositoryId }) => repositoryId === repository.id);
+    for (const { id, parts } of backups) restorableUntil[id] = log.restorableUntil(parts[0], archived);
+    await this.ports.backups.readings.write(cluster.id, { restorableUntil });
+
+    // Manual backups stay for ever and are complete by themselves: they do not hold the log back.
+    const [oldest, ...others] = backups.filter(({ origin }) => origin === 'scheduled').map(({ parts }) => parts[0]);
+    const obsolete = oldest === undefined || cluster.status === 'deleted' ? [] : log.obsolete([oldest, ...others], archived);
+    if (obsolete.length > 0 && !(await this.access.isBeingRestored(await this.access.read()))) await opened.remove(obsolete);
+
+    const primary = primaryOf(cluster);
+    if (repository.id !== state.archiveId || cluster.status !== 'running' || primary === undefined) return undefined;
+    return log.findProblem(await this.access.node(cluster, primary.id), await this.access.credentials(cluster), archived);
+  }
+
+  /** A problem becomes a fact when it has lasted, so that a switchover raises no alert. Its text may change without another fact. */
+  private async report(problems: ReadonlyMap<string, string>): Promise<void> {
+    const now = this.ports.clock.now().getTime();
+    this.problemsSince = new Map([...problems.keys()].map((subject) => [subject, Math.min(now, this.problemsSince.get(subject) ?? now)]));
+    const lasting = [...problems.keys()].filter((subject) => now - (this.problemsSince.get(subject) ?? now) >= LOOK_INTERVAL_MS / 2).sort();
+    const problem = lasting.map((subject) => problems.get(subject)).join(' ');
+    await this.access.record((state) => {
+      if (problems.size === 0) return state.problem === undefined ? [] : [{ type: 'BackupProblemSolved', data: {} }];
+      return lasting.length === 0 || lasting.join() === this.reported || problem === state.problem?.text ? [] : [{ type: 'BackupProblemFound', data: { problem } }];
+    });
+    this.reported = lasting.join();
+  }
+
+  /** Accepts an operation as a person would; the dispatcher starts it. */
+  private async beginWhatIsDue(cluster: ExistingCluster, version: number): Promise<void> {
+    if (cluster.status !== 'running' || cluster.backupWork !== undefined) return;
+    for (const [key, atMs] of this.begunAt) if (performance.now() - atMs >= RETRY_MS) this.begunAt.delete(key);
+    // Read after the cluster: what the last operation has recorded is known.
+    const due = this.due(await this.access.read()).find(({ key }) => !this.begunAt.has(key));
+    if (due === undefined) return;
+    const { key, request, reason } = due;
+    const context = { clusterId: cluster.id, generation: cluster.generation, offer: { engineVersions: [] } };
+    const planned = planOperation(cluster, request, context);
+    if (!planned.planned) return;
+    const operationId = operationIdOf(request.kind, cluster.name, randomUUID());
+    const decision = decideOperation(cluster, request, context, planned.plan, { operationId, requestHash: digestOf(request), planHash: digestOf(planned.plan) });
+    if (!decision.accepted) return;
+    await this.ports.store.append(clusterStream(cluster.id), version, acceptanceFacts(decision.events, { operationId, actor: KEEPER, reason }, deterministicUuid));
+    this.begunAt.set(key, performance.now());
+  }
+
+  private due(state: ClusterBackups): { key: string; request: OperationRequest; reason: string }[] {
+    const now = this.ports.clock.now();
+    const backups = state.repositories.flatMap((repository) => {
+      const { id, schedule, location } = repository;
+      const hasGap = id === state.archiveId && this.reported?.includes(GAP) === true;
+      if (schedule === undefined || !(hasGap || isBackupDue(state, repository, now))) return [];
+      // Snapshots are counted, so each has to stand alone.
+      const input = { to: location.kind, scheduled: true, ...(location.kind !== 'local' && { incremental: true }) };
+      return [{ key: `${id} ${lastRunOf(schedule, now)}`, request: { kind: backUpCluster.name, input }, reason: hasGap ? 'The archived log has a gap.' : 'The schedule is due.' }];
+    });
+    const unproven = backupToVerify(state, now);
+    const proofs = unproven ? [{ key: unproven.id, request: { kind: verifyBackup.name, input: { backup: unproven.id } }, reason: 'Every backup is restored once.' }] : [];
+    // Backups that take longer than their interval must not keep the newest from being proven.
+    return unproven === state.backups.at(-1) ? [...proofs, ...backups] : [...backups, ...proofs];
+  }
+}
+
+const GAP = 'Gap in the log';
+const subjectOf = ({ location }: Repository): string => `Repository ${location.kind} (${location.url})`;
+
+const problemsInFacts = ({ name }: ExistingCluster, state: ClusterBackups, now: Date): string[] =>
+  state.repositories.flatMap((repository) => {
+    const { id, location, isRetired } = repository;
+    const tried = state.backups.findLast(({ repositoryId, proof }) => repositoryId === id && proof !== undefined);
+    if (isRetired === true) return [];
+    if (isBackupDue(state, repository, now) && state.unfinishedIn.includes(id)) return [`The last backup to ${location.kind} did not finish. See ./holdfast operations list --cluster ${name}.`];
+    return tried?.proof === undefined || tried.proof.outcome === 'proven' ? [] : [`Backup ${tried.id} could not be restored: ${tried.proof.detail}`];
+  });

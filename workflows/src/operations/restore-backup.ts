@@ -1,0 +1,55 @@
+import { chooseRestorePoint, deploymentFaults, deploymentLike, findProvider, timeOf, type BackupSubject, type DeployClusterInput, type Fault } from '@holdfast/domain';
+import { operation, type InputOf, type Operation, type Resolved } from '../lib/operation.js';
+import { invalid } from '../lib/plan-operation.js';
+import { deployCluster } from './deploy-cluster.js';
+
+const INPUT = {
+  name: { type: 'text', required: true, description: 'Name of the new cluster.', example: 'shop-restored' },
+  backup: { type: 'text', description: 'Id of the backup. With neither this nor a time, the newest data is restored.' },
+  at: { type: 'text', option: '--at <time>', description: 'Restore every commit up to this time, and none after it.', example: '2026-11-21T12:00:01Z' },
+  nodes: { type: 'number', description: 'As many as the source had when absent.' },
+  provider: { type: 'text', description: 'That of the source when absent.' },
+  plan: { type: 'text', description: 'Machine size; that of the source when absent.' },
+} as const;
+
+export const refuseDeployment: NonNullable<Operation<never, DeployClusterInput>['refuse']> = ({ input, offer }) => {
+  const faults = deploymentFaults(input, offer);
+  return faults.length === 0 ? undefined : invalid(...(faults as [Fault, ...Fault[]]));
+};
+
+/** A deployment whose first nodes are filled from a backup. The source is only read, and may be running, broken or deleted. What fails leaves nothing behind. */
+export const restoreBackup = operation<typeof INPUT, DeployClusterInput>({
+  name: 'restore-backup',
+  summary: 'Restores a backup, or a point in time, as a new cluster.',
+  route: 'POST /v1/clusters/{cluster}/restores',
+  permission: 'backup.restore',
+  furtherPermission: () => 'cluster.create',
+  command: 'backups restore <cluster>',
+  examples: ['shop --name shop-copy', 'shop --name before-the-drop --at 2026-11-21T12:00:01Z --nodes 1', 'shop --name shop-copy --backup b-6f2b8f8e7a11'],
+  confirm: false,
+  input: INPUT,
+  withBackups: (input, subject) => deploymentFrom(subject, input),
+  refuse: refuseDeployment,
+  runbook: (given) => {
+    const { warnings = [], ...summary } = deployCluster.runbook(given);
+    return { ...summary, warnings: [...warnings, 'The new cluster has its own addresses and passwords, the allowlist of the source, and no backup schedule.'] };
+  },
+});
+
+export const deploymentFrom = (subject: BackupSubject, { name, nodes, provider, plan, ...asked }: InputOf<typeof INPUT>, isUndeletion?: true): Resolved<DeployClusterInput> => {
+  const point = chooseRestorePoint(subject, asked);
+  if ('refusal' in point) return point;
+  const { backup, at } = point;
+  const { id: clusterId, parameters } = subject.cluster;
+  const like = deploymentLike(subject.cluster, backup);
+  const hasOnePrimary = like.mode === 'single' || like.mode === 'primary-replica';
+  const count = nodes ?? like.nodes;
+  return {
+    input: {
+      ...{ ...like, name, nodes: count, plan: plan ?? like.plan },
+      ...(hasOnePrimary && (count === 1 ? { mode: 'single', replication: 'async' } : { mode: 'primary-replica' })),
+      ...(provider !== undefined && { provider, region: findProvider(provider)?.regions[0] ?? '' }),
+      source: { clusterId, backupId: backup.id, backupAt: timeOf(backup), ...(at !== undefined && { at }), ...(parameters && { parameters }), ...(isUndeletion && { isUndeletion }) },
+    },
+  };
+};
