@@ -2,7 +2,7 @@ import { loginOf, type Configured, type EngineCredentials, type EngineNode, type
 import type { EngineActivities, StepContext } from '@holdfast/workflows/contracts';
 import { claimedNode, type ClusterAccess, type OpenCluster } from './lib/cluster-access.js';
 import { multiPrimaryFor, shardedFor } from './lib/registries.js';
-import { toApplicationFailure } from './lib/to-application-failure.js';
+import { toApplicationFailure } from './lib/failures.js';
 
 /** What servers are set to, and who may use them. */
 export class ConfigurationActivities implements Pick<EngineActivities, 'configureNode' | 'activatePasswords' | 'restoreParameters'> {

@@ -1,10 +1,8 @@
 import { LOGINS, loginOf, rotationReference, type AcceptedLogins, type Clock, type ClusterNode, type EngineCredentials, type EngineNode, type LoginWithOwnPassword, type StoredLogin } from '@holdfast/domain';
 import type { CredentialCalls, Rotation, StepContext } from '@holdfast/workflows/contracts';
 import { Context } from '@temporalio/activity';
-import { claimedNode, hasServed, type ClusterAccess, type OpenCluster } from './lib/cluster-access.js';
-import { acceptedLogins, unknownPassword } from './lib/engine-credentials.js';
-import { problemOf } from './lib/problem-of.js';
-import { ConditionNotMet, Refused } from './lib/refused.js';
+import { acceptedLogins, claimedNode, hasServed, unknownPassword, type ClusterAccess, type OpenCluster } from './lib/cluster-access.js';
+import { ConditionNotMet, problemOf, Refused } from './lib/failures.js';
 import { disconnectPool } from './pool.activities.js';
 
 /** So long a replica may take to apply a password. Short, since a failover may be waiting for the cluster's lock. */

@@ -5,7 +5,7 @@ import type { Certifier } from './certificate.activities.js';
 import { isGone, memberOf, type OpenCluster, type ClusterAccess } from './lib/cluster-access.js';
 import { grantLeases, waiveLease } from './lib/leases.js';
 import { isEndpointLost } from './lib/lost-node.js';
-import { ConditionNotMet } from './lib/refused.js';
+import { ConditionNotMet } from './lib/failures.js';
 import { PAUSE_NOTICES, restorePool, withPool } from './pool.activities.js';
 
 /** Each call sets the whole state of the two addresses, so each may be repeated. */

@@ -1,10 +1,9 @@
 import type { MemberHealth } from '@holdfast/domain';
 import type { GroupActivities, StepContext } from '@holdfast/workflows/contracts';
 import { adoptParameters } from './configuration.activities.js';
-import { expectLost, rememberAmong } from './lib/lost-member.js';
-import { groupOf, VERIFY_LIMITS } from './lib/open-group.js';
+import { expectLost, groupOf, rememberAmong, VERIFY_LIMITS } from './lib/open-group.js';
 import { cancellationSignal, forAll, untilContent } from './lib/poll.js';
-import { ConditionNotMet } from './lib/refused.js';
+import { ConditionNotMet } from './lib/failures.js';
 import { engineNode, engineNodes, hasServed, isGone, memberOf, nodesInReach, type ClusterAccess } from './lib/cluster-access.js';
 
 /** A goodbye writes all that is in memory; meanwhile nobody waits for the member. */

@@ -2,7 +2,7 @@ import { traitsOf } from '@holdfast/domain';
 import type { EngineActivities, StepContext } from '@holdfast/workflows/contracts';
 import { engineNode, isGone, memberOf, type ClusterAccess } from './lib/cluster-access.js';
 import { cancellationSignal } from './lib/poll.js';
-import { ConditionNotMet } from './lib/refused.js';
+import { ConditionNotMet } from './lib/failures.js';
 
 /** The read-only server on the data that a former primary had. */
 export class InspectionActivities implements Pick<EngineActivities, 'startInspection' | 'endInspection'> {

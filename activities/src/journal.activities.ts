@@ -1,9 +1,8 @@
 import { CLUSTER_FOLD, clusterStream, operationStream, VersionConflict, type Clock, type EventStore, type NewFact, type NodeReading, type OperationEvent, type RecordedFact } from '@holdfast/domain';
 import { answerKey, resumedKey, type JournalActivities, type OperatorAnswer, type SignedAnswer, type StepContext } from '@holdfast/workflows/contracts';
 import { ApplicationFailure } from '@temporalio/common';
-import { ClusterLedger } from './lib/cluster-ledger.js';
-import { factId } from './lib/deterministic-uuid.js';
-import { Refused } from './lib/refused.js';
+import { ClusterLedger, factId } from './lib/cluster-ledger.js';
+import { Refused } from './lib/failures.js';
 import type { Drivers } from './lib/registries.js';
 
 /** Knows the API's signature. */

@@ -2,10 +2,9 @@ import { CommandFailed, SoftwareNotAvailable, type EngineCredentials, type Engin
 import type { EngineActivities, StepContext } from '@holdfast/workflows/contracts';
 import type { Certifier } from './certificate.activities.js';
 import { isLost } from './lib/lost-node.js';
-import { Refused } from './lib/refused.js';
+import { Refused, toApplicationFailure } from './lib/failures.js';
 import { multiPrimaryFor, shardedFor } from './lib/registries.js';
 import { engineNode, hasServed, isGone, memberOf, type OpenCluster, type ClusterAccess } from './lib/cluster-access.js';
-import { toApplicationFailure } from './lib/to-application-failure.js';
 
 /** A stop in good order writes all that is in memory; meanwhile nobody waits for the node. */
 const STOP_TIMEOUT_MS = 120_000;

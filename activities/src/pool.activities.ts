@@ -4,7 +4,7 @@ import type { PoolActivities, StepContext } from '@holdfast/workflows/contracts'
 import type { Certifier } from './certificate.activities.js';
 import { claimedNode, isGone, type ClusterAccess, type OpenCluster } from './lib/cluster-access.js';
 import { isLost, whilePrimaryLives } from './lib/lost-node.js';
-import { problemOf } from './lib/problem-of.js';
+import { problemOf } from './lib/failures.js';
 
 /** Half of what an attempt to open the endpoint may take. */
 const INSTALL_MS = 60_000;

@@ -4,12 +4,10 @@ import { Context } from '@temporalio/activity';
 import { adoptParameters } from './configuration.activities.js';
 import { setPrimaryPolicy } from './replication.activities.js';
 import type { WatchRecord } from './journal.activities.js';
-import { expectSilent, primaryServes } from './lib/expect-silent.js';
+import { expectSilent, grantAgain, isLeased, outlastLease, primaryServes } from './lib/leases.js';
 import { isLost, whilePrimaryLives } from './lib/lost-node.js';
 import { cancellationSignal, onEach, showProgress } from './lib/poll.js';
-import { grantAgain, isLeased, outlastLease } from './lib/leases.js';
-import { presentable } from './lib/redact.js';
-import { ConditionNotMet } from './lib/refused.js';
+import { ConditionNotMet, presentable } from './lib/failures.js';
 import { claimedNode, engineNode, isGone, memberOf, nodesInReach, type OpenCluster, type ClusterAccess } from './lib/cluster-access.js';
 
 /** A replica with a busy disk answers by then, and may have more than all others. */

@@ -3,7 +3,7 @@ import type { EngineActivities, StepContext } from '@holdfast/workflows/contract
 import { adoptParameters } from './configuration.activities.js';
 import { cancellationSignal, forAll, onEach, showProgress, untilContent } from './lib/poll.js';
 import { isLost, whilePrimaryLives } from './lib/lost-node.js';
-import { ConditionNotMet } from './lib/refused.js';
+import { ConditionNotMet } from './lib/failures.js';
 import { claimedNode, engineNode, engineNodes, isGone, memberOf, type ClusterAccess, type OpenCluster } from './lib/cluster-access.js';
 
 /** A replica that lost its upstream comes back within its retry interval, 5 s in PostgreSQL's default; this is six of them. */

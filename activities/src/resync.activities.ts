@@ -3,8 +3,7 @@ import type { EngineActivities, StepContext } from '@holdfast/workflows/contract
 import { claimedNode, engineNode, memberOf, nodesInReach, type ClusterAccess, type OpenCluster } from './lib/cluster-access.js';
 import { isLost, whilePrimaryLives } from './lib/lost-node.js';
 import { cancellationSignal, onEach } from './lib/poll.js';
-import { presentable } from './lib/redact.js';
-import { ConditionNotMet } from './lib/refused.js';
+import { ConditionNotMet, presentable } from './lib/failures.js';
 import { answeringOf } from './recovery.activities.js';
 import { setPrimaryPolicy } from './replication.activities.js';
 import { starts } from './switchover.activities.js';

@@ -1,9 +1,9 @@
 import { SYNC_REPLICAS_REQUIRED, type EngineNode, type MoveOptions, type Shard, type ShardedEngine, type ShardNodeHealth } from '@holdfast/domain';
 import type { ShardActivities, ShardOrder, StepContext } from '@holdfast/workflows/contracts';
 import { Context } from '@temporalio/activity';
-import { expectSilent } from './lib/expect-silent.js';
+import { expectSilent } from './lib/leases.js';
 import { cancellationSignal, untilContent } from './lib/poll.js';
-import { ConditionNotMet } from './lib/refused.js';
+import { ConditionNotMet } from './lib/failures.js';
 import { shardedFor } from './lib/registries.js';
 import { claimedNode, engineNode, engineNodes, isGone, memberOf, nodesInReach, type OpenCluster, type ClusterAccess } from './lib/cluster-access.js';
 

@@ -3,9 +3,8 @@ import type { EngineActivities, StepContext } from '@holdfast/workflows/contract
 import { Context } from '@temporalio/activity';
 import { ApplicationFailure } from '@temporalio/common';
 import { cancellationSignal, showProgress, untilContent } from './lib/poll.js';
-import { ConditionNotMet } from './lib/refused.js';
+import { ConditionNotMet, toApplicationFailure } from './lib/failures.js';
 import { isLost, whilePrimaryLives } from './lib/lost-node.js';
-import { toApplicationFailure } from './lib/to-application-failure.js';
 import { claimedNode, engineNode, isGone, memberOf, nodesInReach, type OpenCluster, type ClusterAccess } from './lib/cluster-access.js';
 import { releaseReplicas } from './replication.activities.js';
 

@@ -1,9 +1,9 @@
 import type { TokenEvent } from './access/token.events.js';
 import type { ClusterEvent, CredentialsRevealed } from './cluster/cluster.events.js';
 import type { HealthEvent } from './health/node-health.js';
-import type { HostEvent } from './host/host.events.js';
+import type { HostEvent } from './host/host.state.js';
 import type { MachineEvent } from './machine/unknown-machine.js';
-import type { OperationEvent } from './operation/operation.events.js';
+import type { OperationEvent } from './operation/operation.state.js';
 
 type FactType = ClusterEvent['type'] | CredentialsRevealed['type'] | OperationEvent['type'] | HostEvent['type'] | HealthEvent['type'] | MachineEvent['type'] | TokenEvent['type'];
 

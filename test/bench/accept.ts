@@ -2,7 +2,7 @@ import { readFileSync } from 'node:fs';
 import { Agent, request } from 'node:http';
 import { setTimeout as delay } from 'node:timers/promises';
 import { PostgresEventStore } from '@holdfast/infra/event-store-postgres';
-import { ensureAdminToken } from '../../services/cli/src/stack/admin-token.js';
+import { ensureAdminToken } from '../../services/cli/src/system/up.js';
 import { eventually } from '../support/api-client.js';
 import { BareStack } from './bare-stack.js';
 import { RUNS_DEFAULT, using, type BenchContext, type Benchmark } from './benchmark.js';

@@ -3,7 +3,7 @@ import { randomUUID } from 'node:crypto';
 import { clusterStream, type ClusterEvent, type ClusterNodeEvent, type NewFact, type OperationPlan } from '@holdfast/domain';
 import { PostgresEventStore } from '@holdfast/infra/event-store-postgres';
 import { ClusterLedger } from '../../activities/src/lib/cluster-ledger.js';
-import { ensureAdminToken } from '../../services/cli/src/stack/admin-token.js';
+import { ensureAdminToken } from '../../services/cli/src/system/up.js';
 import { eventually } from '../support/api-client.js';
 import { BareStack } from './bare-stack.js';
 import { RUNS_DEFAULT, using, type BenchContext, type Benchmark } from './benchmark.js';

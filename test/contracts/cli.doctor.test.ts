@@ -4,7 +4,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it } from '@jest/globals';
 import { stackPlaces } from '../../services/cli/src/stack/stack-places.js';
-import { checkInstallation } from '../../services/cli/src/system/check-installation.js';
+import { checkInstallation } from '../../services/cli/src/system/doctor.js';
 import { REPOSITORY_ROOT } from '../support/repository-root.js';
 
 /** Needs root, for a disk of its own. */

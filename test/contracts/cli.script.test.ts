@@ -4,7 +4,7 @@ import { execFile } from 'node:child_process';
 import { appendFileSync, chmodSync, copyFileSync, existsSync, mkdirSync, mkdtempSync, readFileSync, rmSync, symlinkSync, utimesSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { REPOSITORY } from '../../services/cli/src/repository.js';
+import { REPOSITORY } from '../../services/cli/src/context.js';
 
 jest.setTimeout(300_000);
 

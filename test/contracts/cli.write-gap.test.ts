@@ -6,7 +6,7 @@ import { join } from 'node:path';
 import pg from 'pg';
 import { readConfiguration } from '@holdfast/infra/configuration';
 import { startWriter } from '../../services/cli/src/demo/write-gap.js';
-import { REPOSITORY } from '../../services/cli/src/repository.js';
+import { REPOSITORY } from '../../services/cli/src/context.js';
 import { EventStorePart } from '../../services/cli/src/stack/parts.js';
 import type { Part } from '../../services/cli/src/stack/part.js';
 import { isolatedEnvironment, stackPlaces } from '../../services/cli/src/stack/stack-places.js';

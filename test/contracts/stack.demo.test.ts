@@ -5,7 +5,7 @@ import { chmodSync, existsSync, mkdtempSync, readdirSync, readFileSync, rmSync }
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import pg from 'pg';
-import { REPOSITORY } from '../../services/cli/src/repository.js';
+import { REPOSITORY } from '../../services/cli/src/context.js';
 import { isolatedEnvironment } from '../../services/cli/src/stack/stack-places.js';
 import { freePorts } from '../support/free-ports.js';
 

@@ -4,7 +4,7 @@ import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { runProgram } from '@holdfast/infra/toolchain';
-import { REPOSITORY } from '../../services/cli/src/repository.js';
+import { REPOSITORY } from '../../services/cli/src/context.js';
 import { freePorts } from '../support/free-ports.js';
 import type { ProcessPart } from '../../services/cli/src/stack/part.js';
 import { isolatedEnvironment, stackPlaces } from '../../services/cli/src/stack/stack-places.js';

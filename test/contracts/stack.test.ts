@@ -5,7 +5,7 @@ import { appendFileSync, chmodSync, existsSync, mkdtempSync, rmSync, statSync } 
 import { createServer, type Server } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { REPOSITORY } from '../../services/cli/src/repository.js';
+import { REPOSITORY } from '../../services/cli/src/context.js';
 import { freePorts } from '../support/free-ports.js';
 import type { PartName, PartStatus } from '../../services/cli/src/stack/part.js';
 import { findProcesses, identifyProcess, type ProcessIdentity } from '../../services/cli/src/stack/processes.js';

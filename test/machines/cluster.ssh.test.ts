@@ -8,7 +8,7 @@ import { EventStoreHostRegistry } from '@holdfast/infra/hosts';
 import { SshProvider } from '@holdfast/infra/providers/ssh';
 import { giveHostsBack } from '../../services/cli/src/stack/machines.js';
 import { Stack } from '../../services/cli/src/stack/stack.js';
-import { REPOSITORY } from '../../services/cli/src/repository.js';
+import { REPOSITORY } from '../../services/cli/src/context.js';
 import { isMaintained } from '../support/is-maintained.js';
 import { startSshContainers, type SshContainers, type SshServerOptions } from '../support/ssh-containers.js';
 import { TestStack } from '../support/test-stack.js';

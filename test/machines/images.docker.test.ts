@@ -7,7 +7,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it } from '@jest/globals';
 import { buildMachineImage, listMachineImages, MACHINE_IMAGE } from '@holdfast/infra/providers/docker';
-import { ADMIT_OUR_FOLDER, NO_LONGER_ADMIT } from '../../infra/src/providers/debian/software-scripts.js';
+import { ADMIT_OUR_FOLDER, NO_LONGER_ADMIT } from '../../infra/src/providers/debian/debian-software.js';
 import { request } from '../contracts/machine.harness.js';
 import { toolsDirectory } from '../support/event-store-server.js';
 import { dockerHarness, type DockerHarness } from './machine.docker-harness.js';

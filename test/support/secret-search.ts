@@ -4,7 +4,7 @@ import type { EngineCredentials } from '@holdfast/domain';
 import { loadOrCreateKeyFile } from '@holdfast/infra/secrets';
 import { connectTemporal, createDataConverter } from '@holdfast/infra/temporal';
 import { toolPassword } from '../../infra/src/engines/mysql/accounts.js';
-import { open, type SealedSecret } from '../../infra/src/secrets/envelope.js';
+import { open, type SealedSecret } from '../../infra/src/secrets/index.js';
 import type { TestStack } from './test-stack.js';
 
 /** Keeps a sealed copy of every secret that is stored, so that those that are destroyed later can be searched for. */

@@ -6,7 +6,7 @@ import { fileURLToPath } from 'node:url';
 import { readConfiguration, type Configuration } from '@holdfast/infra/configuration';
 import { PostgresEventStore } from '@holdfast/infra/event-store-postgres';
 import { loadOrCreateKeyFile, PostgresSecrets } from '@holdfast/infra/secrets';
-import { ensureAdminToken } from '../../services/cli/src/stack/admin-token.js';
+import { ensureAdminToken } from '../../services/cli/src/system/up.js';
 import { destroyMachines } from '../../services/cli/src/stack/machines.js';
 import type { PartName } from '../../services/cli/src/stack/part.js';
 import { Stack } from '../../services/cli/src/stack/stack.js';

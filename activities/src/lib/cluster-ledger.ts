@@ -1,22 +1,10 @@
+import { createHash } from 'node:crypto';
 import {
-  ABSENT_CLUSTER,
-  CLUSTER_FOLD,
-  clusterStream,
-  decideRecord,
-  evolveCluster,
-  operationStream,
-  VersionConflict,
-  type Cluster,
-  type ClusterEvent,
-  type EventStore,
-  type ExistingCluster,
-  type NewFact,
-  type RecordedFact,
+  ABSENT_CLUSTER, CLUSTER_FOLD, clusterStream, decideRecord, evolveCluster, operationStream, VersionConflict, type Cluster, type ClusterEvent,
+  type EventStore, type ExistingCluster, type NewFact, type RecordedFact,
 } from '@holdfast/domain';
 import type { StepContext } from '@holdfast/workflows/contracts';
-import { factId } from './deterministic-uuid.js';
-import { Refused } from './refused.js';
-import { sameJson } from './same-json.js';
+import { Refused } from './failures.js';
 
 /** A cluster's stream is quiet: only its lock's holder and a change of settings write. More conflicts in a row mean trouble. */
 const ATTEMPTS_MAX = 5;
@@ -114,3 +102,28 @@ const factOf = (context: StepContext, event: ClusterEvent, occurrence: number): 
     meta: { actor, ...(reason === undefined ? {} : { reason }), correlationId: operationId, step },
   };
 };
+
+/** Namespace of the ids of facts that operations record; a random UUID, never to be changed. */
+export const FACT_NAMESPACE = '6e2a4c0b-1d5f-4b0e-9a53-0c8c7f6f2d41';
+
+/** The same UUID for the same name: version 5 of RFC 9562 (SHA-1 over namespace and name). */
+export const deterministicUuid = (namespace: string, name: string): string => {
+  const hash = createHash('sha1').update(Buffer.from(namespace.replaceAll('-', ''), 'hex')).update(name, 'utf8').digest().subarray(0, 16);
+  hash.writeUInt8((hash.readUInt8(6) & 0x0f) | 0x50, 6);
+  hash.writeUInt8((hash.readUInt8(8) & 0x3f) | 0x80, 8);
+  const hex = hash.toString('hex');
+  return [hex.slice(0, 8), hex.slice(8, 12), hex.slice(12, 16), hex.slice(16, 20), hex.slice(20)].join('-');
+};
+
+/** Id of a fact of an operation. Parts are joined so that no choice of texts makes two names meet. */
+export const factId = (...parts: readonly (string | number)[]): string => deterministicUuid(FACT_NAMESPACE, JSON.stringify(parts));
+
+/** Whether two plain JSON values say the same, whatever the order of members: the store does not keep that order. */
+export const sameJson = (a: unknown, b: unknown): boolean => {
+  if (a === b) return true;
+  if (typeof a !== 'object' || typeof b !== 'object' || a === null || b === null || Array.isArray(a) !== Array.isArray(b)) return false;
+  const [left, right] = [definedMembers(a), definedMembers(b)];
+  return left.size === right.size && [...left].every(([name, value]) => right.has(name) && sameJson(value, right.get(name)));
+};
+
+const definedMembers = (value: object): Map<string, unknown> => new Map(Object.entries(value).filter(([, member]) => member !== undefined));

@@ -1,7 +1,7 @@
-import { endpointMachineId, LEASE_QUIET_MS, LeaseHeld, MachineUnreachable, portsOfNode, StaleFencingToken, type Machine } from '@holdfast/domain';
+import { endpointMachineId, LEASE_QUIET_MS, LeaseHeld, MachineUnreachable, portsOfNode, StaleFencingToken, type EngineNode, type Machine } from '@holdfast/domain';
 import { Context } from '@temporalio/activity';
-import { engineNode, memberOf, type OpenCluster } from './cluster-access.js';
-import { ConditionNotMet } from './refused.js';
+import { engineNode, isGone, memberOf, nodesInReach, type OpenCluster } from './cluster-access.js';
+import { ConditionNotMet } from './failures.js';
 
 /** A machine that answers does so at once; one that does not goes on with its lease. */
 const ANSWER_MS = 1_000;
@@ -48,7 +48,7 @@ export const grantAgain = async (open: OpenCluster, primaryId: string): Promise<
 };
 
 /** Whether the primary has stopped to ask for leases. While it asks, clients reach it, whoever else does not. */
-export const isQuiet = async (open: OpenCluster): Promise<boolean> => ((await (await endpointMachine(open)).leases?.grantedMsAgo()) ?? 0) >= LEASE_QUIET_MS;
+const isQuiet = async (open: OpenCluster): Promise<boolean> => ((await (await endpointMachine(open)).leases?.grantedMsAgo()) ?? 0) >= LEASE_QUIET_MS;
 
 /** Answers when the primary serves nobody for certain, whatever its machine does. */
 export const outlastLease = async (open: OpenCluster, primaryId: string): Promise<void> => {
@@ -67,3 +67,19 @@ const stillLeased = (open: OpenCluster, primaryId: string): ConditionNotMet => {
   return new ConditionNotMet('machine-unreachable', `The machine of ${name} cannot be reached from here, and still reaches the endpoint's: clients may write. Look at the network between here and ${name}.`, name, true);
 };
 
+/** Throws while the primary serves, and where its machine neither answers nor is known to be off. */
+export const expectSilent = async (open: OpenCluster, primaryId: string, isOff: boolean, serves: (primary: EngineNode) => Promise<boolean>): Promise<void> => {
+  const { name } = memberOf(open.cluster, primaryId);
+  // It serves nobody without leases, or will not in a moment.
+  if (isLeased(open, primaryId) && (await isQuiet(open))) return;
+  const [primary] = await nodesInReach(open, [primaryId]);
+  if (primary === undefined) {
+    if (isOff || (await isGone(open.provider, primaryId))) return;
+    const sentence = `The machine of ${name} cannot be reached, so nobody can tell from here whether it still serves clients. Switch it off, say so (primaryIsOff), and try again.`;
+    throw new ConditionNotMet('machine-unreachable', sentence, name, true);
+  }
+  if (await serves(primary)) throw primaryServes(name);
+};
+
+export const primaryServes = (name: string): ConditionNotMet =>
+  new ConditionNotMet('primary-serves', `${name} answers and takes writes. Promote another node instead: that loses nothing.`, name, true);

@@ -12,11 +12,8 @@ import {
   StaleFencingToken,
   VersionConflict,
 } from '@holdfast/domain';
-import { deterministicUuid, factId } from './deterministic-uuid.js';
-import { presentable } from './redact.js';
-import { ConditionNotMet, Refused } from './refused.js';
-import { sameJson } from './same-json.js';
-import { toApplicationFailure } from './to-application-failure.js';
+import { deterministicUuid, factId, sameJson } from './cluster-ledger.js';
+import { ConditionNotMet, presentable, Refused, toApplicationFailure } from './failures.js';
 
 describe('ids from names', () => {
   it('are version 5 of RFC 9562, by its own example', () => {

@@ -1,7 +1,7 @@
 import { endpointMachineId, MachineUnreachable, type EngineCredentials } from '@holdfast/domain';
 import { Context } from '@temporalio/activity';
 import { isGone, memberOf, nodesInReach, type OpenCluster } from './cluster-access.js';
-import { ConditionNotMet } from './refused.js';
+import { ConditionNotMet } from './failures.js';
 
 /** A failover gives a server that hangs as much time: see `neededFailover`. */
 const SILENT_MS = 10_000;

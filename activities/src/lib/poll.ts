@@ -1,6 +1,6 @@
 import { WorkerStopping, type CopyProgress, type EngineNode } from '@holdfast/domain';
 import { CancelledFailure, Context } from '@temporalio/activity';
-import { toApplicationFailure } from './to-application-failure.js';
+import { toApplicationFailure } from './failures.js';
 
 /**
  * The signal that tells this activity to stop. Its reason is WorkerStopping unless the step itself was told to stop: another worker goes on then,

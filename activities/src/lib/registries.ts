@@ -1,5 +1,5 @@
 import type { ClusterMode, EndpointDriver, MultiPrimaryEngine, PoolDriver, Provider, ReplicatedEngine, ShardedEngine } from '@holdfast/domain';
-import { Refused } from './refused.js';
+import { Refused } from './failures.js';
 
 /** The drivers of one engine, by how its nodes share the work. */
 export interface EngineDrivers {

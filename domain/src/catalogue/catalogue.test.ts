@@ -1,6 +1,5 @@
 import { capabilitiesOf, defaultVersionOf, ENGINES, findEngine, findTraits, portsOfCluster, portsOfNode, traitsOf, workingModes, workingReplication } from './engines.js';
-import { DEFAULT_PLAN, findPlan, HOURS_PER_MONTH, PLANS } from './plans.js';
-import { findProvider, PROVIDERS } from './providers.js';
+import { DEFAULT_PLAN, findPlan, findProvider, HOURS_PER_MONTH, PLANS, PROVIDERS } from './providers.js';
 import { whyParameterIsClosed } from './server-parameters.js';
 
 describe('the catalogue', () => {

@@ -1,6 +1,4 @@
-import type { CatalogueEngine } from './catalogue-engine.js';
-import { working, type ClusterMode, type EngineCapabilities, type Replication } from './engine-capabilities.js';
-import type { EngineTraits } from './engine-traits.js';
+import { working, type CatalogueEngine, type ClusterMode, type EngineCapabilities, type EngineTraits, type Replication } from './engine-traits.js';
 import { MYSQL_FAMILY } from './mysql-family.js';
 import { OTHER_ENGINES } from './other-engines.js';
 import { POSTGRESQL_FAMILY } from './postgresql-family.js';

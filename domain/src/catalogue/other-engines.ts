@@ -1,5 +1,4 @@
-import type { CatalogueEngine } from './catalogue-engine.js';
-import { NOTHING_BUILT } from './engine-capabilities.js';
+import { NOTHING_BUILT, type CatalogueEngine } from './engine-traits.js';
 
 /** Engines without a driver: what they could do, and why they cannot be deployed. */
 export const OTHER_ENGINES: readonly CatalogueEngine[] = [

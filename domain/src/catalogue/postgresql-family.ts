@@ -1,6 +1,4 @@
-import type { CatalogueEngine } from './catalogue-engine.js';
-import { NOTHING_BUILT, type EngineCapabilities } from './engine-capabilities.js';
-import type { EngineTraits } from './engine-traits.js';
+import { NOTHING_BUILT, type CatalogueEngine, type EngineCapabilities, type EngineTraits } from './engine-traits.js';
 import { checksOfReplicas, POSTGRESQL_CHECK } from './member-checks.js';
 
 const TRAITS: EngineTraits = {

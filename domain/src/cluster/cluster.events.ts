@@ -1,7 +1,6 @@
-import type { ClusterMode, Replication } from '../catalogue/engine-capabilities.js';
+import type { ClusterMode, Replication } from '../catalogue/engine-traits.js';
 import type { FailoverFindings, FailoverTrigger } from '../health/failover-findings.js';
-import type { OperationPlan } from '../operation/operation-plan.js';
-import type { StepProblem } from '../operation/operation.events.js';
+import type { OperationPlan, StepProblem } from '../operation/operation.state.js';
 import type { Divergence } from '../ports/engine.js';
 import type { MachineAddresses } from '../ports/machine.js';
 import type { ClusterPool, ClusterSettings, ClusterShape, KeptData, NodeCertificate, ServerParameters } from './cluster.shape.js';

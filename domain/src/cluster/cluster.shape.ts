@@ -1,4 +1,4 @@
-import type { ClusterMode, Replication } from '../catalogue/engine-capabilities.js';
+import type { ClusterMode, Replication } from '../catalogue/engine-traits.js';
 import type { MachineAddresses } from '../ports/machine.js';
 import type { ClientLogins } from './logins.js';
 import type { NodeRole } from './node-role.js';

@@ -1,5 +1,5 @@
 import { givenOf } from '../kernel/given.test-support.js';
-import type { OperationPlan } from '../operation/operation-plan.js';
+import type { OperationPlan } from '../operation/operation.state.js';
 import type { ClusterEvent } from './cluster.events.js';
 import { foldCluster, type ExistingCluster } from './cluster.state.js';
 import type { DeployClusterInput } from './deployment.rules.js';

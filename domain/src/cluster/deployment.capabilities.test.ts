@@ -1,6 +1,5 @@
-import type { CatalogueEngine } from '../catalogue/catalogue-engine.js';
+import type { CatalogueEngine, ClusterMode, Replication, Standing } from '../catalogue/engine-traits.js';
 import { capabilitiesOf, deployableEngines, ENGINES, workingModes, workingReplication } from '../catalogue/engines.js';
-import type { ClusterMode, Replication, Standing } from '../catalogue/engine-capabilities.js';
 import { deployInput } from './cluster.test-support.js';
 import { deploymentFaults, replicationFaults } from './deployment.rules.js';
 

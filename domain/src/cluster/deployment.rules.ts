@@ -1,9 +1,7 @@
-import type { CatalogueEngine } from '../catalogue/catalogue-engine.js';
+import type { CatalogueEngine, ClusterMode, Replication } from '../catalogue/engine-traits.js';
 import { capabilitiesOf, deployableEngines, ENGINES, findEngine, workingModes, workingReplication } from '../catalogue/engines.js';
-import { findPlan, PLANS } from '../catalogue/plans.js';
-import { findProvider, PROVIDERS } from '../catalogue/providers.js';
+import { findPlan, findProvider, PLANS, PROVIDERS } from '../catalogue/providers.js';
 import type { Fault } from '../kernel/decision.js';
-import type { ClusterMode, Replication } from '../catalogue/engine-capabilities.js';
 import type { MachineSupply } from '../ports/provider.js';
 import { alternativeNamesFault } from './certificates.js';
 

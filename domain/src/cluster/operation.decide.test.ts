@@ -1,4 +1,4 @@
-import type { OperationPlan } from '../operation/operation-plan.js';
+import type { OperationPlan } from '../operation/operation.state.js';
 import type { ClusterEvent } from './cluster.events.js';
 import { ABSENT_CLUSTER, foldCluster, type Cluster } from './cluster.state.js';
 import { acceptedOperation, CLUSTER_ID, deployInput, failed, given, servingCluster } from './cluster.test-support.js';

@@ -1,6 +1,6 @@
 import { accept, refuse, type Decision, type Refusal } from '../kernel/decision.js';
 import type { FactMetadata, NewFact } from '../kernel/fact.js';
-import type { OperationPlan } from '../operation/operation-plan.js';
+import type { OperationPlan } from '../operation/operation.state.js';
 import type { ClusterEvent, ClusterLifeEvent, OperationAcceptedData } from './cluster.events.js';
 import type { ClusterShape } from './cluster.shape.js';
 import { ABSENT_CLUSTER, evolveCluster, type Cluster, type ExistingCluster } from './cluster.state.js';

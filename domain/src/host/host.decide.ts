@@ -1,6 +1,5 @@
 import { accept, refuse, type Decision } from '../kernel/decision.js';
-import { hostIdOf, type HostAssignment, type HostEvent } from './host.events.js';
-import type { Host, HostCheck, RegisteredHost } from './host.state.js';
+import { hostIdOf, type Host, type HostAssignment, type HostCheck, type HostEvent, type RegisteredHost } from './host.state.js';
 
 /** What is needed to reach a server. */
 export interface HostAddress {

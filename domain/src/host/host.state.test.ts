@@ -1,6 +1,4 @@
-import type { HostEvent } from './host.events.js';
-import { hostIdOf, hostSecretsPrefix, hostStream } from './host.events.js';
-import { foldHost, hostStatusWord, type RegisteredHost } from './host.state.js';
+import { foldHost, hostIdOf, hostSecretsPrefix, hostStatusWord, hostStream, type HostEvent, type RegisteredHost } from './host.state.js';
 import { assigned, assignment, checked, HOST_ID, pinned, registered, removed, tooSmall, wellMeasured } from './host.test-support.js';
 
 const present = (...history: HostEvent[]): RegisteredHost => {

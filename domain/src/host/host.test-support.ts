@@ -1,7 +1,6 @@
 import { givenOf } from '../kernel/given.test-support.js';
 import type { HostMeasures, HostProblem } from './host-check.rules.js';
-import type { HostAssignment, HostEvent } from './host.events.js';
-import { foldHost } from './host.state.js';
+import { foldHost, type HostAssignment, type HostEvent } from './host.state.js';
 
 export const HOST_ID = '203.0.113.5-22';
 export const given = givenOf(foldHost);

@@ -1,4 +1,4 @@
-import { accept, refuse } from './decision.js';
+import { accept, never, refuse } from './decision.js';
 
 describe('a decision', () => {
   it('carries events when accepted', () => {
@@ -7,5 +7,11 @@ describe('a decision', () => {
   it('carries a code and a sentence when refused', () => {
     expect(refuse('invalid', 'no', 'No.')).toEqual({ accepted: false, refusal: { kind: 'invalid', code: 'no', detail: 'No.' } });
     expect(refuse('invalid', 'no', 'No.', { operation: 'x' }).refusal.extra).toEqual({ operation: 'x' });
+  });
+});
+
+describe('a branch that cannot be reached', () => {
+  it('is a bug that names the case when it is reached', () => {
+    expect(() => never({ type: 'NodePainted' } as never)).toThrow('Unhandled case: {"type":"NodePainted"}');
   });
 });

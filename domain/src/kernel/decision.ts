@@ -38,3 +38,8 @@ export const refuse = <Code extends string>(
   accepted: false,
   refusal: extra === undefined ? { kind, code, detail } : { kind, code, detail, extra },
 });
+
+/** Marks the branch that the compiler proves unreachable; reaching it at run time is a bug. */
+export const never = (value: never): never => {
+  throw new Error(`Unhandled case: ${JSON.stringify(value)}`);
+};

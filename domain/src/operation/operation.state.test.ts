@@ -1,5 +1,4 @@
-import { operationStream, type OperationEvent, type StepProblem } from './operation.events.js';
-import { EMPTY_JOURNAL, evolveJournal, type OperationJournal } from './operation.state.js';
+import { EMPTY_JOURNAL, evolveJournal, operationStream, type OperationEvent, type OperationJournal, type StepProblem } from './operation.state.js';
 
 const of = (step: string) => ({ operationId: 'op-1', clusterId: 'c-1', step });
 const PROBLEM: StepProblem = { code: 'disk-full', message: 'No space is left.' };

@@ -1,5 +1,4 @@
-import type { HostAssignment } from '../host/host.events.js';
-import type { HostCheck, RegisteredHost } from '../host/host.state.js';
+import type { HostAssignment, HostCheck, RegisteredHost } from '../host/host.state.js';
 import type { HostRefusalCode } from '../host/host.decide.js';
 import type { Refusal } from '../kernel/decision.js';
 

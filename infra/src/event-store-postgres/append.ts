@@ -1,7 +1,7 @@
 import { DuplicateFact, VersionConflict, type AppendResult, type ExpectedVersion, type NewFact, type Position } from '@holdfast/domain';
 import type { Pool, PoolClient, QueryConfig } from 'pg';
-import { positionOf, type PlaceRow } from './fact-row.js';
 import { codeOf, constraintOf, query, UNIQUE_VIOLATION } from './pool.js';
+import { positionOf, type PlaceRow } from './read.js';
 
 const ANY_VERSION = -2;
 const NO_STREAM = -1;
@@ -117,3 +117,30 @@ export const toJsonb = (value: object): string => {
 
 const replace = (_key: string, value: unknown): unknown =>
   typeof value === 'string' ? value.replaceAll(NUL, REPLACEMENT).replace(HALF_PAIR, REPLACEMENT) : value;
+
+/** A transaction that can still write facts. Until it ends nobody reads newer ones: lists, events and the watcher stand still. */
+export interface OpenWriter {
+  /** Who it is, as a part of a sentence. */
+  readonly what: string;
+  readonly since: Date;
+  /** The statement that ends it. */
+  readonly end: string;
+}
+
+/** Sessions of other users do not tell since when, unless the user may read all statistics; then the time of their connection counts. */
+const OLDEST = `
+  select what, since, ending from (
+    select format('session %s of user %s (%s%s)', pid, usename, coalesce(nullif(application_name, ''), 'no name'), ', ' || host(client_addr)) as what,
+      coalesce(xact_start, backend_start) as since, format('select pg_terminate_backend(%s)', pid) as ending
+    from pg_stat_activity where datname = current_database() and backend_xid is not null
+    union all
+    select format('prepared transaction %L of user %s', gid, owner), prepared, format('rollback prepared %L', gid)
+    from pg_prepared_xacts where database = current_database()) as open
+  where since < now() - $1 * interval '1 ms' order by since limit 1`;
+
+/** The oldest that is open for so long. */
+export const findOpenWriter = async (pool: Pool, openMsMin: number): Promise<OpenWriter | undefined> => {
+  const { rows } = await pool.query<{ what: string; since: Date; ending: string }>(OLDEST, [openMsMin]);
+  const [row] = rows;
+  return row && { what: row.what, since: row.since, end: row.ending };
+};

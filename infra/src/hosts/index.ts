@@ -1,2 +1,108 @@
-export { HostLedger, type HostHistory } from './host-registry.adapter.js';
-export { EventStoreHostRegistry } from './host-registry.adapter.js';
+import { createHash } from 'node:crypto';
+import {
+  decideAssignHost, decideFreeHost, decidePinHostKey, decideRecordCheck, foldHost, HOST_STREAM_PREFIX, HostRefused, hostStream, POSITION_START,
+  VersionConflict, type Decision, type EventStore, type FactMetadata, type Host, type HostAssignment, type HostCheck, type HostEvent,
+  type HostRefusalCode, type HostRegistry, type Position, type RegisteredHost, type Secrets,
+} from '@holdfast/domain';
+import { v4 } from 'uuid';
+
+/** Made once for each installation, as all secrets are; its digest is written on hosts, so that two installations tell their machines apart. */
+const OWNER_REFERENCE = 'installation/hosts-owner';
+
+/** Hosts in the event store, their keys in the Secrets. */
+export class EventStoreHostRegistry implements HostRegistry {
+  private readonly ledger: HostLedger;
+
+  /** @param meta who acts, written into the facts of what is done through this */
+  constructor(
+    store: EventStore,
+    private readonly secrets: Secrets,
+    private readonly meta: FactMetadata,
+  ) {
+    this.ledger = new HostLedger(store);
+  }
+
+  async list(): Promise<readonly RegisteredHost[]> {
+    const histories = await Promise.all((await this.ledger.ids()).map((id) => this.ledger.load(id)));
+    return histories.map(({ host }) => host).filter((host) => host.status === 'registered');
+  }
+
+  async find(hostId: string): Promise<RegisteredHost | undefined> {
+    const { host } = await this.ledger.load(hostId);
+    return host.status === 'registered' ? host : undefined;
+  }
+
+  privateKey(host: RegisteredHost): Promise<string> {
+    return this.secrets.get(host.keyReference);
+  }
+
+  async owner(): Promise<string> {
+    return createHash('sha256').update(await this.secrets.ensure(OWNER_REFERENCE)).digest('hex').slice(0, 16);
+  }
+
+  async pinKey(hostId: string, fingerprint: string, agreed?: string): Promise<void> {
+    await this.ledger.change(hostId, (host) => decidePinHostKey(host, fingerprint, agreed), this.meta);
+  }
+
+  async recordCheck(hostId: string, check: HostCheck): Promise<void> {
+    const owner = await this.owner();
+    await this.ledger.change(hostId, (host) => decideRecordCheck(host, check, owner), this.meta);
+  }
+
+  async assign(hostId: string, assignment: HostAssignment): Promise<void> {
+    const meta = { ...this.meta, reason: `Machine ${assignment.machineId} of cluster ${assignment.clusterId} needs a host.`, correlationId: assignment.machineId };
+    await this.ledger.change(hostId, (host) => decideAssignHost(host, assignment), meta);
+  }
+
+  async free(hostId: string, machineId: string): Promise<void> {
+    const meta = { ...this.meta, reason: `Machine ${machineId} is destroyed.`, correlationId: machineId };
+    await this.ledger.change(hostId, (host) => decideFreeHost(host, machineId), meta);
+  }
+}
+
+const ATTEMPTS_MAX = 10;
+
+/** A host, the version of its stream, and where in the global order its last fact stands. */
+export interface HostHistory {
+  readonly host: Host;
+  readonly version: number;
+  readonly position: Position;
+}
+
+/** Hosts' streams: read whole, since they are short, and changed by decisions of the domain. */
+export class HostLedger {
+  constructor(private readonly store: EventStore) {}
+
+  async load(hostId: string): Promise<HostHistory> {
+    const facts = await this.store.readStream(hostStream(hostId));
+    const last = facts.at(-1);
+    return { host: foldHost(facts.map(({ type, data }) => ({ type, data }) as HostEvent)), version: last?.version ?? -1, position: last?.position ?? POSITION_START };
+  }
+
+  /** Ids of all hosts that were ever registered, sorted. */
+  async ids(): Promise<readonly string[]> {
+    return (await this.store.listStreams(HOST_STREAM_PREFIX)).map((stream) => stream.slice(HOST_STREAM_PREFIX.length));
+  }
+
+  /** Decides on the newest state, and again when somebody else was faster. Throws HostRefused. */
+  async change(hostId: string, decide: (host: Host) => Decision<HostEvent, HostRefusalCode>, meta: FactMetadata): Promise<HostHistory> {
+    for (let attempt = 1; ; attempt += 1) {
+      const { host, version } = await this.load(hostId);
+      const decision = decide(host);
+      if (!decision.accepted) throw new HostRefused(decision.refusal);
+      if (decision.events.length > 0 && !(await this.append(hostId, version, decision.events, meta, attempt))) continue;
+      return this.load(hostId);
+    }
+  }
+
+  private async append(hostId: string, version: number, events: readonly HostEvent[], meta: FactMetadata, attempt: number): Promise<boolean> {
+    try {
+      const facts = events.map((event) => ({ id: v4(), type: event.type, schemaVersion: 1, data: event.data, meta }));
+      await this.store.append(hostStream(hostId), version < 0 ? 'no-stream' : version, facts);
+      return true;
+    } catch (error) {
+      if (!(error instanceof VersionConflict) || attempt >= ATTEMPTS_MAX) throw error;
+      return false;
+    }
+  }
+}

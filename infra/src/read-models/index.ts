@@ -1,3 +1,2 @@
 export * from './read-models-postgres.js';
-export * from './schema.js';
 export * from './node-readings.js';

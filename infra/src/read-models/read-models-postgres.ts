@@ -1,7 +1,6 @@
-import type { Pool } from 'pg';
 import { healthOfCluster, statusWord, type ClusterHealth, type ClusterReadings, type ClusterStatusWord, type ExistingCluster, type Position, type RecordedFact } from '@holdfast/domain';
+import type { Pool } from 'pg';
 import { NodeReadings } from './node-readings.js';
-import { LIVE_SCHEMA as S, type ReadModelName } from './schema.js';
 
 export interface Page<Row> {
   readonly items: readonly Row[];
@@ -93,7 +92,7 @@ export class PostgresReadModels {
 
   /** How far the named one has come, or the one that is furthest behind. */
   async position(model?: ReadModelName): Promise<Position> {
-    const { rows } = await this.pool.query<{ position: string }>(`select coalesce(min(position collate "C"), '') as position from ${S}.checkpoints where $1::text is null or name = $1`, [model ?? null]);
+    const { rows } = await this.pool.query<{ position: string }>(`select coalesce(min(position collate "C"), '') as position from ${LIVE_SCHEMA}.checkpoints where $1::text is null or name = $1`, [model ?? null]);
     return rows[0]?.position ?? '';
   }
 
@@ -101,7 +100,7 @@ export class PostgresReadModels {
   async clusters(filter: PageRequest & { readonly status?: string; readonly deleted: boolean }): Promise<Page<ClusterRow>> {
     const [name = '', id = ''] = filter.cursor === undefined ? [] : decodeCursor(filter.cursor, 2);
     const { rows } = await this.pool.query<{ state: ExistingCluster; requested_at: Date; changed_at: Date }>(
-      `select state, requested_at, changed_at from ${S}.clusters
+      `select state, requested_at, changed_at from ${LIVE_SCHEMA}.clusters
        where (name, id) > ($1, $2) and ($3::text is null or status = $3) and ($4 or status <> 'deleted')
        order by name, id limit $5`,
       [name, id, filter.status ?? null, filter.deleted || filter.status === 'deleted', filter.limit + 1],
@@ -117,7 +116,7 @@ export class PostgresReadModels {
   /** Newest first. `cluster` is an id or a name. */
   async operations(filter: PageRequest & { readonly cluster?: string; readonly state?: string; readonly stuck?: boolean }): Promise<Page<OperationRow>> {
     const { rows } = await this.pool.query<OperationRecord>(
-      `select * from ${S}.operations
+      `select * from ${LIVE_SCHEMA}.operations
        where ($1::text is null or accepted_position < $1) and ($2::text is null or cluster_id = $2 or cluster_name = $2)
          and ($3::text is null or state = $3) and ($4::boolean is null or (state = 'stuck') = $4)
        order by accepted_position desc limit $5`,
@@ -132,9 +131,9 @@ export class PostgresReadModels {
     filter: PageRequest & { readonly cluster?: string; readonly actor?: string; readonly since?: Date; readonly types?: readonly string[]; readonly hiddenStreams?: readonly string[] },
   ): Promise<Page<AuditRow>> {
     const { rows } = await this.pool.query<{ fact: AuditRow }>(
-      `select fact from ${S}.audit
+      `select fact from ${LIVE_SCHEMA}.audit
        where ($1::text is null or position < $1)
-         and ($2::text is null or cluster_id = $2 or cluster_id in (select id from ${S}.clusters where name = $2))
+         and ($2::text is null or cluster_id = $2 or cluster_id in (select id from ${LIVE_SCHEMA}.clusters where name = $2))
          and ($3::text is null or actor = $3) and ($4::timestamptz is null or at >= $4) and ($5::text[] is null or type = any($5))
          and not exists (select 1 from unnest($7::text[]) as hidden (prefix) where starts_with(fact->>'stream', prefix))
        order by position desc limit $6`,
@@ -158,7 +157,7 @@ export class PostgresReadModels {
   /** By the node's id or name; the newest where a name was given twice. */
   async clusterOfNode(idOrName: string): Promise<string | undefined> {
     const { rows } = await this.pool.query<{ cluster_id: string }>(
-      `select cluster_id from ${S}.nodes where id = $1 or name = $1 order by reserved_at desc limit 1`,
+      `select cluster_id from ${LIVE_SCHEMA}.nodes where id = $1 or name = $1 order by reserved_at desc limit 1`,
       [idOrName],
     );
     return rows[0]?.cluster_id;
@@ -166,7 +165,7 @@ export class PostgresReadModels {
 
   /** Read models that have stopped at a fact that they cannot apply; their lists are no longer current. */
   async failed(): Promise<readonly { readonly name: string; readonly problem: string }[]> {
-    return (await this.pool.query<{ name: string; problem: string }>(`select name, problem from ${S}.checkpoints where problem is not null order by name`)).rows;
+    return (await this.pool.query<{ name: string; problem: string }>(`select name, problem from ${LIVE_SCHEMA}.checkpoints where problem is not null order by name`)).rows;
   }
 }
 
@@ -229,4 +228,73 @@ const pageOf = <Row>(rows: readonly Row[], limit: number, keyOf: (row: Row) => r
   const items = rows.slice(0, limit);
   const last = items.at(-1);
   return rows.length > limit && last !== undefined ? { items, nextCursor: encodeCursor(keyOf(last)) } : { items };
+};
+
+/** Where the live tables are; a rebuild fills another schema and swaps. */
+export const LIVE_SCHEMA = 'read_models';
+
+export const READ_MODEL_NAMES = ['clusters', 'nodes', 'operations', 'audit'] as const;
+export type ReadModelName = (typeof READ_MODEL_NAMES)[number];
+
+/** Counts the shapes that these tables have had, and the meanings of their columns. Tables of another one are made anew from the facts. */
+export const READ_MODELS_VERSION = 2;
+
+/** The lock under which processes that start at the same time make the tables. Any fixed number. */
+const TABLES_LOCK = 7_400_004;
+
+/**
+ * All tables of one generation of read models. `schema` is one of ours, never input. Positions are compared by their bytes,
+ * whatever the database's own order of text is.
+ */
+export const createTables = (schema: string): string => `
+  create schema ${schema};
+  create table ${schema}.generation (version int not null);
+  insert into ${schema}.generation values (${READ_MODELS_VERSION});
+  create table ${schema}.checkpoints (
+    name text primary key, position text collate "C" not null, problem text, updated_at timestamptz not null default now());
+  create table ${schema}.clusters (
+    id text primary key, name text not null, status text not null, state jsonb not null,
+    requested_at timestamptz not null, changed_at timestamptz not null);
+  create index clusters_name on ${schema}.clusters (name, id);
+  create table ${schema}.nodes (
+    id text primary key, name text not null, cluster_id text not null, reserved_at timestamptz not null);
+  create index nodes_name on ${schema}.nodes (name, reserved_at desc);
+  create table ${schema}.operations (
+    id text primary key, cluster_id text not null, cluster_name text not null, kind text not null, state text not null,
+    actor text not null, reason text, step text, accepted_at timestamptz not null, ended_at timestamptz,
+    accepted_position text collate "C" not null);
+  create index operations_newest on ${schema}.operations (accepted_position desc);
+  create index operations_of_cluster on ${schema}.operations (cluster_id, accepted_position desc);
+  create table ${schema}.audit (
+    position text collate "C" primary key, at timestamptz not null, type text not null, cluster_id text, actor text not null, fact jsonb not null);
+  create index audit_of_cluster on ${schema}.audit (cluster_id, position desc);
+  insert into ${schema}.checkpoints (name, position) values ${READ_MODEL_NAMES.map((name) => `('${name}', '')`).join(', ')};
+`;
+
+/** Makes the live tables where there are none; may be called by many processes at once. */
+export const migrateReadModels = async (pool: Pool): Promise<void> => {
+  const client = await pool.connect();
+  try {
+    await client.query('begin');
+    await client.query('select pg_advisory_xact_lock($1)', [TABLES_LOCK]);
+    if (!(await exists(client, 'checkpoints'))) await client.query(createTables(LIVE_SCHEMA));
+    await client.query('commit');
+    client.release();
+  } catch (error) {
+    // The transaction ends with its connection.
+    client.release(true);
+    throw error;
+  }
+};
+
+/** Whether the live tables were made by another version of this program. */
+export const areReadModelsOutdated = async (pool: Pick<Pool, 'query'>): Promise<boolean> => {
+  if (!(await exists(pool, 'generation'))) return true;
+  const { rows } = await pool.query<{ version: number }>(`select version from ${LIVE_SCHEMA}.generation`);
+  return rows[0]?.version !== READ_MODELS_VERSION;
+};
+
+const exists = async (database: Pick<Pool, 'query'>, table: string): Promise<boolean> => {
+  const { rows } = await database.query<{ found: boolean }>('select to_regclass($1) is not null as found', [`${LIVE_SCHEMA}.${table}`]);
+  return rows[0]?.found === true;
 };

@@ -1,8 +1,8 @@
+import { createCipheriv, createDecipheriv, createHmac, randomBytes, timingSafeEqual } from 'node:crypto';
 import { fileURLToPath } from 'node:url';
-import type { DataConverter } from '@temporalio/common';
-import { loadOrCreateCodecKeys } from './codec-keys.js';
-import { EncryptionCodec } from './encryption-codec.js';
-import { SigningCodec } from './signing-codec.js';
+import { ApplicationFailure, type DataConverter, type Payload, type PayloadCodec, type SerializationContext } from '@temporalio/common';
+import proto from '@temporalio/proto';
+import { loadOrCreateCodecKeys, type CodecKeys } from './codec-keys.js';
 
 /** Of the compiled module, or of its source in tests. The workflows' bundle must be built with it too. */
 export const FAILURE_CONVERTER_PATH = fileURLToPath(new URL(`failure-converter${import.meta.url.endsWith('.ts') ? '.ts' : '.js'}`, import.meta.url));
@@ -19,3 +19,187 @@ export const createDataConverter = (codecKeyFile: string, encrypt = true): DataC
   if (encrypt) return { payloadCodecs: [signing, encryption], failureConverterPath: FAILURE_CONVERTER_PATH };
   return { payloadCodecs: [signing, { encode: async (payloads) => payloads, decode: (payloads, context) => encryption.decode(payloads, context) }] };
 };
+
+const { Payload: PayloadMessage } = proto.temporal.api.common.v1;
+
+/** Marks a payload as ours in its `encoding`. */
+export const ENCRYPTED_ENCODING = 'binary/encrypted';
+const ENCRYPTION_KEY_ID = 'encryption-key-id';
+/** The workflow that the payload belongs to, where Temporal's SDK told it; in clear, since workflow ids are in clear anyway. */
+const OWNER = 'encryption-owner';
+
+const CIPHER = 'aes-256-gcm';
+/** 96 bits, as NIST SP 800-38D recommends for GCM. */
+const IV_BYTES = 12;
+const TAG_BYTES = 16;
+
+/**
+ * Encrypts what Temporal stores: inputs, results, failures, summaries. Key id and owner are authenticated, so neither a changed
+ * payload nor one that was moved from another workflow is read. What is not encrypted passes through on decoding: whether it may be
+ * trusted is said by its signature (data-converter.ts), so that encryption can be switched on and off while operations run.
+ */
+export class EncryptionCodec implements PayloadCodec {
+  constructor(private readonly keys: CodecKeys) {}
+
+  async encode(payloads: Payload[], context?: SerializationContext): Promise<Payload[]> {
+    return payloads.map((payload) => this.encrypt(payload, context?.workflowId));
+  }
+
+  /** Throws PayloadRefused. Without a context, as in the codec endpoint, any owner is read. */
+  async decode(payloads: Payload[], context?: SerializationContext): Promise<Payload[]> {
+    return payloads.map((payload) => (text(payload, 'encoding') === ENCRYPTED_ENCODING ? this.decrypt(payload, context?.workflowId) : payload));
+  }
+
+  private encrypt(payload: Payload, owner: string | undefined): Payload {
+    const { currentId } = this.keys;
+    const iv = randomBytes(IV_BYTES);
+    const cipher = createCipheriv(CIPHER, this.keyOf(currentId), iv, { authTagLength: TAG_BYTES });
+    cipher.setAAD(authenticated(currentId, owner));
+    const sealed = Buffer.concat([iv, cipher.update(PayloadMessage.encode(payload).finish()), cipher.final(), cipher.getAuthTag()]);
+    const metadata = { encoding: bytes(ENCRYPTED_ENCODING), [ENCRYPTION_KEY_ID]: bytes(currentId), ...(owner === undefined ? {} : { [OWNER]: bytes(owner) }) };
+    return { metadata, data: new Uint8Array(sealed) };
+  }
+
+  private decrypt(payload: Payload, expectedOwner: string | undefined): Payload {
+    const keyId = text(payload, ENCRYPTION_KEY_ID) ?? '';
+    const owner = text(payload, OWNER);
+    if (expectedOwner !== undefined && owner !== undefined && owner !== expectedOwner) {
+      throw new PayloadRefused(`A payload of ${owner} was found in ${expectedOwner}.`);
+    }
+    const key = this.keyOf(keyId);
+    const sealed = Buffer.from(payload.data ?? []);
+    if (sealed.length < IV_BYTES + TAG_BYTES) throw new PayloadRefused('An encrypted payload is too short.');
+    const decipher = createDecipheriv(CIPHER, key, sealed.subarray(0, IV_BYTES), { authTagLength: TAG_BYTES });
+    decipher.setAAD(authenticated(keyId, owner));
+    decipher.setAuthTag(sealed.subarray(-TAG_BYTES));
+    return PayloadMessage.decode(opened(decipher, sealed.subarray(IV_BYTES, -TAG_BYTES)));
+  }
+
+  private keyOf(id: string): Buffer {
+    const key = this.keys.byId.get(id);
+    if (key === undefined) throw new PayloadRefused(`The payload key ${JSON.stringify(id)} is not known here.`);
+    return key;
+  }
+}
+
+const opened = (decipher: ReturnType<typeof createDecipheriv>, ciphertext: Uint8Array): Buffer => {
+  try {
+    return Buffer.concat([decipher.update(ciphertext), decipher.final()]);
+  } catch (cause) {
+    throw new PayloadRefused('An encrypted payload was changed, or another key encrypted it.', cause instanceof Error ? cause : undefined);
+  }
+};
+
+/** Unambiguous, whatever an id holds. */
+const authenticated = (keyId: string, owner: string | undefined): Uint8Array => bytes(JSON.stringify(['holdfast-payload-1', keyId, owner ?? null]));
+
+const bytes = (value: string): Uint8Array => new TextEncoder().encode(value);
+
+const text = (payload: Payload, name: string): string | undefined => {
+  const value = payload.metadata?.[name];
+  return value == null ? undefined : new TextDecoder().decode(value);
+};
+
+/** A payload was not made by this installation, was changed, or belongs elsewhere. A failure, since Temporal's history tells the type of no other error. */
+export class PayloadRefused extends ApplicationFailure {
+  constructor(sentence: string, cause?: Error) {
+    super(sentence, PayloadRefused.name, false, undefined, cause);
+  }
+}
+
+/** Metadata that the codec adds; data and encoding stay as they are, so that Temporal's web UI shows them. */
+const SIGNATURE_KEY_ID = 'signature-key-id';
+const SIGNATURE = 'signature';
+
+const PURPOSE = 'holdfast-payload-signature-1';
+
+/**
+ * Signs payloads, and refuses those that no process of this installation has made: whoever reaches Temporal's port can send any. A signature holds for one
+ * list of payloads (all arguments of a call), and for the workflow and the activity that Temporal's SDK tells, so that none can be used elsewhere.
+ * A call without payloads reaches no codec: activities and workflows refuse it themselves.
+ */
+export class SigningCodec implements PayloadCodec {
+  private readonly keys = new Map<string, Buffer>();
+
+  constructor(private readonly codecKeys: CodecKeys) {
+    for (const [id, key] of codecKeys.byId) this.keys.set(id, createHmac('sha256', key).update(PURPOSE).digest());
+  }
+
+  async encode(payloads: Payload[], context?: SerializationContext): Promise<Payload[]> {
+    const { currentId } = this.codecKeys;
+    const signature = bytes(this.sign(payloads, currentId, context).toString('base64url'));
+    return payloads.map((payload) => ({ ...payload, metadata: { ...payload.metadata, [SIGNATURE_KEY_ID]: bytes(currentId), [SIGNATURE]: signature } }));
+  }
+
+  /** Throws PayloadRefused. */
+  async decode(payloads: Payload[], context?: SerializationContext): Promise<Payload[]> {
+    const [first] = payloads;
+    if (first === undefined) return payloads;
+    const place = context?.workflowId === undefined ? '' : ` in ${context.workflowId}`;
+    const keyId = text(first, SIGNATURE_KEY_ID);
+    if (keyId === undefined) throw new PayloadRefused(`A payload${place} is not signed: it does not come from this installation of Holdfast, or from a version that did not sign.`);
+    const plain = payloads.map(withoutSignature);
+    const expected = this.sign(plain, keyId, context);
+    if (!payloads.every((payload) => isSame(expected, text(payload, SIGNATURE)))) {
+      throw new PayloadRefused(`A payload${place} has a wrong signature: it was changed, or taken from another call.`);
+    }
+    return plain;
+  }
+
+  private sign(payloads: readonly Payload[], keyId: string, context: SerializationContext | undefined): Buffer {
+    const key = this.keys.get(keyId);
+    if (key === undefined) throw new PayloadRefused(`The payload key ${JSON.stringify(keyId)} is not known here.`);
+    const activity = context?.type === 'activity' ? [context.activityId ?? null] : [];
+    const parts = payloads.map(({ metadata, data }) => [...Object.entries(metadata ?? {}).sort(([one], [other]) => (one < other ? -1 : 1)), ['', data ?? NOTHING] as const]);
+    // With the length of each part, so that no two lists give the same bytes.
+    const hmac = createHmac('sha256', key).update(JSON.stringify([context?.workflowId ?? null, ...activity, parts.map((named) => named.map(([name, part]) => [name, part.length]))]));
+    // Temporal's SDK gives an empty array for no bytes.
+    for (const [, part] of parts.flat()) if (part.length > 0) hmac.update(part);
+    return hmac.digest();
+  }
+}
+
+const withoutSignature = ({ metadata, ...payload }: Payload): Payload => {
+  const { [SIGNATURE_KEY_ID]: _, [SIGNATURE]: __, ...rest } = metadata ?? {};
+  return { ...payload, metadata: rest };
+};
+
+const isSame = (expected: Buffer, signature: string | undefined): boolean => {
+  const given = Buffer.from(signature ?? '', 'base64url');
+  return given.length === expected.length && timingSafeEqual(given, expected);
+};
+
+const NOTHING = new Uint8Array();
+
+/** A payload as Temporal's web UI and CLI send it to a codec server: protobuf JSON, bytes in base64. */
+export interface JsonPayload {
+  readonly metadata?: Readonly<Record<string, string>> | undefined;
+  readonly data?: string | undefined;
+}
+
+/** What the API's codec endpoint does behind its own permission, with the `payloads` of the request's body. */
+export class CodecEndpoint {
+  constructor(private readonly codec: PayloadCodec) {}
+
+  /** Throws PayloadRefused for one that was changed; what is not encrypted passes as it is. */
+  async decode(payloads: readonly JsonPayload[]): Promise<JsonPayload[]> {
+    return (await this.codec.decode(payloads.map(fromJson))).map(toJson);
+  }
+
+  async encode(payloads: readonly JsonPayload[]): Promise<JsonPayload[]> {
+    return (await this.codec.encode(payloads.map(fromJson))).map(toJson);
+  }
+}
+
+const fromJson = ({ metadata, data }: JsonPayload): Payload => ({
+  metadata: Object.fromEntries(Object.entries(metadata ?? {}).map(([name, value]) => [name, fromBase64(value)])),
+  ...(data === undefined ? {} : { data: fromBase64(data) }),
+});
+
+const toJson = ({ metadata, data }: Payload): JsonPayload => ({
+  metadata: Object.fromEntries(Object.entries(metadata ?? {}).map(([name, value]) => [name, toBase64(value)])),
+  ...(data == null ? {} : { data: toBase64(data) }),
+});
+
+const fromBase64 = (text: string): Uint8Array => new Uint8Array(Buffer.from(text, 'base64'));
+const toBase64 = (value: Uint8Array): string => Buffer.from(value).toString('base64');

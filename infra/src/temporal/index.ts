@@ -1,10 +1,7 @@
 export { AnswerSigner, AnswerVerifier, loadOrCreateSigningKeys, verifySignedAnswer, type Signed, type SigningKeyFiles } from './answer-signing.js';
-export { CodecEndpoint, type JsonPayload } from './codec-endpoint.js';
-export { CodecKeyFileMalformed, loadOrCreateCodecKeys, parseCodecKeys, type CodecKeys } from './codec-keys.js';
-export { CALL_TIMEOUT_MS, connectTemporal, withinCallTimeout, type TemporalPlace } from './connect.js';
-export { createDataConverter, FAILURE_CONVERTER_PATH } from './data-converter.js';
-export { EncryptionCodec, ENCRYPTED_ENCODING } from './encryption-codec.js';
-export { checkPayloadKeys, PayloadKeyMissing } from './payload-key-check.js';
-export { ensureSearchAttributes, SearchAttributeConflict, type WantedAttributes } from './search-attributes.js';
-export { PayloadRefused, SigningCodec } from './signing-codec.js';
-export { startAgain, startInstead, startOnce, type StartOrder } from './start-once.js';
+export { CodecEndpoint, createDataConverter, ENCRYPTED_ENCODING, EncryptionCodec, FAILURE_CONVERTER_PATH, PayloadRefused, SigningCodec, type JsonPayload } from './data-converter.js';
+export { checkPayloadKeys, CodecKeyFileMalformed, loadOrCreateCodecKeys, parseCodecKeys, PayloadKeyMissing, type CodecKeys } from './codec-keys.js';
+export {
+  CALL_TIMEOUT_MS, connectTemporal, ensureSearchAttributes, SearchAttributeConflict, startAgain, startInstead, startOnce, withinCallTimeout,
+  type StartOrder, type TemporalPlace, type WantedAttributes,
+} from './client.js';

@@ -2,8 +2,7 @@ import { existsSync } from 'node:fs';
 import { chmod, mkdir, mkdtemp, readdir, readFile, rm, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { baseSystem } from './base-system.js';
-import { runProgram, runWithRetries, type Report } from './command.js';
-import { findProgram } from './locate.js';
+import { findProgram, runProgram, runWithRetries, type Report } from './command.js';
 
 const UPDATE_MS = 300_000;
 const INSTALL_MS = 600_000;

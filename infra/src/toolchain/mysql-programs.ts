@@ -1,21 +1,18 @@
 import { existsSync } from 'node:fs';
-import { mkdir, readdir, writeFile } from 'node:fs/promises';
+import { mkdir, readdir, symlink, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { SoftwareNotAvailable } from '@holdfast/domain';
-import { aptPolicy, candidateIn } from './apt-policy.js';
-import { hasApt, unpackFromSource, unpackPackage } from './apt.js';
-import { runProgram, ToolInstallFailed, type Report } from './command.js';
+import { hasApt, unpackFromSource, unpackPackage, unpackPackages, unpackWithoutNeeds } from './apt.js';
+import { findProgram, runProgram, ToolInstallFailed, type Report } from './command.js';
 import { debianSuite, isDebian } from './debian-suite.js';
-import { installFolder } from './install-folder.js';
-import { findProgram } from './locate.js';
-import type { ListOffered, OfferedSoftware } from './offered-software.js';
-import { writeStarter, writeStarterWithLoader } from './starter.js';
+import { installFolder, writeStarter, writeStarterWithLoader } from './install-folder.js';
+import { aptPolicy, candidateIn, type ListOffered, type OfferedSoftware } from './offered-software.js';
 
 /**
  * Server and client as they are packaged: Debian unstable and Ubuntu from 26.04, Ubuntu before, and the vendor's repository
  * (packages.debian.org, packages.ubuntu.com, https://dev.mysql.com/doc/refman/8.4/en/linux-installation-debian.html).
  */
-const PACKAGES: readonly (readonly [string, string])[] = [
+const MYSQL_PACKAGES: readonly (readonly [string, string])[] = [
   ['mysql-server-core', 'mysql-client-core'],
   ['mysql-server-core-8.4', 'mysql-client-core-8.4'],
   ['mysql-server-core-8.0', 'mysql-client-core-8.0'],
@@ -67,8 +64,8 @@ const startSystem = (folder: string, programs: Readonly<Record<string, string>>)
 export const mysqlVersionIn = (text: string): string | undefined => (/mariadb/i.test(text) ? undefined : /\bVer (\d+\.\d+)\./.exec(text)?.[1]);
 
 const packagedMysql = async (): Promise<readonly { version: string; names: readonly string[] }[]> => {
-  const text = await aptPolicy(PACKAGES.map(([server]) => server));
-  return PACKAGES.flatMap((names) => {
+  const text = await aptPolicy(MYSQL_PACKAGES.map(([server]) => server));
+  return MYSQL_PACKAGES.flatMap((names) => {
     const version = candidateIn(text, names[0]);
     return version === undefined ? [] : [{ version, names }];
   });
@@ -86,7 +83,7 @@ const unpackOwn = (folder: string, version: string, names: readonly string[], re
 const unpackUnstable = (folder: string, report: Report): Promise<void> =>
   installFolder(folder, join('bin', 'mysqld'), async (made, scratch) => {
     report(`Unpacking MySQL ${UNSTABLE.version} of Debian's suite ${UNSTABLE.suite} into the tools …`);
-    await unpackFromSource(await debianSuite(UNSTABLE.suite), PACKAGES[0] ?? [], made, join(scratch, 'apt'), report);
+    await unpackFromSource(await debianSuite(UNSTABLE.suite), MYSQL_PACKAGES[0] ?? [], made, join(scratch, 'apt'), report);
     await finish(made, UNSTABLE.version, writeStarterWithLoader);
   });
 
@@ -106,4 +103,48 @@ const ownFiles = async (made: string): Promise<string> => {
   if (messages === undefined) throw new ToolInstallFailed('The unpacked MySQL lacks its messages.');
   const share = `$root/usr/share/${messages}`;
   return `--lc-messages-dir="${share}" --character-sets-dir="${share}/charsets" --plugin-dir="$root/usr/lib/mysql/plugin"`;
+};
+
+/** What Debian's release has; packages of this computer's own sources, whichever release that is. */
+const SERVER_PACKAGE = 'mariadb-server-core';
+const MARIADB_PACKAGES = [SERVER_PACKAGE, 'mariadb-client-core', 'mariadb-backup', 'galera-4'];
+/** What the scripts of a state transfer run besides (https://mariadb.com/kb/en/mariadb-backup-sst-method/), where a small system lacks it. */
+const TRANSFER_PACKAGES = ['socat', 'lsof', 'procps'];
+/** It holds those scripts; what else it holds or needs is for a server of the whole system. */
+const SCRIPTS_PACKAGE = 'mariadb-server';
+/** The last that is made of a whole folder. Folders without it were made before groups were known. */
+const LAST_MADE = join('bin', 'libgalera_smm.so');
+/** Program and where its package has it. */
+const PROGRAMS: readonly (readonly [string, string])[] = [
+  ['mariadbd', 'usr/sbin/mariadbd'],
+  ['mariadb', 'usr/bin/mariadb'],
+  ['mariadb-dump', 'usr/bin/mariadb-dump'],
+  ['mariadb-backup', 'usr/bin/mariadb-backup'],
+  ['mbstream', 'usr/bin/mbstream'],
+  ['mariadb-install-db', 'usr/bin/mariadb-install-db'],
+];
+
+/** MariaDB as Debian's sources of this computer have it, unpacked into the tools when it is first asked for: the system is left as it is. */
+export const offeredMariadb: ListOffered = async (tools) => {
+  const version = hasApt() ? candidateIn(await aptPolicy([SERVER_PACKAGE]), SERVER_PACKAGE) : undefined;
+  if (version === undefined) return [];
+  const folder = join(tools, 'mysql-family', `mariadb-${version}`);
+  return [{ version, binDirectory: join(folder, 'bin'), fetch: (report) => unpackMariadb(folder, report) }];
+};
+
+const unpackMariadb = (folder: string, report: Report): Promise<void> =>
+  installFolder(folder, LAST_MADE, async (made, scratch) => {
+    report('Unpacking MariaDB into the tools …');
+    await unpackPackages([...MARIADB_PACKAGES, ...TRANSFER_PACKAGES], made, join(scratch, 'apt'), report);
+    await unpackWithoutNeeds([SCRIPTS_PACKAGE], made, join(scratch, 'apt'), report);
+    for (const [name, path] of PROGRAMS) await writeStarter(made, name, path, OWN_FILES[name]);
+    const tried = await runProgram([join(made, 'bin', 'mariadbd'), '--no-defaults', '--version'], { timeoutMs: ASK_MS });
+    if (tried.exitCode !== 0) throw new ToolInstallFailed(`The unpacked MariaDB does not start: ${tried.text.trim()}`);
+    await symlink(join('..', 'usr', 'lib', 'galera', 'libgalera_smm.so'), join(made, LAST_MADE));
+  });
+
+/** Options that tell a program where its own files are, since it was not built for this folder. They come after --defaults-file. */
+const OWN_FILES: Readonly<Record<string, string>> = {
+  mariadbd: '--basedir="$root/usr" --lc-messages-dir="$root/usr/share/mysql" --character-sets-dir="$root/usr/share/mysql/charsets"',
+  'mariadb-install-db': '--basedir="$root/usr"',
 };

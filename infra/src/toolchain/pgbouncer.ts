@@ -1,10 +1,8 @@
 import { join } from 'node:path';
-import { aptPolicy, candidateIn } from './apt-policy.js';
+import { aptPolicy, candidateIn, type ListOffered } from './offered-software.js';
 import { hasApt, unpackPackage } from './apt.js';
 import { runProgram, ToolInstallFailed, type Report } from './command.js';
-import { installFolder } from './install-folder.js';
-import type { ListOffered } from './offered-software.js';
-import { writeStarter } from './starter.js';
+import { installFolder, writeStarter } from './install-folder.js';
 
 const NAME = 'pgbouncer';
 

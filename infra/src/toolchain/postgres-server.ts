@@ -1,12 +1,11 @@
-import { spawn, execFile } from 'node:child_process';
+import { execFile, execFileSync, spawn } from 'node:child_process';
 import { randomBytes } from 'node:crypto';
 import { chownSync, closeSync, existsSync, mkdirSync, openSync, readFileSync, renameSync, rmSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
 import { promisify } from 'node:util';
 import { Client } from 'pg';
-import { alive, childrenOf, gone, hasArgument, processesIn, send } from './process-table.js';
-import type { RunAs } from './system-user.js';
+import { argumentsOf, processIds, readProc, readProcLink } from '../processes/index.js';
 
 export interface EmbeddedPostgresOptions {
   /** Folder with initdb and postgres. */
@@ -195,3 +194,82 @@ const environment = (): NodeJS.ProcessEnv => {
   const { PATH, LD_LIBRARY_PATH, TZ } = process.env;
   return { PATH, LD_LIBRARY_PATH, TZ, LC_ALL: 'C' };
 };
+
+/** Whether it runs: one that was killed and waits for its parent does not. */
+const alive = (pid: number): boolean => {
+  try {
+    process.kill(pid, 0);
+    return !/\) Z /.test(readProc(pid, 'stat'));
+  } catch {
+    return false; // ESRCH: there is no such process.
+  }
+};
+
+const send = (signal: NodeJS.Signals, pid: number): void => {
+  try {
+    process.kill(pid, signal);
+  } catch {
+    // ESRCH: it ended by itself, as children do when their parent is gone.
+    return;
+  }
+};
+
+/** Whether it ended within the time. */
+const gone = async (pid: number, timeoutMs: number): Promise<boolean> => {
+  const deadline = Date.now() + timeoutMs;
+  while (alive(pid)) {
+    if (Date.now() > deadline) return false;
+    await delay(POLL_MS);
+  }
+  return true;
+};
+
+/** The second number after the program's name, which may itself hold anything, is the parent. */
+const childrenOf = (parent: number): number[] => processIds().filter((pid) => Number(/\) \S (\d+)/.exec(readProc(pid, 'stat'))?.[1]) === parent);
+
+const hasArgument = (pid: number, argument: string): boolean => argumentsOf(pid).includes(argument);
+
+/** Processes that work in a directory. */
+const processesIn = (directory: string): number[] => processIds().filter((pid) => readProcLink(pid, 'cwd') === directory);
+
+export interface RunAs {
+  readonly uid: number;
+  readonly gid: number;
+}
+
+/** The user that servers run as when Holdfast itself is run by root. */
+export const SYSTEM_USER = 'holdfast';
+
+const TIMEOUT_MS = 20_000;
+
+/** Uid and gid of the unprivileged user, who is made when there is none; undefined unless we are root: then servers run as ourselves. */
+export const unprivilegedUser = (name: string = SYSTEM_USER): RunAs | undefined => {
+  if (process.getuid?.() !== 0) return undefined;
+  return lookUp(name) ?? create(name);
+};
+
+const lookUp = (name: string): RunAs | undefined => {
+  // Most often it is a user of this computer alone; `id` also knows those of a directory, and takes two processes.
+  const [, , uid, gid] = readFileSync('/etc/passwd', 'utf8').split('\n').find((line) => line.startsWith(`${name}:`))?.split(':') ?? [];
+  if (uid !== undefined && gid !== undefined) return { uid: Number(uid), gid: Number(gid) };
+  try {
+    return { uid: number(['-u', name]), gid: number(['-g', name]) };
+  } catch {
+    return undefined; // `id` ends with 1 for a name that does not exist.
+  }
+};
+
+const create = (name: string): RunAs => {
+  try {
+    execFileSync('useradd', ['--system', '--user-group', '--no-create-home', '--shell', '/usr/sbin/nologin', name], { timeout: TIMEOUT_MS, stdio: 'pipe' });
+  } catch (error) {
+    const made = lookUp(name); // Somebody else may have been faster.
+    if (made === undefined) throw error;
+    return made;
+  }
+  const made = lookUp(name);
+  if (made === undefined) throw new Error(`useradd made no user ${name}.`);
+  return made;
+};
+
+const number = (argv: readonly string[]): number => Number(execFileSync('id', [...argv], { timeout: TIMEOUT_MS, stdio: 'pipe', encoding: 'utf8' }).trim());

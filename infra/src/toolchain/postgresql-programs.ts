@@ -3,15 +3,11 @@ import { existsSync, readdirSync } from 'node:fs';
 import { constants, copyFile, cp, mkdir, readdir, readFile, rename, rm, symlink } from 'node:fs/promises';
 import { dirname, join, relative } from 'node:path';
 import { hasApt, unpackFromSource } from './apt.js';
-import { runProgram, runWithRetries, ToolInstallFailed, type Report } from './command.js';
+import { findProgram, isExecutable, locatePostgres, runProgram, runWithRetries, ToolInstallFailed, type Report } from './command.js';
 import { debianSuite, isDebian } from './debian-suite.js';
-import { installFolder } from './install-folder.js';
-import { findProgram, isExecutable, locatePostgres } from './locate.js';
-import type { ListOffered } from './offered-software.js';
-import { installPinnedWheel, type PinnedWheel } from './pinned-wheel.js';
-import { ensureWheels } from './python-wheels.js';
-import { writeStarterInPlace } from './starter.js';
-import { askVersion } from './versions.js';
+import { installFolder, writeStarterInPlace } from './install-folder.js';
+import { askVersion, type ListOffered } from './offered-software.js';
+import { ensureWheels, installPinnedWheel, type PinnedWheel } from './python-wheels.js';
 
 /** A major, and the folder of its programs. */
 export interface PostgresqlPrograms {

@@ -2,11 +2,9 @@ import { chmod } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
 import { SoftwareNotAvailable } from '@holdfast/domain';
 import { hasApt, unpackPackage } from './apt.js';
-import { runProgram, ToolInstallFailed, type Report } from './command.js';
-import { installFolder } from './install-folder.js';
-import { findProgram, isExecutable } from './locate.js';
-import { installPinnedWheel, type PinnedWheel } from './pinned-wheel.js';
-import { writeStarter } from './starter.js';
+import { findProgram, isExecutable, runProgram, ToolInstallFailed, type Report } from './command.js';
+import { installFolder, writeStarter } from './install-folder.js';
+import { installPinnedWheel, type PinnedWheel } from './python-wheels.js';
 
 /** Servers of the Redis family. KeyDB is none of them: no package of it can be had. */
 export type RedisSoftware = 'valkey' | 'redis';

@@ -1,14 +1,11 @@
 import { dirname } from 'node:path';
 import { SoftwareNotAvailable } from '@holdfast/domain';
-import type { Report } from './command.js';
-import { locateHaproxy } from './locate.js';
-import { offeredMariadb } from './mariadb-programs.js';
-import { offeredMysql } from './mysql-programs.js';
-import type { InstalledSoftware, ListOffered, OfferedSoftware } from './offered-software.js';
+import { locateHaproxy, type Report } from './command.js';
+import { offeredMariadb, offeredMysql } from './mysql-programs.js';
+import { askVersion, compareVersions, type InstalledSoftware, type ListOffered, type OfferedSoftware } from './offered-software.js';
 import { offeredPgbouncer } from './pgbouncer.js';
 import { offeredPostgresql, offeredTimescaledb } from './postgresql-programs.js';
 import { ensureRedisPrograms, offeredRedisPrograms } from './redis-programs.js';
-import { askVersion, compareVersions } from './versions.js';
 
 const redisFamily = (software: 'valkey' | 'redis'): ListOffered => async (tools) =>
   (await offeredRedisPrograms(software, tools)).map((offer) => ({ ...offer, fetch: (report) => ensureRedisPrograms(software, offer.version, tools, report) }));

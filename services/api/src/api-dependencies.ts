@@ -1,11 +1,14 @@
-import type { EventStore, FactMetadata, HostCheck, RegisteredHost, Secrets } from '@holdfast/domain';
+import type { ClusterReadings, EventStore, FactMetadata, HostCheck, Position, RegisteredHost, Secrets } from '@holdfast/domain';
 import type { ApiTokens } from '@holdfast/infra/access';
+import type { ReadModelName } from '@holdfast/infra/read-models';
 import type { Logger } from 'pino';
 import type { RateLimits } from './access/access.hook.js';
 import type { SupplySource, VersionSource } from './catalogue/offers.js';
 import type { StartWorkflow } from './operations/operation-starter.js';
-import type { ReadModels } from './read-models.port.js';
 import type { TemporalGateway } from './temporal/temporal-gateway.js';
+import type { ClusterRow } from './views/cluster.view.js';
+import type { FactView } from './views/fact.view.js';
+import type { OperationRow } from './views/operation.view.js';
 
 /** Access to hosts and their keys, for the routes of hosts. */
 export interface HostGateway {
@@ -41,3 +44,31 @@ export const READ_MODELS = Symbol('ReadModels');
 export const SECRETS = Symbol('Secrets');
 export const TEMPORAL_GATEWAY = Symbol('TemporalGateway');
 export const HOST_GATEWAY = Symbol('HostGateway');
+
+export type { ReadModelName };
+
+export interface Page<Row> {
+  readonly items: readonly Row[];
+  /** Opaque; absent on the last page. */
+  readonly nextCursor?: string;
+}
+
+export interface PageRequest {
+  readonly limit: number;
+  readonly cursor?: string;
+}
+
+/** Tables made from facts, for lists and searches. Decisions read the facts. */
+export interface ReadModels {
+  /** How far the named one has come, or the one that is furthest behind. */
+  position(model?: ReadModelName): Promise<Position>;
+  /** What the watchers say of a cluster's nodes. */
+  readingsOf(clusterId: string): Promise<ClusterReadings>;
+  clusters(filter: PageRequest & { readonly status?: string; readonly deleted: boolean }): Promise<Page<ClusterRow>>;
+  operations(filter: PageRequest & { readonly cluster?: string; readonly state?: string; readonly stuck?: boolean }): Promise<Page<OperationRow>>;
+  audit(filter: PageRequest & { readonly cluster?: string; readonly actor?: string; readonly since?: Date; readonly types?: readonly string[]; /** Beginnings of the names of streams that are left out. */ readonly hiddenStreams: readonly string[] }): Promise<Page<FactView>>;
+  /** Id of the cluster to which the node belongs, by the node's id or name; the newest where a name was given twice. */
+  clusterOfNode(idOrName: string): Promise<string | undefined>;
+  /** Those that have stopped at a fact that they cannot apply. */
+  failed(): Promise<readonly { readonly name: string; readonly problem: string }[]>;
+}

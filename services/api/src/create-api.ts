@@ -2,23 +2,32 @@ import 'reflect-metadata';
 import cors from '@fastify/cors';
 import helmet from '@fastify/helmet';
 import rateLimit from '@fastify/rate-limit';
-import type { Type } from '@nestjs/common';
+import { ApiTokens } from '@holdfast/infra/access';
+import { PostgresEventStore } from '@holdfast/infra/event-store-postgres';
+import { PostgresReadModels } from '@holdfast/infra/read-models';
+import { Global, Module, type DynamicModule, type LoggerService, type Type } from '@nestjs/common';
 import { NestFactory } from '@nestjs/core';
 import { FastifyAdapter, type NestFastifyApplication } from '@nestjs/platform-fastify';
-import { SwaggerModule } from '@nestjs/swagger';
+import { DocumentBuilder, SwaggerModule, type OpenAPIObject } from '@nestjs/swagger';
 import { LogController, type FastifyInstance, type FastifyReply, type FastifyRequest } from 'fastify';
+import { pino, type Logger } from 'pino';
+import { z } from 'zod';
 import { addAccessHook } from './access/access.hook.js';
-import { assertRoutesAreListed, routeKey } from './access/permissions.js';
-import type { ApiDependencies } from './api-dependencies.js';
-import { ApiModule } from './api.module.js';
+import { assertRoutesAreListed, permissionOf, routeKey } from './access/permissions.js';
+import { API_DEPENDENCIES, EVENT_STORE, HOST_GATEWAY, READ_MODELS, SECRETS, TEMPORAL_GATEWAY, type ApiDependencies } from './api-dependencies.js';
+import { CatalogueModule } from './catalogue/catalogue.module.js';
+import { ClustersModule } from './clusters/clusters.module.js';
 import { EventFeed } from './facts/event-stream.js';
+import { FactsModule } from './facts/facts.module.js';
+import { HostsModule } from './hosts/hosts.module.js';
 import { CORRELATION_HEADER, correlationIdOf } from './http/request-context.js';
-import { PinoLogger } from './http/pino-logger.js';
-import { ValidationPipe } from './http/validation.pipe.js';
-import { buildDocument } from './openapi/build-document.js';
-import { ProblemFilter, sendProblem } from './problems/problem.filter.js';
-import { malformed } from './problems/problem.js';
-import { Metrics } from './system/metrics.js';
+import { ValidationPipe } from './http/schemas.js';
+import { MachinesModule } from './machines/machines.module.js';
+import { OperationsModule } from './operations/operations.module.js';
+import { malformed, problemDocument, ProblemFilter, sendProblem } from './problems/problem.js';
+import { Metrics, SystemModule } from './system/system.module.js';
+import { CodecModule } from './temporal/codec.module.js';
+import { TokensModule } from './tokens/tokens.module.js';
 
 /** Far above the largest valid body. */
 const BODY_LIMIT_BYTES = 1024 * 1024;
@@ -124,4 +133,150 @@ const serveDocument = (app: NestFastifyApplication, server: FastifyInstance): vo
     return reply.type('application/json').send(text);
   });
   SwaggerModule.setup('docs', app, () => buildDocument(app), { raw: false, customSiteTitle: 'Holdfast API' });
+};
+
+/** One module for each feature. */
+@Module({})
+class ApiModule {
+  /** @param more controllers beside the API's own; tests show with them that an unlisted route is refused */
+  static with(dependencies: ApiDependencies, more: readonly Type[] = []): DynamicModule {
+    return {
+      module: ApiModule,
+      imports: [
+        DependenciesModule.with(dependencies),
+        ...[ClustersModule, OperationsModule, HostsModule, MachinesModule, CatalogueModule, FactsModule, TokensModule, CodecModule, SystemModule],
+      ],
+      controllers: [...more],
+    };
+  }
+}
+
+/** Makes the adapters available for injection in every feature module. */
+@Global()
+@Module({})
+class DependenciesModule {
+  static with(given: ApiDependencies): DynamicModule {
+    const providers = [
+      { provide: API_DEPENDENCIES, useValue: given },
+      { provide: EVENT_STORE, useValue: given.store },
+      { provide: READ_MODELS, useValue: given.readModels },
+      { provide: SECRETS, useValue: given.secrets },
+      { provide: TEMPORAL_GATEWAY, useValue: given.temporal },
+      { provide: HOST_GATEWAY, useValue: given.hosts },
+      { provide: ApiTokens, useValue: given.tokens },
+    ];
+    return { module: DependenciesModule, providers, exports: providers };
+  }
+}
+
+/** Writes Nest's messages to the process's log. Nest passes the context as the last argument. */
+class PinoLogger implements LoggerService {
+  constructor(private readonly logger: Logger) {}
+
+  log(...given: unknown[]): void {
+    this.write('info', given);
+  }
+  error(...given: unknown[]): void {
+    this.write('error', given);
+  }
+  warn(...given: unknown[]): void {
+    this.write('warn', given);
+  }
+  debug(...given: unknown[]): void {
+    this.write('debug', given);
+  }
+  verbose(...given: unknown[]): void {
+    this.write('trace', given);
+  }
+  fatal(...given: unknown[]): void {
+    this.write('fatal', given);
+  }
+
+  private write(level: 'info' | 'error' | 'warn' | 'debug' | 'trace' | 'fatal', given: readonly unknown[]): void {
+    const members: Record<string, unknown> = {};
+    const sentences: string[] = [];
+    for (const part of given) {
+      if (part instanceof Error) members['err'] = part;
+      else if (typeof part === 'object' && part !== null) Object.assign(members, part);
+      else if (typeof part === 'string') sentences.push(part);
+      else if (part !== undefined) sentences.push(JSON.stringify(part));
+    }
+    if (sentences.length > 1) members['context'] = sentences.pop();
+    this.logger[level](members, sentences.join(' '));
+  }
+}
+
+const CHANGING = new Set(['post', 'put', 'delete']);
+const METHODS = ['get', 'post', 'put', 'delete'] as const;
+
+/** The OpenAPI document. Its schemas are made from the zod schemas that validate the requests. */
+const buildDocument = (app: NestFastifyApplication): OpenAPIObject => {
+  const config = new DocumentBuilder()
+    .setOpenAPIVersion('3.1.0')
+    .setTitle('Holdfast')
+    .setDescription('Control plane for database clusters. Changing requests answer 202 with an operation; every error is application/problem+json with a stable `code`.')
+    .setVersion('1')
+    .addBearerAuth({ type: 'http', scheme: 'bearer', description: 'An API token, hf_pat_…' }, 'token')
+    .build();
+  const document = SwaggerModule.createDocument(app, config, {
+    standardSchemaConverter: (schema, { schemaType }) => convert(schema as z.ZodType, schemaType),
+    operationIdFactory: (controller, method) => `${controller.replace(/Controller$/, '').toLowerCase()}.${method}`,
+  });
+  const problem = convert(problemDocument, 'output');
+  Object.assign((document.components ??= {}).schemas ??= {}, problem.components);
+  for (const [path, item] of Object.entries(document.paths)) {
+    for (const method of METHODS) {
+      const operation = item[method];
+      if (operation === undefined) continue;
+      const permission = permissionOf(`${method.toUpperCase()} ${path}`);
+      Object.assign(operation, { 'x-permission': permission, security: permission === 'public' ? [] : [{ token: [] }] });
+      operation.responses['default'] = { description: 'A problem.', content: { 'application/problem+json': { schema: problem.schema } } };
+      if (CHANGING.has(method) && '202' in operation.responses && !path.startsWith('/v1/operations/')) {
+        (operation.parameters ??= []).push({ name: 'Idempotency-Key', in: 'header', required: false, description: 'Makes a repeat of this request answer the same.', schema: { type: 'string', maxLength: 255 } });
+      }
+    }
+  }
+  return document;
+};
+
+/** JSON schema of a zod schema; those with an id become named components. */
+const convert = (schema: z.ZodType, io: 'input' | 'output'): { schema: Record<string, unknown>; components: Record<string, never> } => {
+  const converted = JSON.stringify(z.toJSONSchema(schema, { unrepresentable: 'any', io, override: ({ jsonSchema }) => simplify(jsonSchema, io) })).replaceAll('"#/$defs/', '"#/components/schemas/');
+  const { $defs, $schema: _, id, ...rest } = JSON.parse(converted) as Record<string, unknown>;
+  const components: Record<string, unknown> = { ...($defs as object | undefined) };
+  if (typeof id !== 'string') return { schema: rest, components: components as Record<string, never> };
+  components[id] = rest;
+  return { schema: { $ref: `#/components/schemas/${id}` }, components: components as Record<string, never> };
+};
+
+/** Removes redundant limits, and lets answers get more fields later. */
+const simplify = (schema: Record<string, unknown>, io: 'input' | 'output'): void => {
+  if (schema['format'] !== undefined) delete schema['pattern'];
+  if (schema['maximum'] === Number.MAX_SAFE_INTEGER) delete schema['maximum'];
+  if (schema['minimum'] === Number.MIN_SAFE_INTEGER) delete schema['minimum'];
+  if (io === 'output' && schema['additionalProperties'] === false) delete schema['additionalProperties'];
+};
+
+/** The OpenAPI document, made without a database: adapters connect at their first call, and none is made. */
+export const describeApi = async (): Promise<OpenAPIObject> => {
+  const store = PostgresEventStore.connect('postgresql://127.0.0.1/nowhere');
+  const nothing = (): Promise<never> => Promise.reject(new Error('This API is only described.'));
+  const app = await createApi({
+    store,
+    readModels: new PostgresReadModels(store.pool),
+    tokens: new ApiTokens(store),
+    secrets: { get: nothing },
+    versionSources: {},
+    startWorkflow: nothing,
+    temporal: { answer: nothing, check: nothing, decode: nothing, encode: nothing },
+    hosts: { secrets: { put: nothing, destroy: nothing }, check: nothing },
+    codecOrigins: [],
+    logger: pino({ level: 'silent' }),
+  });
+  try {
+    return buildDocument(app);
+  } finally {
+    await app.close();
+    await store.close();
+  }
 };

@@ -15,7 +15,7 @@ import { listSoftware } from '@holdfast/infra/toolchain';
 import type { Client } from '@temporalio/client';
 import type { ApiDependencies } from './api-dependencies.js';
 import { createApi } from './create-api.js';
-import { startWith, TemporalClientGateway } from './temporal/temporal-gateway.adapter.js';
+import { startWith, TemporalClientGateway } from './temporal/temporal-gateway.js';
 
 /** A request uses a connection for about a millisecond; more connections would wait for each other inside the server. */
 const DATABASE_CONNECTIONS = 12;

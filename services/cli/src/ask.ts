@@ -1,7 +1,6 @@
 import { createInterface } from 'node:readline/promises';
 import type { CliContext } from './context.js';
-import { EXIT } from './exit-codes.js';
-import { CliFailure } from './problem.js';
+import { CliFailure, EXIT } from './problem.js';
 
 /** Reads one line; undefined at the end of the input. */
 export const askLine = async (context: CliContext, question: string): Promise<string | undefined> => {

@@ -1,7 +1,6 @@
+import { fileURLToPath } from 'node:url';
 import { readConfiguration, type Configuration } from '@holdfast/infra/configuration';
-import { toSafeJson, toSafeJsonLine } from './output/escape.js';
-import { renderTable, type Column } from './output/table.js';
-import { REPOSITORY } from './repository.js';
+import { renderTable, toSafeJson, toSafeJsonLine, type Column } from './output/format.js';
 
 /** Options that every command understands. */
 export interface CommonOptions {
@@ -102,3 +101,6 @@ export class CliContext {
 
 /** Select Graphic Rendition, ECMA-48. */
 const SGR = { red: 31, green: 32, yellow: 33, dim: 2, bold: 1 } as const;
+
+/** Folder of the checkout; sources and build lie equally deep in it. */
+export const REPOSITORY = fileURLToPath(new URL('../../../', import.meta.url)).replace(/\/$/, '');

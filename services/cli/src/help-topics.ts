@@ -1,10 +1,9 @@
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import type { Command } from 'commander';
-import { CliFailure } from './problem.js';
-import { EXIT } from './exit-codes.js';
+import { CliFailure, EXIT } from './problem.js';
 import { examplesText, type Running } from './leaf.js';
-import { REPOSITORY } from './repository.js';
+import { REPOSITORY } from './context.js';
 
 /** The table of variables is written once, for readers of the documentation too. */
 const variables = (): string => {

@@ -1,2 +1,2 @@
-export * from './exit-codes.js';
+export * from './problem.js';
 export { run } from './run.js';

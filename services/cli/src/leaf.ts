@@ -1,6 +1,6 @@
 import { Option, type Command } from 'commander';
 import { CliContext, type CommonOptions, type Streams } from './context.js';
-import { EXIT, type ExitCode } from './exit-codes.js';
+import { EXIT, type ExitCode } from './problem.js';
 
 /** A command such as `holdfast clusters list`. */
 export interface Leaf<Options> {

@@ -1,13 +1,10 @@
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { Command, CommanderError } from 'commander';
-import type { Streams } from './context.js';
-import { EXIT, type ExitCode } from './exit-codes.js';
-import type { Running } from './leaf.js';
-import { addCommands } from './program.js';
-import { reportFailure, toFailure } from './report-failure.js';
-import { CliFailure } from './problem.js';
-import { REPOSITORY } from './repository.js';
+import { REPOSITORY, type Streams } from './context.js';
+import { addLeaf, type Leaf, type Running } from './leaf.js';
+import { escapeLine, escapeLines, toSafeJson } from './output/format.js';
+import { CliFailure, EXIT, type ExitCode, type Problem } from './problem.js';
 
 /**
  * Runs one command line and answers its exit code; never throws. With `--json` among the arguments standard output gets one
@@ -50,3 +47,90 @@ const fromCommander = (error: CommanderError, complaints: readonly string[]): Cl
   const detail = complaints.join('').replace(/^error: /, '').trim();
   return new CliFailure(EXIT.refused, { title: 'The command is malformed', code: 'malformed-command', detail });
 };
+
+/** `verb`: the second word of the command line. */
+type AddCommands = (program: Command, running: Running, verb?: string) => void | Promise<void>;
+
+/** A group of one command without a noun. */
+const single =
+  <Options>(leaf: Leaf<Options>): AddCommands =>
+  (program, running) =>
+    addLeaf(program, running, leaf);
+
+/** Groups of commands, in the order of the help, with the words that their commands begin with. */
+const GROUPS: readonly { readonly words: readonly string[]; readonly load: () => Promise<AddCommands> }[] = [
+  { words: ['demo'], load: async () => single((await import('./demo/demo.js')).demoCommand) },
+  { words: ['up'], load: async () => single((await import('./system/up.js')).upCommand) },
+  { words: ['down'], load: async () => single((await import('./system/down.js')).downCommand) },
+  { words: ['status'], load: async () => single((await import('./system/status.js')).statusCommand) },
+  { words: ['logs'], load: async () => single((await import('./system/status.js')).logsCommand) },
+  { words: ['reset'], load: async () => single((await import('./system/down.js')).resetCommand) },
+  { words: ['doctor'], load: async () => single((await import('./system/doctor.js')).doctorCommand) },
+  { words: ['install'], load: async () => single((await import('./system/up.js')).installCommand) },
+  { words: ['service'], load: async () => (await import('./system/up.js')).addServiceCommands },
+  { words: ['catalogue'], load: async () => (await import('./catalogue/index.js')).addCatalogueCommands },
+  { words: ['clusters'], load: async () => (await import('./clusters/index.js')).addClusterCommands },
+  { words: ['nodes'], load: async () => (await import('./nodes/index.js')).addNodeCommands },
+  { words: ['hosts'], load: async () => (await import('./hosts/index.js')).addHostCommands },
+  { words: ['machines'], load: async () => (await import('./machines/index.js')).addMachineCommands },
+  { words: ['images'], load: async () => (await import('./images/index.js')).addImageCommands },
+  { words: ['operations'], load: async () => (await import('./operations/index.js')).addOperationCommands },
+  { words: ['audit', 'facts'], load: async () => (await import('./facts/index.js')).addFactCommands },
+  { words: ['access'], load: async () => (await import('./access/index.js')).addAccessCommands },
+  { words: ['credentials'], load: async () => (await import('./clusters/credentials.js')).addCredentialCommands },
+  { words: ['psql', 'dump'], load: async () => (await import('./database/index.js')).addDatabaseCommands },
+  { words: ['tokens'], load: async () => (await import('./tokens/index.js')).addTokenCommands },
+  { words: ['projections'], load: async () => (await import('./facts/rebuild.js')).addProjectionCommands },
+  { words: ['help'], load: async () => (await import('./help-topics.js')).addHelpTopics },
+];
+
+/**
+ * Adds the group that the command line names, since loading all of them takes longer than most commands run. Adds all for the help, and for a
+ * word that none has, so that the refusal can suggest one.
+ */
+const addCommands = async (program: Command, running: Running, argv: readonly string[]): Promise<void> => {
+  const named = GROUPS.filter(({ words }) => words.includes(argv[0] ?? '') && argv[0] !== 'help');
+  const groups = await Promise.all((named.length > 0 ? named : GROUPS).map(({ load }) => load()));
+  // The help has all, in their order.
+  for (const add of groups) await add(program, running, named.length > 0 ? argv[1] : undefined);
+};
+
+/** Errors that say themselves what to do, by their name: their classes lie in modules that most commands need not load. */
+const KNOWN: Readonly<Record<string, readonly [exitCode: 1 | 2, code: string, title: string]>> = {
+  ConfigurationError: [EXIT.refused, 'malformed-configuration', 'The configuration is malformed'],
+  PortInUse: [EXIT.failed, 'port-in-use', 'A port is in use'],
+  PartNotReady: [EXIT.failed, 'part-not-ready', 'A part did not start'],
+  ServiceFailure: [EXIT.failed, 'service-failed', 'The service cannot be installed, started or stopped'],
+  ToolInstallFailed: [EXIT.failed, 'tool-missing', 'A program could not be installed'],
+  SoftwareNotAvailable: [EXIT.failed, 'tool-missing', 'A program cannot be had here'],
+  NotPackageSources: [EXIT.refused, 'not-package-sources', 'A file is no file of package sources'],
+  NotADownload: [EXIT.refused, 'not-a-download', 'No such version of an engine'],
+  DockerUnavailable: [EXIT.failed, 'docker-unavailable', 'Docker does not answer'],
+};
+
+/** What was thrown, as a failure with a code for programs. */
+const toFailure = (thrown: unknown): CliFailure => {
+  if (thrown instanceof CliFailure) return thrown;
+  const error = thrown instanceof Error ? thrown : new Error(String(thrown));
+  const [exitCode, code, title] = KNOWN[error.name] ?? [EXIT.failed, 'unexpected', 'Something unexpected went wrong'];
+  return new CliFailure(exitCode, { title, code, detail: error.message });
+};
+
+/** For a person on standard error; with `json` as a problem document on standard output. */
+const reportFailure = (failure: CliFailure, streams: Streams, json: boolean): void => {
+  if (json) {
+    streams.out.write(`${toSafeJson(withNext(failure))}\n`);
+    return;
+  }
+  const { problem } = failure;
+  const errors = problem.errors ?? [];
+  // Of several faults the detail is all of their sentences; they follow one by one.
+  streams.err.write(`holdfast: ${escapeLines((errors.length > 1 ? undefined : problem.detail) ?? problem.title)}\n`);
+  if (errors.length > 1) {
+    for (const fault of errors) streams.err.write(`  ${fault.field === undefined ? '' : `${escapeLine(fault.field)}: `}${escapeLine(fault.detail)}\n`);
+  }
+  if (problem.code !== 'unexpected' && problem.code !== 'malformed-command') streams.err.write(`  code: ${escapeLine(problem.code)}\n`);
+  if (failure.next !== undefined) streams.err.write(`  ${escapeLine(failure.next)}\n`);
+};
+
+const withNext = ({ problem, next }: CliFailure): Problem => (next === undefined ? problem : { ...problem, next });

@@ -4,8 +4,7 @@ import { pino } from 'pino';
 import { readConfiguration } from '@holdfast/infra/configuration';
 import { createPool, PostgresEventStore } from '@holdfast/infra/event-store-postgres';
 import { migrateReadModels } from '@holdfast/infra/read-models';
-import { runProjector } from './projector.js';
-import { rebuildProjections } from './rebuild.js';
+import { rebuildProjections, runProjector } from './projector.js';
 
 /** The projector; with the argument `rebuild` it makes all read models anew once, and prints what it did as JSON. */
 const repository = join(dirname(fileURLToPath(import.meta.url)), '..', '..', '..');

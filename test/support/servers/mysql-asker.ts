@@ -1,6 +1,6 @@
 import { createConnection, type Connection, type ConnectionOptions, type RowDataPacket } from 'mysql2/promise';
 import { LOGINS, type ClusterNode } from '@holdfast/domain';
-import type { RowConnection } from '../../../services/cli/src/demo/row-connection.js';
+import type { RowConnection } from '../../../services/cli/src/demo/write-gap.js';
 import { checksIn } from '../client-url.js';
 import { addressOf, WRITE_MS, type ServerAsker, type ServerSays, type ServerTarget } from './server-asker.js';
 

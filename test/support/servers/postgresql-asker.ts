@@ -1,6 +1,6 @@
 import { Client, type ClientConfig } from 'pg';
 import { LOGINS } from '@holdfast/domain';
-import { connectToPostgresql } from '../../../services/cli/src/demo/postgresql-rows.js';
+import { connectToPostgresql } from '../../../services/cli/src/demo/write-gap.js';
 import { addressOf, WRITE_MS, type ServerAsker, type ServerSays, type ServerTarget } from './server-asker.js';
 
 const withClient = async <T>(config: ClientConfig, work: (client: Client) => Promise<T>): Promise<T> => {

@@ -1,6 +1,6 @@
 import { createClient } from '@redis/client';
 import { LOGINS, type ClusterNode } from '@holdfast/domain';
-import type { RowConnection } from '../../../services/cli/src/demo/row-connection.js';
+import type { RowConnection } from '../../../services/cli/src/demo/write-gap.js';
 import { checksIn } from '../client-url.js';
 import { addressOf, WRITE_MS, type ServerAsker, type ServerSays, type ServerTarget } from './server-asker.js';
 

@@ -1,6 +1,6 @@
 import { createClient, createCluster } from '@redis/client';
 import type { ClusterNode } from '@holdfast/domain';
-import type { RowConnection } from '../../../services/cli/src/demo/row-connection.js';
+import type { RowConnection } from '../../../services/cli/src/demo/write-gap.js';
 import { withChecks } from './redis-asker.js';
 import { addressOf, type ServerTarget } from './server-asker.js';
 

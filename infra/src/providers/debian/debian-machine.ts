@@ -15,12 +15,10 @@ import { DebianFiles } from './debian-files.js';
 import { DebianLeases } from './debian-leases.js';
 import { DATA_DIRECTORY } from './debian-place.js';
 import { DebianServices } from './debian-services.js';
-import { DebianSoftware } from './debian-software.js';
-import { EXCHANGE_EXIT_CODES } from './exchange-script.js';
+import { DebianSoftware, type PackageOffers } from './debian-software.js';
+import { EXCHANGE_EXIT_CODES, EXCHANGE_PATH } from './machine-scripts.js';
 import { requireFencingToken } from './fencing.js';
 import { capture, MachineRunner, outputTail } from './machine-runner.js';
-import type { PackageOffers } from './offered-packages.js';
-import { EXCHANGE_PATH } from './preparation.js';
 import type { Transport } from './transport.js';
 
 const ASK_MS = 60_000;

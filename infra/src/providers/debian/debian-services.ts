@@ -1,8 +1,7 @@
 import { CommandFailed, type Machine, type ServiceSpec, type ServiceStatus } from '@holdfast/domain';
 import { ACCOUNT, BASE_ENVIRONMENT, DATA_DIRECTORY, WANTED_DIRECTORY } from './debian-place.js';
 import { capture, type MachineRunner } from './machine-runner.js';
-import { SERVICES_PATH } from './preparation.js';
-import { SERVICE_EXIT_CODES } from './services-script.js';
+import { SERVICE_EXIT_CODES, SERVICES_PATH } from './machine-scripts.js';
 
 type StopOptions = Parameters<Machine['stopService']>[1];
 

@@ -1,8 +1,7 @@
 import { CommandFailed, SoftwareNotAvailable } from '@holdfast/domain';
+import { ROOT_DIRECTORY } from './debian-place.js';
 import { capture, type MachineRunner } from './machine-runner.js';
-import { ASK_APT, offeredPackages, PackageOffers, type OfferedPackage } from './offered-packages.js';
-import { ADMIT_OUR_FOLDER, COLLECT_PROGRAMS, INSTALL, UPDATE, UPDATE_OLD_LISTS, withoutCredentials } from './software-scripts.js';
-import { packagedSoftware, requestVersion, type PackagedSoftware } from './software-table.js';
+import { packagedSoftware, requestVersion, SOFTWARE_TABLE, type PackagedSoftware, type Packaging } from './software-table.js';
 
 const ASK_MS = 60_000;
 const UPDATE_MS = 300_000;
@@ -102,3 +101,178 @@ const choose = (offered: readonly OfferedPackage[], version: string): OfferedPac
 
 /** In exactly this version where apt would take another: what the suite has by now need not be what was offered. */
 const askedFor = ({ packageName, companions, from }: OfferedPackage): readonly string[] => [from === undefined ? packageName : `${packageName}=${from.packageVersion}`, ...companions];
+
+const APT = 'apt-get -q -y -o DPkg::Lock::Timeout=300 -o Acquire::Retries=3 -o Dpkg::Options::=--force-confold -o Dpkg::Options::=--force-confdef';
+const LISTS_AGE_MINUTES_MAX = 24 * 60;
+
+const UPDATE = `${APT} update`;
+const UPDATE_OLD_LISTS = `[ -n "$(find /var/lib/apt/lists -maxdepth 1 -name '*Packages*' -mmin -${LISTS_AGE_MINUTES_MAX} -print -quit)" ] || ${UPDATE}`;
+
+/**
+ * Debian's packages know how to replace those of the release before theirs, and no older ones: on Debian 12, unstable's OpenSSL
+ * overwrites a file of the library that it replaces (dpkg refuses that), and Debian 13's does not. SUITE, then apt's command.
+ */
+export const BRIDGE = `case $suite in
+  sid|unstable|forky|testing)
+    if dpkg-query --show --showformat='\${db:Status-Status}' libssl3 2> /dev/null | grep -qx installed; then apt_get -t trixie libssl3t64; fi ;;
+esac`;
+
+/**
+ * UNITS SUITE|- PACKAGES. Nothing that a package brings starts by itself: its units are masked before they are there, and
+ * invoke-rc.d is told no (policy-rc.d) while we install; a machine's own policy is left as it is. What runs already may be restarted: a sshd
+ * whose program is replaced lets nobody in until it is. What an installation that was killed left unfinished is finished first.
+ */
+const INSTALL = `set -eu
+units=$1 suite=$2 packages=$3
+policy=/usr/sbin/policy-rc.d
+if [ ! -e $policy ] || grep -q '^# holdfast' $policy; then
+  trap 'rm -f '$policy EXIT
+  printf '#!/bin/sh\\n# holdfast\\n[ "$1" != --quiet ] || shift\\nsystemctl --quiet is-active "$1" && exit 0\\nexit 101\\n' > $policy
+  chmod 755 $policy
+fi
+[ -z "$units" ] || systemctl --quiet mask $units
+if [ "\${packages#*postgresql-}" != "$packages" ] && [ ! -e /etc/postgresql-common/createcluster.conf ]; then
+  mkdir -p /etc/postgresql-common
+  printf 'create_main_cluster = false\\n' > /etc/postgresql-common/createcluster.conf
+fi
+dpkg --configure -a --force-confold
+apt_get() { ${APT} install --no-install-recommends "$@"; }
+${BRIDGE}
+target=
+[ "$suite" = - ] || target="-t $suite"
+apt_get $target $packages`;
+
+/** FOLDER links|starters PACKAGE...: one for each of their programs. Names that a release of Debian or Ubuntu does not have are passed over. */
+const COLLECT_PROGRAMS = `set -eu
+folder=$1 by=$2
+shift 2
+mkdir -p "$folder"
+dpkg-query --listfiles "$@" 2> /dev/null | grep -E '^/usr/s?bin/.' | while read -r file; do
+  place=$folder/\${file##*/}
+  if [ "$by" = links ]; then ln -sfn "$file" "$place"; continue; fi
+  printf '#!/bin/sh\\nexec %s "$@"\\n' "$file" > "$place.new"
+  chmod 755 "$place.new"
+  mv "$place.new" "$place"
+done`;
+
+/**
+ * PROFILE. Lets a server that AppArmor confines use our folder, in the file that the profile reads for that purpose
+ * (Ubuntu Server documentation, "AppArmor"). Does nothing on a machine without the profile; ends 1
+ * where that has no such file. Loaded at each call, since one may have been killed before it did.
+ */
+export const ADMIT_OUR_FOLDER = `set -eu
+profile=$1
+[ -e "$profile" ] || exit 0
+local=/etc/apparmor.d/local/\${profile##*/}
+if ! grep -qE "^[[:space:]]*#?include .*<?local/\${profile##*/}" "$profile"; then
+  echo "AppArmor's $profile keeps the server from ${ROOT_DIRECTORY} and reads no $local." >&2
+  exit 1
+fi
+mkdir -p "\${local%/*}"
+grep -qs '^# holdfast' "$local" || printf '%s\\n' '# holdfast' '${ROOT_DIRECTORY}/ r,' '${ROOT_DIRECTORY}/** rwk,' >> "$local"
+enabled=/sys/module/apparmor/parameters/enabled
+if [ -e $enabled ] && [ "$(cat $enabled)" = Y ]; then apparmor_parser --replace "$profile"; fi`;
+
+/** Removes the lines that ADMIT_OUR_FOLDER added, and reloads the profiles that still exist. */
+export const NO_LONGER_ADMIT = `for local in /etc/apparmor.d/local/*; do
+  grep -qs '^# holdfast$' "$local" || continue
+  sed -i '/^# holdfast$/,+2d' "$local"
+  profile=/etc/apparmor.d/\${local##*/}
+  if [ -e "$profile" ] && [ "$(cat /sys/module/apparmor/parameters/enabled 2> /dev/null)" = Y ]; then apparmor_parser --replace "$profile"; fi
+done`;
+
+/** Removes user names and passwords from URLs in the text. */
+export const withoutCredentials = (text: string): string => text.replaceAll(/([a-z][a-z0-9+.-]*:\/\/)[^\s/@]+@/gi, '$1');
+
+/** A version of a software that a machine's package sources have. */
+export interface OfferedPackage {
+  readonly version: string;
+  readonly packageName: string;
+  readonly companions: readonly string[];
+  /** How it must be asked for, where apt would take another version, or would not take from that suite what it needs. */
+  readonly from?: { readonly suite: string; readonly packageVersion: string };
+}
+
+/** What apt takes packages from by itself; backports and what is pinned low have less (apt_preferences(5)). */
+const USUAL_PRIORITY = 500;
+
+interface Ranked extends OfferedPackage {
+  readonly priority: number;
+}
+
+/** What `apt-cache policy` tells of a software: newest first, each version once, from where the machine would rather take it. */
+export const offeredPackages = (entry: PackagedSoftware, policy: string): readonly OfferedPackage[] => {
+  const known = packagePolicy(policy);
+  const found = entry.packagings.flatMap((packaging) => known.flatMap((one) => offerOf(entry, packaging, one)));
+  const sorted = found.sort((one, other) => compare(other.version, one.version) || Number(one.from !== undefined) - Number(other.from !== undefined) || other.priority - one.priority);
+  const first = sorted.filter((candidate, at) => sorted.findIndex(({ version }) => version === candidate.version) === at);
+  return first.map(({ priority: _, ...offered }) => offered);
+};
+
+const offerOf = (entry: PackagedSoftware, packaging: Packaging, { packageName, version: packageVersion, isCandidate, priority, suite }: PackageVersion): Ranked[] => {
+  const version = requestVersion(entry, packaging, packageName, packageVersion);
+  // Below zero is what the machine's owner does not want there at all.
+  if (version === undefined || priority < 0) return [];
+  const companions = packaging.companions.map((companion) => companion.replace('#', version));
+  // One without a suite is installed, and nobody has it any more.
+  const byItself = suite === undefined || (isCandidate && priority >= USUAL_PRIORITY);
+  return [{ version, packageName, companions, priority, ...(byItself ? {} : { from: { suite, packageVersion } }) }];
+};
+
+const compare = (one: string, other: string): number => {
+  const [a, b] = [one, other].map((version) => version.split('.').map(Number)) as [number[], number[]];
+  return (a[0] ?? 0) - (b[0] ?? 0) || (a[1] ?? 0) - (b[1] ?? 0);
+};
+
+const LEADING = SOFTWARE_TABLE.flatMap(({ packagings }) => packagings.map(({ leading }) => leading.replaceAll('.', String.raw`\.`).replace('#', '[0-9]+')));
+
+/** A script for `sh -c` that asks apt of all software at once; `policy` of each package on standard output. Reads only. */
+export const ASK_APT = `apt-cache pkgnames | grep -xE '${LEADING.join('|')}' | sort | LC_ALL=C xargs -r apt-cache policy`;
+
+/** What apt offers on machines that are alike, such as those of one image: asked of one of them, for all. */
+export class PackageOffers {
+  private known: Promise<string> | undefined;
+
+  /** @param ask what `apt-cache policy` told; what another's question came to is no reason to fail */
+  async read(ask: () => Promise<string>): Promise<string> {
+    const told = this.known === undefined ? undefined : await this.known.catch(() => undefined);
+    if (told !== undefined) return told;
+    this.known = ask();
+    return this.known;
+  }
+}
+
+/** A version of a package, as apt ranks it. */
+interface PackageVersion {
+  readonly packageName: string;
+  readonly version: string;
+  /** apt takes this one where no other is asked for. */
+  readonly isCandidate: boolean;
+  readonly priority: number;
+  /** Of the first source that has it, such as `bookworm-backports`; undefined for one that is only installed. */
+  readonly suite?: string;
+}
+
+/** `mysql-server-core:` */
+const PACKAGE = /^(\S+):$/;
+const CANDIDATE = /^ {2}Candidate: (\S+)$/;
+/** ` *** 9.7.4-2 100` is installed, `     9.7.4-2 90` is not; Ubuntu adds how far it has been handed out. */
+const VERSION = /^ (?:\*{3}| {3}) (\S+) (-?\d+)(?: \(phased \d+%\))?$/;
+/** `        500 http://mirror/debian bookworm/main amd64 Packages`; `100 /var/lib/dpkg/status` has no suite. */
+const SOURCE = /^ +-?\d+ \S+ (\S+?)\/\S* .*Packages$/;
+
+/** What `apt-cache policy PACKAGE...` told, in its order, which is the newest version of each package first. */
+const packagePolicy = (text: string): readonly PackageVersion[] => {
+  const found: PackageVersion[] = [];
+  let [packageName, candidate] = ['', ''];
+  for (const line of text.split('\n')) {
+    packageName = PACKAGE.exec(line)?.[1] ?? packageName;
+    candidate = CANDIDATE.exec(line)?.[1] ?? candidate;
+    const [, version, priority] = VERSION.exec(line) ?? [];
+    if (version !== undefined) found.push({ packageName, version, isCandidate: version === candidate, priority: Number(priority) });
+    const suite = SOURCE.exec(line)?.[1];
+    const last = found.at(-1);
+    if (suite !== undefined && last !== undefined && last.suite === undefined) found[found.length - 1] = { ...last, suite };
+  }
+  return found;
+};

@@ -3,11 +3,10 @@ import { StringDecoder } from 'node:string_decoder';
 import { CommandFailed, MachineUnreachable, StaleFencingToken, type Command, type CommandResult } from '@holdfast/domain';
 import { ACCOUNT, BASE_ENVIRONMENT, DATA_DIRECTORY } from './debian-place.js';
 import { STALE_TOKEN_WORDS, TOKEN_PATH } from './fencing.js';
-import { OutputTail } from './output-tail.js';
-import { preparation, RUNNER_PATH } from './preparation.js';
+import { OutputTail, TransportFailed, type Transport } from './transport.js';
+import { preparation, RUNNER_PATH } from './machine-scripts.js';
 import { OWN_CODE_LINE, RUNNER_EXIT_CODES } from './runner-script.js';
 import { CommandNotBegun, framesFor, onePiece, ShortCommands, type ShortCommand } from './short-commands.js';
-import { TransportFailed, type Transport } from './transport.js';
 
 /** A command for the runner. */
 export interface Job {
@@ -26,7 +25,7 @@ export interface Job {
   readonly onOutput?: (stream: 'stdout' | 'stderr', piece: Uint8Array) => void | Promise<void>;
 }
 
-/** A short, idempotent script that leaves no processes running. It runs in a session (see session-script.ts). */
+/** A short, idempotent script that leaves no processes running. It runs in a session (see runner-script.ts). */
 export interface ShortJob extends Omit<Job, 'input' | 'inputBytesMax'> {
   readonly input?: string | Uint8Array;
   readonly isShort: true;

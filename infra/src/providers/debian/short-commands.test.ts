@@ -4,7 +4,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
 import { afterEach, beforeEach, describe, expect, it } from '@jest/globals';
-import { SESSION_SCRIPT } from './session-script.js';
+import { SESSION_SCRIPT } from './runner-script.js';
 import { CommandNotBegun, ShortCommands, type ShortCommand } from './short-commands.js';
 import { TransportFailed, type Transport, type TransportCommand } from './transport.js';
 

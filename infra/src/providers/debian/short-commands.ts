@@ -1,7 +1,6 @@
-import { OutputTail } from './output-tail.js';
-import { SESSION_PATH } from './preparation.js';
-import { NOT_BEGUN } from './session-script.js';
-import { TransportFailed, type Transport } from './transport.js';
+import { OutputTail, TransportFailed, type Transport } from './transport.js';
+import { SESSION_PATH } from './machine-scripts.js';
+import { NOT_BEGUN } from './runner-script.js';
 
 /** Sessions at the same time on one machine; further commands wait. An SSH connection runs at most eight programs. */
 const SESSIONS_MAX = 4;
@@ -102,7 +101,7 @@ interface Waiting {
   readonly reject: (problem: unknown) => void;
 }
 
-/** One program on a machine that runs short commands, one after the other. See session-script.ts. */
+/** One program on a machine that runs short commands, one after the other. See runner-script.ts. */
 export class Session {
   private readonly feed = new FrameFeed();
   private readonly givenUp = new AbortController();
@@ -186,7 +185,7 @@ const PIECE_BYTES_MAX = 64 * 1024;
 /** The runner assumes a lost connection after 45 s without a heartbeat. */
 const HEARTBEAT_INTERVAL_MS = 10_000;
 
-/** What the runner and sessions read: a letter, the content's length, the content. See runner-script.ts and session-script.ts. */
+/** What the runner and sessions read: a letter, the content's length, the content. See runner-script.ts and runner-script.ts. */
 export const frame = (letter: 'J' | 'E' | 'I' | 'C' | '.', content: Uint8Array = new Uint8Array()): Uint8Array => {
   const header = Buffer.alloc(5);
   header.write(letter, 'latin1');

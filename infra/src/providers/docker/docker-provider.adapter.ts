@@ -13,11 +13,10 @@ import {
 import type Docker from 'dockerode';
 import { DebianMachine } from '../debian/debian-machine.js';
 import { exclusively } from '../debian/exclusively.js';
-import { ASK_APT, offeredPackages, PackageOffers } from '../debian/offered-packages.js';
+import { ASK_APT, offeredPackages, PackageOffers } from '../debian/debian-software.js';
 import { packagedSoftware } from '../debian/software-table.js';
 import { ContainerMaker } from './container-maker.js';
-import { askDocker, connectDocker, unlessStatus } from './docker-api.js';
-import { DockerTransport } from './docker-transport.js';
+import { askDocker, connectDocker, DockerTransport, unlessStatus } from './docker-api.js';
 import { requireImage } from './machine-image.js';
 import {
   containerName,

@@ -3,8 +3,10 @@ import { basename, dirname, join } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
 import { MachineUnreachable, StaleFencingToken } from '@holdfast/domain';
 import { exclusively, StillBusy } from '../debian/exclusively.js';
-import { COMMANDS_FOLDER, replaceFile, type MachinePlace } from './machine-directory.js';
-import { holdersOf, identifyProcess, isAlive, parseIdentity, signalProcess, waitUntilGone, type IsMarker, type ProcessIdentity } from './process-table.js';
+import {
+  COMMANDS_FOLDER, holdersOf, identifyProcess, isAlive, parseIdentity, replaceFile, signalProcess, waitUntilGone, type IsMarker, type MachinePlace,
+  type ProcessIdentity,
+} from './machine-directory.js';
 
 const TOKEN_FILE = 'fencing-token';
 /** A killed process ends within milliseconds, unless it waits for a disk. */

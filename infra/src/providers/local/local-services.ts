@@ -5,10 +5,8 @@ import { isDeepStrictEqual } from 'node:util';
 import { CommandFailed, MachineUnreachable, type Machine, type ServiceSpec, type ServiceStatus } from '@holdfast/domain';
 import { exclusively } from '../debian/exclusively.js';
 import { Fence, killHolders } from './fencing.js';
-import { LABELS_FILE, type MachinePlace } from './machine-directory.js';
-import { isAlive, killGroup, signalProcess, waitUntilGone, type ProcessIdentity } from './process-table.js';
-import { newestLines, ServiceFiles } from './service-files.js';
-import { endSupervisor, isSupervised, startSupervisor } from './supervisor.js';
+import { isAlive, killGroup, LABELS_FILE, signalProcess, waitUntilGone, type MachinePlace, type ProcessIdentity } from './machine-directory.js';
+import { endSupervisor, isSupervised, newestLines, ServiceFiles, startSupervisor } from './supervisor.js';
 
 type StopOptions = Parameters<Machine['stopService']>[1];
 

@@ -4,10 +4,9 @@ import { constants } from 'node:os';
 import type { Readable } from 'node:stream';
 import { StringDecoder } from 'node:string_decoder';
 import { CommandFailed, MachineUnreachable, type Command, type CommandResult } from '@holdfast/domain';
-import { OutputTail } from '../debian/output-tail.js';
+import { OutputTail } from '../debian/transport.js';
 import type { Fence } from './fencing.js';
-import { baseEnvironment, type MachinePlace } from './machine-directory.js';
-import { killGroup } from './process-table.js';
+import { baseEnvironment, killGroup, type MachinePlace } from './machine-directory.js';
 
 const STDOUT_BYTES_MAX = 1024 * 1024;
 const STDERR_BYTES_MAX = 64 * 1024;

@@ -1,10 +1,227 @@
-import { Module } from '@nestjs/common';
-import type { EventStore } from '@holdfast/domain';
-import { EVENT_STORE } from '../api-dependencies.js';
-import { ClusterLocator } from './cluster-locator.js';
-import { ClustersController } from './clusters.controller.js';
-import { ClustersService } from './clusters.service.js';
-import { CredentialsService } from './credentials.service.js';
+import {
+  CLUSTER_STATUS_WORDS, CLUSTER_STREAM_PREFIX, clusterStream, decideMaintenance, decideSettings, FAILOVERS_PER_HOUR_MAX, findNode, MAINTENANCE_MS_MAX,
+  VersionConflict, type ClusterEvent, type Decision, type EventStore, type ExistingCluster, type MaintenanceOrder, type Position, type RecordedFact,
+  type SettingsChange,
+} from '@holdfast/domain';
+import { Body, Controller, Get, Inject, Injectable, Module, Param, Put, Query } from '@nestjs/common';
+import { ApiTags } from '@nestjs/swagger';
+import { z } from 'zod';
+import { allows, SETTINGS } from '../access/permissions.js';
+import { EVENT_STORE, READ_MODELS, type Page, type ReadModels } from '../api-dependencies.js';
+import { waitFor } from '../facts/wait-for-position.js';
+import { Answers, flag, instant, listOf, pageFields, pageOf, reason } from '../http/schemas.js';
+import { Context, factOf, type RequestContext } from '../http/request-context.js';
+import { notFound, Problem, refused } from '../problems/problem.js';
+import { allowlistView, clusterRow, clusterView, nodeView, viewAllowlist, viewCluster, viewNode, type AllowlistView, type ClusterRow, type ClusterView, type NodeView } from '../views/cluster.view.js';
+import { addressToReach, callerAt, ClusterLocator, type ExistingHistory } from './cluster-locator.js';
+import { CredentialsService, credentialsView, type CredentialsView } from './credentials.service.js';
+
+export interface ClusterFilter {
+  readonly limit?: number | undefined;
+  readonly cursor?: string | undefined;
+  readonly minPosition?: string | undefined;
+  readonly status?: string | undefined;
+  readonly deleted?: boolean | undefined;
+}
+
+/** Others may change the cluster between reading and appending; more conflicts than this in a row are reported to the caller. */
+const ATTEMPTS_MAX = 5;
+const PAGE = 500;
+/** A fact takes its place in the global order only once older transactions have ended, milliseconds after its append was answered. */
+const NODE_ATTEMPTS = 6;
+const NODE_ATTEMPT_MS = 40;
+
+/** Lists, shows and finds clusters and nodes, and changes what needs no operation, since no server is changed by it. */
+@Injectable()
+class ClustersService {
+  constructor(
+    @Inject(ClusterLocator) private readonly locator: ClusterLocator,
+    @Inject(EVENT_STORE) private readonly store: EventStore,
+    @Inject(READ_MODELS) private readonly readModels: ReadModels,
+  ) {}
+
+  async list(filter: ClusterFilter): Promise<Page<ClusterRow>> {
+    await waitFor(this.readModels, filter.minPosition, 'clusters');
+    return this.readModels.clusters({ ...pageOf(filter), status: filter.status, deleted: filter.deleted ?? filter.status === 'deleted' });
+  }
+
+  /** The cluster as its facts say, now or at an instant; with the health of its nodes now. Throws 404. */
+  async show(cluster: string, at?: Date): Promise<ClusterView> {
+    const history = await this.historyOf(cluster, at);
+    return at === undefined ? this.view(history) : viewCluster(history, undefined, at);
+  }
+
+  /** Who may connect. @param address from which the request came */
+  async allowlist(address: string, idOrName: string, at?: Date): Promise<AllowlistView> {
+    const { cluster } = await this.historyOf(idOrName, at);
+    return viewAllowlist(cluster, await callerAt(address, addressToReach(cluster)));
+  }
+
+  private async historyOf(cluster: string, at: Date | undefined): Promise<ExistingHistory> {
+    if (at === undefined) return this.locator.findOr404(cluster);
+    const then = await this.locator.findAt(cluster, at);
+    if (then === undefined) throw notFound('unknown-cluster', `There was no cluster ${cluster} at ${at.toISOString()}.`);
+    return then;
+  }
+
+  private async view(history: ExistingHistory): Promise<ClusterView> {
+    return viewCluster(history, await this.readModels.readingsOf(history.clusterId));
+  }
+
+  async changeSettings(context: RequestContext, cluster: string, { reason, ...settings }: SettingsChange & { readonly reason?: string | undefined }): Promise<ClusterView> {
+    for (const [name, permission] of Object.entries(SETTINGS)) {
+      if (settings[name as keyof SettingsChange] === undefined || allows(context.token, permission)) continue;
+      throw new Problem(403, 'forbidden', `The token does not have the permission ${permission}, which ${name} needs.`);
+    }
+    return this.change(context, cluster, reason, (state) => decideSettings(state, settings));
+  }
+
+  maintain(context: RequestContext, cluster: string, { reason, ...order }: MaintenanceOrder & { readonly reason?: string | undefined }): Promise<ClusterView> {
+    return this.change(context, cluster, reason, (state) => decideMaintenance(state, order, new Date()));
+  }
+
+  private async change(context: RequestContext, cluster: string, reason: string | undefined, decide: (state: ExistingCluster) => Decision<ClusterEvent>): Promise<ClusterView> {
+    for (let attempt = 1; ; attempt += 1) {
+      const history = await this.locator.findOr404(cluster);
+      const decision = decide(history.cluster);
+      if (!decision.accepted) throw refused(decision.refusal);
+      if (decision.events.length === 0) return this.view(history);
+      try {
+        await this.store.append(clusterStream(history.clusterId), history.version, decision.events.map((event) => factOf(event, context, reason)));
+        return await this.view(await this.locator.findOr404(history.clusterId));
+      } catch (error) {
+        if (!(error instanceof VersionConflict) || attempt >= ATTEMPTS_MAX) throw error;
+      }
+    }
+  }
+
+  /** A node by its id or name, of whichever cluster. Throws 404. */
+  async findNode(idOrName: string): Promise<NodeView & { cluster: { id: string; name: string } }> {
+    const clusterId = await this.clusterOfNode(idOrName);
+    const history = clusterId === undefined ? undefined : await this.locator.load(clusterId);
+    const node = history === undefined ? undefined : findNode(history.cluster, idOrName);
+    if (history === undefined || node === undefined) throw notFound('unknown-node', `There is no node ${idOrName}.`);
+    return { ...viewNode(history.cluster, node, await this.readModels.readingsOf(history.clusterId)), cluster: { id: history.clusterId, name: history.cluster.name } };
+  }
+
+  /** Searches the read model, then the facts that it has not seen yet, so that a new node is found even while the projector is down. */
+  private async clusterOfNode(idOrName: string): Promise<string | undefined> {
+    for (let attempt = 1; attempt <= NODE_ATTEMPTS; attempt += 1) {
+      // Read before the query: facts that the query misses are after this position.
+      const seen = await this.readModels.position('nodes');
+      const found = (await this.readModels.clusterOfNode(idOrName)) ?? (await this.searchNode(seen, idOrName));
+      if (found !== undefined) return found;
+      if (attempt < NODE_ATTEMPTS) await new Promise((resolve) => setTimeout(resolve, NODE_ATTEMPT_MS));
+    }
+    return undefined;
+  }
+
+  private async searchNode(after: Position, idOrName: string): Promise<string | undefined> {
+    const matches = ({ data }: RecordedFact): boolean => ('nodeId' in data && data.nodeId === idOrName) || ('name' in data && data.name === idOrName);
+    for (let position = after; ; ) {
+      const page = await this.store.readAll({ after: position, limit: PAGE, types: ['NodeReserved'], streamPrefix: CLUSTER_STREAM_PREFIX });
+      const found = page.facts.find(matches);
+      if (found !== undefined) return found.stream.slice(CLUSTER_STREAM_PREFIX.length);
+      if (page.facts.length < PAGE) return undefined;
+      position = page.next;
+    }
+  }
+}
+
+const atQuery = z.strictObject({ at: instant.optional().meta({ description: 'The cluster as it was then.' }) });
+const listQuery = z.strictObject({
+  ...pageFields,
+  status: z.enum(CLUSTER_STATUS_WORDS).optional(),
+  deleted: flag.optional().meta({ description: 'With the deleted ones.' }),
+});
+const credentialsQuery = z.strictObject({
+  login: z.enum(['application', 'administrator']).default('application').meta({ description: 'Whose; `administrator` needs the permission `credentials.administrator`, too.' }),
+});
+const settingsBody = z
+  .strictObject({
+    terminationProtection: z.boolean().optional().meta({ description: 'Refuses every deletion while it is on. Needs the permission `settings.protect`.' }),
+    autoFailover: z.boolean().optional().meta({ description: 'Lets a replica take over from a primary that is lost, without asking anybody. This and what follows need the permission `cluster.fail-over`.' }),
+    maxLossBytes: z.int().min(0).optional().meta({ description: 'Asynchronous clusters: no replica takes over by itself that lacks more than this of the log that the primary had a second before. Without effect in MySQL and MariaDB, which do not count bytes.' }),
+    failoversPerHour: z.int().min(1).max(FAILOVERS_PER_HOUR_MAX).optional().meta({ description: 'After so many within an hour automatic failover is switched off, and a person is asked.' }),
+    alternativeNames: z.array(z.string().max(255)).max(100).optional().meta({ description: 'All DNS names and addresses by which clients come, besides those of the machines. Certificates that lack one are renewed by themselves. Needs the permission `cluster.certify`.' }),
+    reason,
+  })
+  .meta({ id: 'SettingsBody', description: 'What is left out stays as it is.' });
+const maintenanceBody = z
+  .strictObject({
+    node: z.string().max(100).optional().meta({ description: 'Id or name of the one node that is meant; the whole cluster when absent.' }),
+    forMs: z.int().min(0).max(MAINTENANCE_MS_MAX).meta({ description: 'How long from now; 0 ends it.' }),
+    reason,
+  })
+  .refine(({ forMs, reason: why }) => forMs === 0 || (why ?? '').trim() !== '', { path: ['reason'], error: 'Whoever is woken meanwhile must know why: give a reason.' })
+  .meta({ id: 'MaintenanceBody' });
+const ownAddress = z.object({ address: z.string() }).meta({ id: 'OwnAddress' });
+const nodeList = z.object({ items: z.array(nodeView) }).meta({ id: 'NodeList' });
+const foundNode = nodeView.extend({ cluster: z.object({ id: z.string(), name: z.string() }) }).meta({ id: 'FoundNode' });
+
+/** Deployments and other operations are requested at the routes of `operations`. */
+@ApiTags('clusters')
+@Controller('v1')
+class ClustersController {
+  constructor(
+    @Inject(ClustersService) private readonly clusters: ClustersService,
+    @Inject(CredentialsService) private readonly secrets: CredentialsService,
+  ) {}
+
+  @Get('clusters')
+  @Answers(200, 'Lists clusters, by name.', listOf('ClusterList', clusterRow))
+  list(@Query({ schema: listQuery }) query: z.infer<typeof listQuery>): Promise<Page<ClusterRow>> {
+    return this.clusters.list(query);
+  }
+
+  @Get('clusters/:cluster')
+  @Answers(200, 'Shows a cluster as its facts say, now or at an instant.', clusterView)
+  show(@Param('cluster') cluster: string, @Query({ schema: atQuery }) { at }: z.infer<typeof atQuery>): Promise<ClusterView> {
+    return this.clusters.show(cluster, at);
+  }
+
+  @Put('clusters/:cluster/settings')
+  @Answers(200, 'Changes settings; takes effect at once.', clusterView)
+  settings(@Context() context: RequestContext, @Param('cluster') cluster: string, @Body({ schema: settingsBody }) body: z.infer<typeof settingsBody>): Promise<ClusterView> {
+    return this.clusters.changeSettings(context, cluster, body);
+  }
+
+  @Put('clusters/:cluster/maintenance')
+  @Answers(200, 'Lets the watcher leave a cluster or a node alone for a while: no failover and no repair begins by itself. It ends by itself.', clusterView)
+  maintenance(@Context() context: RequestContext, @Param('cluster') cluster: string, @Body({ schema: maintenanceBody }) body: z.infer<typeof maintenanceBody>): Promise<ClusterView> {
+    return this.clusters.maintain(context, cluster, body);
+  }
+
+  @Get('clusters/:cluster/credentials')
+  @Answers(200, 'Shows how clients connect, with the password; that it was shown becomes a fact.', credentialsView)
+  credentials(@Context() context: RequestContext, @Param('cluster') cluster: string, @Query({ schema: credentialsQuery }) { login }: z.infer<typeof credentialsQuery>): Promise<CredentialsView> {
+    return this.secrets.reveal(context, cluster, login);
+  }
+
+  @Get('clusters/:cluster/allowlist')
+  @Answers(200, 'Shows who may connect to a cluster, now or at an instant.', allowlistView)
+  allowlist(@Context() { address }: RequestContext, @Param('cluster') cluster: string, @Query({ schema: atQuery }) { at }: z.infer<typeof atQuery>): Promise<AllowlistView> {
+    return this.clusters.allowlist(address, cluster, at);
+  }
+
+  @Get('me/address')
+  @Answers(200, 'Shows the address from which the request came; behind a proxy, the proxy’s.', ownAddress)
+  address(@Context() { address }: RequestContext): z.infer<typeof ownAddress> {
+    return { address };
+  }
+
+  @Get('clusters/:cluster/nodes')
+  @Answers(200, 'Lists the nodes of a cluster, in the order in which they were reserved.', nodeList)
+  async nodes(@Param('cluster') cluster: string): Promise<{ items: NodeView[] }> {
+    return { items: (await this.clusters.show(cluster)).nodes };
+  }
+
+  @Get('nodes/:node')
+  @Answers(200, 'Finds a node by its id or name, and the cluster it belongs to.', foundNode)
+  findNode(@Param('node') node: string): Promise<z.infer<typeof foundNode>> {
+    return this.clusters.findNode(node);
+  }
+}
 
 @Module({
   controllers: [ClustersController],

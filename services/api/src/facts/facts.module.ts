@@ -1,10 +1,176 @@
-import { Module } from '@nestjs/common';
-import type { EventStore } from '@holdfast/domain';
-import { EVENT_STORE } from '../api-dependencies.js';
+import { Readable } from 'node:stream';
+import { clusterStream, FACT_TYPES, PositionLost, type EventStore } from '@holdfast/domain';
+import type { AuthenticatedToken } from '@holdfast/infra/access';
+import { Controller, Get, Headers, Inject, Injectable, Module, Param, Query, Req, Res } from '@nestjs/common';
+import { ApiHeader, ApiOperation, ApiProduces, ApiResponse, ApiTags } from '@nestjs/swagger';
+import type { FastifyReply, FastifyRequest } from 'fastify';
+import { z } from 'zod';
+import { allows, hiddenStreams, maySee, requireStream, STREAM_NAMES } from '../access/permissions.js';
+import { EVENT_STORE, READ_MODELS, type Page, type ReadModels } from '../api-dependencies.js';
+import { ClusterLocator } from '../clusters/cluster-locator.js';
 import { ClustersModule } from '../clusters/clusters.module.js';
-import { EventFeed } from './event-stream.js';
-import { FactsController } from './facts.controller.js';
-import { FactsService } from './facts.service.js';
+import { Answers, commaList, instant, listOf, pageFields, pageOf } from '../http/schemas.js';
+import { Context, type RequestContext } from '../http/request-context.js';
+import { malformed, notFound, Problem } from '../problems/problem.js';
+import { factView, viewFact, type FactView } from '../views/fact.view.js';
+import { EventFeed, eventStream } from './event-stream.js';
+import { waitFor } from './wait-for-position.js';
+
+export interface AuditFilter {
+  readonly limit?: number | undefined;
+  readonly cursor?: string | undefined;
+  readonly minPosition?: string | undefined;
+  /** Id or name. */
+  readonly cluster?: string | undefined;
+  readonly actor?: string | undefined;
+  readonly since?: Date | undefined;
+  readonly type?: readonly string[] | undefined;
+}
+
+/** Reads the facts that a token may see. */
+@Injectable()
+class FactsService {
+  constructor(
+    @Inject(EVENT_STORE) private readonly store: EventStore,
+    @Inject(READ_MODELS) private readonly readModels: ReadModels,
+    @Inject(ClusterLocator) private readonly locator: ClusterLocator,
+  ) {}
+
+  /** Facts of all streams, newest first. */
+  async audit(token: AuthenticatedToken, filter: AuditFilter): Promise<Page<FactView>> {
+    await waitFor(this.readModels, filter.minPosition, 'audit');
+    // Its name is looked up there.
+    if (filter.cluster !== undefined) await waitFor(this.readModels, filter.minPosition, 'clusters');
+    const { cluster, actor, since, type } = filter;
+    // An empty list would say that nothing happened to it.
+    if (cluster !== undefined) await this.locator.findOr404(cluster);
+    return this.readModels.audit({ ...pageOf(filter), cluster, actor, since, types: type, hiddenStreams: hiddenStreams(token) });
+  }
+
+  /** Facts of one stream from the event store itself, oldest first; a cluster's id or name stands for its stream. The cursor is the version to go on with. */
+  async stream(token: AuthenticatedToken, stream: string, page: { readonly limit?: number | undefined; readonly cursor?: string | undefined }): Promise<Page<FactView>> {
+    requireStream(token, stream);
+    const { limit, cursor } = pageOf(page);
+    if (cursor !== undefined && !/^\d{1,9}$/.test(cursor)) throw malformed([{ field: 'cursor', code: 'wrong-format', detail: 'It is not a cursor of this list.' }]);
+    // One fact more than asked for shows whether there is a next page.
+    const facts = await this.store.readStream(stream, { fromVersion: Number(cursor ?? 0), limit: limit + 1 });
+    if (facts.length === 0) {
+      const named = allows(token, 'cluster.read') ? await this.locator.find(stream) : undefined;
+      if (named !== undefined) return this.stream(token, clusterStream(named.clusterId), page);
+      if (cursor === undefined) throw notFound('unknown-stream', `There is no stream or cluster ${stream}. Streams: ${STREAM_NAMES}.`);
+    }
+    const next = facts[limit];
+    return { items: facts.slice(0, limit).map(viewFact), ...(next === undefined ? {} : { nextCursor: String(next.version) }) };
+  }
+}
+
+const unknownAmong = (types: readonly string[]): string[] => types.filter((type) => !FACT_TYPES.includes(type));
+
+/** Refuses misspelt types, which would give an empty list. */
+const factTypes = commaList
+  .refine((types) => unknownAmong(types).length === 0, { error: ({ input }) => `There is no fact ${unknownAmong(input as string[]).join(', ')}. Facts: ${FACT_TYPES.join(', ')}.` })
+  .meta({ description: 'Types of facts, separated by commas.' });
+
+const auditQuery = z.strictObject({
+  ...pageFields,
+  cluster: z.string().max(200).optional().meta({ description: 'Id or name.' }),
+  actor: z.string().max(200).optional(),
+  since: instant.optional(),
+  type: factTypes.optional(),
+});
+const streamQuery = z.strictObject({ limit: pageFields.limit, cursor: pageFields.cursor });
+const eventsQuery = z.strictObject({
+  stream: z.string().max(300).optional().meta({ description: 'One stream, or a beginning with `*` at the end.' }),
+  types: factTypes.optional(),
+  after: z.string().max(200).optional().meta({ description: 'Begins after this position; with the next fact when absent. Last-Event-ID comes first.' }),
+});
+
+const factList = listOf('FactList', factView);
+
+/** A slow client slows down the reading and does not fill the memory. */
+const BUFFER_BYTES = 64 * 1024;
+/** Each open stream costs a connection and reads of its own. */
+const STREAMS_PER_TOKEN_MAX = 200;
+
+@ApiTags('facts')
+@Controller('v1')
+class FactsController {
+  private readonly open = new Map<string, number>();
+
+  constructor(
+    @Inject(FactsService) private readonly facts: FactsService,
+    @Inject(EVENT_STORE) private readonly store: EventStore,
+    @Inject(EventFeed) private readonly feed: EventFeed,
+  ) {}
+
+  @Get('audit')
+  @Answers(200, 'Lists facts with who asked for them and why, newest first, of those that the token may read.', factList)
+  audit(@Context() { token }: RequestContext, @Query({ schema: auditQuery }) query: z.infer<typeof auditQuery>): Promise<Page<FactView>> {
+    return this.facts.audit(token, query);
+  }
+
+  @Get('facts/:stream')
+  @Answers(200, 'Lists the facts of one stream, oldest first; the id or name of a cluster stands for its stream. Needs the permission to read what the stream is about, too.', factList)
+  stream(@Context() { token }: RequestContext, @Param('stream') stream: string, @Query({ schema: streamQuery }) query: z.infer<typeof streamQuery>): Promise<Page<FactView>> {
+    return this.facts.stream(token, stream, query);
+  }
+
+  @Get('events')
+  @ApiOperation({ summary: 'Follows facts that the token may read as server-sent events: `id` is the position, `event` the type, `data` the fact. A heartbeat each 15 s.' })
+  @ApiHeader({ name: 'Last-Event-ID', required: false, description: 'Goes on after this position.' })
+  @ApiProduces('text/event-stream')
+  @ApiResponse({ status: 200, description: 'The stream.', schema: { type: 'string' } })
+  async follow(
+    @Context() { token }: RequestContext,
+    @Query({ schema: eventsQuery }) query: z.infer<typeof eventsQuery>,
+    @Headers('last-event-id') lastEventId: string | undefined,
+    @Req() request: FastifyRequest,
+    @Res() reply: FastifyReply,
+  ): Promise<void> {
+    if (query.stream?.endsWith('*') === false) requireStream(token, query.stream);
+    const after = lastEventId === undefined ? await this.checked('after', query.after) : await this.checked('Last-Event-ID', lastEventId);
+    const gone = this.whenGone(token.id, request, reply);
+    const events = eventStream(this.store, this.feed, { after, stream: query.stream, types: query.types }, {
+      signal: gone,
+      isStillValid: () => request.isStillValid?.() ?? Promise.resolve(false),
+      maySee: (fact) => maySee(token, fact),
+    });
+    await reply
+      .type('text/event-stream; charset=utf-8')
+      // Tells proxies not to buffer events.
+      .headers({ 'cache-control': 'no-cache, no-transform', 'x-accel-buffering': 'no' })
+      .send(Readable.from(events, { objectMode: false, highWaterMark: BUFFER_BYTES }));
+  }
+
+  /** Counts the stream as open until the client or the answer ends it. Throws 429 when the token has too many. */
+  private whenGone(tokenId: string, request: FastifyRequest, reply: FastifyReply): AbortSignal {
+    const open = this.open.get(tokenId) ?? 0;
+    if (open >= STREAMS_PER_TOKEN_MAX) throw new Problem(429, 'too-many-streams', `The token has ${open} open streams of events; close one first.`, {}, { 'retry-after': '15' });
+    this.open.set(tokenId, open + 1);
+    const gone = new AbortController();
+    gone.signal.addEventListener('abort', () => {
+      const left = (this.open.get(tokenId) ?? 1) - 1;
+      if (left === 0) this.open.delete(tokenId);
+      else this.open.set(tokenId, left);
+    });
+    request.raw.socket.once('close', () => gone.abort());
+    reply.raw.once('close', () => gone.abort());
+    return gone.signal;
+  }
+
+  /** The given position, or the newest, also where the given one was lost by a restore. Positions are opaque, so the store validates it. */
+  private async checked(field: string, position: string | undefined): Promise<string> {
+    if (position === undefined) return this.store.head();
+    try {
+      await this.store.readAll({ after: position, limit: 1 });
+      return position;
+    } catch (error) {
+      if (error instanceof PositionLost) return this.store.head();
+      if (!(error instanceof RangeError)) throw error;
+      throw malformed([{ field, code: 'wrong-format', detail: 'It is not a position.' }]);
+    }
+  }
+}
 
 @Module({
   imports: [ClustersModule],

@@ -1,6 +1,6 @@
 import type { Position } from '@holdfast/domain';
 import { unavailable } from '../problems/problem.js';
-import type { ReadModelName, ReadModels } from '../read-models.port.js';
+import type { ReadModelName, ReadModels } from '../api-dependencies.js';
 
 const WAIT_MAX_MS = 2_000;
 const POLL_MS = 20;

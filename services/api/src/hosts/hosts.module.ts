@@ -1,6 +1,207 @@
-import { Module } from '@nestjs/common';
-import { HostsController } from './hosts.controller.js';
-import { HostsService } from './hosts.service.js';
+import {
+  CLUSTER_FOLD, clusterStream, decideRegisterHost, decideRemoveHost, hostIdOf, hostSecretsPrefix, hostStatusWord, machineIdsOf, type EventStore,
+  type FactMetadata, type Host, type RegisteredHost,
+} from '@holdfast/domain';
+import { HostLedger } from '@holdfast/infra/hosts';
+import { faultOfPrivateKey } from '@holdfast/infra/providers/ssh';
+import { Body, Controller, Delete, Get, Inject, Injectable, Module, Param, Post, Query } from '@nestjs/common';
+import { ApiBody, ApiTags } from '@nestjs/swagger';
+import { v4 } from 'uuid';
+import { z } from 'zod';
+import { EVENT_STORE, HOST_GATEWAY, type HostGateway } from '../api-dependencies.js';
+import { Answers, reason } from '../http/schemas.js';
+import { Context, type RequestContext } from '../http/request-context.js';
+import { notFound, Problem } from '../problems/problem.js';
+
+export interface HostRegistration {
+  readonly address: string;
+  readonly port: number;
+  readonly user: string;
+  readonly privateKey: string;
+  readonly reason?: string | undefined;
+}
+
+/** Registers, checks, lists and removes the servers that the provider `ssh` makes nodes of. */
+@Injectable()
+class HostsService {
+  private readonly ledger: HostLedger;
+
+  constructor(
+    @Inject(EVENT_STORE) private readonly store: EventStore,
+    @Inject(HOST_GATEWAY) private readonly gateway: HostGateway,
+  ) {
+    this.ledger = new HostLedger(store);
+  }
+
+  /** Reads the facts and no read model, so the list is always current. */
+  async list(): Promise<RegisteredHost[]> {
+    const histories = await Promise.all((await this.ledger.ids()).map((id) => this.ledger.load(id)));
+    return histories.flatMap(({ host }) => (host.status === 'registered' ? [host] : []));
+  }
+
+  /** Stores the key and registers the host; nothing is sent to it yet. */
+  async register(context: RequestContext, { address, port, user, privateKey, reason }: HostRegistration): Promise<RegisteredHost> {
+    const fault = faultOfPrivateKey(privateKey);
+    if (fault !== undefined) throw new Problem(422, 'invalid-host-key', fault);
+    const hostId = hostIdOf(address, port);
+    const keyReference = `${hostSecretsPrefix(hostId)}${v4()}`;
+    // The key comes first: a host without one could never be reached.
+    await this.gateway.secrets.put(keyReference, privateKey);
+    try {
+      return registeredOr404(await this.ledger.change(hostId, (host) => decideRegisterHost(host, { address, port, user, keyReference }), metaOf(context, reason)), hostId);
+    } catch (error) {
+      const { host } = await this.ledger.load(hostId);
+      if (host.status !== 'registered' || host.keyReference !== keyReference) await this.gateway.secrets.destroy(keyReference);
+      throw error;
+    }
+  }
+
+  /** Checks a host over SSH. Problems of the host are part of the answer and not errors. */
+  async check(context: RequestContext, hostId: string, { acceptKey, reason }: { acceptKey?: string | undefined; reason?: string | undefined }): Promise<RegisteredHost> {
+    const host = registeredOr404(await this.ledger.load(hostId), hostId);
+    await this.gateway.check(host, metaOf(context, reason), acceptKey);
+    return registeredOr404(await this.ledger.load(hostId), hostId);
+  }
+
+  /** Removes a host that serves nothing, with its key; one that is lost also with a machine that its cluster does not know any more. */
+  async remove(context: RequestContext, hostId: string, isLost: boolean, reason?: string): Promise<void> {
+    const { host } = await this.ledger.load(hostId);
+    // Completes a removal that was interrupted before it destroyed the key.
+    if (host.status === 'removed') await this.gateway.secrets.destroy(host.keyReference);
+    let removed = registeredOr404({ host }, hostId);
+    const isWanted = await this.isWanted(host);
+    // A host that got another machine since then is in use.
+    const decide = (now: Host): ReturnType<typeof decideRemoveHost> => {
+      removed = registeredOr404({ host: now }, hostId);
+      return decideRemoveHost(now, { isLost, isWanted: isWanted || machineOn(host) !== machineOn(now) });
+    };
+    await this.ledger.change(hostId, decide, metaOf(context, reason));
+    // No other key: somebody may be adding the host again.
+    await this.gateway.secrets.destroy(removed.keyReference);
+  }
+
+  private async isWanted(host: Host): Promise<boolean> {
+    if (host.status !== 'registered' || host.assignment === undefined) return false;
+    const { machineId, clusterId } = host.assignment;
+    const cluster = await this.store.readState(clusterStream(clusterId), CLUSTER_FOLD);
+    return cluster !== undefined && machineIdsOf(cluster.state).includes(machineId);
+  }
+}
+
+const machineOn = (host: Host): string | undefined => (host.status === 'registered' ? host.assignment?.machineId : undefined);
+
+const registeredOr404 = ({ host }: { readonly host: Host }, hostId: string): RegisteredHost => {
+  if (host.status !== 'registered') throw notFound('unknown-host', `There is no host ${hostId}.`);
+  return host;
+};
+
+/** Facts of hosts carry the request's id, because they belong to no operation. */
+const metaOf = ({ actor, correlationId }: RequestContext, reason?: string): FactMetadata => ({ actor, ...(reason === undefined ? {} : { reason }), correlationId });
+
+const SSH_PORT = 22;
+/** An RSA key of 16384 bits takes about 13 kB. */
+const KEY_CHARACTERS_MAX = 20_000;
+
+const registerBody = z
+  .strictObject({
+    address: z.string().min(1).max(253).meta({ description: 'Host name or IP address, as clients and the other nodes reach it too.' }),
+    port: z.int().min(1).max(65_535).optional().meta({ description: `Of its SSH server; ${SSH_PORT} when absent.` }),
+    user: z.string().min(1).max(32).optional().meta({ description: 'root when absent; another must be able to sudo without a password.' }),
+    privateKey: z.string().min(1).max(KEY_CHARACTERS_MAX).meta({ description: 'OpenSSH or PEM, without a passphrase. Stored encrypted, and never shown again.', writeOnly: true }),
+    reason,
+  })
+  .meta({ id: 'RegisterHostBody' });
+
+const checkBody = z
+  .strictObject({
+    acceptKey: z
+      .string()
+      .regex(/^SHA256:[A-Za-z0-9+/]{43}$/, 'Expected SHA256: and 43 characters, as ssh-keygen -lf shows it.')
+      .optional()
+      .meta({ description: 'The fingerprint, read on the host itself, that it may show instead of the pinned one.' }),
+    reason,
+  })
+  .meta({ id: 'CheckHostBody' })
+  .optional();
+
+const removeQuery = z.strictObject({
+  lost: z.enum(['true', 'false']).optional().describe('The server is gone for good: what is on it is given up, where its cluster does not know it any more.'),
+  reason,
+});
+
+const hostView = z
+  .object({
+    id: z.string(),
+    address: z.string(),
+    port: z.int(),
+    user: z.string(),
+    status: z.enum(['unchecked', 'refused', 'free', 'in-use']),
+    fingerprint: z.string().optional().meta({ description: 'Of the host key that it must show; pinned when it was first reached.' }),
+    problems: z.array(z.object({ code: z.string(), detail: z.string() })).meta({ description: 'What the last check found: why it cannot be used.' }),
+    measured: z
+      .object({
+        system: z.string().optional(),
+        systemVersion: z.string().optional(),
+        cpuCount: z.int().optional(),
+        memoryBytes: z.int().optional(),
+        diskFreeBytes: z.int().optional(),
+        clockOffsetMs: z.int().optional().meta({ description: 'Its clock minus ours.' }),
+      })
+      .optional()
+      .meta({ description: 'By the last check; absent before it.' }),
+    machineId: z.string().optional().meta({ description: 'The machine it serves.' }),
+    clusterId: z.string().optional(),
+  })
+  .meta({ id: 'Host' });
+
+type HostView = z.infer<typeof hostView>;
+
+const hostList = z.object({ items: z.array(hostView) }).meta({ id: 'HostList' });
+
+@ApiTags('hosts')
+@Controller('v1/hosts')
+class HostsController {
+  constructor(@Inject(HostsService) private readonly hosts: HostsService) {}
+
+  @Get()
+  @Answers(200, 'Lists the registered servers, by id.', hostList)
+  async list(): Promise<z.infer<typeof hostList>> {
+    return { items: (await this.hosts.list()).map(viewHost) };
+  }
+
+  @Post()
+  @Answers(201, 'Registers a server, with the key that lets Holdfast in. Check it next.', hostView)
+  async register(@Context() context: RequestContext, @Body({ schema: registerBody }) { port = SSH_PORT, user = 'root', ...body }: z.infer<typeof registerBody>): Promise<HostView> {
+    return viewHost(await this.hosts.register(context, { ...body, port, user }));
+  }
+
+  @Post(':host/check')
+  @ApiBody({ required: false })
+  @Answers(200, 'Looks at a server and says what is wrong with it; pins its host key at first use.', hostView)
+  async check(@Context() context: RequestContext, @Param('host') host: string, @Body({ schema: checkBody }) body: z.infer<typeof checkBody>): Promise<HostView> {
+    return viewHost(await this.hosts.check(context, host, body ?? {}));
+  }
+
+  @Delete(':host')
+  @Answers(204, 'Removes a server that serves no machine, with its key; a lost one also with a machine that no cluster knows any more.')
+  async remove(@Context() context: RequestContext, @Param('host') host: string, @Query({ schema: removeQuery }) query: z.infer<typeof removeQuery>): Promise<void> {
+    await this.hosts.remove(context, host, query.lost === 'true', query.reason);
+  }
+}
+
+const viewHost = (host: RegisteredHost): HostView => ({
+  ...{ id: host.id, address: host.address, port: host.port, user: host.user, status: hostStatusWord(host) },
+  ...(host.fingerprint === undefined ? {} : { fingerprint: host.fingerprint }),
+  problems: (host.check?.problems ?? []).map(({ code, detail }) => ({ code, detail })),
+  ...(host.check === undefined ? {} : { measured: measuredOf(host.check.measured) }),
+  ...(host.assignment === undefined ? {} : { machineId: host.assignment.machineId, clusterId: host.assignment.clusterId }),
+});
+
+type Measured = NonNullable<HostView['measured']>;
+
+/** Facts may hold more fields than the API shows. */
+const measuredOf = ({ system, systemVersion, cpuCount, memoryBytes, diskFreeBytes, clockOffsetMs }: Measured): Measured =>
+  Object.fromEntries(Object.entries({ system, systemVersion, cpuCount, memoryBytes, diskFreeBytes, clockOffsetMs }).filter(([, value]) => value !== undefined));
 
 @Module({ controllers: [HostsController], providers: [HostsService] })
 export class HostsModule {}

@@ -22,12 +22,11 @@ import { operationNamed, planOperation } from '@holdfast/workflows/operations';
 import { v4, v5 } from 'uuid';
 import { z } from 'zod';
 import type { Offers } from '../catalogue/offers.js';
-import { clusterIdFor, type ExistingHistory, type ClusterLocator } from '../clusters/cluster-locator.js';
+import { addressToReach, callerAt, clusterIdFor, type ClusterLocator, type ExistingHistory } from '../clusters/cluster-locator.js';
 import type { RequestContext } from '../http/request-context.js';
 import { Problem, refused } from '../problems/problem.js';
 import { operationKind } from './operation-request.js';
 import type { OperationAnswers } from './operation-answers.js';
-import { addressToReach, callerAt } from '../clusters/caller.js';
 import type { OperationStarter } from './operation-starter.js';
 
 /** What a changing request answers with 202. It is made from facts of the acceptance alone, so that a repeat gets the same at any time later. */

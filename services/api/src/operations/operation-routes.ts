@@ -5,13 +5,11 @@ import { OPERATIONS, operationNamed, type Operation } from '@holdfast/workflows/
 import type { FastifyReply } from 'fastify';
 import { z } from 'zod';
 import { allows } from '../access/permissions.js';
-import { READ_MODELS } from '../api-dependencies.js';
+import { READ_MODELS, type ReadModels } from '../api-dependencies.js';
 import { ClusterLocator } from '../clusters/cluster-locator.js';
-import { Answers } from '../http/answers.js';
+import { Answers, validated } from '../http/schemas.js';
 import { Context, type RequestContext } from '../http/request-context.js';
-import { validated } from '../http/validation.pipe.js';
 import { Problem } from '../problems/problem.js';
-import type { ReadModels } from '../read-models.port.js';
 import { planAnswer, type PlanAnswer } from '../views/operation.view.js';
 import { acceptedOperation, OperationAcceptance, OperationPlanner, type AcceptedOperation } from './accept-operation.js';
 import { bodyOf, confirmedQuery, pascalCase, planOrderOf, requestOf, type RequestBody } from './operation-request.js';

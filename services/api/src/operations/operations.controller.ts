@@ -2,15 +2,13 @@ import { Body, Controller, Get, Inject, Param, Post, Query } from '@nestjs/commo
 import { ApiBody, ApiTags } from '@nestjs/swagger';
 import { FAILOVER, type EventStore, type OperatorVerb } from '@holdfast/domain';
 import { z } from 'zod';
-import { EVENT_STORE, READ_MODELS } from '../api-dependencies.js';
+import { EVENT_STORE, READ_MODELS, type Page, type ReadModels } from '../api-dependencies.js';
 import { ClusterLocator } from '../clusters/cluster-locator.js';
 import { waitFor } from '../facts/wait-for-position.js';
-import { Answers } from '../http/answers.js';
-import { flag, listOf, pageFields, pageOf, reason } from '../http/queries.js';
+import { Answers, flag, listOf, pageFields, pageOf, reason } from '../http/schemas.js';
 import { Context, type RequestContext } from '../http/request-context.js';
 import { notFound } from '../problems/problem.js';
-import type { Page, ReadModels } from '../read-models.port.js';
-import { failoverReport, type FailoverReport } from '../views/failover-report.view.js';
+import { failoverReport, type FailoverReport } from '../views/cluster.view.js';
 import { operationState, operationView, operatorVerb, operationRow, type OperationView, type OperationRow } from '../views/operation.view.js';
 import { OperationAnswers } from './operation-answers.js';
 import { OperationReader } from './operation-history.js';

@@ -1,5 +1,5 @@
 import { confirmsCommits, traitsOf, type ClusterEvent, type ClusterNode, type FailoverCandidate, type FailoverFindings, type FailoverTrigger, type FencingMethod, type NodeReading, type RecordedFact } from '@holdfast/domain';
-import type { FailoverReport } from '../views/failover-report.view.js';
+import type { FailoverReport } from '../views/cluster.view.js';
 import type { OperationView } from '../views/operation.view.js';
 import type { OperationHistory } from './operation-history.js';
 import { viewOperation } from './view-operation.js';

@@ -1,4 +1,8 @@
-import type { OperatorAnswer } from '@holdfast/workflows/contracts';
+import { startOnce, type AnswerSigner, type CodecEndpoint } from '@holdfast/infra/temporal';
+import { ANSWER_UPDATE, operationStart, workflowIdOf, type OperatorAnswer, type SignedAnswer } from '@holdfast/workflows/contracts';
+import { isGrpcServiceError, ServiceError, WorkflowNotFoundError, WorkflowUpdateFailedError, WorkflowUpdateRPCTimeoutOrCancelledError, type Client } from '@temporalio/client';
+import { ApplicationFailure } from '@temporalio/common';
+import type { StartWorkflow } from '../operations/operation-starter.js';
 
 /** A payload as Temporal's remote codecs exchange it: protobuf JSON, bytes in base64. */
 export interface PayloadJson {
@@ -32,3 +36,64 @@ export class AnswerRefused extends Error {
 export class TemporalUnavailable extends Error {
   override readonly name = 'TemporalUnavailable';
 }
+
+/** A worker accepts an answer within milliseconds; after this time there is none. */
+const ANSWER_TIMEOUT_MS = 10_000;
+/** Temporal answers within milliseconds when it is available. */
+const CHECK_TIMEOUT_MS = 2_000;
+
+/** Reaches running operations through Temporal's client. */
+export class TemporalClientGateway implements TemporalGateway {
+  constructor(
+    private readonly client: Client,
+    private readonly signer: AnswerSigner,
+    private readonly codec: CodecEndpoint,
+  ) {}
+
+  async answer(answer: OperatorAnswer): Promise<void> {
+    const signed: SignedAnswer = this.signer.sign(answer);
+    const operation = this.client.workflow.getHandle(workflowIdOf(answer.operationId));
+    try {
+      // Without this check an unavailable Temporal would be reported only after ANSWER_TIMEOUT_MS.
+      await this.check();
+      // The nonce as the update's id: a repeat by the client library is the same answer.
+      await this.client.withDeadline(Date.now() + ANSWER_TIMEOUT_MS, () =>
+        operation.executeUpdate<void, [SignedAnswer]>(ANSWER_UPDATE, { args: [signed], updateId: answer.nonce }),
+      );
+    } catch (error) {
+      throw explain(error, answer);
+    }
+  }
+
+  async check(): Promise<void> {
+    await this.client.withDeadline(Date.now() + CHECK_TIMEOUT_MS, () => this.client.workflowService.getSystemInfo({}));
+  }
+
+  decode(payloads: readonly PayloadJson[]): Promise<PayloadJson[]> {
+    return this.codec.decode(payloads);
+  }
+
+  encode(payloads: readonly PayloadJson[]): Promise<PayloadJson[]> {
+    return this.codec.encode(payloads);
+  }
+}
+
+const explain = (error: unknown, { operationId, expiresAt }: OperatorAnswer): unknown => {
+  if (error instanceof WorkflowUpdateFailedError) {
+    const { cause } = error;
+    return cause instanceof ApplicationFailure ? new AnswerRefused(cause.type ?? 'answer-not-allowed', cause.message) : new AnswerRefused('answer-not-allowed', error.message);
+  }
+  if (error instanceof WorkflowNotFoundError) return new AnswerRefused('operation-not-started', `Operation ${operationId} does not run in Temporal now; it is started, or brought to its end, within seconds.`);
+  if (error instanceof WorkflowUpdateRPCTimeoutOrCancelledError) {
+    return new TemporalUnavailable(`No worker has taken the answer within ${ANSWER_TIMEOUT_MS / 1000} s; it may still be taken until ${expiresAt}.`, { cause: error });
+  }
+  if (error instanceof ServiceError || isGrpcServiceError(error)) return new TemporalUnavailable('Temporal cannot be reached, so nothing was answered.', { cause: error });
+  return error;
+};
+
+/** Starts workflows as the dispatcher does; a second start of the same operation has no effect. */
+export const startWith =
+  (client: Client): StartWorkflow =>
+  async (input) => {
+    await startOnce(client, operationStart(input));
+  };

@@ -1,7 +1,11 @@
-import { CLUSTER_STATUS_WORDS, healthOfCluster, healthOfNode, maintenanceOf, NODE_CONDITIONS, NODE_ROLES, seedsOf, statusWord, type ClusterNode, type ClusterReadings, type ExistingCluster } from '@holdfast/domain';
+import {
+  CLUSTER_STATUS_WORDS, healthOfCluster, healthOfNode, maintenanceOf, NODE_CONDITIONS, NODE_ROLES, seedsOf, statusWord, type Caller, type ClusterNode,
+  type ClusterReadings, type ExistingCluster,
+} from '@holdfast/domain';
 import { z } from 'zod';
-import { operationKind } from '../operations/operation-request.js';
 import type { ExistingHistory } from '../clusters/cluster-locator.js';
+import { operationKind } from '../operations/operation-request.js';
+import { operationState, stepProblem } from './operation.view.js';
 
 const evidence = z.string().optional().meta({ description: 'What was seen; absent where all is well.' });
 const since = z.iso.datetime().optional();
@@ -11,7 +15,7 @@ const maintenance = changeNote
   .optional()
   .meta({ description: 'Until then the watcher leaves it alone: who has said so, and why.' });
 
-export const keptData = z
+const keptData = z
   .object({ path: z.string(), contents: z.enum(['data', 'log']), keptUntil: z.iso.datetime(), upstreamPosition: z.string().optional() })
   .meta({ id: 'KeptData', description: 'Data that was moved aside on the machine when the node became a replica again. Removed earlier when the disk is nearly full.' });
 
@@ -157,3 +161,51 @@ const endpointOf = (cluster: ExistingCluster): Pick<ClusterView, 'endpoint'> => 
     },
   };
 };
+
+export const allowlistView = z
+  .object({
+    allow: z.array(z.string()).meta({ description: 'Addresses and ranges that may connect. Empty: everybody.' }),
+    you: z.string().optional().meta({ description: 'The address from which you would connect to the cluster.' }),
+    youMayConnect: z.boolean().optional(),
+    notYetOn: z.array(z.string()).meta({ description: 'Nodes that did not answer when the list was changed: they get it once they do.' }),
+  })
+  .meta({ id: 'Allowlist' });
+export type AllowlistView = z.infer<typeof allowlistView>;
+
+export const viewAllowlist = ({ allowlist = [], withFormerRules = [], nodes }: ExistingCluster, caller: Caller | undefined): AllowlistView => ({
+  allow: [...allowlist],
+  ...(caller === undefined ? {} : { you: caller.address, youMayConnect: allowlist.length === 0 || caller.isIn(allowlist) }),
+  notYetOn: nodes.filter(({ id }) => withFormerRules.includes(id)).map(({ name }) => name),
+});
+
+const logBytes = z.number().optional().meta({ description: 'How much log the node had. Absent where the engine does not count bytes.' });
+
+export const failoverReport = z
+  .object({
+    operation: z.string(),
+    cluster: z.object({ id: z.string(), name: z.string() }),
+    state: operationState,
+    problem: stepProblem.optional().meta({ description: 'Why it was refused, has failed, or is stuck.' }),
+    actor: z.string(),
+    acceptedAt: z.iso.datetime(),
+    oldPrimary: z.string().optional(),
+    newPrimary: z.string().optional(),
+    rule: z.object({ code: z.enum(['server-down', 'machine-silent', 'no-answer', 'shard-primary-lost', 'requested', 'not-recorded']), text: z.string() }),
+    readings: z.array(z.object({ node: z.string(), condition: z.enum(NODE_CONDITIONS), evidence: z.string(), since: z.iso.datetime(), logBytes })),
+    candidates: z.array(z.object({ node: z.string(), chosen: z.boolean(), code: z.string(), text: z.string(), position: z.string().optional(), logBytes })),
+    fencing: z.object({ code: z.enum(['server-stopped', 'lease-expired', 'machine-gone', 'declared-off']), text: z.string(), at: z.iso.datetime(), undone: z.boolean() }).optional(),
+    loss: z
+      .object({
+        possible: z.boolean(),
+        text: z.string(),
+        afterPosition: z.string().optional().meta({ description: 'No write up to this position in the log is lost.' }),
+        until: z.iso.datetime().optional().meta({ description: 'The old primary acknowledged nothing after this time.' }),
+        bytesMin: z.number().optional().meta({ description: 'Log that the old primary was seen to have and the new one lacks. A lower bound.' }),
+      })
+      .optional()
+      .meta({ description: 'Acknowledged writes that could be lost. Absent while no promotion is recorded.' }),
+    kept: keptData.optional(),
+    phases: z.array(z.object({ name: z.string(), status: z.string(), durationMs: z.int().optional() })).meta({ description: '`detect` from the first failed probe, `dispatch`, then the steps that began.' }),
+  })
+  .meta({ id: 'FailoverReport' });
+export type FailoverReport = z.infer<typeof failoverReport>;

@@ -3,7 +3,7 @@ import type { Command } from 'commander';
 import { HoldfastApi } from '../client/holdfast-api.js';
 import { addLeaf, type Leaf, type Running } from '../leaf.js';
 import { addOperationsOf, leafOf } from '../operations/request-operation.js';
-import { escapeLine } from '../output/escape.js';
+import { escapeLine } from '../output/format.js';
 
 const listAllowed: Leaf<object> = {
   usage: 'list <cluster>',

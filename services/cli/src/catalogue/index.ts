@@ -2,7 +2,7 @@ import { Option, type Command } from 'commander';
 import type { components } from '../api/schema.generated.js';
 import { HoldfastApi } from '../client/holdfast-api.js';
 import { addLeaf, type Leaf, type Running } from '../leaf.js';
-import { showBytes } from '../output/amounts.js';
+import { showBytes } from '../output/format.js';
 
 interface SearchOptions {
   readonly search?: string;

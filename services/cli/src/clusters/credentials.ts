@@ -5,11 +5,10 @@ import { Option, type Command } from 'commander';
 import type { components } from '../api/schema.generated.js';
 import { HoldfastApi } from '../client/holdfast-api.js';
 import type { CliContext } from '../context.js';
-import { EXIT } from '../exit-codes.js';
+import { CliFailure, EXIT } from '../problem.js';
 import type { Leaf, Running } from '../leaf.js';
 import { addWithOperations } from '../operations/add-with-operations.js';
-import { escapeLine } from '../output/escape.js';
-import { CliFailure } from '../problem.js';
+import { escapeLine } from '../output/format.js';
 
 /** Whose credentials a command uses, and for which address. */
 export interface Whose {

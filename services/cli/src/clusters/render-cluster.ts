@@ -1,8 +1,6 @@
-import type { ClusterView, NodeView } from '../client/views.js';
+import type { ClusterView, NodeView } from '../client/holdfast-api.js';
 import type { CliContext } from '../context.js';
-import { showBytes, showTime } from '../output/amounts.js';
-import { escapeLine } from '../output/escape.js';
-import { renderTable, type Column } from '../output/table.js';
+import { escapeLine, renderTable, showBytes, showTime, type Column } from '../output/format.js';
 
 const TONES = { running: 'green', deploying: 'yellow', changing: 'yellow', 'failing-over': 'red', stopping: 'yellow', stopped: 'dim', starting: 'yellow', deleting: 'yellow', deleted: 'dim' } as const;
 

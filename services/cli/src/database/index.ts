@@ -6,9 +6,8 @@ import { findProgram, findSoftware, isExecutable, runProgram } from '@holdfast/i
 import { HoldfastApi } from '../client/holdfast-api.js';
 import { readCredentials, whoseOptions, type Credentials, type Whose } from '../clusters/credentials.js';
 import type { CliContext } from '../context.js';
-import { EXIT, type ExitCode } from '../exit-codes.js';
+import { CliFailure, EXIT, type ExitCode } from '../problem.js';
 import { addLeaf, type Leaf, type Running } from '../leaf.js';
-import { CliFailure } from '../problem.js';
 
 type Purpose = 'session' | 'dump';
 

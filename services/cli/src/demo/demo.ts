@@ -1,15 +1,13 @@
-import { HoldfastApi } from '../client/holdfast-api.js';
+import { HoldfastApi, type AcceptedOperation, type ClusterView, type FactView, type NodeView } from '../client/holdfast-api.js';
+import { exitCodeOf, stepTeller, watchOperation } from '../client/operation-command.js';
 import { readCredentials } from '../clusters/credentials.js';
 import type { CliContext } from '../context.js';
-import { EXIT } from '../exit-codes.js';
-import type { Leaf } from '../leaf.js';
-import { showDuration } from '../output/amounts.js';
-import { renderTable, type Column } from '../output/table.js';
 import { readStream } from '../facts/index.js';
-import type { FactView } from '../client/views.js';
-import { bringUp } from '../system/up.js';
+import type { Leaf } from '../leaf.js';
+import { renderTable, showDuration, type Column } from '../output/format.js';
+import { CliFailure, EXIT } from '../problem.js';
 import type { Stack } from '../stack/stack.js';
-import { DEMO_CLUSTER, ensureDemoCluster, growDemoCluster, promoteReplica } from './demo-cluster.js';
+import { bringUp } from '../system/up.js';
 import { startWriter, type WriteReport } from './write-gap.js';
 
 /** Writing goes on for so long after the promotion ended, so that its end is measured too. */
@@ -82,5 +80,79 @@ const tell = async (context: CliContext, api: HoldfastApi, stack: Stack, { clust
       `  ./holdfast clusters delete ${DEMO_CLUSTER}   ./holdfast down`,
       '',
     ].join('\n'),
+  );
+};
+
+const DEMO_CLUSTER = 'demo';
+const NODES = 3;
+/** A demo that is run again and again does not grow for ever. */
+const NODES_MAX = 5;
+
+/** The demo's cluster, deployed unless it is there from an earlier run; whatever still runs on it is waited for. */
+const ensureDemoCluster = async (context: CliContext, api: HoldfastApi): Promise<ClusterView> => {
+  const found = await findCluster(api);
+  if (found?.operation !== undefined) await finish(context, api, found.operation.id);
+  const settled = found?.operation === undefined ? found : await findCluster(api);
+  if (settled !== undefined && settled.status !== 'deleted') {
+    context.say(`Cluster ${DEMO_CLUSTER} is there from an earlier run.`);
+    return settled;
+  }
+  const body = { name: DEMO_CLUSTER, engine: 'postgresql', nodes: NODES, reason: 'demo' };
+  await run(context, api, await api.answer(api.http.POST('/v1/clusters', { body })));
+  return showCluster(api, DEMO_CLUSTER);
+};
+
+/** Adds a replica, and answers its name. A cluster that has many gives one back first. */
+const growDemoCluster = async (context: CliContext, api: HoldfastApi, cluster: string): Promise<string> => {
+  const before = await showCluster(api, cluster);
+  const last = replicasOf(before).at(-1);
+  if (before.nodes.length >= NODES_MAX && last !== undefined) {
+    const path = { cluster, node: last.id };
+    await run(context, api, await api.answer(api.http.DELETE('/v1/clusters/{cluster}/nodes/{node}', { params: { path }, body: { confirm: last.name, reason: 'demo' } })));
+  }
+  await run(context, api, await api.answer(api.http.POST('/v1/clusters/{cluster}/nodes', { params: { path: { cluster } }, body: { reason: 'demo' } })));
+  const after = await showCluster(api, cluster);
+  return after.nodes.find((node) => !before.nodes.some(({ id }) => id === node.id))?.name ?? 'a node';
+};
+
+/** Promotes the first replica, and answers its name. */
+const promoteReplica = async (context: CliContext, api: HoldfastApi, cluster: string): Promise<string> => {
+  const [candidate] = replicasOf(await showCluster(api, cluster));
+  if (candidate === undefined) throw new CliFailure(EXIT.failed, { title: 'No replica', code: 'no-replica', detail: `Cluster ${DEMO_CLUSTER} has no replica that could be promoted.` });
+  const path = { cluster, node: candidate.id };
+  await run(context, api, await api.answer(api.http.POST('/v1/clusters/{cluster}/nodes/{node}/promote', { params: { path }, body: { confirm: candidate.name, reason: 'demo' } })));
+  return candidate.name;
+};
+
+const replicasOf = (cluster: ClusterView): readonly NodeView[] => cluster.nodes.filter((node) => node.role === 'replica' && node.status === 'active');
+
+const showCluster = (api: HoldfastApi, cluster: string): Promise<ClusterView> => api.answer(api.http.GET('/v1/clusters/{cluster}', { params: { path: { cluster } } }));
+
+const findCluster = async (api: HoldfastApi): Promise<ClusterView | undefined> => {
+  try {
+    return await showCluster(api, DEMO_CLUSTER);
+  } catch (problem) {
+    if (problem instanceof CliFailure && problem.problem.status === 404) return undefined;
+    throw problem;
+  }
+};
+
+const run = async (context: CliContext, api: HoldfastApi, { operation }: AcceptedOperation): Promise<void> => {
+  context.say(`${operation.kind}: ${operation.id}`);
+  await finish(context, api, operation.id);
+};
+
+/** Waits for the operation with its steps told; whatever is no success ends the demo. */
+const finish = async (context: CliContext, api: HoldfastApi, operationId: string): Promise<void> => {
+  const operation = await watchOperation(context, api, operationId, stepTeller(context));
+  if (operation.state === 'succeeded') {
+    context.say(`${operation.kind} succeeded in ${showDuration(operation.durationMs ?? 0)}`);
+    return;
+  }
+  const why = operation.stuck?.problem.message ?? operation.problem?.message ?? operation.cause ?? '';
+  throw new CliFailure(
+    exitCodeOf(operation),
+    { title: 'The demo cannot go on', code: 'demo-failed', detail: `${operation.kind} is ${operation.state}. ${why}`.trim(), operationId },
+    `See: ./holdfast operations show ${operationId}`,
   );
 };

@@ -1,7 +1,6 @@
 import { performance } from 'node:perf_hooks';
 import { setTimeout as delay } from 'node:timers/promises';
-import { connectToPostgresql } from './postgresql-rows.js';
-import type { RowConnection } from './row-connection.js';
+import pg from 'pg';
 
 export interface WriterOptions {
   /** URL of the read-write endpoint, with user and password; a function is asked anew for each connection. */
@@ -171,4 +170,41 @@ export const longestGap = (acknowledged: readonly Acknowledged[], originMs: numb
   const gaps = acknowledged.slice(1).map(({ atMs }, index) => ({ ms: atMs - (acknowledged[index]?.atMs ?? atMs), fromMs: acknowledged[index]?.atMs ?? atMs }));
   const longest = gaps.reduce((most, gap) => (gap.ms > most.ms ? gap : most), { ms: 0, fromMs: acknowledged[0]?.atMs ?? 0 });
   return { longestGapMs: Math.round(longest.ms * 10) / 10, longestGapAt: new Date(originMs + longest.fromMs).toISOString() };
+};
+
+/** One connection to a server that keeps rows with ids. Every call rejects when the connection is broken or nothing is answered in time. */
+export interface RowConnection {
+  /** Makes the place of the rows when it is not there; answers an id above all that were used. */
+  prepare(): Promise<number>;
+  /** Resolves when the server has acknowledged the row. */
+  write(id: number): Promise<void>;
+  /** Ids of the rows from this one on, as texts. */
+  idsFrom(first: number): Promise<readonly string[]>;
+  /** Nobody waits for it. */
+  close(): void;
+}
+
+/** A server that does not answer at all within this counts as gone, and the client connects again. */
+const ANSWER_MS = 2_000;
+
+/**
+ * @param table letters, digits and underscores
+ * @param answerMs how long an answer may take before the server counts as gone; default 2000
+ */
+export const connectToPostgresql = async (url: string, table: string, answerMs = ANSWER_MS): Promise<RowConnection> => {
+  const client = new pg.Client({ connectionString: url, connectionTimeoutMillis: answerMs, query_timeout: answerMs, application_name: 'holdfast-write-gap' });
+  // A connection that breaks between two writes is met by the next write.
+  client.on('error', () => undefined);
+  await client.connect();
+  return {
+    prepare: async () => {
+      await client.query(`create table if not exists ${table} (id bigint primary key, written_at timestamptz not null default clock_timestamp())`);
+      const { rows } = await client.query<{ next: string }>(`select coalesce(max(id), 0) + 1 as next from ${table}`);
+      return Number(rows[0]?.next ?? 1);
+    },
+    write: async (id) => void (await client.query({ name: 'write', text: `insert into ${table} (id) values ($1)`, values: [id] })),
+    idsFrom: async (first) => (await client.query<{ id: string }>(`select id from ${table} where id >= $1`, [first])).rows.map((row) => row.id),
+    // One that is broken already says so.
+    close: () => void client.end().catch(() => undefined),
+  };
 };

@@ -1,12 +1,8 @@
 import { InvalidArgumentError, Option, type Command } from 'commander';
-import { HoldfastApi } from '../client/holdfast-api.js';
-import { listOptions, pageQuery, type ListOptions } from '../client/paging.js';
-import type { FactView } from '../client/views.js';
+import { HoldfastApi, listOptions, pageQuery, type FactView, type ListOptions } from '../client/holdfast-api.js';
 import type { CliContext } from '../context.js';
 import { addLeaf, type Leaf, type Running } from '../leaf.js';
-import { showTime } from '../output/amounts.js';
-import { toSafeJsonLine } from '../output/escape.js';
-import type { Column } from '../output/table.js';
+import { showTime, toSafeJsonLine, type Column } from '../output/format.js';
 
 const MINUTES_OF: Readonly<Record<string, number>> = { m: 1, h: 60, d: 1_440 };
 

@@ -1,10 +1,9 @@
 import { join } from 'node:path';
 import type { Command } from 'commander';
 import { runProgram } from '@holdfast/infra/toolchain';
-import { EXIT } from '../exit-codes.js';
+import { CliFailure, EXIT } from '../problem.js';
 import { addLeaf, type Leaf, type Running } from '../leaf.js';
-import { showDuration } from '../output/amounts.js';
-import { CliFailure } from '../problem.js';
+import { showDuration } from '../output/format.js';
 import { stackPlaces } from '../stack/stack-places.js';
 
 const LIMIT_MS = 3_600_000;

@@ -1,9 +1,11 @@
-import type { Command } from 'commander';
-import { addLeaf, type Running } from '../leaf.js';
-import { addHost } from './add.js';
-import { checkHost } from './check.js';
-import { listHosts } from './list.js';
-import { removeHost } from './remove.js';
+import { readFileSync } from 'node:fs';
+import { Option, type Command } from 'commander';
+import type { components } from '../api/schema.generated.js';
+import { HoldfastApi } from '../client/holdfast-api.js';
+import type { CliContext } from '../context.js';
+import { addLeaf, type Leaf, type Running } from '../leaf.js';
+import { showBytes, type Column } from '../output/format.js';
+import { CliFailure, EXIT, type ExitCode } from '../problem.js';
 
 export const addHostCommands = (program: Command, running: Running): void => {
   const noun = program.command('hosts').summary('Servers of yours: add, list, check, remove').description('Servers of yours, which the provider ssh makes nodes of: add, list, check, remove.');
@@ -11,4 +13,130 @@ export const addHostCommands = (program: Command, running: Running): void => {
   addLeaf(noun, running, addHost);
   addLeaf(noun, running, checkHost);
   addLeaf(noun, running, removeHost);
+};
+
+const listHosts: Leaf<object> = {
+  usage: 'list',
+  summary: 'List your servers: which are free, which serve a node, what is wrong with others',
+  examples: ['./holdfast hosts list', './holdfast hosts list --json'],
+  run: async (context) => {
+    const api = new HoldfastApi(context);
+    const answer = await api.answer(api.http.GET('/v1/hosts'));
+    context.rows(answer.items, hostColumns(context), answer);
+  },
+};
+
+interface AddOptions {
+  readonly user?: string;
+  readonly port?: string;
+  readonly key: string;
+  readonly reason?: string;
+}
+
+/** An RSA key of 16384 bits takes about 13 kB. */
+const KEY_CHARACTERS_MAX = 20_000;
+
+const addHost: Leaf<AddOptions> = {
+  usage: 'add <address>',
+  summary: 'Add a server of yours, and check it; its private key is kept encrypted',
+  examples: ['./holdfast hosts add 203.0.113.5 --key ~/.ssh/holdfast', './holdfast hosts add db1.example.com --user admin --port 2222 --key - --json < ./key'],
+  options: [
+    new Option('--key <file>', 'the private key that lets Holdfast in, without a passphrase; - reads it from standard input').makeOptionMandatory(),
+    new Option('--user <name>', 'account; root by default, another must be able to sudo without a password'),
+    new Option('--port <number>', 'of its SSH server; 22 by default'),
+    new Option('--reason <text>', 'why; it goes into the facts'),
+  ],
+  run: async (context, [address = ''], { key, user, port, reason }): Promise<ExitCode> => {
+    const api = new HoldfastApi(context);
+    const body = {
+      ...{ address, privateKey: await readKey(context, key) },
+      ...(user === undefined ? {} : { user }),
+      ...(port === undefined ? {} : { port: Number(port) }),
+      ...(reason === undefined ? {} : { reason }),
+    };
+    const added = await api.answer(api.http.POST('/v1/hosts', { body }));
+    const host = await api.answer(api.http.POST('/v1/hosts/{host}/check', { params: { path: { host: added.id } }, body: {} }));
+    context.document(host);
+    sayFindings(context, host);
+    return host.problems.length === 0 ? EXIT.ok : EXIT.failed;
+  },
+};
+
+/** From a file or standard input, never from an argument: others on this computer see those. */
+const readKey = async (context: CliContext, file: string): Promise<string> => {
+  if (file === '-') return readInput(context);
+  try {
+    return readFileSync(file, 'utf8');
+  } catch (error) {
+    // The system's own words name the file, which is the key itself where somebody gave that.
+    const why = typeof error === 'object' && error !== null && 'code' in error ? String(error.code) : 'no reason was given';
+    throw unreadable(`No file that can be read is where --key says (${why}).`);
+  }
+};
+
+const readInput = async ({ streams }: CliContext): Promise<string> => {
+  if (streams.in.isTTY === true) throw unreadable('Standard input is a terminal, which would show the key. Lead a file there: --key - < FILE, or name it: --key FILE.');
+  let text = '';
+  for await (const piece of streams.in) {
+    text += String(piece);
+    if (text.length > KEY_CHARACTERS_MAX) throw unreadable('Standard input is longer than any private key.');
+  }
+  return text;
+};
+
+const unreadable = (detail: string): CliFailure => new CliFailure(EXIT.refused, { title: 'The key cannot be read', code: 'unreadable-key', detail });
+
+const checkHost: Leaf<{ acceptKey?: string; reason?: string }> = {
+  usage: 'check <host>',
+  summary: 'Look at a server and say what is wrong with it',
+  examples: ['./holdfast hosts check 203.0.113.5-22', './holdfast hosts check 203.0.113.5-22 --accept-key SHA256:…'],
+  options: [
+    new Option('--accept-key <fingerprint>', 'the host key, as you read it on the server itself, in place of the one that was pinned'),
+    new Option('--reason <text>', 'why; it goes into the facts'),
+  ],
+  run: async (context, [host = ''], options): Promise<ExitCode> => {
+    const api = new HoldfastApi(context);
+    const found = await api.answer(api.http.POST('/v1/hosts/{host}/check', { params: { path: { host } }, body: { acceptKey: options.acceptKey, reason: options.reason } }));
+    context.document(found);
+    sayFindings(context, found);
+    return found.problems.length === 0 ? EXIT.ok : EXIT.failed;
+  },
+};
+
+const removeHost: Leaf<{ lost?: boolean; reason?: string }> = {
+  usage: 'remove <host>',
+  summary: 'Forget a server that serves no node, with its key; nothing is changed on it',
+  examples: ['./holdfast hosts remove 203.0.113.5-22', './holdfast hosts remove 203.0.113.5-22 --lost --reason "burnt"'],
+  options: [new Option('--lost', 'it is gone for good: give up what is on it, once its node is removed'), new Option('--reason <text>', 'why; it goes into the facts')],
+  run: async (context, [host = ''], { lost, reason }) => {
+    const api = new HoldfastApi(context);
+    await api.answer(api.http.DELETE('/v1/hosts/{host}', { params: { path: { host }, query: { ...(lost === true ? { lost: 'true' as const } : {}), ...(reason === undefined ? {} : { reason }) } } }));
+    context.document({ removed: host });
+    context.print(`${host} is removed.\n`);
+  },
+};
+
+export type HostView = components['schemas']['Host'];
+
+const COLORS = { free: 'green', 'in-use': 'green', refused: 'red', unchecked: 'yellow' } as const;
+
+const hostColumns = (context: CliContext): readonly Column<HostView>[] => [
+  { header: 'host', cell: (row) => row.id },
+  { header: 'user', cell: (row) => row.user },
+  { header: 'status', cell: (row) => row.status, paint: (text, row) => context.paint(COLORS[row.status], text) },
+  { header: 'machine', cell: (row) => row.machineId },
+  { header: 'system', cell: (row) => [row.measured?.system, row.measured?.systemVersion].filter((word) => word !== undefined).join(' ') },
+  { header: 'cpus', cell: (row) => row.measured?.cpuCount },
+  { header: 'memory', cell: (row) => amount(context, row.measured?.memoryBytes) },
+  { header: 'disk free', cell: (row) => amount(context, row.measured?.diskFreeBytes) },
+  { header: 'problems', cell: (row) => row.problems.map(({ code }) => code).join(', ') },
+];
+
+const amount = (context: CliContext, bytes: number | undefined): string | number | undefined => (bytes !== undefined && context.atTerminal ? showBytes(bytes) : bytes);
+
+/** What the check found, for a person. */
+const sayFindings = (context: CliContext, host: HostView): void => {
+  if (host.fingerprint !== undefined) context.print(`${host.id} shows the key ${host.fingerprint}.\n`);
+  for (const { code, detail } of host.problems) context.print(`${context.paint('red', code)}: ${detail}\n`);
+  if (host.problems.length === 0) context.print(`${host.id} can be used.\n`);
 };

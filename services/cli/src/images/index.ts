@@ -1,7 +1,7 @@
 import { buildMachineImage, listMachineImages } from '@holdfast/infra/providers/docker';
 import { Option, type Command } from 'commander';
 import { addLeaf, type Leaf, type Running } from '../leaf.js';
-import { showBytes } from '../output/amounts.js';
+import { showBytes } from '../output/format.js';
 import { stackPlaces } from '../stack/stack-places.js';
 
 interface BuildFlags {

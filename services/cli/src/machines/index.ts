@@ -2,7 +2,7 @@ import { Option, type Command } from 'commander';
 import type { components } from '../api/schema.generated.js';
 import { HoldfastApi } from '../client/holdfast-api.js';
 import { addLeaf, type Leaf, type Running } from '../leaf.js';
-import type { Column } from '../output/table.js';
+import type { Column } from '../output/format.js';
 
 type MachineView = components['schemas']['UnknownMachine'];
 

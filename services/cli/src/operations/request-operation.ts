@@ -1,9 +1,8 @@
 import { Option, InvalidArgumentError, type Command } from 'commander';
 import { isAboutNode, OPERATIONS, type Field, type Operation } from '@holdfast/workflows/operations';
-import { millisecondsOf } from '../output/amounts.js';
-import { HoldfastApi } from '../client/holdfast-api.js';
+import { millisecondsOf } from '../output/format.js';
+import { HoldfastApi, type AcceptedOperation, type PlanAnswer } from '../client/holdfast-api.js';
 import { operationOptions, requestOperation, type OperationOptions } from '../client/operation-command.js';
-import type { AcceptedOperation, PlanAnswer } from '../client/views.js';
 import { addLeaf, type Leaf, type Running } from '../leaf.js';
 
 /** Adds the commands of the operations whose noun this is: `nodes promote <node>` to `nodes`. */

@@ -1,8 +1,7 @@
-import { DEPLOYMENT } from '@holdfast/domain';
-import type { OperationView, StepView } from '../client/views.js';
+import { DEPLOYMENT, type OperationPlan, type PlannedStep } from '@holdfast/domain';
+import type { OperationView, PlanAnswer, StepView } from '../client/holdfast-api.js';
 import type { CliContext } from '../context.js';
-import { showDuration, showTime } from './amounts.js';
-import { escapeLine, escapeLines } from './escape.js';
+import { escapeLine, escapeLines, showDollars, showDuration, showTime } from './format.js';
 
 const TONES = { succeeded: 'green', completed: 'green', failed: 'red', stuck: 'red', running: 'yellow', accepted: 'yellow', undone: 'yellow', cancelled: 'yellow', skipped: 'dim', pending: 'dim' } as const;
 
@@ -48,4 +47,36 @@ const renderTrouble = (operation: OperationView): string => {
   // Of a cluster that could not be deployed nothing is left.
   const next = state === 'failed' && kind !== DEPLOYMENT ? `Next        ./holdfast clusters show ${escapeLine(cluster.name)} says what is wrong with the cluster now, and what to do\n` : '';
   return `${lines.map((line) => `${escapeLine(line)}\n`).join('')}${output}${answers}${next}`;
+};
+
+/** A plan as text: whether it can be done now, steps, cost, risks and undo. */
+export const renderPlan = ({ plan, planHash, whyNotNow }: PlanAnswer): string => {
+  const { costChange } = plan;
+  const turn = plan.steps.findIndex((step) => step.afterPointOfNoReturn);
+  const lines = [
+    `Plan of ${plan.kind}`,
+    ...(whyNotNow === undefined ? [] : [`Refused now      ${whyNotNow}`]),
+    ...plan.steps.flatMap((step, index) => [...(index === turn ? ['  -- from here it only goes forward --'] : []), renderPlannedStep(step, index + 1)]),
+    `Nodes touched    ${plan.nodesTouched.length === 0 ? 'none' : plan.nodesTouched.join(', ')}`,
+    `Write pause      ${writePauseOf(plan)}`,
+    `Could be lost    ${plan.dataAtRisk}`,
+    ...(costChange.perHourMicroUsd === 0 ? [] : [`Cost change      ${showDollars(costChange.perHourMicroUsd)} an hour, ${showDollars(costChange.perMonthMicroUsd, 2)} a month`]),
+    ...plan.warnings.map((warning) => `Warning          ${warning}`),
+    `Undone by        ${plan.undo}`,
+    `Hash             ${planHash}`,
+  ];
+  return `${lines.map(escapeLine).join('\n')}\n`;
+};
+
+const writePauseOf = ({ kind, steps, expectedWritePauseMs }: OperationPlan): string => {
+  if (kind === DEPLOYMENT) return 'none: a new cluster has no clients';
+  const last = steps.findLast(({ writes }) => writes === 'none');
+  if (last !== undefined) return last === steps.at(-1) ? 'clients cannot write' : `clients cannot write until ${last.name} is done`;
+  return expectedWritePauseMs === 0 ? 'none' : `about ${showDuration(expectedWritePauseMs)}`;
+};
+
+const renderPlannedStep = ({ name, title, deadlineMs, undo, afterPointOfNoReturn }: PlannedStep, number: number): string => {
+  if (afterPointOfNoReturn) return `  ${number}. ${name}: ${title} (within ${showDuration(deadlineMs)})`;
+  const back = 'how' in undo ? `undo: ${undo.how}` : `no undo: ${undo.none}`;
+  return `  ${number}. ${name}: ${title} (within ${showDuration(deadlineMs)}; ${back})`;
 };

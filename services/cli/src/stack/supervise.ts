@@ -1,4 +1,4 @@
-import { REPOSITORY } from '../repository.js';
+import { REPOSITORY } from '../context.js';
 import { stackPlaces } from './stack-places.js';
 import { supervise } from './supervisor.js';
 

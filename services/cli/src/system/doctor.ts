@@ -1,14 +1,20 @@
+import { accessSync, constants, existsSync, statfsSync, statSync } from 'node:fs';
+import { freemem } from 'node:os';
+import { dirname, join } from 'node:path';
+import { firstClosedFolder, readConfiguration } from '@holdfast/infra/configuration';
+import { locateHaproxy, locatePostgres, locateTemporal, runProgram } from '@holdfast/infra/toolchain';
 import { HoldfastApi } from '../client/holdfast-api.js';
 import type { CliContext } from '../context.js';
-import { EXIT } from '../exit-codes.js';
 import type { Leaf } from '../leaf.js';
+import { EXIT } from '../problem.js';
+import { findOrphanMachines, machineFolders, type OrphanMachine } from '../stack/machines.js';
+import type { PartStatus } from '../stack/part.js';
 import { readiness } from '../stack/parts.js';
+import { describeHolder, findPortHolder } from '../stack/processes.js';
 import { SERVICE } from '../stack/service.js';
+import type { StackPlaces } from '../stack/stack-places.js';
 import { Stack } from '../stack/stack.js';
 import { findSupervisors } from '../stack/supervisor.js';
-import { checkInstallation } from './check-installation.js';
-import { checkParts } from './check-parts.js';
-import { bad, good, note, type Finding } from './finding.js';
 
 export const doctorCommand: Leaf<object> = {
   usage: 'doctor',
@@ -71,5 +77,210 @@ const checkOperations = async (context: CliContext): Promise<readonly Finding[]>
     );
   } catch {
     return []; // `checkParts` tells why the API does not answer, or refuses the token.
+  }
+};
+
+/** One thing the doctor looked at. `note`: it works, or is not needed now, but is worth knowing. */
+export interface Finding {
+  readonly what: string;
+  readonly verdict: 'good' | 'note' | 'bad';
+  readonly found: string;
+  /** What to do; absent when there is nothing to do. */
+  readonly advice?: string;
+}
+
+const good = (what: string, found: string): Finding => ({ what, verdict: 'good', found });
+const note = (what: string, found: string, advice: string): Finding => ({ what, verdict: 'note', found, advice });
+const bad = (what: string, found: string, advice: string): Finding => ({ what, verdict: 'bad', found, advice });
+
+const GIB = 1024 ** 3;
+/** The programs and three small nodes take about 1 GiB; write-ahead logs need room to grow. */
+const DISK_FREE_BYTES_MIN = 2 * GIB;
+const MEMORY_FREE_BYTES_MIN = 1 * GIB;
+const PROBE_MS = 20_000;
+
+/** Programs, folders, disk and memory of this machine. */
+export const checkInstallation = async (places: StackPlaces): Promise<readonly Finding[]> => [
+  good('platform', `${process.platform} ${process.arch}, Node ${process.version}, ${process.getuid?.() === 0 ? 'root' : 'not root'}`),
+  await checkProgram('Python 3', 'python3', ['--version'], 'Run: apt-get install python3 python3-pip'),
+  await checkProgram('Temporal', locateTemporal(places.tools, places.env), ['--version'], 'Run: ./holdfast up'),
+  await checkProgram('PostgreSQL', within(locatePostgres(places.tools), 'postgres'), ['--version'], 'Run: ./holdfast up'),
+  await checkProgram('HAProxy', locateHaproxy(places.tools), ['-v'], 'Run: ./holdfast up'),
+  checkHome(places),
+  checkEntrance(places),
+  ...checkDisks([places.home, ...(await machineFolders(places))]),
+  checkMemory(),
+];
+
+const within = (folder: string | undefined, program: string): string | undefined => (folder === undefined ? undefined : join(folder, program));
+
+const checkProgram = async (what: string, program: string | undefined, args: readonly string[], advice: string): Promise<Finding> => {
+  if (program === undefined) return bad(what, 'not installed', advice);
+  const { exitCode, text } = await runProgram([program, ...args], { timeoutMs: PROBE_MS });
+  const line = text.trim().split('\n')[0] ?? '';
+  return exitCode === 0 ? good(what, `${line} (${program})`) : bad(what, `${program} does not run: ${line}`, advice);
+};
+
+const checkHome = ({ home }: StackPlaces): Finding => {
+  const existing = firstExisting(home);
+  try {
+    accessSync(existing, constants.W_OK);
+    return good('home', existing === home ? home : `${home} (not made yet)`);
+  } catch {
+    return bad('home', `${existing} cannot be written`, 'Set HOLDFAST_HOME to a folder you may write.');
+  }
+};
+
+/** Root's servers run as another user, who must be able to enter home and tools. */
+const checkEntrance = ({ home, tools }: StackPlaces): Finding => {
+  if (process.getuid?.() !== 0) return good('servers run as', 'you');
+  const closed = [home, tools].map((folder) => firstClosedFolder(folder)).find((folder) => folder !== undefined);
+  if (closed === undefined) return good('servers run as', 'the system user holdfast');
+  return bad('servers run as', `the system user holdfast, who cannot enter ${closed}`, `Run: chmod o+x ${closed}, or set HOLDFAST_HOME and HOLDFAST_TOOLS.`);
+};
+
+/** One finding for each disk that holds some of these folders. */
+const checkDisks = (folders: readonly string[]): readonly Finding[] => {
+  const deviceOf = (folder: string): number => statSync(firstExisting(folder)).dev;
+  return [...new Set(folders.map(deviceOf))].map((device) => {
+    const held = folders.filter((folder) => deviceOf(folder) === device);
+    const { bavail, bsize } = statfsSync(firstExisting(held[0] ?? ''));
+    const free = `${gib(bavail * bsize)} GiB free for ${held.join(', ')}`;
+    if (bavail * bsize >= DISK_FREE_BYTES_MIN) return good('disk', free);
+    return bad('disk', free, `At least ${gib(DISK_FREE_BYTES_MIN)} GiB are needed: make room, or set HOLDFAST_HOME or HOLDFAST_MACHINES to a larger disk.`);
+  });
+};
+
+const checkMemory = (): Finding => {
+  const free = `${gib(freemem())} GiB free`;
+  return freemem() >= MEMORY_FREE_BYTES_MIN ? good('memory', free) : note('memory', free, 'A 3-node cluster of the smallest plan takes about 1 GiB with everything around it.');
+};
+
+const firstExisting = (path: string): string => (existsSync(path) ? path : firstExisting(dirname(path)));
+const gib = (bytes: number): string => (bytes / GIB).toFixed(1);
+
+/** What runs, who holds the ports of what does not, whether the token is accepted, clusters that are not healthy, and machines that no fact knows. */
+const checkParts = async (context: CliContext, stack: Stack): Promise<readonly Finding[]> => {
+  const { places } = stack;
+  const parts = await stack.status();
+  return [...parts.map(checkPart), ...checkPorts(places, parts), await checkToken(context, places, parts), ...(await checkClusters(context, parts)), ...(await checkReaders(places, parts)), ...(await checkOrphans(places, parts))];
+};
+
+const checkPart = ({ name, state, pid, address, restarts }: PartStatus): Finding => {
+  switch (state) {
+    case 'running': {
+      const found = `runs as pid ${pid}${address === undefined ? '' : ` at ${address}`}`;
+      if (restarts === undefined) return good(name, found);
+      return note(name, `${found}; it died at ${restarts.diedAt} and was started again: ${restarts.reason ?? 'its log does not say why'}`, `See: ./holdfast logs ${name}`);
+    }
+    case 'elsewhere':
+      return good(name, `${address ?? ''}, set by the environment`);
+    case 'crash-loop':
+      return bad(name, `ended ${restarts?.count} times in a row, last at ${restarts?.diedAt}: ${restarts?.reason ?? 'its log does not say why'}`, `See: ./holdfast logs ${name}`);
+    case 'not-answering':
+      return bad(name, `pid ${pid} runs, but is not ready`, `See: ./holdfast logs ${name}`);
+    case 'stopped':
+      return bad(name, 'does not run', 'Run: ./holdfast up');
+  }
+};
+
+/** Only ports whose part does not run: else they are its own. */
+const checkPorts = ({ ports }: StackPlaces, parts: readonly PartStatus[]): readonly Finding[] => {
+  const wanted = [
+    { part: 'api', port: ports.api, variable: 'HOLDFAST_API_PORT' },
+    { part: 'temporal', port: ports.temporal, variable: 'HOLDFAST_TEMPORAL_PORT' },
+    { part: 'temporal', port: ports.temporalUi, variable: 'HOLDFAST_TEMPORAL_UI_PORT' },
+    { part: 'event-store', port: ports.eventStore, variable: 'HOLDFAST_EVENT_STORE_PORT' },
+  ];
+  return wanted.flatMap(({ part, port, variable }) => {
+    const holder = parts.find(({ name }) => name === part)?.state === 'stopped' ? findPortHolder(port) : undefined;
+    if (holder === undefined) return [];
+    return [bad(`port ${port}`, `in use by ${describeHolder(holder)}, and ${part} needs it`, `End that program, or set ${variable}.`)];
+  });
+};
+
+/** Whether the API takes it; asked only where the API runs. */
+const checkToken = async (context: CliContext, { configuration: { tokenFile } }: StackPlaces, parts: readonly PartStatus[]): Promise<Finding> => {
+  if (!existsSync(tokenFile)) return note('token', `${tokenFile} does not exist`, 'Run: ./holdfast up, or set HOLDFAST_TOKEN_FILE.');
+  if (parts.find(({ name }) => name === 'api')?.state !== 'running') return good('token', `${tokenFile} (not tried: the API does not run)`);
+  try {
+    const api = new HoldfastApi(context);
+    await api.answer(api.http.GET('/v1/clusters', { params: { query: { limit: '1' } } }));
+    return good('token', `the API takes the one in ${tokenFile}`);
+  } catch (problem) {
+    return bad('token', problem instanceof Error ? problem.message : String(problem), 'Run: ./holdfast up, which makes a new one where it is needed.');
+  }
+};
+
+/** One finding for each cluster that is not healthy, or one for all. Says nothing where the API cannot be asked: that is a finding of its own. */
+const checkClusters = async (context: CliContext, parts: readonly PartStatus[]): Promise<readonly Finding[]> => {
+  if (parts.find(({ name }) => name === 'api')?.state !== 'running') return [];
+  const api = new HoldfastApi(context);
+  const findings: Finding[] = [];
+  let count = 0;
+  try {
+    for (let cursor: string | undefined, page = 1; page === 1 || cursor !== undefined; page += 1) {
+      const { items, nextCursor } = await api.answer(api.http.GET('/v1/clusters', { params: { query: cursor === undefined ? {} : { cursor } } }));
+      count += items.length;
+      for (const { name, health } of items) if (health === 'degraded' || health === 'unknown') findings.push(await checkCluster(api, name));
+      cursor = nextCursor;
+    }
+  } catch {
+    return []; // The token's finding tells why.
+  }
+  return findings.length > 0 ? findings : [good('clusters', `${count}, none is degraded`)];
+};
+
+const checkCluster = async (api: HoldfastApi, cluster: string): Promise<Finding> => {
+  const { health } = await api.answer(api.http.GET('/v1/clusters/{cluster}', { params: { path: { cluster } } }));
+  const advice = health?.advice ?? `See: ./holdfast clusters show ${cluster}`;
+  const found = `${health?.state ?? 'deleted'}${health?.since === undefined ? '' : ` since ${health.since}`}${health?.evidence === undefined ? '' : `: ${health.evidence}`}`;
+  return health?.state === 'degraded' ? bad(`cluster ${cluster}`, found, advice) : note(`cluster ${cluster}`, found, advice);
+};
+
+/** Every process follows the facts in their order, and waits for a transaction that may still write earlier ones. */
+const OPEN_MS_MAX = 10_000;
+
+/** Whether somebody in the event store's database keeps new facts from being read. */
+const checkReaders = async ({ env, repository }: StackPlaces, parts: readonly PartStatus[]): Promise<readonly Finding[]> => {
+  if (!answersFacts(parts)) return [];
+  const { findOpenWriter, PostgresEventStore } = await import('@holdfast/infra/event-store-postgres');
+  const store = PostgresEventStore.connect(readConfiguration(env, repository).eventStoreUrl, { maxConnections: 1 });
+  try {
+    const writer = await findOpenWriter(store.pool, OPEN_MS_MAX);
+    if (writer === undefined) return [];
+    return [bad('facts', `new ones are stored, and not read: ${writer.what} has had a transaction open in the event store's database since ${writer.since.toISOString()}`, `End it there: ${writer.end};`)];
+  } catch {
+    return []; // The event store's own finding tells why.
+  } finally {
+    await store.close();
+  }
+};
+
+const answersFacts = (parts: readonly PartStatus[]): boolean => parts.some(({ name, state }) => name === 'event-store' && (state === 'running' || state === 'elsewhere'));
+
+const checkOrphans = async (places: StackPlaces, parts: readonly PartStatus[]): Promise<readonly Finding[]> => {
+  if (!answersFacts(parts)) {
+    return [note('machines', 'not looked at: the event store does not answer', 'Run: ./holdfast up')];
+  }
+  try {
+    const { known, orphans } = await findOrphanMachines(places);
+    if (orphans.length === 0) return [good('machines', `${known} of clusters, and no others`)];
+    return orphans.map(checkOrphan);
+  } catch (problem) {
+    // Such as an event store that was started and never got its tables, since `up` found another port taken.
+    return [bad('machines', `not looked at: ${problem instanceof Error ? problem.message : String(problem)}`, 'Run: ./holdfast up')];
+  }
+};
+
+const checkOrphan = ({ machineId, name, state, standing }: OrphanMachine): Finding => {
+  const what = `machine ${name}`;
+  switch (standing) {
+    case 'released':
+      return note(what, `${machineId} was given up (${state})`, 'It is stopped by itself, and removed 72 hours later.');
+    case 'unknown':
+      return bad(what, `no fact names ${machineId} (${state}): it was made after the backup from which the event store was restored, and may hold a live database`, 'Run: ./holdfast machines list');
+    default:
+      return bad(what, `${machineId} is in quarantine, although ${standing === 'kept' ? 'somebody keeps it' : 'a cluster has it'}`, 'Look at the log: ./holdfast logs worker');
   }
 };

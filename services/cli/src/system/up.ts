@@ -1,11 +1,19 @@
-import { resolveHome } from '@holdfast/infra/configuration';
-import { ensureNewestPostgresql } from '@holdfast/infra/toolchain';
+import { randomUUID } from 'node:crypto';
+import { chmodSync, existsSync, mkdirSync, readFileSync, renameSync, writeFileSync } from 'node:fs';
+import { dirname } from 'node:path';
+import { ApiTokens } from '@holdfast/infra/access';
+import { readConfiguration, resolveHome } from '@holdfast/infra/configuration';
+import { PostgresEventStore } from '@holdfast/infra/event-store-postgres';
+import { ensureNewestPostgresql, ensureTools, missingTools } from '@holdfast/infra/toolchain';
+import { Option, type Command } from 'commander';
+import { agree } from '../ask.js';
 import type { CliContext } from '../context.js';
-import type { Leaf } from '../leaf.js';
-import { ensureAdminToken } from '../stack/admin-token.js';
+import { addLeaf, type Leaf, type Running } from '../leaf.js';
+import { CliFailure, EXIT } from '../problem.js';
 import { startMachines } from '../stack/machines.js';
+import { checkService, installService, SERVICE, uninstallService } from '../stack/service.js';
+import { stackPlaces, type StackPlaces } from '../stack/stack-places.js';
 import { Stack } from '../stack/stack.js';
-import { installTools } from './install.js';
 
 export const upCommand: Leaf<object> = {
   usage: 'up',
@@ -63,4 +71,108 @@ const tellAddresses = async (context: CliContext, stack: Stack): Promise<void> =
       '',
     ].join('\n'),
   );
+};
+
+export const installCommand: Leaf<{ token?: boolean }> = {
+  usage: 'install',
+  summary: 'Install the programs that are missing, and start nothing',
+  examples: ['./holdfast install', './holdfast install --yes'],
+  options: [new Option('--token', "also make the first administrator's token; the event store must answer")],
+  run: async (context, _args, { token }) => {
+    const places = stackPlaces(context.env, context.repository);
+    await installTools(context, places.tools);
+    await ensureNewestPostgresql(places.tools, context.say);
+    if (token === true) await ensureAdminToken(places);
+    context.document({ tools: places.tools });
+    context.print(`Everything is installed: ${places.tools}\n`);
+  },
+};
+
+/** Asks a person first. Throws ToolInstallFailed. */
+const installTools = async (context: CliContext, tools: string): Promise<void> => {
+  const missing = missingTools(tools);
+  if (missing.length === 0) return;
+  if (!(await agree(context, `To be installed: ${missing.join('; ')}. Go on?`))) {
+    throw new CliFailure(EXIT.failed, { title: 'Nothing was installed', code: 'not-confirmed', detail: 'Nothing was installed.' });
+  }
+  await ensureTools(tools, context.say);
+};
+
+/** For servers: the parts run as a systemd service, from boot on. */
+export const addServiceCommands = (program: Command, running: Running): void => {
+  const service = program.command('service').summary('Run the parts as a systemd service, from boot on').description('Run the parts as a systemd service, from boot on');
+  addLeaf(service, running, installServiceCommand);
+  addLeaf(service, running, uninstallCommand);
+};
+
+const installServiceCommand: Leaf<{ user?: string; docker?: boolean }> = {
+  usage: 'install',
+  summary: 'Install the service, enable it for every boot, and start it',
+  examples: ['sudo ./holdfast service install', 'sudo ./holdfast service install --docker'],
+  options: [
+    new Option('--user <name>', 'run the parts as this user (default: who owns the state, or the system user holdfast)'),
+    new Option('--docker', "let that user make machines in Docker, which equals root's rights"),
+  ],
+  run: async (context, _args, { user, docker = false }) => {
+    const stack = new Stack(context.env, context.repository, context.say);
+    const { places } = stack;
+    const runsAs = checkService(places, { ...(user === undefined ? {} : { user }), docker });
+    await installTools(context, places.tools);
+    await stack.stop();
+    await installService(places, runsAs, { docker });
+    await ensureAdminToken(places);
+    context.document({ service: SERVICE, user: runsAs, home: places.home, tokenFile: places.configuration.tokenFile });
+    context.print(`${SERVICE} runs the parts as ${runsAs}, and starts them at every boot.\nNext: ./holdfast status   or   journalctl --unit ${SERVICE}\n`);
+  },
+};
+
+const uninstallCommand: Leaf<object> = {
+  usage: 'uninstall',
+  summary: 'Stop the parts and remove the service; clusters and all state stay',
+  examples: ['sudo ./holdfast service uninstall'],
+  run: async (context) => {
+    const removed = await uninstallService();
+    context.document({ service: SERVICE, removed });
+    context.print(removed ? `${SERVICE} was removed. Clusters go on.\nNext: ./holdfast up\n` : `There is no ${SERVICE}.\n`);
+  },
+};
+
+/** Stands in every fact that the command line's commands lead to, as `token:admin`. */
+const ADMIN_NAME = 'admin';
+
+/**
+ * The first administrator's token, in a file that only its owner reads. One that the API still knows is left alone; else a new
+ * one is created; the first free name of `admin`, `admin-2`, … is its own. Only its hash is in the database.
+ */
+export const ensureAdminToken = async ({ env, repository }: StackPlaces): Promise<'kept' | 'made'> => {
+  // Read again: the event store's password may be younger than this process.
+  const { tokenFile, eventStoreUrl } = readConfiguration(env, repository);
+  const store = PostgresEventStore.connect(eventStoreUrl, { maxConnections: 2 });
+  try {
+    const tokens = new ApiTokens(store);
+    await store.migrate();
+    await tokens.migrate();
+    if (existsSync(tokenFile) && (await tokens.authenticate(readFileSync(tokenFile, 'utf8').trim())) !== undefined) return 'kept';
+    writeSecretFile(tokenFile, `${await createAdministrator(tokens)}\n`);
+    return 'made';
+  } finally {
+    await store.close();
+  }
+};
+
+const createAdministrator = async (tokens: ApiTokens): Promise<string> => {
+  const meta = { actor: 'system:cli', reason: 'The command line had no valid token.', correlationId: randomUUID() };
+  for (let number = 1; ; number += 1) {
+    const created = await tokens.create({ name: number === 1 ? ADMIN_NAME : `${ADMIN_NAME}-${number}` }, meta);
+    if ('token' in created) return created.token;
+  }
+};
+
+/** Never readable for others, not even for a moment, and never half written. */
+const writeSecretFile = (file: string, content: string): void => {
+  mkdirSync(dirname(file), { recursive: true });
+  const fresh = `${file}.new`;
+  writeFileSync(fresh, content, { mode: 0o600 });
+  chmodSync(fresh, 0o600);
+  renameSync(fresh, file);
 };

@@ -2,8 +2,7 @@ import { InvalidArgumentError, Option, type Command } from 'commander';
 import type { components } from '../api/schema.generated.js';
 import { HoldfastApi } from '../client/holdfast-api.js';
 import { addLeaf, type Leaf, type Running } from '../leaf.js';
-import { showTime } from '../output/amounts.js';
-import { escapeLine } from '../output/escape.js';
+import { escapeLine, showTime } from '../output/format.js';
 
 type Permission = NonNullable<components['schemas']['TokenBody']['permissions']>[number];
 type Token = components['schemas']['Token'];

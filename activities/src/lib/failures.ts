@@ -1,0 +1,194 @@
+import {
+  CommandFailed, DuplicateFact, EventStoreUnavailable, MachineExists, MachineGone, MachineUnreachable, PortTaken, SecretNotFound, SoftwareNotAvailable,
+  StaleFencingToken, VersionConflict, type Refusal,
+} from '@holdfast/domain';
+import type { FailureDetail } from '@holdfast/workflows/contracts';
+import { Context } from '@temporalio/activity';
+import { ApplicationFailure } from '@temporalio/common';
+
+/** The domain refuses: trying again cannot help. `failures.ts` makes the failure of it. */
+export class Refused extends Error {
+  override readonly name = 'Refused';
+  readonly code: string;
+
+  constructor({ code, detail }: Pick<Refusal, 'code' | 'detail'>) {
+    super(detail);
+    this.code = code;
+  }
+}
+
+/** An activity found that a condition of its step is not met; whether it may come to be is said by `final`. */
+export class ConditionNotMet extends Error {
+  override readonly name = 'ConditionNotMet';
+  constructor(
+    readonly code: string,
+    message: string,
+    readonly node: string | undefined,
+    /** True when trying again cannot help, or would harm clients. */
+    readonly final: boolean,
+  ) {
+    super(message);
+  }
+}
+
+interface Verdict {
+  /** Stable; people look it up. */
+  readonly code: string;
+  /** True: trying again cannot help. Else it is tried until the step's deadline. */
+  readonly final: boolean;
+  readonly detail?: FailureDetail;
+}
+
+/** Errors of an engine's driver name the node and give its log's end. */
+interface EngineError extends Error {
+  readonly nodeName: string;
+  readonly logTail: readonly string[];
+}
+
+/**
+ * The only way of an error from an activity to Temporal: code, sentence, where, and the last lines that were printed.
+ *
+ * Final are what the domain or a server refuses, a full disk (it does not empty itself, and more tries fill logs), a program that the
+ * machine's sources do not have, and a machine that somebody has removed. All else may pass: a machine, a server or the store that is away comes back, and a port is
+ * given free.
+ */
+export const toApplicationFailure = (error: unknown, nodeId?: string): ApplicationFailure => {
+  if (error instanceof ApplicationFailure) return error;
+  const { code, final, detail } = verdictOf(error);
+  // Node.js names a temporary file there, which helps nobody.
+  const message = presentable(error instanceof Error ? error.message : String(error)).replace(/^ENOSPC: no space left on device, .*/, 'No space is left on the disk.');
+  // An activity may be about several nodes, and the message names the one that has the problem.
+  const node = /\bcl-[0-9a-f]+-n\d+\b/.exec(message)?.[0] ?? nodeId;
+  const located = { ...(node === undefined ? {} : { node }), ...detail };
+  return ApplicationFailure.create({
+    message,
+    type: code,
+    nonRetryable: final,
+    details: Object.keys(located).length === 0 ? [] : [located],
+    ...(error instanceof Error ? { cause: causeOf(error) } : {}),
+  });
+};
+
+const verdictOf = (error: unknown): Verdict => {
+  // First: the store's own full disk is no fault of a node, and waits for somebody.
+  if (error instanceof EventStoreUnavailable) return { code: 'event-store-unavailable', final: false };
+  if (error instanceof VersionConflict) return { code: 'cluster-in-motion', final: false };
+  if (error instanceof DuplicateFact) return { code: 'duplicate-fact', final: true };
+  if (error instanceof Refused) return { code: error.code, final: true };
+  if (error instanceof ConditionNotMet) return { code: error.code, final: error.final, ...(error.node === undefined ? {} : { detail: { node: error.node } }) };
+  if (isDiskFull(error)) return { code: 'disk-full', final: true, detail: detailOf(error) };
+  if (error instanceof CommandFailed) return { code: 'command-failed', final: false, detail: detailOf(error) };
+  if (error instanceof SoftwareNotAvailable) return { code: 'software-not-available', final: true };
+  if (error instanceof MachineExists) return { code: 'machine-exists', final: true, detail: { node: error.machineId } };
+  if (error instanceof PortTaken) return { code: 'port-taken', final: false };
+  if (error instanceof MachineUnreachable) return { code: error.code, final: error instanceof MachineGone, ...(error.command === undefined ? {} : { detail: { command: presentable(error.command) } }) };
+  if (error instanceof StaleFencingToken) return { code: error.code, final: true, detail: { node: error.machineId, highestToken: error.highestToken } };
+  if (error instanceof SecretNotFound) return { code: 'secret-not-found', final: false };
+  const code = codeOfName(error);
+  return { code, final: REFUSED_BY_ADAPTERS.includes(code), detail: detailOf(error) };
+};
+
+/** Conditions of adapters that do not pass by themselves. */
+const REFUSED_BY_ADAPTERS: readonly string[] = ['parameter-refused', 'pool-port-taken', 'cannot-inspect'];
+
+/** Adapters name their errors after the condition, in two words or more, such as `ServerDidNotStart`; `TypeError` is no condition. */
+const CONDITION_NAME = /^(?:[A-Z][a-z]*){2,}(?<!Error)$/;
+
+/** `ServerDidNotStart` → `server-did-not-start`: activities know no adapter, so they go by its name. */
+const codeOfName = (error: unknown): string => {
+  const name = error instanceof Error ? error.name : '';
+  return CONDITION_NAME.test(name) ? name.replace(/(?<=.)(?=[A-Z])/g, '-').toLowerCase() : 'unexpected-error';
+};
+
+const isEngineError = (error: unknown): error is EngineError => error instanceof Error && 'nodeName' in error && typeof error.nodeName === 'string' && 'logTail' in error && Array.isArray(error.logTail);
+
+const detailOf = (error: unknown): FailureDetail => {
+  if (error instanceof CommandFailed) {
+    return { node: error.machineId, command: presentable(error.argv.join(' ')), ...tail(error.outputTail) };
+  }
+  return isEngineError(error) ? { node: error.nodeName, ...tail(error.logTail.join('\n')) } : {};
+};
+
+const tail = (output: string): FailureDetail => (output === '' ? {} : { outputTail: presentable(output) });
+
+/** The system's text for ENOSPC, in every program that prints errors of the C library; apt's, which reckons before it writes. */
+const DISK_FULL_TEXTS = ['No space left on device', "You don't have enough free space in "];
+/** The system's, and PostgreSQL's (53100). */
+const DISK_FULL_CODES: readonly unknown[] = ['ENOSPC', '53100'];
+
+const isDiskFull = (error: unknown): boolean => {
+  if (!(error instanceof Error)) return false;
+  const texts = [error.message, error instanceof CommandFailed ? error.outputTail : '', isEngineError(error) ? error.logTail.join('\n') : ''];
+  return ('code' in error && DISK_FULL_CODES.includes(error.code)) || texts.some((text) => DISK_FULL_TEXTS.some((told) => text.includes(told))) || isDiskFull(error.cause);
+};
+
+/** The stack says where it came from; its message, which may say more than is fit to be shown, is told in the failure's own. */
+const causeOf = (error: Error): Error => {
+  const cause = new Error(error.name);
+  cause.name = error.name;
+  cause.stack = `${error.name}\n${(error.stack ?? '').split('\n').filter((line) => line.trimStart().startsWith('at ')).join('\n')}`;
+  return cause;
+};
+
+/** For work whose failure must not stop the step: returns why it failed, or undefined. Throws when this attempt was overtaken or cancelled. */
+export const problemOf = async (work: () => Promise<unknown>): Promise<string | undefined> => {
+  try {
+    await work();
+    return undefined;
+  } catch (error) {
+    if (error instanceof StaleFencingToken || Context.current().cancellationSignal.aborted) throw error;
+    return toApplicationFailure(error).message;
+  }
+};
+
+/** What is shown of an output: the end, where the reason stands. */
+const TAIL_CHARACTERS_MAX = 4_000;
+const HIDDEN = '***';
+
+/** Where passwords stand in texts of servers and clients: connection URLs, key=value pairs, SQL, and stored verifiers. */
+const SECRETS: readonly (readonly [RegExp, string])[] = [
+  [/(\b[a-z][a-z0-9+.-]*:\/\/[^\s:/@]*):[^\s@/]+@/gi, `$1:${HIDDEN}@`],
+  [/(password|passwd|pwd|secret|token)(\s*[=:]\s*|\s+(?=['"]))('(?:[^'\\]|\\.|'')*'|"(?:[^"\\]|\\.)*"|[^\s,;'"]+)/gi, `$1$2${HIDDEN}`],
+  [/SCRAM-SHA-256\$\S+/g, HIDDEN],
+];
+
+/** Control characters, escape sequences included: the text ends in terminals and pages. Line ends and tabs stay. */
+// eslint-disable-next-line no-control-regex -- they are what is looked for
+const CONTROL = /\u001b\[[0-9;?]*[ -/]*[@-~]|[\u0000-\u0008\u000b-\u001f\u007f-\u009f]/g;
+
+/**
+ * Lines of servers' logs that repeat what clients sent, with its values. PostgreSQL begins all but an entry's first line with a tab, and the
+ * first may be missing at the beginning of a text.
+ */
+const STATEMENTS: readonly RegExp[] = [
+  /^\t/,
+  /\b(?:DETAIL|STATEMENT|CONTEXT|QUERY): /,
+  /\bLOG: +(?:statement|duration|execute|parse|bind|fastpath)\b/,
+  // MySQL, MariaDB; Valkey and Redis after a crash.
+  /\bStatement: /,
+  /\bargv\[\d+\]: /,
+];
+/** A query that MySQL or MariaDB was busy with when it crashed. */
+const CRASHED_QUERY = /^Query \((?:0x)?[0-9a-f]+\): [^]*?(?=^Connection ID|(?![^]))/gim;
+
+/** An entry of PostgreSQL as Holdfast configures it. After the process stands `user@database` where it is a client's. */
+const POSTGRESQL_ENTRY = /^\d{4}-\d\d-\d\d \d\d:\d\d:\d\d\.\d+ \S+ \[\d+\] (.*)/;
+/** What the server says of itself, and why it sent a client away. Other errors quote values. */
+const POSTGRESQL_OWN = /^(?:(?:LOG|HINT)|(?:\S+@\S+ )?(?:FATAL|PANIC)): /;
+
+const isOfClients = (line: string): boolean => {
+  const entry = POSTGRESQL_ENTRY.exec(line)?.[1];
+  return STATEMENTS.some((pattern) => pattern.test(line)) || (entry !== undefined && !POSTGRESQL_OWN.test(entry));
+};
+
+/**
+ * A text of a server or a command as it may stand in facts, histories and logs. Secrets are kept out of outputs to begin with
+ * (they go by standard input and files); this is the second net, and it may hide too much.
+ */
+export const presentable = (text: string): string => {
+  const lines = text.replace(CONTROL, '').replace(CRASHED_QUERY, '').split('\n');
+  const clean = lines.filter((line) => !isOfClients(line)).join('\n');
+  const shown = SECRETS.reduce((rest, [pattern, replacement]) => rest.replace(pattern, replacement), clean);
+  // PostgreSQL refuses facts with half of a surrogate pair.
+  return shown.slice(-TAIL_CHARACTERS_MAX).replace(/^[\udc00-\udfff]/, '');
+};
