@@ -44,9 +44,8 @@ import type { WatchRecord } from './journal.activities.js';
 import { BackupAccess, type BackupPorts } from './lib/backup-access.js';
 import { engineNode, hasServed, type ClusterAccess } from './lib/cluster-access.js';
 import { cancellationSignal, forAll } from './lib/poll.js';
-import { ConditionNotMet, Refused } from './lib/refused.js';
+import { ConditionNotMet, Refused, toApplicationFailure } from './lib/failures.js';
 import { engineFor } from './lib/registries.js';
-import { toApplicationFailure } from './lib/to-application-failure.js';
 
 /** A backup that kept trying would hold up all others of its cluster. The schedule tries again later. */
 const ATTEMPTS_MAX = 3;
@@ -293,7 +292,7 @@ const restoreJob = async (access: BackupAccess, context: StepContext, node: Engi
 };
 
 /** Adds up the progress of the parts, and shows it in Temporal and in the API. */
-const progressOf = ({ ports }: BackupAccess, { clusterId, operationId }: StepContext, expectedBytes: number | undefined): ((part: number) => (progress: CopyProgress) => void) => {
+const progressOf = ({ ports }: BackupAccess, { clusterId, operationId, step }: StepContext, expectedBytes: number | undefined): ((part: number) => (progress: CopyProgress) => void) => {
   const { heartbeat, log } = Context.current();
   const began = performance.now();
   const parts: CopyProgress[] = [];
@@ -301,7 +300,7 @@ const progressOf = ({ ports }: BackupAccess, { clusterId, operationId }: StepCon
   return (part) => (told) => {
     parts[part] = told;
     const totalBytes = sum('totalBytes') || expectedBytes;
-    const progress = { operationId, doneBytes: sum('doneBytes'), elapsedMs: Math.round(performance.now() - began), ...(totalBytes !== undefined && { totalBytes }) };
+    const progress = { operationId, step, doneBytes: sum('doneBytes'), elapsedMs: Math.round(performance.now() - began), ...(totalBytes !== undefined && { totalBytes }) };
     heartbeat(progress);
     ports.backups.readings.write(clusterId, { progress }).catch((error: unknown) => log.warn('Progress was not stored.', { err: error }));
   };

@@ -2,9 +2,9 @@ import type { TokenEvent } from './access/token.events.js';
 import type { BackupEvent } from './backup/backups.state.js';
 import type { ClusterEvent, CredentialsRevealed } from './cluster/cluster.events.js';
 import type { HealthEvent } from './health/node-health.js';
-import type { HostEvent } from './host/host.events.js';
+import type { HostEvent } from './host/host.state.js';
 import type { MachineEvent } from './machine/unknown-machine.js';
-import type { OperationEvent } from './operation/operation.events.js';
+import type { OperationEvent } from './operation/operation.state.js';
 
 type FactType = BackupEvent['type'] | ClusterEvent['type'] | CredentialsRevealed['type'] | OperationEvent['type'] | HostEvent['type'] | HealthEvent['type'] | MachineEvent['type'] | TokenEvent['type'];
 
@@ -27,7 +27,7 @@ const TYPES: Readonly<Record<FactType, true>> = {
   ...{ NodeUnhealthy: true, NodeHealthy: true },
   ...{ RepositoryConfigured: true, RepositoryPurged: true, LogArchiveChosen: true, RecoveryFileRevealed: true, BackupsImported: true, BackupProblemFound: true, BackupProblemSolved: true },
   ...{ BackupStarted: true, BackupTaken: true, BackupVerified: true, BackupDeleted: true, BackupPurged: true, BackupDownloaded: true, RestoreStarted: true },
-  ...{ BackupsRetained: true, RetentionDayCounted: true, BackupKeysDestroyed: true },
+  ...{ BackupScheduleChanged: true, BackupsRetained: true, RetentionDayCounted: true, BackupKeysDestroyed: true },
   ...{ TokenCreated: true, TokenRevoked: true },
 };
 

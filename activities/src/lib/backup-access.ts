@@ -25,11 +25,9 @@ import {
   type Repository,
   type Secrets,
 } from '@holdfast/domain';
-import { engineNode, findAuthority } from './cluster-access.js';
-import { ensureCredentials } from './engine-credentials.js';
+import { engineNode, ensureCredentials, findAuthority } from './cluster-access.js';
 import { forAll } from './poll.js';
-import { Refused } from './refused.js';
-import { engineFor, multiPrimaryFor, providerFor, shardedFor, type Drivers } from './registries.js';
+import { backupsFor, engineFor, providerFor, type Drivers } from './registries.js';
 
 export interface BackupPorts {
   readonly store: EventStore;
@@ -65,10 +63,7 @@ export class BackupAccess {
   }
 
   driver({ engine, mode }: ExistingCluster): EngineBackups {
-    const { drivers } = this.ports;
-    const { backups } = mode === 'sharded' ? shardedFor(drivers, engine) : mode === 'multi-primary' ? multiPrimaryFor(drivers, engine) : engineFor(drivers, engine);
-    if (backups === undefined) throw new Refused({ code: 'engine-not-built', detail: `This worker cannot back up ${engine} in mode ${mode}.` });
-    return backups;
+    return backupsFor(this.ports.drivers, engine, mode);
   }
 
   /** Without a fencing token: backups run beside the holder of the cluster's lock, and must neither end its commands nor be ended by them. */

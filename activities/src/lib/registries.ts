@@ -1,13 +1,17 @@
-import type { ClusterMode, EndpointDriver, MultiPrimaryEngine, PoolDriver, Provider, ReplicatedEngine, ShardedEngine } from '@holdfast/domain';
-import { Refused } from './refused.js';
+import type { ClusterMode, EndpointDriver, EngineBackups, MultiPrimaryEngine, PoolDriver, Provider, ReplicatedEngine, ShardedEngine } from '@holdfast/domain';
+import { Refused } from './failures.js';
+
+interface WithBackups {
+  readonly backups?: EngineBackups;
+}
 
 /** The drivers of one engine, by how its nodes share the work. */
 export interface EngineDrivers {
-  readonly replicated: ReplicatedEngine;
+  readonly replicated: ReplicatedEngine & WithBackups;
   /** Absent where the engine has no such mode. */
-  readonly multiPrimary?: MultiPrimaryEngine;
+  readonly multiPrimary?: MultiPrimaryEngine & WithBackups;
   /** Absent where the engine has no such mode. */
-  readonly sharded?: ShardedEngine;
+  readonly sharded?: ShardedEngine & WithBackups;
 }
 
 /** By the catalogue's id of the engine. */
@@ -50,4 +54,10 @@ export const providerFor = ({ providers }: Drivers, name: string): Provider => {
   const provider = providers[name];
   if (provider === undefined) throw new Refused({ code: 'provider-not-built', detail: `This worker has no adapter for ${name}.` });
   return provider;
+};
+
+export const backupsFor = (drivers: Drivers, engine: string, mode: ClusterMode): EngineBackups => {
+  const driver = driversFor(drivers, engine)[mode === 'sharded' ? mode : mode === 'multi-primary' ? 'multiPrimary' : 'replicated']?.backups;
+  if (driver === undefined) throw modeNotBuilt(`backups of ${engine}`, mode);
+  return driver;
 };

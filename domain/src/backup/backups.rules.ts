@@ -39,7 +39,7 @@ export const repositoryRefusal = ({ cluster, backups }: Omit<BackupSubject, 'rea
  * Configures a repository, or changes its schedule. The log goes to the safest repository with a schedule: without new backups it would grow without a limit.
  * A repository that is retired keeps its backups until they expire.
  */
-export const decideRepository = (cluster: ClusterShape, state: ClusterBackups, repository: Repository): Decision<BackupEvent> => {
+export const decideRepository = (cluster: ClusterShape, state: ClusterBackups, repository: Repository, type: 'RepositoryConfigured' | 'BackupScheduleChanged' = 'RepositoryConfigured'): Decision<BackupEvent> => {
   if (cluster.status === 'deleted' || state.retention !== undefined) return refuse('conflict', 'cluster-deleted', `Cluster ${cluster.name} is deleted.`);
   const { schedule, location } = repository;
   if (schedule !== undefined && location.kind === 'local' && RETENTION[cluster.supportLevel].snapshots === 0) {
@@ -47,7 +47,7 @@ export const decideRepository = (cluster: ClusterShape, state: ClusterBackups, r
   }
   const scheduled = [repository, ...state.repositories.filter((other) => other.location.kind !== location.kind)].filter((other) => other.schedule !== undefined);
   const archive = hasPointInTime(cluster) ? currentRepository({ ...state, repositories: scheduled }) : undefined;
-  const configured: BackupEvent = { type: 'RepositoryConfigured', data: { repository } };
+  const configured: BackupEvent = { type, data: { repository } };
   return archive?.id === state.archiveId ? accept(configured) : accept<BackupEvent>(configured, { type: 'LogArchiveChosen', data: { ...(archive && { repositoryId: archive.id }) } });
 };
 
@@ -139,6 +139,9 @@ const TIME_PATTERN = /^\d{4}-\d\d-\d\d[T ]\d\d:\d\d:\d\d(?:\.\d+)?(?:Z|[+-]\d\d:
 export const chooseRestorePoint = (subject: BackupSubject, asked: { readonly backup?: string; readonly at?: string }): { readonly backup: Backup; readonly at?: string } | { readonly refusal: Refusal } => {
   const named = chooseBackup(subject, asked.backup);
   if ('refusal' in named || (asked.at === undefined && (asked.backup !== undefined || named.backup.origin === 'last'))) return named;
+  if (subject.backups.isImported === true && subject.reading.restorableUntil === undefined && hasPointInTime(subject.cluster)) {
+    return refuse('conflict', 'log-not-listed', 'No worker has listed the archived log yet. Try again in some seconds, or name a backup to restore it without the log.');
+  }
   if (asked.at !== undefined && (!TIME_PATTERN.test(asked.at) || Number.isNaN(Date.parse(asked.at)))) return refuse('invalid', 'invalid-time', 'Expected a time with its zone, such as 2026-11-21T12:00:01Z.');
   const spans = spansOf(subject).filter(({ backup }) => (asked.backup ?? backup.id) === backup.id);
   const ends = spans.map(({ to }) => to).sort();

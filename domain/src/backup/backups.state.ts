@@ -55,6 +55,7 @@ interface BackupPlace {
 interface BackupFacts {
   /** Retires another repository of the same kind. */
   RepositoryConfigured: { repository: Repository };
+  BackupScheduleChanged: { repository: Repository };
   /** A listing has shown that nothing is left there. */
   RepositoryPurged: { repositoryId: string };
   /** Without a repository, archiving is off. */
@@ -106,10 +107,11 @@ const TARGETS_MAX = 100;
 
 export const evolveBackups = (state: ClusterBackups, { type, data }: BackupEvent, at: string): ClusterBackups => {
   switch (type) {
+    case 'BackupScheduleChanged':
     case 'RepositoryConfigured': {
       const { id, location } = data.repository;
       const others = state.repositories.filter((other) => other.id !== id).map((other) => (other.location.kind === location.kind ? { ...other, isRetired: true as const } : other));
-      return { ...state, repositories: [...others, data.repository], isRevealed: state.isRevealed === true && others.length < state.repositories.length };
+      return { ...state, repositories: [...others, data.repository], isRevealed: state.isRevealed === true && type === 'BackupScheduleChanged' };
     }
     case 'RepositoryPurged': {
       const isElsewhere = ({ repositoryId }: Pick<Backup, 'repositoryId'>): boolean => repositoryId !== data.repositoryId;
@@ -222,7 +224,7 @@ export const accessTo = async (secrets: Pick<Secrets, 'get'>, clusterId: string,
 export interface BackupReading {
   /** How far the archived log rolls each backup forward, by its id. */
   readonly restorableUntil?: Readonly<Record<string, string>>;
-  readonly progress?: { readonly operationId: string; readonly doneBytes: number; readonly totalBytes?: number; readonly elapsedMs: number };
+  readonly progress?: { readonly operationId: string; readonly step: string; readonly doneBytes: number; readonly totalBytes?: number; readonly elapsedMs: number };
 }
 
 export interface BackupReadings {

@@ -1,6 +1,4 @@
-import type { CatalogueEngine } from './catalogue-engine.js';
-import { NOTHING_BUILT, type EngineCapabilities } from './engine-capabilities.js';
-import type { EngineTraits } from './engine-traits.js';
+import { NOTHING_BUILT, type CatalogueEngine, type EngineCapabilities, type EngineTraits } from './engine-traits.js';
 import { checksOfReplicas, POSTGRESQL_CHECK } from './member-checks.js';
 
 const TRAITS: EngineTraits = {
@@ -24,7 +22,7 @@ const CAPABILITIES: EngineCapabilities = {
   syncPromise: 'A commit is acknowledged once one replica has it on its disk; while no replica is there, commits wait.',
   encryption: { single: 'works', 'primary-replica': 'works', 'multi-primary': 'not-in-engine', sharded: 'not-in-engine' },
   sharding: 'not-in-engine',
-  pointInTimeRecovery: 'not-built',
+  pointInTimeRecovery: 'works',
   onlineAdd: 'works',
   allowlist: 'not-built',
   pool: 'works',

@@ -7,7 +7,8 @@ import { readConfiguration, type Configuration } from '@holdfast/infra/configura
 import { PostgresEventStore } from '@holdfast/infra/event-store-postgres';
 import { EventStoreHostRegistry } from '@holdfast/infra/hosts';
 import { SshHosts, SshProvider } from '@holdfast/infra/providers/ssh';
-import { PostgresReadModels } from '@holdfast/infra/read-models';
+import { PostgresBackupReadings, PostgresReadModels } from '@holdfast/infra/read-models';
+import { createBackupRepositories } from '@holdfast/infra/repositories';
 import { loadOrCreateKeyFile, PostgresSecrets } from '@holdfast/infra/secrets';
 import { checkPayloadKeys, CodecEndpoint, connectTemporal, createDataConverter, EncryptionCodec, loadOrCreateCodecKeys, loadOrCreateSigningKeys, PayloadKeyMissing } from '@holdfast/infra/temporal';
 import { DockerProvider } from '@holdfast/infra/providers/docker';
@@ -15,7 +16,7 @@ import { listSoftware } from '@holdfast/infra/toolchain';
 import type { Client } from '@temporalio/client';
 import type { ApiDependencies } from './api-dependencies.js';
 import { createApi } from './create-api.js';
-import { startWith, TemporalClientGateway } from './temporal/temporal-gateway.adapter.js';
+import { startWith, TemporalClientGateway } from './temporal/temporal-gateway.js';
 
 /** A request uses a connection for about a millisecond; more connections would wait for each other inside the server. */
 const DATABASE_CONNECTIONS = 12;
@@ -53,13 +54,14 @@ await store.close();
 // Temporal's client cannot abort a pending connection attempt.
 process.exit(0);
 
-function dependenciesOf({ keys, tools, temporal: { ui } }: Configuration, client: Client): ApiDependencies {
+function dependenciesOf({ keys, tools, home, backupsDirectory, temporal: { ui } }: Configuration, client: Client): ApiDependencies {
   const codec = new CodecEndpoint(new EncryptionCodec(loadOrCreateCodecKeys(keys.codec)));
   return {
     store,
     secrets,
     logger,
     readModels: new PostgresReadModels(store.pool),
+    backups: { repositories: createBackupRepositories({ toolsDirectory: tools, workDirectory: join(home, 'repositories') }), readings: new PostgresBackupReadings(store.pool), defaultFolder: backupsDirectory },
     tokens: new ApiTokens(store),
     versionSources: {
       local: async (software) => (await listSoftware(software, tools)).map(({ version }) => version),

@@ -22,6 +22,12 @@ export const PERMISSIONS = {
   'PUT /v1/clusters/{cluster}/maintenance': 'cluster.maintain',
   'GET /v1/clusters/{cluster}/credentials': 'credentials.read',
   'GET /v1/clusters/{cluster}/allowlist': 'cluster.read',
+  'GET /v1/clusters/{cluster}/backups': 'backup.read',
+  'PUT /v1/clusters/{cluster}/backup-repository': 'backup.configure',
+  'PUT /v1/clusters/{cluster}/backup-schedule': 'backup.configure',
+  'POST /v1/clusters/{cluster}/backups/{backup}/download': 'backup.download',
+  'POST /v1/clusters/{cluster}/recovery-file': 'backup.key',
+  'POST /v1/backups/import': 'backup.import',
   'GET /v1/me/address': 'cluster.read',
   'GET /v1/hosts': 'host.read',
   'POST /v1/hosts': 'host.write',
@@ -68,6 +74,7 @@ export const SEE_ADMINISTRATOR = 'credentials.administrator';
 /** What changing a setting needs. */
 export const SETTINGS = {
   terminationProtection: 'settings.protect',
+  supportLevel: 'backup.configure',
   autoFailover: 'cluster.fail-over',
   maxLossBytes: 'cluster.fail-over',
   failoversPerHour: 'cluster.fail-over',
@@ -97,7 +104,7 @@ export const assertRoutesAreListed = (served: Iterable<string>): void => {
 export const allows = ({ permissions }: Pick<AuthenticatedToken, 'permissions'>, permission: string): boolean => permissions?.includes(permission) ?? true;
 
 /** The permission that is needed to see the facts of a stream, by the prefix of the stream's name. */
-const STREAMS = { 'cluster-': 'cluster.read', 'health-': 'cluster.read', 'credentials-': 'audit.read', 'operation-': 'operation.read', 'host-': 'host.read', 'machine-': 'machine.read', 'token-': 'token.read' } as const satisfies Record<string, string>;
+const STREAMS = { 'cluster-': 'cluster.read', 'health-': 'cluster.read', 'backups-': 'backup.read', 'credentials-': 'audit.read', 'operation-': 'operation.read', 'host-': 'host.read', 'machine-': 'machine.read', 'token-': 'token.read' } as const satisfies Record<string, string>;
 /** `cluster-ID, health-ID, …`: for whoever looks for one. */
 export const STREAM_NAMES = Object.keys(STREAMS).map((prefix) => `${prefix}ID`).join(', ');
 /** Fact types that need this permission in addition to the stream's. */

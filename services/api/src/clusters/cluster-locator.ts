@@ -1,4 +1,5 @@
-import { CLUSTER_FOLD, clusterStream, type EventStore, type ExistingCluster } from '@holdfast/domain';
+import { CLUSTER_FOLD, clusterStream, DELETION, findProvider, readBackups, type BackupReadings, type BackupSubject, type Caller, type Cluster, type EventStore, type ExistingCluster, type OperationRequest } from '@holdfast/domain';
+import { canonicalNetworks, inNetworks, sourceTowards } from '@holdfast/infra/networks';
 import { v5 } from 'uuid';
 import { notFound } from '../problems/problem.js';
 
@@ -19,7 +20,10 @@ export interface ExistingHistory {
  * numbered; all but the last of them are deleted.
  */
 export class ClusterLocator {
-  constructor(private readonly store: EventStore) {}
+  constructor(
+    private readonly store: EventStore,
+    private readonly readings: BackupReadings,
+  ) {}
 
   async find(idOrName: string): Promise<ExistingHistory | undefined> {
     const byId = looksLikeClusterId(idOrName) ? await this.load(idOrName) : undefined;
@@ -31,6 +35,19 @@ export class ClusterLocator {
     const history = await this.find(idOrName);
     if (history === undefined) throw notFound('unknown-cluster', `There is no cluster ${idOrName}.`);
     return history;
+  }
+
+  /** A cluster with its backups. A name passes over deployments that were undone, so that a failed undeletion does not hide the deleted cluster. Throws 404. */
+  async findBackups(idOrName: string): Promise<BackupSubject> {
+    let { cluster } = await this.findOr404(idOrName);
+    const wasUndone = ({ status, operations }: ExistingCluster): boolean => status === 'deleted' && !Object.values(operations).some(({ kind }) => kind === DELETION);
+    while (cluster.id !== idOrName && cluster.generation > 1 && wasUndone(cluster)) ({ cluster } = await this.findOr404(clusterIdFor(cluster.name, cluster.generation - 1)));
+    return this.withBackups(cluster);
+  }
+
+  async withBackups(cluster: ExistingCluster): Promise<BackupSubject> {
+    const backups = await readBackups(this.store, cluster.id);
+    return { cluster, backups, reading: backups.backups.length === 0 ? {} : await this.readings.read(cluster.id) };
   }
 
   /** @param at an instant of the past; now when absent */
@@ -95,3 +112,22 @@ const CLUSTER_ID_PATTERN = /^cl-[0-9a-f]{16}$/;
 export const clusterIdFor = (name: string, generation: number): string => `cl-${v5(`${name}#${generation}`, CLUSTER_NAMESPACE).replaceAll('-', '').slice(0, 16)}`;
 
 const looksLikeClusterId = (text: string): boolean => CLUSTER_ID_PATTERN.test(text);
+
+const isOfThisComputer = inNetworks(['127.0.0.0/8', '::1']);
+
+/**
+ * Who sent a request, as the cluster would see them connect. A request from this computer itself does not tell the address that this computer
+ * has there: it is found by the way to the cluster. Undefined where there is no cluster yet, or no way to it.
+ */
+export const callerAt = async (requestAddress: string, clusterAddress: string | undefined): Promise<Caller | undefined> => {
+  const [sent = requestAddress] = canonicalNetworks([requestAddress]).networks;
+  const address = !isOfThisComputer(sent) ? sent : clusterAddress === undefined ? undefined : await sourceTowards(clusterAddress);
+  return address === undefined ? undefined : { address, isIn: (networks) => inNetworks(networks)(address) };
+};
+
+/** Where clients of the cluster connect. Every cluster that is made on this computer is reached the same way. */
+export const addressToReach = (cluster: Cluster, request?: OperationRequest): string | undefined => {
+  if (cluster.status !== 'absent' && cluster.status !== 'deleted') return cluster.endpoint?.address ?? cluster.nodes[0]?.address;
+  const { provider = '' } = (request?.input ?? {}) as { readonly provider?: string };
+  return findProvider(provider)?.withoutFirewall === true ? '127.0.0.1' : undefined;
+};

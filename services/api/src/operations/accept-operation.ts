@@ -2,8 +2,8 @@ import {
   acceptanceFacts,
   clusterStream,
   decideOperation,
-  DEPLOYMENT,
   DuplicateFact,
+  makesCluster,
   operationIdOf,
   portsOfNode,
   VersionConflict,
@@ -22,12 +22,11 @@ import { operationNamed, planOperation } from '@holdfast/workflows/operations';
 import { v4, v5 } from 'uuid';
 import { z } from 'zod';
 import type { Offers } from '../catalogue/offers.js';
-import { clusterIdFor, type ExistingHistory, type ClusterLocator } from '../clusters/cluster-locator.js';
+import { addressToReach, callerAt, clusterIdFor, type ClusterLocator, type ExistingHistory } from '../clusters/cluster-locator.js';
 import type { RequestContext } from '../http/request-context.js';
 import { Problem, refused } from '../problems/problem.js';
 import { operationKind } from './operation-request.js';
 import type { OperationAnswers } from './operation-answers.js';
-import { addressToReach, callerAt } from '../clusters/caller.js';
 import type { OperationStarter } from './operation-starter.js';
 
 /** What a changing request answers with 202. It is made from facts of the acceptance alone, so that a repeat gets the same at any time later. */
@@ -66,18 +65,31 @@ export interface PlannedOperation {
 
 /** Makes the plan of a request from what is true now, without accepting it. */
 export class OperationPlanner {
-  constructor(private readonly offers: Offers) {}
+  constructor(
+    private readonly offers: Offers,
+    private readonly locator: ClusterLocator,
+  ) {}
 
-  /** Throws the refusal as a problem. @param history of the cluster that is meant, where there is one @param address of who asks */
-  async plan(makeRequest: (cluster: Cluster) => OperationRequest, history: ExistingHistory | undefined, address: string): Promise<PlannedOperation> {
+  /** Throws the refusal as a problem. @param named the cluster that `target` names, where there is one @param address of who asks */
+  async plan(makeRequest: (cluster: Cluster) => OperationRequest, named: ExistingHistory | undefined, address: string, target: string): Promise<PlannedOperation> {
+    const { request, history } = await this.resolve(makeRequest(named?.cluster ?? { status: 'absent' }), named, target);
     const cluster = history?.cluster ?? { status: 'absent' };
-    const request = makeRequest(cluster);
-    const place = request.kind === DEPLOYMENT ? await this.newPlace(request.input as DeployClusterInput, history) : await this.placeOf(request, history);
+    const place = makesCluster(request.kind) ? await this.newPlace(request.input as DeployClusterInput, history) : await this.placeOf(request, history);
     const aboutAddresses = Object.values(operationNamed(request.kind).input).some(({ type }) => type === 'networks');
     const caller = aboutAddresses ? await callerAt(address, addressToReach(cluster, request)) : undefined;
     const planned = planOperation(cluster, request, { ...place.context, ...(caller === undefined ? {} : { caller }) });
     if (!planned.planned) throw refused(planned.refusal);
     return { cluster, request, ...place, plan: planned.plan, planHash: digestOf(planned.plan) };
+  }
+
+  /** Completes a request from the backups of the cluster that it names. A restore then acts on another cluster: the one that it makes. */
+  private async resolve({ kind, input }: OperationRequest, named: ExistingHistory | undefined, target: string): Promise<{ request: OperationRequest; history: ExistingHistory | undefined }> {
+    const { withBackups } = operationNamed(kind);
+    if (withBackups === undefined) return { request: { kind, input }, history: named };
+    const resolved = withBackups(input as never, await this.locator.findBackups(target));
+    if (resolved.refusal !== undefined) throw refused(resolved.refusal);
+    const request = { kind, input: (resolved as { input: object }).input };
+    return { request, history: makesCluster(kind) ? await this.locator.findByName((request.input as DeployClusterInput).name) : named };
   }
 
   private async newPlace(input: DeployClusterInput, history: ExistingHistory | undefined): Promise<Pick<PlannedOperation, 'clusterName' | 'context' | 'expected'>> {
@@ -137,7 +149,7 @@ export class OperationAcceptance {
     const identity = { operationId: operationIdOf(order.kind, name, unique), requestHash: digestOf({ method, path, body: order.body }) };
     // After the cluster was read: the rules must not refuse a request for what its own first call has changed.
     const before = order.context.idempotencyKey === undefined ? undefined : await this.findRepeat(identity);
-    return before ?? this.append(order, identity, unique, await this.planner.plan(order.request, history, order.context.address));
+    return before ?? this.append(order, identity, unique, await this.planner.plan(order.request, history, order.context.address, 'newName' in target ? name : target.cluster));
   }
 
   private async append(order: OperationOrder, identity: OperationIdentity, unique: string, planned: PlannedOperation): Promise<AcceptedOperation> {

@@ -5,13 +5,11 @@ import { OPERATIONS, operationNamed, type Operation } from '@holdfast/workflows/
 import type { FastifyReply } from 'fastify';
 import { z } from 'zod';
 import { allows } from '../access/permissions.js';
-import { READ_MODELS } from '../api-dependencies.js';
+import { READ_MODELS, type ReadModels } from '../api-dependencies.js';
 import { ClusterLocator } from '../clusters/cluster-locator.js';
-import { Answers } from '../http/answers.js';
+import { Answers, validated } from '../http/schemas.js';
 import { Context, type RequestContext } from '../http/request-context.js';
-import { validated } from '../http/validation.pipe.js';
 import { Problem } from '../problems/problem.js';
-import type { ReadModels } from '../read-models.port.js';
 import { planAnswer, type PlanAnswer } from '../views/operation.view.js';
 import { acceptedOperation, OperationAcceptance, OperationPlanner, type AcceptedOperation } from './accept-operation.js';
 import { bodyOf, confirmedQuery, pascalCase, planOrderOf, requestOf, type RequestBody } from './operation-request.js';
@@ -103,7 +101,7 @@ export class PlansController {
     const fields: Readonly<Record<string, unknown>> = input;
     const history = await (cluster === undefined ? this.locator.findByName(String(fields['name'])) : this.locator.find(cluster));
     const node = typeof fields['node'] === 'string' ? fields['node'] : undefined;
-    const { plan, planHash, context, clusterName, request } = await this.planner.plan((state) => requestOf(operation, state, fields, { node }), history, address);
+    const { plan, planHash, context, clusterName, request } = await this.planner.plan((state) => requestOf(operation, state, fields, { node }), history, address, cluster ?? '');
     const whyNotNow = operation.whyNotNow && history && operation.whyNotNow({ cluster: history.cluster, input: request.input }, await this.seenOf(history.clusterId));
     return { plan: structuredClone(plan) as PlanAnswer['plan'], planHash, cluster: { id: context.clusterId, name: clusterName }, ...(whyNotNow === undefined ? {} : { whyNotNow }) };
   }

@@ -2,15 +2,13 @@ import { Body, Controller, Get, Inject, Param, Post, Query } from '@nestjs/commo
 import { ApiBody, ApiTags } from '@nestjs/swagger';
 import { FAILOVER, type EventStore, type OperatorVerb } from '@holdfast/domain';
 import { z } from 'zod';
-import { EVENT_STORE, READ_MODELS } from '../api-dependencies.js';
+import { API_DEPENDENCIES, EVENT_STORE, READ_MODELS, type ApiDependencies, type Page, type ReadModels } from '../api-dependencies.js';
 import { ClusterLocator } from '../clusters/cluster-locator.js';
 import { waitFor } from '../facts/wait-for-position.js';
-import { Answers } from '../http/answers.js';
-import { flag, listOf, pageFields, pageOf, reason } from '../http/queries.js';
+import { Answers, flag, listOf, pageFields, pageOf, reason } from '../http/schemas.js';
 import { Context, type RequestContext } from '../http/request-context.js';
 import { notFound } from '../problems/problem.js';
-import type { Page, ReadModels } from '../read-models.port.js';
-import { failoverReport, type FailoverReport } from '../views/failover-report.view.js';
+import { failoverReport, type FailoverReport } from '../views/cluster.view.js';
 import { operationState, operationView, operatorVerb, operationRow, type OperationView, type OperationRow } from '../views/operation.view.js';
 import { OperationAnswers } from './operation-answers.js';
 import { OperationReader } from './operation-history.js';
@@ -50,6 +48,7 @@ export class OperationsController {
     @Inject(ClusterLocator) private readonly locator: ClusterLocator,
     @Inject(OperationAnswers) private readonly answers: OperationAnswers,
     @Inject(EVENT_STORE) private readonly store: EventStore,
+    @Inject(API_DEPENDENCIES) private readonly ports: ApiDependencies,
   ) {}
 
   @Get()
@@ -63,7 +62,12 @@ export class OperationsController {
   @Get(':operation')
   @Answers(200, 'Shows an operation: plan, steps, problem, and what may be answered.', operationView)
   async show(@Param('operation') operation: string): Promise<OperationView> {
-    return viewOperation(await this.reader.read(operation));
+    const view = viewOperation(await this.reader.read(operation));
+    const { progress } = view.endedAt === undefined ? await this.ports.backups.readings.read(view.cluster.id) : {};
+    if (progress?.operationId !== view.id) return view;
+    const { doneBytes, totalBytes = 0, elapsedMs } = progress;
+    const rest = doneBytes > 0 && totalBytes > doneBytes && { totalBytes, remainingMs: Math.round((elapsedMs * (totalBytes - doneBytes)) / doneBytes) };
+    return { ...view, steps: view.steps.map((step) => (step.name === progress.step && step.status === 'running' ? { ...step, progress: { doneBytes, ...rest } } : step)) };
   }
 
   @Get(':operation/failover-report')

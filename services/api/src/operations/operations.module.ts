@@ -19,7 +19,7 @@ import { OperationsController } from './operations.controller.js';
     OperationReader,
     OperationAnswers,
     { provide: OperationStarter, inject: [API_DEPENDENCIES], useFactory: ({ startWorkflow }: ApiDependencies) => new OperationStarter(startWorkflow) },
-    { provide: OperationPlanner, inject: [Offers], useFactory: (offers: Offers) => new OperationPlanner(offers) },
+    { provide: OperationPlanner, inject: [Offers, ClusterLocator], useFactory: (offers: Offers, locator: ClusterLocator) => new OperationPlanner(offers, locator) },
     {
       provide: OperationAcceptance,
       inject: [EVENT_STORE, ClusterLocator, OperationPlanner, OperationStarter, OperationAnswers],

@@ -61,6 +61,7 @@ export const stepView = z
     deadlineMs: z.int(),
     afterPointOfNoReturn: z.boolean(),
     status: z.enum(['pending', 'running', 'completed', 'failed', 'skipped', 'undone']),
+    progress: z.object({ doneBytes: z.int(), totalBytes: z.int().optional(), remainingMs: z.int().optional() }).optional().meta({ description: 'While a backup is written or read. Total and remaining time are estimates.' }),
     attempt: z.int().meta({ description: '0: not started.' }),
     startedAt: z.iso.datetime().optional(),
     endedAt: z.iso.datetime().optional(),

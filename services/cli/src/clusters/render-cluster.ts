@@ -1,8 +1,6 @@
-import type { ClusterView, NodeView } from '../client/views.js';
+import type { ClusterView, NodeView } from '../client/holdfast-api.js';
 import type { CliContext } from '../context.js';
-import { showBytes, showTime } from '../output/amounts.js';
-import { escapeLine } from '../output/escape.js';
-import { renderTable, type Column } from '../output/table.js';
+import { escapeLine, renderTable, showBytes, showTime, type Column } from '../output/format.js';
 
 const TONES = { running: 'green', deploying: 'yellow', changing: 'yellow', 'failing-over': 'red', stopping: 'yellow', stopped: 'dim', starting: 'yellow', deleting: 'yellow', deleted: 'dim' } as const;
 
@@ -63,7 +61,7 @@ const maintenanceLines = (cluster: ClusterView, context: CliContext): string[] =
 
 /** Summary, endpoints, running operation, health with what to do, nodes. */
 export const renderCluster = (cluster: ClusterView, context: CliContext, at: string | undefined): string => {
-  const { endpoint, operation } = cluster;
+  const { endpoint, operation, backups } = cluster;
   const parameters = Object.entries(cluster.parameters);
   const lines = [
     ...(at === undefined ? [] : [`As it was at ${at}`]),
@@ -73,6 +71,7 @@ export const renderCluster = (cluster: ClusterView, context: CliContext, at: str
     ...(cluster.seeds === undefined ? addressLines(endpoint) : [`Seeds         ${cluster.seeds.join(', ') || '-'}`]),
     `Protection    ${cluster.terminationProtection ? 'on: it cannot be deleted' : 'off'}${noteText(cluster.settingsChanged?.['terminationProtection'], context)}`,
     ...(cluster.autoFailover === undefined ? [] : [failoverLine(cluster, context)]),
+    ...(backups === undefined ? [] : [`Backups       ${backups.summary}${backups.failingSince === undefined ? '' : `; FAILING since ${backups.failingSince}: ./holdfast backups show ${cluster.name}`}`]),
     ...maintenanceLines(cluster, context),
     ...cluster.nodes.flatMap(({ name, address, inspectionPort }) => (inspectionPort === undefined ? [] : [`Inspection    ${address}:${inspectionPort}, until ./holdfast nodes end-inspection ${name}`])),
     ...(cluster.alternativeNames.length === 0 ? [] : [`Names         ${cluster.alternativeNames.join(', ')}`]),

@@ -1,9 +1,8 @@
 import { Option, InvalidArgumentError, type Command } from 'commander';
 import { isAboutNode, OPERATIONS, type Field, type Operation } from '@holdfast/workflows/operations';
-import { millisecondsOf } from '../output/amounts.js';
-import { HoldfastApi } from '../client/holdfast-api.js';
+import { millisecondsOf } from '../output/format.js';
+import { HoldfastApi, type AcceptedOperation, type PlanAnswer } from '../client/holdfast-api.js';
 import { operationOptions, requestOperation, type OperationOptions } from '../client/operation-command.js';
-import type { AcceptedOperation, PlanAnswer } from '../client/views.js';
 import { addLeaf, type Leaf, type Running } from '../leaf.js';
 
 /** Adds the commands of the operations whose noun this is: `nodes promote <node>` to `nodes`. */
@@ -35,7 +34,7 @@ export const leafOf = (operation: Operation): Leaf<Values> => {
       const api = new HoldfastApi(context);
       const cluster = aboutNode ? await clusterOfNode(api, subject, options.cluster) : subject;
       const [method = '', path = ''] = operation.route.split(' ');
-      const said = Object.fromEntries(fields.flatMap(([name, field]) => (options[keyOf(name, field)] === undefined ? [] : [[name, valueOf(field, options[keyOf(name, field)])]])));
+      const said = Object.fromEntries(fields.flatMap(([name, field]) => (options[keyOf(name, field)] === undefined ? [] : [[name, valueOf(name, field, options[keyOf(name, field)])]])));
       const input = { ...(argument in operation.input ? { [argument]: subject } : {}), ...(listed === undefined ? {} : { [listed[0]]: rest }), ...said };
       const isNew = !path.includes('{cluster}');
       return requestOperation(
@@ -74,8 +73,10 @@ const optionOf = (name: string, field: Field): Option => {
 /** Commander's name of the option's value: `--support <level>` → `support`. */
 const keyOf = (name: string, field: Field): string => optionOf(name, field).attributeName();
 
-const valueOf = (field: Field, given: unknown): unknown => {
+const valueOf = (name: string, field: Field, given: unknown): unknown => {
   if (field.means !== undefined) return field.means;
+  // Commander reads `--no-backup` as `backup`, which is true unless the option is given.
+  if (field.type === 'flag' && /^no[A-Z]/.test(name)) return given === false || undefined;
   return field.type === 'choice' ? field.of.find((choice) => String(choice) === String(given)) : given;
 };
 

@@ -1,0 +1,207 @@
+import { randomBytes } from 'node:crypto';
+import { Body, Controller, Get, Inject, Module, Param, Post, Put } from '@nestjs/common';
+import { ApiTags } from '@nestjs/swagger';
+import {
+  accessTo,
+  backupKeyReference,
+  chainOf,
+  chooseBackup,
+  clusterRequested,
+  clusterStream,
+  currentRepository,
+  decideRepository,
+  DEFAULT_SCHEDULE,
+  deploymentFaults,
+  MANIFEST,
+  newRepositoryId,
+  recordBackups,
+  repositoryLoginReference,
+  repositoryOf,
+  RETENTION,
+  type BackupEvent,
+  type ClusterBackups,
+  type Decision,
+  type DeployClusterInput,
+  type Repository,
+  type RepositoryLocation,
+  type RepositoryLogin,
+  type TakenBackup,
+} from '@holdfast/domain';
+import { v4 } from 'uuid';
+import { z } from 'zod';
+import { API_DEPENDENCIES, type ApiDependencies } from '../api-dependencies.js';
+import { ClusterLocator } from '../clusters/cluster-locator.js';
+import { ClustersModule } from '../clusters/clusters.module.js';
+import { Context, factOf, type RequestContext } from '../http/request-context.js';
+import { Answers, reason } from '../http/schemas.js';
+import { Problem, refused } from '../problems/problem.js';
+import { backupsView, repositoryKind, viewBackups, type BackupsView } from '../views/backups.view.js';
+
+const HOUR_MS = 3_600_000;
+const text = z.string().min(1).max(2_000).regex(/^[^\p{Cc}\p{Cs}]*$/u, 'Expected one line of text.');
+const identifier = z.string().regex(/^[a-z0-9][a-z0-9-]{0,63}$/);
+
+const location = z.strictObject({
+  kind: repositoryKind,
+  url: text.meta({ description: '`s3://bucket/prefix`; for `local` and `borg`, `ssh://user@host:port/path` or a folder that the nodes and Holdfast share.' }),
+  hostKey: text.optional().meta({ description: 'Over SSH: the server’s public key.' }),
+  endpoint: text.optional().meta({ description: 'Of an S3-compatible service.' }),
+  region: text.optional(),
+  pathStyle: z.boolean().optional(),
+  checksums: z.boolean().optional().meta({ description: '`false` for services that refuse CRC32 headers.' }),
+});
+const login = z.strictObject({ accessKeyId: text, secretAccessKey: text, sshPrivateKey: z.string().max(20_000) }).partial();
+const repositoryBody = location.partial({ url: true }).extend({ login: login.optional(), reason }).meta({ id: 'BackupRepositoryBody' });
+
+const scheduleBody = z
+  .strictObject({
+    kind: repositoryKind,
+    everyMs: z.literal([0, 1, 2, 3, 4, 6, 8, 12, 24, 48, 72, 168].map((hours) => hours * HOUR_MS), 'Expected 1, 2, 3, 4, 6, 8 or 12 hours, or 1, 2, 3 or 7 days.').meta({ description: '0 ends the schedule.' }),
+    at: z.iso.time({ precision: -1 }).optional().meta({ description: 'Time of day in UTC; 03:00 when absent.' }),
+    reason,
+  })
+  .meta({ id: 'BackupScheduleBody' });
+
+const recoveryFile = z.strictObject({ cluster: text, key: text, repositories: z.array(z.strictObject({ id: identifier, location, login })).min(1).max(100) });
+type RecoveryFile = z.infer<typeof recoveryFile>;
+
+const downloadView = z.object({ items: z.array(z.object({ backupId: z.string(), name: z.string(), command: z.string() })) }).meta({ id: 'BackupDownload' });
+
+const shape = { version: text, mode: text, nodes: z.int(), shards: z.int().optional(), supportLevel: z.literal([1, 2, 3]) };
+const storedObject = z.looseObject({ name: text, bytes: z.int(), storedBytes: z.int(), checksum: text });
+/** As `takeBackup` writes it. */
+const manifest = z.object({
+  cluster: z.object({ ...shape, name: text, engine: text, replication: text, provider: text, region: text, plan: text, replicasPerShard: z.int().optional(), allowlist: z.array(z.string().regex(/^[0-9a-f:./]+$/)).optional(), alternativeNames: z.array(text).optional() }),
+  backup: z.object({
+    ...{ id: identifier, parentId: identifier.optional(), origin: z.enum(['manual', 'scheduled', 'last']), startedAt: z.iso.datetime(), durationMs: z.int(), shape: z.object(shape) },
+    parts: z.array(z.object({ objects: z.array(storedObject), isIncremental: z.boolean(), consistentAt: z.iso.datetime({ offset: true }), dataBytes: z.int(), details: z.record(z.string(), z.string()) })).min(1),
+  }),
+});
+
+/** What needs no operation, since no server is changed by it. Backing up, verifying, restoring and deleting are operations. */
+@ApiTags('backups')
+@Controller('v1')
+export class BackupsController {
+  constructor(
+    @Inject(ClusterLocator) private readonly locator: ClusterLocator,
+    @Inject(API_DEPENDENCIES) private readonly ports: ApiDependencies,
+  ) {}
+
+  @Get('clusters/:cluster/backups')
+  @Answers(200, 'Shows the backups of a cluster, also of a deleted one: the times that can be restored, proofs, repositories and schedules.', backupsView)
+  async show(@Param('cluster') cluster: string): Promise<BackupsView> {
+    return viewBackups(await this.locator.findBackups(cluster));
+  }
+
+  @Put('clusters/:cluster/backup-repository')
+  @Answers(200, 'Tests a repository and sends new backups there, daily unless a schedule says otherwise. Backups in a former repository of the kind stay until they expire.', backupsView)
+  async configure(@Context() context: RequestContext, @Param('cluster') name: string, @Body({ schema: repositoryBody }) { login: given = {}, reason: why, ...place }: z.infer<typeof repositoryBody>): Promise<BackupsView> {
+    const { secrets, backups } = this.ports;
+    const { cluster } = await this.locator.findOr404(name);
+    const url = place.url ?? (place.kind === 'local' && cluster.provider === 'local' ? backups.defaultFolder : undefined);
+    if (url === undefined) throw new Problem(422, 'no-url', `Say where the ${place.kind} repository is: url is missing.`);
+    if (cluster.status === 'deploying') throw new Problem(409, 'cluster-not-running', `Cluster ${cluster.name} is not deployed yet.`);
+    const newId = newRepositoryId(cluster.id, v4());
+    await this.record(context, cluster.id, why, async (state) => {
+      const before = currentRepository(state, place.kind);
+      const same = state.repositories.find(({ location: other }) => other.kind === place.kind && other.url === url && other.endpoint === place.endpoint);
+      const schedule = place.kind === 'local' && RETENTION[cluster.supportLevel].snapshots === 0 ? undefined : (before?.schedule ?? DEFAULT_SCHEDULE);
+      const repository: Repository = { id: same !== undefined && (same === before || state.backups.some(({ repositoryId }) => repositoryId === same.id)) ? same.id : newId, location: { ...place, url } as RepositoryLocation, ...(schedule && { schedule }) };
+      const events = eventsOf(decideRepository(cluster, state, repository));
+      // A new key would make the existing backups unreadable.
+      const key = await (state.repositories.length > 0 ? secrets.get(backupKeyReference(cluster.id)) : secrets.ensure(backupKeyReference(cluster.id), () => backups.repositories.generateKey()));
+      await backups.repositories.open({ clusterId: repository.id, location: repository.location, login: given as RepositoryLogin, key }).check();
+      await secrets.put(repositoryLoginReference(cluster.id, repository.id), JSON.stringify(given));
+      return events;
+    });
+    return this.show(cluster.id);
+  }
+
+  @Put('clusters/:cluster/backup-schedule')
+  @Answers(200, 'Sets or ends the schedule of a repository. The log is archived as long as one has a schedule.', backupsView)
+  async schedule(@Context() context: RequestContext, @Param('cluster') name: string, @Body({ schema: scheduleBody }) { kind, everyMs, at, reason: why }: z.infer<typeof scheduleBody>): Promise<BackupsView> {
+    const { cluster } = await this.locator.findOr404(name);
+    await this.record(context, cluster.id, why, (state) => {
+      const repository = currentRepository(state, kind);
+      if (repository === undefined) throw new Problem(409, 'no-repository', `Cluster ${cluster.name} has no ${kind} repository. Run ./holdfast backups configure ${cluster.name} ${kind} first.`);
+      const offsetMs = at === undefined ? DEFAULT_SCHEDULE.offsetMs : Date.parse(`1970-01-01T${at}:00Z`);
+      return eventsOf(decideRepository(cluster, state, { id: repository.id, location: repository.location, ...(everyMs > 0 && { schedule: { everyMs, offsetMs } }) }, 'BackupScheduleChanged'));
+    });
+    return this.show(cluster.id);
+  }
+
+  @Post('clusters/:cluster/backups/:backup/download')
+  @Answers(200, 'Gives the commands that read a backup, and those that it builds on, with standard tools and the key from the recovery file. Addresses of S3 are signed for an hour.', downloadView)
+  async download(@Context() context: RequestContext, @Param('cluster') name: string, @Param('backup') backupId: string): Promise<z.infer<typeof downloadView>> {
+    const subject = await this.locator.findBackups(name);
+    const chosen = chooseBackup(subject, backupId);
+    if ('refusal' in chosen) throw refused(chosen.refusal);
+    const repository = this.ports.backups.repositories.open(await accessTo(this.ports.secrets, subject.cluster.id, repositoryOf(subject.backups, chosen.backup)));
+    await this.record(context, subject.cluster.id, undefined, () => [{ type: 'BackupDownloaded', data: { backupId } }]);
+    const objects = chainOf(subject.backups, chosen.backup).flatMap(({ id, parts }) => parts.flatMap((part) => part.objects.map((object) => ({ backupId: id, name: object.name }))));
+    return { items: await Promise.all(objects.map(async (object) => ({ ...object, command: await repository.downloadCommand(object.name) }))) };
+  }
+
+  @Post('clusters/:cluster/recovery-file')
+  @Answers(200, 'Shows the key of the backups and the logins of their repositories: once, and once more after a repository was configured.', recoveryFile.meta({ id: 'RecoveryFile' }))
+  async reveal(@Context() context: RequestContext, @Param('cluster') name: string): Promise<RecoveryFile> {
+    const { cluster } = await this.locator.findBackups(name);
+    const { repositories } = await this.record(context, cluster.id, undefined, (state) => {
+      if (state.repositories.length === 0) throw new Problem(409, 'no-repository', `Cluster ${cluster.name} has no backup repository.`);
+      if (state.isRevealed === true) throw new Problem(409, 'recovery-file-shown', `The recovery file of ${cluster.name} was shown already. If it is lost, configure a repository again.`);
+      return [{ type: 'RecoveryFileRevealed', data: {} }];
+    });
+    const { secrets } = this.ports;
+    const accesses = await Promise.all(repositories.map((repository) => accessTo(secrets, cluster.id, repository)));
+    return { cluster: cluster.name, key: await secrets.get(backupKeyReference(cluster.id)), repositories: accesses.map((access) => ({ id: access.clusterId, location: access.location, login: access.login })) };
+  }
+
+  @Post('backups/import')
+  @Answers(200, 'Reads the repositories of a recovery file, and lists their backups under a deleted cluster with a new id, from which they can be restored. Nothing there is changed or removed.', backupsView)
+  async import(@Context() context: RequestContext, @Body({ schema: recoveryFile.meta({ id: 'ImportBackupsBody' }) }) file: RecoveryFile): Promise<BackupsView> {
+    const { store, secrets } = this.ports;
+    const found = await this.readManifests(file);
+    const newest = found.at(-1)?.cluster;
+    if (newest === undefined) throw new Problem(404, 'unknown-backup', 'The repositories of this recovery file hold no complete backup.');
+    const [fault] = deploymentFaults({ ...newest, replication: 'async' }, { engineVersions: [newest.version] }).filter(({ field }) => field !== 'nodes');
+    if (fault !== undefined) throw new Problem(422, fault.code, `This version of Holdfast cannot restore these backups. ${fault.detail}`);
+    // Not the id that follows from the name: the original may still have machines, which must not look released.
+    const clusterId = `cl-${randomBytes(8).toString('hex')}`;
+    await secrets.put(backupKeyReference(clusterId), file.key);
+    for (const { id, login: given } of file.repositories) await secrets.put(repositoryLoginReference(clusterId, id), JSON.stringify(given));
+    await store.append(clusterStream(clusterId), 'no-stream', [factOf(clusterRequested(newest, { clusterId, generation: 1 }), context), factOf({ type: 'ClusterDeleted', data: { clusterId } }, context)]);
+    await this.record(context, clusterId, undefined, () => [
+      ...file.repositories.map(({ id, location: place }): BackupEvent => ({ type: 'RepositoryConfigured', data: { repository: { id, location: place as RepositoryLocation } } })),
+      ...found.map(({ backup }): BackupEvent => ({ type: 'BackupTaken', data: { backup } })),
+      { type: 'BackupsImported', data: {} },
+    ]);
+    return this.show(clusterId);
+  }
+
+  /** Oldest first, and without incremental backups whose parent is gone. */
+  private async readManifests({ key, repositories }: RecoveryFile): Promise<{ cluster: DeployClusterInput; backup: TakenBackup }[]> {
+    const found: { cluster: DeployClusterInput; backup: TakenBackup }[] = [];
+    for (const { id, ...place } of repositories) {
+      const repository = this.ports.backups.repositories.open({ clusterId: id, key, location: place.location as RepositoryLocation, login: place.login as RepositoryLogin });
+      for (const name of (await repository.list('base/')).filter((each) => each.endsWith(`/${MANIFEST}`))) {
+        const { data } = manifest.safeParse(JSON.parse(await repository.readText(name)));
+        if (data === undefined) throw new Problem(422, 'unknown-manifest', `${name} in ${place.location.url} is not understood. It may come from a newer version of Holdfast.`);
+        found.push({ cluster: data.cluster as DeployClusterInput, backup: { ...data.backup, repositoryId: id } as unknown as TakenBackup });
+      }
+    }
+    const known = new Set<string | undefined>([undefined]);
+    return found.sort((one, other) => one.backup.startedAt.localeCompare(other.backup.startedAt)).filter(({ backup }) => known.has(backup.parentId) && !known.has(backup.id) && known.add(backup.id));
+  }
+
+  private record({ actor, correlationId }: RequestContext, clusterId: string, why: string | undefined, decide: Parameters<typeof recordBackups>[2]): Promise<ClusterBackups> {
+    return recordBackups(this.ports.store, { clusterId, newId: v4, meta: { actor, correlationId, ...(why !== undefined && { reason: why }) } }, decide);
+  }
+}
+
+const eventsOf = (decision: Decision<BackupEvent>): readonly BackupEvent[] => {
+  if (!decision.accepted) throw refused(decision.refusal);
+  return decision.events;
+};
+
+@Module({ imports: [ClustersModule], controllers: [BackupsController] })
+export class BackupsModule {}

@@ -1,0 +1,93 @@
+import { hasPointInTime, nextRunsOf, REPOSITORY_KINDS, repositoryOf, restorableRanges, RETENTION, scheduleInWords, timeOf, type Backup, type BackupSubject, type Repository } from '@holdfast/domain';
+import { z } from 'zod';
+
+export const repositoryKind = z.enum(REPOSITORY_KINDS);
+
+const backupView = z
+  .object({
+    id: z.string(),
+    at: z.iso.datetime().meta({ description: 'The time of its newest data.' }),
+    repository: repositoryKind,
+    origin: z.enum(['manual', 'scheduled', 'last']),
+    parentId: z.string().optional().meta({ description: 'Of an incremental backup.' }),
+    dataBytes: z.int(),
+    storedBytes: z.int(),
+    durationMs: z.int(),
+    proof: z.object({ outcome: z.enum(['proven', 'failed', 'damaged']), at: z.iso.datetime(), durationMs: z.int(), detail: z.string() }).optional().meta({ description: 'Its last restore in a sandbox.' }),
+  })
+  .meta({ id: 'Backup' });
+
+const repositoryView = z.object({
+  kind: repositoryKind,
+  url: z.string().meta({ description: 'Of this cluster’s folder.' }),
+  isRetired: z.boolean(),
+  archivesLog: z.boolean(),
+  schedule: z.object({ words: z.string(), keeps: z.string(), next: z.array(z.iso.datetime()) }).optional(),
+});
+
+export const backupsView = z
+  .object({
+    cluster: z.object({ id: z.string(), name: z.string() }),
+    summary: z.string().meta({ description: 'What can be restored and when that was proven, as a sentence.' }),
+    problem: z.object({ text: z.string(), since: z.iso.datetime() }).optional(),
+    restorable: z.array(z.object({ from: z.iso.datetime(), to: z.iso.datetime() })).meta({ description: 'Times between two ranges cannot be restored.' }),
+    hasPointInTime: z.boolean().meta({ description: 'Whether the engine, in this mode, can be restored to times between its backups.' }),
+    needsRecoveryFile: z.boolean(),
+    keptUntil: z.iso.datetime().optional().meta({ description: 'Of a deleted cluster.' }),
+    operationId: z.string().optional().meta({ description: 'The backup, proof or deletion of a backup that runs now.' }),
+    repositories: z.array(repositoryView),
+    items: z.array(backupView).meta({ description: 'Newest first.' }),
+  })
+  .meta({ id: 'Backups' });
+export type BackupsView = z.infer<typeof backupsView>;
+
+export const viewBackups = (subject: BackupSubject, now = new Date()): BackupsView => {
+  const { cluster, backups } = subject;
+  return {
+    cluster: { id: cluster.id, name: cluster.name },
+    summary: summaryOf(subject, now),
+    ...(backups.problem && { problem: backups.problem }),
+    restorable: restorableRanges(subject),
+    hasPointInTime: hasPointInTime(cluster),
+    needsRecoveryFile: backups.repositories.length > 0 && backups.isRevealed !== true,
+    ...(backups.retention && { keptUntil: backups.retention.until }),
+    ...(cluster.backupWork && { operationId: cluster.backupWork.operationId }),
+    repositories: backups.repositories.map((repository) => viewRepository(subject, repository, now)),
+    items: backups.backups.map((backup) => viewBackup(subject, backup)).reverse(),
+  };
+};
+
+const summaryOf = (subject: BackupSubject, now: Date): string => {
+  const { backups, repositories, retention } = subject.backups;
+  const range = restorableRanges(subject).at(-1);
+  const proof = backups.findLast((backup) => backup.proof?.outcome === 'proven')?.proof;
+  const isUnscheduled = subject.cluster.status !== 'deleted' && repositories.every(({ schedule, isRetired }) => schedule === undefined || isRetired);
+  return [
+    range === undefined ? 'none' : range.from === range.to ? `restorable as of ${range.to}` : `restorable from ${range.from} to ${range.to}`,
+    range && (proof === undefined ? 'not proven' : `proven ${ageOf(now.getTime() - Date.parse(proof.at))} ago in ${Math.ceil(proof.durationMs / 1000)} s`),
+    range && retention && `kept until ${retention.until}`,
+    isUnscheduled && 'no schedule (see ./holdfast backups configure --help)',
+  ]
+    .filter(Boolean)
+    .join(', ');
+};
+
+const ageOf = (ms: number): string => (ms < 2 * 3_600_000 ? `${Math.max(0, Math.floor(ms / 60_000))} min` : `${Math.floor(ms / 3_600_000)} h`);
+
+const viewRepository = ({ cluster, backups }: BackupSubject, { id, location: { kind, url }, schedule, isRetired }: Repository, now: Date): z.infer<typeof repositoryView> => {
+  const { days, snapshots } = RETENTION[cluster.supportLevel];
+  const isInUse = isRetired !== true && cluster.status !== 'deleted';
+  return {
+    ...{ kind, url: `${url.replace(/\/+$/, '')}/${id}`, isRetired: isRetired === true, archivesLog: isInUse && backups.archiveId === id },
+    ...(isInUse && schedule && { schedule: { words: scheduleInWords(schedule), keeps: kind === 'local' ? `the newest ${Math.max(snapshots, 1)}` : `${days} days`, next: nextRunsOf(schedule, now) } }),
+  };
+};
+
+const viewBackup = ({ backups }: BackupSubject, backup: Backup): z.infer<typeof backupView> => {
+  const { id, origin, parentId, durationMs, proof, parts } = backup;
+  return {
+    ...{ id, at: timeOf(backup), repository: repositoryOf(backups, backup).location.kind, origin, parentId, durationMs, proof },
+    dataBytes: parts.reduce((sum, { dataBytes }) => sum + dataBytes, 0),
+    storedBytes: parts.flatMap(({ objects }) => objects).reduce((sum, { storedBytes }) => sum + storedBytes, 0),
+  };
+};

@@ -1,0 +1,167 @@
+import { readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { Option, type Command } from 'commander';
+import type { components } from '../api/schema.generated.js';
+import { HoldfastApi } from '../client/holdfast-api.js';
+import type { CliContext } from '../context.js';
+import type { Leaf, Running } from '../leaf.js';
+import { addWithOperations } from '../operations/add-with-operations.js';
+import { escapeLine, millisecondsOf, showBytes, showDuration, type Column } from '../output/format.js';
+import { CliFailure, EXIT } from '../problem.js';
+
+type Backups = components['schemas']['Backups'];
+
+/** The API talks to the repository before it answers. */
+const REPOSITORY_TIMEOUT_MS = 15 * 60_000;
+const REASON = new Option('--reason <text>', 'why; it goes into the facts');
+
+export const addBackupCommands = (program: Command, running: Running, verb?: string): Promise<void> => {
+  const summary = 'Backups: configure, schedule, create, list, verify, restore, download';
+  return addWithOperations(program.command('backups').summary(summary).description(`${summary}.`), running, verb, [show, list, configure, schedule, recoveryFile, download, importBackups]);
+};
+
+const COLUMNS: readonly Column<Backups['items'][number]>[] = [
+  { header: 'backup', cell: (row) => row.id },
+  { header: 'data of', cell: (row) => row.at },
+  { header: 'repository', cell: (row) => row.repository },
+  { header: 'kind', cell: (row) => `${row.origin}, ${row.parentId === undefined ? 'full' : 'incremental'}` },
+  { header: 'size', cell: (row) => showBytes(row.dataBytes) },
+  { header: 'stored', cell: (row) => showBytes(row.storedBytes) },
+  { header: 'took', cell: (row) => showDuration(row.durationMs) },
+  { header: 'proof', cell: ({ proof }) => proof && `${proof.outcome} ${proof.at}` },
+];
+
+const list: Leaf<object> = {
+  usage: 'list <cluster>',
+  summary: 'List the backups of a cluster, also of a deleted one',
+  examples: ['./holdfast backups list shop'],
+  run: async (context, [cluster = '']) => {
+    const view = await read(context, cluster);
+    context.rows(view.items, COLUMNS, view);
+  },
+};
+
+const show: Leaf<object> = {
+  usage: 'show <cluster>',
+  summary: 'Show the times that can be restored, the repositories with their schedules, and what is wrong',
+  examples: ['./holdfast backups show shop'],
+  run: async (context, [cluster = '']) => print(context, await read(context, cluster)),
+};
+
+const configure: Leaf<{ endpoint?: string; region?: string; pathStyle?: true; checksums: boolean; sshKey?: string; hostKey?: string; reason?: string }> = {
+  usage: 'configure <cluster> <s3|borg|local> [url]',
+  summary: 'Test a repository, and back the cluster up to it now and every day',
+  examples: [
+    'AWS_ACCESS_KEY_ID=… AWS_SECRET_ACCESS_KEY=… ./holdfast backups configure shop s3 s3://bucket/holdfast --endpoint https://s3.example.org --path-style',
+    './holdfast backups configure shop borg ssh://backup@vault.example.org/srv/borg --ssh-key id_backup --host-key "ssh-ed25519 AAAA…"',
+    './holdfast backups configure shop borg /mnt/backups',
+    './holdfast backups configure shop local /mnt/backups     # has a schedule from support level 2',
+  ],
+  options: [
+    new Option('--endpoint <url>', 's3: the address of another service than Amazon’s'),
+    new Option('--region <region>', 's3: the bucket’s region'),
+    new Option('--path-style', 's3: name the bucket in the path, not in the host name'),
+    new Option('--no-checksums', 's3: for services that refuse CRC32 headers'),
+    new Option('--ssh-key <file>', 'ssh://: a private key without a passphrase; the nodes get a copy'),
+    new Option('--host-key <key>', 'ssh://: the server’s public key'),
+    REASON,
+  ],
+  run: async (context, [cluster = '', kind, url], { endpoint, region, pathStyle, checksums, sshKey, hostKey, reason }) => {
+    const { AWS_ACCESS_KEY_ID: accessKeyId, AWS_SECRET_ACCESS_KEY: secretAccessKey } = context.env;
+    if (kind === 's3' && !(accessKeyId && secretAccessKey)) throw malformed('Set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY in the environment.');
+    const login = kind === 's3' ? { accessKeyId, secretAccessKey } : { sshPrivateKey: sshKey && withFile(sshKey, () => readFileSync(sshKey, 'utf8')) };
+    const body = { kind, url, endpoint, region, pathStyle, hostKey, login, reason, ...(!checksums && { checksums }) };
+    print(context, await new HoldfastApi(context, REPOSITORY_TIMEOUT_MS).send('PUT', `${pathOf(cluster)}/backup-repository`, body));
+  },
+};
+
+const schedule: Leaf<{ every: number; at?: string; reason?: string }> = {
+  usage: 'schedule <cluster> <s3|borg|local>',
+  summary: 'Say how often the cluster is backed up to a repository',
+  examples: ['./holdfast backups schedule shop s3 --every 1d --at 02:30', './holdfast backups schedule shop local --every 6h', './holdfast backups schedule shop borg --every never'],
+  options: [
+    new Option('--every <duration>', '1h to 7d, or never').makeOptionMandatory().argParser((text) => (text === 'never' ? 0 : millisecondsOf(text))),
+    new Option('--at <HH:MM>', 'time of day in UTC; 03:00 when absent'),
+    REASON,
+  ],
+  run: async (context, [cluster = '', kind], { every: everyMs, at, reason }) => print(context, await new HoldfastApi(context).send('PUT', `${pathOf(cluster)}/backup-schedule`, { kind, everyMs, at, reason })),
+};
+
+const recoveryFile: Leaf<object> = {
+  usage: 'recovery-file <cluster> <file>',
+  summary: 'Save the key and the logins with which the backups can be restored when Holdfast itself is lost; they are shown once',
+  examples: ['./holdfast backups recovery-file shop shop.recovery.json'],
+  run: async (context, [cluster = '', file = '']) => {
+    // Created first, since the API shows the content only once.
+    withFile(file, () => writeFileSync(file, '', { flag: 'wx', mode: 0o600 }));
+    try {
+      writeFileSync(file, `${JSON.stringify(await new HoldfastApi(context).send('POST', `${pathOf(cluster)}/recovery-file`, {}), undefined, 2)}\n`, { flush: true });
+    } catch (error) {
+      rmSync(file);
+      throw error;
+    }
+    context.document({ file });
+    context.print(`Saved ${file}. Keep it away from this computer, and secret: it reads and deletes all backups of ${cluster}.\n`);
+  },
+};
+
+const download: Leaf<{ backup: string }> = {
+  usage: 'download <cluster>',
+  summary: 'Print a script that fetches and decrypts a backup with standard tools',
+  examples: ['./holdfast backups download shop --backup b-6f2b8f8e7a11 > download.sh'],
+  options: [new Option('--backup <backup>', 'its id').makeOptionMandatory()],
+  run: async (context, [cluster = ''], { backup }) => {
+    const api = new HoldfastApi(context, REPOSITORY_TIMEOUT_MS);
+    const answer = await api.answer(api.http.POST('/v1/clusters/{cluster}/backups/{backup}/download', { params: { path: { cluster, backup } } }));
+    context.document(answer);
+    const lines = answer.items.map(({ name, command }) => `${command} > ${name.replaceAll(/[^\w.-]/g, '-')}\n`);
+    context.print(`#!/bin/bash\n# Needs the key: jq -r .key RECOVERY_FILE > backup.key\nset -euo pipefail\numask 077\n${lines.join('')}`);
+  },
+};
+
+const importBackups: Leaf<object> = {
+  usage: 'import <file>',
+  summary: 'Find the backups that a recovery file names, to restore them in another installation',
+  examples: ['./holdfast backups import shop.recovery.json'],
+  run: async (context, [file = '']) => {
+    const body = withFile(file, () => JSON.parse(readFileSync(file, 'utf8')) as object);
+    const view = await new HoldfastApi(context, REPOSITORY_TIMEOUT_MS).send<Backups>('POST', '/v1/backups/import', body);
+    print(context, view);
+    context.print(`Next          ./holdfast backups restore ${view.cluster.id} --name ${view.cluster.name}\n`);
+  },
+};
+
+const pathOf = (cluster: string): string => `/v1/clusters/${encodeURIComponent(cluster)}`;
+
+const read = (context: CliContext, cluster: string): Promise<Backups> => {
+  const api = new HoldfastApi(context);
+  return api.answer(api.http.GET('/v1/clusters/{cluster}/backups', { params: { path: { cluster } } }));
+};
+
+const print = (context: CliContext, view: Backups): void => {
+  const { cluster, summary, problem, restorable, repositories, operationId } = view;
+  const lines = [
+    `Cluster       ${cluster.name} (${cluster.id})`,
+    `Backups       ${summary}`,
+    problem && `Problem       since ${problem.since}: ${problem.text}`,
+    operationId && `Running       ./holdfast operations watch ${operationId}`,
+    ...restorable.slice(0, -1).reverse().map(({ from, to }) => `Before that   ${from === to ? `only ${from}` : `${from} to ${to}`}`),
+    ...repositories.flatMap(({ kind, url, isRetired, archivesLog, schedule: runs }) => [
+      `Repository    ${kind}, ${url}${isRetired ? ', no longer written to' : ''}${archivesLog ? ', with the log for any point in time' : ''}`,
+      runs && `              ${runs.words}, keeps ${runs.keeps}; next: ${runs.next.map((time) => time.slice(0, 16).replace('T', ' ')).join(', ')}`,
+    ]),
+    view.needsRecoveryFile && `To do         ./holdfast backups recovery-file ${cluster.name} ${cluster.name}.recovery.json   (without it the backups are lost with this installation)`,
+  ];
+  context.document(view);
+  context.print(lines.map((line) => (line ? `${escapeLine(line)}\n` : '')).join(''));
+};
+
+const malformed = (detail: string): CliFailure => new CliFailure(EXIT.refused, { title: 'The command is malformed', code: 'malformed-command', detail });
+
+/** A syntax error is not quoted, since it may show a secret. */
+const withFile = <R>(file: string, work: () => R): R => {
+  try {
+    return work();
+  } catch (error) {
+    throw malformed(error instanceof SyntaxError ? `${file} is not JSON.` : `${file} cannot be used: ${(error as Error).message}`);
+  }
+};
