@@ -13,6 +13,7 @@ export const TIERS = ['first', 'usual', 'further', 'last'];
 /** Files that run once for each value of a setting. Without the setting, as when jest is run by hand, a file chooses by itself. */
 const CHOICES = {
   'chaos/failover-faults': { setting: 'HOLDFAST_TEST_FAULTS', usual: ['servers'], further: ['machines', 'worker'] },
+  'contract/backups-postgresql': { setting: 'HOLDFAST_TEST_BACKUPS', usual: ['postgresql-18'], further: ['postgresql-15', 'timescaledb-17'] },
   'contract/engine-postgresql': { setting: 'HOLDFAST_TEST_POSTGRESQL', first: ['18'], usual: ['15'], further: ['17', '16', '14'] },
   'contract/engine-timescaledb': { setting: 'HOLDFAST_TEST_POSTGRESQL', usual: ['17'], further: ['all'] },
   'contract/engine-redis': { setting: 'HOLDFAST_TEST_REDIS', first: ['valkey-9'], usual: ['redis-7'], further: ['valkey-8', 'redis-8'] },

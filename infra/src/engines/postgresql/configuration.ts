@@ -22,7 +22,7 @@ const megabytes = (bytes: number): string => `${Math.floor(bytes / MIB)}MB`;
  * A hot standby stops replaying when one of these is lower than on its primary. They therefore do not depend on the size of the machine,
  * and a new replica takes its upstream's values: see `SHARED_SETTINGS`.
  */
-const FIRST_SHARED_SETTINGS: Readonly<Record<string, string>> = {
+export const FIRST_SHARED_SETTINGS: Readonly<Record<string, string>> = {
   max_connections: '200',
   // Parallel queries, logical replication, extensions such as TimescaleDB: 8 each, and some for the users' own.
   max_worker_processes: '32',
@@ -227,6 +227,8 @@ export const OWNED_SETTINGS: readonly string[] = [
   'hba_file',
   'listen_addresses',
   'port',
+  // Set on single nodes, and must not come along with a copy or a rewind: see summarizer.ts.
+  'summarize_wal',
 ];
 
 /** postgresql.auto.conf without the settings the driver owns; a copy brings its upstream's. */

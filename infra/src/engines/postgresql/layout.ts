@@ -35,6 +35,11 @@ export const LAYOUT = {
   condemned: 'condemned',
   /** How this node last became a replica of which upstream: a repeated call answers the same. */
   rejoined: 'rejoined.json',
+  /** Work folders, while a backup is taken, and while one is restored or verified. */
+  backup: 'pgbackup',
+  sandbox: 'pgsandbox',
+  /** From which backup the data directory was restored. */
+  restored: 'restored.json',
 } as const;
 
 /** Absolute path on the machine. */

@@ -1,4 +1,4 @@
-import { alternateUser, CLIENT_LOGINS, type ClientPasswords, type EngineCredentials, type LoginWithOwnPassword } from '@holdfast/domain';
+import { type AcceptedLogins, alternateUser, CLIENT_LOGINS, type ClientPasswords, type EngineCredentials, type LoginWithOwnPassword } from '@holdfast/domain';
 import { oneRow, quoteIdentifier, quoteLiteral, type Session, withSession } from './sql.js';
 import { clientUserOf, resetPassword, userOf, verifierMatches } from './users.js';
 
@@ -15,12 +15,7 @@ export const PASSWORDS: ClientPasswords = {
   set: (node, account, logins, { superuser }) =>
     withSession(node, superuser, async (session) => {
       await session.query('begin');
-      if (logins[0].user !== account) await ensureAlternate(session, account);
-      for (const { name, verifier } of await rolesOf(session, account)) {
-        const login = logins.find(({ user }) => user === name);
-        if (login === undefined) await session.query(`alter role ${quoteIdentifier(name)} password null`);
-        else if (!verifierMatches(verifier, login.password)) await resetPassword(session, login);
-      }
+      await setLogins(session, account, logins);
       await session.query('commit');
     }),
   compare: (node, account, logins, { superuser }) =>
@@ -37,6 +32,16 @@ export const PASSWORDS: ClientPasswords = {
         await session.query(`select pg_terminate_backend(pid, $2) from pg_stat_activity where usename = any($1) and backend_type = 'client backend'`, [names, waitMs]);
       }
     }),
+};
+
+/** Makes these the only logins of the account. */
+export const setLogins = async (session: Session, account: string, logins: AcceptedLogins): Promise<void> => {
+  if (logins[0].user !== account) await ensureAlternate(session, account);
+  for (const { name, verifier } of await rolesOf(session, account)) {
+    const login = logins.find(({ user }) => user === name);
+    if (login === undefined) await session.query(`alter role ${quoteIdentifier(name)} password null`);
+    else if (!verifierMatches(verifier, login.password)) await resetPassword(session, login);
+  }
 };
 
 /** Sets the password that clients are given, and removes one that Holdfast does not know from the account's other role. */

@@ -2,6 +2,7 @@ import type {
   Configured,
   CopyProgress,
   Divergence,
+  EngineBackups,
   EngineCredentials,
   EngineNode,
   Inspection,
@@ -18,6 +19,7 @@ import type {
   ServerIdentity,
   SyncPolicy,
 } from '@holdfast/domain';
+import { postgresqlBackups } from './backups.js';
 import { certify } from './certify.js';
 import { compareRows } from './compare-rows.js';
 import { cloneFrom, COPY_STALL_TIMEOUT_MS } from './copy.js';
@@ -55,10 +57,12 @@ export interface PostgresqlOptions {
  */
 export class PostgresqlEngine implements ReplicatedEngine {
   readonly passwords = PASSWORDS;
+  readonly backups: EngineBackups;
   private readonly server: Server;
 
   constructor(options: PostgresqlOptions = {}) {
     this.server = new Server(FLAVOURS[options.flavour ?? 'postgresql'], options.clientNetworks ?? defaultClientNetworks, options.copyStallTimeoutMs ?? COPY_STALL_TIMEOUT_MS);
+    this.backups = postgresqlBackups(this.server);
   }
 
   async install(node: EngineNode): Promise<void> {

@@ -82,6 +82,10 @@ const OWN_SETTINGS = [
   'pg_stat_statements.track=none',
 ];
 
+/** These settings as libpq's `options`. */
+export const ownOptions = (login: Pick<Login, 'isUnprivileged'>): string =>
+  OWN_SETTINGS.filter((setting) => login.isUnprivileged !== true || !setting.startsWith('pg_stat_statements.')).map((setting) => `-c ${setting}`).join(' ');
+
 /**
  * Opens a connection to the node, lets `work` use it, and closes it whatever happens. Without a socket left open, a node that
  * is going away never keeps the control plane waiting.
@@ -122,7 +126,7 @@ const withConnection = async <T>(
     connectionTimeoutMillis: options.connectTimeoutMs ?? CONNECT_TIMEOUT_MS,
     query_timeout: options.queryTimeoutMs ?? QUERY_TIMEOUT_MS,
     ssl: tls ?? false,
-    options: OWN_SETTINGS.filter((setting) => login.isUnprivileged !== true || !setting.startsWith('pg_stat_statements.')).map((setting) => `-c ${setting}`).join(' '),
+    options: ownOptions(login),
     ...kind,
   };
   const client = new pg.Client(config);

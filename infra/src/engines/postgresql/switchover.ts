@@ -5,6 +5,7 @@ import { PromotionTimedOut, ReplicaNotReady, StopTimedOut, WrongNodeState } from
 import { compareLsn, historyFileOf, isAhead, isCleanlyStopped, parseLsn, parseTimelineHistory, type ReceivedLog, restPosition, segmentSuffix } from './log-position.js';
 import { isInRecovery, type Server } from './server.js';
 import { errorCode, isConnectionProblem, oneRow, type Session, withSession } from './sql.js';
+import { stopSummarizer } from './summarizer.js';
 import { waitFor } from '../../engine-support/waiting.js';
 
 /** A checkpoint writes all that is dirty; on a slow disk with much memory that takes a while, and clients write on meanwhile. */
@@ -31,6 +32,7 @@ export const prepareSwitchover = async (primary: EngineNode, candidate: EngineNo
     credentials.superuser,
     async (session) => {
       await requireCandidate(session, primary, candidate);
+      await withSession(candidate, credentials.superuser, (other) => stopSummarizer(candidate, other));
       const restartpoint = (): Promise<unknown> => withSession(candidate, credentials.superuser, (other) => other.query('checkpoint'), patient);
       const before = await logFileOf(session);
       await Promise.all([session.query('checkpoint'), restartpoint()]);
@@ -278,7 +280,7 @@ export const promote = async (server: Server, node: EngineNode, credentials: Eng
   await waitFor(
     async () => {
       try {
-        return await withSession(node, credentials.superuser, (session) => promoteBySession(session, tooLate));
+        return await withSession(node, credentials.superuser, (session) => promoteBySession(node, session, tooLate));
       } catch (error) {
         if (!isConnectionProblem(error) || !(await server.isRunning(node))) throw error;
         return undefined;
@@ -288,7 +290,8 @@ export const promote = async (server: Server, node: EngineNode, credentials: Eng
   );
 };
 
-const promoteBySession = async (session: Session, onTimeout: () => Promise<Error>): Promise<true> => {
+const promoteBySession = async (node: EngineNode, session: Session, onTimeout: () => Promise<Error>): Promise<true> => {
+  await stopSummarizer(node, session);
   if (await isInRecovery(session)) await session.query('select pg_promote(false)');
   await waitFor(
     async () => {

@@ -1,0 +1,172 @@
+/**
+ * What the names of archived objects say. The shipper in archiving.ts writes them under `log/SYSTEM/`:
+ *
+ * - `FILE-START-NODE-TIME.wal` is the WAL segment FILE.
+ * - `FILE-START-NODE-TIME.mark` has only its name, and lets time advance while nothing is written.
+ * - `TIMELINE-START-PARENT-PARENTSTART-NODE-TIME.history` is a timeline's history file; TIME is that of the promotion.
+ *
+ * Every commit that was acknowledged before TIME lies in FILE or before it. TIME is in milliseconds since 1970, and 0 where NODE has shipped
+ * what an earlier primary wrote. START is the LSN at which the timeline began: replicas that are promoted independently choose the same number.
+ */
+import type { ServerBackup } from '@holdfast/domain';
+import { parseLsn } from './log-position.js';
+
+/** initdb's default, which Holdfast never changes. */
+export const SEGMENT_BYTES = 16 * 1024 ** 2;
+const SEGMENT_NAME = /^log\/(\d+)\/([0-9A-F]{8})([0-9A-F]{8})([0-9A-F]{8})-([0-9A-F]{16})-(\w+)-(\d+)\.(wal|mark)$/;
+const HISTORY_NAME = /^log\/(\d+)\/([0-9A-F]{8})-([0-9A-F]{16})-([0-9A-F]{8})-([0-9A-F]{16})-(\w+)-(\d+)\.history$/;
+
+/** `timeline`, which began at `timelineStart`, is that of the backup's end. */
+export type BackupDetails = Readonly<Record<'system' | 'major' | 'timeline' | 'timelineStart' | 'startLsn' | 'endLsn' | 'preparedTransactions' | 'locksPerTransaction', string>>;
+export const detailsOf = (backup: ServerBackup): BackupDetails => backup.details as BackupDetails;
+
+export interface ArchivedFile {
+  readonly name: string;
+  /** Its name in pg_wal. */
+  readonly file: string;
+}
+
+/** How a backup is rolled forward. */
+export interface Replay {
+  readonly untilMs: number;
+  readonly timeline: number;
+  /** Without a gap, from the one in which the backup ends. */
+  readonly segments: readonly ArchivedFile[];
+  readonly histories: readonly ArchivedFile[];
+}
+
+interface Entry extends ArchivedFile {
+  readonly node: string;
+  readonly timeMs: number;
+}
+
+interface Branch {
+  readonly system: string;
+  readonly timeline: number;
+  readonly start: bigint;
+  /** By segment number. */
+  readonly segments: Map<number, Entry[]>;
+  readonly marks: Map<number, Entry[]>;
+  /** Newest first. */
+  readonly histories: Entry[];
+  readonly children: Set<Branch>;
+}
+
+export const restorableUntil = (backup: ServerBackup, archived: readonly string[]): string => {
+  const { untilMs } = findReplay(backup, archived, Infinity);
+  return untilMs > Date.parse(backup.consistentAt) ? new Date(untilMs).toISOString() : backup.consistentAt;
+};
+
+/**
+ * Follows the node that was the primary at that time if its archive reaches so far, even where a failover has since given up its last commits.
+ * Otherwise follows its successors. The caller checks `untilMs`.
+ */
+export const planReplay = (backup: ServerBackup, archived: readonly string[], atMs: number): Replay => {
+  const asItWas = findReplay(backup, archived, atMs);
+  return asItWas.untilMs >= atMs ? asItWas : findReplay(backup, archived, Infinity);
+};
+
+/** Segments from before all backups, and marks that a newer one replaces. History files are tiny and stay. */
+export const obsolete = (backups: readonly ServerBackup[], archived: readonly string[]): string[] =>
+  [...parse(archived).values()].flatMap(({ system, segments, marks }) => {
+    const own = backups.filter((backup) => detailsOf(backup).system === system);
+    if (own.length === 0) return [];
+    const first = Math.min(...own.map((backup) => segmentOf(parseLsn(detailsOf(backup).startLsn))));
+    // After a failover to a replica that was behind, new segments have old numbers.
+    const oldestMs = Math.min(...own.map(({ consistentAt }) => Date.parse(consistentAt)));
+    const oldSegments = [...segments].flatMap(([number, entries]) => entries.filter(({ timeMs }) => number < first && timeMs < oldestMs));
+    const oldMarks = [...marks.values()].flatMap((entries) => {
+      const newestMs = latest(entries);
+      return entries.filter(({ timeMs }) => timeMs < Math.max(newestMs, oldestMs));
+    });
+    return [...oldSegments, ...oldMarks].map(({ name }) => name);
+  });
+
+/** The latest time in any name of this database system, whatever gaps lie before it; 0 without one. */
+export const newestArchivedMs = (system: string, archived: readonly string[]): number =>
+  latest([...parse(archived).values()].flatMap((branch) => (branch.system === system ? [...branch.segments.values(), ...branch.marks.values()].flat() : [])));
+
+const findReplay = (backup: ServerBackup, archived: readonly string[], promotedBeforeMs: number): Replay => {
+  const details = detailsOf(backup);
+  const [end, consistentMs] = [parseLsn(details.endLsn), Date.parse(backup.consistentAt)];
+  const root = parse(archived).get(keyOf(details.system, Number(details.timeline), parseLsn(details.timelineStart)));
+  const path = root === undefined || isOfFormerTwin(root, consistentMs) ? [] : newestPath(root, end, promotedBeforeMs);
+  const primaries = new Set(path.map(({ histories }) => histories[0]?.node));
+  const segments: Entry[] = [];
+  let [next, timeline, segmentMs, markMs, marked] = [segmentOf(end), Number(details.timeline), 0, 0, -1];
+  for (const [at, branch] of path.entries()) {
+    const child = path[at + 1];
+    // The segment in which a timeline begins also holds the end of its parent.
+    const limit = child ? segmentOf(child.start) : Infinity;
+    // A former primary that still runs knows nothing of its successor's commits.
+    const limitMs = (child && promotedMs(child)) || Infinity;
+    const isShared = hasTwins(branch);
+    const own = (entries: Entry[] = []): Entry[] => (isShared ? entries.filter(({ node }) => primaries.has(node)) : entries);
+    for (; next < limit; next++) {
+      const entries = own(branch.segments.get(next));
+      if (entries[0] === undefined) break;
+      segments.push(entries[0]);
+      timeline = branch.timeline;
+      segmentMs = Math.min(latest(entries), limitMs) || segmentMs;
+    }
+    // The last time counts, not the highest: a clock may have been wrong for a while.
+    for (const [number, entries] of branch.marks) {
+      if (number < next && number > marked) [marked, markMs] = [number, Math.min(latest(own(entries)), limitMs) || markMs];
+    }
+    if (next < limit) break;
+  }
+  return { untilMs: Math.max(consistentMs, segmentMs, markMs), timeline, segments, histories: path.slice(1).flatMap(({ histories }) => histories.slice(0, 1)) };
+};
+
+/** From a branch to its most recently promoted descendant, among those that contain the log up to `from`. */
+const newestPath = (branch: Branch, from: bigint, promotedBeforeMs: number): Branch[] => {
+  const paths = [...branch.children]
+    .filter((child) => child.start >= from && promotedMs(child) <= promotedBeforeMs && !isOfFormerTwin(branch, promotedMs(child)))
+    .map((child) => newestPath(child, from, promotedBeforeMs));
+  const [newest = []] = paths.sort((one, other) => Math.max(...other.map(promotedMs)) - Math.max(...one.map(promotedMs)));
+  return [branch, ...newest];
+};
+
+const promotedMs = ({ histories }: Branch): number => histories[0]?.timeMs ?? 0;
+/** Whether two nodes were promoted at the very same position. Only the later one is followed. */
+const hasTwins = ({ histories }: Branch): boolean => histories.some(({ node, timeMs }) => timeMs > 0 && node !== histories[0]?.node);
+const isOfFormerTwin = (branch: Branch, timeMs: number): boolean => hasTwins(branch) && timeMs < promotedMs(branch);
+const latest = (entries: readonly Entry[]): number => entries.reduce((most, { timeMs }) => Math.max(most, timeMs), 0);
+const segmentOf = (lsn: bigint): number => Number(lsn / BigInt(SEGMENT_BYTES));
+const keyOf = (system: string, timeline: number, start: bigint): string => `${system} ${timeline} ${start}`;
+
+/** Callers pass the same listing once for each backup. */
+const parsed = new WeakMap<readonly string[], Map<string, Branch>>();
+
+const parse = (archived: readonly string[]): Map<string, Branch> => {
+  const known = parsed.get(archived);
+  if (known) return known;
+  const branches = new Map<string, Branch>();
+  const branchOf = (system: string, timelineHex: string, startHex: string): Branch => {
+    const [timeline, start] = [Number.parseInt(timelineHex, 16), BigInt(`0x${startHex}`)];
+    return ensureIn(branches, keyOf(system, timeline, start), () => ({ system, timeline, start, segments: new Map(), marks: new Map(), histories: [], children: new Set() }));
+  };
+  for (const name of archived) {
+    const segment = SEGMENT_NAME.exec(name);
+    const history = segment ? null : HISTORY_NAME.exec(name);
+    if (segment) {
+      const [, system = '', timeline = '', high = '', low = '', start = '', node = '', time, kind] = segment;
+      const number = Number.parseInt(high, 16) * (2 ** 32 / SEGMENT_BYTES) + Number.parseInt(low, 16);
+      ensureIn(branchOf(system, timeline, start)[kind === 'wal' ? 'segments' : 'marks'], number, () => []).push({ name, file: timeline + high + low, node, timeMs: Number(time) });
+    } else if (history) {
+      const [, system = '', timeline = '', start = '', parent = '', parentStart = '', node = '', time] = history;
+      const branch = branchOf(system, timeline, start);
+      branch.histories.push({ name, file: `${timeline}.history`, node, timeMs: Number(time) });
+      branch.histories.sort((one, other) => other.timeMs - one.timeMs);
+      if (parent < timeline) branchOf(system, parent, parentStart).children.add(branch);
+    }
+  }
+  parsed.set(archived, branches);
+  return branches;
+};
+
+const ensureIn = <K, V>(map: Map<K, V>, key: K, create: () => NoInfer<V>): V => {
+  const value = map.get(key) ?? create();
+  map.set(key, value);
+  return value;
+};

@@ -1,0 +1,96 @@
+import { randomUUID } from 'node:crypto';
+import type { EngineBackups, EngineNode, ServerBackup, StoredObject } from '@holdfast/domain';
+import { WrongNodeState } from '../../engine-support/node-errors.js';
+import { readIfThere } from '../../engine-support/read-if-there.js';
+import { unlessAborted } from '../../engine-support/waiting.js';
+import { type BackupDetails, detailsOf } from './archived-log.js';
+import { logArchiving } from './archiving.js';
+import { conninfoOf } from './configuration.js';
+import { LAYOUT, majorOf } from './layout.js';
+import { historyFileOf, parseTimelineHistory } from './log-position.js';
+import { upstreamSettings } from './replica.js';
+import { restore, verify } from './restore.js';
+import { inWorkFolder, removeWorkFolder } from './sandbox.js';
+import { isInRecovery, type Server, TOOL_TIMEOUT_MS } from './server.js';
+import { errorCode, oneRow, type Session, withSession } from './sql.js';
+import { startSummarizer } from './summarizer.js';
+
+type Take = Parameters<EngineBackups['take']>[0];
+
+const CHECKPOINT_TIMEOUT_MS = 30 * 60_000;
+
+/** Prints pg_basebackup's archive, and keeps the manifest from its end. */
+const STREAM_SCRIPT = `set -o pipefail
+exec 5> >(tar -xif - backup_manifest)
+"$@" 2> errors | tee /dev/fd/5 || { cat errors >&2; exit 1; }
+exec 5>&-
+wait $!`;
+
+/** How the server refuses an incremental backup. From basebackup_incremental.c and walsummarizer.c. */
+const NOT_INCREMENTAL = /ERROR: .*(?:WAL summar|manifest)/;
+
+export const postgresqlBackups = (server: Server): EngineBackups => ({
+  take: (job) =>
+    inWorkFolder(job.node, LAYOUT.backup, (folder) => withSession(job.node, job.credentials.superuser, (session) => take(server, job, session, folder), { queryTimeoutMs: CHECKPOINT_TIMEOUT_MS })),
+  restore: (job) => restore(server, job),
+  verify: (job) => verify(server, job),
+  cleanUp: async (node) => {
+    for (const folder of [LAYOUT.backup, LAYOUT.sandbox]) await removeWorkFolder(node, folder);
+  },
+  log: logArchiving(server),
+});
+
+const take = async (server: Server, job: Take, session: Session, folder: string): Promise<ServerBackup> => {
+  const { node, credentials, repository, prefix, parent, signal, onProgress } = job;
+  // The WAL is added at the archive's end. This slot keeps it until then, and ends with the session.
+  await session.query('select pg_create_physical_replication_slot($1, true, true)', [`holdfast_backup_${randomUUID().slice(0, 8)}`]);
+  const isSummarized = (await canCombine(server, node)) && (await startSummarizer(node, session));
+  // A replica's backup ends at its minimum recovery point. A restartpoint with nothing to do, as the backup's will be, moves that to the end of replay.
+  if (await isInRecovery(session)) await unlessAborted(session.query('checkpoint'), signal);
+  const { bytes, ...source } = await oneRow<Pick<BackupDetails, 'system' | 'preparedTransactions' | 'locksPerTransaction'> & { bytes: number }>(
+    session,
+    `select system_identifier::text as system, (select sum(pg_tablespace_size(oid))::float8 from pg_tablespace) as bytes,
+            current_setting('max_prepared_transactions') as "preparedTransactions", current_setting('max_locks_per_transaction') as "locksPerTransaction"
+     from pg_control_system()`,
+  );
+  const conninfo = conninfoOf({ ...upstreamSettings(node, node, credentials), nodeName: 'pg_basebackup' }, {}, ['wal_sender_timeout=0']);
+  const command = [await server.program(node, 'pg_basebackup'), '--dbname', conninfo, '--pgdata=-', '--format=tar', '--wal-method=fetch', '--checkpoint=fast', '--no-password'];
+  const stream = (...options: string[]): Promise<StoredObject> =>
+    repository.put(
+      `${prefix}base.tar`,
+      { argv: ['bash', '-c', STREAM_SCRIPT, 'bash', ...command, ...options], cwd: folder },
+      { signal, onProgress: ({ doneBytes }) => onProgress?.({ doneBytes, ...(options.length === 0 ? { totalBytes: Math.max(bytes, doneBytes) } : {}) }) },
+    );
+  const increment = isSummarized && parent && detailsOf(parent).system === source.system ? await tryIncremental(job, parent, folder, stream) : undefined;
+  const archive = increment ?? (await stream());
+  // Commits carry the primary's time, which may be ahead of this node's.
+  const { ms } = await oneRow<{ ms: number }>(session, 'select ceil(extract(epoch from greatest(now(), pg_last_xact_replay_timestamp())) * 1000)::float8 as ms');
+  const details: BackupDetails = { ...source, major: String(majorOf(node.engineVersion)), ...(await logRange(node, folder)) };
+  const manifest = await repository.put(`${prefix}backup_manifest`, { argv: ['cat', `${folder}/backup_manifest`] }, { signal });
+  return { objects: [archive, manifest], isIncremental: increment !== undefined, consistentAt: new Date(ms).toISOString(), dataBytes: bytes, details };
+};
+
+const canCombine = async (server: Server, node: EngineNode): Promise<boolean> =>
+  (await node.machine.exec({ argv: ['test', '-x', await server.program(node, 'pg_combinebackup')], timeoutMs: TOOL_TIMEOUT_MS })).exitCode === 0;
+
+/** Undefined when the parent's manifest is lost, or the server cannot tell what has changed since. */
+const tryIncremental = async ({ node, repository, signal }: Take, parent: ServerBackup, folder: string, stream: (option: string) => Promise<StoredObject>): Promise<StoredObject | undefined> => {
+  try {
+    await repository.get(parent.objects[1] as StoredObject, { argv: ['dd', 'bs=1M', `of=${folder}/parent_manifest`] }, { signal });
+    return await stream('--incremental=parent_manifest');
+  } catch (error) {
+    if (['object-missing', 'object-damaged'].includes(errorCode(error))) return undefined;
+    if (NOT_INCREMENTAL.test((await readIfThere(node.machine, `${folder}/errors`)) ?? '')) return undefined;
+    throw error;
+  }
+};
+
+/** The manifest has a line for each timeline, newest first. */
+const logRange = async ({ machine, name }: EngineNode, folder: string): Promise<Pick<BackupDetails, 'timeline' | 'timelineStart' | 'startLsn' | 'endLsn'>> => {
+  const { stdout } = await machine.run({ argv: ['grep', '-o', '^{ "Timeline": .*}', `${folder}/backup_manifest`], timeoutMs: TOOL_TIMEOUT_MS });
+  const ranges = JSON.parse(`[${stdout.trim().replaceAll('\n', ',')}]`) as { Timeline: number; 'Start-LSN': string; 'End-LSN': string }[];
+  const [newest, oldest] = [ranges[0], ranges.at(-1)];
+  if (!newest || !oldest) throw new WrongNodeState(name, 'the manifest of its backup names no WAL.');
+  const history = newest.Timeline === 1 ? '' : await machine.readFile(`${LAYOUT.data}/pg_wal/${historyFileOf(newest.Timeline)}`);
+  return { timeline: String(newest.Timeline), timelineStart: parseTimelineHistory(history).at(-1)?.switchedAt ?? '0/0', startLsn: oldest['Start-LSN'], endLsn: newest['End-LSN'] };
+};

@@ -1,0 +1,183 @@
+import { text } from 'node:stream/consumers';
+import { CLIENT_LOGINS, type EngineCredentials, POOL_LOOKUP, POSTGRESQL_CHECK, type RestoreJob, type ServerBackup, type StoredObject } from '@holdfast/domain';
+import { freeBytesBesideKept } from '../../engine-support/kept-data.js';
+import { NotEnoughDisk, WrongNodeState } from '../../engine-support/node-errors.js';
+import { readIfThere } from '../../engine-support/read-if-there.js';
+import { detailsOf, planReplay, type Replay } from './archived-log.js';
+import { FIRST_SHARED_SETTINGS, renderSharedConfig } from './configuration.js';
+import { LAYOUT, majorOf } from './layout.js';
+import { setLogins } from './passwords.js';
+import { renameDirectory } from './primary.js';
+import { BackupNotRestored, inWorkFolder, Sandbox } from './sandbox.js';
+import type { Server } from './server.js';
+import type { Session } from './sql.js';
+import { ensureUsers, userOf } from './users.js';
+
+const MIB = 1024 ** 2;
+const SANDBOX_MEMORY_BYTES = 256 * MIB;
+const REPLAYED_LOG_BYTES = 512 * MIB;
+/** The source's limit may have been raised after the backup. */
+const PREPARED_TRANSACTIONS_MIN = 200;
+
+/** The restore_command. To the server, 1 means that the log ends here, so a file that cannot be fetched must give more than 125. */
+const FETCH_SCRIPT = `
+name=$(grep -m 1 "^$1 " ../files) || exit 1
+for pause in 1 5 0; do
+  if timeout -v 300 "$(cat ../repository)" pull "\${name#* }" "$PWD/$2"; then echo "$1" >> ../fetched; exit 0; fi
+  sleep $pause
+done
+exit 255
+`;
+
+/** Leaves a cleanly stopped data directory on a new timeline. */
+export const restore = async (server: Server, job: RestoreJob): Promise<void> => {
+  const { node, credentials, chain, at } = job;
+  const { machine } = node;
+  const order = JSON.stringify({ objects: chain.map(archiveOf), at });
+  if (await machine.fileExists(LAYOUT.data)) {
+    if ((await readIfThere(machine, LAYOUT.restored)) === order) return;
+    throw new WrongNodeState(node.name, 'it has data already. A backup is restored only into a new node.');
+  }
+  await withRestored(server, job, 'restore', async (sandbox) => {
+    await detachFromSource(sandbox.session, credentials, majorOf(node.engineVersion));
+    // Only their coordinator may end prepared transactions, and the server does not start without room for them.
+    const prepared = await sandbox.session.query('select from pg_prepared_xacts');
+    if (prepared.length > 0) await machine.writeFile(LAYOUT.sharedConfig, renderSharedConfig({ ...FIRST_SHARED_SETTINGS, ...roomForPrepared(job, prepared.length) }), { mode: 0o600 });
+    await sandbox.stop();
+    await machine.writeFile(LAYOUT.restored, order);
+    await renameDirectory(node, `${LAYOUT.sandbox}/data`, LAYOUT.data);
+  });
+};
+
+/**
+ * COPY reads every row and TOASTed value, and so checks their pages' checksums. Unlike a query, it is not planned, so it runs no function of a
+ * table's owner. A prepared transaction would never release its lock.
+ */
+const READ_TABLES = String.raw`
+select format('copy %s to ''/dev/null''', oid::regclass) from pg_class
+where relkind = 'r' and relpersistence = 'p' and not exists (select from pg_locks where relation = pg_class.oid and mode = 'AccessExclusiveLock') \gexec`;
+
+export const verify = (server: Server, job: RestoreJob): Promise<string> =>
+  withRestored(server, job, 'verify', async (sandbox) => {
+    const databases = await sandbox.session.query<{ datname: string }>('select datname from pg_database where datallowconn and datconnlimit <> -2');
+    let [tables, rows] = [0, 0];
+    for (const { datname } of databases) {
+      for (const [, count] of (await sandbox.psql(READ_TABLES, datname)).matchAll(/^COPY (\d+)$/gm)) [tables, rows] = [tables + 1, rows + Number(count)];
+    }
+    await sandbox.stop();
+    return `All files match their checksums, the server recovered${job.at === undefined ? '' : ` to ${job.at}`}, and ${rows} rows were read from ${tables} tables and catalogs in ${databases.length} databases.`;
+  });
+
+const lastOf = ({ chain }: RestoreJob): ServerBackup => chain.at(-1) ?? chain[0];
+const archiveOf = ({ objects }: ServerBackup): StoredObject => objects[0] as StoredObject;
+const archivedBytes = ({ chain }: RestoreJob): number => chain.reduce((sum, backup) => sum + archiveOf(backup).bytes, 0);
+
+const roomForPrepared = (job: RestoreJob, count: number): Record<string, string> => {
+  const { preparedTransactions, locksPerTransaction } = detailsOf(lastOf(job));
+  return { max_prepared_transactions: String(Math.max(Number(preparedTransactions), count)), max_locks_per_transaction: locksPerTransaction };
+};
+
+const withRestored = <T>(server: Server, job: RestoreJob, purpose: 'restore' | 'verify', work: (sandbox: Sandbox) => Promise<T>): Promise<T> =>
+  inWorkFolder(job.node, LAYOUT.sandbox, async (folder) => {
+    await refuseIfImpossible(job, purpose);
+    const sandbox = new Sandbox(server, job, folder, { ...roomForPrepared(job, PREPARED_TRANSACTIONS_MIN), fsync: purpose === 'restore' ? 'on' : 'off' });
+    const replay = job.at === undefined ? undefined : await prepareReplay(sandbox, job, job.at);
+    await unpack(sandbox, job);
+    if (job.at !== undefined && replay?.segments.length) await recoverTo(sandbox, job, replay, job.at);
+    else await recover(sandbox, { restore_command: 'false', recovery_target_timeline: detailsOf(lastOf(job)).timeline });
+    return work(sandbox);
+  });
+
+const refuseIfImpossible = async (job: RestoreJob, purpose: 'restore' | 'verify'): Promise<void> => {
+  const { node, chain, at } = job;
+  const { major } = detailsOf(lastOf(job));
+  if (Number(major) !== majorOf(node.engineVersion)) throw new BackupNotRestored(node.name, `it has PostgreSQL ${majorOf(node.engineVersion)}, and the backup can only be restored with ${major}.`);
+  if (chain[0].isIncremental) throw new BackupNotRestored(node.name, 'an incremental backup cannot be restored without the full backup that it builds on.');
+  const metrics = await node.machine.metrics();
+  const bytes = archivedBytes(job) + (chain.length > 1 ? lastOf(job).dataBytes : 0) + (at === undefined ? 0 : REPLAYED_LOG_BYTES);
+  const neededBytes = purpose === 'verify' ? freeBytesBesideKept(metrics, bytes) : bytes;
+  if (metrics.diskFreeBytes < neededBytes) throw new NotEnoughDisk(node.name, 'the backup', neededBytes, metrics.diskFreeBytes);
+  if (purpose === 'verify' && metrics.memoryAvailableBytes < SANDBOX_MEMORY_BYTES) {
+    throw new WrongNodeState(node.name, `verifying a backup needs ${SANDBOX_MEMORY_BYTES / MIB} MiB of memory, and ${Math.floor(metrics.memoryAvailableBytes / MIB)} MiB are available.`);
+  }
+};
+
+/** Chooses the archived files that the server may fetch. */
+const prepareReplay = async (sandbox: Sandbox, job: RestoreJob, at: string): Promise<Replay> => {
+  const { machine, name } = job.node;
+  const [backup, atMs] = [lastOf(job), Date.parse(at)];
+  // Through a file: a command's output is cut at 1 MiB.
+  await sandbox.shell('echo "$1" > repository; "$1" list log/ > names', job.repository.program);
+  const replay = planReplay(backup, (await text(machine.download(`${sandbox.folder}/names`))).split('\n'), atMs);
+  if (!(atMs >= Date.parse(backup.consistentAt) && atMs <= replay.untilMs)) {
+    throw new BackupNotRestored(name, `the backup and the archived WAL reach from ${backup.consistentAt} to ${new Date(replay.untilMs).toISOString()}, not to ${at}. Choose another time or backup.`);
+  }
+  await machine.writeFile(`${sandbox.folder}/files`, [...replay.histories, ...replay.segments].map((each) => `${each.file} ${each.name}\n`).join(''));
+  await machine.writeFile(`${sandbox.folder}/fetch.sh`, FETCH_SCRIPT);
+  return replay;
+};
+
+const unpack = async (sandbox: Sandbox, job: RestoreJob): Promise<void> => {
+  const { chain, repository, signal, onProgress } = job;
+  const parts: string[] = [];
+  let before = 0;
+  for (const archive of chain.map(archiveOf)) {
+    const part = chain.length === 1 ? sandbox.data : `${sandbox.folder}/part-${parts.length}`;
+    await sandbox.shell('mkdir -m 700 "$1"', part);
+    await repository.get(archive, { argv: ['tar', '-xif', '-', '-C', part], cwd: sandbox.folder }, { signal, onProgress: ({ doneBytes }) => onProgress?.({ doneBytes: before + doneBytes, totalBytes: archivedBytes(job) }) });
+    // The WAL is checked by its replay.
+    await sandbox.run('pg_verifybackup', '--no-parse-wal', '--quiet', part);
+    parts.push(part);
+    before += archive.bytes;
+  }
+  if (parts.length === 1) return;
+  await sandbox.run('pg_combinebackup', '--no-sync', '--no-manifest', '--output', sandbox.data, ...parts);
+  await sandbox.shell('rm -rf "$@"', ...parts);
+};
+
+const recover = async (sandbox: Sandbox, settings: Record<string, string>): Promise<void> => {
+  if (!(await sandbox.recover(settings))) throw await sandbox.failure('its recovery failed.');
+};
+
+const recoverTo = async (sandbox: Sandbox, job: RestoreJob, { timeline, segments }: Replay, at: string): Promise<void> => {
+  const archive = { restore_command: 'sh ../fetch.sh %f %p', recovery_target_timeline: String(timeline), recovery_target_action: 'promote' };
+  // The server does not know the abbreviation Z yet when it reads this.
+  const isReached = await sandbox.recover({ ...archive, recovery_target_time: at.replace(/Z$/i, '+00') });
+  const log = await sandbox.log();
+  if (!isReached) {
+    // The server knows that it has reached a time only from a later commit. Here the archive's names say that none is missing.
+    if (!log.includes('recovery ended before configured recovery target was reached')) throw await sandbox.failure('its recovery failed.');
+    const last = segments.at(-1)?.file ?? '';
+    if (!(await sandbox.shell('tail fetched')).includes(last)) throw await sandbox.failure(`the archived WAL cannot be replayed as far as ${last}.`);
+    await recover(sandbox, archive);
+  }
+  // Replay goes on until the next commit. If that is of DROP DATABASE, the files are gone before it.
+  if ((await sandbox.session.query('select from pg_database where datconnlimit = -2')).length === 0) return;
+  await sandbox.stop();
+  await sandbox.shell('rm -rf data');
+  await unpack(sandbox, job);
+  await recover(sandbox, { ...archive, ...(await targetAfter(sandbox, archive, /last completed transaction was at log time (.+)/.exec(log)?.[1])) });
+};
+
+/** A target directly after the transaction that ended at this time. The server names the transaction when it stops before it. */
+const targetAfter = async (sandbox: Sandbox, archive: Record<string, string>, time: string | undefined): Promise<Record<string, string>> => {
+  const endOfBackup = { recovery_target: 'immediate' };
+  if (time === undefined) return endOfBackup;
+  await sandbox.recover({ ...archive, recovery_target_time: time, recovery_target_inclusive: 'off', recovery_target_action: 'shutdown' });
+  const log = await sandbox.log();
+  if (log.includes('before consistent recovery point')) return endOfBackup;
+  const xid = /recovery stopping before \w+ of transaction (\d+)/.exec(log)?.[1];
+  if (xid === undefined) throw await sandbox.failure('its recovery failed.');
+  return { recovery_target_xid: xid };
+};
+
+const detachFromSource = async (session: Session, credentials: EngineCredentials, major: number): Promise<void> => {
+  // A subscription would take changes away from the source's, and dropping it would drop the slot that the source uses.
+  await session.query('update pg_subscription set subenabled = false, subslotname = null');
+  await session.query('update pg_authid set rolpassword = null where rolname = any($1)', [[POOL_LOOKUP.user, POSTGRESQL_CHECK.account]]);
+  await ensureUsers(session, credentials, major);
+  for (const login of CLIENT_LOGINS) {
+    const account = userOf(credentials, login);
+    if (account) await setLogins(session, account.user, credentials.rotated?.[login] ?? [account]);
+  }
+};
