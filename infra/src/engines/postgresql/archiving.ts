@@ -6,6 +6,7 @@ import { readIfThere } from '../../engine-support/read-if-there.js';
 import { waitFor } from '../../engine-support/waiting.js';
 import { newestArchivedMs, obsolete, restorableUntil, SEGMENT_BYTES } from './archived-log.js';
 import { LAYOUT, pathOn, slotNameOf } from './layout.js';
+import { removeWorkFolder } from './sandbox.js';
 import { isInRecovery, type Server, TOOL_TIMEOUT_MS } from './server.js';
 import { oneRow, OWN_APPLICATION_NAME, ownOptions, quoteIdentifier, withSession } from './sql.js';
 import { releaseReplica, reserveReplica } from './streaming.js';
@@ -196,7 +197,7 @@ const start = async (server: Server, node: EngineNode, credentials: EngineCreden
 
 const stop: LogArchiving['stop'] = async (node, credentials) => {
   await node.machine.removeService(SHIPPER);
-  await node.machine.removePath(FOLDER);
+  await removeWorkFolder(node, FOLDER);
   await releaseReplica(node, SLOT_OWNER, credentials);
 };
 
