@@ -1,5 +1,6 @@
 import { dirname } from 'node:path';
 import { SoftwareNotAvailable } from '@holdfast/domain';
+import { BACKUP_SOFTWARE } from './backup-programs.js';
 import type { Report } from './command.js';
 import { locateHaproxy } from './locate.js';
 import { offeredMariadb } from './mariadb-programs.js';
@@ -20,6 +21,7 @@ const offeredHaproxy: ListOffered = async (tools) => {
 
 /** Every software that machines can ask for, by the name they ask for. */
 const SOFTWARE: Readonly<Record<string, ListOffered>> = {
+  ...BACKUP_SOFTWARE,
   haproxy: offeredHaproxy,
   mariadb: offeredMariadb,
   mysql: offeredMysql,

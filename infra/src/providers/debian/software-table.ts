@@ -52,6 +52,10 @@ export const SOFTWARE_TABLE: readonly PackagedSoftware[] = [
   { software: 'mysql', packagings: MYSQL_PACKAGINGS, versionParts: 2, programs: { of: namesIn(MYSQL_PACKAGINGS), by: 'starters' }, units: [], profile: '/etc/apparmor.d/usr.sbin.mysqld' },
   { software: 'haproxy', packagings: [{ leading: 'haproxy', companions: [] }], versionParts: 2, programs: { in: '/usr/sbin' }, units: ['haproxy.service'] },
   { software: 'pgbouncer', packagings: [{ leading: 'pgbouncer', companions: [] }], versionParts: 2, programs: { in: '/usr/sbin' }, units: ['pgbouncer.service', 'pgbouncer.socket'] },
+  { software: 'age', packagings: [{ leading: 'age', companions: ['zstd', 'pv'] }], versionParts: 1, programs: { in: '/usr/bin' }, units: [] },
+  { software: 'borg', packagings: [{ leading: 'borgbackup', companions: [] }], versionParts: 1, programs: { in: '/usr/bin' }, units: [] },
+  { software: 'rclone', packagings: [{ leading: 'rclone', companions: ['ca-certificates'] }], versionParts: 1, programs: { in: '/usr/bin' }, units: [] },
+  { software: 'ssh', packagings: [{ leading: 'openssh-client', companions: [] }], versionParts: 1, programs: { in: '/usr/bin' }, units: [] },
   // Its unit is left as it is: the machine's owner may load rules by it.
   { software: 'nftables', packagings: [{ leading: 'nftables', companions: [] }], versionParts: 2, programs: { in: '/usr/sbin' }, units: [] },
 ];

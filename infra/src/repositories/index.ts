@@ -1,0 +1,1 @@
+export { createBackupRepositories, type BackupRepositoriesOptions } from './repositories.adapter.js';

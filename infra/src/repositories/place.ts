@@ -1,0 +1,155 @@
+import { lookup } from 'node:dns/promises';
+import { RepositoryFailed, type RepositoryAccess, type RepositoryLocation } from '@holdfast/domain';
+import { inNetworks } from '../networks/index.js';
+import { PROGRAM_SCRIPT } from './program-script.js';
+import { STORE_SCRIPTS } from './store-scripts.js';
+
+/** An access whose every value is safe to write into scripts and configuration files. */
+export interface Place extends RepositoryAccess {
+  /** The folder, or `bucket/prefix`, in which the clusters lie. */
+  readonly base: string;
+  readonly ssh?: { readonly user: string; readonly host: string; readonly port: string };
+}
+
+export const DEFAULT_REGION = 'us-east-1';
+
+const PART = String.raw`\w[\w.-]*`;
+const HOST = String.raw`[A-Za-z0-9][\w.-]*|\[[0-9A-Fa-f:.]+\]`;
+const NAME = new RegExp(`^(?=.{1,200}$)(${PART}/)*${PART}$`);
+const PREFIX = new RegExp(`^(?=.{0,200}$)(${PART}/)*(${PART})?$`);
+const FOLDER_URL = /^((?:\/[\p{L}\p{N} _.+@=,-]+)+)\/?$/u;
+const SSH_URL = new RegExp(String.raw`^ssh://(${PART})@(${HOST})(?::(\d{1,5}))?((?:/[\w.-]+)+)/?$`);
+const S3_URL = new RegExp(`^s3://([a-z0-9][a-z0-9.-]{2,62}(?:/${PART})*)/?$`);
+const ENDPOINT = new RegExp(String.raw`^https?://(${HOST})(:\d{1,5})?(/${PART})*/?$`);
+const HOST_KEY = /^(ssh-ed25519|ssh-rsa|ecdsa-sha2-nistp\d+) [A-Za-z0-9+/]+=*( [ -~]*)?$/;
+/** Printable characters, except those that quote or substitute in rclone's configuration. */
+const S3_CREDENTIAL = /^(?!.*(["`]|%\())[!-~]+$/;
+
+/** Throws RepositoryFailed, which never repeats the refused value: it may be a secret in the wrong field. */
+export const readPlace = (access: RepositoryAccess): Place => {
+  const { location, login } = access;
+  match(access.clusterId, /^\w[\w-]*$/, 'A cluster id consists of letters, digits and hyphens.');
+  match(access.key, /^AGE-SECRET-KEY-1[0-9A-Z]{58}$/, 'The backup key is malformed. Copy it again from the recovery file.');
+  match(location.url, /^(?!.*\/\.\.?(\/|$))/, 'The address of a repository must not contain . or .. as a folder.');
+  if (location.kind === 's3') {
+    const [, base = ''] = match(location.url, S3_URL, 'Write the address of an S3 repository as s3://bucket/prefix.');
+    if (location.endpoint !== undefined) match(URL.canParse(location.endpoint) ? location.endpoint : '', ENDPOINT, 'Write the S3 endpoint as https://host or https://host:port.');
+    match(location.region ?? DEFAULT_REGION, /^[\w-]+$/, 'Write the region like eu-central-1.');
+    for (const value of [login.accessKeyId, login.secretAccessKey]) match(value, S3_CREDENTIAL, 'An S3 repository needs an access key id and a secret access key, without spaces or quotes.');
+    return { ...access, base };
+  }
+  const rule = 'Write the address of the repository as /path or ssh://user@host:port/path, with letters, digits, dots, underscores and hyphens.';
+  if (!location.url.startsWith('ssh:')) return { ...access, base: match(location.url, FOLDER_URL, rule)[1] ?? '' };
+  const [, user = '', host = '', port = '22', base = ''] = match(location.url, SSH_URL, rule);
+  match(location.hostKey?.trim(), HOST_KEY, "A repository over SSH needs the server's public key. Copy it from /etc/ssh/ssh_host_ed25519_key.pub on the server.");
+  match(login.sshPrivateKey, /^\s*-----BEGIN [A-Z ]*PRIVATE KEY-----/, 'A repository over SSH needs a private key without a passphrase.');
+  return { ...access, base, ssh: { user, host: withoutBrackets(host), port } };
+};
+
+const NAME_RULE = 'Names of objects are relative paths of at most 200 letters, digits, dots, underscores and hyphens. No part begins with a dot or a hyphen.';
+export const checkedName = (name: string): string => match(name, NAME, NAME_RULE)[0];
+export const checkedPrefix = (prefix: string): string => match(prefix, PREFIX, NAME_RULE)[0];
+
+const match = (value: string | undefined, pattern: RegExp, rule: string): RegExpExecArray => {
+  const found = pattern.exec(value ?? '');
+  if (!found) throw new RepositoryFailed('repository-refused', rule);
+  return found;
+};
+
+const withoutBrackets = (host: string): string => host.replace(/^\[|\]$/g, '');
+
+/** Link-local ranges, and the other addresses of clouds' metadata services. */
+const isForbidden = inNetworks(['169.254.0.0/16', 'fe80::/10', 'fd00:ec2::254', '100.100.100.200']);
+
+export const refuseLinkLocal = async ({ ssh, location }: Place): Promise<void> => {
+  const host = location.kind === 's3' && location.endpoint !== undefined ? withoutBrackets(new URL(location.endpoint).hostname) : ssh?.host;
+  if (host === undefined) return;
+  const addresses = await lookup(host, { all: true }).catch((cause: unknown) => {
+    throw failure(location, 'repository-unreachable', 'Looking up the server', String(cause));
+  });
+  if (addresses.some(({ address }) => isForbidden(address))) throw new RepositoryFailed('repository-refused', `${host} is a link-local or metadata address. Use the regular address of the repository's server.`);
+};
+
+const ADVICE: Readonly<Record<RepositoryFailed['code'], string>> = {
+  'repository-unreachable': 'Check that the repository is running and can be reached from there, then try again.',
+  'repository-refused': "Check the login and its permissions, and over SSH the server's host key.",
+  'repository-missing': 'Check the address, and that the bucket exists or the folder is mounted there.',
+  'repository-full': 'Make room in the repository, or delete backups that are no longer needed.',
+  'object-missing': 'Use another backup.',
+  'object-damaged': "The object was changed, or the key is not this cluster's. Use another backup, and have the storage checked.",
+};
+
+export const failure = (location: RepositoryLocation, code: RepositoryFailed['code'], doing: string, reason: string): RepositoryFailed =>
+  new RepositoryFailed(code, `${doing} failed (repository ${location.url}): ${reason.trim().replaceAll(/\s+/g, ' ').replace(/\.$/, '')}. ${ADVICE[code]}`);
+
+export const quoted = (text: string): string => `'${text.replaceAll("'", String.raw`'\''`)}'`;
+
+export const PROGRAM = 'repository';
+
+/**
+ * The program and all that it reads, by file name.
+ * @param ensure installs a software, and returns the folder of its programs
+ * @param cache Borg's cache; beside the program by default
+ */
+export const programFiles = async (place: Place, ensure: (software: string) => Promise<{ binDirectory: string }>, cache = ''): Promise<Readonly<Record<string, string>>> => {
+  const { kind } = place.location;
+  const settings: Record<string, string> = { cluster: place.clusterId, base: kind === 'borg' && place.ssh ? `ssh://repository${place.base}` : place.base, cache };
+  for (const [software, isNeeded] of Object.entries({ age: true, borg: kind === 'borg', rclone: kind === 's3', ssh: place.ssh !== undefined })) {
+    settings[`${software}_bin`] = isNeeded ? (await ensure(software)).binDirectory : '';
+  }
+  return {
+    key: `${place.key}\n`,
+    ...sshFiles(place),
+    ...(kind === 's3' ? { 'rclone.conf': rcloneConfiguration(place) } : {}),
+    settings: Object.entries(settings).map(([name, value]) => `${name}=${quoted(value)}\n`).join(''),
+    store: STORE_SCRIPTS[kind],
+    [PROGRAM]: PROGRAM_SCRIPT,
+  };
+};
+
+export const modeOf = (file: string): number => (file === PROGRAM ? 0o700 : 0o600);
+
+const sshFiles = ({ ssh, location: { hostKey = '' }, login: { sshPrivateKey = '' } }: Place): Record<string, string> =>
+  ssh === undefined
+    ? {}
+    : {
+        ssh_key: `${sshPrivateKey.trim()}\n`,
+        known_hosts: `repository ${hostKey.trim()}\n`,
+        ssh_config: `HostName ${ssh.host}
+Port ${ssh.port}
+User ${ssh.user}
+IdentityFile ssh_key
+IdentitiesOnly yes
+IdentityAgent none
+HostKeyAlias repository
+UserKnownHostsFile known_hosts
+GlobalKnownHostsFile /dev/null
+StrictHostKeyChecking yes
+UpdateHostKeys no
+BatchMode yes
+ConnectTimeout 20
+ServerAliveInterval 15
+LogLevel ERROR
+`,
+      };
+
+export const usesPathStyle = ({ pathStyle, endpoint }: RepositoryLocation): boolean => pathStyle ?? endpoint !== undefined;
+
+const rcloneConfiguration = ({ location, login }: Place): string => `[repository]
+type = s3
+provider = ${usesPathStyle(location) ? 'Other' : 'AWS'}
+endpoint = ${location.endpoint ?? ''}
+region = ${location.region ?? DEFAULT_REGION}
+force_path_style = ${usesPathStyle(location)}
+access_key_id = ${login.accessKeyId ?? ''}
+secret_access_key = ${login.secretAccessKey ?? ''}
+no_check_bucket = true
+use_multipart_etag = false
+`;
+
+/** Turns the program's report into an error. */
+export const programFailure = ({ location, login, key }: Place, doing: string, stderr: string): RepositoryFailed => {
+  const text = [key, login.secretAccessKey].reduce<string>((rest, secret) => (secret ? rest.replaceAll(secret, '***') : rest), stderr);
+  const [, code = 'repository-unreachable', reason = text] = new RegExp(`^(${Object.keys(ADVICE).join('|')}): (.*)`, 'ms').exec(text) ?? [];
+  return failure(location, code as RepositoryFailed['code'], doing, reason.trim() === '' ? 'The transfer was killed' : reason);
+};

@@ -1,0 +1,139 @@
+/** Exit code of `put` and `get` when the caller's command has failed. Standard error then holds its exit code, and its output from the next line on. */
+export const COMMAND_FAILED = 5;
+
+/**
+ * The program that moves data between a computer and a repository. Machines and the control plane run the same one. Beside it lie
+ * `settings`, `key`, and `store`, which defines the `store_…` functions (see store-scripts.ts). It reports a failure as `CODE: text`,
+ * with a code of RepositoryFailed.
+ *
+ * A pipe's reader cannot tell a finished writer from a killed one. A store therefore keeps what it has read only if the file `complete` exists.
+ */
+export const PROGRAM_SCRIPT = `#!/bin/bash
+set -u -o pipefail
+umask 077
+here=\${0%/*} action=\${1:-} name=\${2:-}
+[[ $here = /* ]] || here=$PWD/$here
+
+# Every process of a transfer inherits HOLDFAST_TRANSFER. Arguments: options of grep that select its values.
+end_transfers() {
+  local pids round
+  for round in {1..100}; do
+    pids=$(grep -lszF "$@" /proc/[0-9]*/environ | cut -d / -f 3)
+    [ -n "$pids" ] || return 0
+    kill -KILL $pids 2> /dev/null
+    sleep 0.1
+  done
+  echo "repository-unreachable: Processes of an earlier transfer do not end:" $pids >&2
+  exit 1
+}
+
+transfer="$here $action $name"
+if [ "\${HOLDFAST_TRANSFER:-}" != "$transfer" ]; then
+  priority=()
+  case $action in
+    detach) rm -f "$here/settings"; end_transfers "HOLDFAST_TRANSFER=$here "; exit ;;
+    put) end_transfers -x "HOLDFAST_TRANSFER=$transfer" ;;&
+    # Logs keep their priority: an archiver that starves fills the disk.
+    put | get) priority=(nice -n 10 ionice -t -c 2 -n 7) ;;
+  esac
+  HOLDFAST_TRANSFER=$transfer exec "\${priority[@]}" "$BASH" "$0" "$@"
+fi
+
+callers_locale=\${LC_ALL:-}
+export LC_ALL=C
+. "$here/settings" && . "$here/store" || exit 1
+read -r unique < /proc/sys/kernel/random/uuid
+
+# In memory where possible: logs must still be archived when the machine's disk is full.
+scratch=/dev/shm
+[ -w $scratch ] || scratch=$here
+find "$scratch" -maxdepth 1 -name 'holdfast-transfer.*' -user $UID -mtime +7 -exec rm -rf {} + 2> /dev/null
+tmp=$scratch/holdfast-transfer.$unique
+mkdir "$tmp" || exit 1
+trap 'rm -rf "$tmp"' EXIT
+
+fail() { echo "$1: $2" >&2; exit "\${3:-1}"; }
+
+# stage NAME COMMAND...: records a failure before its pipes close, so the first record is the cause and the others are effects.
+stage() {
+  "\${@:2}" 2>> "$tmp/$1.log" && return
+  echo "$1 $?" >> "$tmp/failed"
+  return 1
+}
+
+explain() {
+  local culprit=none status text
+  [ -s "$tmp/failed" ] || fail repository-unreachable 'A process of the transfer was killed.'
+  read -r culprit status < "$tmp/failed"
+  text=$(tail -c 2000 "$tmp/$culprit.log")
+  case $culprit in
+    command) printf '%s\\n%s\\n' "$status" "$text" >&2; exit ${COMMAND_FAILED} ;;
+    file) echo "$text" >&2; exit 1 ;;
+    decode) [ "$status" -gt 125 ] || fail object-damaged "$text" ;;
+  esac
+  # Borg puts the reason before a long traceback.
+  text=$(grep -vE '^(Borg server: )?( |$|Traceback|Platform|Linux|Borg:|PID|sys.argv|SSH_ORIG)' "$tmp/$culprit.log" | tail -c 2000)
+  case $text in
+    *'No space left'* | *[Qq]uota*xceeded* | *StorageFull* | *'Insufficient free space'*) fail repository-full "$text" ;;
+    *'Permission denied'* | *'Read-only file'* | *'Host key verification'* | *'path not allowed'* | *Forbidden* | *AccessDenied* | *InvalidAccessKeyId* | *SignatureDoesNotMatch*) fail repository-refused "$text" ;;
+    *[Ii]ntegrity* | *passphrase*incorrect* | *'not found in repository'* | *'has no manifest'* | *Archive*'does not exist'*) fail object-damaged "$text" ;;
+    *'does not exist'* | *'not a valid repository'* | *NoSuchBucket* | *'directory not found'*) fail repository-missing "$text" ;;
+    *'acquire the lock'*) fail repository-unreachable "$text Another transfer uses the repository. If none is running on any machine, run borg break-lock on it." ;;
+  esac
+  fail repository-unreachable "\${text:-A process of the transfer ended with $status.}"
+}
+
+must() { stage store "$@" || explain; }
+exists() { must store_find > "$tmp/found"; [ -s "$tmp/found" ]; }
+explain_read() {
+  if ! grep -qsE '^(command|file) ' <(head -n 1 "$tmp/failed") && store_find > "$tmp/found" 2> /dev/null && [ ! -s "$tmp/found" ]; then
+    fail object-missing "There is no object $name." 4
+  fi
+  explain
+}
+
+callers() { LC_ALL=$callers_locale "$@" 6>&-; }
+count() { "$age_bin/pv" --numeric --bytes --interval 2 2>&6; }
+produce() { stage command callers "$@" < /dev/null | stage count count; }
+# Reads on after the consumer has ended: only the last byte proves that the object is whole.
+consume() { callers "$@" >&2 && cat > /dev/null; }
+save() { cat > "$1"; }
+compare() { cmp -s - "$1"; case $? in 0) ;; 1) : > "$tmp/differs"; cat > /dev/null ;; *) return 1 ;; esac; }
+require_same() {
+  store_read file | stage file compare "$1" || explain
+  [ ! -e "$tmp/differs" ] || fail object-exists "The repository holds $name with other content." 3
+}
+
+part='[A-Za-z0-9_][A-Za-z0-9._-]*'
+case $action in
+  list | purge | create | remove) pattern="^($part/)*($part)?$" ;;
+  *) pattern="^($part/)*$part$" ;;
+esac
+[[ $name =~ $pattern && \${#name} -le 200 ]] || fail repository-refused 'That is not the name of an object.'
+
+exec 6>&1
+case $action in
+  put)
+    store_write "stream-$unique" produce "\${@:3}" || explain
+    echo "stored $(tail -n 1 "$tmp/stored") $unique" ;;
+  get) store_read "stream-$3" | stage count count | stage command consume "\${@:4}" || explain_read ;;
+  push)
+    [ -f "\${3:-}" ] && [ -r "$3" ] || { echo "The file \${3:-} cannot be read." >&2; exit 1; }
+    if exists; then require_same "$3"
+    elif ! store_write file stage file cat -- "$3"; then
+      # Another machine may have been faster.
+      grep -qsE 'File exists|already exists' "$tmp/store.log" || explain
+      rm "$tmp/failed" "$tmp/store.log"
+      require_same "$3"
+    fi ;;
+  pull)
+    [ -n "\${3:-}" ] || { echo 'Usage: pull NAME FILE' >&2; exit 1; }
+    store_read file | stage file save "$3.$unique" && stage file mv -fT -- "$3.$unique" "$3" || { rm -f -- "$3.$unique"; explain_read; } ;;
+  list) stage store store_list | { grep "^\${name//./\\\\.}" || [ $? = 1 ]; } | sort -u || explain ;;
+  write) store_write text cat || explain ;;
+  read) store_read text || explain_read ;;
+  find) exists || fail object-missing "There is no object $name." 4; cat "$tmp/found" ;;
+  create | remove | purge) must "store_$action" ;;
+  *) echo 'Usage: push NAME FILE | pull NAME FILE | list PREFIX' >&2; exit 1 ;;
+esac
+`;

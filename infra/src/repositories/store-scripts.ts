@@ -1,0 +1,150 @@
+import type { RepositoryKind } from '@holdfast/domain';
+
+/** Lies beside the clusters' folders. Tells a repository from which a cluster was purged from a mount point with nothing mounted. */
+export const MARKER = '.holdfast-repository';
+
+/**
+ * Objects as `zstd | age`. age detects changed and missing bytes. Against swapped objects, the content begins with a hash of cluster,
+ * name and version, in a skippable frame (RFC 8878, 3.1.2) that zstd ignores.
+ */
+const SEALED = `
+label() { printf '\\x50\\x2a\\x4d\\x18\\x40\\0\\0\\0'; echo "$cluster $name $1" | sha256sum | head -c 64; }
+compress() { label "$1" && "$age_bin/zstd" -q -1 -T2; }
+expand() {
+  cmp -s <(head -c 72) <(label "$1") || { echo 'It holds the content of another object.' >&2; return 1; }
+  "$age_bin/zstd" -q -d
+}
+store_write() {
+  {
+    "\${@:2}" | stage encode compress "$1" | stage encode "$age_bin/age" -e -i "$here/key" | stage count count 6> "$tmp/stored" && : > "$tmp/complete"
+  } | stage store upload "$1"
+}
+store_read() { stage store download | stage decode "$age_bin/age" -d -i "$here/key" | stage decode expand "$1"; }
+`;
+
+const FOLDER = `${SEALED}
+# Runs a script of sh where the folder is.
+there() {
+  local script="export LC_ALL=C; umask 077; base=\${base@Q} cluster=$cluster name=$name flat=\${name//\\//+} unique=$unique; $1"
+  if [ -z "$ssh_bin" ]; then "$BASH" -c "$script"; else (cd "$here" && exec "$ssh_bin/ssh" -F ssh_config repository "sh -c '\${script//\\'/\\'\\\\\\'\\'}'"); fi
+}
+inside() { there 'ls -d "$base/$cluster" 2>&1 | grep -q "No such file" && { echo "The folder $base/$cluster does not exist." >&2; exit 1; }; cd "$base/$cluster" || exit; '"$1"; }
+unless_purged() { there '[ ! -e "$base/$cluster" ] && [ -e "$base/${MARKER}" ] && exit 7; exit 0' < /dev/null; case $? in 0) inside "$1" ;; 7) ;; *) return 1 ;; esac; }
+
+upload() {
+  local file='.unfinished/$flat@$unique' publish='mv -fT' stale='-mtime +0'
+  case $1 in file) publish='ln -T' ;; stream-*) stale='-name "$flat@*"' ;; esac
+  inside "mkdir -p .unfinished && { find .unfinished -type f $stale -delete 2> /dev/null; cat > $file && sync $file; } || { rm -f $file; exit 1; }" || return
+  [ -e "$tmp/complete" ] || { inside "rm -f $file"; return 1; }
+  inside 'folder=$(dirname $name); mkdir -p $folder && '"$publish $file"' $name && sync $folder $(dirname $folder) .; status=$?; '"rm -f $file"'; exit $status'
+}
+download() { inside 'cat $name' < /dev/null; }
+store_find() { inside 'found=$(ls -d $name 2>&1) && echo $name || case $found in *"No such file"*) ;; *) echo "$found" >&2; exit 1 ;; esac' < /dev/null; }
+store_list() { unless_purged 'find . -ignore_readdir_race -name ".?*" -prune -o -type f -path "./$name*" -printf "%P\\n"' < /dev/null; }
+store_create() { there 'mkdir -p "$base/${MARKER}" "$base/$cluster"'; }
+store_remove() { unless_purged 'xargs -r rm -f --'; }
+store_purge() {
+  if [ -n "$name" ]; then unless_purged 'rm -rf ./$name* .unfinished/$flat* && case $name in */) rm -rf ./$name ;; esac'
+  else unless_purged 'find . -mindepth 1 -delete && if [ -w "$base" ]; then mkdir -p "$base/${MARKER}" && rmdir "$base/$cluster"; fi'; fi
+}
+`;
+
+/** The control plane lists and removes through the SDK: see bucket.ts. */
+const S3 = `${SEALED}
+# Without the caller's environment, whose AWS_… and RCLONE_… variables would override the configuration.
+rclone=(env -i "PATH=$PATH" "HOME=$here" "HOLDFAST_TRANSFER=$transfer" "$rclone_bin/rclone" --config "$here/rclone.conf" --quiet --retries 1 --contimeout 10s --timeout 60s --use-server-modtime)
+case $action in put | get) rclone+=(--low-level-retries 6) ;; *) rclone+=(--low-level-retries 2) ;; esac
+place=repository:$base/$cluster
+
+# rclone completes the object when its input ends. After a failure it is therefore stopped while the input is still open.
+upload() {
+  exec 7> >(exec setpriv --pdeathsig KILL "\${rclone[@]}" rcat --ignore-checksum --s3-chunk-size "\${HOLDFAST_PART_MIB:-16}M" --s3-upload-concurrency 3 "$place/$name")
+  local pid=$!
+  cat >&7 && [ -e "$tmp/complete" ] || { kill $pid 2> /dev/null; wait $pid; return 1; }
+  exec 7>&-
+  wait $pid
+}
+# Given a path, rclone takes an object that it fails to look up for an empty folder. Given a list of names, it reports the failure.
+on_object() { "\${rclone[@]}" "$@" --no-traverse --files-from-raw - "$place/" <<< "$name"; }
+require_bucket() { "\${rclone[@]}" lsf "$place/.none/"; }
+download() { on_object cat | { dd bs=1 count=1 status=none | tee "$tmp/first" && cat; } && { [ -s "$tmp/first" ] || require_bucket; }; }
+store_find() { local found; found=$(on_object lsf -R --files-only) && if [ -n "$found" ]; then echo "$found"; else require_bucket; fi; }
+store_list() { local folder=\${name%"\${name##*/}"}; "\${rclone[@]}" lsf -R --files-only "$place/$folder" | sed "s|^|$folder|"; }
+`;
+
+/**
+ * A writer locks a whole Borg repository, so each cluster has two. `streams` holds what `put` stores. `files` is only locked for moments:
+ * it holds logs, texts, and an empty archive for each finished stream. Archives are called NAME@VERSION, with `+` for `/`.
+ */
+const BORG = `
+flat=\${name//\\//+} files=$base/$cluster/files streams=$base/$cluster/streams
+case $action in put | get) lock_wait=1500 ;; *) lock_wait=90 ;; esac
+# Borg removes the locks of dead processes that have its own host id.
+borg() (
+  cd "$here" || exit
+  export BORG_PASSCOMMAND='cat key' BORG_BASE_DIR=\${cache:-$here/cache} BORG_RSH="\${ssh_bin@Q}/ssh -F ssh_config" BORG_HOST_ID=$HOSTNAME@holdfast
+  export BORG_RELOCATED_REPO_ACCESS_IS_OK=yes BORG_UNKNOWN_UNENCRYPTED_REPO_ACCESS_IS_OK=\${unencrypted:-no} BORG_DELETE_I_KNOW_WHAT_I_AM_DOING=YES
+  exec "$borg_bin/borg" --lock-wait $lock_wait "$@"
+)
+# tolerate TEXT COMMAND...: a failure with this text counts as success.
+tolerate() { "\${@:2}" 2> "$tmp/tolerated" || grep -q "$1" "$tmp/tolerated" || { cat "$tmp/tolerated" >&2; return 1; }; }
+archives() { borg list --short --glob-archives "$2" "$1" < /dev/null; }
+# Deletes the archives that are named on standard input.
+delete() {
+  local batch deleted=
+  while mapfile -t -n 2000 batch && [ \${#batch[@]} -gt 0 ]; do borg delete "$1" "\${batch[@]}" < /dev/null || return; deleted=yes; done
+  [ -z "$deleted" ] || borg compact "$1"
+}
+is_purged() { ! archives "$files" none 2> "$tmp/purged" && grep -q 'does not exist' "$tmp/purged" && unencrypted=yes archives "$base/${MARKER}" none 2> /dev/null; }
+
+create() {
+  borg create --json --compression zstd,1 --files-cache disabled --checkpoint-interval 99999999 --content-from-command "$1" -- \\
+    sh -c ': > "$0/locked" && cat && test -e "$0/complete"' "$tmp" | sed -n 's/.*"compressed_size": \\([0-9]*\\).*/\\1/p' > "$tmp/stored"
+}
+store_write() {
+  local archive=$flat@$1 target=$files
+  case $1 in stream-*) target=$streams ;; text) archive+=-$unique ;; esac
+  [ "$1" = file ] || stage store archives "$files" "$flat@*" > "$tmp/earlier" || return
+  {
+    # The producer holds resources of the database, so it starts only when Borg has the lock.
+    until [ -e "$tmp/locked" ]; do [ -d "$tmp" ] && [ ! -e "$tmp/failed" ] || exit 1; sleep 0.1; done
+    "\${@:2}" && : > "$tmp/complete"
+  } | stage store create "$target::$archive" || return
+  [ "$target" = "$files" ] || stage store borg create --files-cache disabled "$files::$archive" - < /dev/null || return
+  [ ! -s "$tmp/earlier" ] || stage store forget "$tmp/earlier"
+}
+forget() {
+  if grep -q @stream- "$1"; then archives "$streams" '*' | { grep -xFf "$1" || true; } | delete "$streams" || return; fi
+  delete "$files" < "$1"
+}
+extract() {
+  local archive=$files::$flat@$1
+  case $1 in stream-*) archive=$streams::$flat@$1 ;; text) archive=$(store_find) || return; archive=$files::\${archive:-$flat} ;; esac
+  borg extract --stdout "$archive" < /dev/null
+}
+store_read() { stage store extract "$1"; }
+store_find() { archives "$files" "$flat@*" | tail -n 1; }
+store_list() { archives "$files" "$flat*" | sed 's/@.*//; y|+|/|' || { grep -q 'does not exist' "$tmp/store.log" && is_purged; }; }
+init() { tolerate 'already exists' borg init --make-parent-dirs --encryption "$@"; }
+store_create() { init none "$base/${MARKER}" && init repokey "$streams" && init repokey "$files"; }
+store_remove() {
+  tr / + | sort -u > "$tmp/names"
+  archives "$files" '*' | sort -t @ -k 1,1 | join -t @ - "$tmp/names" > "$tmp/removed" || { is_purged; return; }
+  forget "$tmp/removed"
+}
+store_purge() {
+  local each
+  ! is_purged || return 0
+  for each in "$streams" "$files"; do
+    if [ -z "$name" ]; then tolerate 'does not exist' borg delete --force "$each"; else archives "$each" "$flat*" | delete "$each"; fi || return
+  done
+}
+`;
+
+/**
+ * Functions of the program that differ by kind. They work on `$name`; a version is `file`, `text` or `stream-ID`.
+ * - `store_write VERSION COMMAND…` stores the command's output, and `store_read VERSION` prints it.
+ * - `store_find` prints a line if the object exists. `store_list` prints at least the names with the prefix.
+ * - `store_create`, `store_remove` (names on standard input) and `store_purge` are for the control plane.
+ */
+export const STORE_SCRIPTS: Readonly<Record<RepositoryKind, string>> = { local: FOLDER, s3: S3, borg: BORG };
