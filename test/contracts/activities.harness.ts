@@ -8,6 +8,7 @@ import type { StepContext } from '@holdfast/workflows/contracts';
 import { ApplicationFailure } from '@temporalio/common';
 import { MockActivityEnvironment } from '@temporalio/testing';
 import type { KeyObject } from 'node:crypto';
+import { NO_REPOSITORIES } from '../support/no-repositories.js';
 import { acceptedOperation, CLUSTER_ID, node, requestedCluster, reservedIn, servingCluster } from '../../domain/src/cluster/cluster.test-support.js';
 import { fakeEndpoint, fakeEngine, fakePool, fakeProvider, fakeSecrets, FakeWorld, FlakyStore } from './activities.fakes.js';
 import { fakeGroup, fakeShards } from './activities.mode-fakes.js';
@@ -35,6 +36,7 @@ export class Scene {
     this.activities = createActivities({
       store: this.flaky.store,
       secrets: fakeSecrets(this.world),
+      backups: NO_REPOSITORIES,
       certificates: new X509Issuer(),
       clock: { now: () => new Date() },
       signatures: { isSigned: (signed) => verifySignedAnswer(signed, keys.publicKey) },

@@ -7,6 +7,7 @@ import { PostgresReadModels } from '@holdfast/infra/read-models';
 import { migrateReadModels, runProjector } from '@holdfast/projector';
 import type { OperationWorkflowInput } from '@holdfast/workflows/contracts';
 import { pino } from 'pino';
+import { NO_REPOSITORIES } from '../support/no-repositories.js';
 import { eventually } from '../support/api-client.js';
 import { startEventStoreServer, type EventStoreServer } from '../support/event-store-server.js';
 import { ClusterFacts } from './api.cluster-facts.js';
@@ -137,11 +138,14 @@ const closedOutside = (store: PostgresEventStore, tokens: ApiTokens): Omit<ApiDe
   tokens,
   readModels: new PostgresReadModels(store.pool),
   secrets: {
+    put: async () => undefined,
+    ensure: async () => PASSWORD,
     get: async (reference) => {
       if (!/\/(?:application|administrator)$/.test(reference)) throw new SecretNotFound(reference);
       return PASSWORD;
     },
   },
+  backups: NO_REPOSITORIES,
   versionSources: { local: async (software: string) => (software === 'mariadb' ? ['10.11'] : AVAILABLE_VERSIONS) },
   temporal: {
     answer: async () => {

@@ -22,6 +22,7 @@ import { Dispatching, DispatchTable, OperationStarter, Reconciler, runTemporalWo
 import type { Client } from '@temporalio/client';
 import { DefaultLogger, Runtime } from '@temporalio/worker';
 import { pino, type Logger } from 'pino';
+import { NO_REPOSITORIES } from '../support/no-repositories.js';
 import { deployInput } from '../../domain/src/cluster/cluster.test-support.js';
 import { eventually } from '../support/api-client.js';
 import { startEventStoreServer, type EventStoreServer } from '../support/event-store-server.js';
@@ -86,6 +87,7 @@ export class DispatcherScene {
     const activities = createActivities({
       store,
       secrets: fakeSecrets(world),
+      backups: NO_REPOSITORIES,
       certificates: new X509Issuer(),
       clock: { now: () => new Date() },
       signatures: { isSigned: (signed) => verifySignedAnswer(signed, publicKey) },

@@ -1,6 +1,6 @@
-import { clusterToPlan, type Cluster, type ClusterEvent, type DeployClusterInput, type OperationPlan, type OperationRequest, type PlannedStep } from '@holdfast/domain';
+import { clusterToPlan, makesCluster, type Cluster, type ClusterEvent, type DeployClusterInput, type OperationPlan, type OperationRequest, type PlannedStep } from '@holdfast/domain';
 import { isAboutNode, OPERATIONS, planOperation } from '@holdfast/workflows/operations';
-import { acceptedOperation, CLUSTER_ID, clusterFor, deployInput, existing, requestedCluster } from '../../domain/src/cluster/cluster.test-support.js';
+import { acceptedOperation, CLUSTER_ID, clusterFor, deployInput, existing, newClusterInput, requestedCluster, requiredOf } from '../../domain/src/cluster/cluster.test-support.js';
 import type { Request } from './harness.js';
 
 type Shape = Partial<DeployClusterInput>;
@@ -12,13 +12,13 @@ const engineOf = ({ mode }: Shape): Shape => (mode === 'multi-primary' || mode =
 /** The request for an operation on a cluster of this shape. @param input more fields of the input @param target ordinal of the node that it is about */
 export const requestFor = (kind: string, shape: Shape = {}, input: object = {}, target = 2): Request => {
   const full = { ...engineOf(shape), ...shape };
-  const deploys = kind === 'deploy-cluster';
+  const deploys = makesCluster(kind);
   const operation = OPERATIONS.find(({ name }) => name === kind);
   const before = deploys ? [] : clusterFor(kind, full);
   const cluster: Cluster = deploys ? { status: 'absent' } : existing(...before);
   const node = cluster.status === 'absent' ? undefined : cluster.nodes[target - 1];
   const about = operation?.route.includes('{node}') ? { nodeId: node?.id, confirm: node?.name } : { confirm: 'orders' };
-  const request: OperationRequest = { kind, input: deploys ? deployInput(full) : { ...about, ...input } };
+  const request: OperationRequest = { kind, input: deploys ? newClusterInput(kind, full) : { ...about, ...input } };
   const context = { clusterId: CLUSTER_ID, generation: 1, offer: { engineVersions: [deployInput(full).version] } };
   const result = planOperation(cluster, request, context);
   if (!result.planned) throw new Error(`${kind} has no plan: ${result.refusal.detail}`);
@@ -67,18 +67,18 @@ export const scenesOf = (sort: keyof typeof SHAPES): Scene[] => {
     const samples = samplesFor(shape);
     return OPERATIONS.flatMap((operation) => {
       const flags = Object.entries(operation.input).flatMap(([name, field]) => (field.type in samples ? [{ [name]: samples[field.type] }] : field.type === 'choice' ? [{ [name]: field.of[0] }] : []));
-      const required = 'allow' in operation.input ? { allow: ['203.0.113.0/24'] } : {};
+      const required = requiredOf(operation.input);
       // On the first shape alone: on others flags do nothing else.
-      const inputs = operation.name === 'deploy-cluster' || index > 0 ? [{}] : [{}, ...('shard' in operation.input ? [{ shard: 2 }] : []), ...(operation.name === 'rotate-credentials' ? [{ graceMs: 0 }] : []), ...flags];
+      const inputs = makesCluster(operation.name) || index > 0 ? [{}] : [{}, ...('shard' in operation.input ? [{ shard: 2 }] : []), ...(operation.name === 'rotate-credentials' ? [{ graceMs: 0 }] : []), ...flags];
       // The second node is a replica or a member; some operations do something else with a primary.
       const cases = inputs.flatMap((input) => (shape.mode !== 'multi-primary' && isAboutNode(operation) ? [{ input, target: 2 }, { input, target: 1 }] : [{ input, target: 2 }]));
       return cases.flatMap(({ input, target }) => {
         const flag = Object.keys(input).map((name) => ` ${name.replaceAll(/[A-Z]/g, (letter) => `-${letter.toLowerCase()}`)}`);
         try {
-          const request = requestFor(operation.name, shape, { ...(operation.name === 'deploy-cluster' ? {} : required), ...input }, target);
+          const request = requestFor(operation.name, shape, { ...(makesCluster(operation.name) ? {} : required), ...input }, target);
           const steps = `${operation.name}: ${namesOf(request.input.plan.steps).join()}`;
-          // A flag that adds no step and takes none away changes nothing of what happens when one fails.
-          const brief = index > 0 || tried.has(steps);
+          // A flag that adds no step and takes none away changes nothing of what happens when one fails. An undeletion has every step of a restore.
+          const brief = index > 0 || operation.name === 'restore-backup' || tried.has(steps);
           tried.add(steps);
           return [{ name: `${operation.name}${flag.join('')} of ${target === 1 ? 'the primary of ' : ''}${words}`, request, brief }];
         } catch (error) {

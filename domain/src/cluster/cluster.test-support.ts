@@ -134,3 +134,12 @@ export const existing = (...history: ClusterEvent[]): ExistingCluster => {
   if (cluster.status === 'absent') throw new Error('There is no cluster.');
   return cluster;
 };
+
+/** The input of an operation that makes its cluster, as the API completes it. */
+export const newClusterInput = (kind: string, changes: Partial<DeployClusterInput> = {}): DeployClusterInput => {
+  const source = { clusterId: 'cl-source', backupId: 'b-1', backupAt: '2027-01-01T03:00:00.000Z', parameters: {} };
+  return deployInput(kind === 'deploy-cluster' ? changes : { ...changes, source: kind === 'undelete-cluster' ? { ...source, isUndeletion: true } : source });
+};
+
+/** The fields without which an operation has no plan. */
+export const requiredOf = (fields: object): object => ({ ...('allow' in fields && { allow: ['203.0.113.0/24'] }), ...('backup' in fields && { backup: 'b-1' }) });

@@ -1,5 +1,6 @@
 import { dirname } from 'node:path';
 import { SoftwareNotAvailable } from '@holdfast/domain';
+import { BACKUP_SOFTWARE } from './backup-programs.js';
 import { locateHaproxy, type Report } from './command.js';
 import { offeredMariadb, offeredMysql } from './mysql-programs.js';
 import { askVersion, compareVersions, type InstalledSoftware, type ListOffered, type OfferedSoftware } from './offered-software.js';
@@ -17,6 +18,7 @@ const offeredHaproxy: ListOffered = async (tools) => {
 
 /** Every software that machines can ask for, by the name they ask for. */
 const SOFTWARE: Readonly<Record<string, ListOffered>> = {
+  ...BACKUP_SOFTWARE,
   haproxy: offeredHaproxy,
   mariadb: offeredMariadb,
   mysql: offeredMysql,

@@ -1,17 +1,19 @@
 import type { ClusterEvent, OperationEvent } from '@holdfast/domain';
 import type { SignedAnswer, StepContext } from '@holdfast/workflows/contracts';
-import { CLUSTER_TIMEOUTS, ENDPOINT_TIMEOUTS, ENGINE_TIMEOUTS, GROUP_TIMEOUTS, MACHINE_TIMEOUTS, SHARD_TIMEOUTS } from '../../../workflows/src/lib/timeouts.js';
+import { BACKUP_TIMEOUTS, CLUSTER_TIMEOUTS, ENDPOINT_TIMEOUTS, ENGINE_TIMEOUTS, GROUP_TIMEOUTS, MACHINE_TIMEOUTS, SHARD_TIMEOUTS } from '../../../workflows/src/lib/timeouts.js';
 import { verifyFake, type FakeOperation } from './fake-world.js';
 
 type Activity = (context: StepContext, ...args: never[]) => Promise<unknown>;
 
-const EFFECTS = [MACHINE_TIMEOUTS, ENGINE_TIMEOUTS, GROUP_TIMEOUTS, SHARD_TIMEOUTS, ENDPOINT_TIMEOUTS, CLUSTER_TIMEOUTS].flatMap((timeouts) => Object.keys(timeouts));
+const EFFECTS = [BACKUP_TIMEOUTS, MACHINE_TIMEOUTS, ENGINE_TIMEOUTS, GROUP_TIMEOUTS, SHARD_TIMEOUTS, ENDPOINT_TIMEOUTS, CLUSTER_TIMEOUTS].flatMap((timeouts) => Object.keys(timeouts));
 
 /** Where the primary's log ended; the candidate must be asked for just this. */
 export const LOG_POSITION = '0/3000148';
 
 /** What activities answer on which later steps depend. */
 const ANSWERS: Readonly<Record<string, (args: readonly unknown[]) => unknown>> = {
+  takeBackup: () => ({ id: 'b-1' }),
+  verifyBackup: () => ({ outcome: 'proven' }),
   openPool: () => ({ port: 6432 }),
   fencePrimary: () => ({ logPosition: LOG_POSITION }),
   findSuccessors: ([, replicaIds]) => ({ successorId: (replicaIds as string[])[0] }),

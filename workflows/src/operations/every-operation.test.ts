@@ -1,6 +1,6 @@
-import { ABSENT_CLUSTER, type DeployClusterInput, type MachineSupply, type OperationPlan, type OperationRequest } from '@holdfast/domain';
+import { ABSENT_CLUSTER, makesCluster, type DeployClusterInput, type MachineSupply, type OperationPlan, type OperationRequest } from '@holdfast/domain';
 import fc from 'fast-check';
-import { CLUSTER_ID, clusterFor, deployInput, existing, node, servingCluster } from '../../../domain/src/cluster/cluster.test-support.js';
+import { CLUSTER_ID, clusterFor, deployInput, existing, newClusterInput, node, requiredOf, servingCluster } from '../../../domain/src/cluster/cluster.test-support.js';
 import { isAboutNode } from '../lib/plan-operation.js';
 import { OPERATIONS, operationNamed, planOperation } from './index.js';
 
@@ -18,15 +18,15 @@ const shapes: fc.Arbitrary<Partial<DeployClusterInput> & { readonly nodes: numbe
 const requestsFor = (shape: Partial<DeployClusterInput>): OperationRequest[] =>
   OPERATIONS.flatMap((operation): OperationRequest[] => {
     const about = isAboutNode(operation) ? { nodeId: node(2).nodeId, confirm: node(2).name } : { confirm: 'orders' };
-    if (operation.name === 'deploy-cluster') return [{ kind: operation.name, input: deployInput(shape) }];
+    if (makesCluster(operation.name)) return [{ kind: operation.name, input: newClusterInput(operation.name, shape) }];
     const flags: object[] = Object.entries(operation.input).flatMap(([name, { type }]): object[] => (type === 'flag' ? [{ [name]: true }] : type === 'pairs' ? [{ [name]: { jit: 'off' } }] : name === 'shard' ? [{ shard: 2 }] : []));
-    const required = 'allow' in operation.input ? { allow: ['203.0.113.0/24'] } : {};
+    const required = requiredOf(operation.input);
     return [{}, ...flags].map((more) => ({ kind: operation.name, input: { ...about, ...required, ...more } }));
   });
 
 const plansFor = (shape: Partial<DeployClusterInput>): OperationPlan[] =>
   requestsFor(shape).flatMap((request) => {
-    const result = planOperation(request.kind === 'deploy-cluster' ? ABSENT_CLUSTER : existing(...clusterFor(request.kind, shape)), request, CONTEXT);
+    const result = planOperation(makesCluster(request.kind) ? ABSENT_CLUSTER : existing(...clusterFor(request.kind, shape)), request, CONTEXT);
     return result.planned ? [result.plan] : [];
   });
 
@@ -50,8 +50,8 @@ describe('every plan', () => {
   it('is there for every operation, in each mode that has it', () => {
     const kinds = (shape: Partial<DeployClusterInput>) => [...new Set(plansFor(shape).map(({ kind }) => kind))].sort();
     expect(kinds({ nodes: 3 })).toEqual(OPERATIONS.map(({ name }) => name).sort());
-    expect(kinds({ mode: 'multi-primary', nodes: 4 })).toEqual(OPERATIONS.map(({ name }) => name).filter((name) => !['deploy-cluster', 'disable-pool', 'enable-pool', 'end-inspection', 'inspect-node', 'fail-over-cluster', 'promote-node', 'renew-certificates', 'resync-cluster'].includes(name)).sort());
-    expect(kinds({ mode: 'sharded', shards: 4, replicasPerShard: 2, nodes: 12 })).toEqual(OPERATIONS.map(({ name }) => name).filter((name) => !['deploy-cluster', 'disable-pool', 'enable-pool', 'end-inspection', 'inspect-node', 'renew-certificates', 'replace-endpoint', 'resync-cluster'].includes(name)).sort());
+    expect(kinds({ mode: 'multi-primary', nodes: 4 })).toEqual(OPERATIONS.map(({ name }) => name).filter((name) => !makesCluster(name) && !['disable-pool', 'enable-pool', 'end-inspection', 'inspect-node', 'fail-over-cluster', 'promote-node', 'renew-certificates', 'resync-cluster'].includes(name)).sort());
+    expect(kinds({ mode: 'sharded', shards: 4, replicasPerShard: 2, nodes: 12 })).toEqual(OPERATIONS.map(({ name }) => name).filter((name) => !makesCluster(name) && !['disable-pool', 'enable-pool', 'end-inspection', 'inspect-node', 'renew-certificates', 'replace-endpoint', 'resync-cluster'].includes(name)).sort());
   });
   it('has steps with names of their own, sentences, and a deadline', () => {
     everyPlan((plan) => {

@@ -27,7 +27,10 @@ export class HoldfastApi {
   private readonly tokenFile: string;
 
   /** Throws ConfigurationError or CliFailure. */
-  constructor(context: CliContext) {
+  constructor(
+    context: CliContext,
+    private readonly timeoutMs = READ_MS,
+  ) {
     const configuration = context.configuration();
     const token = readToken(configuration);
     this.url = configuration.api.url;
@@ -72,7 +75,7 @@ export class HoldfastApi {
       // A change that is sent again because its answer got lost must not happen twice.
       ...(method === 'GET' ? {} : { 'idempotency-key': randomUUID() }),
     };
-    const answer = await exchange(this.url, { method, path: addressOf(path, params), headers, ...(body === undefined ? {} : { body: JSON.stringify(body) }) });
+    const answer = await exchange(this.url, { method, path: addressOf(path, params), headers, ...(body === undefined ? {} : { body: JSON.stringify(body) }) }, this.timeoutMs);
     const response = { ok: answer.status >= 200 && answer.status < 300, status: answer.status };
     const content = parse(answer.body);
     return response.ok ? { data: content, response } : { error: content, response };
@@ -165,16 +168,16 @@ export interface HttpRequest {
  * Sends a request and answers the whole response. Throws CliFailure with exit code 4 after three seconds without a connection or ten without the
  * answer. Node's own http and not fetch: loading fetch takes longer than most commands run.
  */
-const exchange = async (apiUrl: string, request: HttpRequest): Promise<{ readonly status: number; readonly body: string }> => {
+const exchange = async (apiUrl: string, request: HttpRequest, timeoutMs: number): Promise<{ readonly status: number; readonly body: string }> => {
   for (let attempt = 1; ; attempt += 1) {
     const limit = new AbortController();
-    const timer = setTimeout(() => limit.abort(), READ_MS);
+    const timer = setTimeout(() => limit.abort(), timeoutMs);
     try {
       const response = await open(apiUrl, request, limit.signal);
       return { status: response.statusCode ?? 0, body: await text(response) };
     } catch (problem) {
       if (problem instanceof CliFailure) throw problem;
-      if (limit.signal.aborted) throw unreachable(apiUrl, `no answer within ${READ_MS / 1000} s`);
+      if (limit.signal.aborted) throw unreachable(apiUrl, `no answer within ${timeoutMs / 1000} s`);
       // The connection broke: reading again is harmless, and a change carries an Idempotency-Key.
       if (attempt === ATTEMPTS) throw unreachable(apiUrl, problem instanceof Error ? problem.message : String(problem));
       await delay(RETRY_MS);

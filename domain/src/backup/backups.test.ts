@@ -1,0 +1,178 @@
+import { acceptedOperation, CLUSTER_ID, existing, servingCluster } from '../cluster/cluster.test-support.js';
+import * as domain from '../index.js';
+import type { Backup, BackupEvent, BackupSubject, ClusterBackups, ClusterEvent, Proof, RecordedFact, Repository } from '../index.js';
+
+const DAY_MS = 86_400_000;
+const day = (number: number): Date => new Date(Date.UTC(2027, 0, 1, 3) + number * DAY_MS);
+const time = (number: number): string => day(number).toISOString();
+const cluster = existing(...servingCluster());
+const S3: Repository = { id: 's3', location: { kind: 's3', url: 's3://b' }, schedule: domain.DEFAULT_SCHEDULE };
+const LOCAL: Repository = { id: 'local', location: { kind: 'local', url: '/b' } };
+const proof = (outcome: Proof['outcome']): Partial<Backup> => ({ proof: { outcome, at: time(0), durationMs: 1, detail: '' } });
+const backup = (number: number, changes: Partial<Backup> = {}): Backup => ({
+  ...{ id: `b${number}`, repositoryId: 's3', origin: 'scheduled', startedAt: time(number), durationMs: 1, shape: { version: '18', mode: 'primary-replica', nodes: 3, supportLevel: 1 } },
+  parts: [{ objects: [], isIncremental: false, consistentAt: time(number), dataBytes: 1, details: {} }],
+  ...changes,
+});
+const daily = (from: number, to: number, changes?: Partial<Backup>): Backup[] => Array.from({ length: to - from + 1 }, (_, index) => backup(from + index, changes));
+const having = (...backups: Backup[]): ClusterBackups => ({ ...domain.NO_BACKUPS, repositories: [LOCAL, S3], backups });
+const after = (state: ClusterBackups, ...events: readonly BackupEvent[]): ClusterBackups => events.reduce((before, event) => domain.BACKUPS_FOLD.evolve(before, { ...event, at: time(0) } as RecordedFact), state);
+
+describe('expiry', () => {
+  const expired = (...backups: Backup[]): string[] => domain.expiredBackups(having(...backups)).map(({ id }) => id);
+  const level = (supportLevel: 1 | 2 | 3): Partial<Backup> => ({ shape: { ...backup(0).shape, supportLevel } });
+
+  it.each([[1, 7, 1], [2, 14, 2], [3, 30, 4]] as const)('at level %i keeps %i days of remote backups and %i local ones', (supportLevel, days, snapshots) => {
+    expect(expired(...daily(0, days + 1, level(supportLevel)))).toEqual(['b0']);
+    expect(expired(...daily(0, snapshots, { ...level(supportLevel), repositoryId: 'local' }))).toEqual(['b0']);
+  });
+  it('takes no more after a clock jump of a month than after a day', () => expect(expired(...daily(0, 7), backup(38))).toEqual(['b0']));
+  it('leaves manual backups, parents of kept ones, and the newest proven one', () => {
+    expect(expired(backup(0, { origin: 'manual' }), ...daily(1, 8))).toEqual([]);
+    expect(expired(backup(0), backup(1, { parentId: 'b0' }), ...daily(2, 8))).toEqual([]);
+    expect(expired(...daily(0, 1, proof('proven')), ...daily(2, 10))).toEqual(['b0', 'b2']);
+  });
+  it('does not count damaged backups', () => expect(expired(backup(0), ...daily(1, 20, proof('damaged')))).toEqual([]));
+
+  it('purges a deleted cluster after 15 days, each of them counted', () => {
+    const stepsAt = (...days: number[]): string[] => {
+      let state = after(having(), { type: 'BackupsRetained', data: { until: time(15), days: 15 } });
+      return days.map((number) => {
+        const step = domain.retentionStep(state, day(number));
+        if (step === 'count') state = after(state, { type: 'RetentionDayCounted', data: { countedAt: time(number) } });
+        return step;
+      });
+    };
+    expect(stepsAt(...Array(15).keys(), 14.9, 15).slice(-3)).toEqual(['count', 'wait', 'purge']);
+    expect(stepsAt(0, 0.5, 31, 31.1, 1)).toEqual(['count', 'wait', 'count', 'wait', 'count']);
+    expect(domain.retentionStep(having(), day(99))).toBe('wait');
+  });
+});
+
+describe('a schedule', () => {
+  it('is told in words, with its next times', () => {
+    expect([domain.DEFAULT_SCHEDULE, { everyMs: DAY_MS / 4, offsetMs: 60_000 }].map(domain.scheduleInWords)).toEqual(['every day at 03:00 UTC', 'every 6 hours from 00:01 UTC']);
+    expect(domain.nextRunsOf(domain.DEFAULT_SCHEDULE, day(0.5))).toEqual([1, 2, 3].map(time));
+  });
+  it('catches up once, and is not stopped by a manual, damaged or future backup', () => {
+    const isDue = (...backups: Backup[]): boolean => domain.isBackupDue(having(...backups), S3, day(5.5));
+    expect([isDue(backup(0)), isDue(backup(0), backup(5.4))]).toEqual([true, false]);
+    expect(isDue(backup(5, { origin: 'manual' }), backup(5.1, proof('damaged')), backup(40))).toBe(true);
+    expect(domain.isBackupDue(having(), { ...S3, isRetired: true }, day(1))).toBe(false);
+  });
+  it('builds only on short and sound chains', () => {
+    const chain = daily(0, 6).map((each, index) => ({ ...each, parentId: `b${index - 1}` }));
+    expect([[], chain.slice(0, 6), chain, [backup(0, proof('failed'))]].map((backups) => domain.parentFor(having(...backups), 's3')?.id)).toEqual([undefined, 'b5', undefined, undefined]);
+  });
+  it('proves each backup, and tries a failed proof again after a day', () => {
+    const state = having(backup(0), backup(1, proof('failed')), backup(2, proof('proven')));
+    expect([0.5, 2].map((number) => domain.backupToVerify(state, day(number))?.id)).toEqual(['b0', 'b1']);
+  });
+});
+
+describe('a repository', () => {
+  const configure = (state: ClusterBackups, repository: Repository, of = cluster): ClusterBackups => {
+    const decision = domain.decideRepository(of, state, repository);
+    if (!decision.accepted) throw new Error(decision.refusal.code);
+    return after(state, ...decision.events);
+  };
+  it('gets the log when it is the safest with a schedule, and the engine has one', () => {
+    const archiving = configure(having(), S3);
+    expect(configure(archiving, { ...S3, ...LOCAL }, { ...cluster, supportLevel: 2 }).archiveId).toBe('s3');
+    expect(configure(archiving, { id: 's3', location: S3.location }).archiveId).toBeUndefined();
+    expect(configure(having(), S3, { ...cluster, engine: 'valkey' }).archiveId).toBeUndefined();
+  });
+  it('retires the former one of its kind, and needs a new recovery file', () => {
+    const revealed = after(having(), { type: 'RecoveryFileRevealed', data: {} }, { type: 'BackupScheduleChanged', data: { repository: S3 } });
+    expect(revealed.isRevealed).toBe(true);
+    expect(configure(revealed, { ...S3, id: 'new' })).toMatchObject({ isRevealed: false, archiveId: 'new', repositories: [LOCAL, { isRetired: true }, { id: 'new' }] });
+  });
+  it('is refused for a deleted cluster, and local schedules at level 1', () => {
+    expect(() => configure(having(), S3, { ...cluster, status: 'deleted' })).toThrow('cluster-deleted');
+    expect(() => configure(having(), { ...S3, ...LOCAL })).toThrow('no-snapshots');
+  });
+  it('is there by default only for provider local', () => {
+    const refusal = (provider: string, kind?: 's3'): unknown => domain.repositoryRefusal({ cluster: { ...cluster, provider }, backups: domain.NO_BACKUPS }, kind)?.code;
+    expect([refusal('local'), refusal('local', 's3'), refusal('ssh')]).toEqual([undefined, 'no-repository', 'no-repository']);
+  });
+  it('has a folder of its own, and secrets that outlive the cluster', async () => {
+    const id = domain.newRepositoryId('cl-1', '0123456789');
+    const access = await domain.accessTo({ get: (reference) => Promise.resolve(JSON.stringify(reference)) }, 'cl-1', { ...S3, id });
+    expect(access).toMatchObject({ clusterId: 'cl-1-01234567', key: '"backup/cl-1/key"', login: 'backup/cl-1/login/cl-1-01234567' });
+    expect(domain.objectPrefix('b10').startsWith(domain.objectPrefix('b1'))).toBe(false);
+  });
+});
+
+describe('a point to restore', () => {
+  const subject: BackupSubject = { cluster, backups: having(backup(0), backup(0.5), backup(1), backup(3), backup(5, proof('damaged'))), reading: { restorableUntil: { b0: time(1.5), b1: time(2), b3: time(4) } } };
+  const choose = (asked: { backup?: string; at?: string }, changes: Partial<BackupSubject> = {}): unknown => {
+    const point = domain.chooseRestorePoint({ ...subject, ...changes }, asked);
+    return 'refusal' in point ? (point.refusal.extra?.['nearest'] ?? point.refusal.code) : [point.backup.id, point.at];
+  };
+  it('lies in a range; gaps are left out', () => expect(domain.restorableRanges(subject)).toEqual([{ from: time(0), to: time(2) }, { from: time(3), to: time(4) }]));
+  it('begins with the newest backup that reaches it', () => {
+    expect([choose({ at: time(1.2) }), choose({ at: time(0.7) }), choose({ at: time(0.5) })]).toEqual([['b1', time(1.2)], ['b0', time(0.7)], ['b0.5', undefined]]);
+    expect([choose({}), choose({ backup: 'b1' })]).toEqual([['b3', time(4)], ['b1', undefined]]);
+  });
+  it('is refused with the nearest times', () => {
+    expect([-1, 2.5, 99].map((number) => choose({ at: time(number) }))).toEqual([[time(0)], [time(2), time(3)], [time(4)]]);
+    expect(choose({ backup: 'b5', at: time(5) })).toEqual([]);
+  });
+  it('is refused without a zone, without a backup, and while an imported log is unknown', () => {
+    expect([choose({ at: '2027-01-02 03:00:00' }), choose({ backup: 'x' }), choose({}, { backups: having() })]).toEqual(['invalid-time', 'unknown-backup', 'unknown-backup']);
+    expect(choose({}, { backups: after(subject.backups, { type: 'BackupsImported', data: {} }), reading: {} })).toBe('log-not-listed');
+  });
+  it('gets the shards of the backup and the allowlist of its cluster', () => {
+    const source = { ...cluster, replicasPerShard: 1, allowlist: ['10.0.0.0/8'], alternativeNames: ['db'] };
+    expect(domain.deploymentLike(source, { shape: { ...backup(0).shape, shards: 4 } })).toMatchObject({ nodes: 8, allowlist: ['10.0.0.0/8'], alternativeNames: ['db'] });
+  });
+});
+
+describe('facts of backups', () => {
+  const place = { backupId: 'b1', repositoryId: 's3' };
+  it('name an unfinished backup until it is purged', () => {
+    const failed = after(having(backup(0)), { type: 'BackupStarted', data: place }, { type: 'BackupDeleted', data: { ...place, cause: 'unfinished' } }, { type: 'BackupProblemFound', data: { problem: 'full' } });
+    expect(failed).toMatchObject({ started: undefined, toPurge: [place], unfinishedIn: ['s3'], problem: { text: 'full', since: time(0) } });
+    const taken = after(failed, { type: 'BackupPurged', data: place }, { type: 'BackupTaken', data: { backup: backup(2) } }, { type: 'BackupProblemSolved', data: {} }, { type: 'BackupDownloaded', data: place });
+    expect(after(taken, { type: 'BackupVerified', data: { backupId: 'b2', proof: proof('proven').proof as Proof } })).toEqual(having(backup(0), backup(2, proof('proven'))));
+    expect(after(failed, { type: 'RepositoryPurged', data: place })).toMatchObject({ repositories: [LOCAL], backups: [], toPurge: [] });
+    expect(after(failed, { type: 'BackupKeysDestroyed', data: {} })).toEqual({ ...domain.NO_BACKUPS, isDestroyed: true });
+    expect(after(failed, { type: 'RestoreStarted', data: { ...place, targetId: 'cl-2' } }).targetIds).toEqual(['cl-2']);
+  });
+  it('are decided again after a conflict, but not for ever', async () => {
+    const record = async (conflicts: number, events: BackupEvent[]): Promise<number> => {
+      let appends = 0;
+      const append = (): Promise<never> => ((appends += 1) <= conflicts ? Promise.reject(new domain.VersionConflict('', 0)) : Promise.resolve({} as never));
+      await domain.recordBackups({ append, readState: () => Promise.resolve(undefined) }, { clusterId: 'cl-1', meta: { actor: '', correlationId: '' }, newId: () => '' }, () => events);
+      return appends;
+    };
+    expect([await record(0, []), await record(2, [{ type: 'BackupStarted', data: place }])]).toEqual([0, 3]);
+    await expect(record(99, [{ type: 'BackupStarted', data: place }])).rejects.toThrow(domain.VersionConflict);
+  });
+});
+
+describe('the lock of the backups', () => {
+  const during = (kind: string): domain.ExistingCluster => existing(...servingCluster(), acceptedOperation('running', kind));
+  it.each([
+    ['fail-over-cluster', 'back-up-cluster', true],
+    ['back-up-cluster', 'add-node', true],
+    ['delete-backup', 'back-up-cluster', false],
+    ['delete-cluster', 'verify-backup', false],
+    ['back-up-cluster', 'delete-cluster', false],
+  ])('lets %s begin during %s: %s', (kind, running, accepted) => {
+    const context = { clusterId: CLUSTER_ID, generation: 1, offer: { engineVersions: [] } };
+    expect(domain.decideOperation(during(running), { kind, input: {} }, context, {} as never, { operationId: 'new', requestHash: '', planHash: '' }).accepted).toBe(accepted);
+  });
+  it('is freed by its holder alone, which changes nothing else', () => {
+    const end = (operationId: string): ClusterEvent => ({ type: 'OperationSucceeded', data: { clusterId: CLUSTER_ID, operationId, kind: 'back-up-cluster', durationMs: 1 } });
+    const held = during('back-up-cluster');
+    expect(['late', 'running'].map((id) => domain.decideRecord(held, id, end(id)))).toMatchObject([{ events: [] }, { events: [end('running')] }]);
+    expect(domain.decideRecord(held, 'running', { type: 'ClusterDeleted', data: { clusterId: CLUSTER_ID } }).accepted).toBe(false);
+    expect(domain.evolveCluster(held, end('running'))).toEqual(cluster);
+  });
+});
+
+it('the support level changes once a month', () => {
+  const changed = { ...cluster, settingsChanged: { supportLevel: { by: '', at: time(0) } } };
+  expect([29, 30].map((number) => domain.decideSettings(changed, { supportLevel: 3 }, day(number)).accepted)).toEqual([false, true]);
+});
