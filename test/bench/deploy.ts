@@ -8,7 +8,7 @@ const RATIO_MAX = 1.5;
 const deployAndDelete = async (stack: TestStack, run: number): Promise<number> => {
   const name = `deploy-${run}`;
   const durationMs = await operate(stack, name, 'POST', '/clusters', deployBody(name));
-  await operate(stack, name, 'DELETE', `/clusters/${name}`, { confirm: name });
+  await operate(stack, name, 'DELETE', `/clusters/${name}`, { confirm: name, noBackup: true });
   return durationMs;
 };
 

@@ -32,7 +32,7 @@ const build = (socketPath: string, report: (line: string) => void): Promise<stri
 const deployAndDelete = async (stack: TestStack, { name: engine, version }: RawEngine, run: number): Promise<number> => {
   const name = `${engine}-${run}`;
   const durationMs = await operate(stack, name, 'POST', '/clusters', { name, engine, version, mode: 'primary-replica', nodes: NODES, provider: 'docker' });
-  await operate(stack, name, 'DELETE', `/clusters/${name}`, { confirm: name });
+  await operate(stack, name, 'DELETE', `/clusters/${name}`, { confirm: name, noBackup: true });
   return durationMs;
 };
 

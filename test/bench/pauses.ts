@@ -67,7 +67,7 @@ const measureEngine = async (stack: TestStack, engine: CatalogueEngine, mode: Cl
     rounds.push(round);
     say(`${what}, run ${run}: ${round.map(({ operation, expectedMs, report }) => `${operation} ${report.longestGapMs} ms (plan: ${expectedMs}), missing ${report.missingIds.length} of ${report.acknowledgedCount}`).join('; ')}`);
   }
-  await operate(stack, cluster, 'DELETE', `/clusters/${cluster}`, { confirm: cluster });
+  await operate(stack, cluster, 'DELETE', `/clusters/${cluster}`, { confirm: cluster, noBackup: true });
   return figuresOf(what, rounds);
 };
 

@@ -98,7 +98,7 @@ const measureEngine = async (stack: TestStack, engine: CatalogueEngine, { runs =
     return [...figuresOf(`${engine.id} ${version}, a shard added`, growing), ...figuresOf(`${engine.id} ${version}, a shard removed`, shrinking)];
   } finally {
     await client.close();
-    await operate(stack, name, 'DELETE', `/clusters/${name}`, { confirm: name });
+    await operate(stack, name, 'DELETE', `/clusters/${name}`, { confirm: name, noBackup: true });
   }
 };
 

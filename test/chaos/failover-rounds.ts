@@ -95,7 +95,7 @@ export class FailoverRounds {
   }
 
   async delete(): Promise<void> {
-    await this.stack.succeeded(await this.stack.api.accepted('DELETE', `/clusters/${this.name}`, { confirm: this.name }));
+    await this.stack.succeeded(await this.stack.api.accepted('DELETE', `/clusters/${this.name}`, { confirm: this.name, noBackup: true }));
   }
 
   private idle(): Promise<ExistingCluster> {

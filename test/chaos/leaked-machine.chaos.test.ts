@@ -29,7 +29,7 @@ describe('machines on this computer that were given up', () => {
     provider = new LocalProvider({ rootDirectory: stack.configuration.machinesDirectory, toolsDirectory: stack.configuration.tools });
     await stack.deploy('gone', { engine: 'valkey', version: '9', mode: 'primary-replica', nodes: 3 });
     clusterId = (await readCluster(stack, 'gone')).id;
-    await stack.succeeded(await stack.api.accepted('DELETE', '/clusters/gone', { confirm: 'gone' }));
+    await stack.succeeded(await stack.api.accepted('DELETE', '/clusters/gone', { confirm: 'gone', noBackup: true }));
   }, 240_000);
   afterAll(() => stack?.stop(), 120_000);
 

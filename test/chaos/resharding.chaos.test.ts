@@ -48,7 +48,7 @@ describe('faults of shards', () => {
         expect(keys).toBeGreaterThanOrEqual(least);
         expect(keys).toBeLessThanOrEqual(least + during.errors.length);
         if (fault.victim === 'worker') expect(during.errors).toEqual([]);
-        await stack.succeeded(await stack.api.accepted('DELETE', `/clusters/${name}`, { confirm: name }));
+        await stack.succeeded(await stack.api.accepted('DELETE', `/clusters/${name}`, { confirm: name, noBackup: true }));
         expect(await leftovers(stack, cluster.id)).toEqual({ processes: [], directories: [] });
       } finally {
         await client.close();

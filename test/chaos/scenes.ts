@@ -100,7 +100,7 @@ const maintain = (shape: Shape): readonly Operation[] => [
 ];
 /** Clients of the tests come from this computer: what follows is done behind the rules. */
 const restrict = (shape: Shape): Operation => ({ label: 'restrict-access', shape, request: () => ({ kind: 'restrict-access', input: { allow: ['10.208.0.0/15', '127.0.0.0/8'] } }) });
-const end = (shape: Shape): Operation => ({ label: 'delete-cluster', shape, request: (cluster) => ({ kind: 'delete-cluster', input: { confirm: cluster.name } }) });
+const end = (shape: Shape): Operation => ({ label: 'delete-cluster', shape, request: (cluster) => ({ kind: 'delete-cluster', input: { confirm: cluster.name, noBackup: true } }) });
 
 /** The order is that of one life: each finds what it needs when those before it have succeeded. */
 export const OPERATIONS: Readonly<Record<Scene['mode'], readonly Operation[]>> = {

@@ -88,7 +88,7 @@ export class Stage {
 
   async delete(name: string): Promise<void> {
     const { id } = await readCluster(this.stack, name);
-    await this.stack.succeeded(await this.stack.api.accepted('DELETE', `/clusters/${name}`, { confirm: name }), OPERATION_MS);
+    await this.stack.succeeded(await this.stack.api.accepted('DELETE', `/clusters/${name}`, { confirm: name, noBackup: true }), OPERATION_MS);
     await this.isGone(await readClusterById(this.stack, id));
   }
 

@@ -46,7 +46,7 @@ describe('workers on two computers with machines of their own', () => {
     const host = (await hostOf(accepted)) ?? '';
     await workers.get(host)?.stop();
     const { name } = ((await scene.clusterFacts(accepted)).find(({ type }) => type === 'ClusterRequested')?.data ?? {}) as { name: string };
-    const deletion = await scene.accept({ kind: 'delete-cluster', input: { confirm: name } }, accepted.clusterId);
+    const deletion = await scene.accept({ kind: 'delete-cluster', input: { confirm: name, noBackup: true } }, accepted.clusterId);
     const other = await scene.acceptDeployment();
     // Both were accepted, and the other computer has done the later one.
     await scene.ended(other, 'OperationSucceeded');

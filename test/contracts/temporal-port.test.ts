@@ -138,7 +138,7 @@ describe('whoever reaches the port of Temporal, and has no key of this installat
   it('cannot answer an activity with its own arguments: nothing is left of a cluster that was deleted', async () => {
     const { clusterId } = await scene.deployed();
     const held = scene.hold(`destroy ${endpointMachineId(clusterId)}`);
-    const accepted = await scene.accept({ kind: 'delete-cluster', input: { confirm: 'orders' } }, clusterId);
+    const accepted = await scene.accept({ kind: 'delete-cluster', input: { confirm: 'orders', noBackup: true } }, clusterId);
     await held.reached;
     const { activityId, input } = callOf(await historyOf(accepted), 'destroyEndpoint');
     const isDeleted = async () => (await scene.clusterFacts(accepted)).at(-1)?.type === 'OperationSucceeded';

@@ -36,6 +36,6 @@ describe(`a group of five of ${engine}`, () => {
     expect((await readCluster(stack, name)).nodes).toHaveLength(5);
     expect(await rowsOnEach(stack, name, TABLE)).toBeGreaterThanOrEqual(report.acknowledgedCount);
     console.log(`${engine} ${version}: longest gap while two of five were lost and replaced ${report.longestGapMs} ms, ${report.acknowledgedCount} writes acknowledged, ${report.brokenCount} broken.`);
-    await stack.succeeded(await stack.api.accepted('DELETE', `/clusters/${name}`, { confirm: name }), 240_000);
+    await stack.succeeded(await stack.api.accepted('DELETE', `/clusters/${name}`, { confirm: name, noBackup: true }), 240_000);
   }, 2_400_000);
 });

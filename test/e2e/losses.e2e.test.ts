@@ -56,7 +56,7 @@ describe('what is lost', () => {
     await stack.succeeded(await stack.api.accepted('POST', `/clusters/${name}/nodes`, {}));
     await serversSayWhatFactsSay(stack, name);
     await healthy(name);
-    await stack.succeeded(await stack.api.accepted('DELETE', `/clusters/${name}`, { confirm: name }));
+    await stack.succeeded(await stack.api.accepted('DELETE', `/clusters/${name}`, { confirm: name, noBackup: true }));
   }, 400_000);
 
   it('the primary where automatic failover is off: a person is told how to fail over, and does', async () => {
@@ -69,7 +69,7 @@ describe('what is lost', () => {
     await loseMachine(stack, old, 'local');
     await eventually('a person is told', BACK_MS, async () => ((await stack.cli('clusters', 'show', 'by-hand')).stdout.includes('Automatic failover is off: for a replica to take over, run') ? true : undefined));
     expect(await failOver()).toMatchObject({ exitCode: 0 });
-    await stack.succeeded(await stack.api.accepted('DELETE', '/clusters/by-hand', { confirm: 'by-hand' }));
+    await stack.succeeded(await stack.api.accepted('DELETE', '/clusters/by-hand', { confirm: 'by-hand', noBackup: true }));
   }, 400_000);
 
   it('most primaries of a sharded cluster, which cannot choose successors without them: the replicas take over, and nobody had to come', async () => {
@@ -87,7 +87,7 @@ describe('what is lost', () => {
     for (const { name: node } of lost) await stack.succeeded(await stack.api.accepted('DELETE', `/clusters/${name}/nodes/${node}`, { confirm: node }));
     await shardsAreWhole(stack, name);
     await healthy(name);
-    await stack.succeeded(await stack.api.accepted('DELETE', `/clusters/${name}`, { confirm: name }));
+    await stack.succeeded(await stack.api.accepted('DELETE', `/clusters/${name}`, { confirm: name, noBackup: true }));
   }, 400_000);
 
   it('the server of a primary of Valkey, unclean: it comes back with what its replica has, and nobody had to come', async () => {
@@ -102,7 +102,7 @@ describe('what is lost', () => {
     await healthy('crashed');
     await serversSayWhatFactsSay(stack, 'crashed');
     console.log(`valkey: longest gap of a crash ${report.longestGapMs} ms.`);
-    await stack.succeeded(await stack.api.accepted('DELETE', '/clusters/crashed', { confirm: 'crashed' }));
+    await stack.succeeded(await stack.api.accepted('DELETE', '/clusters/crashed', { confirm: 'crashed', noBackup: true }));
   }, 400_000);
 
   it('all servers of a MySQL group at once: it starts again from the one that has the most, and nobody had to come', async () => {

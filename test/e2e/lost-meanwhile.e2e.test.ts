@@ -38,6 +38,6 @@ describe('a primary that is lost while an operation changes its cluster', () => 
     const report = await writer.stop();
     expect(report.missingIds).toEqual([]);
     console.log(`${kind}, lost in ${step}: longest gap ${report.longestGapMs} ms.`);
-    await stack.succeeded(await stack.api.accepted('DELETE', `/clusters/${name}`, { confirm: name }));
+    await stack.succeeded(await stack.api.accepted('DELETE', `/clusters/${name}`, { confirm: name, noBackup: true }));
   }, 400_000);
 });

@@ -96,7 +96,7 @@ describe.each(chosen)('a group of %s %s', (engine, version) => {
 
   it('is deleted, and leaves no process and no file', async () => {
     const { id } = await readCluster(stack, name);
-    await stack.succeeded(await stack.api.accepted('DELETE', `/clusters/${name}`, { confirm: name }));
+    await stack.succeeded(await stack.api.accepted('DELETE', `/clusters/${name}`, { confirm: name, noBackup: true }));
     expect((await stack.api.get(`/clusters/${id}`)).body).toMatchObject({ status: 'deleted' });
     expect(await leftovers(stack, id)).toEqual({ processes: [], directories: [] });
   }, 240_000);

@@ -102,7 +102,7 @@ describe(`a sharded cluster of ${ENGINE}`, () => {
 
   it('is deleted, and leaves no process and no file', async () => {
     const { nodes } = await readCluster(stack, NAME);
-    await stack.succeeded(await stack.api.accepted('DELETE', `/clusters/${NAME}`, { confirm: NAME }));
+    await stack.succeeded(await stack.api.accepted('DELETE', `/clusters/${NAME}`, { confirm: NAME, noBackup: true }));
     for (const node of nodes) expect(await leftovers(stack, node.id)).toEqual({ processes: [], directories: [] });
   }, 240_000);
 });

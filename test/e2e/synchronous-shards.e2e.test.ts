@@ -93,7 +93,7 @@ describe('a sharded cluster whose writes need a replica', () => {
 
   it('is deleted, and leaves no process and no file', async () => {
     const { id } = await readCluster(stack, NAME);
-    await stack.succeeded(await stack.api.accepted('DELETE', `/clusters/${NAME}`, { confirm: NAME }));
+    await stack.succeeded(await stack.api.accepted('DELETE', `/clusters/${NAME}`, { confirm: NAME, noBackup: true }));
     expect(await leftovers(stack, id)).toEqual({ processes: [], directories: [] });
   }, 240_000);
 });

@@ -221,7 +221,7 @@ describe.each(chosen.map((life) => [life.engine, life.version, life.shape?.mode 
   else ofEquals({ engine, version, shape: life.shape }, name);
 
   it('is deleted, and leaves no container, no volume and no network', async () => {
-    await operation('DELETE', `/clusters/${name}`, { confirm: name });
+    await operation('DELETE', `/clusters/${name}`, { confirm: name, noBackup: true });
     expect(await remains()).toEqual(NOTHING);
   }, OPERATION_MS);
 });

@@ -135,7 +135,7 @@ describe('clusters on servers over SSH', () => {
   }, OPERATION_MS);
 
   it('give all their servers back when they are deleted', async () => {
-    await operation('DELETE', `/clusters/${NAME}`, { confirm: NAME });
+    await operation('DELETE', `/clusters/${NAME}`, { confirm: NAME, noBackup: true });
     expect(addressesOf(await hosts(), 'free')).toEqual([...asTheyWere.keys()].sort());
     for (const address of asTheyWere.keys()) await isAsItWas(address);
   }, OPERATION_MS);
@@ -161,7 +161,7 @@ describe('clusters on servers over SSH', () => {
     expect(addressesOf(await hosts(), 'in-use')).toEqual(served.sort());
     for (const address of asTheyWere.keys()) if (!served.includes(address)) await isAsItWas(address);
     expect((await stack.api.get(`/clusters/${loser}`)).body['status']).toBe('deleted');
-    await operation('DELETE', `/clusters/${winner}`, { confirm: winner });
+    await operation('DELETE', `/clusters/${winner}`, { confirm: winner, noBackup: true });
     for (const address of asTheyWere.keys()) await isAsItWas(address);
   }, DEPLOY_MS);
 

@@ -167,7 +167,7 @@ describe('a Docker that does not do what it should', () => {
       await eventually('the servers are as the facts say', 60_000, async () => (await serversSayWhatFactsSay(stack, 'steady'), true));
       await stack.succeeded(await stack.api.accepted('POST', '/clusters/steady/nodes', {}), OPERATION_MS);
       await serversSayWhatFactsSay(stack, 'steady');
-      await stack.succeeded(await stack.api.accepted('DELETE', '/clusters/steady', { confirm: 'steady' }), OPERATION_MS);
+      await stack.succeeded(await stack.api.accepted('DELETE', '/clusters/steady', { confirm: 'steady', noBackup: true }), OPERATION_MS);
       expect(await remains()).toEqual(NOTHING);
     }, OPERATION_MS);
   });

@@ -2,8 +2,7 @@ import { writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { hasApt, unpackPackages } from './apt.js';
 import { runProgram, ToolInstallFailed, type Report } from './command.js';
-import { installFolder } from './install-folder.js';
-import { writeStarter } from './starter.js';
+import { installFolder, writeStarter } from './install-folder.js';
 
 const BORG_STARTER = '#!/bin/sh\nexec "${0%/*}/python3" -I -m borg "$@"\n';
 

@@ -1,0 +1,24 @@
+import type { BackupsView } from '../../services/api/src/views/backups.view.js';
+import { eventually } from './api-client.js';
+import type { TestStack } from './test-stack.js';
+
+/** Runs a command line, and returns its output. Throws unless it succeeds. */
+export const run = async (stack: TestStack, line: string): Promise<string> => {
+  const { exitCode, stdout, stderr } = await stack.cli(...line.split(' '));
+  if (exitCode !== 0) throw new Error(`${line} ended with ${exitCode}: ${stdout}${stderr}`);
+  return stdout;
+};
+
+export const backupsOf = async (stack: TestStack, name: string): Promise<BackupsView> => (await stack.api.get(`/clusters/${name}/backups`)).body as unknown as BackupsView;
+
+/** Waits until the cluster has at least so many backups, all are proven, and nothing runs. Throws when an operation that Holdfast began for them has failed. */
+export const provenBackups = async (stack: TestStack, name: string, count: number): Promise<BackupsView> => {
+  const { view, failed } = await eventually(`${name} has ${count} proven backups`, 400_000, async () => {
+    const operations = (await stack.api.get(`/operations?cluster=${name}&state=failed`)).body['items'] as unknown as { id: string; actor: string }[];
+    const found = { view: await backupsOf(stack, name), failed: operations.find(({ actor }) => actor === 'system:backups') };
+    const { items, operationId } = found.view;
+    return found.failed !== undefined || (operationId === undefined && items.length >= count && items.every(({ proof }) => proof?.outcome === 'proven')) ? found : undefined;
+  });
+  if (failed !== undefined) await stack.succeeded(failed.id);
+  return view;
+};
