@@ -50,7 +50,7 @@ export const POSTGRESQL_FAMILY: readonly CatalogueEngine[] = [
     title: 'Hydra',
     description: 'Columnar PostgreSQL.',
     versions: ['1'],
-    capabilities: { ...CAPABILITIES, modes: NOTHING_BUILT.modes, encryption: NOTHING_BUILT.encryption, replication: { async: 'not-built', sync: 'not-built' }, onlineAdd: 'not-built', pool: 'not-built' },
+    capabilities: { ...CAPABILITIES, modes: NOTHING_BUILT.modes, encryption: NOTHING_BUILT.encryption, replication: { async: 'not-built', sync: 'not-built' }, pointInTimeRecovery: 'not-built', onlineAdd: 'not-built', pool: 'not-built' },
     notDeployable: 'No source of these machines has its package: Debian has none in any release. Its makers publish a container image and its sources.',
   },
 ];

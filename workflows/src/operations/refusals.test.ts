@@ -83,7 +83,7 @@ describe('an accepted operation', () => {
     ['reboot-node of one of two synchronous replicas', reboot(2), servingCluster({ replication: 'sync' })],
     ['stop-cluster', stop, servingCluster()],
     ['start-cluster', start, [...servingCluster(), stopped]],
-    ['delete-cluster of a stopped cluster', deletion(), [...servingCluster(), stopped]],
+    ['delete-cluster of a stopped cluster', { kind: 'delete-cluster', input: { confirm: 'orders', skipLastBackup: true } }, [...servingCluster(), stopped]],
     ['restrict-access', { kind: 'restrict-access', input: { allow: ['203.0.113.0/24'] } }, servingCluster()],
     ['rotate-credentials after a leak in a grace period', { kind: 'rotate-credentials', input: { graceMs: 0 } }, clusterFor('retire-credentials')],
     ['rotate-credentials of the other login in a grace period', { kind: 'rotate-credentials', input: { login: 'administrator' } }, clusterFor('retire-credentials')],

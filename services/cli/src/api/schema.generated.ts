@@ -68,6 +68,23 @@ export interface paths {
         patch?: never;
         trace?: never;
     };
+    "/v1/backups/import": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        get?: never;
+        put?: never;
+        /** Reads the repositories of a recovery file, and lists their backups under a deleted cluster with a new id, from which they can be restored. Nothing there is changed or removed. */
+        post: operations["backups.import"];
+        delete?: never;
+        options?: never;
+        head?: never;
+        patch?: never;
+        trace?: never;
+    };
     "/v1/catalogue/engines": {
         parameters: {
             query?: never;
@@ -148,7 +165,7 @@ export interface paths {
         get: operations["clusters.show"];
         put?: never;
         post?: never;
-        /** Deletes a cluster with all its data. Refused under termination protection. */
+        /** Deletes a cluster; a last backup is kept for 15 days. Refused under termination protection. */
         delete: operations["deletecluster.request"];
         options?: never;
         head?: never;
@@ -167,6 +184,93 @@ export interface paths {
         /** Lets only the listed addresses connect to a cluster. The list replaces the one before; an empty list lets everybody connect. */
         put: operations["restrictaccess.request"];
         post?: never;
+        delete?: never;
+        options?: never;
+        head?: never;
+        patch?: never;
+        trace?: never;
+    };
+    "/v1/clusters/{cluster}/backup-repository": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        get?: never;
+        /** Tests a repository and sends new backups there, daily unless a schedule says otherwise. Backups in a former repository of the kind stay until they expire. */
+        put: operations["backups.configure"];
+        post?: never;
+        delete?: never;
+        options?: never;
+        head?: never;
+        patch?: never;
+        trace?: never;
+    };
+    "/v1/clusters/{cluster}/backup-schedule": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        get?: never;
+        /** Sets or ends the schedule of a repository. The log is archived as long as one has a schedule. */
+        put: operations["backups.schedule"];
+        post?: never;
+        delete?: never;
+        options?: never;
+        head?: never;
+        patch?: never;
+        trace?: never;
+    };
+    "/v1/clusters/{cluster}/backups": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        /** Shows the backups of a cluster, also of a deleted one: the times that can be restored, proofs, repositories and schedules. */
+        get: operations["backups.show"];
+        put?: never;
+        /** Backs up a cluster now. The backup is kept until somebody deletes it. */
+        post: operations["backupcluster.request"];
+        /** Deletes a manual backup. Scheduled backups, and those of a deleted cluster, only expire. */
+        delete: operations["deletebackup.request"];
+        options?: never;
+        head?: never;
+        patch?: never;
+        trace?: never;
+    };
+    "/v1/clusters/{cluster}/backups/{backup}/download": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        get?: never;
+        put?: never;
+        /** Gives the commands that read a backup, and those that it builds on, with standard tools and the key from the recovery file. Addresses of S3 are signed for an hour. */
+        post: operations["backups.download"];
+        delete?: never;
+        options?: never;
+        head?: never;
+        patch?: never;
+        trace?: never;
+    };
+    "/v1/clusters/{cluster}/backups/verify": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        get?: never;
+        put?: never;
+        /** Restores a backup in a sandbox, starts it and checks it. */
+        post: operations["verifybackup.request"];
         delete?: never;
         options?: never;
         head?: never;
@@ -429,6 +533,23 @@ export interface paths {
         patch?: never;
         trace?: never;
     };
+    "/v1/clusters/{cluster}/recovery-file": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        get?: never;
+        put?: never;
+        /** Shows the key of the backups and the logins of their repositories: once, and once more after a repository was configured. */
+        post: operations["backups.reveal"];
+        delete?: never;
+        options?: never;
+        head?: never;
+        patch?: never;
+        trace?: never;
+    };
     "/v1/clusters/{cluster}/renew-certificates": {
         parameters: {
             query?: never;
@@ -474,6 +595,23 @@ export interface paths {
         put?: never;
         /** Makes a new machine for the read-write and the read-only address where the old one is lost. One that answers is kept. */
         post: operations["replaceendpoint.request"];
+        delete?: never;
+        options?: never;
+        head?: never;
+        patch?: never;
+        trace?: never;
+    };
+    "/v1/clusters/{cluster}/restores": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        get?: never;
+        put?: never;
+        /** Restores a backup, or a point in time, as a new cluster. */
+        post: operations["restorebackup.request"];
         delete?: never;
         options?: never;
         head?: never;
@@ -576,6 +714,23 @@ export interface paths {
         put?: never;
         /** Stops all servers of a cluster in good order and keeps their data. Clients are refused until it is started. */
         post: operations["stopcluster.request"];
+        delete?: never;
+        options?: never;
+        head?: never;
+        patch?: never;
+        trace?: never;
+    };
+    "/v1/clusters/{cluster}/undelete": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        get?: never;
+        put?: never;
+        /** Brings a deleted cluster back with its name, topology, passwords and backup schedules. */
+        post: operations["undeletecluster.request"];
         delete?: never;
         options?: never;
         head?: never;
@@ -1040,6 +1195,134 @@ export interface components {
             /** @enum {string} */
             verb: "cancel" | "retry" | "skip" | "abort";
         };
+        Backup: {
+            /**
+             * Format: date-time
+             * @description The time of its newest data.
+             */
+            at: string;
+            dataBytes: number;
+            durationMs: number;
+            id: string;
+            /** @enum {string} */
+            origin: "manual" | "scheduled" | "last";
+            /** @description Of an incremental backup. */
+            parentId?: string;
+            /** @description Its last restore in a sandbox. */
+            proof?: {
+                /** Format: date-time */
+                at: string;
+                detail: string;
+                durationMs: number;
+                /** @enum {string} */
+                outcome: "proven" | "failed" | "damaged";
+            };
+            /** @enum {string} */
+            repository: "s3" | "borg" | "local";
+            storedBytes: number;
+        };
+        BackUpClusterBody: {
+            /**
+             * @description Store only what has changed since the newest backup there (PostgreSQL 17 and later). A full backup is taken where that is impossible.
+             * @enum {boolean}
+             */
+            incremental?: true;
+            /** @description The plan that was agreed to: 412 when it would differ now. */
+            planHash?: string;
+            /** @description Why; goes into the facts. */
+            reason?: string;
+            /**
+             * @description The repository; the first of s3, borg and local that is configured when absent.
+             * @enum {string}
+             */
+            to?: "s3" | "borg" | "local";
+        };
+        BackupDownload: {
+            items: {
+                backupId: string;
+                command: string;
+                name: string;
+            }[];
+        };
+        BackupRepositoryBody: {
+            /** @description `false` for services that refuse CRC32 headers. */
+            checksums?: boolean;
+            /** @description Of an S3-compatible service. */
+            endpoint?: string;
+            /** @description Over SSH: the server’s public key. */
+            hostKey?: string;
+            /** @enum {string} */
+            kind: "s3" | "borg" | "local";
+            login?: {
+                accessKeyId?: string;
+                secretAccessKey?: string;
+                sshPrivateKey?: string;
+            };
+            pathStyle?: boolean;
+            /** @description Why; goes into the facts. */
+            reason?: string;
+            region?: string;
+            /** @description `s3://bucket/prefix`; for `local` and `borg`, `ssh://user@host:port/path` or a folder that the nodes and Holdfast share. */
+            url?: string;
+        };
+        Backups: {
+            cluster: {
+                id: string;
+                name: string;
+            };
+            /** @description Whether the engine, in this mode, can be restored to times between its backups. */
+            hasPointInTime: boolean;
+            /** @description Newest first. */
+            items: components["schemas"]["Backup"][];
+            /**
+             * Format: date-time
+             * @description Of a deleted cluster.
+             */
+            keptUntil?: string;
+            needsRecoveryFile: boolean;
+            /** @description The backup, proof or deletion of a backup that runs now. */
+            operationId?: string;
+            problem?: {
+                /** Format: date-time */
+                since: string;
+                text: string;
+            };
+            repositories: {
+                archivesLog: boolean;
+                isRetired: boolean;
+                /** @enum {string} */
+                kind: "s3" | "borg" | "local";
+                schedule?: {
+                    keeps: string;
+                    next: string[];
+                    words: string;
+                };
+                /** @description Of this cluster’s folder. */
+                url: string;
+            }[];
+            /** @description Times between two ranges cannot be restored. */
+            restorable: {
+                /** Format: date-time */
+                from: string;
+                /** Format: date-time */
+                to: string;
+            }[];
+            /** @description What can be restored and when that was proven, as a sentence. */
+            summary: string;
+        };
+        BackupScheduleBody: {
+            /** @description Time of day in UTC; 03:00 when absent. */
+            at?: string;
+            /**
+             * @description 0 ends the schedule.
+             * @enum {number}
+             */
+            everyMs: 0 | 3600000 | 7200000 | 10800000 | 14400000 | 21600000 | 28800000 | 43200000 | 86400000 | 172800000 | 259200000 | 604800000;
+            /** @enum {string} */
+            kind: "s3" | "borg" | "local";
+            /** @description Why; goes into the facts. */
+            reason?: string;
+        };
         CheckHostBody: {
             /** @description The fingerprint, read on the host itself, that it may show instead of the pinned one. */
             acceptKey?: string;
@@ -1051,6 +1334,12 @@ export interface components {
             alternativeNames: string[];
             /** @description This and the two others about failover only of a cluster with one primary and replicas. */
             autoFailover?: boolean;
+            /** @description Absent with `at`. */
+            backups?: {
+                /** Format: date-time */
+                failingSince?: string;
+                summary: string;
+            };
             /** Format: date-time */
             changedAt: string;
             /** @description Absent in a sharded cluster: see seeds. */
@@ -1358,6 +1647,16 @@ export interface components {
                  * @enum {boolean}
                  */
                 hostIsGone?: true;
+                /**
+                 * @description Take no last backup, and destroy all earlier ones at once. Nothing can be brought back.
+                 * @enum {boolean}
+                 */
+                noBackup?: true;
+                /**
+                 * @description Take no last backup, as for a cluster that is broken or stopped. Earlier backups are kept for 15 days.
+                 * @enum {boolean}
+                 */
+                skipLastBackup?: true;
             };
             /** @enum {string} */
             operation: "delete-cluster";
@@ -1386,6 +1685,65 @@ export interface components {
             };
             /** @enum {string} */
             operation: "retire-credentials";
+        } | {
+            input?: {
+                /**
+                 * @description Store only what has changed since the newest backup there (PostgreSQL 17 and later). A full backup is taken where that is impossible.
+                 * @enum {boolean}
+                 */
+                incremental?: true;
+                /**
+                 * @description The repository; the first of s3, borg and local that is configured when absent.
+                 * @enum {string}
+                 */
+                to?: "s3" | "borg" | "local";
+            };
+            /** @enum {string} */
+            operation: "back-up-cluster";
+        } | {
+            input?: {
+                /** @description Its id; the newest backup when absent. */
+                backup?: string;
+            };
+            /** @enum {string} */
+            operation: "verify-backup";
+        } | {
+            input?: {
+                /**
+                 * @description Restore every commit up to this time, and none after it.
+                 * @example 2026-11-21T12:00:01Z
+                 */
+                at?: string;
+                /** @description Id of the backup. With neither this nor a time, the newest data is restored. */
+                backup?: string;
+                /**
+                 * @description Name of the new cluster.
+                 * @example shop-restored
+                 */
+                name: string;
+                /** @description As many as the source had when absent. */
+                nodes?: number;
+                /** @description Machine size; that of the source when absent. */
+                plan?: string;
+                /** @description That of the source when absent. */
+                provider?: string;
+            };
+            /** @enum {string} */
+            operation: "restore-backup";
+        } | {
+            input?: {
+                /**
+                 * @description Its id.
+                 * @example b-6f2b8f8e7a11
+                 */
+                backup: string;
+            };
+            /** @enum {string} */
+            operation: "delete-backup";
+        } | {
+            input?: Record<string, never>;
+            /** @enum {string} */
+            operation: "undelete-cluster";
         };
         ClusterRow: {
             /** Format: date-time */
@@ -1892,6 +2250,32 @@ export interface components {
         HostList: {
             items: components["schemas"]["Host"][];
         };
+        ImportBackupsBody: {
+            cluster: string;
+            key: string;
+            repositories: {
+                id: string;
+                location: {
+                    /** @description `false` for services that refuse CRC32 headers. */
+                    checksums?: boolean;
+                    /** @description Of an S3-compatible service. */
+                    endpoint?: string;
+                    /** @description Over SSH: the server’s public key. */
+                    hostKey?: string;
+                    /** @enum {string} */
+                    kind: "s3" | "borg" | "local";
+                    pathStyle?: boolean;
+                    region?: string;
+                    /** @description `s3://bucket/prefix`; for `local` and `borg`, `ssh://user@host:port/path` or a folder that the nodes and Holdfast share. */
+                    url: string;
+                };
+                login: {
+                    accessKeyId?: string;
+                    secretAccessKey?: string;
+                    sshPrivateKey?: string;
+                };
+            }[];
+        };
         InspectNodeBody: {
             /** @description The plan that was agreed to: 412 when it would differ now. */
             planHash?: string;
@@ -2023,7 +2407,7 @@ export interface components {
             undone?: string[];
         };
         /** @enum {string} */
-        OperationKind: "deploy-cluster" | "add-node" | "promote-node" | "remove-node" | "drain-node" | "undrain-node" | "reboot-node" | "inspect-node" | "end-inspection" | "resync-cluster" | "enable-pool" | "disable-pool" | "fail-over-cluster" | "repair-cluster" | "replace-endpoint" | "configure-cluster" | "restrict-access" | "renew-certificates" | "stop-cluster" | "start-cluster" | "delete-cluster" | "rotate-credentials" | "retire-credentials";
+        OperationKind: "deploy-cluster" | "add-node" | "promote-node" | "remove-node" | "drain-node" | "undrain-node" | "reboot-node" | "inspect-node" | "end-inspection" | "resync-cluster" | "enable-pool" | "disable-pool" | "fail-over-cluster" | "repair-cluster" | "replace-endpoint" | "configure-cluster" | "restrict-access" | "renew-certificates" | "stop-cluster" | "start-cluster" | "delete-cluster" | "rotate-credentials" | "retire-credentials" | "back-up-cluster" | "verify-backup" | "restore-backup" | "delete-backup" | "undelete-cluster";
         OperationList: {
             items: components["schemas"]["OperationRow"][];
             nextCursor?: string;
@@ -2063,6 +2447,19 @@ export interface components {
         OwnAddress: {
             address: string;
         };
+        PartialDeleteBackupBody: {
+            /**
+             * @description Its id.
+             * @example b-6f2b8f8e7a11
+             */
+            backup?: string;
+            /** @description The name of what it is about, typed. */
+            confirm?: string;
+            /** @description The plan that was agreed to: 412 when it would differ now. */
+            planHash?: string;
+            /** @description Why; goes into the facts. */
+            reason?: string;
+        };
         PartialDeleteClusterBody: {
             /** @description The name of what it is about, typed. */
             confirm?: string;
@@ -2071,10 +2468,20 @@ export interface components {
              * @enum {boolean}
              */
             hostIsGone?: true;
+            /**
+             * @description Take no last backup, and destroy all earlier ones at once. Nothing can be brought back.
+             * @enum {boolean}
+             */
+            noBackup?: true;
             /** @description The plan that was agreed to: 412 when it would differ now. */
             planHash?: string;
             /** @description Why; goes into the facts. */
             reason?: string;
+            /**
+             * @description Take no last backup, as for a cluster that is broken or stopped. Earlier backups are kept for 15 days.
+             * @enum {boolean}
+             */
+            skipLastBackup?: true;
         };
         PartialRemoveNodeBody: {
             /** @description The name of what it is about, typed. */
@@ -2214,6 +2621,32 @@ export interface components {
             /** @description Why; goes into the facts. */
             reason?: string;
         };
+        RecoveryFile: {
+            cluster: string;
+            key: string;
+            repositories: {
+                id: string;
+                location: {
+                    /** @description `false` for services that refuse CRC32 headers. */
+                    checksums?: boolean;
+                    /** @description Of an S3-compatible service. */
+                    endpoint?: string;
+                    /** @description Over SSH: the server’s public key. */
+                    hostKey?: string;
+                    /** @enum {string} */
+                    kind: "s3" | "borg" | "local";
+                    pathStyle?: boolean;
+                    region?: string;
+                    /** @description `s3://bucket/prefix`; for `local` and `borg`, `ssh://user@host:port/path` or a folder that the nodes and Holdfast share. */
+                    url: string;
+                };
+                login: {
+                    accessKeyId?: string;
+                    secretAccessKey?: string;
+                    sshPrivateKey?: string;
+                };
+            }[];
+        };
         RegisterHostBody: {
             /** @description Host name or IP address, as clients and the other nodes reach it too. */
             address: string;
@@ -2259,6 +2692,30 @@ export interface components {
         ReplaceEndpointBody: {
             /** @description The plan that was agreed to: 412 when it would differ now. */
             planHash?: string;
+            /** @description Why; goes into the facts. */
+            reason?: string;
+        };
+        RestoreBackupBody: {
+            /**
+             * @description Restore every commit up to this time, and none after it.
+             * @example 2026-11-21T12:00:01Z
+             */
+            at?: string;
+            /** @description Id of the backup. With neither this nor a time, the newest data is restored. */
+            backup?: string;
+            /**
+             * @description Name of the new cluster.
+             * @example shop-restored
+             */
+            name: string;
+            /** @description As many as the source had when absent. */
+            nodes?: number;
+            /** @description Machine size; that of the source when absent. */
+            plan?: string;
+            /** @description The plan that was agreed to: 412 when it would differ now. */
+            planHash?: string;
+            /** @description That of the source when absent. */
+            provider?: string;
             /** @description Why; goes into the facts. */
             reason?: string;
         };
@@ -2350,6 +2807,11 @@ export interface components {
             maxLossBytes?: number;
             /** @description Why; goes into the facts. */
             reason?: string;
+            /**
+             * @description How long scheduled backups are kept from now on. Once a month; needs the permission `backup.configure`.
+             * @enum {number}
+             */
+            supportLevel?: 1 | 2 | 3;
             /** @description Refuses every deletion while it is on. Needs the permission `settings.protect`. */
             terminationProtection?: boolean;
         };
@@ -2382,6 +2844,12 @@ export interface components {
             /** @description What people should know of what was found. */
             notice?: string;
             problem?: components["schemas"]["StepProblem"];
+            /** @description While a backup is written or read. Total and remaining time are estimates. */
+            progress?: {
+                doneBytes: number;
+                remainingMs?: number;
+                totalBytes?: number;
+            };
             /** Format: date-time */
             startedAt?: string;
             /** @enum {string} */
@@ -2427,12 +2895,18 @@ export interface components {
             /** @description Facts name the actor `token:NAME`. A name is never used twice, also not after the token was revoked. */
             name: string;
             /** @description At most those of the token that creates it, which are also the default. */
-            permissions?: ("access.write" | "audit.read" | "catalogue.read" | "cluster.certify" | "cluster.configure" | "cluster.create" | "cluster.delete" | "cluster.fail-over" | "cluster.maintain" | "cluster.plan" | "cluster.read" | "cluster.repair" | "cluster.resync" | "cluster.start" | "cluster.stop" | "codec.decode" | "credentials.administrator" | "credentials.read" | "credentials.retire" | "credentials.rotate" | "endpoint.replace" | "host.read" | "host.write" | "machine.read" | "machine.write" | "metrics.read" | "node.add" | "node.drain" | "node.end-inspection" | "node.inspect" | "node.promote" | "node.reboot" | "node.remove" | "node.undrain" | "operation.answer" | "operation.override" | "operation.read" | "pool.disable" | "pool.enable" | "settings.protect" | "token.read" | "token.write")[];
+            permissions?: ("access.write" | "audit.read" | "backup.configure" | "backup.create" | "backup.delete" | "backup.download" | "backup.import" | "backup.key" | "backup.read" | "backup.restore" | "backup.verify" | "catalogue.read" | "cluster.certify" | "cluster.configure" | "cluster.create" | "cluster.delete" | "cluster.fail-over" | "cluster.maintain" | "cluster.plan" | "cluster.read" | "cluster.repair" | "cluster.resync" | "cluster.start" | "cluster.stop" | "cluster.undelete" | "codec.decode" | "credentials.administrator" | "credentials.read" | "credentials.retire" | "credentials.rotate" | "endpoint.replace" | "host.read" | "host.write" | "machine.read" | "machine.write" | "metrics.read" | "node.add" | "node.drain" | "node.end-inspection" | "node.inspect" | "node.promote" | "node.reboot" | "node.remove" | "node.undrain" | "operation.answer" | "operation.override" | "operation.read" | "pool.disable" | "pool.enable" | "settings.protect" | "token.read" | "token.write")[];
             /** @description Why; goes into the facts. */
             reason?: string;
         };
         TokenList: {
             items: components["schemas"]["Token"][];
+        };
+        UndeleteClusterBody: {
+            /** @description The plan that was agreed to: 412 when it would differ now. */
+            planHash?: string;
+            /** @description Why; goes into the facts. */
+            reason?: string;
         };
         UndrainNodeBody: {
             /** @description The plan that was agreed to: 412 when it would differ now. */
@@ -2457,6 +2931,14 @@ export interface components {
         };
         UnknownMachineList: {
             items: components["schemas"]["UnknownMachine"][];
+        };
+        VerifyBackupBody: {
+            /** @description Its id; the newest backup when absent. */
+            backup?: string;
+            /** @description The plan that was agreed to: 412 when it would differ now. */
+            planHash?: string;
+            /** @description Why; goes into the facts. */
+            reason?: string;
         };
     };
     responses: never;
@@ -2581,6 +3063,39 @@ export interface operations {
                 };
                 content: {
                     "application/json": components["schemas"]["FactList"];
+                };
+            };
+            /** @description A problem. */
+            default: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+        };
+    };
+    "backups.import": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        requestBody: {
+            content: {
+                "application/json": components["schemas"]["ImportBackupsBody"];
+            };
+        };
+        responses: {
+            /** @description Reads the repositories of a recovery file, and lists their backups under a deleted cluster with a new id, from which they can be restored. Nothing there is changed or removed. */
+            200: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/json": components["schemas"]["Backups"];
                 };
             };
             /** @description A problem. */
@@ -2825,7 +3340,7 @@ export interface operations {
             };
         };
         responses: {
-            /** @description Deletes a cluster with all its data. Refused under termination protection. */
+            /** @description Deletes a cluster; a last backup is kept for 15 days. Refused under termination protection. */
             202: {
                 headers: {
                     [name: string]: unknown;
@@ -2899,6 +3414,263 @@ export interface operations {
         };
         responses: {
             /** @description Lets only the listed addresses connect to a cluster. The list replaces the one before; an empty list lets everybody connect. */
+            202: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/json": components["schemas"]["AcceptedOperation"];
+                };
+            };
+            /** @description A problem. */
+            default: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+        };
+    };
+    "backups.configure": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path: {
+                cluster: string;
+            };
+            cookie?: never;
+        };
+        requestBody: {
+            content: {
+                "application/json": components["schemas"]["BackupRepositoryBody"];
+            };
+        };
+        responses: {
+            /** @description Tests a repository and sends new backups there, daily unless a schedule says otherwise. Backups in a former repository of the kind stay until they expire. */
+            200: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/json": components["schemas"]["Backups"];
+                };
+            };
+            /** @description A problem. */
+            default: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+        };
+    };
+    "backups.schedule": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path: {
+                cluster: string;
+            };
+            cookie?: never;
+        };
+        requestBody: {
+            content: {
+                "application/json": components["schemas"]["BackupScheduleBody"];
+            };
+        };
+        responses: {
+            /** @description Sets or ends the schedule of a repository. The log is archived as long as one has a schedule. */
+            200: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/json": components["schemas"]["Backups"];
+                };
+            };
+            /** @description A problem. */
+            default: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+        };
+    };
+    "backups.show": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path: {
+                cluster: string;
+            };
+            cookie?: never;
+        };
+        requestBody?: never;
+        responses: {
+            /** @description Shows the backups of a cluster, also of a deleted one: the times that can be restored, proofs, repositories and schedules. */
+            200: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/json": components["schemas"]["Backups"];
+                };
+            };
+            /** @description A problem. */
+            default: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+        };
+    };
+    "backupcluster.request": {
+        parameters: {
+            query?: never;
+            header?: {
+                /** @description Makes a repeat of this request answer the same. */
+                "Idempotency-Key"?: string;
+            };
+            path: {
+                /** @description Id or name. */
+                cluster: string;
+            };
+            cookie?: never;
+        };
+        requestBody?: {
+            content: {
+                "application/json": components["schemas"]["BackUpClusterBody"];
+            };
+        };
+        responses: {
+            /** @description Backs up a cluster now. The backup is kept until somebody deletes it. */
+            202: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/json": components["schemas"]["AcceptedOperation"];
+                };
+            };
+            /** @description A problem. */
+            default: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+        };
+    };
+    "deletebackup.request": {
+        parameters: {
+            query?: {
+                /** @description The name of what it is about, typed. */
+                confirm?: string;
+                /** @description The plan that was agreed to: 412 when it would differ now. */
+                planHash?: string;
+                /** @description Why; goes into the facts. */
+                reason?: string;
+            };
+            header?: {
+                /** @description Makes a repeat of this request answer the same. */
+                "Idempotency-Key"?: string;
+            };
+            path: {
+                /** @description Id or name. */
+                cluster: string;
+            };
+            cookie?: never;
+        };
+        requestBody?: {
+            content: {
+                "application/json": components["schemas"]["PartialDeleteBackupBody"];
+            };
+        };
+        responses: {
+            /** @description Deletes a manual backup. Scheduled backups, and those of a deleted cluster, only expire. */
+            202: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/json": components["schemas"]["AcceptedOperation"];
+                };
+            };
+            /** @description A problem. */
+            default: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+        };
+    };
+    "backups.download": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path: {
+                backup: string;
+                cluster: string;
+            };
+            cookie?: never;
+        };
+        requestBody?: never;
+        responses: {
+            /** @description Gives the commands that read a backup, and those that it builds on, with standard tools and the key from the recovery file. Addresses of S3 are signed for an hour. */
+            200: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/json": components["schemas"]["BackupDownload"];
+                };
+            };
+            /** @description A problem. */
+            default: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+        };
+    };
+    "verifybackup.request": {
+        parameters: {
+            query?: never;
+            header?: {
+                /** @description Makes a repeat of this request answer the same. */
+                "Idempotency-Key"?: string;
+            };
+            path: {
+                /** @description Id or name. */
+                cluster: string;
+            };
+            cookie?: never;
+        };
+        requestBody?: {
+            content: {
+                "application/json": components["schemas"]["VerifyBackupBody"];
+            };
+        };
+        responses: {
+            /** @description Restores a backup in a sandbox, starts it and checks it. */
             202: {
                 headers: {
                     [name: string]: unknown;
@@ -3542,6 +4314,37 @@ export interface operations {
             };
         };
     };
+    "backups.reveal": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path: {
+                cluster: string;
+            };
+            cookie?: never;
+        };
+        requestBody?: never;
+        responses: {
+            /** @description Shows the key of the backups and the logins of their repositories: once, and once more after a repository was configured. */
+            200: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/json": components["schemas"]["RecoveryFile"];
+                };
+            };
+            /** @description A problem. */
+            default: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+        };
+    };
     "renewcertificates.request": {
         parameters: {
             query?: never;
@@ -3640,6 +4443,45 @@ export interface operations {
         };
         responses: {
             /** @description Makes a new machine for the read-write and the read-only address where the old one is lost. One that answers is kept. */
+            202: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/json": components["schemas"]["AcceptedOperation"];
+                };
+            };
+            /** @description A problem. */
+            default: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+        };
+    };
+    "restorebackup.request": {
+        parameters: {
+            query?: never;
+            header?: {
+                /** @description Makes a repeat of this request answer the same. */
+                "Idempotency-Key"?: string;
+            };
+            path: {
+                /** @description Id or name. */
+                cluster: string;
+            };
+            cookie?: never;
+        };
+        requestBody: {
+            content: {
+                "application/json": components["schemas"]["RestoreBackupBody"];
+            };
+        };
+        responses: {
+            /** @description Restores a backup, or a point in time, as a new cluster. */
             202: {
                 headers: {
                     [name: string]: unknown;
@@ -3870,6 +4712,45 @@ export interface operations {
         };
         responses: {
             /** @description Stops all servers of a cluster in good order and keeps their data. Clients are refused until it is started. */
+            202: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/json": components["schemas"]["AcceptedOperation"];
+                };
+            };
+            /** @description A problem. */
+            default: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+        };
+    };
+    "undeletecluster.request": {
+        parameters: {
+            query?: never;
+            header?: {
+                /** @description Makes a repeat of this request answer the same. */
+                "Idempotency-Key"?: string;
+            };
+            path: {
+                /** @description Id or name. */
+                cluster: string;
+            };
+            cookie?: never;
+        };
+        requestBody?: {
+            content: {
+                "application/json": components["schemas"]["UndeleteClusterBody"];
+            };
+        };
+        responses: {
+            /** @description Brings a deleted cluster back with its name, topology, passwords and backup schedules. */
             202: {
                 headers: {
                     [name: string]: unknown;
