@@ -73,6 +73,13 @@ const restoredRows = async (chain: RestoreJob['chain'], at?: string): Promise<st
   return rows;
 };
 
+const failOver = async (): Promise<void> => {
+  await primary.machine.stopService('postgresql', { timeoutMs: PATIENCE_MS, killAfterTimeout: true, signal: 'SIGQUIT' });
+  [primary, replica] = [replica, primary];
+  await engine.start(primary, credentials);
+  await engine.promote(primary, credentials);
+};
+
 const whileDamaged = async (name: string, work: () => Promise<void>): Promise<void> => {
   const path = `${store.folder}/${name}`;
   const content = readFileSync(path);
@@ -143,8 +150,8 @@ describe(`backups of ${flavour} ${version}`, () => {
       chain = hasIncrements ? [...chain, backup] : [backup];
       expect(await restoredRows(chain)).toEqual(rows);
     }
-    // Without a checkpoint in between, the server refuses to build on it.
-    expect((await take(replica, chain.at(-1))).isIncremental).toBe(false);
+    // Without a checkpoint in between, the server refuses to build on a parent.
+    await holdsSoon(async () => expect((await take(replica, await take(replica))).isIncremental).toBe(false));
     if (hasIncrements) await expect(backups.verify({ ...(await jobOn(replica)), chain: [full, ...chain.slice(2)] })).rejects.toThrow('pg_combinebackup: error');
   });
 
@@ -180,18 +187,19 @@ describe('point-in-time recovery', () => {
   it('restores to a time between commits, and to one after the last, for which an idle server writes no WAL', async () => {
     const [first, second] = [await write(), await write()];
     let at = '';
+    let needed: string[] = [];
     // Autovacuum may commit in between.
     await holdsSoon(async () => {
       await flush();
-      const before = await segments();
+      needed = await segments();
       at = new Date().toISOString();
       await flush();
-      expect(await segments()).toEqual(before);
+      expect(await segments()).toEqual(needed);
     }, PATIENCE_MS);
     expect(await restoredRows([full], first.at)).toEqual(first.rows);
     expect(await restoredRows([full], at)).toEqual(second.rows);
     expect(await log.findProblem(primary, credentials, await archived())).toBeUndefined();
-    await whileDamaged((await segments()).at(-1) ?? '', () => expect(restored([full], at)).rejects.toThrow('could not restore file'));
+    await whileDamaged(needed.at(-1) ?? '', () => expect(restored([full], at)).rejects.toThrow('could not restore file'));
   });
 
   it('brings back a database that was dropped right after the time', async () => {
@@ -230,10 +238,7 @@ describe('point-in-time recovery', () => {
     const lost = await write();
     const abandoned = await take(primary);
     await flush();
-    await primary.machine.stopService('postgresql', { timeoutMs: PATIENCE_MS, killAfterTimeout: true, signal: 'SIGQUIT' });
-    [primary, replica] = [replica, primary];
-    await engine.start(primary, credentials);
-    await engine.promote(primary, credentials);
+    await failOver();
     const after = await write();
     expect(after.rows).not.toContain(lost.rows.at(-1));
     await flush();
@@ -243,6 +248,25 @@ describe('point-in-time recovery', () => {
     expect(await until(full)).toBe(Date.parse(full.consistentAt));
     for (const { at, rows } of [lost, after]) expect(await restoredRows([common], at)).toEqual(rows);
     full = common;
+  });
+
+  it('archives what a dead primary has not, which a rewound replica has kept', async () => {
+    await engine.rejoinAsReplica(replica, primary, credentials, never());
+    await write();
+    await flush();
+    const kept = (node: EngineNode): Promise<string[]> => ask(node, `select restart_lsn from pg_replication_slots where slot_name = 'holdfast_archive'`);
+    await holdsSoon(async () => expect(await kept(replica)).toEqual(await kept(primary)), PATIENCE_MS);
+    repositoryAway();
+    await write();
+    await ask(primary, 'select pg_switch_wal()');
+    const { at, rows } = await write();
+    await caughtUp();
+    await failOver();
+    await write();
+    repositoryBack();
+    // Nobody asks for a flush here.
+    await holdsSoon(async () => expect(await until(full)).toBeGreaterThan(Date.parse(at)), 2 * PATIENCE_MS);
+    expect(await restoredRows([full], at)).toEqual(rows);
   });
 
   it('drops WAL before the disk fills, refuses times behind the gap, and goes on from a new backup', async () => {

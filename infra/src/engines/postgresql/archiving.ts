@@ -118,6 +118,7 @@ mark() {
   locate "$last"
   echo "$now" > mark
   push "$name-$now.mark" mark
+  rm -f problem
   save marked "$now $last $timeline $snapshot"
 }
 
@@ -128,7 +129,7 @@ round() {
     sql "select pg_drop_replication_slot(slot_name) $slot; select pg_create_physical_replication_slot('${SLOT}', true)" > /dev/null
     kept=$(sql "$slot_segment")
   fi
-  if [[ $is_replica == t ]]; then rm -f leading problem; follow; return; fi
+  if [[ $is_replica == t ]]; then rm -f leading problem marked; follow; return; fi
   : > leading
   state=$(sql "select system_identifier, left(pg_walfile_name(pg_current_wal_lsn()), 8), div(pg_current_wal_flush_lsn() - '0/0', $size),
                       floor(extract(epoch from now()) * 1000), md5(pg_current_snapshot()::text) from pg_control_system()")

@@ -11,7 +11,7 @@ import { renameDirectory } from './primary.js';
 import { BackupNotRestored, inWorkFolder, Sandbox } from './sandbox.js';
 import type { Server } from './server.js';
 import type { Session } from './sql.js';
-import { ensureUsers, userOf } from './users.js';
+import { ensureUsers, resetPassword, userOf } from './users.js';
 
 const MIB = 1024 ** 2;
 const SANDBOX_MEMORY_BYTES = 256 * MIB;
@@ -175,9 +175,12 @@ const detachFromSource = async (session: Session, credentials: EngineCredentials
   // A subscription would take changes away from the source's, and dropping it would drop the slot that the source uses.
   await session.query('update pg_subscription set subenabled = false, subslotname = null');
   await session.query('update pg_authid set rolpassword = null where rolname = any($1)', [[POOL_LOOKUP.user, POSTGRESQL_CHECK.account]]);
-  await ensureUsers(session, credentials, major);
+  for (const own of [credentials.superuser, credentials.replication]) await resetPassword(session, own);
   for (const login of CLIENT_LOGINS) {
     const account = userOf(credentials, login);
-    if (account) await setLogins(session, account.user, credentials.rotated?.[login] ?? [account]);
+    if (!account) continue;
+    // Clusters from before version 0.2 have no administrator.
+    if ((await session.query('select from pg_roles where rolname = $1', [account.user])).length === 0) await ensureUsers(session, credentials, major);
+    await setLogins(session, account.user, credentials.rotated?.[login] ?? [account]);
   }
 };
