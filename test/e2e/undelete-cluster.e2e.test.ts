@@ -87,7 +87,7 @@ describe(`a cluster of ${CHOSEN}`, () => {
     const { ports, store } = wire(stack.configuration);
     const keptAfter = async (days: number[]): Promise<string[]> => {
       for (const day of days) await new BackupKeeper({ ...ports, clock: { now: () => new Date(Date.now() + day * DAY_MS) } }, firstId, console).look(await readClusterById(stack, firstId));
-      return readdirSync(stack.configuration.backupsDirectory);
+      return readdirSync(stack.configuration.backupsDirectory).filter((name) => name.startsWith('cl-'));
     };
     try {
       expect(await keptAfter([31, ...ids(0, 14)])).toEqual([expect.stringContaining(firstId)]);
