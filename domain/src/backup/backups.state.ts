@@ -51,35 +51,32 @@ interface BackupPlace {
   readonly repositoryId: string;
 }
 
-/** The facts of stream `backups-{clusterId}`, by type. */
-interface BackupFacts {
+/** The facts of stream `backups-{clusterId}`. Each is stored with the `clusterId`. */
+export type BackupEvent =
   /** Retires another repository of the same kind. */
-  RepositoryConfigured: { repository: Repository };
-  BackupScheduleChanged: { repository: Repository };
+  | { type: 'RepositoryConfigured'; data: { repository: Repository } }
+  | { type: 'BackupScheduleChanged'; data: { repository: Repository } }
   /** A listing has shown that nothing is left there. */
-  RepositoryPurged: { repositoryId: string };
+  | { type: 'RepositoryPurged'; data: { repositoryId: string } }
   /** Without a repository, archiving is off. */
-  LogArchiveChosen: { repositoryId?: string };
-  BackupStarted: BackupPlace;
-  BackupTaken: { backup: TakenBackup };
-  BackupVerified: { backupId: string; proof: Proof };
+  | { type: 'LogArchiveChosen'; data: { repositoryId?: string } }
+  | { type: 'BackupStarted'; data: BackupPlace }
+  | { type: 'BackupTaken'; data: { backup: TakenBackup } }
+  | { type: 'BackupVerified'; data: { backupId: string; proof: Proof } }
   /** It can no longer be restored. Its objects stay until BackupPurged. */
-  BackupDeleted: BackupPlace & { cause: 'unfinished' | 'expired' | 'requested' };
-  BackupPurged: { backupId: string };
-  BackupDownloaded: { backupId: string };
-  RestoreStarted: { backupId: string; targetId: string };
-  BackupProblemFound: { problem: string };
-  BackupProblemSolved: object;
-  RecoveryFileRevealed: object;
+  | { type: 'BackupDeleted'; data: BackupPlace & { cause: 'unfinished' | 'expired' | 'requested' } }
+  | { type: 'BackupPurged'; data: { backupId: string } }
+  | { type: 'BackupDownloaded'; data: { backupId: string } }
+  | { type: 'RestoreStarted'; data: { backupId: string; targetId: string } }
+  | { type: 'BackupProblemFound'; data: { problem: string } }
+  | { type: 'BackupProblemSolved'; data: object }
+  | { type: 'RecoveryFileRevealed'; data: object }
   /** They belong to another installation, and are only read. */
-  BackupsImported: object;
+  | { type: 'BackupsImported'; data: object }
   /** The cluster was deleted. Everything is purged once the time has come and as many days were counted. */
-  BackupsRetained: { until: string; days: number };
-  RetentionDayCounted: { countedAt: string };
-  BackupKeysDestroyed: object;
-}
-
-export type BackupEvent = { [T in keyof BackupFacts]: { type: T; data: BackupFacts[T] } }[keyof BackupFacts];
+  | { type: 'BackupsRetained'; data: { until: string; days: number } }
+  | { type: 'RetentionDayCounted'; data: { countedAt: string } }
+  | { type: 'BackupKeysDestroyed'; data: object };
 
 /** The backups of one cluster. They outlive it. */
 export interface ClusterBackups {
