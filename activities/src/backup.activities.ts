@@ -21,9 +21,11 @@ import {
   repositoryOf,
   repositoryRefusal,
   SecretNotFound,
+  servingPrimaryOf,
   shardPrimariesOf,
   timeOf,
   type Backup,
+  type BackupRepository,
   type ClusterBackups,
   type ClusterNode,
   type CopyProgress,
@@ -31,6 +33,7 @@ import {
   type ExistingCluster,
   type Proof,
   type Repository,
+  type RepositoryKind,
   type RestoreJob,
   type RestoreSource,
   type Secrets,
@@ -61,19 +64,42 @@ export class BackupActivitiesOnRepositories implements BackupActivities {
     private readonly ports: Ports,
   ) {}
 
+  async checkRepository(context: StepContext): Promise<void> {
+    const { cluster } = await this.clusters.openProvider(context);
+    const access = accessFor(this.ports, context);
+    await givingUp(async () => {
+      const repository = await access.open(await ensureRepository(access, cluster));
+      // First, since `check` would create a folder that is only not mounted.
+      await repository.list('base/');
+      await repository.check();
+    });
+  }
+
+  async flushLog(context: StepContext): Promise<{ notice?: string }> {
+    const { cluster } = await this.clusters.openProvider(context);
+    const access = accessFor(this.ports, context);
+    if ((await access.read()).archiveId === undefined) return {};
+    const signal = AbortSignal.any([cancellationSignal(), AbortSignal.timeout(CATCH_UP_MS_MAX)]);
+    return tolerating(async () => access.driver(cluster).log?.flush(await access.node(cluster, servingPrimaryOf(cluster).id), await access.credentials(cluster), signal), 'The rest of the log was not archived.');
+  }
+
   takeBackup(context: StepContext, order: BackupOrder): Promise<TakenBackup> {
     return givingUp(() => take(this.clusters, this.ports, context, order));
   }
 
-  async publishBackup(context: StepContext, backup: TakenBackup): Promise<{ notice: string }> {
-    await this.clusters.ledger.held(context);
+  async publishBackup(context: StepContext, taken: TakenBackup): Promise<{ notice: string }> {
+    const cluster = await this.clusters.ledger.held(context);
     const access = accessFor(this.ports, context);
-    const { id } = backupOf(await access.record(({ started }) => (started?.backupId === backup.id ? [{ type: 'BackupTaken', data: { backup } }] : [])), backup.id);
-    // What earlier attempts have stored.
-    await orLater(async () => {
+    const { id } = taken;
+    const backup = backupOf(await access.record(({ started }) => (started?.backupId === id ? [{ type: 'BackupTaken', data: { backup: taken } }] : [])), id);
+    // Other attempts may have stored objects, and a manifest that names them.
+    await tolerating(async () => {
       const repository = await access.open(repositoryOf(await access.read(), backup));
       const own = [objectPrefix(id) + MANIFEST, ...objectNamesOf(backup.parts)];
-      await repository.remove((await repository.list(objectPrefix(id))).filter((name) => !own.includes(name)));
+      const others = (await repository.list(objectPrefix(id))).filter((name) => !own.includes(name));
+      if (others.length === 0) return;
+      await writeManifest(repository, cluster, backup);
+      await repository.remove(others);
     });
     return { notice: `Backup ${id} holds the data of ${timeOf(backup)}.` };
   }
@@ -83,7 +109,7 @@ export class BackupActivitiesOnRepositories implements BackupActivities {
     const access = accessFor(this.ports, context);
     await cleanUpNodes(access, cluster);
     await access.record(({ started }) => (started?.backupId === backupIdOf(context) ? [{ type: 'BackupDeleted', data: { ...started, cause: 'unfinished' } }] : []));
-    await orLater(() => access.purge());
+    await tolerating(() => access.purge());
   }
 
   async verifyBackup(context: StepContext, backupId: string): Promise<Proof> {
@@ -131,10 +157,10 @@ export class BackupActivitiesOnRepositories implements BackupActivities {
       const backup = findBackup(state, backupId);
       return backup === undefined ? [] : [{ type: 'BackupDeleted', data: { backupId, repositoryId: backup.repositoryId, cause: 'requested' } }];
     });
-    return orLater(() => access.purge());
+    return tolerating(() => access.purge());
   }
 
-  async retainBackups(context: StepContext, wantedDays: number): Promise<{ notice?: string }> {
+  async retainBackups(context: StepContext, wantedDays: number, how?: 'host-is-gone'): Promise<{ notice?: string }> {
     const cluster = await this.clusters.ledger.held(context);
     const access = accessFor(this.ports, context);
     const { repositories, backups } = await access.read();
@@ -142,7 +168,7 @@ export class BackupActivitiesOnRepositories implements BackupActivities {
     const days = backups.length === 0 ? 0 : wantedDays;
     if (days > 0) for (const [name, reference] of clientSecrets(cluster)) await copySecret(this.ports.secrets, reference, backupSecretPrefix(cluster.id) + name);
     const until = new Date(this.ports.clock.now().getTime() + days * DAY_MS).toISOString();
-    await access.record(({ retention, isDestroyed }) => (retention === undefined && isDestroyed !== true ? [{ type: 'BackupsRetained', data: { until, days } }] : []));
+    await access.record(({ retention, isDestroyed }) => (retention === undefined && isDestroyed !== true ? [{ type: 'BackupsRetained', data: { until, days, ...(how && { isHostGone: true }) } }] : []));
     return days === 0 ? {} : { notice: `Its backups are kept until ${until}. To bring it back: ./holdfast clusters undelete ${cluster.name}` };
   }
 
@@ -150,7 +176,7 @@ export class BackupActivitiesOnRepositories implements BackupActivities {
     await this.clusters.ledger.held(context);
     const access = accessFor(this.ports, context);
     await access.expire();
-    return orLater(() => access.purge());
+    return tolerating(() => access.purge());
   }
 
   async claimBackup(context: StepContext, { clusterId, backupId, isUndeletion }: RestoreSource): Promise<void> {
@@ -171,12 +197,17 @@ export class BackupActivitiesOnRepositories implements BackupActivities {
     await (await source.open(repositoryOf(state, backupOf(state, backupId)))).detach(node.machine);
   }
 
-  async inheritRepositories(context: StepContext, { clusterId }: RestoreSource): Promise<void> {
+  /** Clients are served already: a repository that is away must not keep the cluster locked. */
+  async inheritRepositories(context: StepContext, { clusterId }: RestoreSource): Promise<{ notice?: string }> {
     const cluster = await this.clusters.ledger.held(context);
     const access = accessFor(this.ports, context);
+    const notices: string[] = [];
     for (const { id, isRetired, ...settings } of (await accessFor(this.ports, context, clusterId).read()).repositories) {
-      if (isRetired !== true) await addRepository(access, cluster, settings, await this.ports.secrets.get(repositoryLoginReference(clusterId, id)));
+      if (isRetired === true) continue;
+      const add = async (): Promise<void> => addRepository(access, cluster, settings, await this.ports.secrets.get(repositoryLoginReference(clusterId, id)));
+      notices.push(...Object.values(await tolerating(add, `No backups go there until you run ./holdfast backups configure ${cluster.name} ${settings.location.kind} again.`)));
     }
+    return notices.length === 0 ? {} : { notice: notices.join(' ') };
   }
 }
 
@@ -199,6 +230,9 @@ const take = async (clusters: ClusterAccess, ports: Ports, context: StepContext,
   const id = backupIdOf(context);
   const { state, target } = await begin(access, cluster, id, order);
   const repository = await access.open(target);
+  // Its answer was lost, or the facts were restored to a time before it.
+  const [complete] = await repository.list(objectPrefix(id) + MANIFEST);
+  if (complete !== undefined && order.origin !== 'last') return (JSON.parse(await repository.readText(complete)) as { backup: TakenBackup }).backup;
   const driver = access.driver(cluster);
   const credentials = await access.credentials(cluster);
   const [startedAt, began, signal] = [ports.clock.now().toISOString(), performance.now(), cancellationSignal()];
@@ -234,16 +268,16 @@ const take = async (clusters: ClusterAccess, ports: Ports, context: StepContext,
     shape: { version, mode, supportLevel, nodes: cluster.nodes.length, ...(mode === 'sharded' && { shards: parts.length }) },
     ...(parent && parts[0].isIncremental && { parentId: parent.id }),
   };
-  await repository.writeText(objectPrefix(id) + MANIFEST, JSON.stringify({ backup, cluster: deploymentLike(cluster, backup) }));
+  await writeManifest(repository, cluster, backup);
   return backup;
 };
 
+const writeManifest = (repository: BackupRepository, cluster: ExistingCluster, backup: TakenBackup): Promise<void> =>
+  repository.writeText(objectPrefix(backup.id) + MANIFEST, JSON.stringify({ backup, cluster: deploymentLike(cluster, backup) }));
+
 /** Records where the objects go before any is stored, so that they can always be found and removed. */
 const begin = async (access: BackupAccess, cluster: ExistingCluster, backupId: string, { to }: BackupOrder): Promise<{ state: ClusterBackups; target: Repository }> => {
-  const before = await access.read();
-  const refusal = repositoryRefusal({ cluster, backups: before }, to);
-  if (refusal !== undefined) throw new Refused(refusal);
-  if (currentRepository(before, to) === undefined) await addRepository(access, cluster, { location: { kind: 'local', url: access.ports.backups.defaultFolder } }, '{}');
+  await ensureRepository(access, cluster, to);
   const state = await access.record((now) => {
     if (now.started?.backupId === backupId || findBackup(now, backupId) !== undefined) return [];
     // Somebody has skipped its undo.
@@ -251,6 +285,14 @@ const begin = async (access: BackupAccess, cluster: ExistingCluster, backupId: s
     return [...abandoned, { type: 'BackupStarted', data: { backupId, repositoryId: (currentRepository(now, to) as Repository).id } }];
   });
   return { state, target: repositoryOf(state, state.started ?? backupOf(state, backupId)) };
+};
+
+const ensureRepository = async (access: BackupAccess, cluster: ExistingCluster, to?: RepositoryKind): Promise<Repository> => {
+  const before = await access.read();
+  const refusal = repositoryRefusal({ cluster, backups: before }, to);
+  if (refusal !== undefined) throw new Refused(refusal);
+  if (currentRepository(before, to) === undefined) await addRepository(access, cluster, { location: { kind: 'local', url: access.ports.backups.defaultFolder } }, '{}');
+  return currentRepository(await access.read(), to) as Repository;
 };
 
 /** Does nothing when the cluster has one of the kind. */
@@ -315,15 +357,15 @@ const expectUnneeded = async (access: BackupAccess, state: ClusterBackups, backu
 const cleanUpNodes = (access: BackupAccess, cluster: ExistingCluster): Promise<unknown> => onNodesInReach(access, cluster, (node) => access.driver(cluster).cleanUp(node));
 
 const onNodesInReach = (access: BackupAccess, cluster: ExistingCluster, work: (node: EngineNode) => Promise<unknown>): Promise<unknown> =>
-  forAll(cluster.nodes.filter(hasServed), ({ id }) => orLater(async () => work(await access.node(cluster, id))));
+  forAll(cluster.nodes.filter(hasServed), ({ id }) => tolerating(async () => work(await access.node(cluster, id))));
 
-/** For work that the keeper or the next backup repeats. */
-const orLater = async (work: () => Promise<unknown>): Promise<{ notice?: string }> => {
+/** Turns a failure into a notice, by default for work that the keeper or the next backup repeats. */
+const tolerating = async (work: () => Promise<unknown>, consequence = 'Holdfast tries again later.'): Promise<{ notice?: string }> => {
   try {
     await work();
     return {};
   } catch (error) {
-    const notice = `${toApplicationFailure(error).message} Holdfast tries again later.`;
+    const notice = `${toApplicationFailure(error).message} ${consequence}`;
     Context.current().log.warn(notice);
     return { notice };
   }

@@ -22,6 +22,7 @@ export interface BackupSubject {
   readonly cluster: ExistingCluster;
   readonly backups: ClusterBackups;
   readonly reading: BackupReading;
+  readonly now: Date;
 }
 
 export const hasPointInTime = ({ engine, version, mode }: ClusterShape): boolean => {
@@ -30,7 +31,7 @@ export const hasPointInTime = ({ engine, version, mode }: ClusterShape): boolean
 };
 
 /** Machines of provider `local` share a folder with Holdfast, which is their repository until another is configured. */
-export const repositoryRefusal = ({ cluster, backups }: Omit<BackupSubject, 'reading'>, kind?: RepositoryKind): Refusal | undefined =>
+export const repositoryRefusal = ({ cluster, backups }: Pick<BackupSubject, 'cluster' | 'backups'>, kind?: RepositoryKind): Refusal | undefined =>
   currentRepository(backups, kind) !== undefined || (cluster.provider === 'local' && (kind ?? 'local') === 'local')
     ? undefined
     : refuse('conflict', 'no-repository', `Cluster ${cluster.name} has no ${kind ?? 'backup'} repository. To add one, see ./holdfast backups configure --help.`).refusal;
@@ -128,9 +129,18 @@ export const restorableRanges = (subject: Omit<BackupSubject, 'cluster'>): TimeR
   }, []);
 
 /** The backup with this id, or the newest that is not known to be damaged. */
-export const chooseBackup = ({ cluster, backups }: Omit<BackupSubject, 'reading'>, backupId?: string): { readonly backup: Backup } | { readonly refusal: Refusal } => {
+export const chooseBackup = ({ cluster, backups }: Pick<BackupSubject, 'cluster' | 'backups'>, backupId?: string): { readonly backup: Backup } | { readonly refusal: Refusal } => {
   const backup = backupId === undefined ? backups.backups.findLast((each) => isSound(backups, each)) : findBackup(backups, backupId);
   return backup === undefined ? refuse('not-found', 'unknown-backup', `Cluster ${cluster.name} has no backup ${backupId ?? 'that can be restored'}. See ./holdfast backups list ${cluster.name}.`) : { backup };
+};
+
+const LISTING_AGE_MS_MAX = 3 * 60_000;
+
+/** Nodes go on archiving while no worker looks. */
+const isListingStale = ({ cluster, backups, reading, now }: BackupSubject): boolean => {
+  const hasLog = backups.archiveId !== undefined || (backups.isImported === true && hasPointInTime(cluster));
+  const { listedAt = '' } = reading;
+  return hasLog && listedAt < (backups.retention?.since ?? new Date(now.getTime() - LISTING_AGE_MS_MAX).toISOString());
 };
 
 const TIME_PATTERN = /^\d{4}-\d\d-\d\d[T ]\d\d:\d\d:\d\d(?:\.\d+)?(?:Z|[+-]\d\d:\d\d)$/;
@@ -139,8 +149,8 @@ const TIME_PATTERN = /^\d{4}-\d\d-\d\d[T ]\d\d:\d\d:\d\d(?:\.\d+)?(?:Z|[+-]\d\d:
 export const chooseRestorePoint = (subject: BackupSubject, asked: { readonly backup?: string; readonly at?: string }): { readonly backup: Backup; readonly at?: string } | { readonly refusal: Refusal } => {
   const named = chooseBackup(subject, asked.backup);
   if ('refusal' in named || (asked.at === undefined && (asked.backup !== undefined || named.backup.origin === 'last'))) return named;
-  if (subject.backups.isImported === true && subject.reading.restorableUntil === undefined && hasPointInTime(subject.cluster)) {
-    return refuse('conflict', 'log-not-listed', 'No worker has listed the archived log yet. Try again in some seconds, or name a backup to restore it without the log.');
+  if (asked.at === undefined && isListingStale(subject)) {
+    return refuse('conflict', 'log-not-listed', 'No worker has listed the archived log lately, so its end is unknown. Try again in a minute, or give ./holdfast backups restore a time or a backup.');
   }
   if (asked.at !== undefined && (!TIME_PATTERN.test(asked.at) || Number.isNaN(Date.parse(asked.at)))) return refuse('invalid', 'invalid-time', 'Expected a time with its zone, such as 2026-11-21T12:00:01Z.');
   const spans = spansOf(subject).filter(({ backup }) => (asked.backup ?? backup.id) === backup.id);

@@ -74,7 +74,7 @@ export type BackupEvent =
   /** They belong to another installation, and are only read. */
   | { type: 'BackupsImported'; data: object }
   /** The cluster was deleted. Everything is purged once the time has come and as many days were counted. */
-  | { type: 'BackupsRetained'; data: { until: string; days: number } }
+  | { type: 'BackupsRetained'; data: { until: string; days: number; isHostGone?: true } }
   | { type: 'RetentionDayCounted'; data: { countedAt: string } }
   | { type: 'BackupKeysDestroyed'; data: object };
 
@@ -95,7 +95,7 @@ export interface ClusterBackups {
   /** Whether a recovery file was shown that names every repository. */
   readonly isRevealed?: boolean;
   readonly isImported?: true;
-  readonly retention?: { readonly until: string; readonly daysLeft: number; readonly countedAt?: string };
+  readonly retention?: { readonly since: string; readonly until: string; readonly isHostGone: boolean; readonly daysLeft: number; readonly countedAt?: string };
   readonly isDestroyed?: true;
 }
 
@@ -140,7 +140,7 @@ export const evolveBackups = (state: ClusterBackups, { type, data }: BackupEvent
     case 'BackupsImported':
       return { ...state, isImported: true, isRevealed: true };
     case 'BackupsRetained':
-      return { ...state, retention: { until: data.until, daysLeft: data.days } };
+      return { ...state, retention: { since: at, until: data.until, isHostGone: data.isHostGone === true, daysLeft: data.days } };
     case 'RetentionDayCounted':
       return { ...state, ...(state.retention && { retention: { ...state.retention, daysLeft: state.retention.daysLeft - 1, countedAt: data.countedAt } }) };
     case 'BackupKeysDestroyed':
@@ -221,6 +221,8 @@ export const accessTo = async (secrets: Pick<Secrets, 'get'>, clusterId: string,
 export interface BackupReading {
   /** How far the archived log rolls each backup forward, by its id. */
   readonly restorableUntil?: Readonly<Record<string, string>>;
+  /** When the listing of the log began. */
+  readonly listedAt?: string;
   readonly progress?: { readonly operationId: string; readonly step: string; readonly doneBytes: number; readonly totalBytes?: number; readonly elapsedMs: number };
 }
 

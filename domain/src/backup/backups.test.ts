@@ -104,7 +104,7 @@ describe('a repository', () => {
 });
 
 describe('a point to restore', () => {
-  const subject: BackupSubject = { cluster, backups: having(backup(0), backup(0.5), backup(1), backup(3), backup(5, proof('damaged'))), reading: { restorableUntil: { b0: time(1.5), b1: time(2), b3: time(4) } } };
+  const subject: BackupSubject = { cluster, now: day(6), backups: having(backup(0), backup(0.5), backup(1), backup(3), backup(5, proof('damaged'))), reading: { restorableUntil: { b0: time(1.5), b1: time(2), b3: time(4) } } };
   const choose = (asked: { backup?: string; at?: string }, changes: Partial<BackupSubject> = {}): unknown => {
     const point = domain.chooseRestorePoint({ ...subject, ...changes }, asked);
     return 'refusal' in point ? (point.refusal.extra?.['nearest'] ?? point.refusal.code) : [point.backup.id, point.at];
@@ -121,6 +121,10 @@ describe('a point to restore', () => {
   it('is refused without a zone, without a backup, and while an imported log is unknown', () => {
     expect([choose({ at: '2027-01-02 03:00:00' }), choose({ backup: 'x' }), choose({}, { backups: having() })]).toEqual(['invalid-time', 'unknown-backup', 'unknown-backup']);
     expect(choose({}, { backups: after(subject.backups, { type: 'BackupsImported', data: {} }), reading: {} })).toBe('log-not-listed');
+  });
+  it('is the newest only by a recent listing of the log', () => {
+    const listed = (number: number): unknown => choose({}, { backups: { ...subject.backups, archiveId: 's3' }, reading: { ...subject.reading, listedAt: time(number) } });
+    expect([listed(5.9), listed(6)]).toEqual(['log-not-listed', ['b3', time(4)]]);
   });
   it('gets the shards of the backup and the allowlist of its cluster', () => {
     const source = { ...cluster, replicasPerShard: 1, allowlist: ['10.0.0.0/8'], alternativeNames: ['db'] };

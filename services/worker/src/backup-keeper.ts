@@ -6,6 +6,7 @@ import {
   backupToVerify,
   CLUSTER_FOLD,
   clusterStream,
+  currentRepository,
   decideOperation,
   DELETION,
   isBackupDue,
@@ -33,6 +34,8 @@ const LOOK_INTERVAL_MS = 30_000;
 const RETRY_MS = 15 * 60_000;
 /** The archive is about a minute behind. When it works and the newest backup reaches less far than this, there is a gap. */
 const LAG_MS_MAX = 5 * 60_000;
+/** A scheduled backup may wait this long for others and their proofs. */
+const LATE_MS = 2 * 60 * 60_000;
 
 type Log = Pick<Logger, 'warn'>;
 
@@ -84,8 +87,8 @@ export class BackupKeeper {
     if (this.isFinished) return;
     const [known, state] = await Promise.all([this.ports.store.readState(clusterStream(this.clusterId), CLUSTER_FOLD), this.access.read()]);
     if (known === undefined || known.state.status === 'absent' || known.state.status === 'deploying') return;
-    this.isFinished = state.isDestroyed === true || known.state.workerHost !== workerHost;
-    if (this.isFinished) return;
+    this.isFinished = state.isDestroyed === true;
+    if (this.isFinished || workerHost !== (state.retention?.isHostGone === true ? undefined : known.state.workerHost)) return;
     const warn = (error: unknown): void => this.logger.warn({ err: error, clusterId: this.clusterId }, 'Keeping the backups of a cluster failed; it is tried again.');
     await this.beginWhatIsDue(known.state, known.last.version).catch(warn);
     const digest = digestOf([known.last.version, state.backups.length, state.repositories]);
@@ -137,13 +140,14 @@ export class BackupKeeper {
   /** Updates `restorableUntil` for its backups, and removes log that none of them needs. Returns why archiving fails. */
   private async lookAtRepository(cluster: ExistingCluster, state: ClusterBackups, repository: Repository, restorableUntil: Record<string, string>): Promise<string | undefined> {
     const opened = await this.access.open(repository);
+    const listedAt = this.ports.clock.now().toISOString();
     // Also for engines without a log: it shows that the repository is there.
     const archived = await opened.list('log/');
     const { log } = this.access.driver(cluster);
     if (log === undefined) return undefined;
     const backups = state.backups.filter(({ repositoryId }) => repositoryId === repository.id);
     for (const { id, parts } of backups) restorableUntil[id] = log.restorableUntil(parts[0], archived);
-    await this.ports.backups.readings.write(cluster.id, { restorableUntil });
+    await this.ports.backups.readings.write(cluster.id, { restorableUntil, ...((repository.id === state.archiveId || (state.isImported && (archived.length > 0 || repository === currentRepository(state)))) && { listedAt }) });
 
     // Manual backups stay for ever and are complete by themselves: they do not hold the log back.
     const [oldest, ...others] = backups.filter(({ origin }) => origin === 'scheduled').map(({ parts }) => parts[0]);
@@ -208,9 +212,13 @@ const subjectOf = ({ location }: Repository): string => `Repository ${location.k
 
 const problemsInFacts = ({ name }: ExistingCluster, state: ClusterBackups, now: Date): string[] =>
   state.repositories.flatMap((repository) => {
-    const { id, location, isRetired } = repository;
+    const { id, location, schedule, isRetired } = repository;
     const tried = state.backups.findLast(({ repositoryId, proof }) => repositoryId === id && proof !== undefined);
     if (isRetired === true) return [];
     if (isBackupDue(state, repository, now) && state.unfinishedIn.includes(id)) return [`The last backup to ${location.kind} did not finish. See ./holdfast operations list --cluster ${name}.`];
+    const newest = state.backups.findLast(({ repositoryId, origin }) => repositoryId === id && origin === 'scheduled');
+    if (schedule && newest && now.getTime() - Date.parse(newest.startedAt) > schedule.everyMs + 4 * newest.durationMs + LATE_MS) {
+      return [`A backup to ${location.kind} is overdue; the last began at ${newest.startedAt}. See ./holdfast operations list --cluster ${name}.`];
+    }
     return tried?.proof === undefined || tried.proof.outcome === 'proven' ? [] : [`Backup ${tried.id} could not be restored: ${tried.proof.detail}`];
   });

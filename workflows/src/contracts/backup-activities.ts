@@ -9,6 +9,10 @@ export interface BackupOrder {
 }
 
 export interface BackupActivities {
+  /** Throws unless the safest repository can be written to. */
+  checkRepository(context: StepContext): Promise<void>;
+  /** Says so, and does not fail, when the rest of the log cannot be archived. */
+  flushLog(context: StepContext): Promise<{ notice?: string }>;
   /** Stores this operation's backup. It counts as unfinished until it is published. */
   takeBackup(context: StepContext, order: BackupOrder): Promise<TakenBackup>;
   publishBackup(context: StepContext, backup: TakenBackup): Promise<{ notice: string }>;
@@ -21,12 +25,12 @@ export interface BackupActivities {
   expectUnneeded(context: StepContext, backupId: string): Promise<void>;
   deleteBackup(context: StepContext, backupId: string): Promise<{ notice?: string }>;
   /** Keeps the backups of a cluster that is being deleted for so many days, with its clients' credentials. */
-  retainBackups(context: StepContext, days: number): Promise<{ notice?: string }>;
+  retainBackups(context: StepContext, days: number, how?: 'host-is-gone'): Promise<{ notice?: string }>;
   /** Removes from the repositories what is no longer kept. */
   purgeBackups(context: StepContext): Promise<{ notice?: string }>;
   /** Keeps the source from being purged while this cluster is deployed. An undeletion also takes over its credentials. */
   claimBackup(context: StepContext, source: RestoreSource): Promise<void>;
   restoreNode(context: StepContext, nodeId: string, source: RestoreSource): Promise<void>;
   /** Configures the repositories and schedules of the source for this cluster, each with a folder of its own. */
-  inheritRepositories(context: StepContext, source: RestoreSource): Promise<void>;
+  inheritRepositories(context: StepContext, source: RestoreSource): Promise<{ notice?: string }>;
 }

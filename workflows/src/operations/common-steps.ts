@@ -165,7 +165,7 @@ export const publishCluster = ({ input: { source }, step, forwardStep }: Runbook
   }
   forwardStep('publish', { title: 'Declare the cluster running.', deadline: '1m', writes: 'possible', do: ({ record }) => record({ type: 'ClusterDeployed' }) });
   if (source?.isUndeletion !== true) return;
-  forwardStep('resume-backups', { title: 'Configure the repositories and schedules that it had.', deadline: '15m', writes: 'possible', do: ({ backups }) => backups.inheritRepositories(source) });
+  forwardStep('resume-backups', { title: 'Configure the repositories and schedules that it had.', deadline: '15m', writes: 'possible', skippable: true, do: ({ backups }) => backups.inheritRepositories(source) });
 };
 
 export const GOES_WITH_THE_MACHINE = 'It goes with the machine.';

@@ -41,8 +41,14 @@ export const deleteCluster = operation({
     if (given.input.hostIsGone === true) return forgetCluster(given);
     const { cluster, input, step, forwardStep } = given;
     const { nodes, mode, name } = cluster;
+    if (takesLastBackup(cluster, input)) {
+      step('check-repository', { title: 'Check that the repository takes a backup.', deadline: '15m', do: ({ backups }) => backups.checkRepository(), noUndo: 'It changes nothing of the cluster.' });
+    }
     if (cluster.status !== 'stopped' && mode !== 'sharded') closeEndpoint(given);
     const last = takesLastBackup(cluster, input) && step('take-last-backup', { title: 'Take a last backup, and read it back.', deadline: '12h', do: ({ backups }) => backups.takeBackup({ origin: 'last' }), undo: CLEAN_UP });
+    if (cluster.status === 'running' && input.skipLastBackup === true) {
+      step('flush-log', { title: 'Archive the rest of the log, where it is archived and the primary answers.', deadline: '5m', do: ({ backups }) => backups.flushLog(), noUndo: 'It changes nothing of the cluster.' });
+    }
     // The primary last: a replica without one would only look for it.
     if (cluster.status !== 'stopped') stopNodes(given, { primaries: 'last' });
 
@@ -67,6 +73,7 @@ export const deleteCluster = operation({
       dataAtRisk: dataAtRisk(cluster, input),
       warnings: [
         input.noBackup === true ? `All data of ${name} is destroyed, and all its backups.` : `After ${DELETED_DAYS} days all backups of ${name} are destroyed, manual ones too.`,
+        ...(last && mode === 'sharded' ? ['Clients of a sharded cluster are not cut off before the last backup: stop them first.'] : []),
         ...(cluster.settingsChanged?.terminationProtection === undefined ? [] : [`Its termination protection was switched off${protectedBy(cluster)}.`]),
       ],
       undo: input.noBackup === true ? 'None once the machines are destroyed.' : `./holdfast clusters undelete ${name}, while it has a backup.`,
@@ -119,21 +126,21 @@ const forgetCluster = (given: RunbookGiven): RunbookSummary => {
 
   // Point of no return: without its passwords the cluster cannot be operated any more.
   forwardStep('destroy-secrets', {
-    title: 'Make sure once more that nobody answers there, and destroy the passwords.',
+    title: 'Make sure once more that nobody answers there, keep the backups, and destroy the passwords.',
     deadline: '2m',
     do: async (tools) => {
       // The operation may have been interrupted since the first look.
       await tools.expectHostGone();
+      if (tools.patched('backups-retained')) await tools.backups.retainBackups(DELETED_DAYS, 'host-is-gone');
       await tools.destroySecrets();
     },
   });
-  retainBackups(given);
   forwardStep('publish', { title: `Record that the cluster is deleted, and that ${left.join(', ')} were left; its name is free.`, deadline: '1m', do: ({ record }) => record({ type: 'ClusterDeleted', left }) });
   return {
     nodesTouched: nodes,
     writes: 'none',
     destroys: nodes,
-    dataAtRisk: `All data of ${name}.`,
+    dataAtRisk: `All data of ${name} that is in no earlier backup.`,
     warnings: [
       `Nothing is stopped: where the computer still runs without Holdfast, clients can write to ${name}, and what they write is lost.`,
       `Should Holdfast run on that computer again, it stops ${left.join(', ')}, and removes them with their data 72 hours later.`,

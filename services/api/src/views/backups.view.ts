@@ -41,8 +41,8 @@ export const backupsView = z
   .meta({ id: 'Backups' });
 export type BackupsView = z.infer<typeof backupsView>;
 
-export const viewBackups = (subject: BackupSubject, now = new Date()): BackupsView => {
-  const { cluster, backups } = subject;
+export const viewBackups = (subject: BackupSubject): BackupsView => {
+  const { cluster, backups, now } = subject;
   return {
     cluster: { id: cluster.id, name: cluster.name },
     summary: summaryOf(subject, now),
