@@ -17,6 +17,7 @@ const CHOICES = {
   'contract/engine-timescaledb': { setting: 'HOLDFAST_TEST_POSTGRESQL', usual: ['17'], further: ['all'] },
   'contract/engine-redis': { setting: 'HOLDFAST_TEST_REDIS', first: ['valkey-9'], usual: ['redis-7'], further: ['valkey-8', 'redis-8'] },
   'contract/engine-groups': { setting: 'HOLDFAST_TEST_GROUPS', usual: ['mariadb', 'mysql'] },
+  'contract/repositories': { setting: 'HOLDFAST_TEST_REPOSITORY', usual: ['local', 's3'], further: ['borg-ssh', 'local-ssh', 'borg'] },
   'machines/cluster.docker': {
     setting: 'HOLDFAST_TEST_ENGINES',
     usual: ['postgresql'],

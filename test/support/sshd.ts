@@ -40,6 +40,7 @@ export interface Sshd {
   readonly privateKey: string;
   readonly otherPrivateKey: string;
   readonly fingerprint: () => string;
+  readonly hostKey: () => string;
   /** Pids of the processes that serve connections. */
   sessions(): number[];
   /** Shows another key from now on, as a server that was installed anew. */
@@ -83,6 +84,7 @@ export const startSshd = async (options: SshdOptions = {}): Promise<Sshd> => {
     privateKey,
     otherPrivateKey,
     fingerprint: () => execFileSync('ssh-keygen', ['-lf', join(directory, 'host.pub')], { encoding: 'utf8' }).split(' ')[1] ?? '',
+    hostKey: () => readFileSync(join(directory, 'host.pub'), 'utf8'),
     sessions: () => (child.pid === undefined ? [] : descendantsOf(child.pid)),
     replaceHostKey: async () => {
       await end(child);

@@ -44,13 +44,16 @@ export LC_ALL=C
 . "$here/settings" && . "$here/store" || exit 1
 read -r unique < /proc/sys/kernel/random/uuid
 
-# In memory where possible: logs must still be archived when the machine's disk is full.
+# In memory where possible: logs must still be archived when the machine's disk is full. An unlocked folder was left by a killed run.
 scratch=/dev/shm
 [ -w $scratch ] || scratch=$here
-find "$scratch" -maxdepth 1 -name 'holdfast-transfer.*' -user $UID -mtime +7 -exec rm -rf {} + 2> /dev/null
-tmp=$scratch/holdfast-transfer.$unique
-mkdir "$tmp" || exit 1
+find "$scratch" -maxdepth 1 -name 'holdfast-repository.*' -user $UID -mmin +1 -exec flock -n {} rm -rf {} \\; 2> /dev/null
+tmp=$scratch/holdfast-repository.$unique
+mkdir "$tmp" && exec 9< "$tmp" && flock 9 || exit 1
 trap 'rm -rf "$tmp"' EXIT
+
+# With autogroups, nice only counts within a session (sched(7)). A transfer that lasts lowers its whole session, too.
+case $action in put | get) exec 8> >(exec &> /dev/null; read -r -t 10; [ $? -le 128 ] || echo 10 > /proc/self/autogroup) ;; esac
 
 fail() { echo "$1: $2" >&2; exit "\${3:-1}"; }
 
@@ -92,7 +95,7 @@ explain_read() {
   explain
 }
 
-callers() { LC_ALL=$callers_locale "$@" 6>&-; }
+callers() { LC_ALL=$callers_locale "$@" 6>&- 8>&- 9<&-; }
 count() { "$age_bin/pv" --numeric --bytes --interval 2 2>&6; }
 produce() { stage command callers "$@" < /dev/null | stage count count; }
 # Reads on after the consumer has ended: only the last byte proves that the object is whole.

@@ -10,6 +10,7 @@ import { digestOf } from '../digest/index.js';
 import { sendSignal } from '../processes/index.js';
 import { findSoftware, unprivilegedUser } from '../toolchain/index.js';
 import { attach, detach } from './attached-repository.js';
+import type { Bucket } from './bucket.js';
 import { checkedName, checkedPrefix, failure, modeOf, PROGRAM, programFailure, programFiles, quoted, readPlace, refuseLinkLocal, type Place } from './place.js';
 import { MARKER } from './store-scripts.js';
 
@@ -35,6 +36,7 @@ export const createBackupRepositories = (options: BackupRepositoriesOptions): Ba
 class Repository implements BackupRepository {
   private readonly folder: string;
   private readonly isOnThisComputer: boolean;
+  private readonly isBucket: boolean;
   private readonly cache: string;
 
   constructor(
@@ -44,12 +46,14 @@ class Repository implements BackupRepository {
   ) {
     this.folder = `${place.base}/${place.clusterId}`;
     this.isOnThisComputer = place.location.url.startsWith('/');
+    this.isBucket = place.location.kind === 's3';
     this.cache = join(work, `cache-${digestOf([place.clusterId, place.location.url]).slice(0, 16)}`);
   }
 
   async check(): Promise<void> {
     if (this.isOnThisComputer) await this.makeFolders();
-    await this.run('Preparing', 'create');
+    if (this.isBucket) await this.inBucket('Opening the bucket', (bucket) => bucket.list('check-'));
+    else await this.run('Preparing', 'create');
     const name = `check-${randomUUID()}`;
     await this.writeText(name, name);
     await this.readText(name);
@@ -58,6 +62,7 @@ class Repository implements BackupRepository {
 
   async list(prefix: string): Promise<readonly string[]> {
     checkedPrefix(prefix);
+    if (this.isBucket) return this.inBucket('Listing', (bucket) => bucket.list(prefix));
     return (await this.run('Listing', 'list', prefix)).split('\n').slice(0, -1);
   }
 
@@ -72,12 +77,14 @@ class Repository implements BackupRepository {
   async remove(names: readonly string[]): Promise<void> {
     const lines = names.map((name) => `${checkedName(name)}\n`).join('');
     if (names.length === 0) return;
-    await this.run('Removing objects', 'remove', '', lines);
+    if (this.isBucket) await this.inBucket('Removing objects', (bucket) => bucket.remove(names));
+    else await this.run('Removing objects', 'remove', '', lines);
   }
 
   async purge(prefix: string): Promise<void> {
     checkedPrefix(prefix);
-    await this.run('Purging', 'purge', prefix);
+    if (this.isBucket) await this.inBucket('Purging', (bucket) => bucket.purge(prefix));
+    else await this.run('Purging', 'purge', prefix);
     const [left] = await this.list(prefix);
     if (left !== undefined) throw failure(this.place.location, 'repository-refused', 'Purging', `${left} is still there; a machine may still be writing`);
     if (prefix !== '') return;
@@ -93,6 +100,7 @@ class Repository implements BackupRepository {
       return `BORG_PASSCOMMAND='cat backup.key' borg extract --stdout ${quoted(archive)}`;
     }
     const decode = 'age -d -i backup.key | zstd -d';
+    if (this.isBucket) return `curl -fsS ${quoted(await this.inBucket('Signing an address', (bucket) => bucket.sign(name)))} | ${decode}`;
     return `${ssh ? `ssh -p ${ssh.port} ${ssh.user}@${ssh.host} ` : ''}cat ${quoted(`${this.folder}/${name}`)} | ${decode}`;
   }
 
@@ -103,6 +111,12 @@ class Repository implements BackupRepository {
 
   detach(machine: Machine): Promise<void> {
     return detach(this.place, machine);
+  }
+
+  /** The SDK is large, so it is loaded on first use. */
+  private async inBucket<T>(doing: string, use: (bucket: Bucket) => Promise<T>): Promise<T> {
+    await refuseLinkLocal(this.place);
+    return (await import('./bucket.js')).withBucket(this.place, doing, use);
   }
 
   private async makeFolders(): Promise<void> {

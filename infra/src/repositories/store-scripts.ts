@@ -28,8 +28,8 @@ there() {
   local script="export LC_ALL=C; umask 077; base=\${base@Q} cluster=$cluster name=$name flat=\${name//\\//+} unique=$unique; $1"
   if [ -z "$ssh_bin" ]; then "$BASH" -c "$script"; else (cd "$here" && exec "$ssh_bin/ssh" -F ssh_config repository "sh -c '\${script//\\'/\\'\\\\\\'\\'}'"); fi
 }
-inside() { there 'ls -d "$base/$cluster" 2>&1 | grep -q "No such file" && { echo "The folder $base/$cluster does not exist." >&2; exit 1; }; cd "$base/$cluster" || exit; '"$1"; }
-unless_purged() { there '[ ! -e "$base/$cluster" ] && [ -e "$base/${MARKER}" ] && exit 7; exit 0' < /dev/null; case $? in 0) inside "$1" ;; 7) ;; *) return 1 ;; esac; }
+inside() { there "\${2:-}"'ls -d "$base/$cluster" 2>&1 | grep -q "No such file" && { echo "The folder $base/$cluster does not exist." >&2; exit 1; }; cd "$base/$cluster" || exit; '"$1"; }
+unless_purged() { inside "$1" '[ ! -e "$base/$cluster" ] && [ -e "$base/${MARKER}" ] && exit; '; }
 
 upload() {
   local file='.unfinished/$flat@$unique' publish='mv -fT' stale='-mtime +0'
@@ -58,7 +58,7 @@ place=repository:$base/$cluster
 
 # rclone completes the object when its input ends. After a failure it is therefore stopped while the input is still open.
 upload() {
-  exec 7> >(exec setpriv --pdeathsig KILL "\${rclone[@]}" rcat --ignore-checksum --s3-chunk-size "\${HOLDFAST_PART_MIB:-16}M" --s3-upload-concurrency 3 "$place/$name")
+  exec 7> >(exec setpriv --pdeathsig KILL "\${rclone[@]}" rcat --size-only --ignore-checksum --s3-chunk-size "\${HOLDFAST_PART_MIB:-16}M" --s3-upload-concurrency 3 "$place/$name")
   local pid=$!
   cat >&7 && [ -e "$tmp/complete" ] || { kill $pid 2> /dev/null; wait $pid; return 1; }
   exec 7>&-
@@ -84,7 +84,11 @@ borg() (
   cd "$here" || exit
   export BORG_PASSCOMMAND='cat key' BORG_BASE_DIR=\${cache:-$here/cache} BORG_RSH="\${ssh_bin@Q}/ssh -F ssh_config" BORG_HOST_ID=$HOSTNAME@holdfast
   export BORG_RELOCATED_REPO_ACCESS_IS_OK=yes BORG_UNKNOWN_UNENCRYPTED_REPO_ACCESS_IS_OK=\${unencrypted:-no} BORG_DELETE_I_KNOW_WHAT_I_AM_DOING=YES
-  exec "$borg_bin/borg" --lock-wait $lock_wait "$@"
+  # Borg tries a lock only 20 times however long it waits, so many short waits get it sooner than a long one.
+  SECONDS=0
+  until { said=$("$borg_bin/borg" --lock-wait 10 "$@" 2>&1 >&7); } 7>&1; do
+    [[ $said = *'acquire the lock'*'(timeout)'* && $SECONDS -lt $lock_wait ]] || { echo "$said" >&2; exit 1; }
+  done
 )
 # tolerate TEXT COMMAND...: a failure with this text counts as success.
 tolerate() { "\${@:2}" 2> "$tmp/tolerated" || grep -q "$1" "$tmp/tolerated" || { cat "$tmp/tolerated" >&2; return 1; }; }

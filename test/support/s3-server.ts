@@ -1,0 +1,76 @@
+import { spawn } from 'node:child_process';
+import { randomUUID } from 'node:crypto';
+import { once } from 'node:events';
+import { mkdtempSync, rmSync } from 'node:fs';
+import { copyFile } from 'node:fs/promises';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { CreateBucketCommand, S3Client } from '@aws-sdk/client-s3';
+import type { RepositoryLocation, RepositoryLogin } from '@holdfast/domain';
+import { findProgram, installFolder, runWithRetries } from '@holdfast/infra/toolchain';
+import { toolsDirectory } from '../contracts/machine.local-harness.js';
+import { freePort } from './free-ports.js';
+import { holdsSoon } from './holds-soon.js';
+
+export const BUCKET = 'backups';
+
+export interface S3Server {
+  readonly location: RepositoryLocation;
+  readonly login: RepositoryLogin;
+  readonly client: S3Client;
+  /** Kills the server, and starts it again afterwards. */
+  whileAway(work: () => Promise<void>): Promise<void>;
+  stop(): Promise<void>;
+}
+
+/** MinIO on loopback, with an empty bucket. */
+export const startS3 = async (parent = tmpdir()): Promise<S3Server> => {
+  const program = findProgram('minio') ?? (await installMinio());
+  const directory = mkdtempSync(join(parent, 'holdfast-s3-'));
+  const address = `127.0.0.1:${await freePort()}`;
+  const endpoint = `http://${address}`;
+  const login = { accessKeyId: 'holdfast', secretAccessKey: `${randomUUID()}/+#;$'` };
+  const env = { HOME: directory, MINIO_ROOT_USER: login.accessKeyId, MINIO_ROOT_PASSWORD: login.secretAccessKey, MINIO_BROWSER: 'off', MINIO_UPDATE: 'off' };
+  const start = async (): Promise<() => Promise<unknown>> => {
+    const child = spawn(program, ['server', '--quiet', '--address', address, join(directory, 'data')], { env, cwd: directory, stdio: 'ignore' });
+    const ended = once(child, 'exit');
+    await holdsSoon(async () => {
+      if (!(await fetch(`${endpoint}/minio/health/cluster`, { method: 'HEAD' })).ok) throw new Error('MinIO is not ready.');
+    }, 120_000);
+    return () => {
+      child.kill('SIGKILL');
+      return ended;
+    };
+  };
+  let kill = await start();
+  const client = new S3Client({ endpoint, region: 'us-east-1', forcePathStyle: true, credentials: { ...login } });
+  await client.send(new CreateBucketCommand({ Bucket: BUCKET }));
+  return {
+    location: { kind: 's3', url: `s3://${BUCKET}/holdfast`, endpoint, pathStyle: true },
+    login,
+    client,
+    whileAway: async (work) => {
+      await kill();
+      try {
+        await work();
+      } finally {
+        kill = await start();
+      }
+    },
+    stop: async () => {
+      client.destroy();
+      await kill();
+      rmSync(directory, { recursive: true, force: true });
+    },
+  };
+};
+
+const installMinio = async (): Promise<string> => {
+  const folder = join(toolsDirectory, 'minio');
+  await installFolder(folder, 'minio', async (made, scratch) => {
+    if (findProgram('micromamba') === undefined) throw new Error('This test needs MinIO. Put minio on the PATH, or micromamba, which fetches it.');
+    await runWithRetries(['micromamba', 'create', '-y', '-q', '-p', join(scratch, 'env'), '-c', 'conda-forge', 'minio-server'], { timeoutMs: 300_000 }, () => undefined);
+    await copyFile(join(scratch, 'env', 'bin', 'minio'), join(made, 'minio'));
+  });
+  return join(folder, 'minio');
+};
