@@ -1,5 +1,5 @@
 import type { RepositoryAccess, RepositoryLocation } from '@holdfast/domain';
-import { partMebibytes } from './attached-repository.js';
+import { partMebibytes } from './repositories.adapter.js';
 import { checkedName, checkedPrefix, programFailure, readPlace, refuseLinkLocal } from './place.js';
 
 const login = { accessKeyId: 'id', secretAccessKey: 'very/secret', sshPrivateKey: '-----BEGIN OPENSSH PRIVATE KEY-----' };

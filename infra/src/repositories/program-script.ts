@@ -77,7 +77,7 @@ explain() {
   # Borg puts the reason before a long traceback.
   text=$(grep -vE '^(Borg server: )?( |$|Traceback|Platform|Linux|Borg:|PID|sys.argv|SSH_ORIG)' "$tmp/$culprit.log" | tail -c 2000)
   case $text in
-    *'No space left'* | *[Qq]uota*xceeded* | *StorageFull* | *'Insufficient free space'*) fail repository-full "$text" ;;
+    *[Nn]'o space left'* | *[Qq]uota*xceeded* | *StorageFull* | *'Insufficient free space'*) fail repository-full "$text" ;;
     *'Permission denied'* | *'Read-only file'* | *'Host key verification'* | *'path not allowed'* | *Forbidden* | *AccessDenied* | *InvalidAccessKeyId* | *SignatureDoesNotMatch*) fail repository-refused "$text" ;;
     *[Ii]ntegrity* | *passphrase*incorrect* | *'not found in repository'* | *'has no manifest'* | *Archive*'does not exist'*) fail object-damaged "$text" ;;
     *'does not exist'* | *'not a valid repository'* | *NoSuchBucket* | *'directory not found'*) fail repository-missing "$text" ;;

@@ -79,10 +79,11 @@ store_list() { local folder=\${name%"\${name##*/}"}; "\${rclone[@]}" lsf -R --fi
 const BORG = `
 flat=\${name//\\//+} files=$base/$cluster/files streams=$base/$cluster/streams
 case $action in put | get) lock_wait=1500 ;; *) lock_wait=90 ;; esac
-# Borg removes the locks of dead processes that have its own host id.
+# Borg removes the locks of dead processes that have its own host id. Only processes that can see each other may share one.
+host_id=$HOSTNAME@$(cat /etc/machine-id 2> /dev/null)$(stat -Lc %i /proc/self/ns/pid)
 borg() (
   cd "$here" || exit
-  export BORG_PASSCOMMAND='cat key' BORG_BASE_DIR=\${cache:-$here/cache} BORG_RSH="\${ssh_bin@Q}/ssh -F ssh_config" BORG_HOST_ID=$HOSTNAME@holdfast
+  export BORG_PASSCOMMAND='cat key' BORG_BASE_DIR=\${cache:-$here/cache} BORG_RSH="\${ssh_bin@Q}/ssh -F ssh_config" BORG_HOST_ID=$host_id
   export BORG_RELOCATED_REPO_ACCESS_IS_OK=yes BORG_UNKNOWN_UNENCRYPTED_REPO_ACCESS_IS_OK=\${unencrypted:-no} BORG_DELETE_I_KNOW_WHAT_I_AM_DOING=YES
   # Borg tries a lock only 20 times however long it waits, so many short waits get it sooner than a long one.
   SECONDS=0
@@ -93,11 +94,11 @@ borg() (
 # tolerate TEXT COMMAND...: a failure with this text counts as success.
 tolerate() { "\${@:2}" 2> "$tmp/tolerated" || grep -q "$1" "$tmp/tolerated" || { cat "$tmp/tolerated" >&2; return 1; }; }
 archives() { borg list --short --glob-archives "$2" "$1" < /dev/null; }
-# Deletes the archives that are named on standard input.
+# Deletes the archives that are named on standard input. Compacting also drops what a killed writer has left.
 delete() {
-  local batch deleted=
-  while mapfile -t -n 2000 batch && [ \${#batch[@]} -gt 0 ]; do borg delete "$1" "\${batch[@]}" < /dev/null || return; deleted=yes; done
-  [ -z "$deleted" ] || borg compact "$1"
+  local batch
+  while mapfile -t -n 2000 batch && [ \${#batch[@]} -gt 0 ]; do borg delete "$1" "\${batch[@]}" < /dev/null || return; done
+  borg compact "$1"
 }
 is_purged() { ! archives "$files" none 2> "$tmp/purged" && grep -q 'does not exist' "$tmp/purged" && unencrypted=yes archives "$base/${MARKER}" none 2> /dev/null; }
 
