@@ -1,4 +1,4 @@
-import { CLUSTER_FOLD, clusterStream, operationStream, VersionConflict, type Clock, type EventStore, type NewFact, type NodeReading, type OperationEvent, type RecordedFact } from '@holdfast/domain';
+import { CLUSTER_FOLD, clusterStream, EMPTY_JOURNAL, evolveJournal, operationStream, VersionConflict, type Clock, type EventStore, type NewFact, type NodeReading, type OperationEvent, type RecordedFact } from '@holdfast/domain';
 import { answerKey, resumedKey, type JournalActivities, type OperatorAnswer, type SignedAnswer, type StepContext } from '@holdfast/workflows/contracts';
 import { ApplicationFailure } from '@temporalio/common';
 import { ClusterLedger, factId } from './lib/cluster-ledger.js';
@@ -109,6 +109,6 @@ const journalFact = ({ operationId, actor, reason, step }: StepContext, key: str
 /** A workflow that Temporal restored from an earlier state does not know how far it had come. */
 const refuseLateUndo = (stored: readonly RecordedFact[], entries: JournalEntries): void => {
   if (!entries.some(({ event }) => event.type === 'UndoStarted')) return;
-  if (!stored.some(({ type }) => type === 'PointOfNoReturnPassed')) return;
+  if (![...(stored as unknown as OperationEvent[]), ...entries.map(({ event }) => event)].reduce(evolveJournal, EMPTY_JOURNAL).pointOfNoReturnPassed) return;
   throw new Refused({ code: 'past-point-of-no-return', detail: 'The operation has passed its point of no return. Terminate this workflow in Temporal: it is then started again, forward.' });
 };

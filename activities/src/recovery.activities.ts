@@ -1,8 +1,9 @@
-import { confirmsCommits, judgeDisk, MachineUnreachable, primaryOf, replicasBehind, replicasOf, SYNC_REPLICAS_REQUIRED, syncPolicyOf, whyLossNeedsConsent, type EngineCredentials, type EngineNode, type FailoverCandidate, type FailoverFindings, type FencingMethod, type NodeHealth, type NodeReading } from '@holdfast/domain';
+import { confirmsCommits, judgeDisk, MachineUnreachable, primaryOf, replicasBehind, replicasOf, SUCCESSOR_GONE, SYNC_REPLICAS_REQUIRED, syncPolicyOf, whyLossNeedsConsent, type ClusterNode, type EngineCredentials, type EngineNode, type FailoverCandidate, type FailoverFindings, type FencingMethod, type NodeHealth, type NodeReading } from '@holdfast/domain';
 import type { EngineActivities, FailoverAllowances, Reported, StepContext } from '@holdfast/workflows/contracts';
 import { Context } from '@temporalio/activity';
 import { adoptParameters } from './configuration.activities.js';
-import { setPrimaryPolicy } from './replication.activities.js';
+import { announceReturn, setPrimaryPolicy } from './replication.activities.js';
+import { starts } from './switchover.activities.js';
 import type { WatchRecord } from './journal.activities.js';
 import { expectSilent, grantAgain, isLeased, outlastLease, primaryServes } from './lib/leases.js';
 import { isLost, whilePrimaryLives } from './lib/lost-node.js';
@@ -57,7 +58,8 @@ export class RecoveryActivities implements Recovery {
     const open = await this.clusters.open(context);
     await grantAgain(open, nodeId);
     const [inReach] = (await isGone(open.provider, nodeId)) ? [] : await nodesInReach(open, [nodeId]);
-    if (inReach !== undefined) await open.engine.start(inReach, await this.clusters.credentials(context));
+    // A server that does not start must not keep the cluster locked: the next failover replaces it.
+    if (inReach !== undefined) await starts(open, inReach, await this.clusters.credentials(context));
   }
 
   async findSuccessors(context: StepContext, primaryId: string, replicaIds: readonly string[], allowed: FailoverAllowances): Promise<{ successorId: string } & Reported> {
@@ -68,26 +70,34 @@ export class RecoveryActivities implements Recovery {
     return { successorId: memberOf(open.cluster, successor.name).id, findings: { candidates } };
   }
 
-  async promoteSuccessor(context: StepContext, successorId: string, otherIds: readonly string[], allowed: FailoverAllowances): Promise<{ nodeId: string; notice?: string } & Reported> {
+  async promoteSuccessor(context: StepContext, successorId: string, otherIds: readonly string[]): Promise<{ nodeId: string }> {
     const open = await this.clusters.open(context);
     const credentials = await this.clusters.credentials(context);
-    // Only one that is gone for good can be replaced: it may have been promoted, and its answer was lost.
-    const isReplaced = (await nodesInReach(open, [successorId])).length === 0 && (await isGone(open.provider, successorId));
-    const other = isReplaced ? await chooseSuccessor(open, await this.watches.kept(open.cluster.id), { primaryId: successorId, replicaIds: otherIds, allowed }, credentials) : undefined;
-    const successor = other?.successor ?? (await engineNode(open, successorId));
-    await successor.machine.assertFencingToken();
+    const { name, returning } = memberOf(open.cluster, successorId);
+    // A machine that is only silent is waited for: it may have been promoted, and its answer was lost.
+    if ((await nodesInReach(open, [successorId])).length === 0 && (await isGone(open.provider, successorId))) {
+      const sentence = `The machine of ${name}, the chosen replica, is gone, and the others may lack acknowledged writes. A new failover checks that, and says whether a loss must be accepted: ./holdfast clusters fail-over ${open.cluster.name}`;
+      throw new ConditionNotMet(SUCCESSOR_GONE, sentence, name, true);
+    }
+    const successor = await claimedNode(open, successorId);
+    // Commits wait until one of the others follows.
+    const policy = syncPolicyOf(open.cluster, [successorId, ...otherIds].map((id) => memberOf(open.cluster, id).name));
+    if (returning === true) {
+      // The rest of what `mendReplicas` had begun.
+      await adoptParameters(this.clusters, open, successor, credentials);
+      await open.engine.setSyncPolicy(successor, policy, credentials);
+      await this.clusters.ledger.record(context, [{ type: 'NodeUnfenced', data: { clusterId: context.clusterId, nodeId: successorId } }]);
+    }
     await open.engine.promote(successor, credentials);
-    // Of all that are left: commits wait until one of them follows.
-    const names = [successorId, ...otherIds].filter((id) => !isReplaced || id !== successorId).map((id) => memberOf(open.cluster, id).name);
-    await open.engine.setSyncPolicy(successor, syncPolicyOf(open.cluster, names), credentials);
-    const notice = `The machine of ${memberOf(open.cluster, successorId).name}, the chosen replica, is gone too. ${successor.name} takes over, and may lack acknowledged writes, also with synchronous replication.`;
-    return { nodeId: memberOf(open.cluster, successor.name).id, ...(other && { notice, findings: { candidates: [{ nodeId: successorId, verdict: 'machine-silent' }, ...other.candidates] } }) };
+    await open.engine.setSyncPolicy(successor, policy, credentials);
+    return { nodeId: successorId };
   }
 
   async attachFollowers(context: StepContext, primaryId: string, replicaIds: readonly string[]): Promise<{ leftOut: readonly string[] }> {
     const open = await this.clusters.open(context);
     const credentials = await this.clusters.credentials(context);
-    const answering = await answeringOf(open, replicaIds, credentials);
+    // A replica that differs may be unable to follow. A repair or a resync attaches it.
+    const answering = await answeringOf(open, replicaIds.filter((id) => memberOf(open.cluster, id).differs === undefined), credentials);
     await whilePrimaryLives(open, primaryId, credentials, async () => {
       const primary = await engineNode(open, primaryId);
       await onEach(answering.map(({ node }) => node), async (node) => {
@@ -104,7 +114,7 @@ export class RecoveryActivities implements Recovery {
     const credentials = await this.clusters.credentials(context);
     return whilePrimaryLives(open, primaryId, credentials, async () => {
       const primary = await claimedNode(open, primaryId);
-      const isAlone = !replicasOf(open.cluster).some(({ status }) => status === 'active');
+      const isAlone = !replicasOf(open.cluster).some(({ status, differs }) => status === 'active' && differs === undefined);
       for (let look = 1; ; look += 1) {
         const health = await open.engine.health(primary, credentials);
         if (!health.reachable) throw new ConditionNotMet('primary-not-answering', health.problem, primary.name, false);
@@ -155,12 +165,13 @@ export class RecoveryActivities implements Recovery {
         if (member.status === 'fenced') await open.engine.halt(node);
         await node.machine.leases.waive();
       }
+      await announceReturn(this.clusters, context, open, member.id, primary);
       // One that streams may follow another than this primary; the driver looks.
       const rejoined = await open.engine.rejoinAsReplica(node, primary, credentials, cancellationSignal(), showProgress());
       await adoptParameters(this.clusters, open, node, credentials);
       // It rests until a promotion; a replica that was away may have an older one.
       if (open.cluster.replication === 'sync') await open.engine.setSyncPolicy(node, syncPolicyOf(open.cluster, open.cluster.nodes.map(({ name }) => name)), credentials);
-      if (rejoined.way === 'as-is' && member.status === 'active') return;
+      if (rejoined.way === 'as-is' && member.status === 'active' && member.differs !== 'writes') return;
       await this.clusters.ledger.record(context, [{ type: 'NodeRejoined', data: { clusterId: context.clusterId, nodeId: member.id, upstreamId: primaryId, ...rejoined } }]);
     }));
     await freeDisks(open, credentials);
@@ -247,37 +258,65 @@ interface Search {
   readonly enough: 'one' | 'all';
 }
 
-/** Answers those that answer, and had not stopped to follow before. Throws where there are none, or where the last commits may be on none of them. */
-const successorsOf = async (open: OpenCluster, readings: readonly NodeReading[], { primaryId, replicaIds, allowed, enough }: Search, credentials: EngineCredentials): Promise<{ fit: readonly Answering[]; candidates: readonly FailoverCandidate[] }> => {
-  const behind = allowed.dataLoss ? [] : replicasBehind(open.cluster, readings);
+interface Successors {
+  /** Active replicas that may take over. */
+  readonly fit: readonly Answering[];
+  /** Replicas that are returning or differ, and may have confirmed commits. */
+  readonly witnesses: readonly Answering[];
+  readonly candidates: readonly FailoverCandidate[];
+}
+
+/** Ids of fenced replicas that may have confirmed commits. A half copy has confirmed none, nor has a server that is still a primary. */
+const returningOf = async (open: OpenCluster, credentials: EngineCredentials): Promise<string[]> => {
+  const ids = new Set(confirmsCommits(open.cluster) ? open.cluster.nodes.filter(({ returning }) => returning).map(({ id }) => id) : []);
+  for (const { node, health } of await lookAt(open, [...ids], credentials)) {
+    if ((health.reachable && health.role === 'primary') || !(await open.engine.hasCompleteData(node))) ids.delete(node.machine.id);
+  }
+  return [...ids];
+};
+
+/** Throws where no replica is fit, or where the last commits may be on none of them. */
+const successorsOf = async (open: OpenCluster, readings: readonly NodeReading[], { primaryId, replicaIds: activeIds, allowed, enough }: Search, credentials: EngineCredentials): Promise<Successors> => {
+  const behind = allowed.dataLoss ? [] : replicasBehind(open.cluster, readings).filter((id) => activeIds.includes(id));
+  const differs = ({ node }: Answering): boolean => memberOf(open.cluster, node.name).differs !== undefined;
   const deadline = performance.now() + SLOW_ANSWER_MS;
   for (;;) {
+    const replicaIds = [...activeIds, ...(await returningOf(open, credentials))];
     const seen = await lookAt(open, replicaIds, credentials);
     const answering = seen.filter(isAnswering);
-    const fit = answering.filter(({ node, health }) => health.role === 'primary' || !behind.includes(memberOf(open.cluster, node.name).id));
+    const current = answering.filter(({ node, health }) => health.role === 'primary' || !behind.includes(node.machine.id));
+    const active = current.filter(({ node }) => activeIds.includes(node.machine.id));
+    const fit = allowed.dataLoss && active.every(differs) ? active : active.filter((each) => !differs(each));
+    const witnesses = current.filter((each) => !fit.includes(each) && each.health.role === 'replica' && confirmsCommits(open.cluster));
     const silentIds = replicaIds.filter((id) => !answering.some(({ node }) => node.machine.id === id));
-    const problem = whyNoSuccessor(open, primaryId, { answering: answering.length, fit: fit.length, silent: silentIds.map((id) => memberOf(open.cluster, id).name) }, allowed) ?? unconfirmedLoss(open, readings, fit, allowed);
+    const problem = whyNoSuccessor(open, primaryId, { answering: activeIds.filter((id) => !silentIds.includes(id)).length, fit: fit.length, silent: silentIds.map((id) => memberOf(open.cluster, id).name) }, allowed) ?? unconfirmedLoss(open, readings, fit, allowed);
     const isDown = (id: string): boolean => seen.some(({ node, health }) => node.machine.id === id && !health.reachable && health.because === 'down');
     const isOver = (problem === undefined && enough === 'one') || performance.now() >= deadline || (await areGone(open, silentIds.filter((id) => !isDown(id))));
-    const candidates = replicaIds.map((id) => candidateOf(id, seen.find(({ node }) => node.machine.id === id)?.health, behind));
+    const candidates = replicaIds.map((id) => candidateOf(memberOf(open.cluster, id), seen.find(({ node }) => node.machine.id === id)?.health, behind));
     if (isOver && problem !== undefined) throw new NoSuccessor(problem, candidates);
-    if (isOver) return { fit, candidates };
+    if (isOver) return { fit, witnesses, candidates };
     await Context.current().sleep(SLOW_ANSWER_INTERVAL_MS);
   }
 };
 
 /** @param health undefined where the machine does not answer */
-const candidateOf = (nodeId: string, health: NodeHealth | undefined, behind: readonly string[]): FailoverCandidate => {
+const candidateOf = ({ id: nodeId, differs }: ClusterNode, health: NodeHealth | undefined, behind: readonly string[]): FailoverCandidate => {
   if (health?.reachable !== true) return { nodeId, verdict: health === undefined ? 'machine-silent' : 'server-silent' };
   const { role, position, logBytes } = health;
-  const verdict = role === 'primary' ? 'already-primary' : behind.includes(nodeId) ? 'stopped-following' : 'answers';
+  const verdict = differs !== undefined ? 'differs' : role === 'primary' ? 'already-primary' : behind.includes(nodeId) ? 'stopped-following' : 'answers';
   return { nodeId, verdict, position: presentable(position), ...(logBytes === undefined ? {} : { logBytes }) };
 };
 
 const chooseSuccessor = async (open: OpenCluster, readings: readonly NodeReading[], search: Omit<Search, 'enough'>, credentials: EngineCredentials): Promise<{ successor: EngineNode; candidates: readonly FailoverCandidate[] }> => {
-  const { fit, candidates } = await successorsOf(open, readings, { ...search, enough: 'all' }, credentials);
-  const successor = await mostAdvanced(open, fit, credentials);
+  const { fit, witnesses, candidates } = await successorsOf(open, readings, { ...search, enough: 'all' }, credentials);
+  const differing = witnesses.filter(({ node }) => memberOf(open.cluster, node.name).differs !== undefined);
+  const successor = await mostAdvanced(open, [...fit, ...witnesses.filter((each) => !differing.includes(each))], credentials);
   if (candidates.some(({ verdict }) => verdict === 'already-primary')) return { successor, candidates };
+  for (const { node } of search.allowed.dataLoss ? [] : differing) {
+    if (!(await open.engine.hasMore(node, successor, credentials))) continue;
+    const sentence = `The last commits may be only on ${node.name}, whose data differs. Bring the primary back, or let ${successor.name} take over without them (--allow-data-loss).`;
+    throw new NoSuccessor(new ConditionNotMet('data-at-risk', sentence, node.name, true), candidates);
+  }
   return { successor, candidates: candidates.map((found) => (found.verdict === 'answers' ? { ...found, verdict: found.nodeId === successor.machine.id ? 'most-advanced' : 'not-ahead' } : found)) };
 };
 
@@ -305,7 +344,7 @@ const whyNoSuccessor = ({ cluster }: OpenCluster, primaryId: string, { answering
   const { name } = memberOf(cluster, primaryId);
   if (answering === 0) return new ConditionNotMet('no-replica-answers', `None of ${silent.join(', ')} answers: there is nobody to take over from ${name}.`, name, true);
   if (fit === 0) {
-    const sentence = `Every replica that answers had stopped to follow before ${name} was lost, and lacks what was written since. Bring ${[name, ...silent].join(' or ')} back, or accept the loss (--allow-data-loss).`;
+    const sentence = `Every replica that answers had stopped to follow before ${name} was lost, or a resync has found that it differs. Bring ${[name, ...silent].join(' or ')} back, or accept the loss (--allow-data-loss).`;
     return new ConditionNotMet('data-at-risk', sentence, name, true);
   }
   // Each commit was confirmed by so many of them: with fewer silent ones, one that answers has it.

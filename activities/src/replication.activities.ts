@@ -108,6 +108,7 @@ export class ReplicationActivities implements Replication {
         const [node, upstream] = await Promise.all([claimedNode(open, nodeId), engineNode(open, upstreamId)]);
         // It was the primary, was stopped in good order, and needs no lease as a replica.
         await node.machine.leases?.waive();
+        await announceReturn(this.clusters, context, open, nodeId, upstream);
         const rejoined = await open.engine.rejoinAsReplica(node, upstream, credentials, cancellationSignal(), showProgress());
         await adoptParameters(this.clusters, open, node, credentials);
         await this.clusters.ledger.record(context, [{ type: 'NodeRejoined', data: { clusterId: context.clusterId, nodeId, upstreamId, ...rejoined } }]);
@@ -120,6 +121,16 @@ export class ReplicationActivities implements Replication {
     }
   }
 }
+
+/** To be called before a fenced node is made a replica: it confirms commits as soon as it connects, and a failover must know that. */
+export const announceReturn = async (clusters: ClusterAccess, context: StepContext, { cluster, engine }: OpenCluster, nodeId: string, primary: EngineNode): Promise<void> => {
+  const { status, returning } = memberOf(cluster, nodeId);
+  if (cluster.replication !== 'sync' || status !== 'fenced' || returning === true) return;
+  // If the primary is lost already, the fact would only hold up the failover.
+  const health = await engine.health(primary, await clusters.credentials(context));
+  if (!health.reachable) throw new ConditionNotMet('primary-not-answering', health.problem, primary.name, false);
+  await clusters.ledger.record(context, [{ type: 'NodeReturning', data: { clusterId: context.clusterId, nodeId } }]);
+};
 
 /** Sets what commits wait for. Recorded is what is certain: that no replica confirms them before it is so, and that one does after it is so. */
 export const setPrimaryPolicy = async (clusters: ClusterAccess, context: StepContext, open: OpenCluster, primary: EngineNode, policy: SyncPolicy): Promise<void> => {

@@ -1,7 +1,7 @@
-import { confirmsCommits, replicasOf, servingPrimaryOf, syncPolicyOf, type Divergence, type EngineCredentials, type EngineNode, type ReplicaDifference } from '@holdfast/domain';
+import { confirmsCommits, replicasOf, syncPolicyOf, type Divergence, type EngineCredentials, type EngineNode, type ReplicaDifference } from '@holdfast/domain';
 import type { EngineActivities, StepContext } from '@holdfast/workflows/contracts';
 import { claimedNode, engineNode, memberOf, nodesInReach, type ClusterAccess, type OpenCluster } from './lib/cluster-access.js';
-import { isLost, whilePrimaryLives } from './lib/lost-node.js';
+import { whilePrimaryLives } from './lib/lost-node.js';
 import { cancellationSignal, onEach } from './lib/poll.js';
 import { ConditionNotMet, presentable } from './lib/failures.js';
 import { answeringOf } from './recovery.activities.js';
@@ -27,6 +27,7 @@ export class ResyncActivities implements Resync {
       const differences: ReplicaDifference[] = [];
       for (const node of nodes) {
         const { divergence, skipped = [] } = await compare(source, node, depth);
+        if (depth !== 'copy') await recordVerdict(this.clusters, context, source, node, divergence);
         const problem = presentable(divergence?.problem ?? 'no difference was found');
         if (divergence !== undefined) differences.push({ ...divergence, problem, nodeId: memberOf(open.cluster, node.name).id });
         sentences.push(`${node.name}: ${problem}.${skipped.length === 0 ? '' : ` Not compared: ${listed(skipped)}.`}`);
@@ -35,7 +36,7 @@ export class ResyncActivities implements Resync {
       const following = (await followersOf(source)).map(({ machine }) => machine.id);
       differences.sort((one, other) => Number(following.includes(one.nodeId)) - Number(following.includes(other.nodeId)));
       if (depth !== 'copy' && differences.length > 0) {
-        sentences.push(`Until a replica that differs is aligned, a failover can choose it. If this run only checks or ends early, align it soon: ./holdfast clusters resync ${open.cluster.name}${depth === 'rows' ? ' --rows' : ''}`);
+        sentences.push(`A replica with wrong data still serves reads, and a failover passes over it. If this run only checks or ends early, align it soon: ./holdfast clusters resync ${open.cluster.name}${depth === 'rows' ? ' --rows' : ''}`);
       }
       return { differences, notice: sentences.join(' ') };
     });
@@ -85,21 +86,14 @@ export class ResyncActivities implements Resync {
     const open = await this.clusters.open(context);
     const credentials = await this.clusters.credentials(context);
     const nodes = await nodesInReach(open, replicaIds);
-    const isFencedAndSilent = (id: string): boolean => memberOf(open.cluster, id).status === 'fenced' && !nodes.some(({ machine }) => machine.id === id);
-    if (confirmsCommits(open.cluster) && replicaIds.some(isFencedAndSilent) && (await isLost(open, servingPrimaryOf(open.cluster).id, credentials))) {
-      // It may have begun to confirm commits, so the failover must not assume that an active replica has them all.
-      await this.clusters.ledger.record(context, [{ type: 'SyncPolicyChanged', data: { clusterId: context.clusterId, required: 0 } }]);
-    }
     await onEach(nodes, async (node) => {
-      const { id: nodeId, status } = memberOf(open.cluster, node.name);
+      const { status, returning } = memberOf(open.cluster, node.name);
       if (status === 'active') {
         // One that does not start stays active: a failover must know that it may have commits.
         if (!(await open.engine.health(node, credentials)).reachable) await starts(open, node, credentials);
         else await open.engine.setConfirming?.(node, true, credentials);
-      } else if (await mayHaveConfirmed(open, node, credentials)) {
-        await this.clusters.ledger.record(context, [{ type: 'NodeUnfenced', data: { clusterId: context.clusterId, nodeId } }]);
-      } else {
-        // It must not begin to confirm commits while it is fenced.
+      } else if (returning !== true || !(await open.engine.hasCompleteData(node))) {
+        // It must not begin to confirm commits. One that may have begun keeps running, so that a failover can ask it.
         await open.engine.halt(node);
       }
     });
@@ -128,11 +122,23 @@ const withPrimary = async <R>(clusters: ClusterAccess, context: StepContext, pri
 
 const compare = async (source: Source, node: EngineNode, depth: Depth): Promise<{ divergence?: Divergence; skipped?: readonly string[] }> => {
   if (depth === 'copy') return { divergence: { problem: 'a new copy was requested', needsCopy: true } };
+  const earlier = memberOf(source.open.cluster, node.name).differs === 'data' ? { divergence: { problem: 'an earlier comparison found that its data differs', needsCopy: true } } : undefined;
   const divergence = await divergenceOf(source, node);
-  if (divergence !== undefined) return { divergence, skipped: depth === 'rows' && !divergence.needsCopy ? ['its rows (run this again when it follows)'] : [] };
-  if (depth === 'log') return {};
+  if (divergence?.needsCopy === true) return { divergence };
+  if (divergence !== undefined) return earlier ?? { divergence, skipped: depth === 'rows' ? ['its rows (run this again when it follows)'] : [] };
+  if (depth === 'log') return earlier ?? {};
   const { different, skipped } = await source.open.engine.compareRows(node, source.primary, source.credentials, cancellationSignal());
-  return { skipped, ...(different.length === 0 ? {} : { divergence: { problem: `its data differs in ${listed(different)}`, needsCopy: true } }) };
+  if (different.length > 0) return { skipped, divergence: { problem: `its data differs in ${listed(different)}`, needsCopy: true } };
+  // Only a complete comparison withdraws an earlier finding.
+  return { skipped, ...(skipped.length > 0 && earlier) };
+};
+
+/** Recorded at once, since a failover may cancel the resync. A replica that is only down or disconnected has no wrong data. */
+const recordVerdict = async ({ ledger }: ClusterAccess, context: StepContext, { open, credentials }: Source, node: EngineNode, divergence: Divergence | undefined): Promise<void> => {
+  const { id: nodeId, differs: before } = memberOf(open.cluster, node.name);
+  const health = await open.engine.health(node, credentials);
+  const differs = divergence && (divergence.needsCopy ? 'data' : health.reachable && health.role === 'primary' ? 'writes' : before);
+  if (differs !== before) await ledger.record(context, [{ type: 'NodeCompared', data: { clusterId: context.clusterId, nodeId, ...(differs && { differs }) } }]);
 };
 
 const divergenceOf = async ({ open, primary, credentials }: Source, node: EngineNode): Promise<Divergence | undefined> => {
@@ -143,24 +149,14 @@ const divergenceOf = async ({ open, primary, credentials }: Source, node: Engine
 
 const listed = (names: readonly string[]): string => `${names.slice(0, LISTED_MAX).join(', ')}${names.length > LISTED_MAX ? ` and ${names.length - LISTED_MAX} more` : ''}`;
 
-const activeReplicas = (open: OpenCluster, credentials: EngineCredentials): ReturnType<typeof answeringOf> =>
-  answeringOf(open, replicasOf(open.cluster).filter(({ status }) => status === 'active').map(({ id }) => id), credentials);
-
-const followersOf = async ({ open, credentials }: Source): Promise<EngineNode[]> => (await activeReplicas(open, credentials)).filter(({ health }) => health.streaming).map(({ node }) => node);
+const followersOf = async ({ open, credentials }: Source): Promise<EngineNode[]> => {
+  const activeIds = replicasOf(open.cluster).filter(({ status }) => status === 'active').map(({ id }) => id);
+  return (await answeringOf(open, activeIds, credentials)).filter(({ health }) => health.streaming).map(({ node }) => node);
+};
 
 const awaitOtherReplica = async (source: Source, { name }: EngineNode): Promise<void> => {
   const { open, primary, credentials } = source;
   const other = (await followersOf(source)).find((node) => node.name !== name);
   if (other === undefined) throw new ConditionNotMet('last-replica', `No other replica follows ${primary.name} any more, so ${name} is not aligned. Repair the cluster first.`, name, true);
   await open.engine.waitUntilCaughtUp(other, primary, credentials, cancellationSignal());
-};
-
-/** Whether a fenced replica follows already, or has log that every active one lacks: then it had begun to follow when the primary was lost. */
-const mayHaveConfirmed = async (open: OpenCluster, node: EngineNode, credentials: EngineCredentials): Promise<boolean> => {
-  if (!(await open.engine.hasCompleteData(node))) return false;
-  const health = await open.engine.health(node, credentials);
-  if (!health.reachable || health.role !== 'replica') return false;
-  if (health.streaming) return true;
-  const others = confirmsCommits(open.cluster) ? await activeReplicas(open, credentials) : [];
-  return others.length > 0 && (await Promise.all(others.map((other) => open.engine.hasMore(node, other.node, credentials)))).every(Boolean);
 };

@@ -102,7 +102,7 @@ export class SwitchoverActivities implements Switchover {
       await stopIfPromoted(open, candidateId, await this.clusters.credentials(context));
     } catch (error) {
       if (!(await isLost(open, candidateId))) throw error;
-      await setAside(this.clusters, context, open, candidateId);
+      await setAside(this.clusters, context, open, candidateId, 'silent');
     }
   }
 
@@ -117,7 +117,7 @@ export class SwitchoverActivities implements Switchover {
         await this.clusters.ledger.record(context, [{ type: 'NodeRejoined', data: { clusterId: context.clusterId, nodeId: candidateId, upstreamId: primaryId, ...rejoined } }]);
       }
     } catch (error) {
-      if (await isLost(open, candidateId)) return setAside(this.clusters, context, open, candidateId);
+      if (await isLost(open, candidateId)) return setAside(this.clusters, context, open, candidateId, 'silent');
       if (!(await isLost(open, primaryId, credentials))) throw error;
       await keepAsSuccessor(this.clusters, context, open, { candidateId, primaryId }, credentials);
     }
@@ -150,7 +150,7 @@ const keepAsSuccessor = async (clusters: ClusterAccess, context: StepContext, op
   const candidate = await claimedNode(open, candidateId);
   if ((await open.engine.health(candidate, credentials)).reachable) return;
   const isBehind = memberOf(open.cluster, primaryId).status === 'active' && othersOf(open, candidateId).length > 0;
-  if (isBehind || !(await starts(open, candidate, credentials))) await setAside(clusters, context, open, candidateId);
+  if (isBehind || !(await starts(open, candidate, credentials))) await setAside(clusters, context, open, candidateId, 'stopped');
 };
 
 /** False where its data are not whole: the primary was lost while they were copied or rewound. */
@@ -165,9 +165,10 @@ export const starts = async ({ engine }: OpenCluster, node: EngineNode, credenti
 };
 
 /** Keeps a failover from choosing a replica that may have been promoted before the primary went on; a repair brings it back. The last replica is better than none. */
-const setAside = async (clusters: ClusterAccess, context: StepContext, open: OpenCluster, nodeId: string): Promise<void> => {
+const setAside = async (clusters: ClusterAccess, context: StepContext, open: OpenCluster, nodeId: string, server: 'silent' | 'stopped'): Promise<void> => {
   if (othersOf(open, nodeId).length === 0) return;
-  await clusters.ledger.record(context, [{ type: 'NodeFenced', data: { clusterId: context.clusterId, nodeId } }]);
+  const mayConfirm = server === 'silent' && open.cluster.replication === 'sync';
+  await clusters.ledger.record(context, [{ type: mayConfirm ? 'NodeReturning' : 'NodeFenced', data: { clusterId: context.clusterId, nodeId } }]);
 };
 
 const othersOf = ({ cluster }: OpenCluster, nodeId: string): readonly ClusterNode[] => cluster.nodes.filter(({ id, role, status }) => id !== nodeId && role === 'replica' && status === 'active');

@@ -16,7 +16,7 @@ const TYPES: Readonly<Record<FactType, true>> = {
   ...{ PrimaryStarted: true, ReplicaJoined: true, MemberJoined: true, ShardNodeJoined: true, SlotsSpread: true },
   ...{ NodeFenced: true, NodeUnfenced: true, NodePromoted: true, NodeRejoined: true },
   ...{ EndpointProvisioned: true, EndpointRouted: true, EndpointClosed: true, PoolOpened: true, PoolClosed: true },
-  ...{ ClusterCompared: true, ClusterResynced: true },
+  ...{ ClusterCompared: true, ClusterResynced: true, NodeCompared: true, NodeReturning: true },
   ...{ OperationAccepted: true, OperationSucceeded: true, OperationFailed: true, OperationCancelled: true, OperationUndone: true },
   ...{ StepStarted: true, StepCompleted: true, StepFailed: true, StepSkipped: true, UndoStarted: true, StepUndone: true, PointOfNoReturnPassed: true },
   ...{ OperationStuck: true, OperatorAnswered: true, OperationInterrupted: true, FencingTokenRaised: true, OperationResumed: true, RunnerChanged: true },

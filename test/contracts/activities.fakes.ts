@@ -32,6 +32,7 @@ export interface FakeServer {
   state: 'installed' | 'running' | 'stopped';
   role: 'primary' | 'replica';
   isAhead?: true;
+  wrongTables?: string[];
   hasData: boolean;
   /** How it became a replica again; a repeated call answers the same. */
   rejoined?: 'as-is' | 'rewind';
@@ -324,7 +325,7 @@ export const fakeEngine = (world: FakeWorld): ReplicatedEngine => {
     stopCleanly: stop,
     hasMore: async (node) => of(node).isAhead === true,
     findDivergence: async (node, primary) => (of(node).upstream === primary.name ? undefined : { problem: 'it does not follow', needsCopy: false }),
-    compareRows: async () => ({ different: [], skipped: [] }),
+    compareRows: async (node) => ({ different: of(node).wrongTables ?? [], skipped: [] }),
     setConfirming: (node, confirms) => call(`confirming ${node.name} ${confirms}`),
     requireRoomForCopy: (node) => call(`room on ${node.name}`),
     condemnData: async (node) => void (of(node).hasData = false),

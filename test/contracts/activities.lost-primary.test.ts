@@ -1,6 +1,6 @@
 import { createPublicKey, generateKeyPairSync } from 'node:crypto';
 import { afterAll, beforeAll, describe, expect, it } from '@jest/globals';
-import { confirmsCommits, endpointMachineId, foldCluster, primaryOf, type ClusterEvent, type ExistingCluster, type NodeCondition, type NodeReading } from '@holdfast/domain';
+import { endpointMachineId, foldCluster, primaryOf, type ClusterEvent, type ExistingCluster, type NodeCondition, type NodeReading } from '@holdfast/domain';
 import { PostgresEventStore } from '@holdfast/infra/event-store-postgres';
 import { AnswerSigner } from '@holdfast/infra/temporal';
 import { operationNamed } from '@holdfast/workflows/operations';
@@ -124,19 +124,6 @@ describe('a resync of a synchronous cluster', () => {
     return scene;
   };
 
-  it.each([
-    ['has the newest commits', { hasData: true, isAhead: true }, 'active', 'running'],
-    ['is half copied, whatever its log says', { hasData: false, isAhead: true }, 'fenced', 'stopped'],
-    ['has nothing that the other lacks', { hasData: true }, 'fenced', 'stopped'],
-  ])('that loses its primary settles a replica that %s', async (_, found, status, state) => {
-    const scene = await serving();
-    await scene.run((all, context, id) => all.withdrawReplica(context, id(2), id(1), true));
-    Object.assign(scene.world.server(SECOND.name), { state: 'running', ...found });
-    scene.world.server(FIRST.name).state = 'stopped';
-    await scene.run((all, context, id) => all.settleReplicas(context, [id(2)]));
-    expect([(await clusterOf(scene)).nodes[1]?.status, scene.world.server(SECOND.name).state]).toEqual([status, state]);
-  });
-
   it('does not fence a replica whose commits no other has, and lets it serve', async () => {
     const scene = await serving();
     scene.world.server(THIRD.name).state = 'stopped';
@@ -172,22 +159,62 @@ describe('a resync of a synchronous cluster', () => {
     expect(await run(scene, 'resync-cluster', { copy: true }, lose)).toBe('undone');
   }, ALL_MS);
 
-  it('withdraws the promise of no loss when the fenced replica and the primary are both lost', async () => {
-    const scene = await serving();
-    await scene.run((all, context, id) => all.withdrawReplica(context, id(2), id(1), true));
-    for (const [lost, isPromised] of [[2, true], [1, false]] as const) {
-      scene.world.machines.delete(scene.id(lost));
-      await scene.run((all, context, id) => all.settleReplicas(context, [id(2)]));
-      expect(confirmsCommits(await clusterOf(scene))).toBe(isPromised);
-    }
-  });
-
   it('aligns a broken replica before the one that serves', async () => {
     const scene = await serving();
     scene.world.server(THIRD.name).state = 'stopped';
     expect(await run(scene, 'resync-cluster', { copy: true })).toBe('succeeded');
     expect((await scene.facts()).filter(({ type }) => type === 'NodeFenced')).toMatchObject([{ data: { nodeId: scene.id(3) } }, { data: { nodeId: scene.id(2) } }]);
   });
+});
+
+describe('a failover of a synchronous cluster loses no commit unasked', () => {
+  /** Returns the name of the new primary, or the code of the refusal. */
+  const failOver = async (scene: Scene, input = {}): Promise<string | undefined> => {
+    scene.world.machines.delete(primaryOf(await clusterOf(scene))?.id ?? '');
+    await scene.nextOperation('fail-over-cluster');
+    if ((await run(scene, 'fail-over-cluster', input)) === 'succeeded') return primaryOf(await clusterOf(scene))?.name;
+    return ((await scene.facts()) as unknown as ClusterEvent[]).findLast((fact) => fact.type === 'FailoverRefused')?.data.code;
+  };
+
+  it.each([
+    ['has the last commits', { isAhead: true }, SECOND.name],
+    ['has nothing more', {}, THIRD.name],
+    ['is half copied', { isAhead: true, hasData: false }, THIRD.name],
+    ['has crashed', { state: 'stopped' }, 'data-at-risk'],
+  ])('when a replica that was returning %s', async (_, found, outcome) => {
+    const scene = new Scene(store, keys);
+    await syncServing(scene);
+    await scene.run((all, context, id) => all.withdrawReplica(context, id(2), id(1), true));
+    scene.world.gate = (call) => (call.startsWith('sync') ? Promise.reject(new Error('The worker dies.')) : Promise.resolve());
+    await scene.failureOf((all, context, id) => all.mendReplicas(context, id(1), [id(2)]));
+    scene.world.gate = undefined;
+    await scene.run((all, context, id) => all.settleReplicas(context, [id(2)]));
+    expect((await clusterOf(scene)).nodes[1]?.status).toBe('fenced');
+    Object.assign(scene.world.server(SECOND.name), found);
+    expect(await failOver(scene)).toBe(outcome);
+    expect(scene.world.endpoint.routing?.readWrite?.name ?? 'data-at-risk').toBe(outcome);
+  }, ALL_MS);
+
+  it.each([
+    ['wrong rows', { wrongTables: ['orders'] }, THIRD.name],
+    ['its own writes', { role: 'primary', upstream: undefined }, THIRD.name],
+    ['wrong rows and the last commits', { wrongTables: ['orders'], isAhead: true }, 'data-at-risk'],
+  ])('when a check has found a replica with %s', async (_, found, outcome) => {
+    const scene = new Scene(store, keys);
+    await syncServing(scene);
+    Object.assign(scene.world.server(SECOND.name), found);
+    for (const rows of [true, false]) await run(scene, 'resync-cluster', { checkOnly: true, rows });
+    expect(await failOver(scene)).toBe(outcome);
+    expect(await failOver(scene, { allowDataLoss: true })).toBe(outcome === THIRD.name ? SECOND.name : THIRD.name);
+  }, ALL_MS);
+
+  it.each([['repoint-replicas', 'data-at-risk'], ['no step', THIRD.name]])('when the successor of the last one was destroyed in %s', async (step, outcome) => {
+    const scene = new Scene(store, keys);
+    await syncServing(scene);
+    scene.world.machines.delete(scene.id(1));
+    await run(scene, 'fail-over-cluster', {}, async ({ planned }) => void (planned.name === step && scene.world.machines.delete(scene.id(2))));
+    expect(await failOver(scene)).toBe(outcome);
+  }, ALL_MS);
 });
 
 describe('a machine that does not come back', () => {
@@ -265,9 +292,9 @@ describe('a failover', () => {
     expect(await scene.failureOf((a, c, id) => a.haltPrimary(c, id(1), ALLOWED))).toMatchObject({ type: 'primary-serves', nonRetryable: true });
     expect(scene.world.server(FIRST.name).state).toBe('running');
   });
-  it('promotes the one that was chosen, and another one only when its machine is gone', async () => {
+  it('promotes the one that was chosen, and no other one when its machine is gone', async () => {
     const scene = await lost();
-    const promote: Call = (a, c, id) => a.promoteSuccessor(c, id(2), [id(3)], ALLOWED);
+    const promote: Call = (a, c, id) => a.promoteSuccessor(c, id(2), [id(3)]);
     // It may have been promoted, and its answer was lost.
     scene.world.engineError = new Error('The connection broke.');
     await scene.failureOf(promote);
@@ -276,8 +303,8 @@ describe('a failover', () => {
     expect(roles(scene)).toEqual(['primary', 'replica']);
     const other = await lost();
     other.world.machines.delete(other.id(2));
-    expect(await other.run(promote)).toMatchObject({ notice: expect.stringContaining('may lack acknowledged writes') });
-    expect(roles(other)).toEqual(['replica', 'primary']);
+    expect(await other.failureOf(promote)).toMatchObject({ type: 'successor-gone', nonRetryable: true });
+    expect(roles(other)).toEqual(['replica', 'replica']);
   });
   it('does not hold the cluster when the new primary is lost before the others follow it', async () => {
     const scene = await lost();

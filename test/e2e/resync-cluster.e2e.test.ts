@@ -131,7 +131,7 @@ describe.each(deployableEngines().filter(({ id }) => ENGINES.includes(id)))('a r
     await family.run(await target(third), family.diverge);
     const facts = await resync({ rows: true });
     expect(differencesIn(facts)).toContainEqual(expect.objectContaining({ nodeId: third.id, problem: expect.stringMatching(family.diverged) }));
-    expect(facts.map(({ type }) => type).filter((type) => /^(Node|Sync)/.test(type))).toEqual(['NodeFenced', 'NodeRejoined', 'NodeFenced', 'NodeRejoined']);
+    expect(facts.map(({ type }) => type).filter((type) => /^(Node|Sync)/.test(type))).toEqual(['NodeCompared', 'NodeFenced', 'NodeReturning', 'NodeRejoined', 'NodeFenced', 'NodeReturning', 'NodeRejoined']);
     const rejoined = facts.filter((fact) => fact.type === 'NodeRejoined').map(({ data }) => [data.nodeId, { way: data.way, isKept: existsSync(data.kept?.path ?? '') }]);
     expect(Object.fromEntries(rejoined)).toEqual({ [second.id]: { way: 'clone', isKept: true }, [third.id]: { way: family === FAMILIES.postgresql ? 'rewind' : 'clone', isKept: true } });
     expect((await readCluster(stack, name)).nodes[2]?.kept?.upstreamPosition !== undefined).toBe(family === FAMILIES.mysql);
@@ -159,7 +159,7 @@ describe.each(deployableEngines().filter(({ id }) => ENGINES.includes(id)))('a r
     expect(await stack.ended(refused, LIMIT_MS)).toBe('failed');
     expect((await stack.api.get(`/operations/${refused}`)).body['problem']).toMatchObject({ code: 'last-replica' });
     const facts = await resync({ copy: true, allowNoReplica: true });
-    expect(facts.filter(({ type }) => /^(Node|Sync)/.test(type))).toMatchObject([{ data: { required: 0 } }, { type: 'NodeFenced' }, { type: 'NodeRejoined' }, { data: { required: 1 } }]);
+    expect(facts.filter(({ type }) => /^(Node|Sync)/.test(type))).toMatchObject([{ data: { required: 0 } }, { type: 'NodeFenced' }, { type: 'NodeReturning' }, { type: 'NodeRejoined' }, { data: { required: 1 } }]);
   }, LIMIT_MS);
 
   it('has lost no acknowledged write', async () => {

@@ -1,7 +1,7 @@
 import { describe, expect, it } from '@jest/globals';
 import { failing, nthOf } from './fakes/behaviours.js';
-import { endData, undone } from './fakes/fake-world.js';
-import { Harness } from './harness.js';
+import { endData, journalOf, undone } from './fakes/fake-world.js';
+import { Harness, runWithoutTemporal } from './harness.js';
 import { requestFor } from './scenes.js';
 
 const TIMEOUT_MS = 120_000;
@@ -32,3 +32,11 @@ describe('an operation whose primary is lost frees its cluster for a failover, w
     expect(started.world.end?.type).toBe('OperationSucceeded');
   }, TIMEOUT_MS);
 });
+
+it('a failover whose successor is destroyed in its promotion is undone, with and without Temporal', async () => {
+  const [request, behaviour] = [requestFor('fail-over-cluster', { nodes: 3 }), failing(nthOf('promote', 1), 'successor-gone')];
+  for (const world of [await harness.run(request, { behaviour }), await runWithoutTemporal(request, [], behaviour)]) {
+    expect(endData(world)).toMatchObject({ step: 'promote', problem: { code: 'successor-gone' }, undone: ['stop-primary'] });
+    expect(journalOf(world.log).pointOfNoReturnPassed).toBe(false);
+  }
+}, TIMEOUT_MS);

@@ -3,7 +3,7 @@ import type { FailoverFindings, FailoverTrigger } from '../health/failover-findi
 import type { OperationPlan, StepProblem } from '../operation/operation.state.js';
 import type { Divergence } from '../ports/engine.js';
 import type { MachineAddresses } from '../ports/machine.js';
-import type { ClusterPool, ClusterSettings, ClusterShape, KeptData, NodeCertificate, ServerParameters } from './cluster.shape.js';
+import type { ClusterNode, ClusterPool, ClusterSettings, ClusterShape, KeptData, NodeCertificate, ServerParameters } from './cluster.shape.js';
 import type { ClientLogin, LoginWithOwnPassword } from './logins.js';
 import type { NodeRole } from './node-role.js';
 
@@ -90,7 +90,11 @@ export type ClusterNodeEvent =
   | { type: 'NodeFenced'; data: NodeData & { logPosition?: string } }
   /** A fenced primary serves again: the switchover was undone. */
   | { type: 'NodeUnfenced'; data: NodeData }
-  | { type: 'NodePromoted'; data: NodeData & { demotedId: string } }
+  /** A replica of a synchronous cluster is out of service, but may connect to the primary and confirm commits from now on. */
+  | { type: 'NodeReturning'; data: NodeData }
+  /** A resync has found that a replica differs, or that it no longer does. */
+  | { type: 'NodeCompared'; data: NodeData & Pick<ClusterNode, 'differs'> }
+  | { type: 'NodePromoted'; data: NodeData & { demotedId: string } & Pick<ClusterShape, 'hasSoleCopy'> }
   /** `kept`: where the data lies that only this node had. */
   | { type: 'NodeRejoined'; data: NodeData & { upstreamId: string; way: 'as-is' | 'rewind' | 'clone'; kept?: KeptData } }
   /** No client is led to it any more. */

@@ -47,6 +47,10 @@ export interface ClusterNode {
   readonly port?: number;
   /** Clients are led to others until it is put back. */
   readonly drained?: true;
+  /** It is fenced, but its server may be confirming commits: a failover has to ask it. */
+  readonly returning?: true;
+  /** What a resync has found and not aligned yet: `data` that must be copied again, or a server that takes `writes`. A failover passes over it. */
+  readonly differs?: 'data' | 'writes';
   /** The data that was last moved aside on its machine. It may have been removed since. */
   readonly kept?: KeptData;
   /** Port of the read-only server on its kept data, while there is one. */
@@ -121,6 +125,8 @@ export interface ClusterShape extends ClusterSettings {
   readonly replicasPerShard?: number;
   /** Of a synchronous cluster whose commits wait for no replica, since none followed its primary: they are on that alone. */
   readonly unconfirmed?: true;
+  /** Of a synchronous cluster after a failover, until a replica has caught up: commits of the former primary may be on the new one alone. */
+  readonly hasSoleCopy?: true;
   /** What people have set on every node. Null where it was taken back: a node that was away then may still have it. */
   readonly parameters?: ServerParameters;
   /** Those that were rotated; read them with `loginOf`. */

@@ -101,8 +101,8 @@ const evolveLife = (cluster: ExistingCluster, event: Told<ClusterLifeEvent>): Ex
     case 'ParametersChanged':
       return { ...cluster, parameters: { ...cluster.parameters, ...event.data.parameters } };
     case 'SyncPolicyChanged': {
-      const { unconfirmed: _, ...confirmed } = cluster;
-      return event.data.required > 0 ? confirmed : { ...confirmed, unconfirmed: true };
+      const { unconfirmed: _, hasSoleCopy: __, ...confirmed } = cluster;
+      return event.data.required > 0 ? confirmed : { ...cluster, unconfirmed: true };
     }
     case 'AllowlistChanged': {
       const { allowlist: _, ...open } = cluster;
@@ -200,25 +200,29 @@ const evolveNode = (cluster: ExistingCluster, event: ClusterNodeEvent): Existing
     case 'MemberJoined':
     case 'ShardNodeJoined':
     case 'NodeUnfenced':
-      return patchNode(cluster, event.data.nodeId, { status: 'active' });
+      return patchNode(cluster, event.data.nodeId, { status: 'active' }, 'returning');
     case 'SlotsSpread':
       return spread(cluster, event.data.slots);
     case 'NodeAdded':
       return withMode(cluster);
     case 'NodeFenced':
-      return patchNode(cluster, event.data.nodeId, { status: 'fenced' });
+      return patchNode(cluster, event.data.nodeId, { status: 'fenced' }, 'returning');
+    case 'NodeReturning':
+      return patchNode(cluster, event.data.nodeId, { status: 'fenced', returning: true });
+    case 'NodeCompared':
+      return patchNode(cluster, event.data.nodeId, { ...(event.data.differs && { differs: event.data.differs }) }, 'differs');
     case 'NodeDrained':
       return patchNode(cluster, event.data.nodeId, { drained: true });
     case 'NodeUndrained':
-      return putBack(cluster, event.data.nodeId);
+      return patchNode(cluster, event.data.nodeId, {}, 'drained');
     case 'NodePromoted':
-      return promoted(cluster, event.data);
+      return { ...promoted(cluster, event.data), ...(event.data.hasSoleCopy && { hasSoleCopy: true }) };
     case 'NodeRejoined':
-      return patchNode(cluster, event.data.nodeId, { role: 'replica', status: 'active', ...(event.data.kept && { kept: event.data.kept }) });
+      return rejoined(cluster, event.data);
     case 'InspectionStarted':
       return patchNode(cluster, event.data.nodeId, { inspectionPort: event.data.port });
     case 'InspectionEnded':
-      return { ...cluster, nodes: cluster.nodes.map((node) => (node.id === event.data.nodeId ? withoutInspection(node) : node)) };
+      return patchNode(cluster, event.data.nodeId, {}, 'inspectionPort');
     // As it was before.
     case 'NodeRebooted':
       return cluster;
@@ -253,17 +257,21 @@ const evolveEndpoint = (
 
 const onWorkerHost = (cluster: ExistingCluster, workerHost: string | undefined): ExistingCluster => (workerHost === undefined ? cluster : { ...cluster, workerHost });
 
-const patchNode = (cluster: ExistingCluster, nodeId: string, patch: Partial<ClusterNode>): ExistingCluster => ({
+const patchNode = (cluster: ExistingCluster, nodeId: string, patch: Partial<ClusterNode>, ...cleared: ('drained' | 'returning' | 'differs' | 'inspectionPort')[]): ExistingCluster => ({
   ...cluster,
-  nodes: cluster.nodes.map((node) => (node.id === nodeId ? { ...node, ...patch } : node)),
+  nodes: cluster.nodes.map((node) => {
+    if (node.id !== nodeId) return node;
+    const rest = { ...node };
+    for (const name of cleared) Reflect.deleteProperty(rest, name);
+    return { ...rest, ...patch };
+  }),
 });
 
-const withoutInspection = ({ inspectionPort: _, ...node }: ClusterNode): ClusterNode => node;
-
-const putBack = (cluster: ExistingCluster, nodeId: string): ExistingCluster => ({
-  ...cluster,
-  nodes: cluster.nodes.map(({ drained, ...node }) => (drained === undefined || node.id === nodeId ? node : { ...node, drained })),
-});
+/** Wrong data stays wrong unless it is copied again. */
+const rejoined = (cluster: ExistingCluster, { nodeId, way, kept }: Extract<ClusterNodeEvent, { type: 'NodeRejoined' }>['data']): ExistingCluster => {
+  const stillDiffers = way !== 'clone' && findNode(cluster, nodeId)?.differs === 'data';
+  return patchNode(cluster, nodeId, { role: 'replica', status: 'active', ...(kept && { kept }), ...(stillDiffers && { differs: 'data' }) }, 'returning', 'differs');
+};
 
 const spread = (cluster: ExistingCluster, slots: readonly { nodeId: string; count: number }[]): ExistingCluster => ({
   ...cluster,
@@ -275,8 +283,8 @@ const spread = (cluster: ExistingCluster, slots: readonly { nodeId: string; coun
 
 const promoted = (cluster: ExistingCluster, { nodeId, demotedId }: { nodeId: string; demotedId: string }): ExistingCluster => {
   const sharded = cluster.mode === 'sharded';
-  // Clients are led to a primary, whatever it was.
-  const demoted = patchNode(handSlots(putBack(cluster, nodeId), demotedId, nodeId), demotedId, { role: sharded ? 'shard-replica' : 'replica' });
+  // Clients are led to a primary, whatever it was, and its data counts as right.
+  const demoted = patchNode(handSlots(patchNode(cluster, nodeId, {}, 'drained', 'differs'), demotedId, nodeId), demotedId, { role: sharded ? 'shard-replica' : 'replica' });
   return patchNode(demoted, nodeId, { role: sharded ? 'shard-primary' : 'primary' });
 };
 

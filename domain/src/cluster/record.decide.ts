@@ -81,7 +81,7 @@ const isRecorded = (cluster: ExistingCluster, event: ClusterEvent): boolean => {
     case 'NodeUndrained':
       return findNode(cluster, event.data.nodeId)?.drained !== true;
     case 'SyncPolicyChanged':
-      return (cluster.unconfirmed === true) === (event.data.required === 0);
+      return event.data.required === 0 ? cluster.unconfirmed === true : cluster.unconfirmed !== true && cluster.hasSoleCopy !== true;
     case 'AllowlistChanged':
       return event.data.allowlist.join() === (cluster.allowlist ?? []).join();
     case 'AllowlistEnforced':

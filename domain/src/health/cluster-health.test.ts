@@ -253,3 +253,26 @@ describe('a repair that nobody asked for', () => {
     expect(neededRepair(existing(...servingCluster({ mode: 'multi-primary' }), inMaintenance(node(2).nodeId)), down, after(0))).toBeUndefined();
   });
 });
+
+describe('replicas in doubt', () => {
+  const about = (ordinal: number) => ({ clusterId: CLUSTER_ID, nodeId: node(ordinal).nodeId });
+  const differing = existing(...servingCluster(), { type: 'NodeCompared', data: { ...about(2), differs: 'data' } });
+
+  it('are reported when they differ, and do not take over by themselves', () => {
+    const placed = { ...differing, nodes: differing.nodes.map((each) => ({ ...each, address: '127.0.0.1', port: 5432 })) };
+    expect(healthOfCluster(placed, { nodes: seen('healthy', 'healthy', 'healthy') })).toMatchObject({ state: 'degraded', evidence: expect.stringContaining('clusters resync') });
+    expect(whyNoFailover(differing, seen('unreachable', 'replication-broken', 'unreachable'))).toContain('--allow-data-loss');
+    expect(whyNoFailover(differing, seen('unreachable', 'replication-broken', 'replication-broken'))).toBeUndefined();
+  });
+  it('differ until they are copied, or found to be the same', () => {
+    const returning = evolveCluster(differing, { type: 'NodeReturning', data: about(2) });
+    const rejoined = (way: 'rewind' | 'clone') => evolveCluster(returning, { type: 'NodeRejoined', data: { ...about(2), upstreamId: node(1).nodeId, way } });
+    expect([rejoined('rewind'), rejoined('clone'), evolveCluster(differing, { type: 'NodeCompared', data: about(2) })]).toEqual([differing, cluster, cluster]);
+  });
+  it('do not take over by themselves before one has caught up with the last successor', () => {
+    const promoted = existing(...servingCluster({ replication: 'sync' }), { type: 'NodePromoted', data: { ...about(2), demotedId: node(1).nodeId, hasSoleCopy: true } });
+    const why = (required: number) => whyNoFailover(evolveCluster(promoted, { type: 'SyncPolicyChanged', data: { clusterId: CLUSTER_ID, required } }) as ExistingCluster, seen('unreachable', 'unreachable', 'replication-broken'));
+    expect([why(0), why(1)]).toEqual([expect.stringContaining('since the last failover'), undefined]);
+    expect(needsRepair(promoted, seen('unreachable', 'healthy', 'healthy'), after(0))).toBe(true);
+  });
+});

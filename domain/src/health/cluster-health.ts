@@ -35,13 +35,16 @@ export const healthOfCluster = (cluster: ExistingCluster, readings: ClusterReadi
   }
   const unknown = found.filter(({ condition }) => condition === 'unknown');
   if (unknown.length > 0) return { state: 'unknown', ...told(unknown), advice: readings.lostAt === undefined ? 'It is looked at each second. If this lasts: ./holdfast logs worker' : 'Start the worker: ./holdfast up' };
-  const warnings = [...found.flatMap(({ evidence }) => evidence ?? []), ...whyUnconfirmed(cluster)];
+  const warnings = [...found.flatMap(({ evidence }) => evidence ?? []), ...whyUnconfirmed(cluster), ...whyDiffering(cluster)];
   return warnings.length === 0 ? { state: 'healthy' } : { state: 'degraded', evidence: warnings.join(' ') };
 };
 
 /** A cluster of one node has nobody who could confirm, and its owner knows. */
 const whyUnconfirmed = ({ replication, unconfirmed, nodes }: ExistingCluster): string[] =>
   replication === 'sync' && unconfirmed === true && nodes.length > 1 ? ['No replica confirms commits: they are on the primary alone until one follows it, and would be lost with it.'] : [];
+
+const whyDiffering = ({ name, nodes }: ExistingCluster): string[] =>
+  nodes.filter(({ differs }) => differs !== undefined).map((node) => `${node.name} differs from the primary, so a failover passes over it. To align it: ./holdfast clusters resync ${name}`);
 
 /** What clients cannot do without such a node. */
 const WITHOUT: Readonly<Record<NodeRole, string>> = { primary: 'Clients cannot write.', 'shard-primary': 'Clients cannot write to every shard.', replica: '', 'shard-replica': '', member: '' };
@@ -132,7 +135,7 @@ export const neededRepair = (cluster: ExistingCluster, readings: readonly NodeRe
  * down as a whole; or a former primary, or a replica that gets no changes or takes writes, stands idle beside the primary. Or whether an operation can better
  * what serves: a node is back that does not know yet who may connect, a replica follows and no commit waits for it, or log of days takes the last of a disk.
  */
-export const needsRepair = ({ engine, mode, nodes, unconfirmed, withFormerRules }: ExistingCluster, readings: readonly NodeReading[], now: Date): boolean => {
+export const needsRepair = ({ engine, mode, nodes, unconfirmed, hasSoleCopy, withFormerRules }: ExistingCluster, readings: readonly NodeReading[], now: Date): boolean => {
   const isFaulty = ({ condition, since }: NodeReading, lastedMs: number): boolean => condition !== 'healthy' && condition !== 'unknown' && now.getTime() - Date.parse(since) >= lastedMs;
   if (readings.some(({ nodeId, condition }) => condition === 'healthy' && withFormerRules?.includes(nodeId) === true)) return true;
   if (mode === 'sharded') return false;
@@ -151,7 +154,7 @@ export const needsRepair = ({ engine, mode, nodes, unconfirmed, withFormerRules 
   return nodes.some((node) => {
     const reading = node.role === 'replica' ? readingOf(node) : undefined;
     if (reading === undefined) return false;
-    if (unconfirmed === true && node.status === 'active' && reading.condition === 'healthy') return true;
+    if ((unconfirmed ?? hasSoleCopy) === true && node.status === 'active' && reading.condition === 'healthy') return true;
     const isIdle = node.status === 'fenced' || reading.condition === 'replication-broken' || reading.condition === 'wrong-role';
     return isIdle && isFaulty(reading, FENCED_MS);
   });
@@ -209,8 +212,10 @@ export const whyNoFailover = (cluster: ExistingCluster, readings: readonly NodeR
   // Replicas notice a silent machine later than the endpoint does.
   const answering = replicas.flatMap((reading) => (reading !== undefined && ['healthy', 'replication-broken', 'wrong-role'].includes(reading.condition) ? [reading] : []));
   if (answering.length === 0) return `${conditions.length === 0 ? 'It has no replica' : 'No replica answers'} that could take over. To start what can be started, run ./holdfast clusters repair ${cluster.name}.`;
+  const sound = answering.filter(({ nodeId }) => cluster.nodes.some(({ id, differs }) => id === nodeId && differs === undefined));
+  if (sound.length === 0) return `A resync has found that every replica that answers differs. Bring the primary back, or accept that loss: ./holdfast clusters fail-over ${cluster.name} --allow-data-loss.`;
   // That it gets no changes from a dead primary is no fault of its own; one that got none before lacks what was written since.
-  if (answering.every((reading) => reading.condition === 'replication-broken' && stoppedBefore(reading, silent))) {
+  if (sound.every((reading) => reading.condition === 'replication-broken' && stoppedBefore(reading, silent))) {
     return `Every replica that answers had stopped to follow before, and lacks what was written since. Bring the primary back, or accept that loss: ./holdfast clusters fail-over ${cluster.name} --allow-data-loss.`;
   }
   const byHand = `for a replica to take over, run ./holdfast clusters fail-over ${cluster.name}.`;
@@ -218,7 +223,7 @@ export const whyNoFailover = (cluster: ExistingCluster, readings: readonly NodeR
   if (resting !== undefined) return `${resting}: ${byHand}`;
   if (!cluster.autoFailover) return `Automatic failover is off: ${byHand}`;
   // What is not known does not keep a replica from taking over.
-  const lossBytes = Math.min(...answering.map((reading) => Number(silent.logBytes) - Number(reading.logBytes)));
+  const lossBytes = Math.min(...sound.map((reading) => Number(silent.logBytes) - Number(reading.logBytes)));
   const tooMuch = whyLossNeedsConsent(cluster, lossBytes);
   if (tooMuch !== undefined) return tooMuch;
   return lostEndpoint(cluster, readings) === undefined ? undefined : 'No replica can take over before the endpoint has another machine.';
@@ -226,9 +231,10 @@ export const whyNoFailover = (cluster: ExistingCluster, readings: readonly NodeR
 
 /** Why a person must accept what a failover loses; undefined where nobody has to. @param lossBytes what the best replica lacks; NaN where that is unknown */
 export const whyLossNeedsConsent = (cluster: ExistingCluster, lossBytes: number): string | undefined => {
-  if (confirmsCommits(cluster)) return undefined;
   const isSync = cluster.replication === 'sync';
   const advice = `Bring the primary back, or accept that loss: ./holdfast clusters fail-over ${cluster.name}${isSync ? ' --allow-data-loss' : ''}.`;
+  if (cluster.hasSoleCopy === true) return `No replica has caught up since the last failover, so the replicas may lack acknowledged commits. ${advice}`;
+  if (confirmsCommits(cluster)) return undefined;
   if (isSync && Number.isNaN(lossBytes)) return `No replica confirmed what the primary wrote last, and how much they lack is not known. ${advice}`;
   return lossBytes > cluster.maxLossBytes ? `Every replica that answers lacks at least ${lossBytes} bytes of what the primary had written, and ${cluster.maxLossBytes} may be lost without asking. ${advice}` : undefined;
 };

@@ -11,7 +11,7 @@ export interface FailoverTrigger {
 /** A replica as a failover found it. */
 export interface FailoverCandidate {
   readonly nodeId: string;
-  readonly verdict: 'most-advanced' | 'already-primary' | 'not-ahead' | 'answers' | 'stopped-following' | 'server-silent' | 'machine-silent';
+  readonly verdict: 'most-advanced' | 'already-primary' | 'not-ahead' | 'answers' | 'stopped-following' | 'differs' | 'server-silent' | 'machine-silent';
   /** What it has applied. */
   readonly position?: string;
   /** What it has received. Absent where the engine does not count bytes. */

@@ -11,6 +11,10 @@ describe('the journal of an operation', () => {
   it('is empty at first', () => {
     expect(fold()).toEqual({ steps: [], pointOfNoReturnPassed: false, undoing: false, resumes: 0, interrupted: false, answers: [] });
   });
+  it('is before its point of no return again when the replica that it promoted is gone', () => {
+    const after = (code: string): boolean => fold({ type: 'PointOfNoReturnPassed', data: of('promote') }, { type: 'StepFailed', data: { ...of('promote'), attempt: 1, problem: { code, message: '' } } }).pointOfNoReturnPassed;
+    expect([after('disk-full'), after('successor-gone')]).toEqual([true, false]);
+  });
   it('keeps the steps in the order they were started', () => {
     const journal = fold(started('reserve'), { type: 'StepCompleted', data: { ...of('reserve'), durationMs: 3, result: { port: 5432 } } }, started('clone-data'));
     expect(journal.steps).toEqual([

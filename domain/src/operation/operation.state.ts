@@ -106,6 +106,9 @@ export interface OperationJournal {
   readonly answers: readonly { readonly verb: OperatorVerb; readonly actor: string; readonly step: string }[];
 }
 
+/** Code of the problem that a replica was destroyed during its promotion. Nothing irreversible is left, so the point of no return no longer holds. */
+export const SUCCESSOR_GONE = 'successor-gone';
+
 export const EMPTY_JOURNAL: OperationJournal = { steps: [], pointOfNoReturnPassed: false, undoing: false, resumes: 0, interrupted: false, answers: [] };
 
 export const evolveJournal = (journal: OperationJournal, event: OperationEvent): OperationJournal => {
@@ -115,7 +118,7 @@ export const evolveJournal = (journal: OperationJournal, event: OperationEvent):
     case 'StepCompleted':
       return endStep(withoutStuck(journal), event.data.step, { status: 'completed', ...(event.data.result === undefined ? {} : { result: event.data.result }) });
     case 'StepFailed':
-      return endStep(journal, event.data.step, { status: 'failed', problem: event.data.problem });
+      return endStep(event.data.problem.code === SUCCESSOR_GONE ? { ...withoutStuck(journal), pointOfNoReturnPassed: false } : journal, event.data.step, { status: 'failed', problem: event.data.problem });
     case 'StepSkipped':
       return endStep(withoutStuck(journal), event.data.step, { status: 'skipped' });
     case 'UndoStarted':

@@ -1,7 +1,7 @@
 import { AsyncLocalStorage } from 'node:async_hooks';
 import { once } from 'node:events';
 import { outsideTemporal, toApplicationFailure, type AllActivities } from '@holdfast/activities';
-import type { OperationEvent, OperationJournal, StepProblem } from '@holdfast/domain';
+import { SUCCESSOR_GONE, type OperationEvent, type OperationJournal, type StepProblem } from '@holdfast/domain';
 import { PRIMARY_LOST, type FailureDetail, type OperationWorkflowInput, type StepContext } from '@holdfast/workflows/contracts';
 import { activityTools, endOf, fencingTokenOf, givenOf, interruptedReason, isUndoing, operationNamed, readRunbook, type ListedStep, type StepTools } from '@holdfast/workflows/operations';
 import { ApplicationFailure, CancelledFailure, msToNumber, type Duration } from '@temporalio/common';
@@ -89,7 +89,7 @@ class Run {
       if ((await mustStop()) && !isOverdue()) return;
       const problem = isOverdue() ? late : end.problem;
       const failed = entry('failed', 'StepFailed', { attempt, problem });
-      if (!afterPointOfNoReturn && (end.isFinal || isOverdue())) {
+      if (problem.code === SUCCESSOR_GONE || (!afterPointOfNoReturn && (end.isFinal || isOverdue()))) {
         // Of a stuck step, the failure alone would not say that the operation stops.
         return this.append(name, failed, ...(stuck === undefined ? [] : [['undo-started', 'UndoStarted'] as const]));
       }

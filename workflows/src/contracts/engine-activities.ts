@@ -81,8 +81,8 @@ export interface EngineActivities extends CredentialCalls {
   endInspection(context: StepContext, nodeId: string): Promise<void>;
   /** Starts a server that haltPrimary has ended, where its machine answers. */
   unhaltPrimary(context: StepContext, nodeId: string): Promise<void>;
-  /** Makes this replica the primary, and no other one unless its machine is gone. Its commits wait for one of the others. Answers who it is. */
-  promoteSuccessor(context: StepContext, successorId: string, otherIds: readonly string[], allowed: FailoverAllowances): Promise<{ nodeId: string; notice?: string } & Reported>;
+  /** Makes this replica the primary. Its commits wait for one of the others. Fails with `successor-gone` if its machine was destroyed. */
+  promoteSuccessor(context: StepContext, successorId: string, otherIds: readonly string[]): Promise<{ nodeId: string }>;
   /** Lets the replicas follow the primary. Those that do not answer are left out. */
   attachFollowers(context: StepContext, primaryId: string, replicaIds: readonly string[]): Promise<{ leftOut: readonly string[] }>;
   /**
@@ -112,7 +112,7 @@ export interface EngineActivities extends CredentialCalls {
   withdrawReplica(context: StepContext, nodeId: string, primaryId: string, needsCopy: boolean): Promise<void>;
   /** Waits until a replica has applied what the primary has now. */
   awaitReplica(context: StepContext, nodeId: string, primaryId: string): Promise<void>;
-  /** After an interrupted resync, and without the primary: starts replicas that were only stopped, admits those that may have confirmed commits (fact NodeUnfenced), and halts other fenced ones. */
+  /** After an interrupted resync, and without the primary: starts replicas that were only stopped, and halts fenced ones that cannot have confirmed commits. */
   settleReplicas(context: StepContext, replicaIds: readonly string[]): Promise<void>;
 
   /**

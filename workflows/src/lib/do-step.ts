@@ -1,4 +1,4 @@
-import type { OperatorVerb, PlannedStep, StepProblem } from '@holdfast/domain';
+import { SUCCESSOR_GONE, type OperatorVerb, type PlannedStep, type StepProblem } from '@holdfast/domain';
 import { patched } from '@temporalio/workflow';
 import { PRIMARY_LOST } from '../contracts/failures.js';
 import { HOST_AWAY } from './activities.js';
@@ -62,6 +62,11 @@ class StepRun {
       if (operation.answers.cancelledBy !== undefined) return this.cancelled();
       if (end.ended !== 'stopped') {
         const problem = end.ended === 'failed' ? end.problem : this.overdueProblem();
+        if (problem.code === SUCCESSOR_GONE) {
+          operation.committed = false;
+          // An attempt records one failure, and this one must be in the journal.
+          if (this.asked !== undefined) await this.begin([]);
+        }
         if (!operation.committed && (end.ended === 'failed' || step.whenOverdue === 'undo')) {
           operation.answers.withdraw();
           await operation.append(step.name, this.failed(problem));

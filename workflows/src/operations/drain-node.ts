@@ -64,7 +64,7 @@ const waitForClients = ({ node, input: { graceMs = GRACE_MS }, step }: RunbookGi
 /** Whoever can have the clients of a node that needs somebody for them: of a primary, a replica; of a member, any other. */
 export const successorOf = ({ nodes }: Pick<ClusterShape, 'nodes'>, { id, role, shard }: ClusterNode): ClusterNode | undefined => {
   const wanted: ClusterNode['role'] = role === 'primary' ? 'replica' : role === 'shard-primary' ? 'shard-replica' : role;
-  const able = nodes.filter((other) => other.id !== id && other.role === wanted && other.shard === shard && other.status === 'active' && other.drained !== true);
+  const able = nodes.filter((other) => other.id !== id && other.role === wanted && other.shard === shard && other.status === 'active' && other.drained !== true && other.differs === undefined);
   return able.find(({ inspectionPort }) => inspectionPort === undefined) ?? able[0];
 };
 

@@ -84,7 +84,7 @@ const replacePrimary = ({ cluster, input, step, forwardStep }: RunbookGiven<Inpu
     noUndo: ONLY_READS,
   });
 
-  // Point of no return: from now on a replica may be writable.
+  // Point of no return: from now on a replica may be writable. Only if its machine is destroyed in this step is the failover undone.
   const promoted = forwardStep('promote', {
     title: 'Make it the primary.',
     nodes: replicas,
@@ -92,7 +92,7 @@ const replacePrimary = ({ cluster, input, step, forwardStep }: RunbookGiven<Inpu
     writes: 'none',
     do: ({ engine }) => {
       const { successorId } = found.result;
-      return engine.promoteSuccessor(successorId, replicaIds.filter((id) => id !== successorId), allowed);
+      return engine.promoteSuccessor(successorId, replicaIds.filter((id) => id !== successorId));
     },
   });
   forwardStep('switch-endpoint', {
@@ -102,10 +102,11 @@ const replacePrimary = ({ cluster, input, step, forwardStep }: RunbookGiven<Inpu
     do: async ({ endpoint, record }) => {
       const { nodeId } = promoted.result;
       await endpoint.routeEndpoint({ writesTo: nodeId });
-      await record({ type: 'NodeFenced', nodeId: old.id }, { type: 'NodePromoted', nodeId, demotedId: old.id });
+      await record({ type: 'NodeFenced', nodeId: old.id }, { type: 'NodePromoted', nodeId, demotedId: old.id, ...(cluster.replication === 'sync' && { hasSoleCopy: true }) });
     },
   });
-  if (replicas.length > 1) {
+  // A returning replica takes over if it alone has the last commits.
+  if (replicas.length > 1 || cluster.nodes.some(({ returning }) => returning)) {
     forwardStep('repoint-replicas', {
       title: 'Let the other replicas follow it.',
       nodes: replicas,
@@ -113,7 +114,7 @@ const replacePrimary = ({ cluster, input, step, forwardStep }: RunbookGiven<Inpu
       do: async ({ engine }) => {
         const { nodeId } = promoted.result;
         const { leftOut } = await engine.attachFollowers(nodeId, replicaIds.filter((id) => id !== nodeId));
-        return leftOut.length === 0 ? {} : { notice: `${leftOut.join(', ')} does not answer, and does not follow. A repair tries it again.` };
+        return leftOut.length === 0 ? {} : { notice: `${leftOut.join(', ')} does not answer or differs, and does not follow. A repair tries it again.` };
       },
       skippable: true,
     });

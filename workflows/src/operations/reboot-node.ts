@@ -129,8 +129,8 @@ const restart = ({ cluster, node, forwardStep }: Given, waits: boolean): void =>
         return cluster.mode === 'sharded' ? shards.verifyShards([{ primaryId: leader.id, replicaIds }]) : engine.verifyReplication(leader.id, replicaIds);
       }
       if (cluster.mode === 'sharded' || leader === node) return;
-      // A repair makes it a replica again. Commits must not wait for it until then.
-      await record({ type: 'NodeFenced', nodeId: node.id });
+      // A repair makes it a replica again. Commits must not wait for it until then, but it may come back by itself and confirm some.
+      await record({ type: cluster.replication === 'sync' ? 'NodeReturning' : 'NodeFenced', nodeId: node.id });
       if (cluster.replication === 'sync') await engine.confirmByFollowers(leader.id);
     },
     skippable: true,

@@ -62,7 +62,7 @@ export const followUpstream = async (server: Server, node: EngineNode, upstream:
   await withSession(server.dialect, node, credentials.superuser, async (session) => {
     await applyRole(session, role);
     if (role.seed !== undefined) await plant(session, role.seed);
-    const gap = await pointTo(session, node, upstream, credentials);
+    const gap = await pointTo(server, session, node, upstream, credentials);
     if (gap !== undefined) throw new ReplicaNotReady(node.name, `${gap.problem}. It must be copied anew.`);
   });
   await noteFollowing(server, node, upstream, role);
@@ -81,7 +81,7 @@ const plant = async (session: Session, seed: string): Promise<void> => {
 };
 
 /** Answers why it cannot follow the upstream, and then changes nothing. One that follows it already is only looked at. */
-const pointTo = async (session: Session, node: EngineNode, upstream: EngineNode, credentials: EngineCredentials): Promise<Gap | undefined> => {
+const pointTo = async (server: Server, session: Session, node: EngineNode, upstream: EngineNode, credentials: EngineCredentials): Promise<Gap | undefined> => {
   const before = await readState(session);
   const follows = isFollowing(before, upstream) && before.upstream?.isEncrypted === (upstream.authority !== undefined);
   if (!follows) await session.query('STOP REPLICA');
@@ -91,6 +91,9 @@ const pointTo = async (session: Session, node: EngineNode, upstream: EngineNode,
   const login = [upstream.machine.address, upstream.port, replicaAccount(node.name), toolPassword(credentials)];
   if (upstream.authority === undefined) await session.query(changeUpstream, login);
   else await session.query(changeUpstream + checkUpstream, [...login, pathOn(node, CERTIFICATE_FILES.authority)]);
+  // Before it can confirm a commit: `hasMore` would otherwise take its log for that of an older primary.
+  const [role, theirs] = await Promise.all([roleOf(node), roleOf(upstream)]);
+  if (role !== undefined && theirs?.promotedAt !== undefined && role.promotedAt !== theirs.promotedAt) await server.saveRole(node, { ...role, promotedAt: theirs.promotedAt });
   await session.query('START REPLICA');
   return undefined;
 };
@@ -239,7 +242,7 @@ const goOn = async ({ server, node, upstream, credentials, signal }: Clone, role
     else await session.dialect.plant(session, replica.seed);
     const { applied } = await readState(session);
     const goal = (await withSession(server.dialect, upstream, credentials.superuser, readState)).position;
-    return (await pointTo(session, node, upstream, credentials)) ?? (await refusal(session, node, upstream, { applied, goal }, signal));
+    return (await pointTo(server, session, node, upstream, credentials)) ?? (await refusal(session, node, upstream, { applied, goal }, signal));
   });
   if (gap === undefined) await noteFollowing(server, node, upstream, replica);
   return gap;

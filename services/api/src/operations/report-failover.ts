@@ -17,6 +17,7 @@ const VERDICTS: Readonly<Record<FailoverCandidate['verdict'] | 'not-active' | 'n
   'not-ahead': 'It had received no more than the chosen replica.',
   answers: 'It answered; the replicas were not compared.',
   'stopped-following': 'It had stopped replicating before the primary was lost.',
+  differs: 'A resync had found that it differs from the primary.',
   'server-silent': 'Its server did not answer.',
   'machine-silent': 'Its machine did not answer.',
   'not-active': 'It was not an active replica.',
@@ -50,7 +51,7 @@ export const reportFailover = (history: OperationHistory, since: readonly Record
   const fencing = fencingOf(operation, findings);
   // Each commit was confirmed by one replica, so none is lost when all were compared. Valkey and Redis acknowledge before a replica confirms.
   const wereCompared = examined.length > 0 && examined.every(({ verdict }) => verdict === 'most-advanced' || verdict === 'not-ahead');
-  const isSafe = cluster !== undefined && confirmsCommits(cluster) && wereCompared && traitsOf(cluster.engine).family !== 'redis';
+  const isSafe = cluster !== undefined && confirmsCommits(cluster) && cluster.hasSoleCopy !== true && wereCompared && traitsOf(cluster.engine).family !== 'redis';
   return {
     operation: operation.id,
     cluster: operation.cluster,
