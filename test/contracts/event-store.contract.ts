@@ -34,6 +34,13 @@ export const eventStoreContract = (name: string, make: () => Promise<EventStoreH
     afterAll(() => harness.close(), 60_000);
 
     describe('appending', () => {
+      it('tells the time by which it dates facts', async () => {
+        const [stream, before] = [newStream(), await store.now()];
+        await store.append(stream, 'no-stream', [fact('A', {})]);
+        const times = [before.toISOString(), (await store.readStream(stream))[0]?.at, (await store.now()).toISOString()].map((at) => Date.parse(String(at)));
+        expect(times.toSorted((one, other) => one - other)).toEqual(times);
+      });
+
       it('gives back what was appended, in order, with versions from 0', async () => {
         const stream = newStream();
         const first = await store.append(stream, 'no-stream', [fact('A', { n: 1 }), fact('B', { n: 2 })]);

@@ -82,6 +82,8 @@ export interface EventStore {
   subscribe(options: SubscribeOptions): AsyncIterable<FactPage>;
   /** Position of the newest fact that `readAll` would give now. */
   head(): Promise<Position>;
+  /** The time by the clock that dates the facts. */
+  now(): Promise<Date>;
   close(): Promise<void>;
 }
 

@@ -119,6 +119,11 @@ export class PostgresEventStore implements EventStore {
     return (await this.guard(() => readHead(this.pool))) ?? POSITION_START;
   }
 
+  async now(): Promise<Date> {
+    const { rows } = await this.guard(() => this.pool.query<{ ms: number }>('select (extract(epoch from clock_timestamp()) * 1000)::float8 as ms'));
+    return new Date(Number(rows[0]?.ms));
+  }
+
   async close(): Promise<void> {
     this.announcer.stop();
     await this.pool.end();

@@ -12,10 +12,11 @@ const BY_WATCHER = { actor: 'system:watcher', minute: 0 };
 const health = (type: HealthEvent['type'], minute: number, nodeId = node(1).nodeId) => ({ type, data: { nodeId, since: new Date(START + minute * MINUTE_MS).toISOString() } });
 
 /** Looks at a cluster whose primary is so, at some minutes after the start; answers what was recorded by then. */
-const watch = (cluster = idle, { actor, minute: acceptedAt } = BY_WATCHER, healthFacts = [health('NodeUnhealthy', -1)]) => {
+const watch = (cluster = idle, { actor, minute: acceptedAt } = BY_WATCHER, healthFacts = [health('NodeUnhealthy', -1)], clockAheadMs = 0) => {
   let now = START;
   const begun: string[] = [];
   const store = {
+    now: async () => new Date(now - clockAheadMs),
     readState: async () => ({ state: cluster, last: { version: 7 } }),
     append: async (_: string, __: number, facts: ClusterEvent[]) => facts.forEach(({ type, data }) => begun.push('kind' in data ? String(data.kind) : `${type} ${JSON.stringify(data)}`)),
     readOperationBounds: async () => [{ data: { plan: { steps: [] } }, meta: { actor }, at: new Date(START + acceptedAt * MINUTE_MS).toISOString() }],
@@ -104,6 +105,7 @@ describe('a failover that nobody asked for', () => {
     const often = { ...idle, operations: failovers };
     expect(await watch(often)(59, 'unreachable')).toEqual([`SettingsChanged {"clusterId":"${CLUSTER_ID}","autoFailover":false}`]);
     expect(await watch(often)(61, 'unreachable')).toEqual(['fail-over-cluster']);
+    expect(await watch(often, BY_WATCHER, [], 60 * MINUTE_MS)(61, 'unreachable')).toEqual([expect.stringContaining('"autoFailover":false')]);
     expect(await watch({ ...often, autoFailoverSince: 'a' })(59, 'unreachable')).toEqual(['fail-over-cluster']);
     expect(await watch({ ...often, failoversPerHour: 4 })(59, 'unreachable')).toEqual(['fail-over-cluster']);
   });

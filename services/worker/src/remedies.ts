@@ -62,7 +62,7 @@ export class Remedies {
     const { remedy, input } = due;
     const { evidence = 'Its certificates are old, or lack an address by which clients come.' } = remedy.kind === retireCredentials.name ? { evidence: 'The grace period of a former password is over.' } : (healthOfCluster(cluster, { nodes: readings }) ?? {});
     // More do not help, and a person looks for the cause. Shards choose their primaries themselves, as often as they must.
-    if (remedy.kind === failOverCluster.name && cluster.mode !== 'sharded' && (await this.failoversWithinHour(cluster, now)) >= cluster.failoversPerHour) return this.leaveToPeople(cluster, evidence);
+    if (remedy.kind === failOverCluster.name && cluster.mode !== 'sharded' && (await this.failoversWithinHour(cluster)) >= cluster.failoversPerHour) return this.leaveToPeople(cluster, evidence);
     // Not waited for: Temporal may be away, and the nodes are to be looked at meanwhile.
     if (cluster.busyWith !== undefined) return this.aside(this.takeOver(clusterId, cluster, cluster.busyWith, remedy.kind, evidence));
     const trigger = remedy.kind === failOverCluster.name ? failoverTrigger(cluster, readings) : undefined;
@@ -124,7 +124,9 @@ export class Remedies {
     return accepted !== undefined && accepted.meta.actor !== ACTOR && lost !== undefined && Date.parse(accepted.at) >= Date.parse(lost.data.since);
   }
 
-  private async failoversWithinHour({ operations, autoFailoverSince = '' }: ExistingCluster, now: Date): Promise<number> {
+  /** By the clock of the event store, which has dated them: this worker's may be wrong. */
+  private async failoversWithinHour({ operations, autoFailoverSince = '' }: ExistingCluster): Promise<number> {
+    const now = await this.parts.store.now();
     const all = Object.values(operations);
     const failovers = all.slice(1 + all.findIndex(({ id }) => id === autoFailoverSince)).filter(({ kind, outcome }) => kind === failOverCluster.name && outcome === 'succeeded');
     const accepted = await Promise.all(failovers.map(async ({ id }) => (await this.parts.store.readOperationBounds(id))[0]));
