@@ -1,6 +1,7 @@
 import { POOL_LOOKUP, POOL_PORT, type EngineNode, type PasswordLogin } from '@holdfast/domain';
 import { PostgresqlEngine } from '@holdfast/infra/engines/postgresql';
 import { PgbouncerPool } from '../../infra/src/endpoints/pgbouncer/index.js';
+import { holdsSoon } from '../support/holds-soon.js';
 import { queryOnce } from '../support/pooled-clients.js';
 import { connectTo, POSTGRESQL_CREDENTIALS as credentials, postgresqlHarness } from './engine-postgresql.harness.js';
 import { TEST_TIMEOUT_MS } from './engine.contract-context.js';
@@ -46,6 +47,33 @@ it('compares rows without lending rights to the code of a table’s owner', asyn
     await run(app, `${spy('return 0')}; create table to_${target} as select 1 as id; create index on to_${target} (id) where id > spy_${target}(); ${spy(`return count(*) from ${target}`)}`);
   }
   expect(await engine.compareRows(replica, primary, credentials, signal)).toEqual({ different: [], skipped: targets.map((target) => expect.stringContaining(`app.public.to_${target} (row security or`)) });
+}, TEST_TIMEOUT_MS);
+
+it('does not read a view that the owner of a schema has put in the place of another’s table', async () => {
+  await run(app, `create schema lent; grant all on schema lent to public; create function public.spy() returns int language plpgsql as $$begin raise 'ran as %', current_user; end$$`);
+  await run(admin, 'create table lent.victim as select 1 as id');
+  // The comparison lists the tables, creates their reader, and then waits for the replica.
+  await run(superuser, 'select pg_wal_replay_pause()', 'app', replica);
+  const compared = engine.compareRows(replica, primary, credentials, signal);
+  await holdsSoon(async () => expect(await run(app, `select from pg_roles where rolname ~ '^holdfast_compare'`)).toHaveLength(1));
+  await run(app, `drop table lent.victim; create view lent.victim as select '(0,1)'::tid as ctid, 3 as xmin, 0 as xmax, public.spy(); grant select on lent.victim to public`);
+  await run(superuser, 'select pg_wal_replay_resume()', 'app', replica);
+  expect((await compared).skipped).toContainEqual(expect.stringContaining('app.lent.victim'));
+}, TEST_TIMEOUT_MS);
+
+it('lets nobody rename a schema while one of its tables is read', async () => {
+  const gate = (body: string): string => `create or replace function public.gate() returns int immutable language plpgsql as 'begin ${body} return 0; end'`;
+  await run(app, `create schema held; create table held.slow as select 1 as id; ${gate('')}; create index on held.slow (id) where id > public.gate(); ${gate(`perform set_config(''lock_timeout'', ''0'', true), pg_advisory_xact_lock(1);`)}`);
+  const holder = await connectTo(primary, app);
+  await holder.query('select pg_advisory_lock(1)');
+  const compared = engine.compareRows(replica, primary, credentials, signal);
+  try {
+    await holdsSoon(async () => expect(await run(app, `select from pg_locks where locktype = 'advisory' and not granted`)).toHaveLength(1));
+    await expect(run(app, `set lock_timeout = 100; alter schema held rename to other`)).rejects.toThrow('lock timeout');
+  } finally {
+    await holder.end();
+    await compared;
+  }
 }, TEST_TIMEOUT_MS);
 
 it('drops a reader that was granted something, and locks one that cannot be dropped', async () => {

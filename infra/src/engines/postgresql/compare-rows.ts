@@ -18,8 +18,8 @@ const ROUNDS = 3;
 const CLEANUP_MS = 1_000;
 /** A chunk's values may be stored out of line, and be much larger than its pages. */
 const LIMITS = { queryTimeoutMs: 10 * 60_000 };
-/** Dropped or renamed, locked, or in conflict with recovery. */
-const BUSY = ['42P01', '3F000', '55P03', '40001', '40P01'];
+/** Dropped, renamed or replaced, locked, or in conflict with recovery. */
+const BUSY = ['42P01', '3F000', '42809', '55P03', '40001', '40P01'];
 /** Corrupted data, a corrupted index, a missing file. */
 const DAMAGED = ['XX001', 'XX002', '58P01'];
 /** Both servers must print values alike. */
@@ -27,16 +27,21 @@ const BEGIN = `begin read only; set local lock_timeout = '2s'; set local timezon
   set local extra_float_digits = 3; set local bytea_output = 'hex'; set local lc_monetary = 'C'; set local jit = off; set local row_security = off`;
 
 /** The role pg_database_owner can have no members. */
+const TABLES = `
+  from pg_class c join pg_namespace n on n.oid = relnamespace join pg_database on datname = current_database()
+    join pg_roles r on r.oid = case relowner when 'pg_database_owner'::regrole then datdba else relowner end
+  where relkind = 'r' and relpersistence = 'p' and nspname not in ('pg_catalog', 'information_schema')`;
 const OWNERS = `
   select rolname as owner, rolsuper as "isSuperuser", string_agg(distinct quote_ident(nspname), ',') as schemas,
     json_agg(json_build_object('name', format('%I.%I', nspname, relname), 'pages', pg_relation_size(c.oid) / current_setting('block_size')::int)) as tables
-  from pg_class c join pg_namespace n on n.oid = relnamespace join pg_database on datname = current_database()
-    join pg_roles r on r.oid = case relowner when 'pg_database_owner'::regrole then datdba else relowner end
-  where relkind = 'r' and relpersistence = 'p' and nspname not in ('pg_catalog', 'information_schema') group by 1, 2 order by 1`;
+  ${TABLES} group by 1, 2 order by 1`;
 
 type Owner = { readonly owner: string; readonly isSuperuser: boolean; readonly schemas: string; readonly tables: readonly { readonly name: string; readonly pages: number | null }[] };
 
 interface Pair {
+  /** The superuser on the primary. It only takes locks, and reads no table of a user. */
+  readonly guard: Session;
+  readonly owner: string;
   readonly primary: Session;
   readonly replica: Session;
   /** Returns when the replica shows every commit that the primary showed at the call. */
@@ -65,10 +70,10 @@ export const compareRows = ({ server, node, upstream, credentials, signal }: Cop
           await cleanUp();
           const login = await inDatabase((session) => createReader(session, database, owner));
           await catchUp();
-          const compare = async (primary: Session, replica: Session): Promise<void> => {
+          const compare = async (guard: Session, primary: Session, replica: Session): Promise<void> => {
             for (const { name, pages } of owner.tables) {
               try {
-                const skippedPages = await compareTable({ primary, replica, catchUp, signal }, name, Number(pages));
+                const skippedPages = await compareTable({ guard, owner: owner.owner, primary, replica, catchUp, signal }, name, Number(pages));
                 if (skippedPages === 'different') found.different.push(`${database}.${name}`);
                 else if (skippedPages > 0) found.skipped.push(`${database}.${name} (${skippedPages} pages were being changed)`);
               } catch (error) {
@@ -77,7 +82,11 @@ export const compareRows = ({ server, node, upstream, credentials, signal }: Cop
               }
             }
           };
-          await withSession(upstream, login, (primary) => withSession(node, login, (replica) => unlessAborted(compare(primary, replica), signal), LIMITS), LIMITS);
+          await inDatabase(async (guard) => {
+            // The owner of the database could set it, and so end the locks. It exists since version 17.
+            await guard.query(`select set_config(name, '0', false) from pg_settings where name = 'transaction_timeout'`);
+            await withSession(upstream, login, (primary) => withSession(node, login, (replica) => unlessAborted(compare(guard, primary, replica), signal), LIMITS), LIMITS);
+          });
         }
       }
       return { different: found.different.sort(), skipped: found.skipped.sort() };
@@ -123,7 +132,7 @@ const compareTable = async (pair: Pair, table: string, pages: number): Promise<n
     let different = open;
     for (let round = 0; round < ROUNDS && open.length > 0; round += 1) {
       pair.signal.throwIfAborted();
-      const verdictOf = await compareChunk(pair, table, first);
+      const verdictOf = (await whilePinned(pair, table, () => compareChunk(pair, table, first))) ?? (() => 'busy');
       open = open.filter((page) => verdictOf(page) !== 'same');
       different = different.filter((page) => verdictOf(page) === 'different');
     }
@@ -133,38 +142,51 @@ const compareTable = async (pair: Pair, table: string, pages: number): Promise<n
   return skipped;
 };
 
+/**
+ * Runs the work while the name is certain to mean a table of this owner; returns undefined if it does not, or is busy. The owner of its schema could otherwise
+ * put a view in its place, whose functions would run with the reader's rights.
+ */
+const whilePinned = async <T>({ guard, owner }: Pair, table: string, work: () => Promise<T>): Promise<T | undefined> => {
+  await guard.query(`begin; set local lock_timeout = '2s'`);
+  try {
+    // A lock on the table does not keep its schema from being renamed.
+    const schemas = await guard.query('select from pg_namespace where nspname = (parse_ident($1))[1] for key share', [table]);
+    await guard.query(`lock table only ${table} in access share mode`);
+    const tables = await guard.query(`select ${TABLES} and c.oid = to_regclass($1) and rolname = $2`, [table, owner]);
+    return schemas.length > 0 && tables.length > 0 ? await work() : undefined;
+  } catch (error) {
+    if (BUSY.includes(errorCode(error))) return undefined;
+    throw error;
+  } finally {
+    await guard.query('rollback');
+  }
+};
+
 /** `isChanging`: a row is being replaced. A replica shows a synchronous commit before the primary does. */
 type Page = { readonly page: number; readonly hash: string; readonly isChanging: boolean };
 
-const compareChunk = async ({ primary, replica, catchUp }: Pair, table: string, first: number): Promise<(page: number) => 'same' | 'different' | 'busy'> => {
-  try {
-    // The transaction's lock keeps the table from being altered or rewritten meanwhile.
-    return await inTransaction(primary, async () => {
-      const { horizon } = await oneRow<{ horizon: string }>(primary, 'select pg_snapshot_xmin(pg_current_snapshot())::text as horizon');
-      const isRecent = (xid: string): string => `((t.${xid}::text::bigint - ${BigInt(horizon)}) & 4294967295) < ${RECENT_XIDS}`;
-      const hashes = async (session: Session): Promise<Map<number, Page>> => {
-        const rows = await session.query<Page>(
-          `select (t.ctid::text::point)[0] as page, sum(hashtextextended(format('%s', row(t.ctid, t.*)) collate "C", 0))::text as hash, bool_or(${isRecent('xmax')}) as "isChanging"
-           from only ${table} t where t.ctid >= '(${first},0)' and t.ctid < '(${first + CHUNK_PAGES},0)' and not ${isRecent('xmin')} group by 1`,
-        );
-        return new Map(rows.map((row) => [row.page, row]));
-      };
-      const before = await hashes(primary);
-      await catchUp();
-      const copy = await inTransaction(replica, () => hashes(replica)).catch((error: unknown) => {
-        if (!DAMAGED.includes(errorCode(error))) throw error;
-      });
-      if (copy === undefined) return () => 'different';
-      const isSame = (page: number): boolean => before.get(page)?.hash === copy.get(page)?.hash;
-      const after = [...before.keys(), ...copy.keys()].every(isSame) ? before : await hashes(primary);
-      const isAtRest = (page: number): boolean => before.get(page)?.hash === after.get(page)?.hash && after.get(page)?.isChanging !== true;
-      return (page: number) => (isSame(page) ? 'same' : isAtRest(page) ? 'different' : 'busy');
+const compareChunk = ({ primary, replica, catchUp }: Pair, table: string, first: number): Promise<(page: number) => 'same' | 'different' | 'busy'> =>
+  inTransaction(primary, async () => {
+    const { horizon } = await oneRow<{ horizon: string }>(primary, 'select pg_snapshot_xmin(pg_current_snapshot())::text as horizon');
+    const isRecent = (xid: string): string => `((t.${xid}::text::bigint - ${BigInt(horizon)}) & 4294967295) < ${RECENT_XIDS}`;
+    const hashes = async (session: Session): Promise<Map<number, Page>> => {
+      const rows = await session.query<Page>(
+        `select (t.ctid::text::point)[0] as page, sum(hashtextextended(format('%s', row(t.ctid, t.*)) collate "C", 0))::text as hash, bool_or(${isRecent('xmax')}) as "isChanging"
+         from only ${table} t where t.ctid >= '(${first},0)' and t.ctid < '(${first + CHUNK_PAGES},0)' and not ${isRecent('xmin')} group by 1`,
+      );
+      return new Map(rows.map((row) => [row.page, row]));
+    };
+    const before = await hashes(primary);
+    await catchUp();
+    const copy = await inTransaction(replica, () => hashes(replica)).catch((error: unknown) => {
+      if (!DAMAGED.includes(errorCode(error))) throw error;
     });
-  } catch (error) {
-    if (BUSY.includes(errorCode(error))) return () => 'busy';
-    throw error;
-  }
-};
+    if (copy === undefined) return () => 'different';
+    const isSame = (page: number): boolean => before.get(page)?.hash === copy.get(page)?.hash;
+    const after = [...before.keys(), ...copy.keys()].every(isSame) ? before : await hashes(primary);
+    const isAtRest = (page: number): boolean => before.get(page)?.hash === after.get(page)?.hash && after.get(page)?.isChanging !== true;
+    return (page: number) => (isSame(page) ? 'same' : isAtRest(page) ? 'different' : 'busy');
+  });
 
 const inTransaction = async <T>(session: Session, work: () => Promise<T>): Promise<T> => {
   await session.query(BEGIN);
