@@ -1,5 +1,6 @@
 import { type CopyProgress, type EngineNode, WorkerStopping } from '@holdfast/domain';
 import { PostgresqlEngine } from '@holdfast/infra/engines/postgresql';
+import { runWhileWriting } from '../../infra/src/engine-support/waiting.js';
 import { holdsSoon } from '../support/holds-soon.js';
 import { ask, type Context, TEST_TIMEOUT_MS, withDisk } from './engine-postgresql.context.js';
 import { deploy, type MakeEngineHarness, never, pause } from './engine.harness.js';
@@ -110,6 +111,13 @@ const endings = (context: Context): void => {
 };
 
 const slowness = (context: Context): void => {
+  it('by a command goes on while files change, and is ended when none does', async () => {
+    const { machine } = await context.harness.createNode('stalling');
+    const script = 'for n in $(seq 40); do printf $n > copied; sleep 0.1; done; sleep 600';
+    await expect(runWhileWriting(machine, { argv: ['sh', '-c', script] }, 3_000)).rejects.toMatchObject({ exitCode: 'timeout' });
+    expect(await machine.readFile('copied')).toBe('40');
+  }, TEST_TIMEOUT_MS);
+
   it(
     'survives a new node that does not answer for longer than replicas are waited for, and tells how far it is',
     async () => {

@@ -1,3 +1,4 @@
+import { readFileSync } from 'node:fs';
 import { afterAll, beforeAll } from '@jest/globals';
 import { ownCallsOnly, type AllActivities } from '@holdfast/activities';
 import type { ClusterEvent, OperationPlan, OperatorVerb } from '@holdfast/domain';
@@ -96,10 +97,11 @@ export class Harness {
   private readonly workers: { readonly worker: Worker; readonly running: Promise<void> }[] = [];
   private started = 0;
 
-  constructor(private readonly entry?: string) {
+  /** @param edit changes the bundle, to shorten a time that no plan sets */
+  constructor(entry?: string, edit = (code: string): string => code) {
     beforeAll(async () => {
       this.env = await startTemporal();
-      await this.startWorker(TASK_QUEUE, { workflowBundle: { codePath: workflowBundle(this.entry) } });
+      await this.startWorker(TASK_QUEUE, { workflowBundle: { code: edit(readFileSync(workflowBundle(entry), 'utf8')) } });
     }, 120_000);
     afterAll(async () => {
       for (const { worker } of this.workers) worker.shutdown();

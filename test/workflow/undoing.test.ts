@@ -162,3 +162,18 @@ describe('an operation that was lost', () => {
     TIMEOUT_MS,
   );
 });
+
+describe('an undo that is late', () => {
+  const impatient = new Harness(undefined, (code) => code.replace(/UNDO_DEADLINE_MS = [^;]+/, 'UNDO_DEADLINE_MS = 1000'));
+
+  it('is reported, and goes on to its end', async () => {
+    let finish = (): void => undefined;
+    const started = await impatient.start(request, { behaviour: and(failsInVerify, hanging(nthOf('clone-data', 3), new Promise<void>((resolve) => (finish = resolve)))) });
+    await started.stuck();
+    finish();
+    await started.result();
+    expect(started.world.of('OperationStuck')[0]).toMatchObject({ step: 'clone-data', undoing: true, problem: { code: 'deadline-exceeded' } });
+    expect(started.world.calls.filter(({ step }) => step === 'clone-data')).toHaveLength(3);
+    expect(undone(started.world)).toContain('clone-data');
+  }, TIMEOUT_MS);
+});

@@ -1,4 +1,5 @@
 import type { KeptData, Machine, MachineMetrics } from '@holdfast/domain';
+import { LONGEST_MS, runWhileWriting } from './waiting.js';
 
 /** Folder in a machine's data directory; each entry is one piece of former data, named after the time when it was moved there. */
 const KEPT = 'kept';
@@ -10,7 +11,7 @@ const FREE_PERCENT_MIN = 15;
 const FREE_BYTES_ENOUGH = 32 * 1024 ** 3;
 const TOOL_TIMEOUT_MS = 60_000;
 /** For commands whose time grows with the data: as long as their activity may run. The step's deadline reports a slow one without ending it. */
-export const COPY_TIMEOUT_MS = 7 * 24 * 60 * 60_000;
+export const COPY_TIMEOUT_MS = LONGEST_MS;
 
 /** Name of an inspection's service, and of its folder in the machine's data directory. */
 export const INSPECTION = 'inspection';
@@ -113,7 +114,7 @@ export const copyToKept = async (machine: Machine, kept: KeptData, paths: readon
   await machine.run({ argv: ['mkdir', '-p', absolute(machine, UNFINISHED)], timeoutMs: TOOL_TIMEOUT_MS });
   for (let at = 0; at < paths.length; at += 500) {
     const some = paths.slice(at, at + 500).map((path) => absolute(machine, path));
-    await machine.run({ argv: ['cp', '-a', '--reflink=auto', '-t', absolute(machine, UNFINISHED), '--', ...some], timeoutMs: COPY_TIMEOUT_MS, signal });
+    await runWhileWriting(machine, { argv: ['cp', '-a', '--reflink=auto', '-t', absolute(machine, UNFINISHED), '--', ...some], signal });
   }
   await machine.run({ argv: ['sync', '-f', absolute(machine, UNFINISHED)], timeoutMs: COPY_TIMEOUT_MS, signal });
   await machine.run({ argv: ['mv', '-T', absolute(machine, UNFINISHED), kept.path], timeoutMs: TOOL_TIMEOUT_MS });

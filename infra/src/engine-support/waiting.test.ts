@@ -1,4 +1,4 @@
-import { waitFor } from './waiting.js';
+import { waitFor, whileChanging } from './waiting.js';
 
 const late = (): Error => new Error('late');
 
@@ -21,4 +21,10 @@ describe('waiting', () => {
   it('passes on what the look throws', async () => {
     await expect(waitFor(() => Promise.reject(new Error('broken')), { timeoutMs: 1_000, onTimeout: late })).rejects.toThrow('broken');
   });
+});
+
+it('waits beyond its limit while the work makes progress, and no longer', async () => {
+  const counts = [1, 2, 3, 3, 4];
+  await expect(waitFor(async () => undefined, { ...whileChanging(async () => counts.shift(), 1), onTimeout: () => new Error('It has stalled.') })).rejects.toThrow('stalled');
+  expect(counts).toEqual([4]);
 });

@@ -1,13 +1,22 @@
 import { addAbortListener } from 'node:events';
 import { setTimeout as sleep } from 'node:timers/promises';
+import type { Command, CommandResult, Machine } from '@holdfast/domain';
+import { CommandFailed } from '@holdfast/domain';
 
 /** How often a wait looks again. Short, because every wait of a switchover is a write pause; one query costs well under 1 ms. */
 export const POLL_INTERVAL_MS = 5;
+
+/** Work whose time grows with the data is given up when it has shown no progress for this long. See decision 0067. */
+export const STALL_MS = 60 * 60_000;
+/** For commands whose time grows with the data: 24 days, about the longest timer that Node has. */
+export const LONGEST_MS = 24 * 24 * 60 * 60_000;
 
 export interface WaitOptions {
   readonly timeoutMs: number;
   readonly intervalMs?: number;
   readonly signal?: AbortSignal;
+  /** Asked at the limit. If the work has made progress, the limit begins again. */
+  readonly hasProgressed?: () => Promise<boolean> | boolean;
   /** The error for the limit; may look at the node first. */
   readonly onTimeout: () => Promise<Error> | Error;
 }
@@ -18,13 +27,53 @@ export interface WaitOptions {
  * @throws what `onTimeout` gives at the limit, the signal's reason when it is aborted, and whatever `look` throws.
  */
 export const waitFor = async <T>(look: () => Promise<T | undefined>, options: WaitOptions): Promise<T> => {
-  const deadline = performance.now() + options.timeoutMs;
+  let deadline = performance.now() + options.timeoutMs;
   for (;;) {
     options.signal?.throwIfAborted();
     const seen = await look();
     if (seen !== undefined) return seen;
-    if (performance.now() >= deadline) throw await options.onTimeout();
+    if (performance.now() >= deadline) {
+      if ((await options.hasProgressed?.()) !== true) throw await options.onTimeout();
+      deadline = performance.now() + options.timeoutMs;
+    }
     await sleep(options.intervalMs ?? POLL_INTERVAL_MS, undefined, options.signal ? { signal: options.signal } : {});
+  }
+};
+
+type Limit = Required<Pick<WaitOptions, 'timeoutMs' | 'hasProgressed'>>;
+
+/** A limit for work that counts its progress. */
+export const whileChanging = (read: () => Promise<unknown>, timeoutMs = STALL_MS): Limit => {
+  let last: unknown;
+  const hasProgressed = async (): Promise<boolean> => {
+    const before = last;
+    last = await read();
+    return last !== before;
+  };
+  return { timeoutMs, hasProgressed };
+};
+
+/** A limit for work that shows its progress only by changing files in the machine's data directory. */
+export const whileWriting = (machine: Machine, timeoutMs = STALL_MS): Limit => ({
+  timeoutMs,
+  hasProgressed: async () => {
+    // By the machine's clock, and by ctime: a copy may keep the mtime of its source.
+    const argv = ['find', '.', '-ignore_readdir_race', '-type', 'f', '-newerct', `${timeoutMs / 1000} seconds ago`, '-print', '-quit'] as const;
+    return (await machine.exec({ argv, timeoutMs: STALL_MS })).stdout !== '';
+  },
+});
+
+/** As `Machine.run`, for as long as files change. A command that has stalled is ended, and fails as after a timeout. */
+export const runWhileWriting = async (machine: Machine, command: Omit<Command, 'timeoutMs'>, stallMs = STALL_MS): Promise<CommandResult> => {
+  const over = new AbortController();
+  const running = machine.run({ ...command, timeoutMs: LONGEST_MS, signal: AbortSignal.any([command.signal ?? over.signal, over.signal]) });
+  const onTimeout = (): Error => new CommandFailed(machine.id, command.argv, 'timeout', `It has changed no file for ${stallMs / 1000} s.`);
+  const stalled = waitFor<never>(async () => undefined, { ...whileWriting(machine, stallMs), intervalMs: stallMs / 10, signal: over.signal, onTimeout });
+  try {
+    return await Promise.race([running, stalled]);
+  } finally {
+    over.abort();
+    await Promise.allSettled([running]);
   }
 };
 

@@ -9,7 +9,7 @@ import type { InStep, StepTools } from './operation.js';
 
 /**
  * Longest run of one attempt of each activity. A step's deadline bounds all attempts together; these bound one that hangs while its worker lives,
- * so they are generous where data is copied.
+ * so where data is copied they are as long as a timer of Node can be. Drivers end a copy that has stalled.
  */
 export type TimeoutsOf<A> = Readonly<Record<keyof A, string>>;
 
@@ -21,8 +21,8 @@ export const ENGINE_TIMEOUTS: TimeoutsOf<EngineActivities> = {
   startPrimary: '5m',
   reserveReplicas: '1m',
   releaseReplicas: '1m',
-  cloneReplica: '7d',
-  startReplica: '7d',
+  cloneReplica: '24d',
+  startReplica: '24d',
   applySyncPolicy: '1m',
   verifyReplication: '2m',
   preflightPromotion: '1m',
@@ -32,24 +32,24 @@ export const ENGINE_TIMEOUTS: TimeoutsOf<EngineActivities> = {
   waitForLogPosition: '1m',
   promote: '1m',
   retreatFromPromotion: '1m',
-  restoreCandidate: '7d',
+  restoreCandidate: '24d',
   repointReplicas: '2m',
-  rejoinAsReplica: '7d',
+  rejoinAsReplica: '24d',
   preflightFailover: '1m',
   findSuccessors: '1m',
   haltPrimary: '2m',
   confirmByFollowers: '1m',
   promoteSuccessor: '5m',
-  startInspection: '7d',
+  startInspection: '24d',
   endInspection: '5m',
   unhaltPrimary: '5m',
   attachFollowers: '2m',
-  startPrimaryAgain: '7d',
-  mendReplicas: '7d',
-  compareReplicas: '7d',
+  startPrimaryAgain: '24d',
+  mendReplicas: '24d',
+  compareReplicas: '24d',
   prepareWithdrawal: '2m',
-  withdrawReplica: '7d',
-  awaitReplica: '7d',
+  withdrawReplica: '24d',
+  awaitReplica: '24d',
   settleReplicas: '15m',
   configureNode: '2m',
   activatePasswords: '1m',
@@ -67,23 +67,23 @@ export const ENGINE_TIMEOUTS: TimeoutsOf<EngineActivities> = {
 
 export const GROUP_TIMEOUTS: TimeoutsOf<GroupActivities> = {
   bootstrapGroup: '5m',
-  joinGroup: '7d',
+  joinGroup: '24d',
   rememberMembers: '2m',
   leaveGroup: '5m',
   verifyGroup: '2m',
   preflightLeave: '1m',
   preflightLost: '2m',
   forgetLost: '2m',
-  startGroup: '7d',
+  startGroup: '24d',
 };
 
 export const SHARD_TIMEOUTS: TimeoutsOf<ShardActivities> = {
   startEmptyNode: '5m',
   formCluster: '10m',
-  attachReplica: '7d',
-  moveSlotsTo: '7d',
-  drainShard: '7d',
-  spreadSlots: '7d',
+  attachReplica: '24d',
+  moveSlotsTo: '24d',
+  drainShard: '24d',
+  spreadSlots: '24d',
   forgetNodes: '2m',
   takeShardOver: '1m',
   expectShardLost: '1m',
@@ -92,7 +92,7 @@ export const SHARD_TIMEOUTS: TimeoutsOf<ShardActivities> = {
 };
 
 export const ENDPOINT_TIMEOUTS: TimeoutsOf<EndpointActivities> = {
-  ...{ installEndpoint: '15m', openEndpoint: '2m', routeEndpoint: '30s', drainNode: '7d', waiveLeases: '30s', closeEndpoint: '1m' },
+  ...{ installEndpoint: '15m', openEndpoint: '2m', routeEndpoint: '30s', drainNode: '24d', waiveLeases: '30s', closeEndpoint: '1m' },
   ...{ installPool: '15m', openPool: '2m', certifyPool: '2m', holdPooledWrites: '30s', closePool: '1m' },
 };
 

@@ -1,11 +1,11 @@
 import type { OperatorVerb, StepProblem } from '@holdfast/domain';
-import { ApplicationFailure } from '@temporalio/workflow';
+import { ApplicationFailure, patched } from '@temporalio/workflow';
 import { PRIMARY_LOST } from '../contracts/failures.js';
 import { HOST_AWAY } from './activities.js';
 import type { AttemptEnd, OperationRun } from './operation-run.js';
 import type { StepUndo } from './operation.js';
 
-/** Some undos copy data (a candidate that must be rebuilt); none may hang for ever without a person knowing. */
+/** Some undos copy data (a candidate that must be rebuilt); after this a person is told, and the undo goes on. */
 const UNDO_DEADLINE_MS = 60 * 60_000;
 
 /** Rounds of attempts, about ten seconds together, after which a person is told. */
@@ -73,7 +73,8 @@ class Undoing {
       const { code, message, ...detail } = problem;
       if (rounds >= ROUNDS_MAX || code === HOST_AWAY) throw ApplicationFailure.nonRetryable(message, code, detail);
     };
-    const limit = { deadlineMs: UNDO_DEADLINE_MS, timerSummary: `Deadline of undoing ${step}` };
+    const onLate = (): Promise<void> => this.tell({ code: 'deadline-exceeded', message: 'The undo is taking longer than an hour, and goes on.' });
+    const limit = { deadlineMs: UNDO_DEADLINE_MS, timerSummary: `Deadline of undoing ${step}`, ...(patched('late-undos-go-on') && { onLate }) };
     return this.operation.try(step, undo.do, limit, { summary: `Undo of ${step}: ${undo.title}`, roundFailed });
   }
 

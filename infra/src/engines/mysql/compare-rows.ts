@@ -1,7 +1,7 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import type { EngineCredentials, EngineNode, RowComparison } from '@holdfast/domain';
 import { escapeId } from 'mysql2';
-import { POLL_INTERVAL_MS, unlessAborted } from '../../engine-support/waiting.js';
+import { LONGEST_MS, POLL_INTERVAL_MS, unlessAborted } from '../../engine-support/waiting.js';
 import type { Dialect } from './dialect.js';
 import { isVisible, waitUntilCaughtUp } from './replica.js';
 import { errorCode, type Session, withSession } from './session.js';
@@ -12,7 +12,6 @@ const LOCK_SECONDS = 1;
 /** The server ends the session of a worker that freezes while it holds a lock. */
 const IDLE_SECONDS = 5;
 const ROUNDS = 3;
-const HASH_TIMEOUT_MS = 24 * 60 * 60_000;
 const WAITERS_INTERVAL_MS = 500;
 const WAITING = /^Waiting for table (metadata lock|flush)/;
 const BUSY = ['ER_LOCK_WAIT_TIMEOUT', 'ER_LOCK_DEADLOCK', 'ER_TABLE_DEF_CHANGED'];
@@ -127,6 +126,6 @@ const takeSnapshot = async (session: Session, table: string): Promise<() => Prom
   return async () => {
     const stored = (await session.query(`SHOW COLUMNS FROM ${table}`)).filter((column) => column['Extra']?.includes('VIRTUAL') !== true);
     const values = stored.map((column) => `COALESCE(SHA2(CAST(${escapeId(column['Field'], true)} AS BINARY), 256), '-')`);
-    return JSON.stringify(await session.query(`SELECT COUNT(*) AS n, SUM(CAST(CONV(LEFT(SHA2(CONCAT(${values.join(', ')}), 256), 15), 16, 10) AS UNSIGNED)) AS hash FROM ${table}`, [], HASH_TIMEOUT_MS));
+    return JSON.stringify(await session.query(`SELECT COUNT(*) AS n, SUM(CAST(CONV(LEFT(SHA2(CONCAT(${values.join(', ')}), 256), 15), 16, 10) AS UNSIGNED)) AS hash FROM ${table}`, [], LONGEST_MS));
   };
 };

@@ -1,6 +1,6 @@
 import { CERTIFICATE_FILES } from '../../engine-support/certificate-checks.js';
 import { WrongNodeState } from '../../engine-support/node-errors.js';
-import { waitFor } from '../../engine-support/waiting.js';
+import { runWhileWriting, waitFor } from '../../engine-support/waiting.js';
 import { backupLogin } from './accounts.js';
 import { dataBytes } from './data-directory.js';
 import type { Copying } from './dialect.js';
@@ -85,7 +85,7 @@ export const copyByBackup = async (copying: Copying): Promise<string> => {
   const prepare = [await server.program(node, 'mariadb-backup'), '--no-defaults', '--prepare', `--target-dir=${data}`] as const;
   const doneBytes = await dataBytes(node.machine);
   // It tells every few seconds how far it is.
-  await node.machine.run({ argv: [...prepare], timeoutMs: COPY_TIMEOUT_MS, signal, onOutput: () => onProgress?.({ doneBytes, totalBytes: doneBytes }) });
+  await runWhileWriting(node.machine, { argv: prepare, signal, onOutput: () => onProgress?.({ doneBytes, totalBytes: doneBytes }) });
   return positionIn(await node.machine.readFile(`${LAYOUT.data}/xtrabackup_binlog_info`));
 };
 

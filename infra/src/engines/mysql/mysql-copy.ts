@@ -12,7 +12,6 @@ import { addressOf, LAYOUT, pathOn } from './layout.js';
 const TOOL_TIMEOUT_MS = 120_000;
 /** Only a copy that stands still is given up. */
 const STALL_TIMEOUT_MS = 10 * 60_000;
-const COPY_TIMEOUT_MS = 30 * 24 * 60 * 60_000;
 const LOOK_MS = 100;
 const PROGRESS_MS = 2_000;
 /** Of the server that receives: it holds nothing itself. */
@@ -115,7 +114,7 @@ const waitForEnd = async ({ node, upstream, signal, onProgress }: Copying): Prom
       if (performance.now() - movedAt > STALL_TIMEOUT_MS) throw stalled();
       return undefined;
     },
-    { timeoutMs: COPY_TIMEOUT_MS, intervalMs: LOOK_MS, signal, onTimeout: stalled },
+    { timeoutMs: Infinity, intervalMs: LOOK_MS, signal, onTimeout: stalled },
   );
   if (code !== 0) throw new CommandFailed(machine.id, ['CLONE INSTANCE', `from ${upstream.name}`], code, (await machine.serviceLog(COPY_SERVICE, LOG_TAIL_LINES)).join('\n'));
 };

@@ -2,7 +2,7 @@ import { randomInt } from 'node:crypto';
 import type { Divergence, EngineCredentials, EngineNode, Rejoined as RejoinResult } from '@holdfast/domain';
 import { CERTIFICATE_FILES } from '../../engine-support/certificate-checks.js';
 import { ReplicaNotReady, WrongNodeState } from '../../engine-support/node-errors.js';
-import { waitFor } from '../../engine-support/waiting.js';
+import { waitFor, whileWriting } from '../../engine-support/waiting.js';
 import { releaseAllReplicas, reserveReplica, toolPassword } from './accounts.js';
 import { clearForCopy, condemnData } from './data-directory.js';
 import type { Copying, Dialect, Gap } from './dialect.js';
@@ -14,8 +14,6 @@ import { hasMore as hasMoreTransactions, readState, type ReplicationState } from
 
 /** A replica that gets nothing for so long is not going to. */
 const NO_PROGRESS_TIMEOUT_MS = 60_000;
-/** The step's own deadline ends it before. */
-const CATCH_UP_TIMEOUT_MS = 24 * 60 * 60_000;
 /** How long an upstream takes at most to send the first transaction. */
 const DECISION_TIMEOUT_MS = 60_000;
 /** Server numbers have 32 bits; 0 means none. */
@@ -145,12 +143,12 @@ export const waitUntilCaughtUp = async (dialect: Dialect, node: EngineNode, upst
       async () => {
         const state = await readState(session);
         if (isFollowing(state, upstream) && dialect.hasReached(state.applied, goal) && (await isVisible(session, goal))) return true;
-        if (state.position !== last || (state.upstream?.unappliedBytes ?? 0) > 0) movedAt = performance.now();
+        if (state.position !== last || (state.upstream?.applying === true && state.upstream.unappliedBytes > 0)) movedAt = performance.now();
         last = state.position;
         if (performance.now() - movedAt > NO_PROGRESS_TIMEOUT_MS) throw new ReplicaNotReady(node.name, `its upstream does not feed it. ${state.upstream?.problem ?? ''}`.trim());
         return undefined;
       },
-      { timeoutMs: CATCH_UP_TIMEOUT_MS, signal, onTimeout: () => new ReplicaNotReady(node.name, `it did not reach ${goal}.`) },
+      { ...whileWriting(node.machine), signal, onTimeout: () => new ReplicaNotReady(node.name, `it did not reach ${goal}.`) },
     ),
   );
 };

@@ -1,6 +1,6 @@
 import { CommandFailed, type EngineCredentials, type EngineNode } from '@holdfast/domain';
 import { LOG_TAIL_LINES, ServerDidNotStart, StopTimedOut, WrongNodeState } from '../../engine-support/node-errors.js';
-import { waitFor } from '../../engine-support/waiting.js';
+import { waitFor, whileWriting } from '../../engine-support/waiting.js';
 import { renderAccounts } from './accounts.js';
 import { renderConfig } from './configuration.js';
 import type { Dialect } from './dialect.js';
@@ -8,8 +8,6 @@ import { LAYOUT, pathOn, pathsOf, type Role, roleOf, SERVICE } from './layout.js
 import { isConnectionProblem, type Session, withSession } from './session.js';
 import { readState, type ReplicationState } from './state.js';
 
-/** Recovery after a crash happens before the server listens; one whose process ends is told at once. */
-const START_TIMEOUT_MS = 30 * 60_000;
 /** A server that ends again and again in its first minute does not come up. */
 const GONE_TIMEOUT_MS = 60_000;
 const START_POLL_MS = 20;
@@ -72,7 +70,7 @@ export class Server {
         if (performance.now() - seenAt > GONE_TIMEOUT_MS) throw await failure();
         return undefined;
       },
-      { timeoutMs: START_TIMEOUT_MS, intervalMs: START_POLL_MS, onTimeout: failure },
+      { ...whileWriting(node.machine), intervalMs: START_POLL_MS, onTimeout: failure },
     );
   }
 

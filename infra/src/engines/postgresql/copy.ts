@@ -12,7 +12,6 @@ import { oneRow, type Session, withSession } from './sql.js';
 import { claimSlot } from './streaming.js';
 
 /** Only a copy that stands still is given up; one that gets further may take days. */
-const COPY_TIMEOUT_MS = 30 * 24 * 60 * 60_000;
 export const COPY_STALL_TIMEOUT_MS = 10 * 60_000;
 const LOOK_INTERVAL_MS = 100;
 const PROGRESS_INTERVAL_MS = 2_000;
@@ -137,7 +136,7 @@ const waitForEnd = async (copy: Copy, argv: Argv): Promise<void> => {
       if ((await progress.look()) > server.copyStallTimeoutMs) throw stalled();
       return undefined;
     },
-    { timeoutMs: COPY_TIMEOUT_MS, intervalMs: LOOK_INTERVAL_MS, signal, onTimeout: stalled },
+    { timeoutMs: Infinity, intervalMs: LOOK_INTERVAL_MS, signal, onTimeout: stalled },
   );
   if (code !== 0) throw new CommandFailed(machine.id, argv, code, (await machine.serviceLog(COPY_SERVICE, LOG_TAIL_LINES)).join('\n'));
 };
@@ -163,9 +162,9 @@ class Progress {
           [applicationName(node)],
         ),
       );
-      // Without a row, everything has been sent, and is being written to the new node's disk.
+      // Without a row, everything has been sent, and is being written to the new node's disk; or the copy hangs without its connection.
       const done = row ? Number(row.done ?? 0) : this.doneBytes;
-      if (!row || done !== this.doneBytes || row.phase !== this.phase) this.moved(done, row?.phase ?? '', row?.total);
+      if (done !== this.doneBytes || (row?.phase ?? '') !== this.phase) this.moved(done, row?.phase ?? '', row?.total);
     } catch (error) {
       if (!(error instanceof NodeNotAnswering)) throw error;
     }

@@ -1,8 +1,9 @@
 import type { Divergence, EngineCredentials, EngineNode, KeptData, LogPosition, Rejoined } from '@holdfast/domain';
 import { CommandFailed } from '@holdfast/domain';
-import { COPY_TIMEOUT_MS, copyToKept, freeBytesBesideKept, hasRoomBesideKept, moveToKept, planToKeep, sizeOnDisk } from '../../engine-support/kept-data.js';
+import { copyToKept, freeBytesBesideKept, hasRoomBesideKept, moveToKept, planToKeep, sizeOnDisk } from '../../engine-support/kept-data.js';
 import { NoRoomForFormerData, NotEnoughDisk, ServerDidNotStart, WrongNodeState } from '../../engine-support/node-errors.js';
 import { readIfThere } from '../../engine-support/read-if-there.js';
+import { runWhileWriting } from '../../engine-support/waiting.js';
 import { conninfoOf } from './configuration.js';
 import { cloneFrom, type Copy, copyBytesOf } from './copy.js';
 import { LAYOUT, majorOf, pathOn } from './layout.js';
@@ -216,13 +217,12 @@ const rewind = async (rejoin: Rejoin, relation: LogRelation, memory: Memory): Pr
   await node.machine.removePath(LAYOUT.rewinding);
   await renameDirectory(node, LAYOUT.data, LAYOUT.rewinding);
   try {
-    await node.machine.run({
+    await runWhileWriting(node.machine, {
       argv: [
         program,
         ...['--target-pgdata', pathOn(node, LAYOUT.rewinding)],
         ...['--source-server', conninfoOf(upstreamSettings(node, upstream, credentials), { dbname: 'postgres' })],
       ],
-      timeoutMs: COPY_TIMEOUT_MS,
       signal,
     });
   } catch (error) {
@@ -261,13 +261,12 @@ const isOfServersMajor = async (node: EngineNode, program: string): Promise<bool
 const recoverFromCrash = async ({ server, node, signal }: Rejoin): Promise<void> => {
   if (isCleanlyStopped(await server.controlData(node))) return;
   await node.machine.removePath(`${LAYOUT.data}/standby.signal`);
-  await node.machine.run({
+  await runWhileWriting(node.machine, {
     argv: [
       await server.program(node, 'postgres'),
       ...['--single', '-D', pathOn(node, LAYOUT.data), '-c', `config_file=${pathOn(node, LAYOUT.config)}`, 'template1'],
     ],
     stdin: '',
-    timeoutMs: COPY_TIMEOUT_MS,
     signal,
   });
 };

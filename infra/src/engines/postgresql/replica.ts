@@ -9,8 +9,6 @@ import { reloadConfiguration, waitUntilInForce } from './settings.js';
 import { isConnectionProblem, oneRow, type Session, withSession } from './sql.js';
 import { waitFor } from '../../engine-support/waiting.js';
 
-/** Replay of any length may take this long; the caller's signal ends it earlier. */
-const CATCH_UP_TIMEOUT_MS = 24 * 60 * 60_000;
 /** A replica that has not come one byte further in this time will not catch up by waiting. */
 const STALL_TIMEOUT_MS = 60_000;
 
@@ -107,7 +105,7 @@ export const waitUntilCaughtUp = async (
     if (performance.now() - progressAt > STALL_TIMEOUT_MS) throw await stalled();
     return undefined;
   };
-  const limits = { timeoutMs: CATCH_UP_TIMEOUT_MS, signal, onTimeout: stalled };
+  const limits = { timeoutMs: Infinity, signal, onTimeout: stalled };
   await waitFor(
     async () => {
       try {

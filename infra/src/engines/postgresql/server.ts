@@ -6,12 +6,10 @@ import { type Flavour, LAYOUT, majorOf, pathOn, SERVICE } from './layout.js';
 import { type ControlData, parseControlData } from './log-position.js';
 import { CANNOT_CONNECT_NOW, errorCode, isConnectionProblem, oneRow, type Session, withSession } from './sql.js';
 import { readIfThere } from '../../engine-support/read-if-there.js';
-import { waitFor } from '../../engine-support/waiting.js';
+import { waitFor, whileWriting } from '../../engine-support/waiting.js';
 
 /** A server that does not even listen after this long will not. */
 const LISTEN_TIMEOUT_MS = 60_000;
-/** Crash recovery and replay may take long, and the server says meanwhile that it is starting. */
-const RECOVERY_TIMEOUT_MS = 30 * 60_000;
 const START_POLL_MS = 10;
 /** Reading the log costs more than a connection: about twice a second is enough. */
 const LOOKS_PER_LOG_CHECK = 50;
@@ -149,7 +147,7 @@ export class Server {
           return undefined;
         }
       },
-      { timeoutMs: RECOVERY_TIMEOUT_MS, intervalMs: START_POLL_MS, onTimeout: failure },
+      { ...whileWriting(node.machine), intervalMs: START_POLL_MS, onTimeout: failure },
     );
   }
 

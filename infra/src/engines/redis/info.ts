@@ -39,6 +39,7 @@ export interface ReplicationState {
   readonly syncing: boolean;
   /** Bytes received of a running full copy. */
   readonly copiedBytes: number;
+  readonly loadedBytes: number;
   readonly loading: boolean;
   readonly replicas: readonly ConnectedReplica[];
   readonly minReplicasToWrite: boolean;
@@ -66,6 +67,7 @@ export const stateIn = (info: ReadonlyMap<string, string>): ReplicationState => 
     linkUp: info.get('master_link_status') === 'up',
     syncing: info.get('master_sync_in_progress') === '1',
     copiedBytes: number('master_sync_read_bytes'),
+    loadedBytes: number('loading_loaded_bytes'),
     loading: info.get('loading') === '1' || info.get('async_loading') === '1',
     replicas: [...info].filter(([name]) => /^slave\d+$/.test(name)).map(([, value]) => parseReplica(value)),
     minReplicasToWrite: info.has('min_slaves_good_slaves'),

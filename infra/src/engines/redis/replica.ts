@@ -2,7 +2,7 @@ import { type CopyProgress, type Divergence, type EngineCredentials, type Engine
 import { hasRoomBesideKept, moveToKept, planToKeep } from '../../engine-support/kept-data.js';
 import { EngineNodeError, NotEnoughDisk, ReplicaNotReady, WrongNodeState } from '../../engine-support/node-errors.js';
 import { readIfThere } from '../../engine-support/read-if-there.js';
-import { waitFor } from '../../engine-support/waiting.js';
+import { waitFor, whileChanging } from '../../engine-support/waiting.js';
 import { hasReached, isOfHistory, parseInfo, positionOf, readState, type ReplicationState } from './info.js';
 import { isReplicaOf, LAYOUT, pathOn, replicaOf, roleOf, saveRole, SERVICE } from './layout.js';
 import { leadOf, readLogEnd } from './log-end.js';
@@ -14,8 +14,6 @@ import { adoptUsers, releaseAllReplicas, reserveReplica } from './users.js';
 
 /** Limit for a copy that has not begun. A running copy has none. */
 const NO_PROGRESS_TIMEOUT_MS = 60_000;
-/** Far above what a network may take for the largest data set; the step's own deadline ends it before. */
-const COPY_TIMEOUT_MS = 24 * 60 * 60_000;
 const COPY_POLL_MS = 10;
 
 /** Parameters of the calls that wait for a copy. */
@@ -128,7 +126,7 @@ export const waitUntilLinked = async ({ server, node, credentials, signal, onPro
       if (performance.now() > deadline) throw await notFed();
       return undefined;
     },
-    { timeoutMs: COPY_TIMEOUT_MS, intervalMs: COPY_POLL_MS, signal, onTimeout: notFed },
+    { ...whileChanging(() => server.look(node, credentials).then((state) => `${state?.copiedBytes} ${state?.loadedBytes}`)), intervalMs: COPY_POLL_MS, signal, onTimeout: notFed },
   );
 };
 
@@ -149,7 +147,7 @@ export const waitUntilCaughtUp = async (copy: Copy): Promise<void> => {
         if (state.linkUp && !isOfHistory(state, goal)) goal = await readGoal();
         return undefined;
       },
-      { timeoutMs: COPY_TIMEOUT_MS, signal, onTimeout: () => new ReplicaNotReady(node.name, `it did not reach ${goal}.`) },
+      { ...whileChanging(async () => positionOf(await readState(session))), signal, onTimeout: () => new ReplicaNotReady(node.name, `it did not reach ${goal}.`) },
     ),
   );
 };

@@ -8,12 +8,10 @@ import { type Flavour, LAYOUT, pathOn, type Role, roleOf, saveRole, SERVICE } fr
 import { STARTER } from './starter.js';
 import { isConnectionProblem, messageOf, withSession } from './session.js';
 import { renderUsers, replicaUser } from './users.js';
-import { waitFor } from '../../engine-support/waiting.js';
+import { waitFor, whileChanging } from '../../engine-support/waiting.js';
 
 /** Limit for a server that does not listen yet. */
 const LISTEN_TIMEOUT_MS = 60_000;
-/** Limit for a server that listens and still loads its data. */
-const LOADING_TIMEOUT_MS = 60 * 60_000;
 const START_POLL_MS = 10;
 const TOOL_TIMEOUT_MS = 30_000;
 /** No client uses the server any more. */
@@ -97,7 +95,7 @@ export class Server {
         if (performance.now() > listenedUntil) throw await tooLate();
         return undefined;
       },
-      { timeoutMs: LOADING_TIMEOUT_MS, intervalMs: START_POLL_MS, onTimeout: tooLate },
+      { ...whileChanging(async () => (await this.look(node, credentials))?.loadedBytes), intervalMs: START_POLL_MS, onTimeout: tooLate },
     );
   }
 

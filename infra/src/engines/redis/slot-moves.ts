@@ -168,8 +168,6 @@ const ownersOf = (view: ClusterView): string => view.members.filter(({ slots }) 
 const isWhole = (view: ClusterView | undefined): boolean => view?.members.reduce((sum, { slots }) => sum + slots.length, 0) === SLOT_COUNT;
 
 const POLL_MS = 20;
-/** Far above what 512 slots may take over a slow network; the step's own deadline ends it before. */
-const JOB_TIMEOUT_MS = 12 * 60 * 60_000;
 
 /** What CLUSTER GETSLOTMIGRATIONS tells of one: https://valkey.io/commands/cluster-getslotmigrations/ */
 interface Job {
@@ -223,7 +221,8 @@ const moveBatch = async (slots: readonly number[], giver: Member, taker: Member,
 const waitForJobs = async <T>(member: Member, signal: AbortSignal, look: () => Promise<T | undefined | false>): Promise<T> => {
   try {
     return await waitFor(async () => (await look()) || undefined, {
-      timeoutMs: JOB_TIMEOUT_MS,
+      // The servers themselves fail a move whose connection is silent.
+      timeoutMs: Infinity,
       intervalMs: POLL_MS,
       signal,
       onTimeout: () => new WrongNodeState(member.name, 'a move of its slots does not end.'),

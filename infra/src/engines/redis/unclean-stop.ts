@@ -1,6 +1,6 @@
 import type { EngineCredentials, EngineNode, KeptData, Reopened, ReopenOptions } from '@holdfast/domain';
 import { ReplicaNotReady, WrongNodeState } from '../../engine-support/node-errors.js';
-import { waitFor } from '../../engine-support/waiting.js';
+import { waitFor, whileWriting } from '../../engine-support/waiting.js';
 import { isClosed, parseInfo, readState, type ReplicationState } from './info.js';
 import { isReplicaOf, LAYOUT, replicaOf, roleOf, saveRole } from './layout.js';
 import { type LogEnd, leadOf, readLogEnd } from './log-end.js';
@@ -19,8 +19,6 @@ const LAST_WRITES_SECONDS = 10;
 const TWO_PINGS_BYTES = 28;
 /** A replica notices after 60 s (repl-timeout) that a machine is gone without a word. */
 const SETTLE_TIMEOUT_MS = 90_000;
-/** A log is written anew after a copy, which takes as long as the data is large. */
-const REWRITE_TIMEOUT_MS = 60 * 60_000;
 
 /**
  * Opens a primary that its starter started closed, with the newest data that it or a replica has. Also opens a fenced one.
@@ -131,7 +129,7 @@ const waitUntilOnDisk = (node: EngineNode, credentials: EngineCredentials, signa
         const info = parseInfo(await session.text('INFO', 'persistence'));
         return info.get('aof_rewrite_in_progress') === '0' && info.get('aof_rewrite_scheduled') === '0' && info.get('aof_last_bgrewrite_status') === 'ok' ? true : undefined;
       },
-      { timeoutMs: REWRITE_TIMEOUT_MS, signal, onTimeout: () => new ReplicaNotReady(node.name, 'its new log is not written.') },
+      { ...whileWriting(node.machine), signal, onTimeout: () => new ReplicaNotReady(node.name, 'its new log is not written.') },
     ),
   );
 

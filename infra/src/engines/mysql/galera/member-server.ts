@@ -1,7 +1,7 @@
 import { CommandFailed, type EngineCredentials, type EngineNode, GALERA_CHECK } from '@holdfast/domain';
 import { ServerDidNotStart, StopTimedOut, WrongNodeState } from '../../../engine-support/node-errors.js';
 import { readIfThere } from '../../../engine-support/read-if-there.js';
-import { waitFor } from '../../../engine-support/waiting.js';
+import { runWhileWriting, waitFor, whileWriting } from '../../../engine-support/waiting.js';
 import { renderAccounts, renderCheckAccount } from '../accounts.js';
 import { LAYOUT, pathOn, pathsOf, SERVICE } from '../layout.js';
 import { MARIADB } from '../mariadb.dialect.js';
@@ -13,8 +13,6 @@ import { memberHealth } from './health.js';
 import { GROUP_LAYOUT, type Membership, membershipOf } from './layout.js';
 
 const TOOL_TIMEOUT_MS = 60_000;
-/** Far above what the largest data set takes; the step's own deadline ends it before. */
-const TRANSFER_TIMEOUT_MS = 24 * 60 * 60_000;
 const POLL_MS = 100;
 /** Whether it ended meanwhile is asked of the machine, which may be far away. */
 const STARTS_POLL_MS = 1_000;
@@ -81,7 +79,7 @@ export class MemberServer {
         return undefined;
       },
       {
-        timeoutMs: TRANSFER_TIMEOUT_MS,
+        ...whileWriting(node.machine),
         intervalMs: POLL_MS,
         ...(signal ? { signal } : {}),
         onTimeout: async () => new ServerDidNotStart(node.name, 'it did not get in sync with its group.', await this.programs.logTail(node)),
@@ -106,8 +104,6 @@ export class MemberServer {
   }
 }
 
-/** A server that looks how far its data came goes through its log as after a crash. */
-const RECOVERY_TIMEOUT_MS = 30 * 60_000;
 const NO_HISTORY = '00000000-0000-0000-0000-000000000000';
 
 /** How far a stopped member came: the group's history that it belongs to, and the number of its last transaction. */
@@ -147,7 +143,7 @@ export const savedState = async (server: Server, node: EngineNode): Promise<Save
   if (noted === undefined && (await membershipOf(node))?.begins !== true) return undefined;
   if (noted !== undefined && noted.number >= 0) return noted;
   const argv = [await server.program(node, 'mariadbd'), `--defaults-file=${pathOn(node, LAYOUT.config)}`, '--wsrep-recover'] as const;
-  const { stdout, stderr } = await machine.run({ argv: [...argv], timeoutMs: RECOVERY_TIMEOUT_MS });
+  const { stdout, stderr } = await runWhileWriting(machine, { argv });
   const recovered = parseRecovered(`${stdout}\n${stderr}`);
   if (recovered === undefined) throw new WrongNodeState(node.name, `it does not tell how far its data came: ${stderr.trim().split('\n').at(-1) ?? ''}`);
   return recovered.history === NO_HISTORY ? undefined : recovered;

@@ -1,7 +1,7 @@
 import { randomUUID } from 'node:crypto';
 import type { Configured, EngineCredentials, EngineNode, GroupStart, GroupStartOptions, MemberHealth, MultiPrimaryEngine, NodeProbe, NodeSettings, ServerAddress } from '@holdfast/domain';
 import { ServerDidNotStart, WrongNodeState } from '../../../engine-support/node-errors.js';
-import { waitFor } from '../../../engine-support/waiting.js';
+import { waitFor, whileWriting } from '../../../engine-support/waiting.js';
 import { ensureUsers } from '../accounts.js';
 import { clearForCopy, condemnData } from '../data-directory.js';
 import { findGroup, isFull, isInGroup, type SeenMember } from '../group-start.js';
@@ -68,8 +68,6 @@ export class GroupReplicationEngine implements MultiPrimaryEngine {
   }
 }
 
-/** Far above what the largest data set takes; the step's own deadline ends it before. */
-const TRANSFER_TIMEOUT_MS = 24 * 60 * 60_000;
 const POLL_MS = 200;
 /** One that was told so often to join and is not in will not get in. Each time may be a minute of looking for the group. */
 const TRIES_MAX = 3;
@@ -112,7 +110,7 @@ const beginWith = async ({ server, node, members, credentials }: Joining, as: Om
   await server.launch(node, credentials);
   await server.begin(node, membership, credentials);
   await waitFor(async () => (isFull(await memberHealth(node, credentials)) ? true : undefined), {
-    timeoutMs: TRANSFER_TIMEOUT_MS,
+    ...whileWriting(node.machine),
     intervalMs: POLL_MS,
     onTimeout: async () => new ServerDidNotStart(node.name, 'it began its group and takes no writes.', await server.programs.logTail(node)),
   });
@@ -195,7 +193,7 @@ const becomesFull = ({ server, node, credentials }: Joining, membership: Members
     return undefined;
   };
   return waitFor(look, {
-    timeoutMs: TRANSFER_TIMEOUT_MS,
+    ...whileWriting(node.machine),
     intervalMs: POLL_MS,
     signal,
     onTimeout: async () => new ServerDidNotStart(node.name, 'it did not get in sync with its group.', await server.programs.logTail(node)),

@@ -1,6 +1,6 @@
 import { CommandFailed, type EngineCredentials, type EngineNode } from '@holdfast/domain';
 import { ServerDidNotStart, StopTimedOut } from '../../../engine-support/node-errors.js';
-import { waitFor } from '../../../engine-support/waiting.js';
+import { waitFor, whileWriting } from '../../../engine-support/waiting.js';
 import { LAYOUT, pathOn, pathsOf, SERVICE } from '../layout.js';
 import { MYSQL } from '../mysql.dialect.js';
 import { endClients } from '../primary.js';
@@ -10,8 +10,6 @@ import { membershipSettings, renderMember, renderMemberAccounts } from './config
 import { memberHealth } from './health.js';
 import { groupName, MEMBERS_FILE, type Membership } from './layout.js';
 
-/** Recovery after a crash happens before the server listens; one whose process ends is told at once. */
-const START_TIMEOUT_MS = 30 * 60_000;
 /** A server that ends again and again in its first minute does not come up. */
 const GONE_TIMEOUT_MS = 60_000;
 const POLL_MS = 100;
@@ -47,7 +45,7 @@ export class MemberServer {
         if (performance.now() - runningAt > GONE_TIMEOUT_MS) throw await failure();
         return undefined;
       },
-      { timeoutMs: START_TIMEOUT_MS, intervalMs: POLL_MS, onTimeout: failure },
+      { ...whileWriting(node.machine), intervalMs: POLL_MS, onTimeout: failure },
     );
   }
 
