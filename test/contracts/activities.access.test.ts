@@ -116,7 +116,7 @@ describe('an old password', () => {
     const former = { user: 'app', reference: secretReference(clusterId, 'application') };
     if (isRotated) await scene.write([{ type: 'CredentialsRotated', data: { clusterId, login: 'application', user: 'app_alt', reference: 'destroyed', former, formerValidUntil: '2027-01-08T00:00:00.000Z' } }]);
     scene.world.passwords.delete(former.reference);
-    await scene.run((a, c, id) => a.promoteSuccessor(c, id(2), [id(3)], { primaryIsOff: false, dataLoss: false }));
+    await scene.run((a, c, id) => a.promoteSuccessor(c, id(2), [id(3)]));
     expect(await scene.failureOf((a, c) => a.removeFormerPassword(c, 'application'))).toMatchObject({ type: 'password-unknown', nonRetryable: true });
     await scene.run((a, c) => a.preflightRotation(c, rotation));
     await scene.run((a, c) => a.publishPassword(c, rotation));

@@ -2,7 +2,7 @@ import type { CopyProgress, EngineCredentials, EngineNode } from '@holdfast/doma
 import { CommandFailed, WorkerStopping } from '@holdfast/domain';
 import { LOG_TAIL_LINES, NodeNotAnswering, NotEnoughDisk, ReplicaNotReady } from '../../engine-support/node-errors.js';
 import { readIfThere } from '../../engine-support/read-if-there.js';
-import { waitFor } from '../../engine-support/waiting.js';
+import { STALL_MS, waitFor } from '../../engine-support/waiting.js';
 import { conninfoOf } from './configuration.js';
 import { COPY_SERVICE, LAYOUT, pathOn, slotNameOf } from './layout.js';
 import { renameDirectory } from './primary.js';
@@ -173,7 +173,8 @@ class Progress {
   }
 
   private moved(doneBytes: number, phase: string, total: string | null | undefined): void {
-    Object.assign(this, { doneBytes, phase, movedAt: performance.now() });
+    // The final fsync shows no progress, so it gets more time.
+    Object.assign(this, { doneBytes, phase, movedAt: performance.now() + (phase === '' ? STALL_MS : 0) });
     this.copy.onProgress?.({ doneBytes, ...(total == null ? {} : { totalBytes: Number(total) }) });
   }
 }
