@@ -15,7 +15,7 @@ const FREE_DISK_SHARE_MIN = 0.05;
 const FREE_DISK_BYTES_ENOUGH = 256 * 1024 * 1024;
 /** Half of the step's deadline, so that the driver has the other half to let the primary serve again. */
 const FENCE_TIMEOUT_MS = 15_000;
-/** The whole log is on its way when the primary stops; the step's deadline is 15 s. */
+/** The whole log is on its way when the primary stops. */
 const CATCH_UP_TIMEOUT_MS = 10_000;
 /** Nobody uses the candidate: what is left after this is ended by the driver. */
 const RETREAT_STOP_TIMEOUT_MS = 20_000;
@@ -57,10 +57,13 @@ export class SwitchoverActivities implements Switchover {
   }
 
   /** Fencing that took too long is not tried again: each try is a pause for clients, and the driver has let it serve again. */
-  async fencePrimary(context: StepContext, nodeId: string): Promise<{ logPosition: string }> {
+  async fencePrimary(context: StepContext, nodeId: string, candidateId?: string): Promise<{ logPosition: string }> {
     const open = await this.clusters.open(context);
-    const logPosition = await onlyOnce(nodeId, async () => open.engine.fence(await engineNode(open, nodeId), await this.clusters.credentials(context), FENCE_TIMEOUT_MS));
+    const credentials = await this.clusters.credentials(context);
+    const logPosition = await onlyOnce(nodeId, async () => open.engine.fence(await engineNode(open, nodeId), credentials, FENCE_TIMEOUT_MS), 'stop-timed-out');
     await this.clusters.ledger.record(context, [{ type: 'NodeFenced', data: { clusterId: context.clusterId, nodeId, logPosition } }]);
+    // In the same call, because clients wait for each round trip to Temporal.
+    if (candidateId !== undefined) await onlyOnce(candidateId, async () => open.engine.waitForPosition(await engineNode(open, candidateId), logPosition, credentials, CATCH_UP_TIMEOUT_MS));
     return { logPosition };
   }
 
@@ -176,13 +179,14 @@ const othersOf = ({ cluster }: OpenCluster, nodeId: string): readonly ClusterNod
 const replicasInReach = (open: OpenCluster, primaryId: string): Promise<EngineNode[]> =>
   nodesInReach(open, open.cluster.nodes.filter(({ id, status }) => id !== primaryId && status === 'active').map(({ id }) => id));
 
-const onlyOnce = async <R>(nodeId: string, attempt: () => Promise<R>): Promise<R> => {
+/** Makes a failure final: any, or only the one with this code. */
+const onlyOnce = async <R>(nodeId: string, attempt: () => Promise<R>, code?: string): Promise<R> => {
   try {
     return await attempt();
   } catch (error) {
     const failure = toApplicationFailure(error, nodeId);
-    if (failure.type !== 'stop-timed-out') throw error;
-    throw ApplicationFailure.create({ message: failure.message, type: failure.type, nonRetryable: true, details: failure.details ?? [] });
+    if (code !== undefined && failure.type !== code) throw error;
+    throw ApplicationFailure.create({ message: failure.message, type: failure.type ?? 'unexpected-error', nonRetryable: true, details: failure.details ?? [] });
   }
 };
 

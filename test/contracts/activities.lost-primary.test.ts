@@ -117,6 +117,14 @@ describe('a primary that is lost in the middle of another operation', () => {
   }, ALL_MS);
 });
 
+it('a switchover is undone when its candidate lacks the end of the log', async () => {
+  const scene = new Scene(store, keys);
+  await scene.serving();
+  scene.world.gate = (call) => (call === `wait ${SECOND.name}` ? Promise.reject(new Error('It lags.')) : Promise.resolve());
+  expect(await run(scene, 'promote-node', { nodeId: scene.id(2) })).toBe('undone');
+  expect(scene.world.server(FIRST.name)).toMatchObject({ role: 'primary', state: 'running' });
+});
+
 describe('a resync of a synchronous cluster', () => {
   const serving = async (): Promise<Scene> => {
     const scene = new Scene(store, keys);

@@ -3,7 +3,7 @@ import { once } from 'node:events';
 import { outsideTemporal, toApplicationFailure, type AllActivities } from '@holdfast/activities';
 import { SUCCESSOR_GONE, type OperationEvent, type OperationJournal, type StepProblem } from '@holdfast/domain';
 import { PRIMARY_LOST, type FailureDetail, type OperationWorkflowInput, type StepContext } from '@holdfast/workflows/contracts';
-import { activityTools, endOf, fencingTokenOf, givenOf, interruptedReason, isUndoing, operationNamed, readRunbook, type ListedStep, type StepTools } from '@holdfast/workflows/operations';
+import { activityTools, endOf, fencingTokenOf, formerStep, givenOf, interruptedReason, isUndoing, operationNamed, readRunbook, type ListedStep, type StepTools } from '@holdfast/workflows/operations';
 import { ApplicationFailure, CancelledFailure, msToNumber, type Duration } from '@temporalio/common';
 import type { Logger } from 'pino';
 import { pause } from './repeat.js';
@@ -218,7 +218,7 @@ const stepsOf = ({ kind, cluster, input, plan }: OperationWorkflowInput, results
   const operation = operationNamed(kind);
   const listed = cluster === undefined ? [] : readRunbook(operation, givenOf(operation, cluster, input), results).steps;
   return plan.steps.map((planned) => {
-    const step = listed.find((each) => each.planned.name === planned.name);
+    const step = listed.find((each) => each.planned.name === planned.name) ?? (cluster && formerStep(planned, cluster, results));
     if (step === undefined) throw new Error(`The runbook of ${kind} has no step ${planned.name}.`);
     return { ...step, planned };
   });

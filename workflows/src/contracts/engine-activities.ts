@@ -47,8 +47,8 @@ export interface EngineActivities extends CredentialCalls {
    */
   preflightPromotion(context: StepContext, candidateId: string, primaryId: string, allowed?: { readonly dataLoss: boolean }): Promise<void>;
   prepareSwitchover(context: StepContext, candidateId: string, primaryId: string): Promise<void>;
-  /** Clean stop of the primary. Fact NodeFenced. Answers its last log position. */
-  fencePrimary(context: StepContext, nodeId: string): Promise<{ logPosition: string }>;
+  /** Clean stop of the primary. Fact NodeFenced. Returns its last log position once the candidate has replayed it. */
+  fencePrimary(context: StepContext, nodeId: string, candidateId?: string): Promise<{ logPosition: string }>;
   /** Starts a stopped primary as the primary again. Fact NodeUnfenced; one that is lost stays fenced. */
   unfencePrimary(context: StepContext, nodeId: string): Promise<void>;
   waitForLogPosition(context: StepContext, nodeId: string, logPosition: string): Promise<void>;

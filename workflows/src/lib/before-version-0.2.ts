@@ -1,5 +1,6 @@
-import { ENGINES, type ClusterNode, type ClusterShape, type NodeRole, type OperationPlan } from '@holdfast/domain';
+import { ENGINES, findNode, type ClusterNode, type ClusterShape, type NodeRole, type OperationPlan, type PlannedStep } from '@holdfast/domain';
 import type { OperationWorkflowInput } from '../contracts/operation-workflow.js';
+import type { ListedStep } from './plan-operation.js';
 
 /**
  * Operations that were accepted before version 0.2 end with it: their facts carry no cluster, but plans whose `subjects` tell as much as their
@@ -34,6 +35,13 @@ export const clusterOf = ({ cluster, clusterId, clusterName, kind, plan, input }
 
 /** Steps that have another name now. */
 export const NEW_NAMES: Readonly<Record<string, string>> = { 'reserve-node': 'reserve-nodes', 'provision-machine': 'provision-machines' };
+
+/** A step that older plans have, and no runbook lists any more: `wait-for-log` has become part of `fence-primary`. */
+export const formerStep = (planned: PlannedStep, cluster: ClusterShape, results: ReadonlyMap<string, unknown>): ListedStep | undefined => {
+  const candidate = findNode(cluster, planned.nodes.at(-1) ?? '');
+  if (planned.name !== 'wait-for-log' || candidate === undefined) return undefined;
+  return { planned, skippable: false, do: ({ engine }) => engine.waitForLogPosition(candidate.id, (results.get('fence-primary') as { logPosition: string }).logPosition) };
+};
 
 /** Changes of runbooks that came with version 0.2: its operations have them without a patch of their own in their history. */
 export const CHANGES_OF_VERSION: readonly string[] = ['endpoint-installed-with-nodes'];

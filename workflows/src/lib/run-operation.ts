@@ -1,7 +1,7 @@
 import type { PlannedStep } from '@holdfast/domain';
 import { allHandlersFinished, ApplicationFailure, CancellationScope, condition, workflowInfo } from '@temporalio/workflow';
 import { resumedKey, type OperationEnd, type OperationWorkflowInput } from '../contracts/operation-workflow.js';
-import { clusterOf, NEW_NAMES } from './before-version-0.2.js';
+import { clusterOf, formerStep, NEW_NAMES } from './before-version-0.2.js';
 import { doStep } from './do-step.js';
 import { now, type JournalEntry } from './journal.js';
 import type { Operation } from './operation.js';
@@ -68,7 +68,7 @@ const goForward = async (run: OperationRun, operation: Operation): Promise<{ rea
   const undoes = isUndoing(input);
   for (const planned of input.plan.steps) {
     const name = NEW_NAMES[planned.name] ?? planned.name;
-    const listed = steps.find((step) => step.planned.name === name);
+    const listed = steps.find((step) => step.planned.name === name) ?? formerStep(planned, clusterOf(input), results);
     if (listed === undefined) return { reason: { outcome: 'failed', step: planned.name, problem: { code: 'plan-mismatch', message: `The runbook has no step ${planned.name}.` } }, registered };
     const before = run.before?.steps.find((step) => step.name === planned.name);
     const mayBegin = before !== undefined || (!undoes && answers.cancelledBy === undefined);

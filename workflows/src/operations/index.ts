@@ -34,6 +34,7 @@ export { renewCertificates } from './renew-certificates.js';
 export { repairCluster } from './repair-cluster.js';
 export { restrictAccess } from './restrict-access.js';
 export { replaceEndpoint } from './replace-endpoint.js';
+export { formerStep } from '../lib/before-version-0.2.js';
 export type { Field, Operation, StepTools } from '../lib/operation.js';
 export { retireCredentials } from './retire-credentials.js';
 

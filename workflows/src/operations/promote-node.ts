@@ -83,15 +83,15 @@ export const switchOver = ({ cluster, input, node: candidate, step, forwardStep 
     do: ({ engine }) => engine.prepareSwitchover(candidate.id, old.id),
     noUndo: 'It changes nothing that clients see.',
   });
-  const fenced = step('fence-primary', {
-    title: FENCING_TITLES[traits.fencing](old.name),
+  step('fence-primary', {
+    title: `${FENCING_TITLES[traits.fencing](old.name)} Check that ${candidate.name} has all of it.`,
     nodes: [old],
     deadline: '30s',
     writes: 'paused',
     do: async ({ endpoint, engine }) => {
       // New connections wait for the new primary instead of getting errors from the old one.
       const told = await (isPooled ? endpoint.holdPooledWrites() : endpoint.routeEndpoint({ writesTo: NOBODY }));
-      return { ...(await engine.fencePrimary(old.id)), ...told };
+      return { ...(await engine.fencePrimary(old.id, candidate.id)), ...told };
     },
     undo: {
       title: `Let ${old.name} serve again as the primary.`,
@@ -100,14 +100,6 @@ export const switchOver = ({ cluster, input, node: candidate, step, forwardStep 
         await endpoint.routeEndpoint();
       },
     },
-  });
-  step('wait-for-log', {
-    title: `Compare log positions: ${candidate.name} must have everything that ${old.name} wrote.`,
-    nodes: [old, candidate],
-    deadline: '15s',
-    writes: 'paused',
-    do: ({ engine }) => engine.waitForLogPosition(candidate.id, fenced.result.logPosition),
-    noUndo: ONLY_READS,
   });
   step('promote', {
     title: `Make ${candidate.name} the primary.`,
