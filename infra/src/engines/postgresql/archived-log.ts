@@ -18,7 +18,7 @@ const HISTORY_NAME = /^log\/(\d+)\/([0-9A-F]{8})-([0-9A-F]{16})-([0-9A-F]{8})-([
 
 /** `timeline`, which began at `timelineStart`, is that of the backup's end. */
 export type BackupDetails = Readonly<Record<'system' | 'major' | 'timeline' | 'timelineStart' | 'startLsn' | 'endLsn' | 'preparedTransactions' | 'locksPerTransaction', string>>;
-export const detailsOf = (backup: ServerBackup): BackupDetails => backup.details as BackupDetails;
+export const detailsOf = (backup: ServerBackup): BackupDetails => backup.details;
 
 export interface ArchivedFile {
   readonly name: string;

@@ -10,7 +10,7 @@ import { removeWorkFolder } from './sandbox.js';
 import { isInRecovery, type Server, TOOL_TIMEOUT_MS } from './server.js';
 import { oneRow, OWN_APPLICATION_NAME, ownOptions, quoteIdentifier, withSession } from './sql.js';
 import { releaseReplica, reserveReplica } from './streaming.js';
-import { stopStuckSummarizer } from './summarizer.js';
+import { stopStuckSummarizer } from './settings.js';
 
 const SHIPPER = 'postgresql-archive';
 /** Has a replication slot, as a replica of this name would. */

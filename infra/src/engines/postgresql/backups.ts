@@ -13,7 +13,7 @@ import { restore, verify } from './restore.js';
 import { inWorkFolder, removeWorkFolder } from './sandbox.js';
 import { isInRecovery, type Server, TOOL_TIMEOUT_MS } from './server.js';
 import { errorCode, oneRow, type Session, withSession } from './sql.js';
-import { startSummarizer } from './summarizer.js';
+import { startSummarizer } from './settings.js';
 
 type Take = Parameters<EngineBackups['take']>[0];
 
@@ -40,6 +40,11 @@ export const postgresqlBackups = (server: Server): EngineBackups => ({
   log: logArchiving(server),
 });
 
+/**
+ * Stores two objects: the archive, and a copy of its manifest, so that an incremental backup need not download its whole parent.
+ *
+ * @param session stays open for the whole backup
+ */
 const take = async (server: Server, job: Take, session: Session, folder: string): Promise<ServerBackup> => {
   const { node, credentials, repository, prefix, parent, signal, onProgress } = job;
   // The WAL is added at the archive's end. This slot keeps it until then, and ends with the session.

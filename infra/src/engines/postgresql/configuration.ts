@@ -227,7 +227,7 @@ export const OWNED_SETTINGS: readonly string[] = [
   'hba_file',
   'listen_addresses',
   'port',
-  // Set on single nodes, and must not come along with a copy or a rewind: see summarizer.ts.
+  // Set on single nodes, and must not come along with a copy or a rewind: see SUMMARIZES_SINCE in settings.ts.
   'summarize_wal',
 ];
 

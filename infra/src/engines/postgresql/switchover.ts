@@ -5,7 +5,7 @@ import { PromotionTimedOut, ReplicaNotReady, StopTimedOut, WrongNodeState } from
 import { compareLsn, historyFileOf, isAhead, isCleanlyStopped, parseLsn, parseTimelineHistory, type ReceivedLog, restPosition, segmentSuffix } from './log-position.js';
 import { isInRecovery, type Server } from './server.js';
 import { errorCode, isConnectionProblem, oneRow, type Session, withSession } from './sql.js';
-import { stopSummarizer } from './summarizer.js';
+import { stopSummarizer } from './settings.js';
 import { waitFor } from '../../engine-support/waiting.js';
 
 /** A checkpoint writes all that is dirty; on a slow disk with much memory that takes a while, and clients write on meanwhile. */
