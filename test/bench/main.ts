@@ -7,6 +7,7 @@ import { REPOSITORY_ROOT } from '../support/repository-root.js';
 import { accept } from './accept.js';
 import { addNode } from './add-node.js';
 import { append } from './append.js';
+import { backups } from './backups.js';
 import { removeAll, type Benchmark } from './benchmark.js';
 import { deploy } from './deploy.js';
 import { renderTable, type Figure } from './figures.js';
@@ -22,7 +23,7 @@ import { stepOverhead } from './step-overhead.js';
 import { pauses } from './pauses.js';
 import { watch } from './watch.js';
 
-const BENCHMARKS: readonly Benchmark[] = [append, replay, longHistory, stepOverhead, accept, deploy, addNode, resync, promote, failover, watch, pauses, resharding, docker];
+const BENCHMARKS: readonly Benchmark[] = [append, replay, longHistory, stepOverhead, accept, deploy, addNode, resync, backups, promote, failover, watch, pauses, resharding, docker];
 
 interface Outcome {
   readonly bench: string;

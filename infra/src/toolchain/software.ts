@@ -1,7 +1,9 @@
-import { dirname } from 'node:path';
+import { writeFile } from 'node:fs/promises';
+import { dirname, join } from 'node:path';
 import { SoftwareNotAvailable } from '@holdfast/domain';
-import { BACKUP_SOFTWARE } from './backup-programs.js';
-import { locateHaproxy, type Report } from './command.js';
+import { hasApt, unpackPackages } from './apt.js';
+import { locateHaproxy, runProgram, ToolInstallFailed, type Report } from './command.js';
+import { installFolder, writeStarter } from './install-folder.js';
 import { offeredMariadb, offeredMysql } from './mysql-programs.js';
 import { askVersion, compareVersions, type InstalledSoftware, type ListOffered, type OfferedSoftware } from './offered-software.js';
 import { offeredPgbouncer } from './pgbouncer.js';
@@ -16,9 +18,29 @@ const offeredHaproxy: ListOffered = async (tools) => {
   return program === undefined ? [] : [{ version: await askVersion(program, /(\d+\.\d+)/, '-v'), binDirectory: dirname(program) }];
 };
 
+const BORG_STARTER = '#!/bin/sh\nexec "${0%/*}/python3" -I -m borg "$@"\n';
+
+/** Programs from this computer's package sources, unpacked into the tools when first needed. They are only asked for in `any` version. */
+const unpacked = (name: string, packages: readonly string[], programs: readonly string[], versionOption = '--version'): ListOffered => async (tools) => {
+  const folder = join(tools, 'backup', name);
+  const fetch = (report: Report): Promise<void> =>
+    installFolder(folder, join('bin', name), async (made, scratch) => {
+      report(`Unpacking ${name} into the tools …`);
+      await unpackPackages(packages, made, join(scratch, 'apt'), report);
+      for (const program of programs) await writeStarter(made, program, `usr/bin/${program}`);
+      if (name === 'borg') await writeFile(join(made, 'bin', name), BORG_STARTER, { mode: 0o755 });
+      const tried = await runProgram([join(made, 'bin', name), versionOption], { timeoutMs: 120_000 });
+      if (tried.exitCode !== 0) throw new ToolInstallFailed(`The unpacked ${name} does not start: ${tried.text.trim()}`);
+    });
+  return hasApt() ? [{ version: 'any', binDirectory: join(folder, 'bin'), fetch }] : [];
+};
+
 /** Every software that machines can ask for, by the name they ask for. */
 const SOFTWARE: Readonly<Record<string, ListOffered>> = {
-  ...BACKUP_SOFTWARE,
+  age: unpacked('age', ['age', 'zstd', 'pv'], ['age', 'age-keygen', 'zstd', 'pv']),
+  borg: unpacked('borg', ['borgbackup'], ['python3']),
+  rclone: unpacked('rclone', ['rclone'], ['rclone']),
+  ssh: unpacked('ssh', ['openssh-client'], ['ssh'], '-V'),
   haproxy: offeredHaproxy,
   mariadb: offeredMariadb,
   mysql: offeredMysql,

@@ -1,0 +1,123 @@
+import { join } from 'node:path';
+import type { BackupJob, BackupRepository, EngineNode, LogArchiving, ServerBackup } from '@holdfast/domain';
+import { PostgresqlEngine } from '@holdfast/infra/engines/postgresql';
+import { connectTo, POSTGRESQL_CREDENTIALS as credentials, postgresqlHarness } from '../contracts/engine-postgresql.harness.js';
+import { deploy, never, readRows, writeRows, type EngineHarness } from '../contracts/engine.harness.js';
+import { request } from '../contracts/machine.harness.js';
+import { localHarness } from '../contracts/machine.local-harness.js';
+import { installWithCertificate } from '../contracts/node-identity.js';
+import { folderRepository } from '../support/repositories.js';
+import { startS3 } from '../support/s3-server.js';
+import { using, type BenchContext, type Benchmark } from './benchmark.js';
+import { median, paired, timed, type Figure } from './figures.js';
+
+const VERSION = '18';
+/** Rows of 960 bytes, eight to a page. */
+const ROWS_PER_MB = 1024;
+const timeoutMs = 3_600_000;
+const engine = new PostgresqlEngine({ flavour: 'postgresql' });
+const log = engine.backups.log as LogArchiving;
+
+interface Scene {
+  readonly harness: EngineHarness;
+  readonly repository: BackupRepository;
+  readonly megabytes: number;
+  readonly destroy: (node: EngineNode) => Promise<unknown>;
+}
+
+export const backups: Benchmark = {
+  name: 'backups',
+  measures: "PostgreSQL's driver with S3 on this computer (HOLDFAST_BENCH_MB of rows, default 2048), against pg_basebackup to nowhere and a plain copy.",
+  run: async (context) => {
+    const megabytes = Number(process.env['HOLDFAST_BENCH_MB'] ?? 2048);
+    if (!Number.isInteger(megabytes) || megabytes < 1) throw new Error('HOLDFAST_BENCH_MB is a whole number from 1.');
+    return withBucket((repository) =>
+      using(localHarness, (local) => local.destroy(), ({ provider, destroy }) => {
+        const harness = postgresqlHarness(VERSION, (name, port) => provider.create(request([port], name)), destroy);
+        return measure({ harness, repository, megabytes, destroy: (node) => provider.destroy(node.machine.id) }, context);
+      }),
+    );
+  },
+};
+
+const withBucket = <T>(work: (repository: BackupRepository) => Promise<T>): Promise<T> =>
+  using(startS3, (s3) => s3.stop(), ({ location, login }) =>
+    using(folderRepository, async (folder) => folder.destroy(), ({ repositories, access }) => work(repositories.open({ ...access, location, login }))),
+  );
+
+const measure = async (scene: Scene, { runs = 3, say }: BenchContext): Promise<Figure[]> => {
+  const { primary } = await deploy(scene.harness, 'backups', 0);
+  await execute(primary, `create table filler with (autovacuum_enabled = off) as select n as id, repeat(md5(n::text), 30) as body from generate_series(1, ${scene.megabytes * ROWS_PER_MB}) n`, 'vacuum freeze filler', 'checkpoint');
+  const job = await jobOn(scene, primary);
+  await log.start(primary, credentials, job.repository);
+  const rounds: Awaited<ReturnType<typeof round>>[] = [];
+  for (let at = 0; at < runs; at += 1) {
+    rounds.push(await round(scene, job, at));
+    say(Object.entries(rounds[at] ?? {}).map(([name, value]) => `${name} ${value.toFixed(0)}`).join(', '));
+  }
+  type Key = keyof (typeof rounds)[number];
+  const all = (key: Key): number[] => rounds.map((each) => each[key]);
+  const ratio = (what: string, ours: Key, raw: Key, max: number): Figure => paired({ bench: 'backups', what, unit: 'ms', goal: `ratio ≤ ${max.toFixed(2)}` }, all(ours), all(raw), (value) => value <= max);
+  const single = (what: string, key: Key, unit: Figure['unit']): Figure => ({ bench: 'backups', what, unit, ours: median(all(key)), runs });
+  return [
+    ratio(`full backup of ${scene.megabytes} MB; raw: pg_basebackup to nowhere`, 'fullMs', 'nowhereMs', 1 / 0.6),
+    ratio('restore; raw: cp and sync', 'restoreMs', 'copyMs', 1 / 0.8),
+    ratio('incremental after an update of 1 % of the rows, adjacent; raw: full', 'incrementalMs', 'fullMs', 0.2),
+    single('restore to a time, until the first query', 'firstQueryMs', 'ms'),
+    single('stored size of the full backup', 'storedMb', 'MB'),
+    single("growth of the control plane's memory over a full backup", 'grownMb', 'MB'),
+  ];
+};
+
+const round = async (scene: Scene, job: BackupJob, number: number) => {
+  const { node } = job;
+  const nowhereMs = await backUpToNowhere(node);
+  const memory = process.memoryUsage.rss();
+  const [full, fullMs] = await take(job, `${number}/full/`);
+  const grownMb = (process.memoryUsage.rss() - memory) / 2 ** 20;
+  await execute(node, `update filler set body = reverse(body) where id <= ${(scene.megabytes * ROWS_PER_MB) / 100}`, 'checkpoint');
+  await writeRows(scene.harness, node, [100 + number]);
+  const at = new Date().toISOString();
+  await log.flush(node, credentials, never());
+  const [incremental, incrementalMs] = await take(job, `${number}/incremental/`, full);
+  if (!incremental.isIncremental) throw new Error('The second backup is not incremental.');
+  const copyMs = await timed(() => node.machine.run({ argv: ['sh', '-c', 'cp -r --reflink=never pgdata/base copy && find copy -exec sync {} +'], timeoutMs }));
+  await node.machine.removePath('copy');
+  const restoreMs = await timeOnNewNode(scene, (target) => engine.backups.restore({ ...target, chain: [full] }));
+  const firstQueryMs = await timeOnNewNode(scene, async (target) => {
+    await engine.backups.restore({ ...target, chain: [full], at });
+    await engine.startAsPrimary(target.node, credentials);
+    if (!(await readRows(scene.harness, target.node)).includes(100 + number)) throw new Error('The restored server lacks the last row.');
+  });
+  return { nowhereMs, fullMs, incrementalMs, copyMs, restoreMs, firstQueryMs, grownMb, storedMb: (full.objects[0]?.storedBytes ?? 0) / 2 ** 20 };
+};
+
+const jobOn = async ({ repository }: Scene, node: EngineNode): Promise<BackupJob> => ({ node, credentials, repository: await repository.attach(node.machine), signal: never() });
+
+const take = async (job: BackupJob, prefix: string, parent?: ServerBackup): Promise<[ServerBackup, number]> => {
+  const start = performance.now();
+  return [await engine.backups.take({ ...job, prefix, ...(parent ? { parent } : {}) }), performance.now() - start];
+};
+
+const timeOnNewNode = async (scene: Scene, work: (job: BackupJob) => Promise<void>): Promise<number> => {
+  const node = await scene.harness.createNode('restored');
+  await installWithCertificate(engine, node);
+  const job = await jobOn(scene, node);
+  return timed(() => work(job)).finally(() => scene.destroy(node));
+};
+
+/** Over TLS, like the driver. */
+const backUpToNowhere = async ({ machine, port }: EngineNode): Promise<number> => {
+  const program = join((await machine.ensureSoftware('postgresql', VERSION)).binDirectory, 'pg_basebackup');
+  const env = { PGHOST: machine.address, PGPORT: String(port), PGUSER: credentials.replication.user, PGPASSWORD: credentials.replication.password };
+  return timed(() => machine.run({ argv: ['sh', '-c', '"$0" --pgdata=- --format=tar --wal-method=fetch --checkpoint=fast > /dev/null', program], env, timeoutMs }));
+};
+
+const execute = async (node: EngineNode, ...statements: string[]): Promise<void> => {
+  const client = await connectTo(node, credentials.superuser);
+  try {
+    for (const statement of statements) await client.query(statement);
+  } finally {
+    await client.end();
+  }
+};
