@@ -6,7 +6,7 @@ import { treeId } from './working-tree.mjs';
 
 /** Committed, in seconds, for machines that have measured nothing yet. It does not count as a change of the files. */
 const COMMITTED = 'test/durations.json';
-const GUESSES_MS = { contract: 60_000, machines: 180_000, e2e: 90_000, chaos: 120_000 };
+const GUESSES_MS = { contract: 60_000, machines: 360_000, e2e: 90_000, chaos: 120_000 };
 
 const read = (file) => (existsSync(file) ? JSON.parse(readFileSync(file, 'utf8')) : {});
 const write = (file, value) => writeFileSync(file, `${JSON.stringify(value, undefined, 2)}\n`);

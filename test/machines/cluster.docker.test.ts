@@ -1,7 +1,7 @@
 import { once } from 'node:events';
 import { connect } from 'node:net';
 import { setTimeout as delay } from 'node:timers/promises';
-import { afterAll, beforeAll, describe, expect, it } from '@jest/globals';
+import { afterAll, afterEach, beforeAll, describe, expect, it } from '@jest/globals';
 import { primaryOf, replicasOf, type ClusterNode } from '@holdfast/domain';
 import { buildMachineImage } from '@holdfast/infra/providers/docker';
 import { withDebianSuites } from '../support/further-sources.js';
@@ -12,7 +12,7 @@ import { isMaintained } from '../support/is-maintained.js';
 import { clusterIsAsFactsSay, writeTo } from '../support/mode-truth.js';
 import { rowsOnNodes } from '../support/rows-on-nodes.js';
 import { TestStack } from '../support/test-stack.js';
-import { readCluster, serversSayWhatFactsSay, writeThroughEndpoint } from '../support/truth.js';
+import { readCluster, serversSayWhatFactsSay, stopWriters, writeThroughEndpoint } from '../support/truth.js';
 import { putClockAhead } from './clock-ahead.js';
 import { atDocker, NOTHING } from './docker-truth.js';
 
@@ -67,6 +67,7 @@ beforeAll(async () => {
   await withDebianSuites(suites, (sources) => buildMachineImage({ tools: toolsDirectory(), socketPath, report: () => undefined, sources, downloads: [...new Set(downloads)] }));
   stack = await TestStack.start({ DOCKER_HOST: `unix://${daemon.socketPath}` });
 }, 700_000);
+afterEach(stopWriters);
 afterAll(async () => {
   await stack?.stop();
   await daemon?.stop();

@@ -1,18 +1,20 @@
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { afterAll, beforeAll, describe, expect, it } from '@jest/globals';
-import { operationStream, replicasOf, type OperationEvent } from '@holdfast/domain';
+import { afterAll, afterEach, beforeAll, describe, expect, it } from '@jest/globals';
+import { operationStream, POOL_PORT, replicasOf, type ClusterNode, type OperationEvent } from '@holdfast/domain';
 import { eventually } from '../support/api-client.js';
 import { EventStoreHostRegistry } from '@holdfast/infra/hosts';
 import { SshProvider } from '@holdfast/infra/providers/ssh';
 import { giveHostsBack } from '../../services/cli/src/stack/machines.js';
 import { Stack } from '../../services/cli/src/stack/stack.js';
 import { REPOSITORY } from '../../services/cli/src/context.js';
+import { clientUrl } from '../support/client-url.js';
 import { isMaintained } from '../support/is-maintained.js';
+import { connectTo, queryOnce } from '../support/pooled-clients.js';
 import { startSshContainers, type SshContainers, type SshServerOptions } from '../support/ssh-containers.js';
 import { TestStack } from '../support/test-stack.js';
-import { readCluster, serversSayWhatFactsSay, stepStarted, writeThroughEndpoint } from '../support/truth.js';
+import { onNode, readCluster, serversSayWhatFactsSay, stepStarted, stopWriters, writeThroughEndpoint } from '../support/truth.js';
 
 const NAME = 'on-hosts';
 /** Packages are installed on each host. */
@@ -21,6 +23,8 @@ const OPERATION_MS = 200_000;
 /** A step is tried three times before its problem is journalled, and each try waits for signs of life. */
 const PROBLEM_MS = 120_000;
 const DEPLOY = { name: NAME, engine: 'postgresql', version: '15', mode: 'primary-replica', nodes: 2, provider: 'ssh' };
+/** Only a primary assigns a transaction id. */
+const WRITE = 'select pg_current_xact_id()';
 
 interface HostRow {
   readonly id: string;
@@ -34,6 +38,8 @@ describe('clusters on servers over SSH', () => {
   let containers: SshContainers;
   let stack: TestStack;
   let folder: string;
+  /** The address of a server that is not registered. */
+  let stranger: string;
   const asTheyWere = new Map<string, readonly string[]>();
 
   beforeAll(async () => {
@@ -42,6 +48,7 @@ describe('clusters on servers over SSH', () => {
     folder = mkdtempSync(join(tmpdir(), 'holdfast-hosts-'));
     writeFileSync(join(folder, 'key'), containers.privateKey, { mode: 0o600 });
   }, 400_000);
+  afterEach(stopWriters);
   afterAll(async () => {
     if (folder !== undefined) rmSync(folder, { recursive: true });
     await stack?.stop();
@@ -67,10 +74,12 @@ describe('clusters on servers over SSH', () => {
       const failed = facts.map(({ type, data }) => ({ type, data }) as OperationEvent).find((fact) => fact.type === 'StepFailed' && (step === undefined || fact.data.step === step));
       return failed?.type === 'StepFailed' ? failed.data.problem : undefined;
     });
+  const pooledUrl = async (): Promise<string> => clientUrl((await stack.api.get(`/clusters/${NAME}/credentials`)).body, 'pooled');
   const isAsItWas = async (address: string): Promise<void> => expect(await containers.stateOf(address)).toEqual(asTheyWere.get(address));
 
   it('need as many usable hosts as nodes and one for the endpoint; too few are refused at once, with why', async () => {
     const [, asks] = await Promise.all([addHost(), containers.start({ sudo: 'with-password' }), addHost()]);
+    stranger = asks.address;
     const added = await stack.cli('hosts', 'add', asks.address, '--user', asks.user, '--key', join(folder, 'key'), '--json');
     expect([added.exitCode, JSON.parse(added.stdout).problems]).toEqual([1, [expect.objectContaining({ code: 'host-without-root' })]]);
     const before = (await stack.store.readAll({ after: '', limit: 1_000 })).facts.length;
@@ -107,18 +116,55 @@ describe('clusters on servers over SSH', () => {
     await eventually('nothing of the cut command runs', 60_000, async () => (await containers.inside(address, 'sh', '-c', 'pgrep -c -x apt-get || :')) === '0' || undefined);
   }, DEPLOY_MS);
 
-  it('move their primary under a writing client, and nothing acknowledged is lost', async () => {
+  // The allowlist and the pool stay for the rest of the cluster's life.
+  it('admit only listed addresses, on the nodes, the endpoint and a pool that is enabled later', async () => {
+    const { nodes, endpoint } = await readCluster(stack, NAME);
+    const servers = [...nodes.map(({ address, port }) => `${address}/${port}`), `${endpoint?.address}/${endpoint?.readWritePort}`, `${endpoint?.address}/${POOL_PORT}`];
+    const reachedByStranger = (): Promise<string> => containers.inside(stranger, 'bash', '-c', 'for server; do if (: < /dev/tcp/$server); then echo $server; fi; done', 'bash', ...servers);
+    expect(await reachedByStranger()).toBe(servers.slice(0, -1).join('\n'));
+    const thisComputer = stranger.replace(/\d+$/, '1');
+    await operation('PUT', `/clusters/${NAME}/allowlist`, { allow: [thisComputer], allowLockout: true });
+    await operation('POST', `/clusters/${NAME}/enable-pool`, {});
+    await queryOnce(await pooledUrl(), WRITE);
+    expect(await reachedByStranger()).toBe('');
+  }, DEPLOY_MS);
+
+  it('revoke a leaked password, also for a client that is connected to the pool', async () => {
+    const leaked = await pooledUrl();
+    const intruder = await connectTo(leaked);
+    await operation('POST', `/clusters/${NAME}/rotate-credentials`, { graceMs: 0 });
+    await queryOnce(await pooledUrl(), WRITE);
+    await expect(intruder.query(WRITE)).rejects.toThrow();
+    await expect(queryOnce(leaked, WRITE)).rejects.toThrow(/authentication failed|no such user/);
+  }, OPERATION_MS);
+
+  it('find a replica that has diverged, and align it through the packet filter', async () => {
+    const cluster = await readCluster(stack, NAME);
+    const [replica] = replicasOf(cluster) as [ClusterNode];
+    for (const sql of ['select pg_promote()', 'create table errant ()']) await onNode(stack, cluster, replica, (client) => client.query(sql));
+    await operation('POST', `/clusters/${NAME}/resync`, { confirm: NAME, rows: true });
+    await serversSayWhatFactsSay(stack, NAME);
+    await expect(onNode(stack, cluster, replica, (client) => client.query('table errant'))).rejects.toThrow('does not exist');
+  }, DEPLOY_MS);
+
+  it('move their primary under a writing client: nothing acknowledged is lost, and a pooled client stays connected', async () => {
+    const pooled = await connectTo(await pooledUrl());
+    await pooled.query(WRITE);
     const target = replicasOf(await readCluster(stack, NAME)).at(-1)?.name;
     const writer = await writeThroughEndpoint(stack, NAME);
     await operation('POST', `/clusters/${NAME}/nodes/${target}/promote`, { confirm: target });
     await writer.nextAcknowledged(60_000);
+    await pooled.query(WRITE).finally(() => pooled.end());
     const report = await writer.stop();
     expect(report.missingIds).toEqual([]);
     await serversSayWhatFactsSay(stack, NAME);
     console.log(`PostgreSQL 15 over SSH: longest gap of a switchover ${report.longestGapMs} ms, ${report.acknowledgedCount} writes acknowledged.`);
   }, OPERATION_MS);
 
-  it('are maintained, with a server that restarts, stopped and started, and lose nothing', () => isMaintained(stack, NAME), DEPLOY_MS);
+  it('are maintained, with a server that restarts, stopped and started, and lose nothing', async () => {
+    await isMaintained(stack, NAME);
+    await queryOnce(await pooledUrl(), WRITE);
+  }, DEPLOY_MS);
 
   it('say that a server shows another key, and go on once somebody has agreed to it; the server of a removed node is as it was, and free', async () => {
     const node = replicasOf(await readCluster(stack, NAME))[0];

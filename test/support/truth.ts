@@ -19,7 +19,7 @@ import { onServer } from './servers/postgresql-asker.js';
 import type { TestStack } from './test-stack.js';
 
 export { leftovers } from './leftovers.js';
-export { writeThroughEndpoint } from './write-through-endpoint.js';
+export { stopWriters, writeThroughEndpoint } from './write-through-endpoint.js';
 
 /** The cluster as its facts say, read from the store itself. */
 export const readCluster = async (stack: TestStack, nameOrId: string): Promise<ExistingCluster> => {
