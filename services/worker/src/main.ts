@@ -22,7 +22,7 @@ const logger = pino({ name: 'worker' });
 const configuration = readConfiguration(process.env, repository);
 const bundle = readWorkflowBundle(configuration.temporal.encrypt);
 installRuntime(logger);
-const { store, secrets, client, dataConverter, ports, activities, providers, workerHost } = wire(configuration);
+const { store, secrets, client, dataConverter, ports, activities, providers, workerHost, close } = wire(configuration);
 
 const stopping = new AbortController();
 for (const signal of ['SIGTERM', 'SIGINT'] as const) process.once(signal, () => stopping.abort());
@@ -55,5 +55,4 @@ await Promise.all([
   watcher.run(stopping.signal),
 ]);
 logger.info('The worker stops.');
-await client.connection.close();
-await store.close();
+await close();

@@ -39,6 +39,8 @@ export interface Wiring {
   readonly providers: readonly Provider[];
   /** This computer. See `Provider.workerHost`. */
   readonly workerHost: string;
+  /** Closes all connections. Idle ones over SSH would keep the process alive for minutes. */
+  readonly close: () => Promise<unknown>;
 }
 
 /** The only place where activities meet adapters: an engine or a provider more is one line here. Connects nothing yet. */
@@ -66,15 +68,17 @@ export const wire = (configuration: Configuration): Wiring => {
     pool: new PgbouncerPool(),
   } satisfies Drivers;
   const ports = { store, secrets, certificates: new X509Issuer(), clock: { now: () => new Date() }, signatures: new AnswerVerifier(keys.answerVerifying), drivers, watches: new NodeReadings(store.pool) };
+  const client = connectTemporal({ ...temporal, dataConverter });
   return {
     store,
     secrets,
-    client: connectTemporal({ ...temporal, dataConverter }),
+    client,
     dataConverter,
     ports,
     activities: createActivities(ports),
     workerHost,
     providers: Object.values(drivers.providers),
+    close: () => Promise.all([drivers.providers.ssh.close(), client.connection.close(), store.close()]),
   };
 };
 
