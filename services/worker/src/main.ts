@@ -23,7 +23,7 @@ const logger = pino({ name: 'worker' });
 const configuration = readConfiguration(process.env, repository);
 const bundle = readWorkflowBundle(configuration.temporal.encrypt);
 installRuntime(logger);
-const { store, secrets, client, dataConverter, ports, activities, providers, workerHost } = wire(configuration);
+const { store, secrets, client, dataConverter, ports, activities, providers, workerHost, close } = wire(configuration);
 
 const stopping = new AbortController();
 for (const signal of ['SIGTERM', 'SIGINT'] as const) process.once(signal, () => stopping.abort());
@@ -57,5 +57,4 @@ await Promise.all([
   keepBackups({ ...ports, store }, workerHost, logger, stopping.signal),
 ]);
 logger.info('The worker stops.');
-await client.connection.close();
-await store.close();
+await close();

@@ -40,6 +40,8 @@ export interface Wiring {
   readonly providers: readonly Provider[];
   /** This computer. See `Provider.workerHost`. */
   readonly workerHost: string;
+  /** Closes all connections. Idle ones over SSH would keep the process alive for minutes. */
+  readonly close: () => Promise<unknown>;
 }
 
 /** The only place where activities meet adapters: an engine or a provider more is one line here. Connects nothing yet. */
@@ -69,15 +71,17 @@ export const wire = (configuration: Configuration): Wiring => {
   const repositories = createBackupRepositories({ toolsDirectory: configuration.tools, workDirectory: join(configuration.home, 'repositories') });
   const backups = { repositories, readings: new PostgresBackupReadings(store.pool), defaultFolder: configuration.backupsDirectory };
   const ports = { store, secrets, backups, certificates: new X509Issuer(), clock: { now: () => new Date() }, signatures: new AnswerVerifier(keys.answerVerifying), drivers, watches: new NodeReadings(store.pool) };
+  const client = connectTemporal({ ...temporal, dataConverter });
   return {
     store,
     secrets,
-    client: connectTemporal({ ...temporal, dataConverter }),
+    client,
     dataConverter,
     ports,
     activities: createActivities(ports),
     workerHost,
     providers: Object.values(drivers.providers),
+    close: () => Promise.all([drivers.providers.ssh.close(), client.connection.close(), store.close()]),
   };
 };
 
