@@ -230,9 +230,6 @@ const take = async (clusters: ClusterAccess, ports: Ports, context: StepContext,
   const id = backupIdOf(context);
   const { state, target } = await begin(access, cluster, id, order);
   const repository = await access.open(target);
-  // Its answer was lost, or the facts were restored to a time before it.
-  const [complete] = await repository.list(objectPrefix(id) + MANIFEST);
-  if (complete !== undefined && order.origin !== 'last') return (JSON.parse(await repository.readText(complete)) as { backup: TakenBackup }).backup;
   const driver = access.driver(cluster);
   const credentials = await access.credentials(cluster);
   const [startedAt, began, signal] = [ports.clock.now().toISOString(), performance.now(), cancellationSignal()];

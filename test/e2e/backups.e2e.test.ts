@@ -145,7 +145,7 @@ describe('backups of PostgreSQL', () => {
   it('are restored by a new installation that has only the recovery file, as docs/disaster-recovery.md says', async () => {
     search.stop();
     await stack.stop();
-    stack = await TestStack.start();
+    stack = await TestStack.start({ AWS_ACCESS_KEY_ID: String(s3.login.accessKeyId), AWS_SECRET_ACCESS_KEY: String(s3.login.secretAccessKey) });
     const [, next = ''] = /Next +\.\/holdfast (.*)/.exec(await run(stack, `backups import ${RECOVERY_FILE}`)) ?? [];
     await holdsSoon(async () => void (await run(stack, `${next} --plan-only`)), SOON_MS);
     await run(stack, `${next} --nodes 1 --at ${times[1]} --wait`);

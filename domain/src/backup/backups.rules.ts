@@ -90,12 +90,13 @@ export const parentFor = (state: ClusterBackups, repositoryId: string): Backup |
  */
 export const expiredBackups = (state: ClusterBackups): readonly Backup[] => {
   const kept = state.backups.filter((backup, index) => {
-    const { location, schedule = DEFAULT_SCHEDULE } = repositoryOf(state, backup);
+    const { location, isRetired, schedule = DEFAULT_SCHEDULE } = repositoryOf(state, backup);
     const later = state.backups.slice(index + 1).filter((other) => other.origin === 'scheduled' && repositoryOf(state, other).location.kind === location.kind && other.proof?.outcome !== 'damaged');
     if (backup.origin !== 'scheduled' || (backup.proof?.outcome === 'proven' && later.every(({ proof }) => proof?.outcome !== 'proven'))) return true;
     const { days, snapshots } = RETENTION[backup.shape.supportLevel];
-    if (location.kind === 'local') return later.length < Math.max(snapshots, 1);
     const times = later.map(({ startedAt }) => Date.parse(startedAt));
+    // Changing the schedule or the repository again and again must not push the snapshots out within minutes.
+    if (location.kind === 'local' && isRetired !== true) return new Set(times.map((time) => Math.floor(time / HOUR_MS))).size < Math.max(snapshots, 1);
     const coveredMs = times.slice(1).reduce((sum, time, before) => sum + Math.max(0, Math.min(time - Number(times[before]), Math.max(schedule.everyMs, DAY_MS) + HOUR_MS)), 0);
     return coveredMs < days * DAY_MS;
   });

@@ -32,6 +32,11 @@ describe('expiry', () => {
     expect(expired(backup(0), backup(1, { parentId: 'b0' }), ...daily(2, 8))).toEqual([]);
     expect(expired(...daily(0, 1, proof('proven')), ...daily(2, 10))).toEqual(['b0', 'b2']);
   });
+  it('is not hastened by changes of the schedule or the repository', () => {
+    const snapshots = (...days: number[]): Backup[] => days.map((number) => backup(number, { ...level(2), repositoryId: 'local' }));
+    expect(expired(...snapshots(0, 1, 1.001, 1.002))).toEqual([]);
+    expect(domain.expiredBackups({ ...having(...snapshots(0, 1, 2, 3)), repositories: [{ ...LOCAL, isRetired: true }] })).toEqual([]);
+  });
   it('does not count damaged backups', () => expect(expired(backup(0), ...daily(1, 20, proof('damaged')))).toEqual([]));
 
   it('purges a deleted cluster after 15 days, each of them counted', () => {

@@ -19,7 +19,7 @@ export const deleteCluster = operation({
   summary: `Deletes a cluster; a last backup is kept for ${DELETED_DAYS} days. Refused under termination protection.`,
   route: 'DELETE /v1/clusters/{cluster}',
   permission: 'cluster.delete',
-  furtherPermission: ({ noBackup, skipLastBackup }) => (noBackup ?? skipLastBackup) && 'backup.delete',
+  furtherPermission: ({ noBackup, skipLastBackup }) => (noBackup ? 'backup.destroy' : skipLastBackup && 'backup.delete'),
   command: 'clusters delete <cluster>',
   examples: ['shop', 'shop --plan-only', 'shop --confirm shop --wait', 'shop --confirm shop --no-backup', 'shop --confirm shop --host-is-gone'],
   confirm: true,

@@ -62,7 +62,7 @@ const scheduleBody = z
   })
   .meta({ id: 'BackupScheduleBody' });
 
-const recoveryFile = z.strictObject({ cluster: text, key: text, repositories: z.array(z.strictObject({ id: identifier, location, login })).min(1).max(100) });
+const recoveryFile = z.strictObject({ cluster: text, key: text, repositories: z.array(z.strictObject({ id: identifier, location, login: login.optional() })).min(1).max(100) });
 type RecoveryFile = z.infer<typeof recoveryFile>;
 
 const downloadView = z.object({ items: z.array(z.object({ backupId: z.string(), name: z.string(), command: z.string() })) }).meta({ id: 'BackupDownload' });
@@ -143,7 +143,7 @@ export class BackupsController {
   }
 
   @Post('clusters/:cluster/recovery-file')
-  @Answers(200, 'Shows the key of the backups and the logins of their repositories: once, and once more after a repository was configured.', recoveryFile.meta({ id: 'RecoveryFile' }))
+  @Answers(200, 'Shows the key of the backups and where they lie, without the repositories’ logins: once, and once more after a repository was configured.', recoveryFile.meta({ id: 'RecoveryFile' }))
   async reveal(@Context() context: RequestContext, @Param('cluster') name: string): Promise<RecoveryFile> {
     const { cluster } = await this.locator.findBackups(name);
     const { repositories } = await this.record(context, cluster.id, undefined, (state) => {
@@ -151,15 +151,14 @@ export class BackupsController {
       if (state.isRevealed === true) throw new Problem(409, 'recovery-file-shown', `The recovery file of ${cluster.name} was shown already. If it is lost, configure a repository again.`);
       return [{ type: 'RecoveryFileRevealed', data: {} }];
     });
-    const { secrets } = this.ports;
-    const accesses = await Promise.all(repositories.map((repository) => accessTo(secrets, cluster.id, repository)));
-    return { cluster: cluster.name, key: await secrets.get(backupKeyReference(cluster.id)), repositories: accesses.map((access) => ({ id: access.clusterId, location: access.location, login: access.login })) };
+    return { cluster: cluster.name, key: await this.ports.secrets.get(backupKeyReference(cluster.id)), repositories: repositories.map((each) => ({ id: each.id, location: each.location })) };
   }
 
   @Post('backups/import')
   @Answers(200, 'Reads the repositories of a recovery file, and lists their backups under a deleted cluster with a new id, from which they can be restored. Nothing there is changed or removed.', backupsView)
   async import(@Context() context: RequestContext, @Body({ schema: recoveryFile.meta({ id: 'ImportBackupsBody' }) }) file: RecoveryFile): Promise<BackupsView> {
     const { store, secrets } = this.ports;
+    if (context.token.permissions != null) throw new Problem(403, 'forbidden', 'An import needs a token without limits: a foreign backup can run programs on the machine that restores it.');
     const found = await this.readManifests(file);
     const newest = found.at(-1)?.cluster;
     if (newest === undefined) throw new Problem(404, 'unknown-backup', 'The repositories of this recovery file hold no complete backup.');
@@ -168,7 +167,7 @@ export class BackupsController {
     // Not the id that follows from the name: the original may still have machines, which must not look released.
     const clusterId = `cl-${randomBytes(8).toString('hex')}`;
     await secrets.put(backupKeyReference(clusterId), file.key);
-    for (const { id, login: given } of file.repositories) await secrets.put(repositoryLoginReference(clusterId, id), JSON.stringify(given));
+    for (const { id, login: given = {} } of file.repositories) await secrets.put(repositoryLoginReference(clusterId, id), JSON.stringify(given));
     await store.append(clusterStream(clusterId), 'no-stream', [factOf(clusterRequested(newest, { clusterId, generation: 1 }), context), factOf({ type: 'ClusterDeleted', data: { clusterId } }, context)]);
     await this.record(context, clusterId, undefined, () => [
       ...file.repositories.map(({ id, location: place }): BackupEvent => ({ type: 'RepositoryConfigured', data: { repository: { id, location: place as RepositoryLocation } } })),
@@ -182,7 +181,7 @@ export class BackupsController {
   private async readManifests({ key, repositories }: RecoveryFile): Promise<{ cluster: DeployClusterInput; backup: TakenBackup }[]> {
     const found: { cluster: DeployClusterInput; backup: TakenBackup }[] = [];
     for (const { id, ...place } of repositories) {
-      const repository = this.ports.backups.repositories.open({ clusterId: id, key, location: place.location as RepositoryLocation, login: place.login as RepositoryLogin });
+      const repository = this.ports.backups.repositories.open({ clusterId: id, key, location: place.location as RepositoryLocation, login: { ...place.login } as RepositoryLogin });
       for (const name of (await repository.list('base/')).filter((each) => each.endsWith(`/${MANIFEST}`))) {
         const { data } = manifest.safeParse(JSON.parse(await repository.readText(name)));
         if (data === undefined) throw new Problem(422, 'unknown-manifest', `${name} in ${place.location.url} is not understood. It may come from a newer version of Holdfast.`);

@@ -12,6 +12,7 @@ type Backups = components['schemas']['Backups'];
 
 /** The API talks to the repository before it answers. */
 const REPOSITORY_TIMEOUT_MS = 15 * 60_000;
+const SSH_KEY = new Option('--ssh-key <file>', 'ssh://: a private key without a passphrase; the nodes get a copy');
 const REASON = new Option('--reason <text>', 'why; it goes into the facts');
 
 export const addBackupCommands = (program: Command, running: Running, verb?: string): Promise<void> => {
@@ -61,14 +62,12 @@ const configure: Leaf<{ endpoint?: string; region?: string; pathStyle?: true; ch
     new Option('--region <region>', 's3: the bucket’s region'),
     new Option('--path-style', 's3: name the bucket in the path, not in the host name'),
     new Option('--no-checksums', 's3: for services that refuse CRC32 headers'),
-    new Option('--ssh-key <file>', 'ssh://: a private key without a passphrase; the nodes get a copy'),
+    SSH_KEY,
     new Option('--host-key <key>', 'ssh://: the server’s public key'),
     REASON,
   ],
   run: async (context, [cluster = '', kind, url], { endpoint, region, pathStyle, checksums, sshKey, hostKey, reason }) => {
-    const { AWS_ACCESS_KEY_ID: accessKeyId, AWS_SECRET_ACCESS_KEY: secretAccessKey } = context.env;
-    if (kind === 's3' && !(accessKeyId && secretAccessKey)) throw malformed('Set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY in the environment.');
-    const login = kind === 's3' ? { accessKeyId, secretAccessKey } : { sshPrivateKey: sshKey && withFile(sshKey, () => readFileSync(sshKey, 'utf8')) };
+    const login = loginFor(context, kind, sshKey);
     const body = { kind, url, endpoint, region, pathStyle, hostKey, login, reason, ...(!checksums && { checksums }) };
     print(context, await new HoldfastApi(context, REPOSITORY_TIMEOUT_MS).send('PUT', `${pathOf(cluster)}/backup-repository`, body));
   },
@@ -88,7 +87,7 @@ const schedule: Leaf<{ every: number; at?: string; reason?: string }> = {
 
 const recoveryFile: Leaf<object> = {
   usage: 'recovery-file <cluster> <file>',
-  summary: 'Save the key and the logins with which the backups can be restored when Holdfast itself is lost; they are shown once',
+  summary: 'Save the key with which the backups can be restored when Holdfast itself is lost; it is shown once',
   examples: ['./holdfast backups recovery-file shop shop.recovery.json'],
   run: async (context, [cluster = '', file = '']) => {
     // Created first, since the API shows the content only once.
@@ -100,7 +99,7 @@ const recoveryFile: Leaf<object> = {
       throw error;
     }
     context.document({ file });
-    context.print(`Saved ${file}. Keep it away from this computer, and secret: it reads and deletes all backups of ${cluster}.\n`);
+    context.print(`Saved ${file}. Keep it away from this computer, and secret: it decrypts all backups of ${cluster}.\n`);
   },
 };
 
@@ -118,16 +117,26 @@ const download: Leaf<{ backup: string }> = {
   },
 };
 
-const importBackups: Leaf<object> = {
+const importBackups: Leaf<{ sshKey?: string }> = {
   usage: 'import <file>',
   summary: 'Find the backups that a recovery file names, to restore them in another installation',
-  examples: ['./holdfast backups import shop.recovery.json'],
-  run: async (context, [file = '']) => {
-    const body = withFile(file, () => JSON.parse(readFileSync(file, 'utf8')) as object);
+  examples: ['AWS_ACCESS_KEY_ID=… AWS_SECRET_ACCESS_KEY=… ./holdfast backups import shop.recovery.json', './holdfast backups import shop.recovery.json --ssh-key id_backup'],
+  options: [SSH_KEY],
+  run: async (context, [file = ''], { sshKey }) => {
+    const body = withFile(file, () => {
+      const saved = JSON.parse(readFileSync(file, 'utf8')) as components['schemas']['RecoveryFile'];
+      return { ...saved, repositories: saved.repositories.map((each) => ({ ...each, login: each.login ?? loginFor(context, each.location.kind, each.location.hostKey && sshKey) })) };
+    });
     const view = await new HoldfastApi(context, REPOSITORY_TIMEOUT_MS).send<Backups>('POST', '/v1/backups/import', body);
     print(context, view);
     context.print(`Next          ./holdfast backups restore ${view.cluster.id} --name ${view.cluster.name}\n`);
   },
+};
+
+const loginFor = (context: CliContext, kind: string | undefined, sshKey: string | undefined): object => {
+  const { AWS_ACCESS_KEY_ID: accessKeyId, AWS_SECRET_ACCESS_KEY: secretAccessKey } = context.env;
+  if (kind === 's3' && !(accessKeyId && secretAccessKey)) throw malformed('Set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY in the environment.');
+  return kind === 's3' ? { accessKeyId, secretAccessKey } : { sshPrivateKey: sshKey && withFile(sshKey, () => readFileSync(sshKey, 'utf8')) };
 };
 
 const pathOf = (cluster: string): string => `/v1/clusters/${encodeURIComponent(cluster)}`;
@@ -162,6 +171,7 @@ const withFile = <R>(file: string, work: () => R): R => {
   try {
     return work();
   } catch (error) {
+    if (error instanceof CliFailure) throw error;
     throw malformed(error instanceof SyntaxError ? `${file} is not JSON.` : `${file} cannot be used: ${(error as Error).message}`);
   }
 };
