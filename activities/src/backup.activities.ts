@@ -23,6 +23,7 @@ import {
   SecretNotFound,
   servingPrimaryOf,
   shardPrimariesOf,
+  successorOf,
   timeOf,
   type Backup,
   type BackupRepository,
@@ -119,9 +120,10 @@ export class BackupActivitiesOnRepositories implements BackupActivities {
     const backup = backupOf(state, backupId);
     const began = performance.now();
     const proofOf = (outcome: Proof['outcome'], detail: string): Proof => ({ outcome, detail, at: this.ports.clock.now().toISOString(), durationMs: Math.round(performance.now() - began) });
-    // The newest backup proves the log after it, too.
-    const until = backup === state.backups.at(-1) ? (await this.ports.backups.readings.read(cluster.id)).restorableUntil?.[backupId] : undefined;
-    const at = until !== undefined && Date.parse(until) > Date.parse(timeOf(backup)) ? { at: until } : {};
+    // The log is proven too, up to the next backup.
+    const [until, next] = [(await this.ports.backups.readings.read(cluster.id)).restorableUntil?.[backupId], successorOf(state, backup)];
+    const untilMs = Math.min(Date.parse(until ?? timeOf(backup)), next ? Date.parse(timeOf(next)) : Infinity);
+    const at = untilMs > Date.parse(timeOf(backup)) ? { at: new Date(untilMs).toISOString() } : {};
     return givingUp(
       async () => {
         await cleanUpNodes(access, cluster);

@@ -73,9 +73,18 @@ export const isBackupDue = (state: ClusterBackups, { id, schedule, isRetired }: 
   return !state.backups.some((backup) => backup.repositoryId === id && backup.origin === 'scheduled' && lastRunOf(schedule, new Date(backup.startedAt)) === run && isSound(state, backup));
 };
 
-/** The newest backup that was never restored, or whose restore failed more than a day ago. */
-export const backupToVerify = ({ backups }: ClusterBackups, now: Date): Backup | undefined =>
-  backups.findLast(({ proof }) => proof === undefined || (proof.outcome === 'failed' && now.getTime() - Date.parse(proof.at) > DAY_MS));
+/** The scheduled backup that follows this one in its repository. */
+export const successorOf = ({ backups }: ClusterBackups, backup: Backup): Backup | undefined =>
+  backups.slice(backups.indexOf(backup) + 1).find(({ repositoryId, origin }) => repositoryId === backup.repositoryId && origin === 'scheduled');
+
+/** The newest backup that was never restored, whose restore failed more than a day ago, or whose log up to its successor was not replayed yet. */
+export const backupToVerify = (state: ClusterBackups, now: Date): Backup | undefined =>
+  state.backups.findLast((backup) => {
+    const { proof, origin, repositoryId } = backup;
+    if (proof?.outcome !== 'proven') return proof === undefined || (proof.outcome === 'failed' && now.getTime() - Date.parse(proof.at) > DAY_MS);
+    const next = origin === 'scheduled' && repositoryId === state.archiveId ? successorOf(state, backup) : undefined;
+    return next !== undefined && Date.parse(next.startedAt) <= now.getTime() && Date.parse(next.startedAt) - Date.parse(proof.at) > HOUR_MS / 2;
+  });
 
 /** What an incremental backup builds on; undefined when it is time for a full one. */
 export const parentFor = (state: ClusterBackups, repositoryId: string): Backup | undefined => {

@@ -69,6 +69,7 @@ describe('a schedule', () => {
     const chain = daily(0, 6).map((each, index) => ({ ...each, parentId: `b${index - 1}` }));
     expect([[], chain.slice(0, 6), chain, [backup(0, proof('failed'))]].map((backups) => domain.parentFor(having(...backups), 's3')?.id)).toEqual([undefined, 'b5', undefined, undefined]);
   });
+  it('proves the log between two backups', () => expect(domain.backupToVerify({ ...having(...daily(0, 1, proof('proven'))), archiveId: 's3' }, day(1.1))?.id).toBe('b0'));
   it('proves each backup, and tries a failed proof again after a day', () => {
     const state = having(backup(0), backup(1, proof('failed')), backup(2, proof('proven')));
     expect([0.5, 2].map((number) => domain.backupToVerify(state, day(number))?.id)).toEqual(['b0', 'b1']);

@@ -32,8 +32,8 @@ const TICK_MS = 3_000;
 const LOOK_INTERVAL_MS = 30_000;
 /** Before an operation that did not help is begun again. */
 const RETRY_MS = 15 * 60_000;
-/** The archive is about a minute behind. When it works and the newest backup reaches less far than this, there is a gap. */
-const LAG_MS_MAX = 5 * 60_000;
+/** When archiving works and the newest backup has reached no further for this long, there is a gap. */
+const STANDSTILL_MS_MAX = 2 * 60_000;
 /** A scheduled backup may wait this long for others and their proofs. */
 const LATE_MS = 2 * 60 * 60_000;
 
@@ -72,6 +72,7 @@ export class BackupKeeper {
   private readonly stopped = new Set<string>();
   /** When each of the present problems was first seen, by its subject. */
   private problemsSince = new Map<string, number>();
+  private reached: { readonly until: string | undefined; readonly atMs: number } = { until: undefined, atMs: 0 };
   private reported: string | undefined;
 
   constructor(
@@ -119,7 +120,9 @@ export class BackupKeeper {
 
     const archive = state.repositories.find(({ id }) => id === state.archiveId);
     const until = restorableUntil[state.backups.findLast(({ repositoryId }) => repositoryId === archive?.id)?.id ?? ''];
-    if (archive && until && cluster.status === 'running' && !problems.has(subjectOf(archive)) && this.ports.clock.now().getTime() - Date.parse(until) > LAG_MS_MAX) {
+    // Not compared with this computer's time: the nodes' clocks may differ from it.
+    if (!archive || until !== this.reached.until || cluster.status !== 'running' || problems.has(subjectOf(archive))) this.reached = { until, atMs: performance.now() };
+    if (until !== undefined && performance.now() - this.reached.atMs > STANDSTILL_MS_MAX) {
       problems.set(GAP, `The archived log has a gap after ${until}. A new backup is taken, from which times can be restored again.`);
     }
     for (const problem of cluster.status === 'running' ? problemsInFacts(cluster, state, this.ports.clock.now()) : []) problems.set(problem, problem);
@@ -201,7 +204,7 @@ export class BackupKeeper {
       return [{ key: `${id} ${lastRunOf(schedule, now)}`, request: { kind: backUpCluster.name, input }, reason: hasGap ? 'The archived log has a gap.' : 'The schedule is due.' }];
     });
     const unproven = backupToVerify(state, now);
-    const proofs = unproven ? [{ key: unproven.id, request: { kind: verifyBackup.name, input: { backup: unproven.id } }, reason: 'Every backup is restored once.' }] : [];
+    const proofs = unproven ? [{ key: unproven.id, request: { kind: verifyBackup.name, input: { backup: unproven.id } }, reason: 'Every backup is proven, and so is the log after it.' }] : [];
     // Backups that take longer than their interval must not keep the newest from being proven.
     return unproven === state.backups.at(-1) ? [...proofs, ...backups] : [...backups, ...proofs];
   }
@@ -213,12 +216,13 @@ const subjectOf = ({ location }: Repository): string => `Repository ${location.k
 const problemsInFacts = ({ name }: ExistingCluster, state: ClusterBackups, now: Date): string[] =>
   state.repositories.flatMap((repository) => {
     const { id, location, schedule, isRetired } = repository;
-    const tried = state.backups.findLast(({ repositoryId, proof }) => repositoryId === id && proof !== undefined);
+    const tried = state.backups.filter(({ repositoryId, proof }) => repositoryId === id && proof !== undefined).sort((one, other) => String(one.proof?.at).localeCompare(String(other.proof?.at))).at(-1);
     if (isRetired === true) return [];
     if (isBackupDue(state, repository, now) && state.unfinishedIn.includes(id)) return [`The last backup to ${location.kind} did not finish. See ./holdfast operations list --cluster ${name}.`];
     const newest = state.backups.findLast(({ repositoryId, origin }) => repositoryId === id && origin === 'scheduled');
     if (schedule && newest && now.getTime() - Date.parse(newest.startedAt) > schedule.everyMs + 4 * newest.durationMs + LATE_MS) {
       return [`A backup to ${location.kind} is overdue; the last began at ${newest.startedAt}. See ./holdfast operations list --cluster ${name}.`];
     }
-    return tried?.proof === undefined || tried.proof.outcome === 'proven' ? [] : [`Backup ${tried.id} could not be restored: ${tried.proof.detail}`];
+    const failed = [newest, tried].find((backup) => (backup?.proof?.outcome ?? 'proven') !== 'proven');
+    return failed === undefined ? [] : [`Backup ${failed.id} could not be restored: ${failed.proof?.detail}`];
   });
