@@ -312,7 +312,7 @@ const addRepository = async (access: BackupAccess, cluster: ExistingCluster, set
 /** One node for each shard, or one in all. In a group, the member that gets the writes stands for the primary. */
 const chooseNodes = async ({ watches }: Ports, cluster: ExistingCluster, wanted: 'primary' | 'replica'): Promise<ClusterNode[]> => {
   const readings = await watches.kept(cluster.id);
-  const isFit = ({ id, status, differs }: ClusterNode): boolean => status === 'active' && differs === undefined && readings.some(({ nodeId, condition }) => nodeId === id && condition === 'healthy');
+  const isFit = ({ id, status, differs }: ClusterNode): boolean => status === 'active' && differs === undefined && readings.every(({ nodeId, condition }) => nodeId !== id || condition === 'healthy' || condition === 'unknown');
   const members = cluster.nodes.filter((node) => node.role === 'member' && hasServed(node));
   const primaries = members.length > 0 ? [members.find(isFit) ?? (members[0] as ClusterNode)] : cluster.mode === 'sharded' ? shardPrimariesOf(cluster) : cluster.nodes.filter(({ role }) => role === 'primary');
   return primaries.map((primary) => (wanted === 'replica' && cluster.nodes.findLast((node) => node !== primary && node.shard === primary.shard && isFit(node))) || primary);

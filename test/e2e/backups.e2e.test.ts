@@ -73,21 +73,23 @@ describe('backups of PostgreSQL', () => {
   it('are downloaded with standard tools', async () => {
     const script = await run(stack, `backups download saved --backup ${(await backupsOf(stack, 'saved')).items[0]?.id}`);
     writeFileSync(join(folder, 'backup.key'), keyOf());
-    const tools = await Promise.all(['age', 'zstd'].map(async (name) => (await findSoftware(name, 'any', stack.configuration.tools)).binDirectory));
-    const { stdout } = await promisify(execFile)('bash', ['-c', `${script}tar tf base-*.tar*`], { cwd: folder, env: { PATH: [...tools, process.env['PATH']].join(':') } });
+    const { binDirectory } = await findSoftware('age', 'any', stack.configuration.tools);
+    const { stdout } = await promisify(execFile)('bash', ['-c', `${script}tar tf base-*.tar*`], { cwd: folder, env: { PATH: [binDirectory, process.env['PATH']].join(':') } });
     expect(stdout).toContain('global/pg_control');
   }, LIMIT_MS);
 
-  it('outlive their worker, and do not hold up a failover', async () => {
+  it('outlive their worker', async () => {
     times.push(await insert(2));
-    const primary = servingPrimaryOf(await readCluster(stack, 'saved'));
     const backup = await stack.api.accepted('POST', '/clusters/saved/backups', { incremental: true });
     await stepStarted(stack, backup, 'take-backup', SOON_MS);
     await stack.kill('worker');
     await stack.startPart('worker');
     await stack.succeeded(backup);
     expect((await provenBackups(stack, 'saved', 2)).items[0]?.parentId).toBeDefined();
+  }, LIMIT_MS);
 
+  it('do not hold up a failover', async () => {
+    const primary = servingPrimaryOf(await readCluster(stack, 'saved'));
     const proof = await stack.api.accepted('POST', '/clusters/saved/backups/verify', {});
     await loseMachine(stack, primary, 'local');
     await holdsSoon(async () => {
