@@ -149,6 +149,8 @@ export interface EngineBackups {
   verify(job: RestoreJob): Promise<string>;
   /** Ends and removes whatever a killed `take` or `verify` has left on the node. */
   cleanUp(node: EngineNode): Promise<void>;
+  /** Why the backups of all shards together are no backup of the cluster, as a sentence: slots have moved between them. */
+  whyIncomplete?(shards: readonly ServerBackup[]): string | undefined;
   /** Absent where the engine has no point-in-time recovery. */
   readonly log?: LogArchiving;
 }

@@ -1,4 +1,5 @@
-import { symlink } from 'node:fs/promises';
+import { existsSync } from 'node:fs';
+import { rename, symlink } from 'node:fs/promises';
 import { join } from 'node:path';
 import { aptPolicy, candidateIn } from './apt-policy.js';
 import { hasApt, unpackPackages, unpackWithoutNeeds } from './apt.js';
@@ -32,7 +33,7 @@ export const offeredMariadb: ListOffered = async (tools) => {
   const version = hasApt() ? candidateIn(await aptPolicy([SERVER_PACKAGE]), SERVER_PACKAGE) : undefined;
   if (version === undefined) return [];
   const folder = join(tools, 'mysql-family', `mariadb-${version}`);
-  return [{ version, binDirectory: join(folder, 'bin'), fetch: (report) => unpackMariadb(folder, report) }];
+  return [{ version, binDirectory: join(folder, 'bin'), fetch: (report) => unpackMariadb(folder, report).then(() => addLogDecoder(folder, report)) }];
 };
 
 const unpackMariadb = (folder: string, report: Report): Promise<void> =>
@@ -45,6 +46,14 @@ const unpackMariadb = (folder: string, report: Report): Promise<void> =>
     if (tried.exitCode !== 0) throw new ToolInstallFailed(`The unpacked MariaDB does not start: ${tried.text.trim()}`);
     await symlink(join('..', 'usr', 'lib', 'galera', 'libgalera_smm.so'), join(made, LAST_MADE));
   });
+
+/** Added to the folder instead of replacing it: servers may run from one that an earlier version has unpacked. */
+const addLogDecoder = async (folder: string, report: Report): Promise<void> => {
+  const name = 'mariadb-binlog';
+  if (existsSync(join(folder, 'bin', name))) return;
+  await installFolder(join(folder, 'client'), `usr/bin/${name}`, async (made, scratch) => void (await unpackWithoutNeeds(['mariadb-client'], made, join(scratch, 'apt'), report)));
+  await rename(await writeStarter(folder, `.${name}-${process.pid}`, `client/usr/bin/${name}`), join(folder, 'bin', name));
+};
 
 /** Options that tell a program where its own files are, since it was not built for this folder. They come after --defaults-file. */
 const OWN_FILES: Readonly<Record<string, string>> = {

@@ -80,6 +80,8 @@ export interface Role {
    * of transactions do not tell which of two primaries came later.
    */
   readonly promotedAt?: number;
+  /** The latest promotions that led to that primary, oldest first, as `TIMELINE-PARENT-FORK`: see backups/archive.ts. */
+  readonly promotions?: readonly string[];
 }
 
 export interface Rejoined {
@@ -89,10 +91,11 @@ export interface Rejoined {
 }
 
 /** What stays when a node becomes or ceases to be the primary. */
-export const lasting = ({ requiredAcks, serverId, promotedAt }: Role): Pick<Role, 'requiredAcks' | 'serverId' | 'promotedAt'> => ({
+export const lasting = ({ requiredAcks, serverId, promotedAt, promotions }: Role): Pick<Role, 'requiredAcks' | 'serverId' | 'promotedAt' | 'promotions'> => ({
   requiredAcks,
   ...(serverId === undefined ? {} : { serverId }),
   ...(promotedAt === undefined ? {} : { promotedAt }),
+  ...(promotions === undefined ? {} : { promotions }),
 });
 
 /** Undefined on a node that has none yet. */

@@ -89,7 +89,8 @@ export const copyByBackup = async (copying: Copying): Promise<string> => {
   return positionIn(await node.machine.readFile(`${LAYOUT.data}/xtrabackup_binlog_info`));
 };
 
-const backupCommand = async ({ server, upstream, credentials }: Copying, folder: string): Promise<string[]> => {
+/** Prints a backup of `upstream`. The folder and `scratch` in it must exist. */
+export const backupCommand = async ({ server, upstream, credentials }: Pick<Copying, 'server' | 'upstream' | 'credentials'>, folder: string): Promise<[string, ...string[]]> => {
   const { machine } = upstream;
   const { user, password } = backupLogin(credentials);
   const lines = ['[mariadb-backup]', `user=${user}`, `password=${password}`, `host=${machine.address}`, `port=${upstream.port}`, `datadir=${pathOn(upstream, LAYOUT.data)}`];

@@ -1,5 +1,6 @@
 import type { Configured, CopyProgress, Divergence, EngineCredentials, EngineNode, Inspection, LogPosition, NodeHealth, NodeProbe, NodeSettings, OwnHealth, Rejoined, ReplicatedEngine, RowComparison, ServerAddress, ServerIdentity, SyncPolicy } from '@holdfast/domain';
 import { releaseReplica, reserveReplica } from './accounts.js';
+import { MysqlBackups } from './backups/backups.js';
 import { certify } from './certify.js';
 import { compareRows } from './compare-rows.js';
 import { requireRoom } from './data-directory.js';
@@ -19,10 +20,12 @@ import { health, probe } from './state.js';
  * and by SQL as the superuser, and keeps no state but where programs are. See the functions it calls for what each does and throws.
  */
 export class MysqlEngine implements ReplicatedEngine {
+  readonly backups: MysqlBackups;
   private readonly server: Server;
 
   constructor(private readonly dialect: Dialect) {
     this.server = new Server(dialect);
+    this.backups = new MysqlBackups(this.server, 'primary-replica');
   }
 
   async install(node: EngineNode): Promise<void> {

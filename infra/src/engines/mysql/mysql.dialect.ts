@@ -139,7 +139,8 @@ export const MYSQL: Dialect = {
   protection: 'SYSTEM_USER',
   removeOpenAccounts: ["DROP USER IF EXISTS 'root'@'localhost'"],
   // https://dev.mysql.com/doc/refman/9.7/en/clone-plugin-remote.html
-  copyRights: 'BACKUP_ADMIN',
+  // The last two let the archiver close binary logs and read their headers.
+  copyRights: 'BACKUP_ADMIN, RELOAD, REPLICATION SLAVE',
   editAccounts,
   exclusively,
 

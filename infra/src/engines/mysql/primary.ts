@@ -1,9 +1,11 @@
 import type { EngineCredentials, EngineNode, LogPosition, SyncPolicy } from '@holdfast/domain';
 import { escapeId } from 'mysql2';
+import { checkRestored } from '../../engine-support/backup-workspace.js';
 import { PromotionTimedOut, ReplicaNotReady, StopTimedOut, WrongNodeState } from '../../engine-support/node-errors.js';
 import { readIfThere } from '../../engine-support/read-if-there.js';
 import { waitFor } from '../../engine-support/waiting.js';
 import { ensureUsers } from './accounts.js';
+import { countTransactions } from './backups/archive.js';
 import type { Dialect } from './dialect.js';
 import { type Address, addressOf, lasting, LAYOUT, type Role, roleOf } from './layout.js';
 import { applyRole, type Server } from './server.js';
@@ -13,11 +15,14 @@ import { killConnection, listConnections, readState } from './state.js';
 
 /** What was received but not applied yet is applied first, and that can be much after a failover. */
 const APPLY_TIMEOUT_MS = 10 * 60_000;
+/** Older ones are in the archive of the binary log, if there is one. */
+const PROMOTIONS_MAX = 20;
 
 /** A new, empty primary, or the one that is there. A node that is a replica stays one. */
 export const startAsPrimary = async (server: Server, node: EngineNode, credentials: EngineCredentials): Promise<void> => {
   const role = await roleOf(node);
   if (role !== undefined && role.role !== 'primary') throw new WrongNodeState(node.name, `it is ${role.role === 'replica' ? 'a replica' : 'fenced'}; it can only be promoted.`);
+  const isRestored = await checkRestored(node);
   if (role === undefined) {
     await server.initialise(node);
     await server.saveRole(node, { role: 'primary', requiredAcks: 0 });
@@ -26,6 +31,7 @@ export const startAsPrimary = async (server: Server, node: EngineNode, credentia
   await withSession(server.dialect, node, credentials.superuser, async (session) => {
     await ensureUsers(session, credentials);
     await refuseClear(session, node, credentials);
+    if (isRestored) await takeOverEvents(session, node);
   });
 };
 
@@ -41,16 +47,32 @@ export const promote = async (server: Server, node: EngineNode, credentials: Eng
     await session.query('STOP REPLICA');
     await session.query('RESET REPLICA ALL');
     await takeOverEvents(session, node);
-    const primary: Role = { role: 'primary', ...lasting(role), ...(role.role === 'replica' ? { promotedAt: Math.max(Date.now(), (role.promotedAt ?? 0) + 1) } : {}) };
+    const primary: Role = { role: 'primary', ...lasting(role), ...(role.role === 'replica' ? await nextTimeline(session, role) : {}) };
     if (role.role !== 'primary') await server.saveRole(node, primary);
     await applyRole(session, primary);
   });
 };
 
+const nextTimeline = async (session: Session, { promotedAt: parent = 0, promotions = [] }: Role): Promise<Pick<Role, 'promotedAt' | 'promotions'>> => {
+  const promotedAt = Math.max(Date.now(), parent + 1);
+  const fork = countTransactions((await readState(session)).position);
+  return { promotedAt, promotions: [...promotions, `${promotedAt}-${parent}-${fork}`].slice(-PROMOTIONS_MAX) };
+};
+
 /** Told to the candidate before it takes over: on a replica, events that their owners have switched off look like all others. */
 export const noteDisabledEvents = async (primary: Session, { machine }: EngineNode): Promise<void> => {
-  const rows = await primary.query("SELECT EVENT_SCHEMA AS db, EVENT_NAME AS name FROM information_schema.EVENTS WHERE STATUS = 'DISABLED'");
-  await machine.writeFile(LAYOUT.events, JSON.stringify(rows.map(eventName)), { mode: 0o600 });
+  await machine.writeFile(LAYOUT.events, JSON.stringify(await eventsWhere(primary, "STATUS = 'DISABLED'")), { mode: 0o600 });
+};
+
+export const eventsWhere = async (session: Session, condition: string): Promise<string[]> =>
+  (await session.query(`SELECT EVENT_SCHEMA AS db, EVENT_NAME AS name FROM information_schema.EVENTS WHERE ${condition}`)).map(eventName);
+
+/** The beginning of a statement that changes an event and keeps its owner. */
+export const alterEvent = (event: Row): string => {
+  const owner = event['owner'] ?? '';
+  const at = owner.lastIndexOf('@');
+  const [user, host] = [owner.slice(0, at), owner.slice(at + 1)].map((part) => escapeId(part, true));
+  return `ALTER DEFINER = ${user}@${host} EVENT ${eventName(event)}`;
 };
 
 const eventName = ({ db, name }: Row): string => [db, name].map((part) => escapeId(part ?? '', true)).join('.');
@@ -65,10 +87,7 @@ const takeOverEvents = async (session: Session, { machine }: EngineNode): Promis
   const disabled = JSON.parse((await readIfThere(machine, LAYOUT.events)) ?? '[]') as readonly string[];
   await session.dialect.editAccounts(session, async () => {
     for (const row of others) {
-      const owner = row['owner'] ?? '';
-      const at = owner.lastIndexOf('@');
-      const [user, host] = [owner.slice(0, at), owner.slice(at + 1)].map((part) => escapeId(part, true));
-      const statement = `ALTER DEFINER = ${user}@${host} EVENT ${eventName(row)} ${disabled.includes(eventName(row)) ? 'DISABLE' : 'ENABLE'}`;
+      const statement = `${alterEvent(row)} ${disabled.includes(eventName(row)) ? 'DISABLE' : 'ENABLE'}`;
       // Such as one whose only time has passed. It stays as it is, which SHOW EVENTS tells: it must not keep a cluster without a primary.
       try {
         await session.query(statement);

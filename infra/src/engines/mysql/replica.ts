@@ -4,6 +4,7 @@ import { CERTIFICATE_FILES } from '../../engine-support/certificate-checks.js';
 import { ReplicaNotReady, WrongNodeState } from '../../engine-support/node-errors.js';
 import { waitFor } from '../../engine-support/waiting.js';
 import { releaseAllReplicas, reserveReplica, toolPassword } from './accounts.js';
+import { firstUnarchived } from './backups/archiver.js';
 import { clearForCopy, condemnData } from './data-directory.js';
 import type { Copying, Dialect, Gap } from './dialect.js';
 import { addressOf, LAYOUT, pathOn, type Rejoined, replicaAccount, type Role, roleOf } from './layout.js';
@@ -70,8 +71,8 @@ export const followUpstream = async (server: Server, node: EngineNode, upstream:
 
 /** Its copy is no news any more, and from now on it has the log of this primary. */
 const noteFollowing = async (server: Server, node: EngineNode, upstream: EngineNode, { seed, promotedAt: before, ...rest }: Role): Promise<void> => {
-  const promotedAt = (await roleOf(upstream))?.promotedAt;
-  if (seed !== undefined || promotedAt !== before) await server.saveRole(node, { ...rest, ...(promotedAt === undefined ? {} : { promotedAt }) });
+  const { promotedAt, promotions = [] } = (await roleOf(upstream)) ?? {};
+  if (seed !== undefined || promotedAt !== before) await server.saveRole(node, { ...rest, ...(promotedAt === undefined ? {} : { promotedAt, promotions }) });
 };
 
 /** A copy carries what its upstream knew of its own upstream and replicas. */
@@ -115,7 +116,8 @@ const HEADER_EVENTS = 5;
 export const dropLog = async (dialect: Dialect, node: EngineNode, others: readonly EngineNode[], credentials: EngineCredentials): Promise<void> => {
   const applied = await Promise.all(others.map(async (other) => (await withSession(dialect, other, credentials.superuser, readState)).applied));
   await withSession(dialect, node, credentials.superuser, async (session) => {
-    for (const { Log_name: name = '' } of [...(await session.query('SHOW BINARY LOGS'))].reverse()) {
+    const names = (await session.query('SHOW BINARY LOGS')).map((log) => log['Log_name']).reverse();
+    for (const name of names.slice(Math.max(names.indexOf(await firstUnarchived(node)), 0))) {
       const events = await session.query(`SHOW BINLOG EVENTS IN ? LIMIT ${HEADER_EVENTS}`, [name]);
       const older = events.find((event) => /^(Previous_gtids|Gtid_list)$/i.test(event['Event_type'] ?? ''))?.['Info']?.replaceAll(/[\s[\]]/g, '');
       if (older === undefined || !applied.every((position) => dialect.hasReached(position, older))) continue;

@@ -1,4 +1,5 @@
 import { CommandFailed, type EngineCredentials, type EngineNode } from '@holdfast/domain';
+import { checkRestored } from '../../engine-support/backup-workspace.js';
 import { LOG_TAIL_LINES, ServerDidNotStart, StopTimedOut, WrongNodeState } from '../../engine-support/node-errors.js';
 import { waitFor } from '../../engine-support/waiting.js';
 import { renderAccounts } from './accounts.js';
@@ -42,9 +43,10 @@ export class Server {
     await machine.writeFile(LAYOUT.config, config, { mode: 0o600 });
   }
 
-  /** Makes an empty data directory, and nothing when there is one. */
+  /** Makes an empty data directory, unless the node was filled from a backup. */
   async initialise(node: EngineNode): Promise<void> {
     const { machine } = node;
+    if (await checkRestored(node)) return;
     await machine.removePath(LAYOUT.data);
     await machine.run({ argv: ['mkdir', '-m', '700', pathOn(node, LAYOUT.data)], timeoutMs: TOOL_TIMEOUT_MS });
     await this.dialect.initialise(this, node);

@@ -37,7 +37,7 @@ export const configureServer = (
     return { restartNeeded: [], changedPasswords };
   });
 
-const loginsOf = ({ application, administrator }: EngineCredentials): (readonly [LoginWithOwnPassword, Login])[] => [
+export const loginsOf = ({ application, administrator }: EngineCredentials): (readonly [LoginWithOwnPassword, Login])[] => [
   ['application', application],
   ...(administrator === undefined ? [] : [['administrator', { user: administrator.username, password: administrator.password }] as const]),
 ];

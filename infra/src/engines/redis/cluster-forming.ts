@@ -1,9 +1,11 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import type { EngineCredentials, EngineNode, Shard } from '@holdfast/domain';
 import { NodeNotAnswering, PromotionTimedOut, ReplicaNotReady, WrongNodeState } from '../../engine-support/node-errors.js';
+import { readIfThere } from '../../engine-support/read-if-there.js';
 import { waitFor } from '../../engine-support/waiting.js';
 import { parseInfo } from './info.js';
-import { addressIn, addressTextOf, rangesOf, shardHealth, SLOT_COUNT, viewOf } from './cluster-view.js';
+import { addressIn, addressTextOf, rangesOf, shardHealth, SLOT_COUNT, slotsIn, viewOf, whyNotAllSlots } from './cluster-view.js';
+import { LAYOUT } from './layout.js';
 import { messageOf, type Session, withSession, withSessionAt } from './session.js';
 import { adoptSettings, waitUntilLinked } from './replica.js';
 import type { Server } from './server.js';
@@ -33,7 +35,10 @@ export const formCluster = async (shards: readonly Shard[], forming: Forming): P
   const nodes = shards.flatMap(({ primary, replicas }) => [primary, ...replicas]);
   const [first] = primaries;
   if (!first) throw new Error('A cluster without a shard cannot be formed.');
-  for (const [at, primary] of primaries.entries()) await takeSlots(primary, at, primaries.length, forming);
+  const shares = await sharesOf(primaries);
+  const problem = whyNotAllSlots(shares);
+  if (problem !== undefined) throw new WrongNodeState(first.name, `its cluster cannot be formed. ${problem}`);
+  for (const [at, primary] of primaries.entries()) await takeSlots(primary, at, shares[at] ?? [], forming);
   for (const node of nodes.slice(1)) await meet(first, node, forming);
   await waitUntilAll(nodes, forming, 'does not know all nodes', async (session) => {
     const known = (await viewOf(session)).members.filter(({ handshake }) => !handshake).map(addressIn);
@@ -44,12 +49,19 @@ export const formCluster = async (shards: readonly Shard[], forming: Forming): P
   await waitUntilWhole(nodes, forming);
 };
 
+/** The slots of each primary: those of its backup in a restored cluster, else an even share. */
+const sharesOf = async (primaries: readonly EngineNode[]): Promise<number[][]> => {
+  const restored = await Promise.all(primaries.map(({ machine }) => readIfThere(machine, LAYOUT.restoredSlots)));
+  if (restored.some((ranges) => ranges !== undefined)) return restored.map((ranges) => slotsIn(ranges ?? ''));
+  const bound = (place: number): number => Math.floor((place * SLOT_COUNT) / primaries.length);
+  return primaries.map((_, at) => slotsIn(`${bound(at)}-${bound(at + 1) - 1}`));
+};
+
 /** Assigns the primary its share of the slots, and an epoch of its own, as the cluster's protocol wants it. */
-const takeSlots = async (primary: EngineNode, at: number, count: number, forming: Forming): Promise<void> => {
-  const bound = (place: number): number => Math.floor((place * SLOT_COUNT) / count);
+const takeSlots = async (primary: EngineNode, at: number, share: readonly number[], forming: Forming): Promise<void> => {
   await on(primary, forming, async (session) => {
     const { me, members } = await viewOf(session);
-    const missing = Array.from({ length: bound(at + 1) - bound(at) }, (_, slot) => bound(at) + slot).filter((slot) => !me.slots.includes(slot));
+    const missing = share.filter((slot) => !me.slots.includes(slot));
     if (missing.length > 0) await session.ask('CLUSTER', 'ADDSLOTSRANGE', ...rangesOf(missing).flat().map(String));
     const epoch = parseInfo(await session.text('CLUSTER', 'INFO')).get('cluster_my_epoch');
     if (members.length === 1 && epoch === '0') await session.ask('CLUSTER', 'SET-CONFIG-EPOCH', String(at + 1));

@@ -72,6 +72,17 @@ const expandRange = (word: string): number[] => {
   return Array.from({ length: last - first + 1 }, (_, at) => first + at);
 };
 
+/** The slots of ranges such as `0-5 9-12`. */
+export const slotsIn = (ranges: string): number[] => ranges.split(' ').filter((word) => word !== '').flatMap(expandRange);
+
+/** Undefined when each slot is in the backup of exactly one shard. */
+export const whyNotAllSlots = (shards: readonly (readonly number[])[]): string | undefined => {
+  const all = shards.flat();
+  const { size } = new Set(all);
+  if (size === SLOT_COUNT && all.length === size) return undefined;
+  return `The snapshots of the shards lack ${SLOT_COUNT - size} slots and hold ${all.length - size} twice: a shard is missing, or slots moved during the backup.`;
+};
+
 /** The fewest ranges that hold the slots. */
 export const rangesOf = (slots: readonly number[]): (readonly [number, number])[] => {
   const ranges: [number, number][] = [];

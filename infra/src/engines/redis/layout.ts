@@ -49,6 +49,8 @@ export const LAYOUT = {
   logEnd: 'log-end',
   /** Exists while the first copy of an upstream's data is not complete. */
   unfinished: 'copy-unfinished',
+  /** On a shard's primary that was filled from a backup: the ranges of its slots. */
+  restoredSlots: 'restored-slots',
 } as const;
 
 /** Absolute path on the machine. */

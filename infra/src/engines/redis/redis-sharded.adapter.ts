@@ -1,4 +1,5 @@
 import type { Configured, EngineCredentials, EngineNode, MoveOptions, NodeProbe, NodeSettings, ServerAddress, ServerIdentity, Shard, ShardedEngine, ShardNodeHealth } from '@holdfast/domain';
+import { RedisBackups } from './backups.js';
 import { certify } from './certify.js';
 import { attachReplica, failOverWithinShard, forgetLostNodes, forgetNode, formCluster, joinCluster } from './cluster-forming.js';
 import { replaceLostPrimary } from './lost-primary.js';
@@ -14,10 +15,12 @@ import { moveToEvenShares } from './slot-moves.js';
  * cluster's state themselves and let a replica take over when its primary is away.
  */
 export class RedisShardedEngine implements ShardedEngine {
+  readonly backups: RedisBackups;
   private readonly server: Server;
 
   constructor(private readonly flavour: RedisFlavour) {
     this.server = new Server(FLAVOURS[flavour]);
+    this.backups = new RedisBackups(this.server, FLAVOURS[flavour], true);
   }
 
   async install(node: EngineNode): Promise<void> {

@@ -19,6 +19,7 @@ import type {
   ServerIdentity,
   SyncPolicy,
 } from '@holdfast/domain';
+import { RedisBackups } from './backups.js';
 import { certify } from './certify.js';
 import { compareRows } from './compare-rows.js';
 import { health, probe } from './info.js';
@@ -45,10 +46,12 @@ type OnProgress = (progress: CopyProgress) => void;
  */
 export class RedisEngine implements ReplicatedEngine {
   readonly passwords = PASSWORDS;
+  readonly backups: RedisBackups;
   private readonly server: Server;
 
   constructor(flavour: RedisFlavour) {
     this.server = new Server(FLAVOURS[flavour]);
+    this.backups = new RedisBackups(this.server, FLAVOURS[flavour], false);
   }
 
   async install(node: EngineNode): Promise<void> {

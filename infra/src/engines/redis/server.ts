@@ -1,5 +1,6 @@
 import { CommandFailed, type EngineCredentials, type EngineNode } from '@holdfast/domain';
 import { renderConfig, renderSync } from './configuration.js';
+import { checkRestored } from '../../engine-support/backup-workspace.js';
 import { CERTIFICATE_FILES } from '../../engine-support/certificate-checks.js';
 import { LOG_TAIL_LINES, ServerDidNotStart, StopTimedOut, WrongNodeState } from '../../engine-support/node-errors.js';
 import { readIfThere } from '../../engine-support/read-if-there.js';
@@ -59,6 +60,7 @@ export class Server {
 
   /** Writes configuration and role, and starts the server. */
   async startAs(node: EngineNode, role: Role, credentials: EngineCredentials): Promise<void> {
+    await checkRestored(node);
     await this.writeConfiguration(node, credentials, role.role === 'member');
     await saveRole(node, role);
     await this.ensureRunning(node);

@@ -186,6 +186,8 @@ const jobsOf = async ({ session }: Member): Promise<Job[]> =>
     return { name: field('name'), state: field('state'), message: field('message') };
   });
 
+export const hasRunningMove = async (member: Member): Promise<boolean> => (await jobsOf(member)).some(({ state }) => !ENDED.includes(state));
+
 /** The giver writes to the taker as the replication user. These rights are not saved; the next call gives them again after a restart. */
 export const allowImports = async (members: readonly Member[], { replication }: EngineCredentials): Promise<void> => {
   for (const { session } of members) await session.ask('ACL', 'SETUSER', replication.user, ...IMPORT_RIGHTS);
@@ -193,7 +195,7 @@ export const allowImports = async (members: readonly Member[], { replication }: 
 
 /** Waits for the end of moves that an earlier call began. The servers complete them by themselves. */
 export const waitUntilIdle = async (members: readonly Member[], signal: AbortSignal): Promise<void> => {
-  for (const member of members) await waitForJobs(member, signal, async () => (await jobsOf(member)).every(({ state }) => ENDED.includes(state)));
+  for (const member of members) await waitForJobs(member, signal, async () => !(await hasRunningMove(member)));
 };
 
 /**

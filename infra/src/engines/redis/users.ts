@@ -76,6 +76,12 @@ export const renderUsers = (credentials: EngineCredentials, former = '', sharded
   ].map((text) => `${text}\n`).join('');
 };
 
+/** The lines of a file of users without the accounts whose passwords Holdfast manages. */
+export const furtherUsers = (file: string, credentials: EngineCredentials): string => {
+  const isManaged = (user: string): boolean => isReserved(user, credentials) || [credentials.application.user, credentials.administrator?.username].includes(user);
+  return file.split('\n').filter((line) => line.startsWith('user ') && !isManaged(nameIn(line))).map((line) => `${line}\n`).join('');
+};
+
 /** Lets the replica in from now on, also after a restart. */
 export const reserveReplica = async (upstream: EngineNode, replicaName: string, credentials: EngineCredentials): Promise<void> => {
   await withSession(upstream, credentials.superuser, async (session) => {

@@ -4,6 +4,7 @@ import { WrongNodeState } from '../../../engine-support/node-errors.js';
 import { ensureUsers } from '../accounts.js';
 import { clearForCopy, condemnData } from '../data-directory.js';
 import { findGroup, isFull, isInGroup, type SeenMember } from '../group-start.js';
+import { MysqlBackups } from '../backups/backups.js';
 import { LAYOUT } from '../layout.js';
 import { MARIADB } from '../mariadb.dialect.js';
 import { configureServer } from '../settings.js';
@@ -19,6 +20,7 @@ import { allowToBegin, forgetHistory, MemberServer, notedState, renderPosition, 
  */
 export class GaleraEngine implements MultiPrimaryEngine {
   private readonly server = new MemberServer();
+  readonly backups = new MysqlBackups(this.server.programs, 'multi-primary');
 
   async install(node: EngineNode): Promise<void> {
     await this.server.programs.install(node);

@@ -5,6 +5,7 @@ import { waitFor } from '../../../engine-support/waiting.js';
 import { ensureUsers } from '../accounts.js';
 import { clearForCopy, condemnData } from '../data-directory.js';
 import { findGroup, isFull, isInGroup, type SeenMember } from '../group-start.js';
+import { MysqlBackups } from '../backups/backups.js';
 import { LAYOUT } from '../layout.js';
 import { copyByClone } from '../mysql-copy.js';
 import { missingIn, MYSQL } from '../mysql.dialect.js';
@@ -21,6 +22,7 @@ import { APPLIER_CHANNEL, MemberServer } from './member-server.js';
  */
 export class GroupReplicationEngine implements MultiPrimaryEngine {
   private readonly server = new MemberServer();
+  readonly backups = new MysqlBackups(this.server.programs, 'multi-primary');
 
   async install(node: EngineNode): Promise<void> {
     await this.server.programs.install(node);

@@ -1,0 +1,121 @@
+import type { BackupJob, Command, EngineNode, PipedCommand, RestoreJob, ServerBackup } from '@holdfast/domain';
+import { COPY_TIMEOUT_MS, freeBytesBesideKept } from './kept-data.js';
+import { EngineNodeError, LOG_TAIL_LINES, ServerDidNotStart, WrongNodeState } from './node-errors.js';
+import { readIfThere } from './read-if-there.js';
+import { waitFor } from './waiting.js';
+
+/** Folder in the machine's data directory where a backup is made or unpacked, and the name of its sandbox's service. */
+export const WORKSPACE = 'backup-workspace';
+export const WORKSPACE_DATA = `${WORKSPACE}/data`;
+/** Empty while a restore is incomplete; afterwards it says what was restored. */
+const RESTORED = 'restored-backup';
+/** Set for every command of a backup, so that those of a killed worker can be found. */
+const MARK = 'HOLDFAST_BACKUP_WORKSPACE';
+const TOOL_TIMEOUT_MS = 60_000;
+const SANDBOX_TIMEOUT_MS = 60 * 60_000;
+const POLL_MS = 100;
+
+/** Thrown when a backup cannot be taken, verified or restored. Trying again at once does not help. */
+export class BackupRefused extends EngineNodeError {
+  override readonly name = 'BackupRefused';
+}
+
+const END_MARKED = `for file in $(grep -lsxzF -- "$1" /proc/[0-9]*/environ); do
+  pid=\${file#/proc/}
+  kill -KILL "\${pid%/*}" 2> /dev/null
+done
+exit 0`;
+
+export const clearWorkspace = async ({ machine }: EngineNode): Promise<void> => {
+  await machine.run({ argv: ['sh', '-c', END_MARKED, 'sh', `${MARK}=${machine.dataDirectory}`], timeoutMs: TOOL_TIMEOUT_MS });
+  if ((await machine.serviceStatus(WORKSPACE)).state !== 'absent') await machine.stopService(WORKSPACE, { timeoutMs: 1_000, killAfterTimeout: true });
+  await machine.removeService(WORKSPACE);
+  await machine.removePath(WORKSPACE);
+};
+
+/** Gives `work` an empty workspace, and removes it afterwards. */
+export const inWorkspace = async <T>(job: BackupJob, work: () => Promise<T>, clear = clearWorkspace): Promise<T> => {
+  await clear(job.node);
+  try {
+    await runFor(job, ['mkdir', '-m', '700', WORKSPACE]);
+    return await work();
+  } finally {
+    await clear(job.node);
+  }
+};
+
+/** A command that `clearWorkspace` ends. */
+export const marked = ({ machine }: EngineNode, argv: Command['argv']): PipedCommand => ({ argv, env: { [MARK]: machine.dataDirectory } });
+
+/** Runs a command whose time grows with the data, and returns its output. */
+export const runFor = async ({ node, signal }: BackupJob, argv: Command['argv'], { env, ...input }: Pick<Command, 'env' | 'stdin'> = {}): Promise<string> =>
+  (await node.machine.run({ argv, env: { ...env, ...marked(node, argv).env }, ...input, signal, timeoutMs: COPY_TIMEOUT_MS })).stdout;
+
+const mib = (bytes: number): string => `${Math.ceil(bytes / 1024 ** 2)} MiB`;
+
+/** Throws unless this much can be used without endangering the node's own server. */
+export const requireResources = async ({ machine, name }: EngineNode, diskBytes: number, memoryBytes = 0): Promise<void> => {
+  const metrics = await machine.metrics();
+  const needed = freeBytesBesideKept(metrics, diskBytes);
+  if (metrics.diskFreeBytes < needed) throw new BackupRefused(name, `the backup needs ${mib(needed)} of free disk space, and ${mib(metrics.diskFreeBytes)} are free. Free disk space, or use a larger machine.`);
+  if (metrics.memoryAvailableBytes < memoryBytes) throw new BackupRefused(name, `a sandbox needs ${mib(memoryBytes)} of memory, and ${mib(metrics.memoryAvailableBytes)} are available. Restore the backup to a new cluster to check it.`);
+};
+
+/** Returns the job's backup, unless another engine or version has made it. */
+export const backupFor = ({ chain: [backup], node }: RestoreJob, engine: string): ServerBackup => {
+  const [made, own] = [backup.details['engine'] ?? 'another engine', `${engine} ${node.engineVersion}`];
+  if (made !== own) throw new BackupRefused(node.name, `it runs ${own}, and the backup is of ${made}. Restore it to a cluster of the same engine and version.`);
+  return backup;
+};
+
+/** Pipes the backup into a command that fills WORKSPACE_DATA. */
+export const unpack = async (job: RestoreJob, consumer: Command['argv']): Promise<void> => {
+  await runFor(job, ['mkdir', '-m', '700', WORKSPACE_DATA]);
+  for (const object of job.chain[0].objects) await job.repository.get(object, marked(job.node, consumer), job);
+};
+
+/** Lets `fill` prepare WORKSPACE_DATA, which then becomes the node's data directory. Never touches a node whose server has run. */
+export const restoreOnce = async (job: RestoreJob, own: { readonly service: string; readonly data: string }, fill: () => Promise<void>): Promise<void> => {
+  const { machine, name } = job.node;
+  const order = JSON.stringify([job.chain[0].objects, job.at]);
+  if ((await readIfThere(machine, RESTORED)) === order) return;
+  if ((await machine.serviceStatus(own.service)).state !== 'absent') throw new BackupRefused(name, 'its server has run already. A backup is only restored to a new node.');
+  await machine.writeFile(RESTORED, '');
+  await machine.removePath(own.data);
+  await inWorkspace(job, async () => {
+    await fill();
+    await runFor(job, ['sh', '-c', 'chmod 700 "$1" && mv -T "$1" "$2" && find "$2" -exec sync . {} +', 'sh', WORKSPACE_DATA, own.data]);
+  });
+  await machine.writeFile(RESTORED, order);
+};
+
+/** Reports whether the node was filled from a backup. Throws after an incomplete restore: its server would start empty. */
+export const checkRestored = async ({ machine, name }: EngineNode): Promise<boolean> => {
+  const order = await readIfThere(machine, RESTORED);
+  if (order === '') throw new WrongNodeState(name, 'the restore of its data is not complete.');
+  return order !== undefined;
+};
+
+/** A sandbox that has ended is not started again. When memory runs out, the kernel ends it before the node's own server. */
+const START_ONCE = `if mkdir ${WORKSPACE}/started 2> /dev/null; then
+  echo 1000 > /proc/self/oom_score_adj
+  exec "$@"
+fi
+: > ${WORKSPACE}/ended
+exec sleep infinity`;
+
+export const startSandbox = async ({ node: { machine, name }, signal }: BackupJob, argv: Command['argv'], isReady: () => Promise<boolean>): Promise<void> => {
+  await machine.ensureService({ name: WORKSPACE, argv: ['sh', '-c', START_ONCE, 'sh', ...argv], stopSignal: 'SIGTERM' });
+  const failure = async (): Promise<Error> => new ServerDidNotStart(name, 'a server does not start on the data of this backup.', await machine.serviceLog(WORKSPACE, LOG_TAIL_LINES));
+  const look = async (): Promise<true | undefined> => {
+    if (await machine.fileExists(`${WORKSPACE}/ended`)) throw await failure();
+    return (await isReady()) || undefined;
+  };
+  await waitFor(look, { timeoutMs: SANDBOX_TIMEOUT_MS, intervalMs: POLL_MS, signal, onTimeout: failure });
+};
+
+/** A clean stop, for data that will be used. */
+export const stopSandbox = ({ machine }: EngineNode): Promise<void> => machine.stopService(WORKSPACE, { timeoutMs: SANDBOX_TIMEOUT_MS, killAfterTimeout: false });
+
+/** Milliseconds since 1970 by the node's clock. */
+export const timeOn = async ({ machine }: EngineNode): Promise<number> => Number((await machine.run({ argv: ['date', '+%s%3N'], timeoutMs: TOOL_TIMEOUT_MS })).stdout);

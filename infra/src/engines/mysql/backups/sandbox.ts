@@ -1,0 +1,194 @@
+import { text } from 'node:stream/consumers';
+import { CommandFailed, type RestoreJob } from '@holdfast/domain';
+import { format } from 'mysql2';
+import { BackupRefused, runFor, startSandbox, unpack, WORKSPACE, WORKSPACE_DATA } from '../../../engine-support/backup-workspace.js';
+import { renderAccounts } from '../accounts.js';
+import { lines } from '../configuration.js';
+import type { Dialect, Row, Session, Setting } from '../dialect.js';
+import { pathOn } from '../layout.js';
+import { positionIn } from '../mariadb-copy.js';
+import type { Server } from '../server.js';
+import { countTransactions, planReplay, type ReplayStep, restorableUntil } from './archive.js';
+
+const CONFIG = `${WORKSPACE}/sandbox.cnf`;
+const ACCOUNTS = `${WORKSPACE}/accounts.sql`;
+const SEGMENT = `${WORKSPACE}/segment`;
+
+const OWN_SETTINGS: Readonly<Record<Dialect['software'], readonly Setting[]>> = {
+  mariadb: [['skip_slave_start', '1'], ['symbolic_links', '0']],
+  mysql: [['skip_replica_start', '1'], ['mysqlx', '0'], ['secure_file_priv', 'NULL'], ['partial_revokes', '1'], ['gtid_mode', 'ON'], ['enforce_gtid_consistency', 'ON']],
+};
+
+/**
+ * Finds the transactions to replay in a binary log, and prints: first byte, last byte, position reached, and whether the time has ended the search.
+ * The servers' tools cannot select by position, and compare only whole seconds. Event 162 begins a transaction in MariaDB, 33 and 42 in MySQL.
+ * https://mariadb.com/kb/en/gtid_event/, https://dev.mysql.com/doc/dev/mysql-server/latest/classmysql_1_1binlog_1_1event_1_1Gtid__event.html
+ */
+const FIND_RANGE = `my ($path, $position, $reached, $until, $at_ms) = @ARGV;
+open(my $log, '<:raw', $path) or die "$path: $!";
+my ($offset, $start, $is_late) = (4, 0, 0);
+while (seek($log, $offset, 0) && read($log, my $event, 75) >= 19) {
+  my ($seconds, $type, undef, $length) = unpack('V C V V', $event);
+  last if $length < 19 || $offset + $length > -s $log;
+  if ($type == 162 || $type == 33 || $type == 42) {
+    $position = $type == 162 ? unpack('x19 Q<', $event) : $position + 1;
+    my $ms = $seconds * 1000 + 999;
+    $ms = int(unpack('Q<', substr($event, ord(substr($event, 67, 1)) & 128 ? 68 : 61, 7) . chr(0)) / 1000) if $type == 33;
+    last if $position > $until;
+    if ($position > $reached) {
+      if ($at_ms && $ms > $at_ms) { $is_late = 1; last }
+      $start ||= $offset;
+      $reached = $position;
+    }
+  }
+  $offset += $length;
+}
+print "$start $offset $reached $is_late";`;
+
+/** The log may change the current user's password, which is therefore set again. Of an error only the number is shown: its text may quote rows. */
+const REPLAY = `{ "$@" || : > ${WORKSPACE}/failed; cat ${ACCOUNTS}; } | sql > /dev/null 2> ${WORKSPACE}/errors || {
+  grep -ao '^ERROR [0-9]* ([0-9A-Z]*)' ${WORKSPACE}/errors >&2
+  exit 1
+}
+[ ! -e ${WORKSPACE}/failed ]`;
+
+const LIST_CHECKS = `SELECT CONCAT('CHECK TABLE \`', REPLACE(TABLE_SCHEMA, '\`', '\`\`'), '\`.\`', REPLACE(TABLE_NAME, '\`', '\`\`'), '\`;') FROM information_schema.TABLES
+WHERE TABLE_TYPE IN ('BASE TABLE', 'SYSTEM VERSIONED') AND TABLE_SCHEMA NOT IN ('mysql', 'sys', 'performance_schema')`;
+/** Prints the number of tables, then some of those that are damaged. */
+const CHECK_TABLES = `sql --raw --skip-column-names > ${WORKSPACE}/checks && sql --skip-column-names < ${WORKSPACE}/checks > ${WORKSPACE}/results || exit 1
+wc -l < ${WORKSPACE}/checks
+awk -F '\\t' 'tolower($3) == "error" { print $1 }' ${WORKSPACE}/results | uniq | head -n 10`;
+
+const ESCAPES: Readonly<Record<string, string>> = { n: '\n', t: '\t', 0: '\0' };
+
+/** A server on the data of a backup, without network, binary log, replication and scheduled events. Each query has a connection of its own. */
+export class Sandbox implements Session {
+  readonly dialect: Dialect;
+  readonly nodeName: string;
+  readonly lockName = WORKSPACE;
+
+  constructor(
+    private readonly server: Server,
+    private readonly job: RestoreJob,
+  ) {
+    this.dialect = server.dialect;
+    this.nodeName = job.node.name;
+  }
+
+  /** Unpacks the backup, starts the server and replays the log up to the job's time. Returns the number of replayed transactions. */
+  async recover(bufferBytes: number, beforeSegment?: () => Promise<void>): Promise<number> {
+    const steps = await this.plan();
+    await this.unpack();
+    await this.start(bufferBytes);
+    if (steps.length === 0) return 0;
+    const first = await this.position();
+    let position = first;
+    for (const step of steps.filter(({ until }) => until > first)) {
+      await beforeSegment?.();
+      position = await this.replay(step, position);
+      if (position < step.until) break;
+    }
+    if (this.dialect.software === 'mysql' && (await this.position()) !== position) throw this.mismatch('the archived log');
+    return position - first;
+  }
+
+  /** Reads every table and index, and returns the number of tables. */
+  async checkTables(): Promise<number> {
+    const [count, ...damaged] = (await this.shell(CHECK_TABLES, LIST_CHECKS)).trim().split('\n');
+    if (damaged.length > 0) throw new BackupRefused(this.nodeName, `these tables of the backup are damaged: ${damaged.join(', ')}. Check them in the cluster, and take a new backup.`);
+    return Number(count);
+  }
+
+  async query(sql: string, values: readonly unknown[] = []): Promise<readonly Row[]> {
+    const output = await this.shell('sql', format(sql, [...values] as string[]));
+    const unescape = (text: string): string => text.replaceAll(/\\(.)/g, (_, letter: string) => ESCAPES[letter] ?? letter);
+    const [names = [], ...rows] = output.split('\n').slice(0, -1).map((line) => line.split('\t').map(unescape));
+    return rows.map((row) => Object.fromEntries(names.map((name, at) => [name, row[at] ?? null])));
+  }
+
+  /** Runs a script in which `sql` is a client of the sandbox. In binary mode a client runs no commands of its own. */
+  private async shell(script: string, stdin = '', args: readonly string[] = []): Promise<string> {
+    const { node, credentials } = this.job;
+    const env = { MYSQL_PWD: credentials.superuser.password, client: await this.server.program(node, this.dialect.clientProgram) };
+    return runFor(this.job, ['sh', '-c', `sql() { "$client" --defaults-file=${CONFIG} --batch --binary-mode --comments "$@"; }\n${script}`, 'sh', ...args], { env, stdin });
+  }
+
+  private async plan(): Promise<readonly ReplayStep[]> {
+    const { node, repository, at, chain: [backup] } = this.job;
+    if (at === undefined) return [];
+    // Through a file, since the output of a command is cut at 1 MiB.
+    await runFor(this.job, ['sh', '-c', `"$1" list log/ > ${WORKSPACE}/names`, 'sh', repository.program]);
+    const names = (await text(node.machine.download(`${WORKSPACE}/names`))).split('\n');
+    const steps = planReplay(backup, names, Date.parse(at));
+    if (steps === undefined) throw new BackupRefused(node.name, `this backup cannot be restored to ${at}. Choose a time from ${backup.consistentAt} to ${restorableUntil(backup, names)}.`);
+    return steps;
+  }
+
+  private async unpack(): Promise<void> {
+    const { server, job } = this;
+    const data = pathOn(job.node, WORKSPACE_DATA);
+    if (this.dialect.software === 'mysql') return unpack(job, ['tar', '-xf', '-', '-C', data]);
+    await unpack(job, [await server.program(job.node, 'mbstream'), '-x', '-C', data]);
+    await runFor(job, [await server.program(job.node, 'mariadb-backup'), '--no-defaults', '--prepare', `--target-dir=${data}`]);
+  }
+
+  private async start(bufferBytes: number): Promise<void> {
+    const { dialect, job, job: { node, credentials } } = this;
+    const server = lines([
+      ['datadir', pathOn(node, WORKSPACE_DATA)],
+      ['tmpdir', pathOn(node, WORKSPACE)],
+      ['init_file', pathOn(node, ACCOUNTS)],
+      ['socket', 'sandbox.sock'],
+      ['pid_file', 'sandbox.pid'],
+      ['relay_log', 'relay'],
+      ['skip_networking', '1'],
+      ['event_scheduler', 'OFF'],
+      ['performance_schema', 'OFF'],
+      ['character_set_server', 'utf8mb4'],
+      ['max_allowed_packet', '1G'],
+      ['innodb_buffer_pool_size', String(bufferBytes)],
+      ['innodb_flush_log_at_trx_commit', '2'],
+      ...OWN_SETTINGS[dialect.software],
+    ]);
+    const client = lines([['protocol', 'socket'], ['socket', `${WORKSPACE_DATA}/sandbox.sock`], ['user', credentials.superuser.user], ['max_allowed_packet', '1G'], ['default_character_set', 'utf8mb4']]);
+    await node.machine.writeFile(CONFIG, `[${dialect.serverProgram}]\nskip_log_bin\n${server}[client]\n${client}`, { mode: 0o600 });
+    await node.machine.writeFile(ACCOUNTS, renderAccounts(dialect, credentials), { mode: 0o600 });
+    await startSandbox(job, [await this.server.program(node, dialect.serverProgram), `--defaults-file=${pathOn(node, CONFIG)}`], () => this.answers());
+  }
+
+  private async answers(): Promise<boolean> {
+    try {
+      return (await this.job.node.machine.fileExists(`${WORKSPACE_DATA}/sandbox.sock`)) && (await this.query('SELECT 1')).length > 0;
+    } catch (error) {
+      if (error instanceof CommandFailed && /ERROR 20(02|13)/.test(error.outputTail)) return false;
+      throw error;
+    }
+  }
+
+  /** MariaDB's data holds only what it has replicated; mariadb-backup notes the rest in a file, whose name depends on its version. */
+  private async position(): Promise<number> {
+    const [row] = await this.query(`SELECT ${this.dialect.position} AS position`);
+    const noted = this.dialect.software === 'mariadb' ? positionIn(await runFor(this.job, ['sh', '-c', `cat ${WORKSPACE_DATA}/*backup_binlog_info`])) : '';
+    return Math.max(countTransactions(row?.['position'] ?? ''), countTransactions(noted));
+  }
+
+  /** Returns the position reached, which is before the step's end only if the job's time is. */
+  private async replay({ segment, until }: ReplayStep, position: number): Promise<number> {
+    const { job, job: { node } } = this;
+    const atMs = Date.parse(job.at ?? '');
+    await runFor(job, [job.repository.program, 'pull', segment.name, pathOn(node, SEGMENT)]);
+    const range = await runFor(job, ['perl', '-', SEGMENT, ...[segment.from, position, until, segment.timeMs > atMs ? atMs : 0].map(String)], { stdin: FIND_RANGE });
+    const [start, stop, reached = position, isLate] = range.split(' ').map(Number);
+    if (segment.from > position || (isLate !== 1 && reached !== until)) throw this.mismatch(segment.name);
+    if (reached > position) {
+      const decoder = await this.server.program(node, this.dialect.software === 'mysql' ? 'mysqlbinlog' : 'mariadb-binlog');
+      await this.shell(REPLAY, '', [decoder, '--no-defaults', '--verify-binlog-checksum', `--start-position=${start}`, `--stop-position=${stop}`, SEGMENT]);
+    }
+    await node.machine.removePath(SEGMENT);
+    return reached;
+  }
+
+  private mismatch(what: string): Error {
+    return new BackupRefused(this.nodeName, `${what} does not continue this backup. Restore another backup, or this one without a time.`);
+  }
+}

@@ -1,0 +1,227 @@
+import { renameSync } from 'node:fs';
+import { type EngineNode, findEngine, type LogArchiving, type ServerBackup } from '@holdfast/domain';
+import { GaleraEngine, GroupReplicationEngine, MARIADB, MYSQL, MysqlEngine } from '@holdfast/infra/engines/mysql';
+import { holdsSoon } from '../support/holds-soon.js';
+import { BackupScene, dyingAtSandbox, leftovers, NEW_CREDENTIALS } from './backups-engines.scene.js';
+import { ask, connectTo, inOneSession, MYSQL_CREDENTIALS as CREDENTIALS, mysqlHarness, PORT } from './engine-mysql.harness.js';
+import { join, never, readRows, switchOver, Writer, writeRows } from './engine.harness.js';
+import { eventually } from './machine.harness.js';
+import { identityFor } from './node-identity.js';
+
+// HOLDFAST_TEST_ENGINES is one of mariadb, mysql, mariadb-group and mysql-group.
+const [software, group] = (process.env['HOLDFAST_TEST_ENGINES'] ?? 'mariadb').split('-') as ['mariadb' | 'mysql', 'group'?];
+const version = software === 'mariadb' ? '10.11' : '9.7';
+const TEST_MS = 600_000;
+const ROWS = 'SELECT id FROM app.row_written ORDER BY id';
+const EVENTS = "SELECT CONCAT(EVENT_NAME, ' ', STATUS) FROM information_schema.EVENTS ORDER BY 1";
+
+const engine = new MysqlEngine(software === 'mariadb' ? MARIADB : MYSQL);
+const groupEngine = software === 'mariadb' ? new GaleraEngine() : new GroupReplicationEngine();
+const scene = new BackupScene(group ? groupEngine : engine, version, [PORT, ...(findEngine(software)?.traits?.peerPorts?.['multi-primary'] ?? [])], CREDENTIALS);
+const harness = mysqlHarness(software, version, async (name) => (await scene.installed(name)).machine, () => scene.close());
+const log = engine.backups.log as LogArchiving;
+let first: EngineNode, second: EngineNode, backup: ServerBackup;
+
+/** The first column of an answer, by default of a restored cluster. */
+const column = async (node: EngineNode, sql: string, login: { user: string; password: string } = NEW_CREDENTIALS.application): Promise<unknown[]> => {
+  const client = await connectTo(node.machine.address, node.port, login);
+  return (await client.query(sql).finally(() => client.close())).map((row) => Object.values(row)[0]);
+};
+
+const fill = async (node: EngineNode): Promise<void> => {
+  await writeRows(harness, node, [1, 2, 3]);
+  for (const [name, status] of [['daily', 'ENABLE'], ['paused', 'DISABLE']]) await column(node, `CREATE EVENT ${name} ON SCHEDULE EVERY 1 DAY ${status} DO DO 1`, CREDENTIALS.application);
+  await inOneSession(node, ['CREATE TABLE app.note (id INT PRIMARY KEY, body TEXT)', "INSERT INTO app.note VALUES (1, 'a-marker')"]);
+};
+
+const expectNewPasswords = async (node: EngineNode): Promise<void> => {
+  const admin = ({ administrator }: typeof NEW_CREDENTIALS): { user: string; password: string } => ({ user: administrator.username, password: administrator.password });
+  for (const login of [CREDENTIALS.application, CREDENTIALS.superuser, admin(CREDENTIALS)]) await expect(column(node, 'SELECT 1', login)).rejects.toThrow(/Access denied/);
+  expect(await column(node, 'SELECT 1', admin(NEW_CREDENTIALS))).toEqual([1]);
+};
+
+const archived = (): Promise<readonly string[]> => scene.store.repository.list('log/');
+const archive = async (node: EngineNode): Promise<void> => log.start(node, CREDENTIALS, (await scene.job(node)).repository);
+const flush = (node: EngineNode): Promise<void> => log.flush(node, CREDENTIALS, never());
+
+/** A time between the commits before and after the call. MariaDB logs whole seconds. */
+const moment = async (): Promise<string> => {
+  const at = software === 'mariadb' ? Math.floor(Date.now() / 1000) * 1000 + 1000 : Date.now();
+  await eventually('the time has passed', () => Date.now() > at);
+  return new Date(at).toISOString();
+};
+
+const rowsAt = async (name: string, at: string): Promise<unknown[]> => {
+  const node = await scene.installed(name);
+  await scene.restore(node, backup, { at });
+  await engine.startAsPrimary(node, NEW_CREDENTIALS);
+  await expectNewPasswords(node);
+  return column(node, ROWS).finally(() => scene.remove(node));
+};
+
+const fullBackups = (): void => {
+  let acknowledged: number[];
+
+  beforeAll(async () => {
+    await engine.startAsPrimary(first, CREDENTIALS);
+    await join(harness, second, first);
+    await engine.setSyncPolicy(first, { required: 1, among: [second.name] }, CREDENTIALS);
+    await fill(first);
+    await engine.passwords.set(first, 'app', [{ user: 'app', password: 'rotated' }, CREDENTIALS.application], CREDENTIALS);
+    // As an earlier version has left the account.
+    if (software === 'mysql') await ask(first, `REVOKE RELOAD, REPLICATION SLAVE ON *.* FROM ${CREDENTIALS.replication.user}`);
+    await engine.waitUntilCaughtUp(second, first, CREDENTIALS, never());
+    for (const node of [first, second]) await archive(node);
+    const writer = new Writer(harness, first, 1_000);
+    backup = await scene.take(second).finally(() => writer.stop());
+    acknowledged = [1, 2, 3, ...writer.acknowledged];
+  }, TEST_MS);
+
+  it("restores a replica's backup, taken under writes, to a cluster with new passwords", async () => {
+    const [primary, replica] = [await scene.installed('new-1'), await scene.installed('new-2')];
+    await expect(scene.restore(primary, backup, { node: dyingAtSandbox(primary) })).rejects.toThrow(/dead/);
+    await expect(engine.startAsPrimary(primary, NEW_CREDENTIALS)).rejects.toThrow(/restore of its data is not complete/);
+    await scene.restore(primary, backup);
+    await engine.startAsPrimary(primary, NEW_CREDENTIALS);
+    const rows = await column(primary, ROWS);
+    expect(rows.length).toBeGreaterThan(3);
+    expect(rows).toEqual(acknowledged.slice(0, rows.length));
+    expect(await column(primary, 'SHOW REPLICA STATUS', NEW_CREDENTIALS.superuser)).toEqual([]);
+    expect(await column(primary, EVENTS)).toEqual(['daily ENABLED', 'paused DISABLED']);
+    await expectNewPasswords(primary);
+    await join({ ...harness, credentials: NEW_CREDENTIALS }, replica, primary);
+    await column(primary, 'INSERT INTO row_written VALUES (0)');
+    await engine.waitUntilCaughtUp(replica, primary, NEW_CREDENTIALS, never());
+    expect(await column(replica, ROWS)).toEqual([0, ...rows]);
+    await scene.remove(primary, replica);
+  }, TEST_MS);
+
+  it("verifies a primary's backup with its log, finds a damaged page, and leaves nothing", async () => {
+    await inOneSession(first, ['FLUSH TABLES app.note FOR EXPORT', 'UNLOCK TABLES']);
+    const own = await scene.take(first);
+    await writeRows(harness, first, [4]);
+    await flush(first);
+    expect(await scene.verify(second, own, { at: log.restorableUntil(own, await archived()) })).toMatch(/CHECK TABLE: 2\. Transactions replayed: [12]\./);
+    const bin = (await second.machine.ensureSoftware(software, version)).binDirectory;
+    const [extract, pack] = software === 'mysql' ? ['tar -x', 'tar -c .'] : [`${bin}/mbstream -x`, `${bin}/mbstream -c $(find * -type f)`];
+    // The redo log would repair a page that it has in full, but no file whose table is unknown.
+    const damage = software === 'mysql' ? 'sed -i s/a-marker/tampered/ app/note.ibd' : 'cp app/note.frm app/orphan.frm';
+    await expect(scene.verify(second, await scene.tampered(second, own, `${extract} < object; rm object; ${damage}; ${pack}`))).rejects.toThrow(/damaged|does not start on the data/);
+    expect([...(await leftovers(first)), ...(await leftovers(second))]).toEqual([]);
+  }, TEST_MS);
+
+  if (software === 'mysql') it('refuses tables whose rows a clone would lack', async () => {
+    await ask(first, 'CREATE TABLE app.old (id INT) ENGINE = MyISAM');
+    await expect(scene.take(first)).rejects.toThrow(/rows of app\.old/);
+    await ask(first, 'DROP TABLE app.old');
+  }, TEST_MS);
+
+  if (software === 'mariadb') it('streams from a replica whose disk has no room, and refuses such a primary', async () => {
+    const full = (node: EngineNode): EngineNode => ({ ...node, machine: Object.assign(Object.create(node.machine) as EngineNode['machine'], { metrics: async () => ({ ...(await node.machine.metrics()), diskFreeBytes: 0 }) }) });
+    await expect(scene.take(full(first))).rejects.toThrow(/free disk space/);
+    expect(await scene.verify(second, await scene.take(full(second)))).toContain('CHECK TABLE: 2.');
+  }, TEST_MS);
+};
+
+const pointInTime = (): void => {
+  it('restores to a time after a switchover, just before a table was dropped', async () => {
+    await engine.certify(first, await identityFor(first), CREDENTIALS);
+    await column(first, "ALTER USER CURRENT_USER() IDENTIFIED BY 'changed by its owner'", { user: 'admin', password: CREDENTIALS.administrator.password });
+    await writeRows(harness, first, [5]);
+    await switchOver(harness, first, second, []);
+    await writeRows(harness, second, [6]);
+    const [rows, at] = [await readRows(harness, second), await moment()];
+    await ask(second, 'DROP TABLE app.row_written');
+    await flush(second);
+    await expect(flush(first)).rejects.toThrow(/not the primary/);
+    expect(await rowsAt('new-3', at)).toEqual(rows);
+  }, TEST_MS);
+
+  it('extends the range of an idle server without closing its log, and names the range for a time outside it', async () => {
+    const [files, at] = [(await ask(second, 'SHOW BINARY LOGS')).length, await moment()];
+    await flush(second);
+    expect(log.restorableUntil(backup, await archived()) >= at).toBe(true);
+    expect(await ask(second, 'SHOW BINARY LOGS')).toHaveLength(files);
+    for (const time of [0, Date.now() + 3_600_000]) await expect(scene.verify(first, backup, { at: new Date(time).toISOString() })).rejects.toThrow(`Choose a time from ${backup.consistentAt}`);
+  }, TEST_MS);
+
+  it('reports a repository that is away, and catches up', async () => {
+    const { folder } = scene.store;
+    renameSync(folder, `${folder}-away`);
+    await writeRows(harness, second, [7]);
+    await expect(flush(second)).rejects.toThrow(/could not be archived/);
+    expect(await log.findProblem(second, CREDENTIALS, [])).toMatch(/cannot archive/);
+    renameSync(`${folder}-away`, folder);
+    await flush(second);
+    expect(await log.findProblem(second, CREDENTIALS, await archived())).toBeUndefined();
+  }, TEST_MS);
+
+  it('keeps unarchived files from dropLog, and leaves out what a failover has lost', async () => {
+    await writeRows(harness, second, [8]);
+    await ask(second, 'FLUSH LOCAL BINARY LOGS');
+    await engine.waitUntilCaughtUp(first, second, CREDENTIALS, never());
+    await engine.dropLog(second, [first], CREDENTIALS);
+    await ask(first, 'STOP REPLICA');
+    await writeRows(harness, second, [666]);
+    const beforeFailover = await moment();
+    await flush(second);
+    expect(log.restorableUntil(backup, await archived()) >= beforeFailover).toBe(true);
+    await scene.remove(second);
+    await engine.setSyncPolicy(first, { required: 0, among: [] }, CREDENTIALS);
+    await engine.promote(first, CREDENTIALS);
+    await writeRows(harness, first, [9, 10]);
+    await flush(first);
+    await scene.store.repository.remove(log.obsolete([backup], await archived()));
+    expect(await rowsAt('new-4', log.restorableUntil(backup, await archived()))).toEqual([7, 8, 9, 10]);
+  }, TEST_MS);
+
+  it('reports a stopped archiver, and ends the range at a gap', async () => {
+    await log.stop(first, CREDENTIALS);
+    expect(await log.findProblem(first, CREDENTIALS, [])).toMatch(/not running/);
+    const before = await archived();
+    await writeRows(harness, first, [11]);
+    await ask(first, 'FLUSH LOCAL BINARY LOGS');
+    await holdsSoon(async () => {
+      await engine.dropLog(first, [], CREDENTIALS);
+      expect(await ask(first, 'SHOW BINARY LOGS')).toHaveLength(1);
+    });
+    await writeRows(harness, first, [12]);
+    await archive(first);
+    await holdsSoon(async () => expect((await archived()).length).toBeGreaterThan(before.length));
+    expect(log.restorableUntil(backup, await archived())).toBe(log.restorableUntil(backup, before));
+  }, TEST_MS);
+};
+
+const groupBackups = (): void => {
+  it('restores the backup of one member to a new group beside the running one, and a joiner gets the data', async () => {
+    await groupEngine.bootstrapGroup(first, [first, second], CREDENTIALS);
+    await fill(first);
+    await groupEngine.joinGroup(second, [first, second], CREDENTIALS, never());
+    const writer = new Writer(harness, first, 1_000);
+    backup = await scene.take(second).finally(() => writer.stop());
+    expect(await scene.verify(second, backup)).toContain('CHECK TABLE: 2.');
+    const members = [await scene.installed('new-1'), await scene.installed('new-2')] as const;
+    await scene.restore(members[0], backup);
+    await groupEngine.bootstrapGroup(members[0], members, NEW_CREDENTIALS);
+    await groupEngine.joinGroup(members[1], members, NEW_CREDENTIALS, never());
+    const rows = await column(members[1], ROWS);
+    expect(rows.length).toBeGreaterThan(3);
+    expect(rows).toEqual([1, 2, 3, ...writer.acknowledged].slice(0, rows.length));
+    await column(members[1], 'INSERT INTO row_written VALUES (0)');
+    await holdsSoon(async () => expect(await column(members[0], ROWS)).toEqual([0, ...rows]));
+    await expectNewPasswords(members[1]);
+    expect(await column(members[1], EVENTS)).toEqual([expect.stringMatching(/^daily .*DISABLED/), expect.stringMatching(/^paused .*DISABLED/)]);
+    expect(await groupEngine.memberHealth(members[0], NEW_CREDENTIALS)).toMatchObject({ writable: true, groupSize: 2 });
+    expect(await groupEngine.memberHealth(second, CREDENTIALS)).toMatchObject({ writable: true, groupSize: 2 });
+  }, TEST_MS);
+};
+
+describe(`backups of ${software} ${version}${group ? ' as a group' : ''}`, () => {
+  beforeAll(async () => {
+    await scene.open();
+    [first, second] = [await scene.installed('source-1'), await scene.installed('source-2')];
+  }, TEST_MS);
+  afterAll(() => scene.close(), TEST_MS);
+  // Each test goes on with the cluster as the one before has left it.
+  for (const tests of group ? [groupBackups] : [fullBackups, pointInTime]) tests();
+});
