@@ -7,11 +7,8 @@ import { offeredMysql } from './mysql-programs.js';
 import type { InstalledSoftware, ListOffered, OfferedSoftware } from './offered-software.js';
 import { offeredPgbouncer } from './pgbouncer.js';
 import { offeredPostgresql, offeredTimescaledb } from './postgresql-programs.js';
-import { ensureRedisPrograms, offeredRedisPrograms } from './redis-programs.js';
+import { offeredRedisFamily } from './redis-programs.js';
 import { askVersion, compareVersions } from './versions.js';
-
-const redisFamily = (software: 'valkey' | 'redis'): ListOffered => async (tools) =>
-  (await offeredRedisPrograms(software, tools)).map((offer) => ({ ...offer, fetch: (report) => ensureRedisPrograms(software, offer.version, tools, report) }));
 
 const offeredHaproxy: ListOffered = async (tools) => {
   const program = locateHaproxy(tools);
@@ -25,9 +22,9 @@ const SOFTWARE: Readonly<Record<string, ListOffered>> = {
   mysql: offeredMysql,
   pgbouncer: offeredPgbouncer,
   postgresql: offeredPostgresql,
-  redis: redisFamily('redis'),
+  redis: offeredRedisFamily('redis'),
   timescaledb: offeredTimescaledb,
-  valkey: redisFamily('valkey'),
+  valkey: offeredRedisFamily('valkey'),
 };
 
 /** Callers at the same time share one fetch. */
