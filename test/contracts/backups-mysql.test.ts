@@ -93,18 +93,25 @@ const fullBackups = (): void => {
     await column(primary, 'INSERT INTO row_written VALUES (0)');
     await engine.waitUntilCaughtUp(replica, primary, NEW_CREDENTIALS, never());
     expect(await column(replica, ROWS)).toEqual([0, ...rows]);
+    // The restored cluster has backups and a log of its own, here even in the source's repository.
+    const job = { ...(await scene.job(primary)), credentials: NEW_CREDENTIALS };
+    await log.start(primary, NEW_CREDENTIALS, job.repository);
+    const next = await engine.backups.take({ ...job, prefix: 'restored/' });
+    await column(primary, 'DELETE FROM row_written');
+    await flush(primary);
+    expect(await engine.backups.verify({ ...job, chain: [next], at: log.restorableUntil(next, await archived()) })).toContain('replayed: 1.');
     await scene.remove(primary, replica);
   }, TEST_MS);
 
-  it("verifies a primary's backup with its log, finds a damaged page, and leaves nothing", async () => {
+  it("verifies a primary's backup with its log, finds a damaged table, and leaves nothing", async () => {
     await inOneSession(first, ['FLUSH TABLES app.note FOR EXPORT', 'UNLOCK TABLES']);
     const own = await scene.take(first);
-    await writeRows(harness, first, [4]);
+    await ask(first, 'INSERT INTO app.row_written VALUES (4)');
     await flush(first);
-    expect(await scene.verify(second, own, { at: log.restorableUntil(own, await archived()) })).toMatch(/CHECK TABLE: 2\. Transactions replayed: [12]\./);
+    expect(await scene.verify(second, own, { at: log.restorableUntil(own, await archived()) })).toMatch(/CHECK TABLE: 2\. Transactions replayed: 1\./);
     const bin = (await second.machine.ensureSoftware(software, version)).binDirectory;
     const [extract, pack] = software === 'mysql' ? ['tar -x', 'tar -c .'] : [`${bin}/mbstream -x`, `${bin}/mbstream -c $(find * -type f)`];
-    // The redo log would repair a page that it has in full, but no file whose table is unknown.
+    // MariaDB would repair a changed page from its redo log.
     const damage = software === 'mysql' ? 'sed -i s/a-marker/tampered/ app/note.ibd' : 'cp app/note.frm app/orphan.frm';
     await expect(scene.verify(second, await scene.tampered(second, own, `${extract} < object; rm object; ${damage}; ${pack}`))).rejects.toThrow(/damaged|does not start on the data/);
     expect([...(await leftovers(first)), ...(await leftovers(second))]).toEqual([]);
@@ -116,6 +123,17 @@ const fullBackups = (): void => {
     await ask(first, 'DROP TABLE app.old');
   }, TEST_MS);
 
+  if (software === 'mysql') it('ends the clone in the server when a backup is cancelled', async () => {
+    const clones = (): Promise<unknown[]> => ask(second, "SELECT ID FROM information_schema.PROCESSLIST WHERE INFO LIKE 'CLONE%'");
+    await ask(second, 'SET GLOBAL clone_max_data_bandwidth = 1');
+    const cancel = new AbortController();
+    const taking = engine.backups.take({ ...(await scene.job(second)), prefix: 'cancelled/', signal: cancel.signal });
+    await holdsSoon(async () => expect(await clones()).toHaveLength(1));
+    cancel.abort();
+    await expect(taking).rejects.toThrow(/cancelled/);
+    expect([...(await clones()), ...(await leftovers(second))]).toEqual([]);
+  }, TEST_MS);
+
   if (software === 'mariadb') it('streams from a replica whose disk has no room, and refuses such a primary', async () => {
     const full = (node: EngineNode): EngineNode => ({ ...node, machine: Object.assign(Object.create(node.machine) as EngineNode['machine'], { metrics: async () => ({ ...(await node.machine.metrics()), diskFreeBytes: 0 }) }) });
     await expect(scene.take(full(first))).rejects.toThrow(/free disk space/);
@@ -124,10 +142,22 @@ const fullBackups = (): void => {
 };
 
 const pointInTime = (): void => {
+  it('does not close the log while a commit waits for its replica', async () => {
+    await flush(first);
+    await writeRows(harness, first, [20]);
+    await ask(second, 'STOP REPLICA IO_THREAD');
+    const commit = ask(first, 'INSERT INTO app.row_written VALUES (21)');
+    await holdsSoon(async () => expect(await ask(first, "SHOW STATUS LIKE 'Rpl_semi_sync_%_wait_sessions'")).toMatchObject([{ Value: '1' }]));
+    await expect(flush(first)).rejects.toThrow(/waiting for a replica/);
+    await ask(second, 'START REPLICA IO_THREAD');
+    await commit;
+  }, TEST_MS);
+
   it('restores to a time after a switchover, just before a table was dropped', async () => {
-    await engine.certify(first, await identityFor(first), CREDENTIALS);
-    await column(first, "ALTER USER CURRENT_USER() IDENTIFIED BY 'changed by its owner'", { user: 'admin', password: CREDENTIALS.administrator.password });
+    for (const node of [first, second]) await engine.certify(node, await identityFor(node), CREDENTIALS);
+    await column(first, software === 'mysql' ? "ALTER USER USER() IDENTIFIED BY 'own'" : "SET PASSWORD = PASSWORD('own')", { user: 'admin', password: CREDENTIALS.administrator.password });
     await writeRows(harness, first, [5]);
+    await engine.waitUntilCaughtUp(second, first, CREDENTIALS, never());
     await switchOver(harness, first, second, []);
     await writeRows(harness, second, [6]);
     const [rows, at] = [await readRows(harness, second), await moment()];
@@ -154,6 +184,8 @@ const pointInTime = (): void => {
     renameSync(`${folder}-away`, folder);
     await flush(second);
     expect(await log.findProblem(second, CREDENTIALS, await archived())).toBeUndefined();
+    const old = (await archived()).map((name) => name.replace(/(binlog-\d+)-\d+/, '$1-1'));
+    expect(await log.findProblem(second, CREDENTIALS, old)).toMatch(/seconds behind/);
   }, TEST_MS);
 
   it('keeps unarchived files from dropLog, and leaves out what a failover has lost', async () => {

@@ -2,7 +2,7 @@ import type { EngineCredentials, EngineNode, ServerBackup } from '@holdfast/doma
 import { RedisEngine, type RedisFlavour, RedisShardedEngine } from '@holdfast/infra/engines/redis';
 import { connectToShards } from '../support/servers/shard-client.js';
 import { BackupScene, dyingAtSandbox, leftovers, NEW_CREDENTIALS } from './backups-engines.scene.js';
-import { ask, PORT, REDIS_CREDENTIALS, redisHarness } from './engine-redis.harness.js';
+import { ask, PORT, REDIS_CREDENTIALS, redisHarness, SERVICE } from './engine-redis.harness.js';
 import { join, never, PATIENCE_MS } from './engine.harness.js';
 import { authorityAt } from './node-identity.js';
 
@@ -35,7 +35,7 @@ describe(`backups of ${flavour} ${version}`, () => {
     await engine.startAsPrimary(first, NEW_CREDENTIALS);
     await ask(first, ['SET', 'new', '1'], NEW_CREDENTIALS.application);
     await scene.restore(first, backup);
-    await engine.stop(first, NEW_CREDENTIALS, PATIENCE_MS);
+    await first.machine.stopService(SERVICE, { timeoutMs: PATIENCE_MS, killAfterTimeout: false });
     await engine.startAsPrimary(first, NEW_CREDENTIALS);
     await join({ ...harness, credentials: NEW_CREDENTIALS }, second, first);
     expect(await ask(second, ['MGET', 'kept', 'later', 'new'], reader)).toEqual(['original', null, '1']);

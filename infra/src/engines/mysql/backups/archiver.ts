@@ -43,7 +43,13 @@ const SCRIPT = `# Written by Holdfast.
 client=$1 repository=$2 logged=$3
 ask() { timeout 60 "$client" --defaults-file=${FILES.login} --batch --raw --skip-column-names --execute="$1"; }
 ${COUNT}
-position_before() { event=$(ask "SHOW BINLOG EVENTS IN '$1' LIMIT 1, 1") && echo "$event" | cut -f 6 | count; }
+position_before() {
+  event=$(ask "SHOW BINLOG EVENTS IN '$1' LIMIT 1, 1") || return
+  gtids=$(echo "$event" | cut -f 6)
+  # MySQL does not list there what it got by a clone.
+  case $event in *Previous_gtids*) gtids=$(ask "SELECT GTID_SUBTRACT(CONCAT('$gtids,', @@global.gtid_purged), '')") || return ;; esac
+  echo "$gtids" | count
+}
 push() { "$repository" push "$(printf 'log/binlog-%013d-%013d-%d-%d' "$timeline" "$1" "$2" "$3")" "$PWD/$4"; }
 
 # Finds the position up to which the repository has this server's history.
@@ -100,6 +106,7 @@ round() {
     push "$now" "$position" "$position" ${ARCHIVER}/empty || return
   else
     commits_move && ask 'FLUSH LOCAL BINARY LOGS' && push_closed || return
+    [ "$archived" -ge "$position" ] || { echo "The server has $position transactions, and its log ends with $archived." >&2; return 1; }
   fi
   echo "$open" > ${FILES.pending}
 }

@@ -45,8 +45,8 @@ while (seek($log, $offset, 0) && read($log, my $event, 75) >= 19) {
 }
 print "$start $offset $reached $is_late";`;
 
-/** The log may change the current user's password, which is therefore set again. Of an error only the number is shown: its text may quote rows. */
-const REPLAY = `{ "$@" || : > ${WORKSPACE}/failed; cat ${ACCOUNTS}; } | sql > /dev/null 2> ${WORKSPACE}/errors || {
+/** Of an error only the number is shown: its text may quote rows. */
+const REPLAY = `{ "$@" || : > ${WORKSPACE}/failed; } | sql > /dev/null 2> ${WORKSPACE}/errors || {
   grep -ao '^ERROR [0-9]* ([0-9A-Z]*)' ${WORKSPACE}/errors >&2
   exit 1
 }
@@ -94,7 +94,7 @@ export class Sandbox implements Session {
 
   /** Reads every table and index, and returns the number of tables. */
   async checkTables(): Promise<number> {
-    const [count, ...damaged] = (await this.shell(CHECK_TABLES, LIST_CHECKS)).trim().split('\n');
+    const [count, ...damaged] = (await this.shell(CHECK_TABLES, LIST_CHECKS).catch(this.explain('the tables of the backup could not be read, so it may be damaged'))).trim().split('\n');
     if (damaged.length > 0) throw new BackupRefused(this.nodeName, `these tables of the backup are damaged: ${damaged.join(', ')}. Check them in the cluster, and take a new backup.`);
     return Number(count);
   }
@@ -182,10 +182,17 @@ export class Sandbox implements Session {
     if (segment.from > position || (isLate !== 1 && reached !== until)) throw this.mismatch(segment.name);
     if (reached > position) {
       const decoder = await this.server.program(node, this.dialect.software === 'mysql' ? 'mysqlbinlog' : 'mariadb-binlog');
-      await this.shell(REPLAY, '', [decoder, '--no-defaults', '--verify-binlog-checksum', `--start-position=${start}`, `--stop-position=${stop}`, SEGMENT]);
+      await this.shell(REPLAY, '', [decoder, '--no-defaults', '--verify-binlog-checksum', `--start-position=${start}`, `--stop-position=${stop}`, SEGMENT]).catch(this.explain(`${segment.name} could not be replayed`));
     }
     await node.machine.removePath(SEGMENT);
     return reached;
+  }
+
+  /** Replaces a script's text in an error by what has failed. */
+  private explain(what: string): (error: unknown) => never {
+    return (error) => {
+      throw error instanceof CommandFailed && error.exitCode === 1 ? new BackupRefused(this.nodeName, `${what}. Use another backup, and take a new one.`, [error.outputTail]) : error;
+    };
   }
 
   private mismatch(what: string): Error {
