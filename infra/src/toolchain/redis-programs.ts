@@ -2,13 +2,11 @@ import { chmod, rm, symlink } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
 import { SoftwareNotAvailable } from '@holdfast/domain';
 import { hasApt, unpackFromSource, unpackPackage } from './apt.js';
-import { runProgram, ToolInstallFailed, type Report } from './command.js';
+import { findProgram, isExecutable, runProgram, ToolInstallFailed, type Report } from './command.js';
 import { debianSuite, isDebian } from './debian-suite.js';
-import { installFolder } from './install-folder.js';
-import { findProgram, isExecutable } from './locate.js';
+import { installFolder, writeStarter, writeStarterWithLoader } from './install-folder.js';
 import type { ListOffered, OfferedSoftware } from './offered-software.js';
-import { installPinnedWheel, type PinnedWheel } from './pinned-wheel.js';
-import { writeStarter, writeStarterWithLoader } from './starter.js';
+import { installPinnedWheel, type PinnedWheel } from './python-wheels.js';
 
 /** Servers of the Redis family. KeyDB is none of them: no package of it can be had. */
 type RedisSoftware = 'valkey' | 'redis';
