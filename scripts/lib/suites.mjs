@@ -18,6 +18,8 @@ const CHOICES = {
   'contract/engine-timescaledb': { setting: 'HOLDFAST_TEST_POSTGRESQL', usual: ['17'], further: ['all'] },
   'contract/engine-redis': { setting: 'HOLDFAST_TEST_REDIS', first: ['valkey-9'], usual: ['redis-7'], further: ['valkey-8', 'redis-8'] },
   'contract/engine-groups': { setting: 'HOLDFAST_TEST_GROUPS', usual: ['mariadb', 'mysql'] },
+  'contract/backups-redis': { setting: 'HOLDFAST_TEST_REDIS', usual: ['valkey-9'], further: ['redis-7', 'valkey-8', 'redis-8'] },
+  'contract/backups-mysql': { setting: 'HOLDFAST_TEST_ENGINES', usual: ['mariadb'], further: ['mysql', 'mariadb-group', 'mysql-group'] },
   'contract/repositories': { setting: 'HOLDFAST_TEST_REPOSITORY', usual: ['local', 's3'], further: ['borg-ssh', 'local-ssh', 'borg'] },
   'machines/cluster.docker': {
     setting: 'HOLDFAST_TEST_ENGINES',
@@ -31,7 +33,7 @@ const CHOICES = {
   'e2e/resync-cluster': { setting: 'HOLDFAST_TEST_ENGINES', usual: ['postgresql'], further: ['valkey', 'mariadb', 'mysql', 'redis'] },
   'e2e/undelete-cluster': { setting: 'HOLDFAST_TEST_ENGINES', usual: ['postgresql', 'valkey', 'mariadb'], further: ['valkey-sharded', 'mysql', 'mariadb-group', 'mysql-group', 'timescaledb', 'redis'] },
   'e2e/five-members': { setting: 'HOLDFAST_TEST_ENGINES', further: ['mariadb', 'mysql'] },
-  'e2e/rotate-credentials': { setting: 'HOLDFAST_TEST_ENGINES', usual: ['postgresql'], further: ['valkey-sharded'] },
+  'e2e/rotate-credentials': { setting: 'HOLDFAST_TEST_ENGINES', usual: ['postgresql'], further: ['valkey-sharded', 'mariadb-group'] },
   'e2e/sharded-cluster': { setting: 'HOLDFAST_TEST_SHARDS', usual: ['valkey-9'], further: ['valkey-8', 'redis-8', 'redis-7'] },
 };
 
