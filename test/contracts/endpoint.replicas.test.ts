@@ -3,7 +3,7 @@ import { MARIADB_REPLICA_CHECK, MYSQL_REPLICA_CHECK, POSTGRESQL_CHECK, REDIS_CHE
 import { HaproxyEndpoint } from '@holdfast/infra/endpoints/haproxy';
 import { addressBehind, mysqlHarness } from './engine-mysql.harness.js';
 import { connectTo as connectToPostgresql, POSTGRESQL_CREDENTIALS, postgresqlHarness } from './engine-postgresql.harness.js';
-import { ask, REDIS_CREDENTIALS, redisHarness } from './engine-redis.harness.js';
+import { ask, REDIS_CREDENTIALS, clearRedisHarness } from './engine-redis.harness.js';
 import { deploy, type EngineHarness, PATIENCE_MS } from './engine.harness.js';
 import { eventually, request } from './machine.harness.js';
 import { localHarness, type LocalHarness } from './machine.local-harness.js';
@@ -24,7 +24,7 @@ const CASES: readonly Case[] = [
   {
     engine: 'Valkey',
     check: REDIS_CHECK,
-    makeHarness: ({ provider, destroy }) => redisHarness('valkey', '9', (name, port) => provider.create({ ...request([port], name) }), destroy),
+    makeHarness: ({ provider, destroy }) => clearRedisHarness('valkey', '9', (name, port) => provider.create({ ...request([port], name) }), destroy),
     addressOf: async (node) => ((await ask(node, ['CONFIG', 'GET', 'bind'], REDIS_CREDENTIALS.superuser)) as string[])[1] ?? '',
   },
   {

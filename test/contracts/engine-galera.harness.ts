@@ -53,6 +53,7 @@ export const galeraHarness = async (): Promise<GroupHarness> => {
     limitConnections: async (node, connections) => void (await ask(node, `SET GLOBAL max_connections = ${connections}`)),
     // A copy by mariadb-backup begins ten seconds after it was asked for.
     midJoinMs: 5_000,
+    switchesToTls: false,
     destroy: async () => {
       watch.stop();
       await local.destroy();

@@ -6,6 +6,7 @@ import { never } from './engine.harness.js';
 import { SERVICE } from './engine-mysql.harness.js';
 import { eventually } from './machine.harness.js';
 import { expectWhole, type GroupContext, isWhole, LEAVE_MS, look, SEEN_MS, TEST_TIMEOUT_MS, third, write } from './multi-primary-engine.contract-context.js';
+import { installWithCertificate } from './node-identity.js';
 
 const LOOK_EVERY_MS = 100;
 const LOG_LINES_MAX = 10_000;
@@ -92,7 +93,7 @@ export const galeraSpecifics = (context: GroupContext, watch: () => ArgumentWatc
       const { engine, credentials } = harness;
       const lost = await harness.createNode('lost');
       const [away, ...others] = [...third(context), lost];
-      await engine.install(lost);
+      await installWithCertificate(engine, lost);
       for (const node of members) await engine.rememberMembers(node, [...members, lost], credentials);
       await engine.joinGroup(lost, [...members, lost], credentials, never());
 
@@ -124,6 +125,13 @@ export const galeraSpecifics = (context: GroupContext, watch: () => ArgumentWatc
     },
     TEST_TIMEOUT_MS,
   );
+
+  it('has encrypted every full transfer, with the authority checked', async () => {
+    const logs = await Promise.all(context.members.map(({ machine }) => machine.serviceLog(SERVICE, LOG_LINES_MAX)));
+    const transfers = logs.flat().filter((line) => line.includes('socat -u'));
+    expect(transfers.length).toBeGreaterThan(0);
+    for (const line of transfers) expect(line).toMatch(/openssl-(listen|connect):.*cafile=/);
+  });
 
   it('shows no password in arguments, in the middle of a transfer neither, and none in logs', async () => {
     expect(watch().transfers).toBeGreaterThan(0);

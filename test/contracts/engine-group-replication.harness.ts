@@ -45,6 +45,7 @@ const onLocalMachines = async (): Promise<GroupHarness> => {
     limitConnections: async (node, connections) => void (await ask(node, `SET GLOBAL max_connections = ${connections}`)),
     // Making a data directory takes longer than this.
     midJoinMs: 1_500,
+    switchesToTls: true,
     destroy: local.destroy,
   };
 };

@@ -109,14 +109,7 @@ export const mysqlHarness = (software: 'mariadb' | 'mysql', version: string, cre
     const tls = upstream?.['Master_SSL_Allowed'] ?? upstream?.['Source_SSL_Allowed'] ?? 'Yes';
     return tls === 'Yes' ? [] : [`${node.name} on its upstream`];
   },
-  greetAs: async (socket, encrypts) => {
-    socket.write(greeting(encrypts));
-    if (!encrypts) return;
-    const [first] = (await once(socket, 'data')) as [Buffer];
-    // The client does not wait: TLS may begin in the same piece.
-    socket.pause();
-    if (first.length > SSL_REQUEST_BYTES) socket.unshift(first.subarray(SSL_REQUEST_BYTES));
-  },
+  greetAs,
   freeze: async (node) => {
     const { pid } = await node.machine.serviceStatus(SERVICE);
     if (pid === undefined) throw new Error(`${node.name} does not run.`);
@@ -169,3 +162,13 @@ export const files = (folder: string): string[] =>
     const path = join(folder, entry.name);
     return entry.isDirectory() ? files(path) : entry.isFile() ? [path] : [];
   });
+
+/** Greets a client as a server does, up to where TLS begins. */
+export const greetAs: NonNullable<EngineHarness['greetAs']> = async (socket, encrypts) => {
+  socket.write(greeting(encrypts));
+  if (!encrypts) return;
+  const [first] = (await once(socket, 'data')) as [Buffer];
+  // The client does not wait: TLS may begin in the same piece.
+  socket.pause();
+  if (first.length > SSL_REQUEST_BYTES) socket.unshift(first.subarray(SSL_REQUEST_BYTES));
+};

@@ -146,3 +146,10 @@ export const redisHarness = (
   },
   destroy,
 });
+
+/** Servers without certificates, as older clusters have them. For tests whose clients do not know the authority. */
+export const clearRedisHarness: typeof redisHarness = (...given) => {
+  const harness = redisHarness(...given);
+  harness.engine.certify = async () => false;
+  return harness;
+};

@@ -220,10 +220,10 @@ const secrecy = (context: Context): void => {
   it('tells no password to a program of another user in the place of a stopped server, where servers cannot encrypt', async () => {
     const { harness, cluster } = context;
     const { engine, credentials } = harness;
-    const node = cluster.primary;
+    const { authority: _, ...node } = cluster.primary;
     // Only root can be somebody else. A server with a certificate proves itself: see the contract.
-    if (node.authority !== undefined || process.getuid?.() !== 0) return;
-    await engine.stopCleanly(node, credentials, PATIENCE_MS);
+    if (process.getuid?.() !== 0) return;
+    await engine.stopCleanly(cluster.primary, credentials, PATIENCE_MS);
     const heard: string[] = [];
     const impostor = spawn('python3', ['-c', LISTEN, node.machine.address, String(node.port)], { uid: 65534, gid: 65534, cwd: '/' });
     impostor.stdout.on('data', (piece: Buffer) => heard.push(piece.toString()));
@@ -236,7 +236,7 @@ const secrecy = (context: Context): void => {
     }
     expect(heard.join('')).toBe('listening\n');
     await once(impostor, 'exit');
-    await engine.start(node, credentials);
+    await engine.start(cluster.primary, credentials);
   }, TEST_TIMEOUT_MS);
 
   it('writes no password to the log, to a command line or to a file that others can read', async () => {

@@ -8,7 +8,7 @@ import { identityFor } from './node-identity.js';
 const LIFE_MS = 4_000;
 
 /** Listens in a stopped server's place while `work` runs; answers all that was said to it. */
-const withImpostor = async ({ machine, port }: EngineNode, greet: (socket: Socket) => Promise<void>, identity: Identity | undefined, work: () => Promise<void>): Promise<string> => {
+export const withImpostor = async ({ machine, port }: EngineNode, greet: (socket: Socket) => Promise<void>, identity: Identity | undefined, work: () => Promise<void>): Promise<string> => {
   const heard: Buffer[] = [];
   const listen = (socket: Socket): Socket => socket.on('data', (piece: Buffer) => heard.push(piece)).on('error', () => undefined);
   const server = createServer((socket) => {

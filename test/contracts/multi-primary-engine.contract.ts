@@ -4,9 +4,11 @@ import { holdsSoon } from '../support/holds-soon.js';
 import { never } from './engine.harness.js';
 import { eventually } from './machine.harness.js';
 import { expectWhole, type GroupContext, isWhole, LEAVE_MS, look, SEEN_MS, TEST_TIMEOUT_MS, third, whileWriting, write } from './multi-primary-engine.contract-context.js';
+import { encrypting } from './multi-primary-engine.contract-encryption.js';
 import { leading } from './multi-primary-engine.contract-endpoint.js';
 import { beingKilled, losingPower, losingQuorum, restarting } from './multi-primary-engine.contract-failing.js';
 import { deployGroup, type MakeGroupHarness } from './multi-primary-engine.harness.js';
+import { installWithCertificate } from './node-identity.js';
 
 /**
  * What every driver of a group whose members all take writes does, on real servers.
@@ -25,6 +27,7 @@ export const multiPrimaryEngineContract = (name: string, make: MakeGroupHarness,
 
     serving(context);
     configuring(context);
+    encrypting(context);
     growing(context);
     shrinking(context);
     leading(context);
@@ -98,7 +101,7 @@ const growing = (context: GroupContext): void => {
       const { engine, credentials } = harness;
       const added = await harness.createNode('d');
       const all = [...members, added];
-      await engine.install(added);
+      await installWithCertificate(engine, added);
       await whileWriting(context, members, async () => {
         for (const node of members) await engine.rememberMembers(node, all, credentials);
         const cancel = new AbortController();

@@ -1,5 +1,6 @@
 import type { EngineCredentials, EngineNode, Machine, MemberCheck, MultiPrimaryEngine } from '@holdfast/domain';
 import { type EngineHarness, never, pause, type RowClient } from './engine.harness.js';
+import { installWithCertificate } from './node-identity.js';
 
 /** What the contract needs to know about an engine whose members all take writes, beyond its port. */
 export interface GroupHarness {
@@ -34,16 +35,18 @@ export interface GroupHarness {
   limitConnections(node: EngineNode, connections: number): Promise<void>;
   /** After this long, a join of a new node is in its middle for sure. */
   readonly midJoinMs: number;
+  /** Whether a group that began in clear takes certificates while it runs. */
+  readonly switchesToTls: boolean;
   destroy(): Promise<void>;
 }
 
 export type MakeGroupHarness = () => Promise<GroupHarness>;
 
 /** A group that holds what was written through each of its members. */
-export const deployGroup = async (harness: GroupHarness, names: readonly string[]): Promise<EngineNode[]> => {
+export const deployGroup = async (harness: GroupHarness, names: readonly string[], inClear = false): Promise<EngineNode[]> => {
   const { engine, credentials } = harness;
   const members = await Promise.all(names.map((name) => harness.createNode(name)));
-  for (const node of members) await engine.install(node);
+  for (const node of members) await (inClear ? engine.install(node) : installWithCertificate(engine, node));
   const [first, ...others] = members as [EngineNode, ...EngineNode[]];
   await engine.bootstrapGroup(first, members, credentials);
   for (const node of others) await engine.joinGroup(node, members, credentials, never());

@@ -7,7 +7,7 @@ import { startEventStoreServer, type EventStoreServer } from '../support/event-s
 import { credentialsOf, deploy, type EngineHarness, type TestCluster } from './engine.harness.js';
 import { inOneSession, mysqlHarness } from './engine-mysql.harness.js';
 import { connectTo, postgresqlHarness } from './engine-postgresql.harness.js';
-import { ask, redisHarness } from './engine-redis.harness.js';
+import { ask, clearRedisHarness } from './engine-redis.harness.js';
 import { eventually, pidLives, request } from './machine.harness.js';
 import { localHarness, type LocalHarness } from './machine.local-harness.js';
 import { startWatcher, WatchedScene } from './watcher.scene.js';
@@ -44,7 +44,7 @@ const ENGINES: readonly Engine[] = [
   {
     id: 'valkey',
     service: 'redis',
-    make: (local) => redisHarness('valkey', '9', (name, port) => local.provider.create({ ...request([port], name) }), local.destroy),
+    make: (local) => clearRedisHarness('valkey', '9', (name, port) => local.provider.create({ ...request([port], name) }), local.destroy),
     setReplication: async ({ credentials }, replica, isOn) => {
       await ask(replica, ['CONFIG', 'SET', 'masterauth', isOn ? credentials.replication.password : 'wrong']);
       await ask(replica, ['CLIENT', 'KILL', 'TYPE', 'master']);

@@ -94,7 +94,7 @@ describe('what is lost', () => {
     await stack.deploy('crashed', { engine: 'valkey', version: '9', nodes: 2 });
     const writer = await writeThroughEndpoint(stack, 'crashed');
     await writer.nextAcknowledged(60_000);
-    await killServer(primaryOf(await readCluster(stack, 'crashed')) as ClusterNode, /^\d+ \S*valkey-server /);
+    await killServer(primaryOf(await readCluster(stack, 'crashed')) as ClusterNode, /valkey-server 127\./);
     await begunAndDone('repair-cluster', 'crashed');
     await writer.nextAcknowledged(BACK_MS);
     const report = await writer.stop();

@@ -1,7 +1,7 @@
 import { afterAll, beforeAll, describe, expect, it } from '@jest/globals';
 import { deployableEngines, defaultVersionOf, workingModes, type ClusterNode } from '@holdfast/domain';
 import { membersSayWhatFactsSay, namesOf, rowsOnEach } from '../support/group-truth.js';
-import { isMaintained } from '../support/is-maintained.js';
+import { isMaintained, renewsCertificates } from '../support/is-maintained.js';
 import { loseMachine } from '../support/lose-machine.js';
 import { pidOf } from '../support/servers/group-asker.js';
 import { leftovers, readCluster, targetOf, writeThroughEndpoint } from '../support/truth.js';
@@ -33,6 +33,13 @@ describe.each(chosen)('a group of %s %s', (engine, version) => {
     expect(nodes.map((node) => node.role)).toEqual(['member', 'member', 'member']);
     await membersSayWhatFactsSay(stack, name);
   }, 400_000);
+
+  it('tells clients to verify it, and gets new certificates while one writes', async () => {
+    expect((await stack.cli('clusters', 'connect', name)).stdout).toContain('ssl-mode=VERIFY_IDENTITY&ssl-ca=');
+    const writer = await writeThroughEndpoint(stack, name);
+    await renewsCertificates(stack, name);
+    expect(await writer.stop()).toMatchObject({ missingIds: [], brokenCount: 0 });
+  }, 240_000);
 
   it('gets a member more under a client that writes, which has every row', async () => {
     const writer = await writeThroughEndpoint(stack, name);

@@ -1,4 +1,5 @@
 import { connect } from 'node:net';
+import { connect as encrypt } from 'node:tls';
 import { afterAll, beforeAll, describe, expect, it } from '@jest/globals';
 import { eventually } from '../support/api-client.js';
 import { TestStack } from '../support/test-stack.js';
@@ -16,9 +17,10 @@ describe('restrict-access on this computer', () => {
 
   /** A client of the read-write address; what it was told, and whether its connection is over. */
   const client = async (from: string): Promise<{ text: string; isOver: boolean }> => {
-    const { endpoint } = await readCluster(stack, 'guarded');
+    const { endpoint, nodes } = await readCluster(stack, 'guarded');
     const seen = { text: '', isOver: false };
-    const socket = connect({ host: endpoint?.address ?? '', port: endpoint?.readWritePort ?? 0, localAddress: from });
+    const plain = connect({ host: endpoint?.address ?? '', port: endpoint?.readWritePort ?? 0, localAddress: from });
+    const socket = nodes[0]?.certificate === undefined ? plain : encrypt({ socket: plain, rejectUnauthorized: false });
     socket.on('data', (piece) => (seen.text += piece.toString())).on('error', () => undefined).on('close', () => (seen.isOver = true));
     socket.write('PING\r\n');
     await eventually('it is served or refused', 60_000, async () => seen.text !== '' || seen.isOver || undefined);

@@ -1,6 +1,6 @@
 import { afterAll, beforeAll, describe, expect, it } from '@jest/globals';
 import type { ExistingCluster } from '@holdfast/domain';
-import { isMaintained } from '../support/is-maintained.js';
+import { isMaintained, renewsCertificates } from '../support/is-maintained.js';
 import { connectToShards, type ShardClient } from '../support/servers/shard-client.js';
 import { keysOnPrimaries, shardsAreWhole, slotsOfShards } from '../support/servers/shards-truth.js';
 import { lostBy, whileShardsAreWritten } from '../support/servers/shard-writer.js';
@@ -56,7 +56,7 @@ describe(`a sharded cluster of ${ENGINE}`, () => {
     const { body } = await stack.api.get(`/clusters/${NAME}/credentials`);
     const seeds = (body['seeds'] as unknown as string[]).map((seed) => ({ host: seed.split(':')[0] ?? '', port: Number(seed.split(':')[1]) }));
     expect(seeds).toHaveLength(6);
-    client = await connectToShards(seeds.slice(-1), { user: String(body['user']), password: String(body['password']) });
+    client = await connectToShards(seeds.slice(-1), { user: String(body['user']), password: String(body['password']) }, body['authority'] as string | undefined);
     const shown = await stack.cli('clusters', 'show', NAME);
     expect(shown.stdout).toMatch(new RegExp(`^Seeds +${seeds.map(({ host, port }) => `${host}:${port}`).join(', ')}$`, 'm'));
     for (const shard of [1, 2, 3]) expect(shown.stdout).toMatch(new RegExp(`shard-primary ${shard}, 546[12] slots`));
@@ -70,6 +70,11 @@ describe(`a sharded cluster of ${ENGINE}`, () => {
     expect(await refused('DELETE', `${NODES}/${primary}`, { confirm: primary, wholeShard: true })).toContain('too-few-shards');
     expect(await refused('POST', NODES, { shard: 9 })).toContain('unknown-shard');
   });
+
+  it('tells clients to encrypt, and gets new certificates while one writes', async () => {
+    expect((await stack.cli('clusters', 'connect', NAME)).stdout).toContain('rediss://');
+    await underWriter('renew', () => renewsCertificates(stack, NAME));
+  }, 240_000);
 
   it('gets one more replica of a shard', async () => {
     const cluster = await underWriter('replica', () => stack.api.accepted('POST', NODES, { shard: 1 }));

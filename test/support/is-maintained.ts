@@ -31,7 +31,7 @@ export const isMaintained = async (stack: TestStack, name: string): Promise<void
   await writer.nextAcknowledged(60_000);
   await clusterIsAsFactsSay(stack, name);
 
-  const { id, endpoint } = await readCluster(stack, name);
+  const { id, endpoint, nodes } = await readCluster(stack, name);
   await succeeds('/stop', { confirm: name });
   const facts = async (): Promise<string[]> => (await Promise.all([clusterStream(id), healthStream(id)].map((stream) => stack.store.readStream(stream)))).flat().map(({ type }) => type);
   const before = await facts();
@@ -46,6 +46,7 @@ export const isMaintained = async (stack: TestStack, name: string): Promise<void
   const { body } = await stack.api.get(`/clusters/${name}`);
   expect([body['status'], body['health']]).toEqual(['stopped', undefined]);
   expect((await stack.api.request('POST', `/clusters/${name}/repair`, {})).body).toMatchObject({ code: 'cluster-stopped' });
+  if (nodes[0]?.certificate !== undefined) await renewsCertificates(stack, name);
   await succeeds('/start');
   await clusterIsAsFactsSay(stack, name);
   await writer.nextAcknowledged(60_000);
@@ -66,3 +67,13 @@ const refusalOf = async (host: string, port: number): Promise<string | undefined
 
 /** A failover begins within seconds, and a fault is told at once. */
 const WATCHED_MS = 5_000;
+
+/** Every node has a certificate, and a newer one afterwards. Returns the operation's id. */
+export const renewsCertificates = async (stack: TestStack, name: string): Promise<string> => {
+  const issued = async (): Promise<number[]> => (await readCluster(stack, name)).nodes.map(({ certificate }) => Date.parse(certificate?.issuedAt ?? ''));
+  const before = await issued();
+  const operationId = await stack.api.accepted('POST', `/clusters/${name}/renew-certificates`, {});
+  await stack.succeeded(operationId);
+  expect(Math.min(...(await issued()))).toBeGreaterThan(Math.max(...before));
+  return operationId;
+};

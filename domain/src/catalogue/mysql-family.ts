@@ -26,13 +26,13 @@ const CAPABILITIES: EngineCapabilities = {
   modes: { single: 'works', 'primary-replica': 'works', 'multi-primary': 'works', sharded: 'not-in-engine' },
   replication: { async: 'works', sync: 'works' },
   syncPromise: 'A commit is acknowledged once one replica, whichever it is, has written it to its log, which may not be on its disk yet; it waits for as long as there is none.',
-  encryption: { single: 'works', 'primary-replica': 'works', 'multi-primary': 'not-built', sharded: 'not-in-engine' },
+  encryption: { single: 'works', 'primary-replica': 'works', 'multi-primary': 'works', sharded: 'not-in-engine' },
   onlineAdd: 'works',
   pool: 'not-built',
 };
 
 /** Group Replication was shown on 9.7 alone. */
-const WITHOUT_GROUPS: Partial<EngineCapabilities> = { modes: { ...CAPABILITIES.modes, 'multi-primary': 'not-built' } };
+const WITHOUT_GROUPS: Partial<EngineCapabilities> = { modes: { ...CAPABILITIES.modes, 'multi-primary': 'not-built' }, encryption: { ...CAPABILITIES.encryption, 'multi-primary': 'not-built' } };
 
 export const MYSQL_FAMILY: readonly CatalogueEngine[] = [
   {

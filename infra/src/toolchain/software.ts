@@ -5,10 +5,7 @@ import { offeredMariadb, offeredMysql } from './mysql-programs.js';
 import { askVersion, compareVersions, type InstalledSoftware, type ListOffered, type OfferedSoftware } from './offered-software.js';
 import { offeredPgbouncer } from './pgbouncer.js';
 import { offeredPostgresql, offeredTimescaledb } from './postgresql-programs.js';
-import { ensureRedisPrograms, offeredRedisPrograms } from './redis-programs.js';
-
-const redisFamily = (software: 'valkey' | 'redis'): ListOffered => async (tools) =>
-  (await offeredRedisPrograms(software, tools)).map((offer) => ({ ...offer, fetch: (report) => ensureRedisPrograms(software, offer.version, tools, report) }));
+import { offeredRedisFamily } from './redis-programs.js';
 
 const offeredHaproxy: ListOffered = async (tools) => {
   const program = locateHaproxy(tools);
@@ -22,9 +19,9 @@ const SOFTWARE: Readonly<Record<string, ListOffered>> = {
   mysql: offeredMysql,
   pgbouncer: offeredPgbouncer,
   postgresql: offeredPostgresql,
-  redis: redisFamily('redis'),
+  redis: offeredRedisFamily('redis'),
   timescaledb: offeredTimescaledb,
-  valkey: redisFamily('valkey'),
+  valkey: offeredRedisFamily('valkey'),
 };
 
 /** Callers at the same time share one fetch. */

@@ -1,6 +1,7 @@
 import { readFileSync } from 'node:fs';
 import { resolve } from 'node:path';
 import { createConnection, type RowDataPacket } from 'mysql2/promise';
+import { through } from './mysql-asker.js';
 import { addressOf, type ServerTarget } from './server-asker.js';
 
 /** A server that does not answer at all within this counts as gone. */
@@ -77,6 +78,6 @@ export const askMember = (engine: string, target: ServerTarget): Promise<MemberS
 
 /** Which member answers behind an address, asked as the application: the address that it listens on. */
 export const addressBehind = async (url: string): Promise<string> => {
-  const [rows = []] = await ask({ uri: url }, ['SELECT @@bind_address AS address']);
+  const [rows = []] = await ask(through(url), ['SELECT @@bind_address AS address']);
   return String(rows[0]?.['address']);
 };

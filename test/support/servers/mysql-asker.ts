@@ -14,7 +14,7 @@ const open = async (options: ConnectionOptions): Promise<Connection> => {
 };
 
 /** Through an address: as the application, which knows the servers by their authority. */
-const through = (text: string): ConnectionOptions => {
+export const through = (text: string): ConnectionOptions => {
   const { url, ca } = checksIn(text);
   return { uri: url, ...(ca === undefined ? {} : { ssl: { ca } }) };
 };

@@ -53,12 +53,18 @@ describe('a renewal of certificates', () => {
   const SHARDED = servingCluster({ ...SHARDS, engine: 'valkey', version: '9' });
   const about = { clusterId: CLUSTER_ID, nodeId: node(1).nodeId };
   const certified: ClusterEvent = { type: 'NodeCertified', data: { ...about, issuedAt: '2027-01-01T00:00:00.000Z', expiresAt: '2027-04-01T00:00:00.000Z', names: [], onlyEncrypted: true } };
-  it('is refused where the engine cannot encrypt in this mode, and where clients would be shut out', () => {
+  it('is refused where members or clients would be shut out', () => {
     given(...servingCluster({ ...GROUP, engine: 'mariadb', version: '10.11' })).when(ask(RENEW)).thenRefused('conflict', 'no-encryption');
     given(...SHARDED).when(ask(RENEW)).thenRefused('conflict', 'no-encryption');
   });
+  it('only replaces what a stopped cluster has', () => {
+    const stopped: ClusterEvent[] = [...servingCluster({ mode: 'single', nodes: 1 }), { type: 'ClusterStopped', data: { clusterId: CLUSTER_ID } }];
+    given(...stopped).when(ask(RENEW)).thenRefused('conflict', 'cluster-stopped');
+    given(...stopped, certified).when(ask({ ...RENEW, input: { refuseClear: true } })).thenRefused('conflict', 'cluster-stopped');
+    expect(given(...stopped, certified).when(ask(RENEW)).thenState()).toMatchObject({ busyWith: { kind: RENEW.kind } });
+  });
   it('is accepted for others, also for those that have no certificates yet', () => {
-    for (const history of [servingCluster(), [...SHARDED, certified]]) expect(given(...history).when(ask(RENEW)).thenState()).toMatchObject({ busyWith: { kind: RENEW.kind } });
+    for (const history of [servingCluster(), servingCluster({ ...GROUP, engine: 'mysql', version: '9.7' }), [...SHARDED, certified]]) expect(given(...history).when(ask(RENEW)).thenState()).toMatchObject({ busyWith: { kind: RENEW.kind } });
   });
 });
 

@@ -1,4 +1,4 @@
-import { capabilitiesOf, findEngine, primaryOf, replicasOf, traitsOf, type ClusterNode, type NodeCertificate } from '@holdfast/domain';
+import { allEncrypt, capabilitiesOf, findEngine, primaryOf, replicasOf, traitsOf, type ClusterNode, type NodeCertificate } from '@holdfast/domain';
 import { operation, type ClusterFact, type InputOf } from '../lib/operation.js';
 import { conflict } from '../lib/plan-operation.js';
 
@@ -16,17 +16,28 @@ export const renewCertificates = operation<typeof INPUT, InputOf<typeof INPUT>>(
   examples: ['shop', 'shop --refuse-clear --wait'],
   confirm: false,
   input: INPUT,
-  refuse: ({ cluster }) => {
+  // Certificates also expire while a cluster is stopped, and it cannot be started with those.
+  evenWhenStopped: true,
+  refuse: ({ cluster, input }) => {
+    if (cluster.status === 'stopped' && (input.refuseClear === true || !allEncrypt(cluster))) {
+      return conflict('cluster-stopped', `Cluster ${cluster.name} is stopped, so only certificates that it has can be renewed. To start it, run ./holdfast clusters start ${cluster.name}.`);
+    }
     const engine = findEngine(cluster.engine);
     if (engine === undefined || capabilitiesOf(engine, cluster.version).encryption[cluster.mode] !== 'works') return conflict('no-encryption', `Holdfast cannot encrypt ${cluster.engine} in mode ${cluster.mode}.`);
-    if (traitsOf(cluster.engine).family !== 'redis' || cluster.nodes.some(({ certificate }) => certificate !== undefined)) return undefined;
+    if (cluster.nodes.some(({ certificate }) => certificate !== undefined)) return undefined;
+    const { family, firstCertificateRestarts } = traitsOf(cluster.engine);
+    if (cluster.mode === 'multi-primary' && firstCertificateRestarts === true) {
+      return conflict('no-encryption', `Group ${cluster.name} was deployed without TLS, and Holdfast cannot switch a running group of ${engine.title} to it. Deploy a new cluster, and move the data there.`);
+    }
+    if (family !== 'redis') return undefined;
     return conflict('no-encryption', `Servers of ${engine.title} take either encrypted connections or others, and the clients of ${cluster.name} do not encrypt. Deploy a new cluster, and move the data there.`);
   },
   runbook: ({ cluster, input, step, forwardStep }) => {
     const { nodes } = cluster;
     const primary = primaryOf(cluster);
     const replicas = replicasOf(cluster);
-    const restarts = traitsOf(cluster.engine).firstCertificateRestarts === true && nodes.some(({ certificate }) => certificate === undefined);
+    const runs = cluster.status !== 'stopped';
+    const restarts = runs && traitsOf(cluster.engine).firstCertificateRestarts === true && nodes.some(({ certificate }) => certificate === undefined);
     const certified = step('certify-servers', {
       title: restarts ? 'Give each server a certificate, one after the other. A replica that had none is restarted, and follows before the next one is.' : 'Give each server a new certificate. Open connections stay.',
       nodes,
@@ -48,7 +59,7 @@ export const renewCertificates = operation<typeof INPUT, InputOf<typeof INPUT>>(
       deadline: '1m',
       do: ({ record }) => record(...factsOf(certified.result)),
     });
-    if (cluster.pool !== undefined) {
+    if (runs && cluster.pool !== undefined) {
       forwardStep('certify-pool', {
         title: 'Give the pooled address a new certificate. Open connections stay.',
         deadline: '2m',
@@ -59,7 +70,7 @@ export const renewCertificates = operation<typeof INPUT, InputOf<typeof INPUT>>(
         skippable: true,
       });
     }
-    if (primary !== undefined && replicas.length > 0) {
+    if (runs && primary !== undefined && replicas.length > 0) {
       forwardStep('follow-encrypted', {
         title: `Let the replicas ask ${primary.name} for its certificate.`,
         nodes: replicas,

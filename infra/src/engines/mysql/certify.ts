@@ -4,7 +4,7 @@ import type { EngineCredentials, EngineNode, ServerIdentity } from '@holdfast/do
 import { CERTIFICATE_FILES, isOnLoopback } from '../../engine-support/certificate-checks.js';
 import { SettingNotInForce } from '../../engine-support/node-errors.js';
 import { waitFor } from '../../engine-support/waiting.js';
-import type { Dialect, Login } from './dialect.js';
+import type { Dialect } from './dialect.js';
 import { LAYOUT, pathOn, roleOf } from './layout.js';
 import type { Server } from './server.js';
 import { type Session, withSession } from './session.js';
@@ -17,35 +17,37 @@ const IN_FORCE_TIMEOUT_MS = 15_000;
  * that was started without a certificate takes one only when it is started again: a replica is, and a primary gets its own once it is a replica.
  */
 export const certify = async (server: Server, node: EngineNode, identity: ServerIdentity, credentials?: EngineCredentials): Promise<boolean> => {
-  const { machine } = node;
-  const certified = { ...node, authority: identity.authority, onlyEncrypted: identity.onlyEncrypted };
-  await machine.writeFile(CERTIFICATE_FILES.authority, identity.authority);
-  await machine.writeFile(CERTIFICATE_FILES.identity, identity.key + identity.certificate, { mode: 0o600 });
+  const certified = await writeIdentity(node, identity);
   const role = await roleOf(node);
   if (credentials === undefined || role === undefined) return true;
   await server.saveRole(certified, role);
   if (!(await server.isRunning(node))) return true;
   const { dialect } = server;
-  const client: OwnClient = { program: await server.program(node, dialect.clientProgram), node, login: credentials.superuser };
-  if (!(await dialect.takesCertificate(async (sql) => askOnMachine(client, sql)))) {
+  if (!(await dialect.takesCertificate(async (sql) => askOnMachine(server, node, credentials, sql)))) {
     if (role.role !== 'replica') return false;
     await server.stopCleanly(node, credentials, TOOL_TIMEOUT_MS);
     await server.start(certified, credentials);
-  } else {
-    await askOnMachine(client, dialect.reloadCertificate(pathOn(node, CERTIFICATE_FILES.identity), pathOn(node, CERTIFICATE_FILES.authority)));
   }
-  await waitUntilShown(dialect, certified, identity, credentials);
+  await reloadCertificate(server, certified, identity, credentials);
   if (role.role === 'primary') await withSession(dialect, certified, credentials.superuser, (session) => refuseClear(session, certified, credentials));
   return true;
 };
 
-interface OwnClient {
-  readonly program: string;
-  readonly node: EngineNode;
-  readonly login: Login;
-}
+/** Writes key and certificates to the machine. Returns the node as it is once its server uses them. */
+export const writeIdentity = async (node: EngineNode, { key, certificate, authority, onlyEncrypted }: ServerIdentity): Promise<EngineNode> => {
+  await node.machine.writeFile(CERTIFICATE_FILES.authority, authority);
+  await node.machine.writeFile(CERTIFICATE_FILES.identity, key + certificate, { mode: 0o600 });
+  return { ...node, authority, onlyEncrypted };
+};
 
-const askOnMachine = async ({ program, node, login }: OwnClient, sql: string): Promise<string> => {
+/** Has the running server read those files, and waits until it shows the certificate. */
+export const reloadCertificate = async (server: Server, node: EngineNode, identity: ServerIdentity, credentials: EngineCredentials): Promise<void> => {
+  await askOnMachine(server, node, credentials, server.dialect.reloadCertificate(pathOn(node, CERTIFICATE_FILES.identity), pathOn(node, CERTIFICATE_FILES.authority)));
+  await waitUntilShown(server.dialect, node, identity, credentials);
+};
+
+const askOnMachine = async (server: Server, node: EngineNode, { superuser: login }: EngineCredentials, sql: string): Promise<string> => {
+  const program = await server.program(node, server.dialect.clientProgram);
   // The path is relative to the machine's folder, where commands run: a whole one may have 107 bytes.
   const argv = [program, '--no-defaults', '--protocol=socket', `--socket=${LAYOUT.data}/server.sock`, `--user=${login.user}`, '--batch', '--skip-column-names'] as const;
   return (await node.machine.run({ argv, env: { MYSQL_PWD: login.password }, stdin: sql, timeoutMs: TOOL_TIMEOUT_MS })).stdout.trim();

@@ -197,6 +197,7 @@ export const MARIADB: Dialect = {
   changeUpstream: 'CHANGE MASTER TO MASTER_HOST = ?, MASTER_PORT = ?, MASTER_USER = ?, MASTER_PASSWORD = ?, MASTER_CONNECT_RETRY = 1, MASTER_HEARTBEAT_PERIOD = 2, MASTER_USE_GTID = slave_pos',
   checkUpstream: ', MASTER_SSL = 1, MASTER_SSL_CA = ?, MASTER_SSL_VERIFY_SERVER_CERT = 1',
   takesCertificate: async (ask) => (await ask('SELECT @@have_ssl')) === 'YES',
-  reloadCertificate: () => 'FLUSH SSL',
+  // A member of a group that has no majority refuses FLUSH in a session that replicates.
+  reloadCertificate: () => 'SET SESSION wsrep_on = OFF; FLUSH SSL',
   fatalReadErrors: [1236],
 };

@@ -4,6 +4,7 @@ import type { ServerAddress } from '@holdfast/domain';
 import { type Connection, type ConnectionOptions, createConnection, type RowDataPacket } from 'mysql2/promise';
 import { withAnswerLimit } from '../../engine-support/answer-limit.js';
 import { unprovenOr } from '../../engine-support/certificate-checks.js';
+import { requireOwnListener } from '../../engine-support/listener-owner.js';
 import { fieldOf, NodeNotAnswering } from '../../engine-support/node-errors.js';
 import { ADDRESS_UNREACHABLE_CODES } from '../../networks/index.js';
 import type { Dialect, Login, Row, Session } from './dialect.js';
@@ -35,6 +36,8 @@ export const withSession = <T>(dialect: Dialect, node: ServerAddress, login: Log
 export const withSessionAt = async <T>(dialect: Dialect, name: string, address: Address, login: Login, work: (session: Session) => Promise<T>, options: SessionOptions = {}): Promise<T> => {
   const { host, port } = address;
   const { authority } = options;
+  const at = { name, port, machine: { address: host }, ...(authority === undefined ? {} : { authority }) };
+  if (authority === undefined) await requireOwnListener(at);
   let connection: Connection | undefined;
   try {
     connection = await connect(address, login, options.timeoutMs ?? CONNECT_TIMEOUT_MS, authority);
@@ -43,7 +46,6 @@ export const withSessionAt = async <T>(dialect: Dialect, name: string, address: 
     const open = connection;
     return await work({ dialect, nodeName: name, authority, lockName: lockNameOf(login), query: (sql, values = [], timeoutMs = options.timeoutMs ?? QUERY_TIMEOUT_MS) => ask(name, open, sql, values, timeoutMs) });
   } catch (error) {
-    const at = { name, port, machine: { address: host }, ...(authority === undefined ? {} : { authority }) };
     if (error instanceof NodeNotAnswering || !isConnectionProblem(error)) throw unprovenOr(at, error, errorCode(error));
     throw new NodeNotAnswering(name, `${host}:${port}`, messageOf(error), errorCode(error));
   } finally {

@@ -33,7 +33,7 @@ const donorsOf = ({ members }: Membership, name: string): string =>
 
 /** https://mariadb.com/kb/en/galera-cluster-system-variables/ and https://galeracluster.com/library/documentation/galera-parameters.html */
 export const renderMember = (source: MemberSource): string => {
-  const { name, address, port, paths, membership, library, transferPath, credentials } = source;
+  const { name, address, port, paths, membership, library, transferPath, credentials, encrypts = false } = source;
   const { user, password } = backupLogin(credentials);
   // Whoever knows no address begins a group of its own.
   const known = membership.begins === true ? [] : membership.members.map((peer) => `${peer.host}:${GROUP_PORT}`);
@@ -42,6 +42,9 @@ export const renderMember = (source: MemberSource): string => {
   // The server goes by its table as soon as it can read it, and by this before: while it starts, and gets its data.
   const allowed = allowedHosts(membership.members);
   const allowlist = allowed.length > 0 ? `wsrep_allowlist=${allowed.join(',')}\n` : '';
+  // Both ends show a certificate of the cluster's authority: in the group's protocol and incremental transfers, and in full transfers.
+  const groupTls = encrypts ? `;socket.ssl=YES;socket.ssl_cert=${paths.identity};socket.ssl_key=${paths.identity};socket.ssl_ca=${paths.authority}` : '';
+  const transferTls = encrypts ? `encrypt=4\ntcert=${paths.identity}\ntkey=${paths.identity}\ntca=${paths.authority}\n` : '';
   return `${renderServer(MARIADB, source)}${accounts}
 # As Galera needs them.
 binlog_format=ROW
@@ -50,7 +53,7 @@ innodb_autoinc_lock_mode=2
 
 wsrep_on=ON
 wsrep_provider=${library}
-wsrep_provider_options="gmcast.listen_addr=${groupAddress({ host: address })};ist.recv_addr=${address}:${INCREMENT_PORT}"
+wsrep_provider_options="gmcast.listen_addr=${groupAddress({ host: address }, encrypts)};ist.recv_addr=${address}:${INCREMENT_PORT}${groupTls}"
 wsrep_cluster_name=${groupName(membership, credentials)}
 wsrep_cluster_address=gcomm://${known.join(',')}
 ${allowlist}wsrep_node_name=${name}
@@ -68,7 +71,7 @@ sockopt=bind=${address}
 tmpdir=${transferPath}
 # Logs of earlier transfers would be kept in a folder that all servers of a computer share, and outlive the member there.
 sst-log-archive=0
-${includeParameters(source)}`;
+${transferTls}${includeParameters(source)}`;
 };
 
 /**

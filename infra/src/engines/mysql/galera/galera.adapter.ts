@@ -1,7 +1,8 @@
 import { randomUUID } from 'node:crypto';
-import type { Configured, EngineCredentials, EngineNode, GroupStart, GroupStartOptions, MemberHealth, MultiPrimaryEngine, NodeProbe, NodeSettings, ServerAddress } from '@holdfast/domain';
+import type { Configured, EngineCredentials, EngineNode, GroupStart, GroupStartOptions, MemberHealth, MultiPrimaryEngine, NodeProbe, NodeSettings, ServerAddress, ServerIdentity } from '@holdfast/domain';
 import { WrongNodeState } from '../../../engine-support/node-errors.js';
 import { ensureUsers } from '../accounts.js';
+import { refuseClear, reloadCertificate, writeIdentity } from '../certify.js';
 import { clearForCopy, condemnData } from '../data-directory.js';
 import { findGroup, isFull, isInGroup, type SeenMember } from '../group-start.js';
 import { LAYOUT } from '../layout.js';
@@ -22,6 +23,16 @@ export class GaleraEngine implements MultiPrimaryEngine {
 
   async install(node: EngineNode): Promise<void> {
     await this.server.programs.install(node);
+  }
+
+  /** A group that began in clear stays so: a member that encrypts cannot talk to one that does not. */
+  async certify(node: EngineNode, identity: ServerIdentity, credentials?: EngineCredentials): Promise<boolean> {
+    if (credentials !== undefined && node.authority === undefined) return false;
+    const certified = await writeIdentity(node, identity);
+    const { programs } = this.server;
+    // The server has Galera's library reload the files, too.
+    if (credentials !== undefined && (await programs.isRunning(node))) await reloadCertificate(programs, certified, identity, credentials);
+    return true;
   }
 
   bootstrapGroup(node: EngineNode, members: readonly EngineNode[], credentials: EngineCredentials): Promise<void> {
@@ -92,7 +103,10 @@ export const bootstrapGroup = async (joining: Joining): Promise<void> => {
     await beginWith(joining, known === undefined ? (credentials.groupIdentity ?? randomUUID()) : known.identity);
   }
   await endBeginning(joining);
-  await withSession(MARIADB, node, credentials.superuser, (session) => ensureUsers(session, credentials));
+  await withSession(MARIADB, node, credentials.superuser, async (session) => {
+    await ensureUsers(session, credentials);
+    await refuseClear(session, node, credentials);
+  });
 };
 
 /**
@@ -171,7 +185,7 @@ export const rememberMembers = async ({ server, node, members, credentials }: Jo
   if (health.reachable) {
     await withSession(MARIADB, node, credentials.superuser, async (session) => {
       if (health.writable) await keepAllowlist(session, peers);
-      for (const peer of gone) await session.query('SET GLOBAL wsrep_provider_options = ?', [`gmcast.peer_addr=del:${groupAddress(peer)}`]);
+      for (const peer of gone) await session.query('SET GLOBAL wsrep_provider_options = ?', [`gmcast.peer_addr=del:${groupAddress(peer, node.authority !== undefined)}`]);
     });
   }
   await server.save(node, { members: peers, ...named(before?.identity) }, credentials);

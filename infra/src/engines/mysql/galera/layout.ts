@@ -40,4 +40,4 @@ export const membershipOf = async ({ machine }: EngineNode): Promise<Membership 
 export const peersOf = (members: readonly EngineNode[]): Peer[] => members.map(({ name, machine }) => ({ name, host: machine.address }));
 
 /** Where the group's own protocol reaches a member. */
-export const groupAddress = ({ host }: Pick<Peer, 'host'>): string => `tcp://${host}:${GROUP_PORT}`;
+export const groupAddress = ({ host }: Pick<Peer, 'host'>, encrypts: boolean): string => `${encrypts ? 'ssl' : 'tcp'}://${host}:${GROUP_PORT}`;

@@ -18,6 +18,8 @@ export interface MemberSource extends ServerSource {
   readonly name: string;
   readonly membership: Membership;
   readonly credentials: EngineCredentials;
+  /** Set once every member has a certificate. */
+  readonly verifiesDonors?: boolean;
 }
 
 const withPort = ({ host, port }: { host: string; port: number }): string => `${host}:${port}`;
@@ -32,8 +34,14 @@ export const membershipSettings = ({ members }: Membership): readonly Setting[] 
   ];
 };
 
+/** A member checks the certificate of the one that it gets missing data from, before it sends its password. */
+export const donorChecks = ({ authority }: ServerSource['paths']): readonly Setting[] => [
+  ['group_replication_recovery_ssl_ca', authority],
+  ['group_replication_recovery_ssl_verify_server_cert', 'ON'],
+];
+
 /** https://dev.mysql.com/doc/refman/9.7/en/group-replication-system-variables.html */
-const groupSettings = ({ address, memoryBytes, membership, credentials }: MemberSource): readonly Setting[] => [
+const groupSettings = ({ address, memoryBytes, paths, membership, credentials, verifiesDonors = false }: MemberSource): readonly Setting[] => [
   ['group_replication_group_name', groupName(membership, credentials)],
   ['group_replication_local_address', withPort(groupAddress({ host: address }))],
   ['group_replication_start_on_boot', membership.stage === 'member' ? 'ON' : 'OFF'],
@@ -48,8 +56,10 @@ const groupSettings = ({ address, memoryBytes, membership, credentials }: Member
   // One that gave up or was thrown out refuses writes and tries to come back, every five minutes for a week; then it ends.
   ['group_replication_autorejoin_tries', '2016'],
   ['group_replication_exit_state_action', 'ABORT_SERVER'],
+  // Not VERIFY_CA: the group's port keeps the certificate that the member joined with, also after it has expired (decision 0068).
   ['group_replication_ssl_mode', 'REQUIRED'],
   ['group_replication_recovery_use_ssl', 'ON'],
+  ...(verifiesDonors ? donorChecks(paths) : []),
   ['group_replication_recovery_get_public_key', 'ON'],
   ['group_replication_message_cache_size', String(Math.min(Math.max(Math.floor(memoryBytes / 4), MESSAGE_CACHE.least), MESSAGE_CACHE.most))],
   ...membershipSettings(membership),

@@ -1,8 +1,9 @@
 import { randomUUID } from 'node:crypto';
-import type { Configured, EngineCredentials, EngineNode, GroupStart, GroupStartOptions, MemberHealth, MultiPrimaryEngine, NodeProbe, NodeSettings, ServerAddress } from '@holdfast/domain';
+import type { Configured, EngineCredentials, EngineNode, GroupStart, GroupStartOptions, MemberHealth, MultiPrimaryEngine, NodeProbe, NodeSettings, ServerAddress, ServerIdentity } from '@holdfast/domain';
 import { ServerDidNotStart, WrongNodeState } from '../../../engine-support/node-errors.js';
 import { waitFor } from '../../../engine-support/waiting.js';
 import { ensureUsers } from '../accounts.js';
+import { refuseClear, reloadCertificate, writeIdentity } from '../certify.js';
 import { clearForCopy, condemnData } from '../data-directory.js';
 import { findGroup, isFull, isInGroup, type SeenMember } from '../group-start.js';
 import { LAYOUT } from '../layout.js';
@@ -24,6 +25,23 @@ export class GroupReplicationEngine implements MultiPrimaryEngine {
 
   async install(node: EngineNode): Promise<void> {
     await this.server.programs.install(node);
+  }
+
+  async certify(node: EngineNode, identity: ServerIdentity, credentials?: EngineCredentials): Promise<boolean> {
+    const { server } = this;
+    const certified = await writeIdentity(node, identity);
+    const membership = await membershipOf(node);
+    if (credentials === undefined || membership === undefined) return true;
+    await server.save(certified, membership, credentials);
+    if (await server.programs.isRunning(node)) {
+      await reloadCertificate(server.programs, certified, identity, credentials);
+      await server.verifyDonors(certified, credentials);
+    }
+    // Accounts are replicated, so only the first member changes them.
+    if (identity.onlyEncrypted && node.onlyEncrypted !== true && membership.members[0]?.name === node.name) {
+      await withSession(MYSQL, certified, credentials.superuser, (session) => refuseClear(session, certified, credentials));
+    }
+    return true;
   }
 
   bootstrapGroup(node: EngineNode, members: readonly EngineNode[], credentials: EngineCredentials): Promise<void> {
@@ -100,7 +118,10 @@ export const bootstrapGroup = async (joining: Joining): Promise<void> => {
     await beginWith(joining, { stage: 'founding', ...named(known === undefined ? (credentials.groupIdentity ?? randomUUID()) : known.identity) });
   }
   await becomeMember(joining);
-  await withSession(MYSQL, node, credentials.superuser, (session) => ensureUsers(session, credentials));
+  await withSession(MYSQL, node, credentials.superuser, async (session) => {
+    await ensureUsers(session, credentials);
+    await refuseClear(session, node, credentials);
+  });
 };
 
 const named = (identity: string | undefined): Pick<Membership, 'identity'> => (identity === undefined ? {} : { identity });

@@ -6,7 +6,7 @@ import { MYSQL } from '../mysql.dialect.js';
 import { endClients } from '../primary.js';
 import { Server } from '../server.js';
 import { errorCode, isConnectionProblem, type Session, withSession } from '../session.js';
-import { membershipSettings, renderMember, renderMemberAccounts } from './configuration.js';
+import { donorChecks, membershipSettings, renderMember, renderMemberAccounts } from './configuration.js';
 import { memberHealth } from './health.js';
 import { groupName, MEMBERS_FILE, type Membership } from './layout.js';
 
@@ -30,7 +30,7 @@ export class MemberServer {
   async save(node: EngineNode, membership: Membership, credentials: EngineCredentials): Promise<void> {
     const { machine, name, port, memoryBytes } = node;
     await machine.writeFile(MEMBERS_FILE, JSON.stringify(membership), { mode: 0o600 });
-    await machine.writeFile(LAYOUT.config, renderMember({ name, address: machine.address, port, memoryBytes, paths: pathsOf(node), encrypts: node.authority !== undefined, membership, credentials }), { mode: 0o600 });
+    await machine.writeFile(LAYOUT.config, renderMember({ name, address: machine.address, port, memoryBytes, paths: pathsOf(node), encrypts: node.authority !== undefined, verifiesDonors: node.onlyEncrypted === true, membership, credentials }), { mode: 0o600 });
   }
 
   /** Starts it as its files say, and answers when it accepts connections, whatever its part in the group is then. */
@@ -54,6 +54,14 @@ export class MemberServer {
   /** Tells the running server who belongs to its group. */
   tell(node: EngineNode, membership: Membership, credentials: EngineCredentials): Promise<void> {
     return withSession(MYSQL, node, credentials.superuser, (session) => tellMembership(session, membership));
+  }
+
+  /** Tells the running server to check the certificates of its donors, if its configuration says so. */
+  async verifyDonors(node: EngineNode, credentials: EngineCredentials): Promise<void> {
+    if (node.onlyEncrypted !== true) return;
+    await withSession(MYSQL, node, credentials.superuser, async (session) => {
+      for (const [name, value] of donorChecks(pathsOf(node))) await session.query(`SET GLOBAL ${name} = ?`, [value]);
+    });
   }
 
   /** As the first of its group. Also when it is killed in between, no later start of the group in this server begins another. */
