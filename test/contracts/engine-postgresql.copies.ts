@@ -111,11 +111,11 @@ const endings = (context: Context): void => {
 };
 
 const slowness = (context: Context): void => {
-  it('by a command goes on while files change, and is ended when none does', async () => {
+  it('by a command goes on while its files change, and is ended when only others do', async () => {
     const { machine } = await context.harness.createNode('stalling');
-    const script = 'for n in $(seq 40); do printf $n > copied; sleep 0.1; done; sleep 600';
-    await expect(runWhileWriting(machine, { argv: ['sh', '-c', script] }, 3_000)).rejects.toMatchObject({ exitCode: 'timeout' });
-    expect(await machine.readFile('copied')).toBe('40');
+    const script = 'mkdir own; for n in $(seq 40); do printf $n > own/copied; sleep 0.1; done; while sleep 0.1; do date > other; done';
+    await expect(runWhileWriting(machine, 'own', { argv: ['sh', '-c', script] }, 3_000)).rejects.toMatchObject({ exitCode: 'timeout' });
+    expect(await machine.readFile('own/copied')).toBe('40');
   }, TEST_TIMEOUT_MS);
 
   it(

@@ -114,7 +114,7 @@ export const copyToKept = async (machine: Machine, kept: KeptData, paths: readon
   await machine.run({ argv: ['mkdir', '-p', absolute(machine, UNFINISHED)], timeoutMs: TOOL_TIMEOUT_MS });
   for (let at = 0; at < paths.length; at += 500) {
     const some = paths.slice(at, at + 500).map((path) => absolute(machine, path));
-    await runWhileWriting(machine, { argv: ['cp', '-a', '--reflink=auto', '-t', absolute(machine, UNFINISHED), '--', ...some], signal });
+    await runWhileWriting(machine, UNFINISHED, { argv: ['cp', '-a', '--reflink=auto', '-t', absolute(machine, UNFINISHED), '--', ...some], signal });
   }
   await machine.run({ argv: ['sync', '-f', absolute(machine, UNFINISHED)], timeoutMs: COPY_TIMEOUT_MS, signal });
   await machine.run({ argv: ['mv', '-T', absolute(machine, UNFINISHED), kept.path], timeoutMs: TOOL_TIMEOUT_MS });

@@ -53,22 +53,22 @@ export const whileChanging = (read: () => Promise<unknown>, timeoutMs = STALL_MS
   return { timeoutMs, hasProgressed };
 };
 
-/** A limit for work that shows its progress only by changing files in the machine's data directory. */
-export const whileWriting = (machine: Machine, timeoutMs = STALL_MS): Limit => ({
+/** A limit for work that shows its progress only by changing files in one folder. The rest of the machine's data directory has other writers, such as backups. */
+export const whileWriting = (machine: Machine, folder: string, timeoutMs = STALL_MS): Limit => ({
   timeoutMs,
   hasProgressed: async () => {
     // By the machine's clock, and by ctime: a copy may keep the mtime of its source.
-    const argv = ['find', '.', '-ignore_readdir_race', '-type', 'f', '-newerct', `${timeoutMs / 1000} seconds ago`, '-print', '-quit'] as const;
+    const argv = ['find', folder, '-ignore_readdir_race', '-type', 'f', '-newerct', `${timeoutMs / 1000} seconds ago`, '-print', '-quit'] as const;
     return (await machine.exec({ argv, timeoutMs: STALL_MS })).stdout !== '';
   },
 });
 
-/** As `Machine.run`, for as long as files change. A command that has stalled is ended, and fails as after a timeout. */
-export const runWhileWriting = async (machine: Machine, command: Omit<Command, 'timeoutMs'>, stallMs = STALL_MS): Promise<CommandResult> => {
+/** As `Machine.run`, for as long as files in the folder change. A command that has stalled is ended, and fails as after a timeout. */
+export const runWhileWriting = async (machine: Machine, folder: string, command: Omit<Command, 'timeoutMs'>, stallMs = STALL_MS): Promise<CommandResult> => {
   const over = new AbortController();
   const running = machine.run({ ...command, timeoutMs: LONGEST_MS, signal: AbortSignal.any([command.signal ?? over.signal, over.signal]) });
   const onTimeout = (): Error => new CommandFailed(machine.id, command.argv, 'timeout', `It has changed no file for ${stallMs / 1000} s.`);
-  const stalled = waitFor<never>(async () => undefined, { ...whileWriting(machine, stallMs), intervalMs: stallMs / 10, signal: over.signal, onTimeout });
+  const stalled = waitFor<never>(async () => undefined, { ...whileWriting(machine, folder, stallMs), intervalMs: stallMs / 10, signal: over.signal, onTimeout });
   try {
     return await Promise.race([running, stalled]);
   } finally {

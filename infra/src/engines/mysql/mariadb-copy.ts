@@ -85,7 +85,7 @@ export const copyByBackup = async (copying: Copying): Promise<string> => {
   const prepare = [await server.program(node, 'mariadb-backup'), '--no-defaults', '--prepare', `--target-dir=${data}`] as const;
   const doneBytes = await dataBytes(node.machine);
   // It tells every few seconds how far it is.
-  await runWhileWriting(node.machine, { argv: prepare, signal, onOutput: () => onProgress?.({ doneBytes, totalBytes: doneBytes }) });
+  await runWhileWriting(node.machine, LAYOUT.data, { argv: prepare, signal, onOutput: () => onProgress?.({ doneBytes, totalBytes: doneBytes }) });
   return positionIn(await node.machine.readFile(`${LAYOUT.data}/xtrabackup_binlog_info`));
 };
 

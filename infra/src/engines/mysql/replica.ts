@@ -148,7 +148,7 @@ export const waitUntilCaughtUp = async (dialect: Dialect, node: EngineNode, upst
         if (performance.now() - movedAt > NO_PROGRESS_TIMEOUT_MS) throw new ReplicaNotReady(node.name, `its upstream does not feed it. ${state.upstream?.problem ?? ''}`.trim());
         return undefined;
       },
-      { ...whileWriting(node.machine), signal, onTimeout: () => new ReplicaNotReady(node.name, `it did not reach ${goal}.`) },
+      { ...whileWriting(node.machine, LAYOUT.data), signal, onTimeout: () => new ReplicaNotReady(node.name, `it did not reach ${goal}.`) },
     ),
   );
 };

@@ -70,7 +70,7 @@ export class Server {
         if (performance.now() - seenAt > GONE_TIMEOUT_MS) throw await failure();
         return undefined;
       },
-      { ...whileWriting(node.machine), intervalMs: START_POLL_MS, onTimeout: failure },
+      { ...whileWriting(node.machine, LAYOUT.data), intervalMs: START_POLL_MS, onTimeout: failure },
     );
   }
 

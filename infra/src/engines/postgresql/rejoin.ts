@@ -217,7 +217,7 @@ const rewind = async (rejoin: Rejoin, relation: LogRelation, memory: Memory): Pr
   await node.machine.removePath(LAYOUT.rewinding);
   await renameDirectory(node, LAYOUT.data, LAYOUT.rewinding);
   try {
-    await runWhileWriting(node.machine, {
+    await runWhileWriting(node.machine, LAYOUT.rewinding, {
       argv: [
         program,
         ...['--target-pgdata', pathOn(node, LAYOUT.rewinding)],
@@ -261,7 +261,7 @@ const isOfServersMajor = async (node: EngineNode, program: string): Promise<bool
 const recoverFromCrash = async ({ server, node, signal }: Rejoin): Promise<void> => {
   if (isCleanlyStopped(await server.controlData(node))) return;
   await node.machine.removePath(`${LAYOUT.data}/standby.signal`);
-  await runWhileWriting(node.machine, {
+  await runWhileWriting(node.machine, LAYOUT.data, {
     argv: [
       await server.program(node, 'postgres'),
       ...['--single', '-D', pathOn(node, LAYOUT.data), '-c', `config_file=${pathOn(node, LAYOUT.config)}`, 'template1'],

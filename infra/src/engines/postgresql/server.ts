@@ -147,7 +147,7 @@ export class Server {
           return undefined;
         }
       },
-      { ...whileWriting(node.machine), intervalMs: START_POLL_MS, onTimeout: failure },
+      { ...whileWriting(node.machine, LAYOUT.data), intervalMs: START_POLL_MS, onTimeout: failure },
     );
   }
 

@@ -129,7 +129,7 @@ const waitUntilOnDisk = (node: EngineNode, credentials: EngineCredentials, signa
         const info = parseInfo(await session.text('INFO', 'persistence'));
         return info.get('aof_rewrite_in_progress') === '0' && info.get('aof_rewrite_scheduled') === '0' && info.get('aof_last_bgrewrite_status') === 'ok' ? true : undefined;
       },
-      { ...whileWriting(node.machine), signal, onTimeout: () => new ReplicaNotReady(node.name, 'its new log is not written.') },
+      { ...whileWriting(node.machine, LAYOUT.data), signal, onTimeout: () => new ReplicaNotReady(node.name, 'its new log is not written.') },
     ),
   );
 

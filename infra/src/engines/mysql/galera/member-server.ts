@@ -79,7 +79,7 @@ export class MemberServer {
         return undefined;
       },
       {
-        ...whileWriting(node.machine),
+        ...whileWriting(node.machine, LAYOUT.data),
         intervalMs: POLL_MS,
         ...(signal ? { signal } : {}),
         onTimeout: async () => new ServerDidNotStart(node.name, 'it did not get in sync with its group.', await this.programs.logTail(node)),
@@ -143,7 +143,7 @@ export const savedState = async (server: Server, node: EngineNode): Promise<Save
   if (noted === undefined && (await membershipOf(node))?.begins !== true) return undefined;
   if (noted !== undefined && noted.number >= 0) return noted;
   const argv = [await server.program(node, 'mariadbd'), `--defaults-file=${pathOn(node, LAYOUT.config)}`, '--wsrep-recover'] as const;
-  const { stdout, stderr } = await runWhileWriting(machine, { argv });
+  const { stdout, stderr } = await runWhileWriting(machine, LAYOUT.data, { argv });
   const recovered = parseRecovered(`${stdout}\n${stderr}`);
   if (recovered === undefined) throw new WrongNodeState(node.name, `it does not tell how far its data came: ${stderr.trim().split('\n').at(-1) ?? ''}`);
   return recovered.history === NO_HISTORY ? undefined : recovered;

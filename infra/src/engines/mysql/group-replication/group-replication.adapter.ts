@@ -110,7 +110,7 @@ const beginWith = async ({ server, node, members, credentials }: Joining, as: Om
   await server.launch(node, credentials);
   await server.begin(node, membership, credentials);
   await waitFor(async () => (isFull(await memberHealth(node, credentials)) ? true : undefined), {
-    ...whileWriting(node.machine),
+    ...whileWriting(node.machine, LAYOUT.data),
     intervalMs: POLL_MS,
     onTimeout: async () => new ServerDidNotStart(node.name, 'it began its group and takes no writes.', await server.programs.logTail(node)),
   });
@@ -193,7 +193,7 @@ const becomesFull = ({ server, node, credentials }: Joining, membership: Members
     return undefined;
   };
   return waitFor(look, {
-    ...whileWriting(node.machine),
+    ...whileWriting(node.machine, LAYOUT.data),
     intervalMs: POLL_MS,
     signal,
     onTimeout: async () => new ServerDidNotStart(node.name, 'it did not get in sync with its group.', await server.programs.logTail(node)),

@@ -45,7 +45,7 @@ export class MemberServer {
         if (performance.now() - runningAt > GONE_TIMEOUT_MS) throw await failure();
         return undefined;
       },
-      { ...whileWriting(node.machine), intervalMs: POLL_MS, onTimeout: failure },
+      { ...whileWriting(node.machine, LAYOUT.data), intervalMs: POLL_MS, onTimeout: failure },
     );
   }
 
