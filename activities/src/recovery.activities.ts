@@ -259,16 +259,16 @@ interface Search {
 }
 
 interface Successors {
-  /** Active replicas that may take over. */
+  /** Replicas that may take over: active ones, or with consent returning ones if no active one answers. */
   readonly fit: readonly Answering[];
   /** Replicas that are returning or differ, and may have confirmed commits. */
   readonly witnesses: readonly Answering[];
   readonly candidates: readonly FailoverCandidate[];
 }
 
-/** Ids of fenced replicas that may have confirmed commits. A half copy has confirmed none, nor has a server that is still a primary. */
-const returningOf = async (open: OpenCluster, credentials: EngineCredentials): Promise<string[]> => {
-  const ids = new Set(confirmsCommits(open.cluster) ? open.cluster.nodes.filter(({ returning }) => returning).map(({ id }) => id) : []);
+/** Ids of fenced replicas that may have confirmed commits, or may take over with consent. A half copy has confirmed none, nor has a server that is still a primary. */
+const returningOf = async (open: OpenCluster, { dataLoss }: FailoverAllowances, credentials: EngineCredentials): Promise<string[]> => {
+  const ids = new Set(confirmsCommits(open.cluster) || dataLoss ? open.cluster.nodes.filter(({ returning }) => returning).map(({ id }) => id) : []);
   for (const { node, health } of await lookAt(open, [...ids], credentials)) {
     if ((health.reachable && health.role === 'primary') || !(await open.engine.hasCompleteData(node))) ids.delete(node.machine.id);
   }
@@ -281,15 +281,16 @@ const successorsOf = async (open: OpenCluster, readings: readonly NodeReading[],
   const differs = ({ node }: Answering): boolean => memberOf(open.cluster, node.name).differs !== undefined;
   const deadline = performance.now() + SLOW_ANSWER_MS;
   for (;;) {
-    const replicaIds = [...activeIds, ...(await returningOf(open, credentials))];
+    const replicaIds = [...activeIds, ...(await returningOf(open, allowed, credentials))];
     const seen = await lookAt(open, replicaIds, credentials);
     const answering = seen.filter(isAnswering);
     const current = answering.filter(({ node, health }) => health.role === 'primary' || !behind.includes(node.machine.id));
     const active = current.filter(({ node }) => activeIds.includes(node.machine.id));
-    const fit = allowed.dataLoss && active.every(differs) ? active : active.filter((each) => !differs(each));
+    const eligible = allowed.dataLoss && active.length === 0 ? current : active;
+    const fit = allowed.dataLoss && eligible.every(differs) ? eligible : eligible.filter((each) => !differs(each));
     const witnesses = current.filter((each) => !fit.includes(each) && each.health.role === 'replica' && confirmsCommits(open.cluster));
     const silentIds = replicaIds.filter((id) => !answering.some(({ node }) => node.machine.id === id));
-    const problem = whyNoSuccessor(open, primaryId, { answering: activeIds.filter((id) => !silentIds.includes(id)).length, fit: fit.length, silent: silentIds.map((id) => memberOf(open.cluster, id).name) }, allowed) ?? unconfirmedLoss(open, readings, fit, allowed);
+    const problem = whyNoSuccessor(open, primaryId, { answering: answering.length, fit: fit.length, silent: silentIds.map((id) => memberOf(open.cluster, id).name) }, allowed) ?? unconfirmedLoss(open, readings, fit, allowed);
     const isDown = (id: string): boolean => seen.some(({ node, health }) => node.machine.id === id && !health.reachable && health.because === 'down');
     const isOver = (problem === undefined && enough === 'one') || performance.now() >= deadline || (await areGone(open, silentIds.filter((id) => !isDown(id))));
     const candidates = replicaIds.map((id) => candidateOf(memberOf(open.cluster, id), seen.find(({ node }) => node.machine.id === id)?.health, behind));
@@ -342,9 +343,10 @@ interface Found {
 
 const whyNoSuccessor = ({ cluster }: OpenCluster, primaryId: string, { answering, fit, silent }: Found, { dataLoss }: FailoverAllowances): ConditionNotMet | undefined => {
   const { name } = memberOf(cluster, primaryId);
-  if (answering === 0) return new ConditionNotMet('no-replica-answers', `None of ${silent.join(', ')} answers: there is nobody to take over from ${name}.`, name, true);
+  const nobody = silent.length === 0 ? 'No node is a replica with complete data' : `None of ${silent.join(', ')} answers`;
+  if (answering === 0) return new ConditionNotMet('no-replica-answers', `${nobody}: there is nobody to take over from ${name}.`, name, true);
   if (fit === 0) {
-    const sentence = `Every replica that answers had stopped to follow before ${name} was lost, or a resync has found that it differs. Bring ${[name, ...silent].join(' or ')} back, or accept the loss (--allow-data-loss).`;
+    const sentence = `Every replica that answers had stopped to follow before ${name} was lost, had not finished rejoining, or a resync has found that it differs. Bring ${[name, ...silent].join(' or ')} back, or accept the loss (--allow-data-loss).`;
     return new ConditionNotMet('data-at-risk', sentence, name, true);
   }
   // Each commit was confirmed by so many of them: with fewer silent ones, one that answers has it.

@@ -47,7 +47,7 @@ export const whilePrimaryLives = async <R>(open: OpenCluster, primaryId: string,
     return await work();
   } catch (error) {
     const { name, role } = memberOf(open.cluster, primaryId);
-    const mayBeReplaced = open.cluster.status === 'running' && role === 'primary' && open.cluster.nodes.some((node) => node.role === 'replica' && node.status === 'active');
+    const mayBeReplaced = open.cluster.status === 'running' && role === 'primary' && open.cluster.nodes.some((node) => node.role === 'replica' && (node.status === 'active' || node.returning));
     if (!mayBeReplaced || !(await isLost(open, primaryId, credentials))) throw error;
     throw new ConditionNotMet('primary-lost', `The primary ${name} does not answer any more, so the step cannot be done. A replica can take over.`, name, true);
   }

@@ -264,6 +264,11 @@ describe('replicas in doubt', () => {
     expect(whyNoFailover(differing, seen('unreachable', 'replication-broken', 'unreachable'))).toContain('--allow-data-loss');
     expect(whyNoFailover(differing, seen('unreachable', 'replication-broken', 'replication-broken'))).toBeUndefined();
   });
+  it('that are returning take over alone only with consent, and are repaired once they follow', () => {
+    const pair = existing(...servingCluster({ replication: 'sync', nodes: 2 }), { type: 'NodeReturning', data: about(2) });
+    expect(whyNoFailover(pair, seen('unreachable', 'replication-broken'))).toContain('--allow-data-loss');
+    expect(needsRepair(pair, seen('healthy', 'healthy'), after(0))).toBe(true);
+  });
   it('differ until they are copied, or found to be the same', () => {
     const returning = evolveCluster(differing, { type: 'NodeReturning', data: about(2) });
     const rejoined = (way: 'rewind' | 'clone') => evolveCluster(returning, { type: 'NodeRejoined', data: { ...about(2), upstreamId: node(1).nodeId, way } });

@@ -155,6 +155,7 @@ export const needsRepair = ({ engine, mode, nodes, unconfirmed, hasSoleCopy, wit
     const reading = node.role === 'replica' ? readingOf(node) : undefined;
     if (reading === undefined) return false;
     if ((unconfirmed ?? hasSoleCopy) === true && node.status === 'active' && reading.condition === 'healthy') return true;
+    if (node.returning === true && reading.condition === 'healthy') return true;
     const isIdle = node.status === 'fenced' || reading.condition === 'replication-broken' || reading.condition === 'wrong-role';
     return isIdle && isFaulty(reading, FENCED_MS);
   });
@@ -211,6 +212,9 @@ export const whyNoFailover = (cluster: ExistingCluster, readings: readonly NodeR
   if (conditions.includes('healthy') && silent.isQuiet !== true) return 'A replica is still connected to it: it hangs, and a replica takes over within seconds, or only this worker cannot reach it.';
   // Replicas notice a silent machine later than the endpoint does.
   const answering = replicas.flatMap((reading) => (reading !== undefined && ['healthy', 'replication-broken', 'wrong-role'].includes(reading.condition) ? [reading] : []));
+  if (answering.length === 0 && cluster.nodes.some(({ returning }) => returning)) {
+    return `Only a replica that had not finished rejoining could take over, and it may lack acknowledged writes. Bring the primary back, or accept that loss: ./holdfast clusters fail-over ${cluster.name} --allow-data-loss.`;
+  }
   if (answering.length === 0) return `${conditions.length === 0 ? 'It has no replica' : 'No replica answers'} that could take over. To start what can be started, run ./holdfast clusters repair ${cluster.name}.`;
   const sound = answering.filter(({ nodeId }) => cluster.nodes.some(({ id, differs }) => id === nodeId && differs === undefined));
   if (sound.length === 0) return `A resync has found that every replica that answers differs. Bring the primary back, or accept that loss: ./holdfast clusters fail-over ${cluster.name} --allow-data-loss.`;

@@ -22,7 +22,7 @@ export const failOverCluster = operation({
   confirm: true,
   takesOver: true,
   input: INPUT,
-  refuse: ({ cluster, input: { shard } }) => {
+  refuse: ({ cluster, input: { shard, allowDataLoss } }) => {
     const { name, mode, nodes } = cluster;
     if (mode === 'multi-primary') return conflict('no-primary', `All members of ${name} take writes, and those that are left go on. Where all are down: repair it.`);
     if ((mode === 'sharded') !== (shard !== undefined)) {
@@ -30,7 +30,11 @@ export const failOverCluster = operation({
     }
     if (shard !== undefined && !nodes.some((node) => node.shard === shard)) return notFound('unknown-shard', `Cluster ${name} has no shard ${shard}.`);
     const replicas = nodes.filter((node) => node.status === 'active' && (node.role === 'replica' || (node.role === 'shard-replica' && node.shard === shard)));
-    return replicas.length > 0 ? undefined : conflict('no-replica', `${name} has no replica that could take over. Its data is on its primary alone: bring that machine back.`);
+    if (replicas.length > 0) return undefined;
+    if (nodes.some(({ returning }) => returning)) {
+      return allowDataLoss === true ? undefined : conflict('data-at-risk', `No replica of ${name} had finished rejoining, so acknowledged writes may be missing. Bring the primary back, or accept that loss (--allow-data-loss).`);
+    }
+    return conflict('no-replica', `${name} has no replica that could take over. Its data is on its primary alone: bring that machine back.`);
   },
   whyNotNow: ({ cluster, input: { shard } }, seen) => {
     const primary = shard === undefined ? servingPrimaryOf(cluster) : shardPrimariesOf(cluster).find((node) => node.shard === shard);
@@ -46,8 +50,9 @@ export const failOverCluster = operation({
  */
 const replacePrimary = ({ cluster, input, step, forwardStep }: RunbookGiven<Input>): RunbookSummary => {
   const old = servingPrimaryOf(cluster);
-  const replicas = replicasOf(cluster).filter(({ status }) => status === 'active');
-  const replicaIds = replicas.map(({ id }) => id);
+  const replicas = replicasOf(cluster).filter(({ status, returning }) => status === 'active' || returning);
+  // The activities find the returning ones themselves.
+  const replicaIds = replicas.filter(({ status }) => status === 'active').map(({ id }) => id);
   const allowed = { primaryIsOff: input.primaryIsOff === true, dataLoss: input.allowDataLoss === true };
 
   step('preflight', {
@@ -105,8 +110,7 @@ const replacePrimary = ({ cluster, input, step, forwardStep }: RunbookGiven<Inpu
       await record({ type: 'NodeFenced', nodeId: old.id }, { type: 'NodePromoted', nodeId, demotedId: old.id, ...(cluster.replication === 'sync' && { hasSoleCopy: true }) });
     },
   });
-  // A returning replica takes over if it alone has the last commits.
-  if (replicas.length > 1 || cluster.nodes.some(({ returning }) => returning)) {
+  if (replicas.length > 1) {
     forwardStep('repoint-replicas', {
       title: 'Let the other replicas follow it.',
       nodes: replicas,
