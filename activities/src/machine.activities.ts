@@ -52,7 +52,10 @@ export class MachineActivitiesOnProviders implements Omit<MachineActivities, 'en
 
   async destroyNode(context: StepContext, nodeId: string): Promise<void> {
     const { cluster, provider } = await this.clusters.openProvider(context);
-    await provider.destroy(nodeId, takenBack(context, findNode(cluster, nodeId)?.status !== 'reserved'));
+    const node = findNode(cluster, nodeId);
+    // It may be the only replica with the last commits: see `dismissNewReplica`.
+    if (node?.returning === true && cluster.busyWith?.kind === 'add-node') return;
+    await provider.destroy(nodeId, takenBack(context, node?.status !== 'reserved'));
   }
 
   async destroyEndpoint(context: StepContext): Promise<void> {

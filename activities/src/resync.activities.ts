@@ -5,12 +5,12 @@ import { whilePrimaryLives } from './lib/lost-node.js';
 import { cancellationSignal, onEach } from './lib/poll.js';
 import { ConditionNotMet, presentable } from './lib/failures.js';
 import { answeringOf } from './recovery.activities.js';
-import { setPrimaryPolicy } from './replication.activities.js';
+import { releaseReplicas, setPrimaryPolicy } from './replication.activities.js';
 import { starts } from './switchover.activities.js';
 
 const LISTED_MAX = 5;
 
-type Resync = Pick<EngineActivities, 'compareReplicas' | 'prepareWithdrawal' | 'withdrawReplica' | 'awaitReplica' | 'settleReplicas'>;
+type Resync = Pick<EngineActivities, 'compareReplicas' | 'prepareWithdrawal' | 'withdrawReplica' | 'handOverCommits' | 'dismissNewReplica' | 'awaitReplica' | 'settleReplicas'>;
 type Depth = Parameters<Resync['compareReplicas']>[3];
 
 /** Finds replicas that differ, and takes them out of service safely. `mendReplicas` aligns them. */
@@ -74,6 +74,35 @@ export class ResyncActivities implements Resync {
     });
   }
 
+  handOverCommits(context: StepContext, nodeId: string, primaryId: string): Promise<void> {
+    return withPrimary(this.clusters, context, primaryId, async (source) => {
+      const { open, credentials } = source;
+      if (!confirmsCommits(open.cluster)) return;
+      const [running] = await answeringOf(open, [nodeId], credentials);
+      if (running !== undefined) await open.engine.setConfirming?.(await claimedNode(open, nodeId), false, credentials);
+      await awaitOtherReplica(source, memberOf(open.cluster, nodeId));
+    });
+  }
+
+  async dismissNewReplica(context: StepContext, nodeId: string, primaryId: string): Promise<void> {
+    const open = await this.clusters.open(context);
+    const credentials = await this.clusters.credentials(context);
+    const record = (type: 'NodeReturning' | 'NodeFenced'): Promise<void> => this.clusters.ledger.record(context, [{ type, data: { clusterId: context.clusterId, nodeId } }]);
+    if (await mayHaveConfirmed(open, nodeId, credentials)) {
+      // First, so that the node also stays if this undo fails or is skipped.
+      await record('NodeReturning');
+      if ((await followersOf({ open, credentials })).every(({ machine }) => machine.id === nodeId)) return resumeConfirming(open, nodeId, credentials);
+      try {
+        await this.handOverCommits(context, nodeId, primaryId);
+      } catch (error) {
+        await resumeConfirming(open, nodeId, credentials);
+        throw error;
+      }
+      await record('NodeFenced');
+    }
+    await releaseReplicas(this.clusters, context, primaryId, [nodeId]);
+  }
+
   awaitReplica(context: StepContext, nodeId: string, primaryId: string): Promise<void> {
     return withPrimary(this.clusters, context, primaryId, async ({ open, primary, credentials }) => {
       const { name, status } = memberOf(open.cluster, nodeId);
@@ -95,6 +124,8 @@ export class ResyncActivities implements Resync {
       } else if (returning !== true || !(await open.engine.hasCompleteData(node))) {
         // It must not begin to confirm commits. One that may have begun keeps running, so that a failover can ask it.
         await open.engine.halt(node);
+      } else {
+        await resumeConfirming(open, node.machine.id, credentials);
       }
     });
   }
@@ -149,14 +180,27 @@ const divergenceOf = async ({ open, primary, credentials }: Source, node: Engine
 
 const listed = (names: readonly string[]): string => `${names.slice(0, LISTED_MAX).join(', ')}${names.length > LISTED_MAX ? ` and ${names.length - LISTED_MAX} more` : ''}`;
 
-const followersOf = async ({ open, credentials }: Source): Promise<EngineNode[]> => {
+/** Engines with `setConfirming` let a new replica confirm as soon as it streams, before it has joined. */
+const mayHaveConfirmed = async (open: OpenCluster, nodeId: string, credentials: EngineCredentials): Promise<boolean> => {
+  const { status, returning } = memberOf(open.cluster, nodeId);
+  if (!confirmsCommits(open.cluster) || open.cluster.mode === 'single') return false;
+  if (status !== 'configured') return status === 'active' || returning === true;
+  const [running] = open.engine.setConfirming === undefined ? [] : await answeringOf(open, [nodeId], credentials);
+  return running !== undefined && open.engine.hasCompleteData(running.node);
+};
+
+const resumeConfirming = async (open: OpenCluster, nodeId: string, credentials: EngineCredentials): Promise<void> => {
+  for (const { node } of await answeringOf(open, [nodeId], credentials)) await open.engine.setConfirming?.(node, true, credentials);
+};
+
+const followersOf = async ({ open, credentials }: Omit<Source, 'primary'>): Promise<EngineNode[]> => {
   const activeIds = replicasOf(open.cluster).filter(({ status }) => status === 'active').map(({ id }) => id);
   return (await answeringOf(open, activeIds, credentials)).filter(({ health }) => health.streaming).map(({ node }) => node);
 };
 
-const awaitOtherReplica = async (source: Source, { name }: EngineNode): Promise<void> => {
+const awaitOtherReplica = async (source: Source, { name }: Pick<EngineNode, 'name'>): Promise<void> => {
   const { open, primary, credentials } = source;
   const other = (await followersOf(source)).find((node) => node.name !== name);
-  if (other === undefined) throw new ConditionNotMet('last-replica', `No other replica follows ${primary.name} any more, so ${name} is not aligned. Repair the cluster first.`, name, true);
+  if (other === undefined) throw new ConditionNotMet('last-replica', `No other replica follows ${primary.name} any more, so ${name} is still needed. Repair the cluster first.`, name, true);
   await open.engine.waitUntilCaughtUp(other, primary, credentials, cancellationSignal());
 };

@@ -26,6 +26,9 @@ describe('recording what an operation did', () => {
   it('is refused to another operation', () => {
     given(...busy()).when(record(fenced, 'op-1')).thenRefused('conflict', 'lock-not-held');
   });
+  it('releases no replica that may have confirmed commits', () => {
+    given(...busy({ type: 'NodeReturning', data: about(3) })).when(record({ type: 'NodeReleased', data: about(3) })).thenAccepted();
+  });
   it('needs a cluster', () => {
     given().when(record(fenced)).thenRefused('not-found', 'unknown-cluster');
   });

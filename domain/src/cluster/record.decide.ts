@@ -17,6 +17,8 @@ export const decideRecord = (cluster: Cluster, operationId: string, event: Clust
   if (cluster.busyWith?.operationId !== operationId) {
     return refuse('conflict', 'lock-not-held', `Operation ${operationId} does not hold the lock of cluster ${cluster.name}.`);
   }
+  // The undo of add-node keeps a replica that may alone have the last commits. See decision 0066.
+  if (event.type === 'NodeReleased' && cluster.nodes.some(({ id, returning }) => id === event.data.nodeId && returning)) return accept();
   if (needsNode(event) && findNode(cluster, event.data.nodeId) === undefined) {
     return refuse('conflict', 'unknown-node', `Cluster ${cluster.name} has no node ${event.data.nodeId}.`);
   }

@@ -110,6 +110,13 @@ export interface EngineActivities extends CredentialCalls {
   prepareWithdrawal(context: StepContext, nodeId: string, primaryId: string, allowNoReplica: boolean, needsCopy: boolean): Promise<void>;
   /** Stops a replica and excludes it from failovers, once another one has the commits that it confirmed. Fact NodeFenced. With `needsCopy`, mendReplicas then replaces its data. */
   withdrawReplica(context: StepContext, nodeId: string, primaryId: string, needsCopy: boolean): Promise<void>;
+  /** For a replica that has left the sync policy: ends its confirming, and waits until another one has the commits that it confirmed. settleReplicas undoes it. */
+  handOverCommits(context: StepContext, nodeId: string, primaryId: string): Promise<void>;
+  /**
+   * As handOverCommits and releaseReplicas, for a replica whose addition is undone. Facts NodeReturning, then NodeFenced. If the primary is lost or no other
+   * replica follows, the node stays returning, and the rest of the undo neither destroys nor releases it.
+   */
+  dismissNewReplica(context: StepContext, nodeId: string, primaryId: string): Promise<void>;
   /** Waits until a replica has applied what the primary has now. */
   awaitReplica(context: StepContext, nodeId: string, primaryId: string): Promise<void>;
   /** After an interrupted resync, and without the primary: starts replicas that were only stopped, and halts fenced ones that cannot have confirmed commits. */

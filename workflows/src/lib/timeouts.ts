@@ -50,6 +50,8 @@ export const ENGINE_TIMEOUTS: TimeoutsOf<EngineActivities> = {
   compareReplicas: '24d',
   prepareWithdrawal: '2m',
   withdrawReplica: '24d',
+  handOverCommits: '24d',
+  dismissNewReplica: '24d',
   awaitReplica: '24d',
   settleReplicas: '15m',
   configureNode: '2m',

@@ -54,7 +54,7 @@ export const addNode = operation({
 
 /**
  * Adds one replica. Writes are never interrupted, the primary is not restarted, and no client reaches the new node before `publish`. Undone,
- * the node is gone with everything on it, and the primary keeps nothing for it.
+ * the node is gone with everything on it, and the primary keeps nothing for it, unless it may be the only replica with acknowledged commits.
  */
 const addReplica = (given: RunbookGiven, plan: string): RunbookSummary => {
   const { cluster, step, forwardStep } = given;
@@ -74,7 +74,7 @@ const addReplica = (given: RunbookGiven, plan: string): RunbookSummary => {
     undo: {
       // A slot that nobody reads would fill the primary's disk, up to its limit.
       title: `Remove the replication slot on ${primary.name}; the copy goes with the machine.`,
-      do: ({ engine }) => engine.releaseReplicas(primary.id, [added.id]),
+      do: ({ engine, patched }) => (cluster.replication === 'sync' && patched('commits-handed-over') ? engine.dismissNewReplica(added.id, primary.id) : engine.releaseReplicas(primary.id, [added.id])),
       // Where the primary is lost, a replica must be able to take over; what is left goes when it becomes a replica.
       skippable: true,
     },

@@ -77,8 +77,17 @@ const removeReplica = ({ cluster, node, step, forwardStep }: RunbookGiven, lost:
       title: `Take ${node.name} from those that confirm commits.`,
       nodes: rest,
       deadline: '2m',
-      do: ({ engine }) => engine.applySyncPolicy(restIds),
-      undo: { title: 'Restore the former list.', do: ({ engine }) => engine.applySyncPolicy([primary, ...replicas].map(({ id }) => id)) },
+      do: async ({ engine, patched }) => {
+        await engine.applySyncPolicy(restIds);
+        if (patched('commits-handed-over')) await engine.handOverCommits(node.id, primary.id);
+      },
+      undo: {
+        title: 'Restore the former list.',
+        do: async ({ engine, patched }) => {
+          if (patched('commits-handed-over')) await engine.settleReplicas([node.id]);
+          await engine.applySyncPolicy([primary, ...replicas].map(({ id }) => id));
+        },
+      },
     });
   }
   if (!lost) {
