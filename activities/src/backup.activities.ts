@@ -45,7 +45,7 @@ import type { BackupActivities, BackupOrder, StepContext } from '@holdfast/workf
 import { Context } from '@temporalio/activity';
 import { ApplicationFailure } from '@temporalio/common';
 import type { WatchRecord } from './journal.activities.js';
-import { BackupAccess, type BackupPorts } from './lib/backup-access.js';
+import { afterPromotion, BackupAccess, type BackupPorts } from './lib/backup-access.js';
 import { engineNode, hasServed, type ClusterAccess } from './lib/cluster-access.js';
 import { cancellationSignal, forAll } from './lib/poll.js';
 import { ConditionNotMet, Refused, toApplicationFailure } from './lib/failures.js';
@@ -227,7 +227,7 @@ const backupOf = (state: ClusterBackups, backupId: string): Backup => {
 const objectNamesOf = (parts: readonly ServerBackup[]): string[] => parts.flatMap(({ objects }) => objects.map(({ name }) => name));
 
 const take = async (clusters: ClusterAccess, ports: Ports, context: StepContext, order: BackupOrder): Promise<TakenBackup> => {
-  const { cluster } = await clusters.openProvider(context);
+  const cluster = await afterPromotion(() => clusters.openProvider(context));
   const access = accessFor(ports, context);
   const id = backupIdOf(context);
   const { state, target } = await begin(access, cluster, id, order);

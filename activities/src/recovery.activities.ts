@@ -5,6 +5,7 @@ import { adoptParameters } from './configuration.activities.js';
 import { announceReturn, setPrimaryPolicy } from './replication.activities.js';
 import { starts } from './switchover.activities.js';
 import type { WatchRecord } from './journal.activities.js';
+import { interruptBackup } from './lib/backup-access.js';
 import { expectSilent, grantAgain, isLeased, outlastLease, primaryServes } from './lib/leases.js';
 import { isLost, whilePrimaryLives } from './lib/lost-node.js';
 import { cancellationSignal, onEach, showProgress } from './lib/poll.js';
@@ -17,6 +18,8 @@ const SLOW_ANSWER_INTERVAL_MS = 500;
 /** A replica that follows another primary now connects within its retry interval, 5 s in PostgreSQL's default; this is 20 s. */
 const FOLLOWING_LOOKS = 100;
 const FOLLOWING_INTERVAL_MS = 200;
+/** Clients wait meanwhile. A promotion that needs the backup's locks waits for them by itself. */
+const BACKUP_END_MS = 200;
 
 type Recovery = Pick<
   EngineActivities,
@@ -80,6 +83,7 @@ export class RecoveryActivities implements Recovery {
       throw new ConditionNotMet(SUCCESSOR_GONE, sentence, name, true);
     }
     const successor = await claimedNode(open, successorId);
+    await interruptBackup(this.clusters.drivers, open, [successorId, ...otherIds], BACKUP_END_MS);
     // Commits wait until one of the others follows.
     const policy = syncPolicyOf(open.cluster, [successorId, ...otherIds].map((id) => memberOf(open.cluster, id).name));
     if (returning === true) {

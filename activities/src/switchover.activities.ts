@@ -2,6 +2,7 @@ import { PROMOTION_LAG_BYTES_MAX, type ClusterNode, type EngineCredentials, type
 import type { EngineActivities, StepContext } from '@holdfast/workflows/contracts';
 import { Context } from '@temporalio/activity';
 import { ApplicationFailure } from '@temporalio/common';
+import { interruptBackup } from './lib/backup-access.js';
 import { cancellationSignal, showProgress, untilContent } from './lib/poll.js';
 import { ConditionNotMet, toApplicationFailure } from './lib/failures.js';
 import { isLost, whilePrimaryLives } from './lib/lost-node.js';
@@ -22,6 +23,8 @@ const RETREAT_STOP_TIMEOUT_MS = 20_000;
 /** A promotion that was asked for shows within milliseconds; one that does not show for a second was not asked for. */
 const PROMOTION_SHOWS_LOOKS = 5;
 const PROMOTION_SHOWS_INTERVAL_MS = 200;
+/** Clients still write meanwhile. */
+const BACKUP_END_MS = 30_000;
 
 type Switchover = Pick<
   EngineActivities,
@@ -48,6 +51,7 @@ export class SwitchoverActivities implements Switchover {
   async prepareSwitchover(context: StepContext, candidateId: string, primaryId: string): Promise<void> {
     const open = await this.clusters.open(context);
     const credentials = await this.clusters.credentials(context);
+    await interruptBackup(this.clusters.drivers, open, othersOf(open, primaryId).map(({ id }) => id), BACKUP_END_MS);
     await whilePrimaryLives(open, primaryId, credentials, async () => {
       const [candidate, primary] = await Promise.all([engineNode(open, candidateId), engineNode(open, primaryId)]);
       // From the facts alone: their machines may not answer.

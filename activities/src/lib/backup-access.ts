@@ -10,6 +10,7 @@ import {
   recordBackups,
   repositoryOf,
   retentionStep,
+  traitsOf,
   type BackupEvent,
   type BackupReadings,
   type BackupRepositories,
@@ -25,7 +26,8 @@ import {
   type Repository,
   type Secrets,
 } from '@holdfast/domain';
-import { engineNode, ensureCredentials, findAuthority } from './cluster-access.js';
+import { Context } from '@temporalio/activity';
+import { engineNode, ensureCredentials, findAuthority, type OpenCluster } from './cluster-access.js';
 import { forAll } from './poll.js';
 import { backupsFor, engineFor, providerFor, type Drivers } from './registries.js';
 
@@ -117,3 +119,25 @@ export class BackupAccess {
     await this.record(({ isDestroyed }) => (isDestroyed === true ? [] : [{ type: 'BackupKeysDestroyed', data: {} }]));
   }
 }
+
+/** Backups of MySQL and MariaDB take locks that keep a replica from applying log. Those of other engines, and sandboxes, take none. */
+const backupsTakeLocks = ({ engine, mode }: ExistingCluster): boolean => mode === 'primary-replica' && traitsOf(engine).family === 'mysql';
+
+/** Ends a backup that could keep these replicas from taking over, or from following the successor. Failures are only logged; after `waitMs` the work goes on unawaited. */
+export const interruptBackup = async (drivers: Drivers, open: OpenCluster, nodeIds: readonly string[], waitMs: number): Promise<void> => {
+  const { cluster } = open;
+  if (cluster.backupWork?.kind !== 'back-up-cluster' || !backupsTakeLocks(cluster)) return;
+  const { log, sleep } = Context.current();
+  // Without a fencing token, so that the next step does not end these commands.
+  const ended = forAll(nodeIds, async (id) => backupsFor(drivers, cluster.engine, cluster.mode).cleanUp(await engineNode({ ...open, fencing: {} }, id)));
+  await Promise.race([ended.catch((error: unknown) => log.warn('A running backup could not be ended.', { err: error })), sleep(waitMs)]);
+};
+
+/** Returns the cluster once no failover or switchover runs that a backup could hinder: an interrupted backup is tried again at once. */
+export const afterPromotion = async (read: () => Promise<Pick<OpenCluster, 'cluster'>>): Promise<ExistingCluster> => {
+  for (;;) {
+    const { cluster } = await read();
+    if (!backupsTakeLocks(cluster) || !['fail-over-cluster', 'promote-node'].includes(cluster.busyWith?.kind ?? '')) return cluster;
+    await Context.current().sleep('1s');
+  }
+};
