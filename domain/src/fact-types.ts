@@ -5,8 +5,9 @@ import type { HealthEvent } from './health/node-health.js';
 import type { HostEvent } from './host/host.state.js';
 import type { MachineEvent } from './machine/unknown-machine.js';
 import type { OperationEvent } from './operation/operation.state.js';
+import type { ControlPlaneRecovered } from './ports/provider.js';
 
-type FactType = BackupEvent['type'] | ClusterEvent['type'] | CredentialsRevealed['type'] | OperationEvent['type'] | HostEvent['type'] | HealthEvent['type'] | MachineEvent['type'] | TokenEvent['type'];
+type FactType = BackupEvent['type'] | ClusterEvent['type'] | CredentialsRevealed['type'] | OperationEvent['type'] | HostEvent['type'] | HealthEvent['type'] | MachineEvent['type'] | TokenEvent['type'] | ControlPlaneRecovered['type'];
 
 /** The compiler finds a type that is missing here. */
 const TYPES: Readonly<Record<FactType, true>> = {
@@ -29,6 +30,7 @@ const TYPES: Readonly<Record<FactType, true>> = {
   ...{ BackupStarted: true, BackupTaken: true, BackupVerified: true, BackupDeleted: true, BackupPurged: true, BackupDownloaded: true, RestoreStarted: true },
   ...{ BackupScheduleChanged: true, BackupsRetained: true, RetentionDayCounted: true, BackupKeysDestroyed: true },
   ...{ TokenCreated: true, TokenRevoked: true },
+  ...{ ControlPlaneRecovered: true },
 };
 
 /** Every type of fact that this version records. A store may hold others, of newer versions. */

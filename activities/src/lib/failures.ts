@@ -1,5 +1,6 @@
 import {
   CommandFailed,
+  ControlPlaneSuperseded,
   DuplicateFact,
   EventStoreUnavailable,
   MachineExists,
@@ -94,6 +95,8 @@ const verdictOf = (error: unknown): Verdict => {
   if (error instanceof MachineExists) return { code: 'machine-exists', final: true, detail: { node: error.machineId } };
   if (error instanceof PortTaken) return { code: 'port-taken', final: false };
   if (error instanceof MachineUnreachable) return { code: error.code, final: error instanceof MachineGone, ...(error.command === undefined ? {} : { detail: { command: presentable(error.command) } }) };
+  // Without `highestToken`, so that the operation does not try a higher one.
+  if (error instanceof ControlPlaneSuperseded) return { code: error.code, final: true, detail: { node: error.machineId } };
   if (error instanceof StaleFencingToken) return { code: error.code, final: true, detail: { node: error.machineId, highestToken: error.highestToken } };
   if (error instanceof SecretNotFound) return { code: 'secret-not-found', final: false };
   const code = codeOfName(error);

@@ -154,8 +154,8 @@ export class CommandFailed extends Error {
 
 /** A newer operation has used the machine, or the clock was set back since the last one. Final: only the holder of the cluster's lock gets a newer token. */
 export class StaleFencingToken extends Error {
-  override readonly name = 'StaleFencingToken';
-  readonly code = 'stale-fencing-token';
+  override readonly name: string = 'StaleFencingToken';
+  readonly code: string = 'stale-fencing-token';
   constructor(
     readonly machineId: string,
     readonly fencingToken: number,
@@ -163,6 +163,16 @@ export class StaleFencingToken extends Error {
     readonly highestToken: number,
   ) {
     super(`Machine ${machineId} refuses fencing token ${fencingToken}: it has seen ${highestToken}, so a newer operation has taken over. Trying again cannot help.`);
+  }
+}
+
+/** A recovered control plane has taken the machine over. No token of an earlier epoch is accepted again, however high. */
+export class ControlPlaneSuperseded extends StaleFencingToken {
+  override readonly name = 'ControlPlaneSuperseded';
+  override readonly code = 'control-plane-superseded';
+  constructor(machineId: string, fencingToken: number, highestToken: number, readonly epoch: number) {
+    super(machineId, fencingToken, highestToken);
+    this.message = `Machine ${machineId} was taken over by a recovered control plane (epoch ${epoch}). Stop this one with ./holdfast down, and see docs/disaster-recovery.md.`;
   }
 }
 

@@ -46,6 +46,26 @@ export interface MachineSupply {
 export interface FencingOptions {
   /** A safe integer that only grows within a cluster: the version of the fact that ordered the change. See `Machine`. */
   readonly fencingToken?: number;
+  /** The control plane's epoch; 0 before its first recovery. Every token of an epoch is higher than all tokens of earlier ones. */
+  readonly epoch?: number;
+}
+
+export const CONTROL_PLANE_STREAM = 'control-plane';
+
+/** A restored control plane has taken over. The facts between `backupAt` and this one are lost. */
+export interface ControlPlaneRecovered {
+  type: 'ControlPlaneRecovered';
+  data: { epoch: number; backupAt: string; differences: readonly RecoveryDifference[] };
+}
+
+/** Where restored facts disagree with machines and servers, or cannot be compared with them. */
+export interface RecoveryDifference {
+  readonly kind: string;
+  readonly clusterId: string;
+  readonly cluster: string;
+  /** The name of a machine or provider, or the id of an operation. */
+  readonly subject: string;
+  readonly detail: string;
 }
 
 /** Where machines come from. */

@@ -9,7 +9,7 @@ export * from './key-file.js';
 export interface Configuration {
   /** State of this installation: machines, keys, logs. Absolute. */
   readonly home: string;
-  /** Tells this installation's machines from those of another one on the same Docker or host; made from the home's path. */
+  /** Tells this installation's machines from those of another one on the same Docker or host; made from the home's path, and kept by a recovery. */
   readonly installation: string;
   /** Programs installed by `./holdfast up`. Absolute. */
   readonly tools: string;
@@ -64,7 +64,7 @@ export const readConfiguration = (env: NodeJS.ProcessEnv, repository: string): C
   const apiPort = port('HOLDFAST_API_PORT', env, DEFAULT_PORTS.api);
   return {
     home,
-    installation: digestOf(home),
+    installation: existsSync(join(home, 'installation')) ? readFileSync(join(home, 'installation'), 'utf8').trim() : digestOf(home),
     tools,
     keys: {
       secrets: join(keys, 'secrets.key'),
@@ -86,6 +86,18 @@ export const readConfiguration = (env: NodeJS.ProcessEnv, repository: string): C
     backupsDirectory: path(env['HOLDFAST_BACKUPS'] || join(home, 'backups')),
     notifications: { ...webhook(env), ...mail(env) },
   };
+};
+
+/** Exists from the start of a restore until the takeover is confirmed. */
+export const recoveryFolder = (home: string): string => join(home, '.unconfirmed-recovery');
+
+export class RecoveryNotConfirmed extends Error {
+  override readonly name = 'RecoveryNotConfirmed';
+}
+
+/** Called before anything that could act on restored facts. Throws RecoveryNotConfirmed. */
+export const refuseWhileRecovering = (home: string): void => {
+  if (existsSync(recoveryFolder(home))) throw new RecoveryNotConfirmed(`${home} holds a restored control plane that has not taken over. Run: ./holdfast recover`);
 };
 
 /** Folder of the embedded event store; its generated password lies there once it was initialised. */

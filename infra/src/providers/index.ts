@@ -1,4 +1,8 @@
-import { clusterIdOfMachine, clusterStream, machineStream, standingOf, type Clock, type EventStore, type MachineListing, type MachineStanding, type Provider } from '@holdfast/domain';
+import { setTimeout as delay } from 'node:timers/promises';
+import {
+  clusterIdOfMachine, clusterStream, CONTROL_PLANE_STREAM, ControlPlaneSuperseded, machineStream, standingOf, type Clock, type ControlPlaneRecovered, type EventStore,
+  type MachineListing, type MachineStanding, type Provider,
+} from '@holdfast/domain';
 
 export interface ReaperOptions {
   /** Judges machines by the facts; called after they were listed. When it throws, nothing is touched. See `readStandings`. */
@@ -79,4 +83,45 @@ export const readStandings = async (store: EventStore, machines: readonly Machin
     for (const machine of machines.filter((candidate) => clusterIdOf(candidate) === clusterId)) standings.set(machine.machineId, standingOf(machine, ofCluster, await store.readStream(machineStream(machine.machineId))));
   }
   return standings;
+};
+
+/** See `FencingOptions.epoch`. */
+export const readEpoch = async (store: EventStore): Promise<number> => ((await store.readStream(CONTROL_PLANE_STREAM)).at(-1)?.data as ControlPlaneRecovered['data'] | undefined)?.epoch ?? 0;
+
+/** The provider with the control plane's epoch in every fencing token. Calls that carry no token ask the machine first, and throw ControlPlaneSuperseded. */
+export const inEpoch = (provider: Provider, store: EventStore): Provider => {
+  // Read once: no worker runs during a recovery.
+  let epoch: number | undefined;
+  const ownEpoch = async (): Promise<number> => (epoch ??= await readEpoch(store));
+  const get: Provider['get'] = async (machineId, fencing) => provider.get(machineId, fencing?.fencingToken === undefined ? fencing : { epoch: await ownEpoch(), ...fencing });
+  const ifOurs = async (machineId: string, change: () => Promise<void>): Promise<void> => {
+    await ownEpoch();
+    const refusal = await presentEpoch({ get }, machineId);
+    if (refusal !== undefined) throw refusal;
+    await change();
+  };
+  return {
+    name: provider.name,
+    ...(provider.workerHost !== undefined && { workerHost: provider.workerHost }),
+    ...(provider.supply && { supply: provider.supply.bind(provider) }),
+    get,
+    create: (request) => provider.create(request),
+    list: () => provider.list(),
+    softwareVersions: (software) => provider.softwareVersions(software),
+    destroy: (machineId, options) => (options?.isLost ? provider.destroy(machineId, options) : ifOurs(machineId, () => provider.destroy(machineId, options))),
+    reboot: (machineId) => ifOurs(machineId, () => provider.reboot(machineId)),
+    quarantine: (machineId) => ifOurs(machineId, () => provider.quarantine(machineId)),
+  };
+};
+
+const EPOCH_ANSWER_MS = 10_000;
+
+/**
+ * Sends the lowest token of this epoch, which disturbs none of its operations, and which a machine of an earlier epoch records.
+ * Returns the refusal of a machine of a later epoch. A broken or silent machine refuses nothing: it must stay possible to reboot or remove it.
+ */
+export const presentEpoch = (provider: Pick<Provider, 'get'>, machineId: string): Promise<ControlPlaneSuperseded | undefined> => {
+  const asked = provider.get(machineId, { fencingToken: 0 }).then((machine) => machine.assertFencingToken());
+  const refusal = asked.then(() => undefined, (error: unknown) => (error instanceof ControlPlaneSuperseded ? error : undefined));
+  return Promise.race([refusal, delay(EPOCH_ANSWER_MS, undefined, { ref: false })]);
 };

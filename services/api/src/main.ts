@@ -3,7 +3,7 @@ import { fileURLToPath } from 'node:url';
 import { setTimeout as delay } from 'node:timers/promises';
 import { pino, type Logger } from 'pino';
 import { ApiTokens } from '@holdfast/infra/access';
-import { readConfiguration, type Configuration } from '@holdfast/infra/configuration';
+import { readConfiguration, refuseWhileRecovering, type Configuration } from '@holdfast/infra/configuration';
 import { PostgresEventStore } from '@holdfast/infra/event-store-postgres';
 import { EventStoreHostRegistry } from '@holdfast/infra/hosts';
 import { SshHosts, SshProvider } from '@holdfast/infra/providers/ssh';
@@ -27,6 +27,7 @@ const RETRY_MS = 1_000;
 const repository = join(dirname(fileURLToPath(import.meta.url)), '..', '..', '..');
 const logger = pino({ name: 'api', redact: ['req.headers.authorization', 'headers.authorization'] });
 const configuration = readConfiguration(process.env, repository);
+refuseWhileRecovering(configuration.home);
 
 const store = PostgresEventStore.connect(configuration.eventStoreUrl, { maxConnections: DATABASE_CONNECTIONS, queryTimeoutMs: DATABASE_TIMEOUT_MS });
 const temporal = connectTemporal({

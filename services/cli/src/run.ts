@@ -68,6 +68,8 @@ const GROUPS: readonly { readonly words: readonly string[]; readonly load: () =>
   { words: ['doctor'], load: async () => single((await import('./system/doctor.js')).doctorCommand) },
   { words: ['install'], load: async () => single((await import('./system/up.js')).installCommand) },
   { words: ['service'], load: async () => (await import('./system/up.js')).addServiceCommands },
+  { words: ['control-plane'], load: async () => (await import('./system/own-backup.js')).addControlPlaneCommands },
+  { words: ['recover'], load: async () => single((await import('./system/recover.js')).recoverCommand) },
   { words: ['catalogue'], load: async () => (await import('./catalogue/index.js')).addCatalogueCommands },
   { words: ['clusters'], load: async () => (await import('./clusters/index.js')).addClusterCommands },
   { words: ['nodes'], load: async () => (await import('./nodes/index.js')).addNodeCommands },
@@ -99,6 +101,7 @@ const addCommands = async (program: Command, running: Running, argv: readonly st
 /** Errors that say themselves what to do, by their name: their classes lie in modules that most commands need not load. */
 const KNOWN: Readonly<Record<string, readonly [exitCode: 1 | 2, code: string, title: string]>> = {
   ConfigurationError: [EXIT.refused, 'malformed-configuration', 'The configuration is malformed'],
+  RecoveryNotConfirmed: [EXIT.refused, 'recovery-not-confirmed', 'The recovery is not confirmed'],
   PortInUse: [EXIT.failed, 'port-in-use', 'A port is in use'],
   PartNotReady: [EXIT.failed, 'part-not-ready', 'A part did not start'],
   ServiceFailure: [EXIT.failed, 'service-failed', 'The service cannot be installed, started or stopped'],

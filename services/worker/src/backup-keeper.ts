@@ -19,6 +19,7 @@ import {
 } from '@holdfast/domain';
 import { digestOf } from '@holdfast/infra/digest';
 import { whileLocked, type PostgresEventStore } from '@holdfast/infra/event-store-postgres';
+import { presentEpoch } from '@holdfast/infra/providers';
 import { backUpCluster, planOperation, verifyBackup } from '@holdfast/workflows/operations';
 import type { Logger } from 'pino';
 import { repeat } from './repeat.js';
@@ -98,6 +99,7 @@ export class BackupKeeper {
   async look(cluster: ExistingCluster): Promise<void> {
     // Its nodes and secrets are going.
     if (cluster.busyWith?.kind === DELETION) return;
+    await this.requireOurs(cluster);
     const problems = new Map<string, string>();
     const check = async (subject: string, work: () => Promise<string | undefined | void>): Promise<void> => {
       const problem = await work().catch((error: unknown) => toApplicationFailure(error).message);
@@ -121,6 +123,13 @@ export class BackupKeeper {
     }
     for (const problem of cluster.status === 'running' ? problemsInFacts(cluster, state, this.ports.clock.now()) : []) problems.set(problem, problem);
     await this.report(problems);
+  }
+
+  /** Repositories know no fencing tokens, so the nodes are asked. Throws ControlPlaneSuperseded. */
+  private async requireOurs({ provider, nodes }: ExistingCluster): Promise<void> {
+    const machines = this.ports.drivers.providers[provider];
+    const refusal = machines && (await Promise.all(nodes.filter(({ status }) => status === 'active').map(({ id }) => presentEpoch(machines, id)))).find(Boolean);
+    if (refusal) throw refusal;
   }
 
   private async setArchiving(cluster: ExistingCluster, state: ClusterBackups, nodeId: string): Promise<void> {
@@ -182,6 +191,7 @@ export class BackupKeeper {
     const operationId = operationIdOf(request.kind, cluster.name, randomUUID());
     const decision = decideOperation(cluster, request, context, planned.plan, { operationId, requestHash: digestOf(request), planHash: digestOf(planned.plan) });
     if (!decision.accepted) return;
+    await this.requireOurs(cluster);
     await this.ports.store.append(clusterStream(cluster.id), version, acceptanceFacts(decision.events, { operationId, actor: KEEPER, reason }, deterministicUuid));
     this.begunAt.set(key, performance.now());
   }

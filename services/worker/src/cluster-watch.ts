@@ -30,6 +30,7 @@ import {
   type Secrets,
   type ServerAddress,
 } from '@holdfast/domain';
+import { presentEpoch } from '@holdfast/infra/providers';
 import { LeaseProbe } from '@holdfast/infra/providers/debian';
 import type { KeptReading, NodeReadings } from '@holdfast/infra/read-models';
 import type { Admission } from './admission.js';
@@ -86,6 +87,8 @@ export class ClusterWatch {
   private readonly logBytes = new Map<string, number>();
   /** What is wrong with disks, by node. */
   private readonly disks = new Map<string, NodeFinding>();
+  /** Why machines refuse this control plane, by id. */
+  private refusals = new Map<string, string | undefined>();
   private disksAskedAt = -Infinity;
   private readings = new Map<string, KeptReading>();
   private stored = '';
@@ -151,7 +154,7 @@ export class ClusterWatch {
   private async lookAtAll(cluster: ExistingCluster): Promise<void> {
     const nodes = watchedNodes(cluster);
     // Not waited for: a machine that is slow must not keep its server from being looked at.
-    if (performance.now() - this.disksAskedAt > DISK_INTERVAL_MS) void this.lookAtDisks(cluster, nodes);
+    if (performance.now() - this.disksAskedAt > DISK_INTERVAL_MS) void Promise.all([this.lookAtDisks(cluster, nodes), this.presentEpoch(cluster)]);
     // Once the primary is lost, no operation explains what its replicas say: they are about to replace it.
     const primary = this.readings.get(nodes.find(({ role }) => role === 'primary')?.id ?? '');
     const operation = primary?.condition === 'unreachable' ? undefined : await this.runningOperation(cluster);
@@ -181,6 +184,14 @@ export class ClusterWatch {
         if (!(error instanceof MachineUnreachable)) this.parts.logger.warn({ err: error, clusterId: this.clusterId, node: node.name }, 'Its disk cannot be asked for; it is tried again in a minute.');
       }
     }));
+  }
+
+  /** Takes over machines that were away during a recovery, and finds out whether this control plane was replaced. */
+  private async presentEpoch(cluster: ExistingCluster): Promise<void> {
+    const provider = this.parts.providers[cluster.provider];
+    if (provider === undefined || cluster.status === 'deploying') return;
+    const provisioned = [...cluster.nodes.flatMap(({ id, address }) => (address === undefined ? [] : [id])), ...(cluster.endpoint ? [cluster.endpoint.machineId] : [])];
+    this.refusals = new Map(await Promise.all(provisioned.map(async (id) => [id, (await presentEpoch(provider, id))?.message] as const)));
   }
 
   /** The plan says what the operation that holds the lock does to which node. */
@@ -236,7 +247,7 @@ export class ClusterWatch {
       const finding = await server.look(node);
       if (finding.condition === 'healthy') {
         const disk = this.disks.get(node.id);
-        return { ...finding, ...disk, evidence: [finding.evidence, disk?.evidence, certificateWarning(cluster, node, this.parts.clock.now())].filter(Boolean).join(' ') };
+        return { ...finding, ...disk, evidence: [this.refusals.get(node.id), finding.evidence, disk?.evidence, certificateWarning(cluster, node, this.parts.clock.now())].filter(Boolean).join(' ') };
       }
       if (finding.condition !== 'unreachable') return finding;
       await this.parts.admission.ask(cluster, node);
@@ -285,17 +296,12 @@ export class ClusterWatch {
   }
 
   private async serverOf(cluster: ExistingCluster, node: ClusterNode): Promise<Watched> {
-    const { name, address = '', port = 0, certificate } = node;
+    const { address = '', port = 0, certificate } = node;
     const known = this.servers.get(node.id);
     const reached = `${certificate === undefined ? 'in clear' : 'encrypted'} ${address}:${port}`;
     if (known?.address === reached) return known;
     known?.close();
-    const [password, authority] = await Promise.all([
-      this.parts.secrets.get(secretReference(this.clusterId, 'superuser')),
-      certificate === undefined ? undefined : this.parts.secrets.get(authorityReference(this.clusterId)),
-    ]);
-    const at = { name, port, machine: { address }, ...(authority === undefined ? {} : { authority: identityIn(authority).certificate }) };
-    const server = { address: reached, ...watched(this.parts.engines, cluster, at, { ...LOGINS.superuser, password }, () => this.hurry()) };
+    const server = { address: reached, ...(await probeNode(this.parts, cluster, node, () => this.hurry())) };
     this.servers.set(node.id, server);
     return server;
   }
@@ -333,6 +339,14 @@ export class ClusterWatch {
     return { ...reading, announced: condition };
   }
 }
+
+/** Asks a node's server over its own protocol, and only reads. The caller closes it. */
+export const probeNode = async ({ secrets, engines }: Pick<WatchParts, 'secrets' | 'engines'>, cluster: ExistingCluster, node: ClusterNode, onBroken: () => void): Promise<Omit<Watched, 'address'>> => {
+  const { name, address = '', port = 0, certificate } = node;
+  const [password, authority] = await Promise.all([secrets.get(secretReference(cluster.id, 'superuser')), certificate === undefined ? undefined : secrets.get(authorityReference(cluster.id))]);
+  const at = { name, port, machine: { address }, ...(authority === undefined ? {} : { authority: identityIn(authority).certificate }) };
+  return watched(engines, cluster, at, { ...LOGINS.superuser, password }, onBroken);
+};
 
 const watched = (engines: EngineRegistry, { engine, mode }: ExistingCluster, server: ServerAddress, superuser: EngineCredentials['superuser'], onBroken: () => void): Omit<Watched, 'address'> => {
   const drivers = engines[engine];

@@ -1,6 +1,6 @@
 import { dirname, join } from 'node:path';
 import { fileURLToPath } from 'node:url';
-import { readConfiguration } from '@holdfast/infra/configuration';
+import { readConfiguration, refuseWhileRecovering } from '@holdfast/infra/configuration';
 import { notifiersFor } from '@holdfast/infra/notifiers';
 import { NodeReadings, PostgresBackupReadings } from '@holdfast/infra/read-models';
 import { checkPayloadKeys, PayloadKeyMissing } from '@holdfast/infra/temporal';
@@ -21,6 +21,7 @@ const SCHEMA_RETRY_MS = 1_000;
 const repository = join(dirname(fileURLToPath(import.meta.url)), '..', '..', '..');
 const logger = pino({ name: 'worker' });
 const configuration = readConfiguration(process.env, repository);
+refuseWhileRecovering(configuration.home);
 const bundle = readWorkflowBundle(configuration.temporal.encrypt);
 installRuntime(logger);
 const { store, secrets, client, dataConverter, ports, activities, providers, workerHost } = wire(configuration);

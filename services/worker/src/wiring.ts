@@ -11,6 +11,7 @@ import { PostgresqlEngine } from '@holdfast/infra/engines/postgresql';
 import { RedisEngine, RedisShardedEngine } from '@holdfast/infra/engines/redis';
 import { PostgresEventStore } from '@holdfast/infra/event-store-postgres';
 import { EventStoreHostRegistry } from '@holdfast/infra/hosts';
+import { inEpoch } from '@holdfast/infra/providers';
 import { DockerProvider } from '@holdfast/infra/providers/docker';
 import { LocalProvider } from '@holdfast/infra/providers/local';
 import { SshProvider } from '@holdfast/infra/providers/ssh';
@@ -59,9 +60,9 @@ export const wire = (configuration: Configuration): Wiring => {
       valkey: { replicated: new RedisEngine('valkey'), sharded: new RedisShardedEngine('valkey') },
     },
     providers: {
-      local: localProvider(configuration, workerHost),
-      ssh: new SshProvider({ registry: new EventStoreHostRegistry(store, secrets, SSH_PROVIDER) }),
-      docker: new DockerProvider({ installation: configuration.installation, workerHost }),
+      local: inEpoch(localProvider(configuration, workerHost), store),
+      ssh: inEpoch(new SshProvider({ registry: new EventStoreHostRegistry(store, secrets, SSH_PROVIDER) }), store),
+      docker: inEpoch(new DockerProvider({ installation: configuration.installation, workerHost }), store),
     },
     endpoint: new HaproxyEndpoint(),
     pool: new PgbouncerPool(),

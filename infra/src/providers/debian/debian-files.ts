@@ -28,7 +28,7 @@ type Content = Pick<Job, 'input' | 'inputBytesMax' | 'timeoutMs' | 'signal'> | P
 export class DebianFiles {
   constructor(
     private readonly runner: MachineRunner,
-    private readonly fencingToken?: number,
+    private readonly fencingToken?: bigint,
   ) {}
 
   async write(path: string, content: string | Uint8Array, mode = DEFAULT_MODE): Promise<void> {
@@ -117,7 +117,7 @@ export class DebianFiles {
     return target;
   }
 
-  private shell(script: string, args: readonly string[], fencingToken?: number): ReturnType<typeof capture> {
+  private shell(script: string, args: readonly string[], fencingToken?: bigint): ReturnType<typeof capture> {
     return capture(this.runner, { argv: ['sh', '-c', script, 'sh', ...args], fencingToken, as: 'account', isShort: true, timeoutMs: SMALL_FILE_MS });
   }
 }

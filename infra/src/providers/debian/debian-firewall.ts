@@ -16,7 +16,7 @@ export class DebianFirewall implements Firewall {
   constructor(
     private readonly runner: MachineRunner,
     private readonly software: DebianSoftware,
-    private readonly fencingToken?: number,
+    private readonly fencingToken?: bigint,
   ) {}
 
   async restrict(ports: readonly number[], allowed: readonly string[]): Promise<void> {

@@ -16,7 +16,7 @@ export class DebianLeases implements MachineLeases {
     private readonly runner: MachineRunner,
     private readonly software: DebianSoftware,
     private readonly bindAddress: string,
-    private readonly fencingToken?: number,
+    private readonly fencingToken?: bigint,
   ) {}
 
   grant(nodeId: string): Promise<string> {

@@ -4,6 +4,7 @@ import {
   sameAddresses,
   type Command,
   type CommandResult,
+  type FencingOptions,
   type Machine,
   type MachineAddresses,
   type MachineMetrics,
@@ -17,7 +18,7 @@ import { DATA_DIRECTORY } from './debian-place.js';
 import { DebianServices } from './debian-services.js';
 import { DebianSoftware, type PackageOffers } from './debian-software.js';
 import { EXCHANGE_EXIT_CODES, EXCHANGE_PATH } from './machine-scripts.js';
-import { requireFencingToken } from './fencing.js';
+import { machineToken } from './fencing.js';
 import { capture, MachineRunner, outputTail } from './machine-runner.js';
 import type { Transport } from './transport.js';
 
@@ -40,7 +41,7 @@ export class DebianMachine implements Machine {
     readonly address: string,
     private readonly runner: MachineRunner,
     private readonly software: DebianSoftware,
-    private readonly fencingToken?: number,
+    private readonly fencingToken?: bigint,
   ) {
     this.addresses = sameAddresses(address);
     this.files = new DebianFiles(runner, fencingToken);
@@ -55,8 +56,8 @@ export class DebianMachine implements Machine {
   }
 
   /** The same machine over the same connection. See `Provider.get`. */
-  withFencingToken(token: number | undefined): DebianMachine {
-    requireFencingToken(token);
+  withFencingToken(fencing: FencingOptions): DebianMachine {
+    const token = machineToken(fencing);
     return token === this.fencingToken ? this : new DebianMachine(this.id, this.address, this.runner, this.software, token);
   }
 
@@ -211,7 +212,7 @@ const ANSWER_BYTES_MAX = 16 * 1024 * 1024;
 const AROUND_MS = 30_000;
 
 /** See `Machine.exchange`. */
-const exchangeOnMachine = async (runner: MachineRunner, path: string, text: string, timeoutMs: number, fencingToken?: number): Promise<string> => {
+const exchangeOnMachine = async (runner: MachineRunner, path: string, text: string, timeoutMs: number, fencingToken?: bigint): Promise<string> => {
   const pieces: Buffer[] = [];
   let errors = '';
   const exitCode = await runner.run({

@@ -17,7 +17,7 @@ const RELOAD_WITHOUT_SIGNAL = 'It has no reload signal.';
 export class DebianServices {
   constructor(
     private readonly runner: MachineRunner,
-    private readonly fencingToken?: number,
+    private readonly fencingToken?: bigint,
   ) {}
 
   async ensure(spec: ServiceSpec): Promise<void> {

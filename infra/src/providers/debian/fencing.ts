@@ -1,3 +1,4 @@
+import { ControlPlaneSuperseded, StaleFencingToken, type FencingOptions } from '@holdfast/domain';
 import { ROOT_DIRECTORY } from './debian-place.js';
 
 /** Begins the line that says why a command was not started: the highest token that the machine has seen stands after it. */
@@ -126,7 +127,20 @@ sub mark_unit { mark_command("$_[0].unit.$_[1]") }
 sub unmark { unlink($fence_mark) if $fence_mark ne '' }
 `;
 
-/** Throws for what is no fencing token. */
-export const requireFencingToken = (token: number | undefined): void => {
-  if (token !== undefined && (!Number.isSafeInteger(token) || token < 0)) throw new Error(`${token} is not a fencing token: a safe integer from 0.`);
+/** Above every safe integer. Shells and Perl compare 64-bit integers, which leaves room for EPOCH_MAX. */
+const EPOCH_STEP = 10n ** 16n;
+const EPOCH_MAX = 900;
+
+/** The number that machines compare: the epoch, followed by the token in 16 digits. Throws for an invalid token or epoch. */
+export const machineToken = ({ fencingToken: token, epoch = 0 }: FencingOptions): bigint | undefined => {
+  if (token === undefined) return undefined;
+  if (!Number.isSafeInteger(token) || token < 0) throw new Error(`${token} is not a fencing token: a safe integer from 0.`);
+  if (epoch > EPOCH_MAX) throw new Error(`Epoch ${epoch} is above the limit of ${EPOCH_MAX}.`);
+  return BigInt(epoch) * EPOCH_STEP + BigInt(token);
+};
+
+/** The error for a `machineToken` that is lower than the machine's. */
+export const tokenRefusal = (machineId: string, token: bigint, highest: bigint): StaleFencingToken => {
+  const about = [machineId, Number(token % EPOCH_STEP), Number(highest % EPOCH_STEP)] as const;
+  return highest / EPOCH_STEP > token / EPOCH_STEP ? new ControlPlaneSuperseded(...about, Number(highest / EPOCH_STEP)) : new StaleFencingToken(...about);
 };

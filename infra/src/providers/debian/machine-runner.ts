@@ -1,8 +1,8 @@
 import { randomBytes } from 'node:crypto';
 import { StringDecoder } from 'node:string_decoder';
-import { CommandFailed, MachineUnreachable, StaleFencingToken, type Command, type CommandResult } from '@holdfast/domain';
+import { CommandFailed, MachineUnreachable, type Command, type CommandResult } from '@holdfast/domain';
 import { ACCOUNT, BASE_ENVIRONMENT, DATA_DIRECTORY } from './debian-place.js';
-import { STALE_TOKEN_WORDS, TOKEN_PATH } from './fencing.js';
+import { STALE_TOKEN_WORDS, TOKEN_PATH, tokenRefusal } from './fencing.js';
 import { OutputTail, TransportFailed, type Transport } from './transport.js';
 import { preparation, RUNNER_PATH } from './machine-scripts.js';
 import { OWN_CODE_LINE, RUNNER_EXIT_CODES } from './runner-script.js';
@@ -12,7 +12,7 @@ import { CommandNotBegun, framesFor, onePiece, ShortCommands, type ShortCommand 
 export interface Job {
   readonly argv: readonly [string, ...string[]];
   /** Given for what may change something: it is refused, or ended, once the machine has seen a newer token. */
-  readonly fencingToken?: number | undefined;
+  readonly fencingToken?: bigint | undefined;
   /** `root` for packages, units and accounts only. */
   readonly as: 'account' | 'root';
   readonly env?: Readonly<Record<string, string>>;
@@ -79,14 +79,14 @@ export class MachineRunner {
   }
 
   /** A command that was refused says so; one that was killed may have been by a newer token. */
-  private async requireNewest(token: number, errors: string): Promise<void> {
+  private async requireNewest(token: bigint, errors: string): Promise<void> {
     let highest = highestIn(errors);
     if (highest === undefined) {
       const said = new OutputTail(ERRORS_BYTES_MAX);
       await this.run({ argv: ['cat', TOKEN_PATH], as: 'root', isShort: true, timeoutMs: PREPARE_MS, onOutput: (_stream, piece) => said.add(Buffer.from(piece)) });
-      highest = Number(said.text());
+      highest = BigInt(/^\d+$/m.exec(said.text())?.[0] ?? -1);
     }
-    if (highest > token) throw new StaleFencingToken(this.machineId, token, highest);
+    if (highest > token) throw tokenRefusal(this.machineId, token, highest);
   }
 
   private async install(): Promise<void> {
@@ -145,12 +145,12 @@ export class MachineRunner {
   }
 
   /** @param command what it is about, for people */
-  private async reach<T>(command: string, work: () => Promise<T>, fencingToken?: number): Promise<T> {
+  private async reach<T>(command: string, work: () => Promise<T>, fencingToken?: bigint): Promise<T> {
     try {
       return await work();
     } catch (problem) {
       const newer = problem instanceof CommandNotBegun ? highestIn(problem.message) : undefined;
-      if (newer !== undefined && fencingToken !== undefined) throw new StaleFencingToken(this.machineId, fencingToken, newer);
+      if (newer !== undefined && fencingToken !== undefined) throw tokenRefusal(this.machineId, fencingToken, newer);
       if (problem instanceof CommandNotBegun) throw new MachineUnreachable(`Machine ${this.machineId} takes no commands now: ${problem.message}.`, { cause: problem, command });
       if (!(problem instanceof TransportFailed)) throw problem;
       const code = problem.unreachableCode === undefined ? {} : { code: problem.unreachableCode };
@@ -159,9 +159,9 @@ export class MachineRunner {
   }
 }
 
-const highestIn = (text: string): number | undefined => {
+const highestIn = (text: string): bigint | undefined => {
   const found = new RegExp(`^${STALE_TOKEN_WORDS} (\\d+)$`, 'm').exec(text)?.[1];
-  return found === undefined ? undefined : Number(found);
+  return found === undefined ? undefined : BigInt(found);
 };
 
 const environmentOf = (job: Pick<Job, 'as' | 'env'>): Readonly<Record<string, string>> => ({ ...(job.as === 'root' ? { ...BASE_ENVIRONMENT, HOME: '/root' } : BASE_ENVIRONMENT), ...job.env });

@@ -81,7 +81,7 @@ const ENDING_MS = 15_000;
 export interface ShortCommand {
   readonly argv: readonly string[];
   /** Absent: the command is never refused. */
-  readonly fencingToken?: number | undefined;
+  readonly fencingToken?: bigint | undefined;
   /** An account of the machine, or `-` for root. */
   readonly user: string;
   readonly directory: string;

@@ -97,8 +97,8 @@ export class DockerProvider implements Provider {
     });
   }
 
-  async get(machineId: string, { fencingToken }: FencingOptions = {}): Promise<Machine> {
-    return this.machineOf(await this.require(machineId)).withFencingToken(fencingToken);
+  async get(machineId: string, fencing: FencingOptions = {}): Promise<Machine> {
+    return this.machineOf(await this.require(machineId)).withFencingToken(fencing);
   }
 
   async destroy(machineId: string, { orderedBy }: { readonly orderedBy?: string } = {}): Promise<void> {

@@ -1,8 +1,9 @@
 import { existsSync, mkdirSync, openSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { basename, dirname, join } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
-import { MachineUnreachable, StaleFencingToken } from '@holdfast/domain';
+import { MachineUnreachable } from '@holdfast/domain';
 import { exclusively, StillBusy } from '../debian/exclusively.js';
+import { tokenRefusal } from '../debian/fencing.js';
 import {
   COMMANDS_FOLDER, holdersOf, identifyProcess, isAlive, parseIdentity, replaceFile, signalProcess, waitUntilGone, type IsMarker, type MachinePlace,
   type ProcessIdentity,
@@ -16,7 +17,7 @@ const RECORD_WAIT_MS = 30_000;
 /** Changes that a worker makes itself end within milliseconds after a newer token was recorded, unless the worker is paused. */
 const OLDER_CHANGE_WAIT_MS = 30_000;
 const LOOK_EVERY_MS = 3;
-const NO_TOKEN = -1;
+const NO_TOKEN = -1n;
 
 /** Starts a program only while the machine has seen no newer token: TOKEN_FILE TOKEN PROGRAM [ARGUMENT...]. */
 const START_UNLESS_STALE = 'read -r highest < "$1" && [ "$highest" -le "$2" ] || { echo "The fencing token $2 is not valid here." >&2; exit 1; }; shift 2; exec "$@"';
@@ -35,7 +36,7 @@ const START_UNLESS_STALE = 'read -r highest < "$1" && [ "$highest" -le "$2" ] ||
 export class Fence {
   constructor(
     private readonly place: MachinePlace,
-    private readonly token?: number,
+    private readonly token?: bigint,
   ) {}
 
   /** Records the token and ends what older ones still do. Throws StaleFencingToken, and StillBusy when an older change does not end. */
@@ -51,7 +52,7 @@ export class Fence {
   /** Throws StaleFencingToken. */
   check(): void {
     const highest = this.highest();
-    if (this.token !== undefined && highest > this.token) throw new StaleFencingToken(this.place.machineId, this.token, highest);
+    if (this.token !== undefined && highest > this.token) throw tokenRefusal(this.place.machineId, this.token, highest);
   }
 
   isStale(): boolean {
@@ -90,20 +91,20 @@ export class Fence {
     return join(this.place.directory, COMMANDS_FOLDER, [own.pid, own.startTicks, own.bootId, ...(this.token === undefined ? [] : [this.token, kind, ++markersMade])].join(' '));
   }
 
-  private highest(): number {
+  private highest(): bigint {
     try {
-      return Number(readFileSync(join(this.place.directory, TOKEN_FILE), 'utf8'));
+      return BigInt(readFileSync(join(this.place.directory, TOKEN_FILE), 'utf8'));
     } catch (problem) {
       if ((problem as NodeJS.ErrnoException).code !== 'ENOENT') throw problem;
       return NO_TOKEN;
     }
   }
 
-  private async record(token: number): Promise<void> {
+  private async record(token: bigint): Promise<void> {
     if (this.highest() < token) await replaceFile(join(this.place.directory, TOKEN_FILE), `${token}\n`, 0o644);
   }
 
-  private async endOlder(token: number): Promise<void> {
+  private async endOlder(token: bigint): Promise<void> {
     const folder = join(this.place.directory, COMMANDS_FOLDER);
     const older = readFolder(folder).map(parseMarker).filter((marker) => marker.token !== undefined && marker.token < token);
     if (older.length === 0) return;
@@ -131,14 +132,14 @@ let markersMade = 0;
 interface Marker {
   readonly name: string;
   readonly giver: ProcessIdentity | undefined;
-  readonly token: number | undefined;
+  readonly token: bigint | undefined;
   /** Of a change that its process makes itself, without a command. */
   readonly isChange: boolean;
 }
 
 const parseMarker = (name: string): Marker => {
   const [, , , token, kind] = name.split(' ');
-  return { name, giver: parseIdentity(name), token: token === undefined ? undefined : Number(token), isChange: kind === 'w' };
+  return { name, giver: parseIdentity(name), token: token === undefined ? undefined : BigInt(token), isChange: kind === 'w' };
 };
 
 /**

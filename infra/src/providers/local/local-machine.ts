@@ -24,7 +24,7 @@ export class LocalMachine implements Machine {
     private readonly place: MachinePlace,
     readonly address: string,
     private readonly toolsDirectory: string,
-    fencingToken?: number,
+    fencingToken?: bigint,
   ) {
     this.id = place.machineId;
     this.addresses = sameAddresses(address);

@@ -7,7 +7,7 @@ import { isOfAnother, MachineUnreachable, PortTaken, requireOrderedBy, type Cloc
 import { openFiles, processIds } from '../../processes/index.js';
 import { listSoftware } from '../../toolchain/software.js';
 import { exclusively } from '../debian/exclusively.js';
-import { requireFencingToken } from '../debian/fencing.js';
+import { machineToken } from '../debian/fencing.js';
 import { isCommandMarker, killHolders, makeCommandsFolder } from './fencing.js';
 import { LocalMachine } from './local-machine.js';
 import { LocalServices } from './local-services.js';
@@ -67,8 +67,8 @@ export class LocalProvider implements Provider {
     return this.get(request.machineId);
   }
 
-  async get(machineId: string, { fencingToken }: FencingOptions = {}): Promise<Machine> {
-    requireFencingToken(fencingToken);
+  async get(machineId: string, fencing: FencingOptions = {}): Promise<Machine> {
+    const fencingToken = machineToken(fencing);
     const place = this.placeIn(this.machines, machineId);
     const labels = readLabels(place.directory);
     if (!labels) throw new MachineUnreachable(`Machine ${machineId} does not exist.`);

@@ -66,11 +66,11 @@ export class SshProvider implements Provider {
     return machine;
   }
 
-  async get(machineId: string, { fencingToken }: FencingOptions = {}): Promise<Machine> {
+  async get(machineId: string, fencing: FencingOptions = {}): Promise<Machine> {
     assertMachineId(machineId);
     const { host, marker } = await this.find(machineId);
     if (host === undefined || marker === undefined || marker.quarantinedAt !== undefined) throw new MachineUnreachable(`Machine ${machineId} does not exist.`);
-    return this.machineOn(host, marker).withFencingToken(fencingToken);
+    return this.machineOn(host, marker).withFencingToken(fencing);
   }
 
   async destroy(machineId: string, { orderedBy, isLost }: Parameters<Provider['destroy']>[1] = {}): Promise<void> {

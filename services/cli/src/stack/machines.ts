@@ -1,9 +1,8 @@
 import { existsSync } from 'node:fs';
-import type { MachineListing, MachineStanding } from '@holdfast/domain';
+import type { MachineListing, MachineStanding, Provider } from '@holdfast/domain';
 import { loadOrCreateKeyFile, readConfiguration } from '@holdfast/infra/configuration';
 import type { DockerProvider } from '@holdfast/infra/providers/docker';
 import type { LocalProvider } from '@holdfast/infra/providers/local';
-import type { SshProvider } from '@holdfast/infra/providers/ssh';
 import type { StackPlaces } from './stack-places.js';
 
 const DOCKER_SOCKET = '/var/run/docker.sock';
@@ -104,20 +103,21 @@ const ACTOR = { actor: 'system:cli', correlationId: 'ssh' };
 const LIMITS = { connectMs: 5_000, keepAliveMs: 5_000, keepAliveCountMax: 2, idleMs: 10_000 };
 
 /** With the provider of servers that were brought. Needs the event store. Throws EventStoreUnavailable. */
-const onOwnHosts = async <T>({ env, repository }: StackPlaces, work: (provider: SshProvider) => Promise<T>): Promise<T> => {
+const onOwnHosts = async <T>({ env, repository }: StackPlaces, work: (provider: Provider) => Promise<T>): Promise<T> => {
   // Read again: the event store may have got its password only now.
   const { eventStoreUrl, keys } = readConfiguration(env, repository);
-  const [{ PostgresEventStore }, { EventStoreHostRegistry }, { SshProvider: Ssh }, { PostgresSecrets }] = await Promise.all([
+  const [{ PostgresEventStore }, { EventStoreHostRegistry }, { SshProvider: Ssh }, { PostgresSecrets }, { inEpoch }] = await Promise.all([
     import('@holdfast/infra/event-store-postgres'),
     import('@holdfast/infra/hosts'),
     import('@holdfast/infra/providers/ssh'),
     import('@holdfast/infra/secrets'),
+    import('@holdfast/infra/providers'),
   ]);
   const store = PostgresEventStore.connect(eventStoreUrl, { maxConnections: 2 });
   const secrets = new PostgresSecrets(store.pool, loadOrCreateKeyFile(keys.secrets));
   const provider = new Ssh({ registry: new EventStoreHostRegistry(store, secrets, ACTOR), limits: LIMITS });
   try {
-    return await work(provider);
+    return await work(inEpoch(provider, store));
   } finally {
     await provider.close();
     await store.close();

@@ -1,3 +1,4 @@
+import { join } from 'node:path';
 import { DEFAULT_PORTS, port, readConfiguration, type Configuration } from '@holdfast/infra/configuration';
 
 export interface StackPorts {
@@ -43,6 +44,9 @@ export const stackPlaces = (env: NodeJS.ProcessEnv, repository: string): StackPl
     elsewhere: { temporal: env['TEMPORAL_ADDRESS'] !== undefined, eventStore: env['HOLDFAST_EVENT_STORE_URL'] !== undefined },
   };
 };
+
+/** Exists while the control plane's own backup is scheduled. */
+export const scheduleFile = ({ home }: StackPlaces): string => join(home, 'backup-schedule.json');
 
 /** An environment for a stack of its own, beside any other on this machine. */
 export const isolatedEnvironment = (home: string, ports: StackPorts, base: NodeJS.ProcessEnv = process.env): NodeJS.ProcessEnv => ({

@@ -114,7 +114,7 @@ export class Stack {
 }
 
 /** Servers run as another user and must be able to pass; what is secret has its own folder. */
-const makeHome = ({ home }: StackPlaces): void => {
+export const makeHome = ({ home }: StackPlaces): void => {
   mkdirSync(home, { recursive: true });
   chmodSync(home, 0o755);
   for (const [folder, mode] of [['run', 0o755], ['log', 0o755], ['keys', 0o700]] as const) {
@@ -123,7 +123,7 @@ const makeHome = ({ home }: StackPlaces): void => {
 };
 
 /** Root's servers run as another user, who must be able to enter home and tools. */
-const checkEntrance = ({ home, tools }: StackPlaces): void => {
+export const checkEntrance = ({ home, tools }: StackPlaces): void => {
   const closed = process.getuid?.() === 0 ? (firstClosedFolder(home) ?? firstClosedFolder(tools)) : undefined;
   if (closed === undefined) return;
   throw new ConfigurationError(`Servers run as the system user holdfast, who cannot enter ${closed}. Set HOLDFAST_HOME and HOLDFAST_TOOLS to folders that everybody may enter, or run: chmod o+x ${closed}`);

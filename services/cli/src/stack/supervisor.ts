@@ -4,7 +4,7 @@ import { join } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
 import { boundLog, isGone, lastErrorIn, openLog, PART_NAMES, PartNotReady, type PartName } from './part.js';
 import { findProcesses, PartRecord, signalProcess, type ProcessIdentity } from './processes.js';
-import type { StackPlaces } from './stack-places.js';
+import { scheduleFile, type StackPlaces } from './stack-places.js';
 
 /*
  * One supervisor per home starts parts again that died. Parts are processes of their own, so its death ends none of them. A second
@@ -17,6 +17,7 @@ const PAUSE_MS_MIN = 1_000;
 const PAUSE_MS_MAX = 30_000;
 const LOGS_EVERY_MS = 10_000;
 const STANDBY_EVERY_MS = 1_000;
+const SCHEDULE_EVERY_MS = 2_000;
 const END_MS = 5_000;
 
 /** The program that `supervise` runs in. */
@@ -88,6 +89,7 @@ export const supervise = async (places: StackPlaces, report: (line: string) => v
     ...PART_NAMES.map((name) => every(LOOK_EVERY_MS, () => healPart(name))),
     every(STANDBY_EVERY_MS, () => (findSupervisors(places).length < 2 ? startSupervisor(places) : undefined)),
     every(LOGS_EVERY_MS, () => logs.forEach(boundLog)),
+    every(SCHEDULE_EVERY_MS, async () => (existsSync(scheduleFile(places)) ? (await import('../system/own-backup.js')).backUpIfDue(places) : undefined)),
   ]);
 };
 

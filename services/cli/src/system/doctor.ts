@@ -1,7 +1,7 @@
 import { accessSync, constants, existsSync, statfsSync, statSync } from 'node:fs';
 import { freemem } from 'node:os';
 import { dirname, join } from 'node:path';
-import { firstClosedFolder, readConfiguration } from '@holdfast/infra/configuration';
+import { firstClosedFolder, readConfiguration, refuseWhileRecovering } from '@holdfast/infra/configuration';
 import { locateHaproxy, locatePostgres, locateTemporal, runProgram } from '@holdfast/infra/toolchain';
 import { HoldfastApi } from '../client/holdfast-api.js';
 import type { CliContext } from '../context.js';
@@ -15,6 +15,7 @@ import { SERVICE } from '../stack/service.js';
 import type { StackPlaces } from '../stack/stack-places.js';
 import { Stack } from '../stack/stack.js';
 import { findSupervisors } from '../stack/supervisor.js';
+import { scheduleStatus } from './own-backup.js';
 
 export const doctorCommand: Leaf<object> = {
   usage: 'doctor',
@@ -22,9 +23,10 @@ export const doctorCommand: Leaf<object> = {
   examples: ['./holdfast doctor', './holdfast doctor --json'],
   run: async (context) => {
     const stack = new Stack(context.env, context.repository);
+    refuseWhileRecovering(stack.places.home);
     const groups = await Promise.all([checkParts(context, stack), checkSupervision(stack), checkReadiness(stack), checkOperations(context), checkInstallation(stack.places)]);
     // What needs somebody comes first.
-    const findings = groups.flat().toSorted((one, other) => URGENCY.indexOf(one.verdict) - URGENCY.indexOf(other.verdict));
+    const findings = [...groups.flat(), checkOwnBackup(stack.places)].toSorted((one, other) => URGENCY.indexOf(one.verdict) - URGENCY.indexOf(other.verdict));
     const isHealthy = findings.every((finding) => finding.verdict !== 'bad');
     context.rows<Finding>(
       findings,
@@ -50,6 +52,13 @@ const checkSupervision = async ({ places, isService }: Stack): Promise<readonly 
   if (supervisor === undefined) return [bad(what, 'does not run: parts that die stay down', 'Run: ./holdfast up')];
   const found = `starts parts again that die, as pid ${supervisor.pid}`;
   return [isService ? good(what, `${found}; ${SERVICE} starts it at boot`) : good(what, `${found}; not at boot, unless you run: sudo ./holdfast service install`)];
+};
+
+const checkOwnBackup = (places: StackPlaces): Finding => {
+  const what = 'backup of the control plane';
+  const status = scheduleStatus(places);
+  if (status === undefined) return note(what, 'is not scheduled', 'See: ./holdfast control-plane schedule --help');
+  return status.isFailing ? bad(what, status.text, 'See: ./holdfast logs supervisor') : good(what, status.text);
 };
 
 /** What the API misses: lists that have stopped or are behind, and Temporal. Nothing when the API does not answer, which `checkParts` tells. */

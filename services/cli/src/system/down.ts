@@ -1,5 +1,6 @@
 import { existsSync, readdirSync, rmSync } from 'node:fs';
 import { join, resolve } from 'node:path';
+import { refuseWhileRecovering } from '@holdfast/infra/configuration';
 import { Option } from 'commander';
 import { insist } from '../ask.js';
 import type { CliContext } from '../context.js';
@@ -15,6 +16,7 @@ export const downCommand: Leaf<{ clusters?: boolean }> = {
   options: [new Option('--clusters', 'stop the machines of clusters too; `up` starts them again, with their data')],
   run: async (context, _args, options) => {
     const stack = new Stack(context.env, context.repository, context.say);
+    if (options.clusters === true) refuseWhileRecovering(stack.places.home);
     if (hasLostSupervisor(stack.places)) return;
     await stack.stop();
     // Else the databases would be killed with the computer, and recover for minutes at the next boot.
@@ -28,7 +30,7 @@ export const downCommand: Leaf<{ clusters?: boolean }> = {
 };
 
 /** What the parts keep in the home. Only these are removed, so that a home that holds other things keeps them. */
-const STATE = ['event-store', 'temporal', 'keys', 'authorities', 'log', 'run', 'local', 'backups', 'repositories', 'admin-token', 'worker-host'];
+const STATE = ['event-store', 'temporal', 'keys', 'authorities', 'log', 'run', 'local', 'backups', 'repositories', 'admin-token', 'worker-host', 'installation', 'backup-schedule.json'];
 
 export const resetCommand: Leaf<object> = {
   usage: 'reset',
@@ -37,6 +39,7 @@ export const resetCommand: Leaf<object> = {
   run: async (context) => {
     const stack = new Stack(context.env, context.repository, context.say);
     const { home, configuration } = stack.places;
+    refuseWhileRecovering(home);
     await insist(context, `All clusters of ${home} and their data will be removed for good.`);
     const hosts = await giveBack(context, stack);
     await stack.stop();

@@ -2,7 +2,7 @@ import { randomUUID } from 'node:crypto';
 import { chmodSync, existsSync, mkdirSync, readFileSync, renameSync, writeFileSync } from 'node:fs';
 import { dirname } from 'node:path';
 import { ApiTokens } from '@holdfast/infra/access';
-import { readConfiguration, resolveHome } from '@holdfast/infra/configuration';
+import { readConfiguration, refuseWhileRecovering, resolveHome } from '@holdfast/infra/configuration';
 import { PostgresEventStore } from '@holdfast/infra/event-store-postgres';
 import { ensureNewestPostgresql, ensureTools, missingTools } from '@holdfast/infra/toolchain';
 import { Option, type Command } from 'commander';
@@ -30,6 +30,7 @@ export const upCommand: Leaf<object> = {
 export const bringUp = async (context: CliContext): Promise<Stack> => {
   const stack = new Stack(context.env, context.repository, context.say);
   const { places } = stack;
+  refuseWhileRecovering(places.home);
   const { home, moved } = resolveHome(context.repository);
   if (moved !== undefined && places.home === home) context.say(moved);
   if (stack.isService) {
@@ -89,7 +90,7 @@ export const installCommand: Leaf<{ token?: boolean }> = {
 };
 
 /** Asks a person first. Throws ToolInstallFailed. */
-const installTools = async (context: CliContext, tools: string): Promise<void> => {
+export const installTools = async (context: CliContext, tools: string): Promise<void> => {
   const missing = missingTools(tools);
   if (missing.length === 0) return;
   if (!(await agree(context, `To be installed: ${missing.join('; ')}. Go on?`))) {
@@ -116,6 +117,7 @@ const installServiceCommand: Leaf<{ user?: string; docker?: boolean }> = {
   run: async (context, _args, { user, docker = false }) => {
     const stack = new Stack(context.env, context.repository, context.say);
     const { places } = stack;
+    refuseWhileRecovering(places.home);
     const runsAs = checkService(places, { ...(user === undefined ? {} : { user }), docker });
     await installTools(context, places.tools);
     await stack.stop();

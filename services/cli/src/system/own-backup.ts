@@ -1,0 +1,196 @@
+import { existsSync, mkdirSync, readdirSync, readFileSync, renameSync, rmSync, statSync, writeFileSync } from 'node:fs';
+import { join, resolve } from 'node:path';
+import { readConfiguration, refuseWhileRecovering } from '@holdfast/infra/configuration';
+import { findSoftware, runProgram } from '@holdfast/infra/toolchain';
+import { InvalidArgumentError, Option, type Command } from 'commander';
+import { addLeaf, type Leaf, type Running } from '../leaf.js';
+import { millisecondsOf, showDuration } from '../output/format.js';
+import { CliFailure, EXIT } from '../problem.js';
+import { runAlone } from '../stack/processes.js';
+import { scheduleFile, stackPlaces, type StackPlaces } from '../stack/stack-places.js';
+
+/** Describes a backup, which is an age-encrypted tar archive of manifest.json, event-store.dump, keys/ and worker-host. */
+export interface Manifest {
+  readonly format: number;
+  readonly takenAt: string;
+  readonly installation: string;
+  /** Above every transaction number in the dump. */
+  readonly nextTransaction: string;
+}
+
+interface Target {
+  readonly to: string;
+  readonly recipient: string;
+}
+
+interface Schedule extends Target {
+  readonly everyMs: number;
+  readonly keep: number;
+}
+
+export const FORMAT = 1;
+const HOUR_MS = 3_600_000;
+const RETRY_MS = 60_000;
+/** How long a backup may be overdue before the schedule counts as failing. */
+const LATE_MS = 10 * 60_000;
+
+export const addControlPlaneCommands = (program: Command, running: Running): void => {
+  const noun = program.command('control-plane').summary("Back up Holdfast's own state").description("Back up Holdfast's own state. ./holdfast recover restores it.");
+  addLeaf(noun, running, backupCommand);
+  addLeaf(noun, running, scheduleCommand);
+  addLeaf(noun, running, unscheduleCommand);
+};
+
+const targetOptions = (): Option[] => [
+  new Option('--to <folder>', 'an existing folder that survives this computer').argParser((folder) => resolve(folder)).makeOptionMandatory(),
+  new Option('--recipient <key>', 'the public key to encrypt to, from age-keygen').makeOptionMandatory(),
+];
+
+const countOf = (text: string): number => {
+  if (!/^[1-9]\d{0,5}$/.test(text)) throw new InvalidArgumentError('It is a whole number from 1.');
+  return Number(text);
+};
+
+const backupCommand: Leaf<Target> = {
+  usage: 'backup',
+  summary: 'Write the event store and the keys into one encrypted file',
+  examples: ['./holdfast control-plane backup --to /mnt/backups --recipient age1…'],
+  options: targetOptions(),
+  run: async (context, _args, target) => {
+    const file = await backUp(stackPlaces(context.env, context.repository), target, 'manual');
+    context.document({ file });
+    context.print(`${file}\n`);
+  },
+};
+
+const scheduleCommand: Leaf<Target & { every: number; keep: number }> = {
+  usage: 'schedule',
+  summary: 'Take a backup now, and then at an interval',
+  examples: ['./holdfast control-plane schedule --to /mnt/backups --recipient age1… --every 15m --keep 96'],
+  options: [
+    ...targetOptions(),
+    new Option('--every <duration>', 'the interval').argParser(millisecondsOf).default(HOUR_MS, '1h'),
+    new Option('--keep <count>', 'how many scheduled backups are kept').argParser(countOf).default(48),
+  ],
+  run: async (context, _args, { to, recipient, every: everyMs, keep }) => {
+    if (everyMs === 0) throw refused('malformed-command', '--every must be above 0. To end the schedule: ./holdfast control-plane unschedule');
+    const places = stackPlaces(context.env, context.repository);
+    const schedule: Schedule = { to, recipient, everyMs, keep };
+    const file = await backUp(places, schedule, 'scheduled');
+    writeFileSync(`${scheduleFile(places)}.new`, JSON.stringify(schedule), { flush: true });
+    renameSync(`${scheduleFile(places)}.new`, scheduleFile(places));
+    rmSync(failureFile(places), { force: true });
+    context.document({ file, ...schedule });
+    context.print(`${file}\nA backup is taken every ${showDuration(everyMs)}, and ${keep} are kept. ./holdfast doctor reports failures.\n`);
+  },
+};
+
+const unscheduleCommand: Leaf<object> = {
+  usage: 'unschedule',
+  summary: 'End the schedule; its backups stay',
+  examples: ['./holdfast control-plane unschedule'],
+  run: async (context) => {
+    rmSync(scheduleFile(stackPlaces(context.env, context.repository)), { force: true });
+    context.document({ scheduled: false });
+    context.print('The control plane is no longer backed up.\n');
+  },
+};
+
+export const refused = (code: string, detail: string): CliFailure => new CliFailure(EXIT.refused, { title: 'The command is refused', code, detail });
+
+type Origin = 'manual' | 'scheduled';
+
+const prefixOf = ({ configuration }: StackPlaces, origin: Origin): string => `holdfast-${configuration.installation}-${origin}-`;
+
+const PACK = 'umask 077; tar -c -C "$1" manifest.json event-store.dump -C "$2" --dereference keys worker-host | age --recipient "$3" > "$4" && sync "$4" && mv "$4" "$5" && sync "${5%/*}/"';
+
+/** Returns the file, which gets its name only when it is complete and on the disk. */
+const backUp = async (places: StackPlaces, { to, recipient }: Target, origin: Origin): Promise<string> => {
+  const { home, configuration: { installation } } = places;
+  refuseWhileRecovering(home);
+  // The value is not shown: it may be the private key.
+  if (!/^age1[a-z0-9]+$/.test(recipient)) throw refused('invalid-recipient', 'The recipient must be a public key, age1…, as age-keygen prints it.');
+  // Not created here: that would hide a file system that is not mounted.
+  if (!existsSync(to)) throw refused('folder-missing', `The folder ${to} does not exist. Create or mount it.`);
+  if (!existsSync(join(home, 'worker-host'))) throw refused('nothing-to-back-up', `No control plane has run in ${home}. Check HOLDFAST_HOME.`);
+  return runAlone(`a backup of ${home}`, HOUR_MS, async () => {
+    const takenAt = new Date().toISOString();
+    const file = join(to, `${prefixOf(places, origin)}${takenAt.replaceAll(/[-:]/g, '')}.tar.age`);
+    const [work, draft] = [join(home, 'run', 'backup'), join(to, `.holdfast-${installation}.unfinished`)];
+    const clear = (): void => [work, draft].forEach((path) => rmSync(path, { recursive: true, force: true }));
+    clear();
+    try {
+      mkdirSync(work, { mode: 0o700 });
+      await runScript(places, 'Dumping the event store', 'pg_dump --no-password --format=custom --dbname="$STORE" --file="$1/event-store.dump" && psql -XAtw -o "$1/next" -c "select pg_current_xact_id()" "$STORE"', work);
+      const manifest: Manifest = { format: FORMAT, takenAt, installation, nextTransaction: readFileSync(join(work, 'next'), 'utf8').trim() };
+      writeFileSync(join(work, 'manifest.json'), JSON.stringify(manifest));
+      await runScript(places, `Writing ${file}`, PACK, work, home, recipient, draft, file);
+      return file;
+    } finally {
+      clear();
+    }
+  });
+};
+
+/** Runs a bash script with age and PostgreSQL's clients in its PATH. `$STORE` is the event store's address, without the password. */
+export const runScript = async ({ env, repository, tools }: StackPlaces, what: string, script: string, ...args: readonly string[]): Promise<void> => {
+  const programs = await Promise.all([findSoftware('age', 'any', tools), findSoftware('postgresql', '18', tools)]);
+  // Read again: the event store's password may be younger than this process.
+  const url = new URL(readConfiguration(env, repository).eventStoreUrl);
+  const password = url.searchParams.get('password') ?? decodeURIComponent(url.password);
+  url.password = '';
+  url.searchParams.delete('password');
+  const PATH = [...programs.map(({ binDirectory }) => binDirectory), env['PATH']].join(':');
+  const options = { timeoutMs: HOUR_MS, env: { PATH, STORE: url.href, PGCONNECT_TIMEOUT: '30', ...(password !== '' && { PGPASSWORD: password }) } };
+  const { exitCode, text } = await runProgram(['bash', '-o', 'pipefail', '-c', script, 'bash', ...args], options);
+  if (exitCode !== 0) throw new CliFailure(EXIT.failed, { title: `${what} failed`, code: 'command-failed', detail: `${what} failed with exit code ${exitCode}: ${text.trim()}` });
+};
+
+const failureFile = ({ home }: StackPlaces): string => join(home, 'run', 'backup-failure');
+const readSchedule = (places: StackPlaces): Schedule => JSON.parse(readFileSync(scheduleFile(places), 'utf8')) as Schedule;
+const messageOf = (error: unknown): string => (error instanceof Error ? error.message : String(error));
+
+/** A time in the future counts by its distance, so that a clock that is set back does not suspend the schedule. */
+const isWithin = (file: string, ms: number): boolean => Math.abs(Date.now() - (statSync(file, { throwIfNoEntry: false })?.mtimeMs ?? 0)) < ms;
+
+/** Newest first. */
+const scheduledFiles = (places: StackPlaces, { to }: Target): string[] =>
+  readdirSync(to).filter((name) => name.startsWith(prefixOf(places, 'scheduled')) && name.endsWith('.tar.age')).sort().reverse().map((name) => join(to, name));
+
+/** The folder is not read while nothing can be due: it may be a slow network file system. */
+let lookedAtMs = -Infinity;
+
+/** Called by the supervisor every few seconds. Old backups are removed only after a new one is complete. */
+export const backUpIfDue = async (places: StackPlaces): Promise<void> => {
+  const schedule = readSchedule(places);
+  if (performance.now() - lookedAtMs < Math.min(schedule.everyMs, RETRY_MS)) return;
+  lookedAtMs = performance.now();
+  try {
+    // In another process first: a mount that hangs must not block the supervisor.
+    const { exitCode } = await runProgram(['ls', `${schedule.to}/`], { timeoutMs: RETRY_MS });
+    if (exitCode !== 0) throw new Error(`The folder ${schedule.to} cannot be read. Check that it exists and is mounted.`);
+    const earlier = scheduledFiles(places, schedule);
+    if (!earlier.some((file) => isWithin(file, schedule.everyMs))) {
+      await backUp(places, schedule, 'scheduled');
+      for (const file of earlier.slice(schedule.keep - 1)) rmSync(file, { force: true });
+    }
+    rmSync(failureFile(places), { force: true });
+  } catch (error) {
+    writeFileSync(failureFile(places), messageOf(error));
+    throw new Error(`The backup of the control plane failed: ${messageOf(error)}`, { cause: error });
+  }
+};
+
+/** Undefined without a schedule. Looks at the files too, since a supervisor that does not run records no failure. */
+export const scheduleStatus = (places: StackPlaces): { readonly isFailing: boolean; readonly text: string } | undefined => {
+  if (!existsSync(scheduleFile(places))) return undefined;
+  try {
+    if (existsSync(failureFile(places))) return { isFailing: true, text: `the last attempt failed: ${readFileSync(failureFile(places), 'utf8')}` };
+    const schedule = readSchedule(places);
+    const files = scheduledFiles(places, schedule);
+    const isFailing = !files.some((file) => isWithin(file, schedule.everyMs + LATE_MS));
+    return { isFailing, text: `${isFailing ? 'is overdue' : `every ${showDuration(schedule.everyMs)}`}; newest: ${files[0] ?? 'none'}` };
+  } catch (error) {
+    return { isFailing: true, text: messageOf(error) };
+  }
+};

@@ -1,0 +1,125 @@
+import { execFile } from 'node:child_process';
+import { existsSync, mkdirSync, readFileSync, renameSync, rmSync, writeFileSync } from 'node:fs';
+import { join, resolve } from 'node:path';
+import { promisify } from 'node:util';
+import type { RecoveryDifference } from '@holdfast/domain';
+import { embeddedStoreDirectory, recoveryFolder } from '@holdfast/infra/configuration';
+import { locatePostgres, unprivilegedUser } from '@holdfast/infra/toolchain';
+import { Option } from 'commander';
+import type { CliContext } from '../context.js';
+import type { Leaf } from '../leaf.js';
+import { runAlone } from '../stack/processes.js';
+import { checkEntrance, makeHome, Stack } from '../stack/stack.js';
+import { FORMAT, refused, runScript, type Manifest } from './own-backup.js';
+import { installTools } from './up.js';
+
+const LIMIT_MS = 3_600_000;
+const LOCK_MS = 5_000;
+/** None of these may be in a home before a restore. Machines and backups of clusters may. */
+const STATE = ['event-store', 'temporal', 'keys', 'worker-host', 'installation'];
+
+/** Printed by services/worker/src/recovery.ts. */
+interface RecoveryReport {
+  readonly backupAt: string;
+  readonly differences: readonly RecoveryDifference[];
+  readonly confirmation: string;
+  readonly takeover?: { readonly epoch: number; readonly machines: number; readonly inMaintenance: readonly string[] };
+}
+
+export const recoverCommand: Leaf<{ identity?: string; confirm?: string; discard?: boolean }> = {
+  usage: 'recover [backup]',
+  summary: 'Restore a backup of the control plane, show how machines differ from it, and take over once that is confirmed',
+  examples: ['./holdfast recover /mnt/backups/holdfast-….tar.age --identity holdfast.key', './holdfast recover', './holdfast recover --confirm 3f9a1c2b', './holdfast recover --discard'],
+  options: [
+    new Option('--identity <file>', 'the private key that opens the backup'),
+    new Option('--confirm <code>', 'take over, if the differences are still those that were shown with this code').conflicts('identity'),
+    new Option('--discard', 'remove what was restored, without taking over').conflicts(['identity', 'confirm']),
+  ],
+  run: async (context, [backup], { identity, confirm, discard }) => {
+    const stack = new Stack(context.env, context.repository);
+    const { home, elsewhere } = stack.places;
+    if ((backup === undefined) !== (identity === undefined)) throw refused('malformed-command', 'Give the backup and --identity together.');
+    // The former control plane's workers and workflows may still be there.
+    if (elsewhere.eventStore || elsewhere.temporal) throw refused('recovery-needs-own-parts', 'A recovery uses the embedded event store and Temporal. Unset HOLDFAST_EVENT_STORE_URL and TEMPORAL_ADDRESS.');
+    await runAlone(home, LOCK_MS, async () => {
+      if (backup !== undefined && identity !== undefined) await restore(context, stack, resolve(backup), resolve(identity));
+      if (!existsSync(recoveryFolder(home))) throw refused('nothing-restored', `No recovery is in progress in ${home}. To begin one: ./holdfast recover BACKUP --identity FILE`);
+      if (discard !== true) return compare(context, stack, confirm);
+      await removeRestored(stack);
+      context.document({ discarded: true });
+      context.print(`What was restored into ${home} is removed.\n`);
+    });
+  },
+};
+
+/** The manifest gets this name when the restore is complete. */
+const restoredFile = (home: string): string => join(recoveryFolder(home), 'restored.json');
+
+const restore = async (context: CliContext, stack: Stack, backup: string, identity: string): Promise<void> => {
+  const { places } = stack;
+  const { home, tools } = places;
+  const work = recoveryFolder(home);
+  if (existsSync(work)) await removeRestored(stack);
+  const present = STATE.filter((name) => existsSync(join(home, name)));
+  if (present.length > 0) throw refused('home-not-empty', `${home} holds an installation (${present.join(', ')}). Set HOLDFAST_HOME to an empty folder.`);
+  await installTools(context, tools);
+  mkdirSync(home, { recursive: true });
+  mkdirSync(work, { mode: 0o700 });
+  try {
+    makeHome(places);
+    checkEntrance(places);
+    // With --ignore-zeros tar reads to the end, so that age authenticates the whole file.
+    await runScript(places, `Opening ${backup}`, 'age --decrypt --identity "$1" "$2" | tar -x --ignore-zeros --no-same-owner -C "$3"', identity, backup, work);
+    const manifest = JSON.parse(readFileSync(join(work, 'manifest.json'), 'utf8')) as Manifest;
+    if (manifest.format !== FORMAT) throw refused('unknown-format', `${backup} has format ${manifest.format}. Use the version of Holdfast that wrote it.`);
+    for (const name of ['keys', 'worker-host']) renameSync(join(work, name), join(home, name));
+    writeFileSync(join(home, 'installation'), manifest.installation);
+    await startStoreAbove(stack, BigInt(manifest.nextTransaction));
+    const script = 'pg_restore --single-transaction --no-owner --no-acl --dbname="$STORE" "$1/event-store.dump" && sync "$1/manifest.json" "$2"/{keys/*,keys,worker-host,installation,.}';
+    await runScript(places, 'Restoring the event store', script, work, home);
+    renameSync(join(work, 'manifest.json'), restoredFile(home));
+  } catch (error) {
+    await removeRestored(stack);
+    throw error;
+  }
+};
+
+/** Facts are ordered by transaction number, so the new server must count on above the former one. */
+const startStoreAbove = async (stack: Stack, transaction: bigint): Promise<void> => {
+  const { home, tools } = stack.places;
+  await stack.startPart('event-store');
+  await stack.stopPart('event-store');
+  const args = [`--epoch=${(transaction >> 32n) + 1n}`, 'data'];
+  await promisify(execFile)(join(locatePostgres(tools) ?? '', 'pg_resetwal'), args, { cwd: embeddedStoreDirectory(home), timeout: LIMIT_MS, ...unprivilegedUser() });
+  await stack.startPart('event-store');
+};
+
+/** The recovery folder goes last: while it is there, nothing starts on what is left. */
+const removeRestored = async (stack: Stack): Promise<void> => {
+  const { home } = stack.places;
+  await stack.stopPart('event-store');
+  for (const path of [restoredFile(home), ...STATE.map((name) => join(home, name)), recoveryFolder(home)]) rmSync(path, { recursive: true, force: true });
+};
+
+/** Shows the differences, and takes over if `confirm` is their code. */
+const compare = async (context: CliContext, stack: Stack, confirm: string | undefined): Promise<void> => {
+  const { home, env, repository } = stack.places;
+  if (!existsSync(restoredFile(home))) throw refused('restore-incomplete', 'The restore was interrupted. Repeat it: ./holdfast recover BACKUP --identity FILE');
+  const { takenAt } = JSON.parse(readFileSync(restoredFile(home), 'utf8')) as Manifest;
+  await stack.startPart('event-store');
+  const args = ['--disable-warning=ExperimentalWarning', join(repository, 'services', 'worker', 'dist', 'recovery.js'), takenAt, confirm ?? ''];
+  const { stdout } = await promisify(execFile)(process.execPath, args, { env, timeout: LIMIT_MS, maxBuffer: 64 * 1024 ** 2 });
+  const report = JSON.parse(stdout) as RecoveryReport;
+  const { differences, confirmation, takeover } = report;
+  if (takeover !== undefined) {
+    rmSync(recoveryFolder(home), { recursive: true });
+    context.document(report);
+    context.print(`This control plane has taken over ${takeover.machines} machines, with epoch ${takeover.epoch}.\n`);
+    for (const name of takeover.inMaintenance) context.print(`${name} gets no automatic failover or repair for 7 days, or until: ./holdfast clusters maintenance ${name} off\n`);
+    return context.print('Next: ./holdfast up, then ./holdfast control-plane schedule …\n');
+  }
+  if (confirm !== undefined) throw refused('differences-changed', 'That is not the code of the present differences, so nothing was done. Look again: ./holdfast recover');
+  context.print(`The facts are those of ${takenAt}. Differences: ${differences.length}. No cluster was changed.\n`);
+  context.rows(differences, (['cluster', 'subject', 'kind', 'detail'] as const).map((header) => ({ header, cell: (difference: RecoveryDifference) => difference[header] })), report);
+  context.print(`What each kind means: docs/disaster-recovery.md\nTo take over: ./holdfast recover --confirm ${confirmation}\nTo give up:   ./holdfast recover --discard\n`);
+};

@@ -1,0 +1,162 @@
+// The program behind `holdfast recover`: recovery.js BACKUP_TIME CONFIRMATION. Compares restored facts with machines and servers,
+// takes over if the confirmation is the code of the differences, and prints one JSON document.
+import { randomUUID } from 'node:crypto';
+import { userInfo } from 'node:os';
+import { fileURLToPath } from 'node:url';
+import { presentable } from '@holdfast/activities';
+import {
+  CLUSTER_FOLD, CLUSTER_STREAM_PREFIX, clusterStream, CONTROL_PLANE_STREAM, ControlPlaneSuperseded, decideMaintenance, findNode, machineIdsOf, MAINTENANCE_MS_MAX, StaleFencingToken, watchedNodes,
+  type ClusterEvent, type ClusterNode, type ControlPlaneRecovered, type ExistingCluster, type Provider, type RecoveryDifference,
+} from '@holdfast/domain';
+import { readConfiguration } from '@holdfast/infra/configuration';
+import { digestOf } from '@holdfast/infra/digest';
+import { readEpoch, readStandings } from '@holdfast/infra/providers';
+import { fencingTokenOf } from '@holdfast/workflows/operations';
+import { probeNode } from './cluster-watch.js';
+import { readJournal } from './operation-record.js';
+import { wire, type Wiring } from './wiring.js';
+
+type Subject = Pick<RecoveryDifference, 'clusterId' | 'cluster' | 'subject'>;
+
+/** A machine that answered, with the highest token that it has seen. */
+interface SeenMachine {
+  readonly provider: Provider;
+  readonly machineId: string;
+  readonly epoch: number;
+  readonly fencingToken: number;
+}
+
+class Recovery {
+  private readonly clusters: ExistingCluster[] = [];
+  private readonly machines: SeenMachine[] = [];
+  private readonly differences: RecoveryDifference[] = [];
+  private epoch = 0;
+
+  constructor(
+    private readonly wiring: Wiring,
+    private readonly backupAt: string,
+  ) {}
+
+  /** Changes no cluster. */
+  async compare(): Promise<{ differences: readonly RecoveryDifference[]; confirmation: string }> {
+    const { store, secrets, providers } = this.wiring;
+    await store.migrate();
+    await secrets.migrate();
+    this.epoch = await readEpoch(store);
+    for (const stream of await store.listStreams(CLUSTER_STREAM_PREFIX)) {
+      const cluster = (await store.readState(stream, CLUSTER_FOLD))?.state;
+      if (cluster !== undefined && cluster.status !== 'absent') this.clusters.push(cluster);
+    }
+    for (const cluster of this.clusters) await this.compareCluster(cluster);
+    for (const provider of providers) await this.findUnknown(provider);
+    // Without the details, whose wording may change from one look to the next.
+    const keyOf = ({ cluster, subject, kind }: RecoveryDifference): string => `${cluster} ${subject} ${kind}`;
+    this.differences.sort((one, other) => keyOf(one).localeCompare(keyOf(other), 'en'));
+    return { differences: this.differences, confirmation: digestOf([this.backupAt, this.differences.map(keyOf)]).slice(0, 8) };
+  }
+
+  /** After `compare`. An interrupted takeover is repeated with the next epoch. */
+  async takeOver(): Promise<{ epoch: number; machines: number; inMaintenance: readonly string[] }> {
+    const { backupAt, differences } = this;
+    const epoch = Math.max(this.epoch, ...this.machines.map((machine) => machine.epoch)) + 1;
+    // Each keeps its token, so that a later comparison still sees when it was last changed.
+    for (const { provider, machineId, fencingToken } of this.machines) await (await provider.get(machineId, { epoch, fencingToken })).assertFencingToken();
+    const inMaintenance: string[] = [];
+    for (const cluster of this.clusters.filter(({ id }) => differences.some(({ clusterId }) => clusterId === id))) {
+      const maintenance = decideMaintenance(cluster, { forMs: MAINTENANCE_MS_MAX }, new Date());
+      if (maintenance.accepted) {
+        await this.record(clusterStream(cluster.id), maintenance.events);
+        inMaintenance.push(cluster.name);
+      }
+      await this.endOperations(cluster);
+    }
+    await this.record(CONTROL_PLANE_STREAM, [{ type: 'ControlPlaneRecovered', data: { epoch, backupAt, differences } }]);
+    return { epoch, machines: this.machines.length, inMaintenance };
+  }
+
+  private async compareCluster(cluster: ExistingCluster): Promise<void> {
+    const about = (subject: string): Subject => ({ clusterId: cluster.id, cluster: cluster.name, subject });
+    for (const { operationId, kind } of openOperations(cluster)) this.note(about(operationId), 'open-operation', `${kind} was running. It will be recorded as failed, and neither continued nor undone.`);
+    if (cluster.status === 'deleted') return;
+    const provider = this.wiring.ports.drivers.providers[cluster.provider];
+    if (provider === undefined || (cluster.workerHost ?? provider.workerHost) !== provider.workerHost) return this.note(about(cluster.provider), 'not-compared', 'Its machines are part of another computer.');
+    const machineIds = machineIdsOf(cluster).filter((id) => findNode(cluster, id) !== undefined || cluster.endpoint !== undefined);
+    await Promise.all(machineIds.map((id) => this.askMachine(provider, id, about(findNode(cluster, id)?.name ?? 'endpoint'))));
+    await Promise.all(watchedNodes(cluster).map((node) => this.askServer(cluster, node, about(node.name))));
+  }
+
+  /** Sends the lowest token that there is; the refusal names the machine's own. */
+  private async askMachine(provider: Provider, machineId: string, about: Subject): Promise<void> {
+    let seen = { epoch: 0, fencingToken: 0 };
+    try {
+      await (await provider.get(machineId, seen)).assertFencingToken();
+    } catch (error) {
+      if (!(error instanceof StaleFencingToken)) return this.note(about, 'machine-unreachable', messageOf(error));
+      seen = { epoch: error instanceof ControlPlaneSuperseded ? error.epoch : 0, fencingToken: error.highestToken };
+    }
+    this.machines.push({ provider, machineId, ...seen });
+    if (seen.epoch > this.epoch) this.note(about, 'later-epoch', `Another recovery has taken it over since the backup, with epoch ${seen.epoch}.`);
+    if (seen.fencingToken > fencingTokenOf(Date.parse(this.backupAt), 0, 0)) this.note(about, 'changed-since-backup', 'An operation that began after the backup has worked on it.');
+  }
+
+  private async askServer(cluster: ExistingCluster, node: ClusterNode, about: Subject): Promise<void> {
+    try {
+      const server = await probeNode({ secrets: this.wiring.secrets, engines: this.wiring.ports.drivers.engines }, cluster, node, () => undefined);
+      // As the watcher does, a silent server is asked twice.
+      const { condition, evidence } = await server.look(node).then((first) => (first.condition === 'unreachable' ? server.look(node) : first)).finally(() => server.close());
+      if (condition !== 'healthy') this.note(about, condition, evidence);
+    } catch (error) {
+      this.note(about, 'not-compared', messageOf(error));
+    }
+  }
+
+  private async findUnknown(provider: Provider): Promise<void> {
+    const machines = await provider.list().catch((error: unknown) => {
+      // Most installations have no Docker.
+      const isUnused = provider.name === 'docker' && !this.clusters.some((cluster) => cluster.provider === provider.name);
+      if (!isUnused) this.note({ clusterId: '', cluster: '', subject: provider.name }, 'not-compared', messageOf(error));
+      return [];
+    });
+    const standings = await readStandings(this.wiring.store, machines);
+    for (const { machineId, clusterId, name, address, state } of machines) {
+      const standing = standings.get(machineId);
+      if (standing === 'in-use') continue;
+      const about = { clusterId, cluster: this.clusters.find(({ id }) => id === clusterId)?.name ?? clusterId, subject: name };
+      if (standing === 'unknown') this.note(about, 'unknown-machine', `No fact names ${machineId} at ${address}. It will be left running.`);
+      if (standing === 'released') this.note(about, 'released-machine', `The facts have given up ${machineId} at ${address}. It will be removed after its quarantine.`);
+      if (state === 'present') await this.askMachine(provider, machineId, about);
+    }
+  }
+
+  /** Their journals are older than the machines: continuing or undoing them could destroy a node that is the primary by now. */
+  private async endOperations(cluster: ExistingCluster): Promise<void> {
+    const problem = { code: 'control-plane-recovered', message: 'It was running when the restored backup was taken, and how it ended is unknown. Nothing was undone. See docs/disaster-recovery.md.' };
+    for (const { operationId, kind } of openOperations(cluster)) {
+      const step = (await readJournal(this.wiring.store, operationId)).journal.steps.at(-1)?.name ?? '';
+      await this.record(clusterStream(cluster.id), [{ type: 'OperationFailed', data: { operationId, clusterId: cluster.id, kind, durationMs: 0, step, problem, undone: [] } }], operationId);
+    }
+  }
+
+  private note(about: Subject, kind: string, detail: string): void {
+    this.differences.push({ ...about, kind, detail: presentable(detail) });
+  }
+
+  private async record(stream: string, events: readonly (ClusterEvent | ControlPlaneRecovered)[], correlationId = CONTROL_PLANE_STREAM): Promise<void> {
+    const meta = { actor: 'system:recovery', reason: `${process.env['SUDO_USER'] ?? userInfo().username} recovered the control plane from its backup of ${this.backupAt}.`, correlationId };
+    await this.wiring.store.append(stream, 'any', events.map((event) => ({ id: randomUUID(), ...event, schemaVersion: 1, meta })));
+  }
+}
+
+const openOperations = ({ busyWith, backupWork }: ExistingCluster): { operationId: string; kind: string }[] => [busyWith, backupWork].filter((operation) => operation !== undefined);
+const messageOf = (error: unknown): string => (error instanceof Error ? error.message : String(error));
+
+// The process is ended explicitly: connections to machines would keep it alive.
+try {
+  const [backupAt = '', confirmed] = process.argv.slice(2);
+  const recovery = new Recovery(wire(readConfiguration(process.env, fileURLToPath(new URL('../../..', import.meta.url)))), backupAt);
+  const compared = await recovery.compare();
+  const takeover = compared.confirmation === confirmed ? await recovery.takeOver() : undefined;
+  process.stdout.write(JSON.stringify({ backupAt, ...compared, takeover }), () => process.exit(0));
+} catch (error) {
+  process.stderr.write(`${messageOf(error)}\nThe recovery is not complete. To go on: ./holdfast recover`, () => process.exit(1));
+}
