@@ -51,35 +51,32 @@ interface BackupPlace {
   readonly repositoryId: string;
 }
 
-/** The facts of stream `backups-{clusterId}`, by type. */
-interface BackupFacts {
+/** The facts of stream `backups-{clusterId}`. Each is stored with the `clusterId`. */
+export type BackupEvent =
   /** Retires another repository of the same kind. */
-  RepositoryConfigured: { repository: Repository };
-  BackupScheduleChanged: { repository: Repository };
+  | { type: 'RepositoryConfigured'; data: { repository: Repository } }
+  | { type: 'BackupScheduleChanged'; data: { repository: Repository } }
   /** A listing has shown that nothing is left there. */
-  RepositoryPurged: { repositoryId: string };
+  | { type: 'RepositoryPurged'; data: { repositoryId: string } }
   /** Without a repository, archiving is off. */
-  LogArchiveChosen: { repositoryId?: string };
-  BackupStarted: BackupPlace;
-  BackupTaken: { backup: TakenBackup };
-  BackupVerified: { backupId: string; proof: Proof };
+  | { type: 'LogArchiveChosen'; data: { repositoryId?: string } }
+  | { type: 'BackupStarted'; data: BackupPlace }
+  | { type: 'BackupTaken'; data: { backup: TakenBackup } }
+  | { type: 'BackupVerified'; data: { backupId: string; proof: Proof } }
   /** It can no longer be restored. Its objects stay until BackupPurged. */
-  BackupDeleted: BackupPlace & { cause: 'unfinished' | 'expired' | 'requested' };
-  BackupPurged: { backupId: string };
-  BackupDownloaded: { backupId: string };
-  RestoreStarted: { backupId: string; targetId: string };
-  BackupProblemFound: { problem: string };
-  BackupProblemSolved: object;
-  RecoveryFileRevealed: object;
+  | { type: 'BackupDeleted'; data: BackupPlace & { cause: 'unfinished' | 'expired' | 'requested' } }
+  | { type: 'BackupPurged'; data: { backupId: string } }
+  | { type: 'BackupDownloaded'; data: { backupId: string } }
+  | { type: 'RestoreStarted'; data: { backupId: string; targetId: string } }
+  | { type: 'BackupProblemFound'; data: { problem: string } }
+  | { type: 'BackupProblemSolved'; data: object }
+  | { type: 'RecoveryFileRevealed'; data: object }
   /** They belong to another installation, and are only read. */
-  BackupsImported: object;
+  | { type: 'BackupsImported'; data: object }
   /** The cluster was deleted. Everything is purged once the time has come and as many days were counted. */
-  BackupsRetained: { until: string; days: number };
-  RetentionDayCounted: { countedAt: string };
-  BackupKeysDestroyed: object;
-}
-
-export type BackupEvent = { [T in keyof BackupFacts]: { type: T; data: BackupFacts[T] } }[keyof BackupFacts];
+  | { type: 'BackupsRetained'; data: { until: string; days: number; isHostGone?: true } }
+  | { type: 'RetentionDayCounted'; data: { countedAt: string } }
+  | { type: 'BackupKeysDestroyed'; data: object };
 
 /** The backups of one cluster. They outlive it. */
 export interface ClusterBackups {
@@ -98,7 +95,7 @@ export interface ClusterBackups {
   /** Whether a recovery file was shown that names every repository. */
   readonly isRevealed?: boolean;
   readonly isImported?: true;
-  readonly retention?: { readonly until: string; readonly daysLeft: number; readonly countedAt?: string };
+  readonly retention?: { readonly since: string; readonly until: string; readonly isHostGone: boolean; readonly daysLeft: number; readonly countedAt?: string };
   readonly isDestroyed?: true;
 }
 
@@ -143,7 +140,7 @@ export const evolveBackups = (state: ClusterBackups, { type, data }: BackupEvent
     case 'BackupsImported':
       return { ...state, isImported: true, isRevealed: true };
     case 'BackupsRetained':
-      return { ...state, retention: { until: data.until, daysLeft: data.days } };
+      return { ...state, retention: { since: at, until: data.until, isHostGone: data.isHostGone === true, daysLeft: data.days } };
     case 'RetentionDayCounted':
       return { ...state, ...(state.retention && { retention: { ...state.retention, daysLeft: state.retention.daysLeft - 1, countedAt: data.countedAt } }) };
     case 'BackupKeysDestroyed':
@@ -224,6 +221,8 @@ export const accessTo = async (secrets: Pick<Secrets, 'get'>, clusterId: string,
 export interface BackupReading {
   /** How far the archived log rolls each backup forward, by its id. */
   readonly restorableUntil?: Readonly<Record<string, string>>;
+  /** When the listing of the log began. */
+  readonly listedAt?: string;
   readonly progress?: { readonly operationId: string; readonly step: string; readonly doneBytes: number; readonly totalBytes?: number; readonly elapsedMs: number };
 }
 
