@@ -40,7 +40,7 @@ const succeeds = async (where: NodeJS.ProcessEnv, ...argv: string[]): Promise<st
   return text;
 };
 const refusal = (text: string): object => ({ failed: true, text: expect.stringContaining(text) });
-const doctorSays = (pattern: RegExp): Promise<true> =>
+const doctorSays = (pattern: RegExp): Promise<boolean> =>
   eventually(String(pattern), PATIENCE_MS, async () => {
     expect((await former.cli('doctor')).stdout).toMatch(pattern);
     return true;
