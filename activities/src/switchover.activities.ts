@@ -15,7 +15,7 @@ const FREE_DISK_SHARE_MIN = 0.05;
 const FREE_DISK_BYTES_ENOUGH = 256 * 1024 * 1024;
 /** Half of the step's deadline, so that the driver has the other half to let the primary serve again. */
 const FENCE_TIMEOUT_MS = 15_000;
-/** The whole log is on its way when the primary stops; the step's deadline is 15 s. */
+/** The whole log is on its way when the primary stops. */
 const CATCH_UP_TIMEOUT_MS = 10_000;
 /** Nobody uses the candidate: what is left after this is ended by the driver. */
 const RETREAT_STOP_TIMEOUT_MS = 20_000;
@@ -57,10 +57,13 @@ export class SwitchoverActivities implements Switchover {
   }
 
   /** Fencing that took too long is not tried again: each try is a pause for clients, and the driver has let it serve again. */
-  async fencePrimary(context: StepContext, nodeId: string): Promise<{ logPosition: string }> {
+  async fencePrimary(context: StepContext, nodeId: string, candidateId?: string): Promise<{ logPosition: string }> {
     const open = await this.clusters.open(context);
-    const logPosition = await onlyOnce(nodeId, async () => open.engine.fence(await engineNode(open, nodeId), await this.clusters.credentials(context), FENCE_TIMEOUT_MS));
+    const credentials = await this.clusters.credentials(context);
+    const logPosition = await onlyOnce(nodeId, async () => open.engine.fence(await engineNode(open, nodeId), credentials, FENCE_TIMEOUT_MS), 'stop-timed-out');
     await this.clusters.ledger.record(context, [{ type: 'NodeFenced', data: { clusterId: context.clusterId, nodeId, logPosition } }]);
+    // In the same call, because clients wait for each round trip to Temporal.
+    if (candidateId !== undefined) await onlyOnce(candidateId, async () => open.engine.waitForPosition(await engineNode(open, candidateId), logPosition, credentials, CATCH_UP_TIMEOUT_MS));
     return { logPosition };
   }
 
@@ -102,7 +105,7 @@ export class SwitchoverActivities implements Switchover {
       await stopIfPromoted(open, candidateId, await this.clusters.credentials(context));
     } catch (error) {
       if (!(await isLost(open, candidateId))) throw error;
-      await setAside(this.clusters, context, open, candidateId);
+      await setAside(this.clusters, context, open, candidateId, 'silent');
     }
   }
 
@@ -117,7 +120,7 @@ export class SwitchoverActivities implements Switchover {
         await this.clusters.ledger.record(context, [{ type: 'NodeRejoined', data: { clusterId: context.clusterId, nodeId: candidateId, upstreamId: primaryId, ...rejoined } }]);
       }
     } catch (error) {
-      if (await isLost(open, candidateId)) return setAside(this.clusters, context, open, candidateId);
+      if (await isLost(open, candidateId)) return setAside(this.clusters, context, open, candidateId, 'silent');
       if (!(await isLost(open, primaryId, credentials))) throw error;
       await keepAsSuccessor(this.clusters, context, open, { candidateId, primaryId }, credentials);
     }
@@ -150,7 +153,7 @@ const keepAsSuccessor = async (clusters: ClusterAccess, context: StepContext, op
   const candidate = await claimedNode(open, candidateId);
   if ((await open.engine.health(candidate, credentials)).reachable) return;
   const isBehind = memberOf(open.cluster, primaryId).status === 'active' && othersOf(open, candidateId).length > 0;
-  if (isBehind || !(await starts(open, candidate, credentials))) await setAside(clusters, context, open, candidateId);
+  if (isBehind || !(await starts(open, candidate, credentials))) await setAside(clusters, context, open, candidateId, 'stopped');
 };
 
 /** False where its data are not whole: the primary was lost while they were copied or rewound. */
@@ -165,9 +168,10 @@ export const starts = async ({ engine }: OpenCluster, node: EngineNode, credenti
 };
 
 /** Keeps a failover from choosing a replica that may have been promoted before the primary went on; a repair brings it back. The last replica is better than none. */
-const setAside = async (clusters: ClusterAccess, context: StepContext, open: OpenCluster, nodeId: string): Promise<void> => {
+const setAside = async (clusters: ClusterAccess, context: StepContext, open: OpenCluster, nodeId: string, server: 'silent' | 'stopped'): Promise<void> => {
   if (othersOf(open, nodeId).length === 0) return;
-  await clusters.ledger.record(context, [{ type: 'NodeFenced', data: { clusterId: context.clusterId, nodeId } }]);
+  const mayConfirm = server === 'silent' && open.cluster.replication === 'sync';
+  await clusters.ledger.record(context, [{ type: mayConfirm ? 'NodeReturning' : 'NodeFenced', data: { clusterId: context.clusterId, nodeId } }]);
 };
 
 const othersOf = ({ cluster }: OpenCluster, nodeId: string): readonly ClusterNode[] => cluster.nodes.filter(({ id, role, status }) => id !== nodeId && role === 'replica' && status === 'active');
@@ -175,13 +179,14 @@ const othersOf = ({ cluster }: OpenCluster, nodeId: string): readonly ClusterNod
 const replicasInReach = (open: OpenCluster, primaryId: string): Promise<EngineNode[]> =>
   nodesInReach(open, open.cluster.nodes.filter(({ id, status }) => id !== primaryId && status === 'active').map(({ id }) => id));
 
-const onlyOnce = async <R>(nodeId: string, attempt: () => Promise<R>): Promise<R> => {
+/** Makes a failure final: any, or only the one with this code. */
+const onlyOnce = async <R>(nodeId: string, attempt: () => Promise<R>, code?: string): Promise<R> => {
   try {
     return await attempt();
   } catch (error) {
     const failure = toApplicationFailure(error, nodeId);
-    if (failure.type !== 'stop-timed-out') throw error;
-    throw ApplicationFailure.create({ message: failure.message, type: failure.type, nonRetryable: true, details: failure.details ?? [] });
+    if (code !== undefined && failure.type !== code) throw error;
+    throw ApplicationFailure.create({ message: failure.message, type: failure.type ?? 'unexpected-error', nonRetryable: true, details: failure.details ?? [] });
   }
 };
 

@@ -24,7 +24,7 @@ const configuration = readConfiguration(process.env, repository);
 refuseWhileRecovering(configuration.home);
 const bundle = readWorkflowBundle(configuration.temporal.encrypt);
 installRuntime(logger);
-const { store, secrets, client, dataConverter, ports, activities, providers, workerHost } = wire(configuration);
+const { store, secrets, client, dataConverter, ports, activities, providers, workerHost, close } = wire(configuration);
 
 const stopping = new AbortController();
 for (const signal of ['SIGTERM', 'SIGINT'] as const) process.once(signal, () => stopping.abort());
@@ -58,5 +58,4 @@ await Promise.all([
   keepBackups({ ...ports, store }, workerHost, logger, stopping.signal),
 ]);
 logger.info('The worker stops.');
-await client.connection.close();
-await store.close();
+await close();

@@ -2,7 +2,7 @@ import { randomInt } from 'node:crypto';
 import type { Divergence, EngineCredentials, EngineNode, Rejoined as RejoinResult } from '@holdfast/domain';
 import { CERTIFICATE_FILES } from '../../engine-support/certificate-checks.js';
 import { ReplicaNotReady, WrongNodeState } from '../../engine-support/node-errors.js';
-import { waitFor } from '../../engine-support/waiting.js';
+import { waitFor, whileWriting } from '../../engine-support/waiting.js';
 import { releaseAllReplicas, reserveReplica, toolPassword } from './accounts.js';
 import { clearForCopy, condemnData } from './data-directory.js';
 import type { Copying, Dialect, Gap } from './dialect.js';
@@ -14,8 +14,6 @@ import { hasMore as hasMoreTransactions, readState, type ReplicationState } from
 
 /** A replica that gets nothing for so long is not going to. */
 const NO_PROGRESS_TIMEOUT_MS = 60_000;
-/** The step's own deadline ends it before. */
-const CATCH_UP_TIMEOUT_MS = 24 * 60 * 60_000;
 /** How long an upstream takes at most to send the first transaction. */
 const DECISION_TIMEOUT_MS = 60_000;
 /** Server numbers have 32 bits; 0 means none. */
@@ -62,7 +60,7 @@ export const followUpstream = async (server: Server, node: EngineNode, upstream:
   await withSession(server.dialect, node, credentials.superuser, async (session) => {
     await applyRole(session, role);
     if (role.seed !== undefined) await plant(session, role.seed);
-    const gap = await pointTo(session, node, upstream, credentials);
+    const gap = await pointTo(server, session, node, upstream, credentials);
     if (gap !== undefined) throw new ReplicaNotReady(node.name, `${gap.problem}. It must be copied anew.`);
   });
   await noteFollowing(server, node, upstream, role);
@@ -81,7 +79,7 @@ const plant = async (session: Session, seed: string): Promise<void> => {
 };
 
 /** Answers why it cannot follow the upstream, and then changes nothing. One that follows it already is only looked at. */
-const pointTo = async (session: Session, node: EngineNode, upstream: EngineNode, credentials: EngineCredentials): Promise<Gap | undefined> => {
+const pointTo = async (server: Server, session: Session, node: EngineNode, upstream: EngineNode, credentials: EngineCredentials): Promise<Gap | undefined> => {
   const before = await readState(session);
   const follows = isFollowing(before, upstream) && before.upstream?.isEncrypted === (upstream.authority !== undefined);
   if (!follows) await session.query('STOP REPLICA');
@@ -91,6 +89,9 @@ const pointTo = async (session: Session, node: EngineNode, upstream: EngineNode,
   const login = [upstream.machine.address, upstream.port, replicaAccount(node.name), toolPassword(credentials)];
   if (upstream.authority === undefined) await session.query(changeUpstream, login);
   else await session.query(changeUpstream + checkUpstream, [...login, pathOn(node, CERTIFICATE_FILES.authority)]);
+  // Before it can confirm a commit: `hasMore` would otherwise take its log for that of an older primary.
+  const [role, theirs] = await Promise.all([roleOf(node), roleOf(upstream)]);
+  if (role !== undefined && theirs?.promotedAt !== undefined && role.promotedAt !== theirs.promotedAt) await server.saveRole(node, { ...role, promotedAt: theirs.promotedAt });
   await session.query('START REPLICA');
   return undefined;
 };
@@ -142,12 +143,12 @@ export const waitUntilCaughtUp = async (dialect: Dialect, node: EngineNode, upst
       async () => {
         const state = await readState(session);
         if (isFollowing(state, upstream) && dialect.hasReached(state.applied, goal) && (await isVisible(session, goal))) return true;
-        if (state.position !== last || (state.upstream?.unappliedBytes ?? 0) > 0) movedAt = performance.now();
+        if (state.position !== last || (state.upstream?.applying === true && state.upstream.unappliedBytes > 0)) movedAt = performance.now();
         last = state.position;
         if (performance.now() - movedAt > NO_PROGRESS_TIMEOUT_MS) throw new ReplicaNotReady(node.name, `its upstream does not feed it. ${state.upstream?.problem ?? ''}`.trim());
         return undefined;
       },
-      { timeoutMs: CATCH_UP_TIMEOUT_MS, signal, onTimeout: () => new ReplicaNotReady(node.name, `it did not reach ${goal}.`) },
+      { ...whileWriting(node.machine), signal, onTimeout: () => new ReplicaNotReady(node.name, `it did not reach ${goal}.`) },
     ),
   );
 };
@@ -239,7 +240,7 @@ const goOn = async ({ server, node, upstream, credentials, signal }: Clone, role
     else await session.dialect.plant(session, replica.seed);
     const { applied } = await readState(session);
     const goal = (await withSession(server.dialect, upstream, credentials.superuser, readState)).position;
-    return (await pointTo(session, node, upstream, credentials)) ?? (await refusal(session, node, upstream, { applied, goal }, signal));
+    return (await pointTo(server, session, node, upstream, credentials)) ?? (await refusal(session, node, upstream, { applied, goal }, signal));
   });
   if (gap === undefined) await noteFollowing(server, node, upstream, replica);
   return gap;
