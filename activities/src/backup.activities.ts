@@ -259,6 +259,8 @@ const take = async (clusters: ClusterAccess, ports: Ports, context: StepContext,
   })) as [ServerBackup, ...ServerBackup[]];
 
   expectSameSlots(cluster, await clusters.ledger.held(context));
+  const incomplete = driver.whyIncomplete?.(parts);
+  if (incomplete !== undefined) throw new ConditionNotMet('slots-moving', incomplete, undefined, false);
   const listed = await repository.list(objectPrefix(id));
   if (!objectNamesOf(parts).every((name) => listed.includes(name))) throw new RepositoryFailed('repository-missing', `Holdfast does not see what the node has stored in ${target.location.url}. Both must reach the same folder.`);
   const { version, mode, supportLevel } = cluster;

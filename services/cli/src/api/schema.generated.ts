@@ -542,7 +542,7 @@ export interface paths {
         };
         get?: never;
         put?: never;
-        /** Shows the key of the backups and the logins of their repositories: once, and once more after a repository was configured. */
+        /** Shows the key of the backups and where they lie, without the repositories’ logins: once, and once more after a repository was configured. */
         post: operations["backups.reveal"];
         delete?: never;
         options?: never;
@@ -2269,7 +2269,7 @@ export interface components {
                     /** @description `s3://bucket/prefix`; for `local` and `borg`, `ssh://user@host:port/path` or a folder that the nodes and Holdfast share. */
                     url: string;
                 };
-                login: {
+                login?: {
                     accessKeyId?: string;
                     secretAccessKey?: string;
                     sshPrivateKey?: string;
@@ -2640,7 +2640,7 @@ export interface components {
                     /** @description `s3://bucket/prefix`; for `local` and `borg`, `ssh://user@host:port/path` or a folder that the nodes and Holdfast share. */
                     url: string;
                 };
-                login: {
+                login?: {
                     accessKeyId?: string;
                     secretAccessKey?: string;
                     sshPrivateKey?: string;
@@ -2895,7 +2895,7 @@ export interface components {
             /** @description Facts name the actor `token:NAME`. A name is never used twice, also not after the token was revoked. */
             name: string;
             /** @description At most those of the token that creates it, which are also the default. */
-            permissions?: ("access.write" | "audit.read" | "backup.configure" | "backup.create" | "backup.delete" | "backup.download" | "backup.import" | "backup.key" | "backup.read" | "backup.restore" | "backup.verify" | "catalogue.read" | "cluster.certify" | "cluster.configure" | "cluster.create" | "cluster.delete" | "cluster.fail-over" | "cluster.maintain" | "cluster.plan" | "cluster.read" | "cluster.repair" | "cluster.resync" | "cluster.start" | "cluster.stop" | "cluster.undelete" | "codec.decode" | "credentials.administrator" | "credentials.read" | "credentials.retire" | "credentials.rotate" | "endpoint.replace" | "host.read" | "host.write" | "machine.read" | "machine.write" | "metrics.read" | "node.add" | "node.drain" | "node.end-inspection" | "node.inspect" | "node.promote" | "node.reboot" | "node.remove" | "node.undrain" | "operation.answer" | "operation.override" | "operation.read" | "pool.disable" | "pool.enable" | "settings.protect" | "token.read" | "token.write")[];
+            permissions?: ("access.write" | "audit.read" | "backup.configure" | "backup.create" | "backup.delete" | "backup.destroy" | "backup.download" | "backup.import" | "backup.key" | "backup.read" | "backup.restore" | "backup.verify" | "catalogue.read" | "cluster.certify" | "cluster.configure" | "cluster.create" | "cluster.delete" | "cluster.fail-over" | "cluster.maintain" | "cluster.plan" | "cluster.read" | "cluster.repair" | "cluster.resync" | "cluster.start" | "cluster.stop" | "cluster.undelete" | "codec.decode" | "credentials.administrator" | "credentials.read" | "credentials.retire" | "credentials.rotate" | "endpoint.replace" | "host.read" | "host.write" | "machine.read" | "machine.write" | "metrics.read" | "node.add" | "node.drain" | "node.end-inspection" | "node.inspect" | "node.promote" | "node.reboot" | "node.remove" | "node.undrain" | "operation.answer" | "operation.override" | "operation.read" | "pool.disable" | "pool.enable" | "settings.protect" | "token.read" | "token.write")[];
             /** @description Why; goes into the facts. */
             reason?: string;
         };
@@ -4325,7 +4325,7 @@ export interface operations {
         };
         requestBody?: never;
         responses: {
-            /** @description Shows the key of the backups and the logins of their repositories: once, and once more after a repository was configured. */
+            /** @description Shows the key of the backups and where they lie, without the repositories’ logins: once, and once more after a repository was configured. */
             200: {
                 headers: {
                     [name: string]: unknown;
