@@ -1,4 +1,4 @@
-import { ClientClosedError, ClientOfflineError, ConnectionTimeoutError, createClient, DisconnectsClientError, SocketClosedUnexpectedlyError } from '@redis/client';
+import { ClientClosedError, ClientOfflineError, ConnectionTimeoutError, DisconnectsClientError, RedisClient, SocketClosedUnexpectedlyError } from '@redis/client';
 import type { ServerAddress } from '@holdfast/domain';
 import { tlsTo, unprovenOr } from '../../engine-support/certificate-checks.js';
 import { requireOwnListener } from '../../engine-support/listener-owner.js';
@@ -8,6 +8,10 @@ import { ADDRESS_UNREACHABLE_CODES } from '../../networks/index.js';
 /** Limits of one connection. Callers that wait have deadlines of their own. */
 const CONNECT_TIMEOUT_MS = 3_000;
 const COMMAND_TIMEOUT_MS = 10_000;
+
+const PROTOCOL = { RESP: 2 } as const;
+/** The library's own `createClient` builds a class with every command for each new address: probes of a few stopped servers would keep the worker busy. */
+const createClient = RedisClient.factory(PROTOCOL);
 
 export interface Login {
   readonly user: string;
@@ -58,7 +62,7 @@ export const withSessionAt = async <T>(name: string, { host, port }: Address, lo
   const client = createClient({
     username: login.user,
     password: login.password,
-    RESP: 2,
+    ...PROTOCOL,
     // No reconnects: the caller decides whether to try again.
     socket: { port, connectTimeout, reconnectStrategy: false, ...(authority === undefined ? { host } : { tls: true, ...tlsTo(at), host }) },
     disableOfflineQueue: true,
