@@ -31,7 +31,7 @@ interface Seen {
 const connect = async (stack: TestStack, name: string): Promise<ShardClient> => {
   const { body } = await stack.api.get(`/clusters/${name}/credentials`);
   const seeds = (body['seeds'] as unknown as string[]).map((seed) => ({ host: seed.split(':')[0] ?? '', port: Number(seed.split(':')[1]) }));
-  return connectToShards(seeds, { user: String(body['user']), password: String(body['password']) }, body['authority'] as string | undefined);
+  return connectToShards(seeds, { user: String(body['user']), password: String(body['password']) }, body['authority']);
 };
 
 const fill = async (client: ShardClient): Promise<void> => {

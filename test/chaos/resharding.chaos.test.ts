@@ -61,7 +61,7 @@ describe('faults of shards', () => {
 const connectTo = async (stack: TestStack, name: string): Promise<ShardClient> => {
   const { body } = await stack.api.get(`/clusters/${name}/credentials`);
   const seeds = (body['seeds'] as unknown as string[]).map((seed) => ({ host: seed.split(':')[0] ?? '', port: Number(seed.split(':')[1]) }));
-  return connectToShards(seeds, { user: String(body['user']), password: String(body['password']) }, body['authority'] as string | undefined);
+  return connectToShards(seeds, { user: String(body['user']), password: String(body['password']) }, body['authority']);
 };
 
 const writeFor = async (client: ShardClient, prefix: string, timeMs: number): Promise<ShardWriter> => {

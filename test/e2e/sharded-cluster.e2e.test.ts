@@ -56,7 +56,7 @@ describe(`a sharded cluster of ${ENGINE}`, () => {
     const { body } = await stack.api.get(`/clusters/${NAME}/credentials`);
     const seeds = (body['seeds'] as unknown as string[]).map((seed) => ({ host: seed.split(':')[0] ?? '', port: Number(seed.split(':')[1]) }));
     expect(seeds).toHaveLength(6);
-    client = await connectToShards(seeds.slice(-1), { user: String(body['user']), password: String(body['password']) }, body['authority'] as string | undefined);
+    client = await connectToShards(seeds.slice(-1), { user: String(body['user']), password: String(body['password']) }, body['authority']);
     const shown = await stack.cli('clusters', 'show', NAME);
     expect(shown.stdout).toMatch(new RegExp(`^Seeds +${seeds.map(({ host, port }) => `${host}:${port}`).join(', ')}$`, 'm'));
     for (const shard of [1, 2, 3]) expect(shown.stdout).toMatch(new RegExp(`shard-primary ${shard}, 546[12] slots`));

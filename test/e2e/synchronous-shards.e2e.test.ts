@@ -57,7 +57,7 @@ describe('a sharded cluster whose writes need a replica', () => {
     expect(await rules()).toEqual(['1', '1', '1', '1', '1', '1']);
     const { body } = await stack.api.get(`/clusters/${NAME}/credentials`);
     const seeds = (body['seeds'] as unknown as string[]).map((seed) => ({ host: seed.split(':')[0] ?? '', port: Number(seed.split(':')[1]) }));
-    client = await connectToShards(seeds, { user: String(body['user']), password: String(body['password']) }, body['authority'] as string | undefined);
+    client = await connectToShards(seeds, { user: String(body['user']), password: String(body['password']) }, body['authority']);
     expect(await refusals()).toEqual([]);
   }, 240_000);
 
