@@ -1,7 +1,7 @@
 import { randomUUID } from 'node:crypto';
 import { X509Issuer } from '@holdfast/infra/certificates';
 import { activityInterceptors, createActivities, type AllActivities } from '@holdfast/activities';
-import { clusterStream, LOGINS, operationStream, secretReference, type ClusterEvent, type EventStore, type LoginKind, type NodeReading, type RecordedFact } from '@holdfast/domain';
+import { clusterStream, LOGINS, operationStream, secretReference, type ClusterEvent, type EngineBackups, type EventStore, type LoginKind, type NodeReading, type RecordedFact } from '@holdfast/domain';
 import type { AnswerSigner } from '@holdfast/infra/temporal';
 import { verifySignedAnswer } from '@holdfast/infra/temporal';
 import type { StepContext } from '@holdfast/workflows/contracts';
@@ -33,6 +33,7 @@ export class Scene {
     { withModes = true }: { readonly withModes?: boolean } = {},
   ) {
     this.flaky = new FlakyStore(real);
+    const backups = { cleanUp: ({ name }) => this.world.enter(`end backup on ${name}`) } as EngineBackups;
     this.activities = createActivities({
       store: this.flaky.store,
       secrets: fakeSecrets(this.world),
@@ -41,7 +42,7 @@ export class Scene {
       clock: { now: () => new Date() },
       signatures: { isSigned: (signed) => verifySignedAnswer(signed, keys.publicKey) },
       drivers: {
-        engines: { postgresql: { replicated: fakeEngine(this.world), ...(withModes ? { multiPrimary: fakeGroup(this.world), sharded: fakeShards(this.world) } : {}) } },
+        engines: { mariadb: { replicated: { ...fakeEngine(this.world), backups } }, postgresql: { replicated: fakeEngine(this.world), ...(withModes ? { multiPrimary: fakeGroup(this.world), sharded: fakeShards(this.world) } : {}) } },
         providers: { local: fakeProvider(this.world) }, endpoint: fakeEndpoint(this.world), pool: fakePool(this.world) },
       watches: { watchedMsAgo: async () => undefined, kept: async () => this.readings },
     });
@@ -57,8 +58,8 @@ export class Scene {
   }
 
   /** A cluster of three that serves, in facts and in the world; this operation holds its lock. */
-  async serving(replication: 'async' | 'sync' = 'async'): Promise<void> {
-    await this.write([...servingCluster({ replication }).flatMap((event) => (event.type === 'NodeReserved' ? [event, ...withMachine(event.data)] : [event])), acceptedOperation(this.operationId, 'promote-node')]);
+  async serving(replication: 'async' | 'sync' = 'async', shape: Parameters<typeof servingCluster>[0] = {}): Promise<void> {
+    await this.write([...servingCluster({ replication, ...shape }).flatMap((event) => (event.type === 'NodeReserved' ? [event, ...withMachine(event.data)] : [event])), acceptedOperation(this.operationId, 'promote-node')]);
     for (const machineId of [this.id(1), this.id(2), this.id(3), `${this.clusterId}-endpoint`]) {
       this.world.machines.set(machineId, { address: `127.1.0.${this.world.machines.size + 1}`, state: 'present' });
     }

@@ -1,15 +1,14 @@
 import { createPublicKey, generateKeyPairSync } from 'node:crypto';
 import { afterAll, beforeAll, describe, expect, it } from '@jest/globals';
-import { endpointMachineId, foldCluster, primaryOf, type ClusterEvent, type ExistingCluster, type NodeCondition, type NodeReading } from '@holdfast/domain';
+import { endpointMachineId, primaryOf, type ClusterEvent, type NodeCondition, type NodeReading } from '@holdfast/domain';
 import { PostgresEventStore } from '@holdfast/infra/event-store-postgres';
 import { AnswerSigner } from '@holdfast/infra/temporal';
 import { operationNamed } from '@holdfast/workflows/operations';
-import { ApplicationFailure } from '@temporalio/common';
-import type { StepTools } from '../../workflows/src/lib/operation.js';
+import { acceptedOperation } from '../../domain/src/cluster/cluster.test-support.js';
 import { givenOf, readRunbook, type ListedStep } from '../../workflows/src/lib/plan-operation.js';
 import { startEventStoreServer, type EventStoreServer } from '../support/event-store-server.js';
 import { FIRST, Scene, SECOND, THIRD } from './activities.harness.js';
-import { primaryLost, syncServing, type Call } from './activities.stages.js';
+import { clusterOf, primaryLost, run, syncServing, type Call } from './activities.stages.js';
 
 const { privateKey } = generateKeyPairSync('ed25519');
 const keys = { signer: new AnswerSigner(privateKey), publicKey: createPublicKey(privateKey) };
@@ -29,44 +28,6 @@ afterAll(async () => {
   await server.stop();
 });
 
-const clusterOf = async (scene: Scene): Promise<ExistingCluster> => foldCluster((await scene.facts()) as unknown as ClusterEvent[]) as ExistingCluster;
-
-/** What steps act with, without Temporal in between. */
-const toolsFor = (scene: Scene, step: string): StepTools => {
-  const activities = new Proxy({}, { get: (_, name: string) => (...args: unknown[]) => scene.run((all, context) => (all as unknown as Record<string, (...args: unknown[]) => Promise<unknown>>)[name]?.(context, ...args) ?? Promise.reject(new Error(name)), step) });
-  const record: StepTools['record'] = (...facts) => scene.run((all, context) => all.recordFacts(context, facts.map(({ type, ...data }) => ({ type, data: { clusterId: scene.clusterId, ...data } }) as unknown as ClusterEvent)), step);
-  const each: StepTools['each'] = (items, work) => Promise.all(items.map(work));
-  return { ...Object.fromEntries(['machines', 'engine', 'endpoint'].map((name) => [name, activities])), record, each, patched: () => true } as unknown as StepTools;
-};
-
-const isPrimaryLost = (error: unknown): boolean => error instanceof ApplicationFailure && error.type === 'primary-lost';
-
-/** Does the steps as the workflow does, each once; throws where it would wait for a person. */
-const run = async (scene: Scene, kind: string, input: object, before: (step: ListedStep) => Promise<void> = async () => undefined): Promise<'succeeded' | 'undone'> => {
-  const results = new Map<string, unknown>();
-  const operation = operationNamed(kind);
-  const { steps } = readRunbook(operation, givenOf(operation, await clusterOf(scene), input), results);
-  const begun: ListedStep[] = [];
-  for (const step of steps) {
-    const { name, afterPointOfNoReturn } = step.planned;
-    await before(step);
-    begun.unshift(step);
-    try {
-      results.set(name, await step.do(toolsFor(scene, name)));
-    } catch (error) {
-      if (afterPointOfNoReturn && !(step.skippable && isPrimaryLost(error))) throw error;
-      if (afterPointOfNoReturn) continue;
-      for (const { planned, undo } of begun) {
-        await undo?.do(toolsFor(scene, planned.name)).catch((problem: unknown) => {
-          if (!isPrimaryLost(problem)) throw problem;
-        });
-      }
-      return 'undone';
-    }
-  }
-  return 'succeeded';
-};
-
 const stepsOf = async (kind: string, input: (scene: Scene) => object): Promise<string[]> => {
   const scene = new Scene(store, keys);
   await scene.serving('sync');
@@ -83,6 +44,7 @@ describe('a primary that is lost in the middle of another operation', () => {
     const scene = new Scene(store, keys);
     await scene.serving('sync');
     await scene.run((all, context, id) => all.applySyncPolicy(context, [id(1), id(2), id(3)]));
+    await scene.nextOperation(kind);
     const lose = async (): Promise<void> => void scene.world.lost.set(primaryOf(await clusterOf(scene))?.id ?? '', what);
     await run(scene, kind, input(scene), async ({ planned }) => (planned.name === step ? lose() : undefined));
     const { world } = scene;
@@ -123,6 +85,20 @@ it('a switchover is undone when its candidate lacks the end of the log', async (
   scene.world.gate = (call) => (call === `wait ${SECOND.name}` ? Promise.reject(new Error('It lags.')) : Promise.resolve());
   expect(await run(scene, 'promote-node', { nodeId: scene.id(2) })).toBe('undone');
   expect(scene.world.server(FIRST.name)).toMatchObject({ role: 'primary', state: 'running' });
+});
+
+it.each([['promote-node', 'fails', `stop ${FIRST.name}`], ['fail-over-cluster', 'hangs', `promote ${SECOND.name}`]])('%s ends a backup on the replicas first, and goes on if that %s', async (kind, how, next) => {
+  const scene = new Scene(store, keys);
+  await scene.serving('async', { engine: 'mariadb' });
+  await scene.write([acceptedOperation(`backup-${scene.clusterId}`, 'back-up-cluster')]);
+  if (kind === 'fail-over-cluster') scene.world.machines.delete(scene.id(1));
+  const calls: string[] = [];
+  scene.world.gate = async (call) => {
+    calls.push(call);
+    if (call.startsWith('end backup')) await (how === 'hangs' ? new Promise(() => undefined) : Promise.reject(new Error('It does not end.')));
+  };
+  expect(await run(scene, kind, kind === 'promote-node' ? { nodeId: scene.id(2) } : {})).toBe('succeeded');
+  expect(calls.filter((call) => call === next || call.startsWith('end backup'))).toEqual([`end backup on ${SECOND.name}`, `end backup on ${THIRD.name}`, next]);
 });
 
 describe('a resync of a synchronous cluster', () => {
@@ -202,6 +178,31 @@ describe('a failover of a synchronous cluster loses no commit unasked', () => {
     expect(await failOver(scene)).toBe(outcome);
     expect(scene.world.endpoint.routing?.readWrite?.name ?? 'data-at-risk').toBe(outcome);
   }, ALL_MS);
+
+  it.each([[true, SECOND.name], [false, 'no-replica-answers']])('when its only replica was returning, with complete data: %s', async (hasData, outcome) => {
+    const scene = new Scene(store, keys);
+    const { clusterId } = scene;
+    await scene.serving('sync', { nodes: 2 });
+    await scene.write([{ type: 'SyncPolicyChanged', data: { clusterId, required: 0 } }, { type: 'NodeReturning', data: { clusterId, nodeId: scene.id(2) } }]);
+    scene.world.server(SECOND.name).hasData = hasData;
+    const [operation, cluster] = [operationNamed('fail-over-cluster'), await clusterOf(scene)];
+    expect([false, true].map((allowDataLoss) => operation.refuse?.(givenOf(operation, cluster, { allowDataLoss }))?.code)).toEqual(['data-at-risk', undefined]);
+    expect(await failOver(scene, { allowDataLoss: true })).toBe(outcome);
+  });
+
+  it.each([['add-node', 'catch up', 3], ['add-node', 'sync', 3], ['remove-node', 'catch up', 2]])('when %s loses the primary at "%s", and its node has the last commits', async (kind, at, index) => {
+    const scene = new Scene(store, keys);
+    await syncServing(scene);
+    await scene.run((all, context, id) => all.applySyncPolicy(context, [id(1), id(2), id(3)]));
+    await scene.nextOperation(kind);
+    scene.world.gate = async (call) => {
+      if (call.startsWith(at) && scene.world.machines.delete(scene.id(1))) throw new Error('The primary is gone.');
+    };
+    expect(await run(scene, kind, kind === 'add-node' ? {} : { nodeId: scene.id(3) })).toBe('undone');
+    const name = (await clusterOf(scene)).nodes[index]?.name ?? 'a destroyed node';
+    scene.world.server(name).isAhead = true;
+    expect(await failOver(scene)).toBe(name);
+  });
 
   it.each([
     ['wrong rows', { wrongTables: ['orders'] }, THIRD.name],

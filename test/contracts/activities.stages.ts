@@ -1,6 +1,11 @@
 import type { AllActivities } from '@holdfast/activities';
+import { foldCluster, type ClusterEvent, type ExistingCluster } from '@holdfast/domain';
 import type { StepContext } from '@holdfast/workflows/contracts';
+import { operationNamed } from '@holdfast/workflows/operations';
+import { ApplicationFailure } from '@temporalio/common';
 import { reserved } from '../../domain/src/cluster/cluster.test-support.js';
+import type { StepTools } from '../../workflows/src/lib/operation.js';
+import { givenOf, readRunbook, type ListedStep } from '../../workflows/src/lib/plan-operation.js';
 import { FIRST, type Scene } from './activities.harness.js';
 
 export type Call = (activities: AllActivities, context: StepContext, id: (ordinal: number) => string) => Promise<unknown>;
@@ -52,3 +57,41 @@ export const installed = async (scene: Scene): Promise<void> => {
 
 /** An end of the operation. */
 export const end = (context: StepContext) => ({ clusterId: context.clusterId, operationId: context.operationId, kind: 'promote-node' as const, durationMs: 5 });
+
+export const clusterOf = async (scene: Scene): Promise<ExistingCluster> => foldCluster((await scene.facts()) as unknown as ClusterEvent[]) as ExistingCluster;
+
+/** What steps act with, without Temporal in between. */
+const toolsFor = (scene: Scene, step: string): StepTools => {
+  const activities = new Proxy({}, { get: (_, name: string) => (...args: unknown[]) => scene.run((all, context) => (all as unknown as Record<string, (...args: unknown[]) => Promise<unknown>>)[name]?.(context, ...args) ?? Promise.reject(new Error(name)), step) });
+  const record: StepTools['record'] = (...facts) => scene.run((all, context) => all.recordFacts(context, facts.map(({ type, ...data }) => ({ type, data: { clusterId: scene.clusterId, ...data } }) as unknown as ClusterEvent)), step);
+  const each: StepTools['each'] = (items, work) => Promise.all(items.map(work));
+  return { ...Object.fromEntries(['machines', 'engine', 'endpoint'].map((name) => [name, activities])), record, each, patched: () => true } as unknown as StepTools;
+};
+
+const isPrimaryLost = (error: unknown): boolean => error instanceof ApplicationFailure && error.type === 'primary-lost';
+
+/** Does the steps as the workflow does, each once; throws where it would wait for a person. */
+export const run = async (scene: Scene, kind: string, input: object, before: (step: ListedStep) => Promise<void> = async () => undefined): Promise<'succeeded' | 'undone'> => {
+  const results = new Map<string, unknown>();
+  const operation = operationNamed(kind);
+  const { steps } = readRunbook(operation, givenOf(operation, await clusterOf(scene), input), results);
+  const begun: ListedStep[] = [];
+  for (const step of steps) {
+    const { name, afterPointOfNoReturn } = step.planned;
+    await before(step);
+    begun.unshift(step);
+    try {
+      results.set(name, await step.do(toolsFor(scene, name)));
+    } catch (error) {
+      if (afterPointOfNoReturn && !(step.skippable && isPrimaryLost(error))) throw error;
+      if (afterPointOfNoReturn) continue;
+      for (const { planned, undo } of begun) {
+        await undo?.do(toolsFor(scene, planned.name)).catch((problem: unknown) => {
+          if (!isPrimaryLost(problem)) throw problem;
+        });
+      }
+      return 'undone';
+    }
+  }
+  return 'succeeded';
+};

@@ -133,11 +133,11 @@ export const interruptBackup = async (drivers: Drivers, open: OpenCluster, nodeI
   await Promise.race([ended.catch((error: unknown) => log.warn('A running backup could not be ended.', { err: error })), sleep(waitMs)]);
 };
 
-/** Returns the cluster once no failover or switchover runs that a backup could hinder: an interrupted backup is tried again at once. */
+/** Returns the cluster once no operation runs whose promotion a backup could hinder: an interrupted backup is tried again at once. */
 export const afterPromotion = async (read: () => Promise<Pick<OpenCluster, 'cluster'>>): Promise<ExistingCluster> => {
   for (;;) {
     const { cluster } = await read();
-    if (!backupsTakeLocks(cluster) || !['fail-over-cluster', 'promote-node'].includes(cluster.busyWith?.kind ?? '')) return cluster;
+    if (!backupsTakeLocks(cluster) || !['fail-over-cluster', 'promote-node', 'drain-node', 'reboot-node'].includes(cluster.busyWith?.kind ?? '')) return cluster;
     await Context.current().sleep('1s');
   }
 };
