@@ -207,7 +207,7 @@ export class BackupActivitiesOnRepositories implements BackupActivities {
     for (const { id, isRetired, ...settings } of (await accessFor(this.ports, context, clusterId).read()).repositories) {
       if (isRetired === true) continue;
       const add = async (): Promise<void> => addRepository(access, cluster, settings, await this.ports.secrets.get(repositoryLoginReference(clusterId, id)));
-      notices.push(...Object.values(await tolerating(add, `No backups go there until you run ./holdfast backups configure ${cluster.name} ${settings.location.kind} again.`)));
+      notices.push(...Object.values(await tolerating(add, `No backups go there until you run ./holdfast backups configure ${cluster.name} ${settings.location.kind} ${settings.location.url} again.`)));
     }
     return notices.length === 0 ? {} : { notice: notices.join(' ') };
   }

@@ -28,7 +28,7 @@ const TYPES: Readonly<Record<FactType, true>> = {
   ...{ NodeUnhealthy: true, NodeHealthy: true },
   ...{ RepositoryConfigured: true, RepositoryPurged: true, LogArchiveChosen: true, RecoveryFileRevealed: true, BackupsImported: true, BackupProblemFound: true, BackupProblemSolved: true },
   ...{ BackupStarted: true, BackupTaken: true, BackupVerified: true, BackupDeleted: true, BackupPurged: true, BackupDownloaded: true, RestoreStarted: true },
-  ...{ BackupScheduleChanged: true, BackupsRetained: true, RetentionDayCounted: true, BackupKeysDestroyed: true },
+  ...{ BackupScheduleChanged: true, RepositoryForgotten: true, BackupsRetained: true, RetentionDayCounted: true, BackupKeysDestroyed: true },
   ...{ TokenCreated: true, TokenRevoked: true },
   ...{ ControlPlaneRecovered: true },
 };

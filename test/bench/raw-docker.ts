@@ -2,7 +2,7 @@ import { spawn } from 'node:child_process';
 import { randomBytes } from 'node:crypto';
 import type { RawEngine } from './raw-docker-engines.js';
 
-/** The same flags that Holdfast's own containers have (infra/src/providers/docker/machine-container.ts). */
+/** The same flags that Holdfast's own containers have (infra/src/providers/docker/container-maker.ts). */
 const FLAGS = [
   ...['--cap-add', 'SYS_ADMIN', '--cap-add', 'NET_ADMIN', '--security-opt', 'seccomp=unconfined', '--security-opt', 'apparmor=unconfined'],
   ...['--cgroupns=host', '-v', '/sys/fs/cgroup:/sys/fs/cgroup:rw', '--tmpfs', '/run', '--tmpfs', '/run/lock', '--tmpfs', '/tmp', '--env', 'container=docker'],

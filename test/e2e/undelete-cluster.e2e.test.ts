@@ -92,7 +92,7 @@ describe(`a cluster of ${CHOSEN}`, () => {
     try {
       expect(await keptAfter([31, ...ids(0, 14)])).toEqual([expect.stringContaining(firstId)]);
       expect(await keptAfter([15])).toEqual([]);
-      expect((await store.pool.query('select reference from secrets.secrets')).rows).toEqual([]);
+      expect((await store.pool.query(`select reference from secrets.secrets where reference not like 'installation/%'`)).rows).toEqual([]);
     } finally {
       await store.close();
     }

@@ -52,6 +52,16 @@ export const decideRepository = (cluster: ClusterShape, state: ClusterBackups, r
   return archive?.id === state.archiveId ? accept(configured) : accept<BackupEvent>(configured, { type: 'LogArchiveChosen', data: { ...(archive && { repositoryId: archive.id }) } });
 };
 
+/** Gives up a repository that is lost. The backups that a deletion retains cannot be given up before their time. */
+export const decideForget = (state: ClusterBackups, repositoryId: string, now: Date): Decision<BackupEvent> => {
+  const repository = state.repositories.find(({ id }) => id === repositoryId);
+  if (repository === undefined) return refuse('not-found', 'unknown-repository', `There is no repository ${repositoryId}. Its id ends the address that ./holdfast backups show prints.`);
+  if (state.retention !== undefined && retentionStep(state, now) !== 'purge') return refuse('conflict', 'backup-retained', `Its backups are retained until ${state.retention.until}.`);
+  const isScheduled = state.retention === undefined && repository.isRetired !== true && repository.schedule !== undefined;
+  if (isScheduled || state.started?.repositoryId === repositoryId) return refuse('conflict', 'repository-in-use', 'Backups still go there. Configure another repository of its kind, or end its schedule.');
+  return accept<BackupEvent>({ type: 'RepositoryForgotten', data: { repositoryId } });
+};
+
 /** The newest time at which a run was due, in milliseconds. */
 export const lastRunOf = ({ everyMs, offsetMs }: BackupSchedule, now: Date): number => Math.floor((now.getTime() - offsetMs) / everyMs) * everyMs + offsetMs;
 

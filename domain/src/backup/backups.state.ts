@@ -58,6 +58,8 @@ export type BackupEvent =
   | { type: 'BackupScheduleChanged'; data: { repository: Repository } }
   /** A listing has shown that nothing is left there. */
   | { type: 'RepositoryPurged'; data: { repositoryId: string } }
+  /** Somebody has given it up. What lies there was not touched. */
+  | { type: 'RepositoryForgotten'; data: { repositoryId: string } }
   /** Without a repository, archiving is off. */
   | { type: 'LogArchiveChosen'; data: { repositoryId?: string } }
   | { type: 'BackupStarted'; data: BackupPlace }
@@ -110,6 +112,7 @@ export const evolveBackups = (state: ClusterBackups, { type, data }: BackupEvent
       const others = state.repositories.filter((other) => other.id !== id).map((other) => (other.location.kind === location.kind ? { ...other, isRetired: true as const } : other));
       return { ...state, repositories: [...others, data.repository], isRevealed: state.isRevealed === true && type === 'BackupScheduleChanged' };
     }
+    case 'RepositoryForgotten':
     case 'RepositoryPurged': {
       const isElsewhere = ({ repositoryId }: Pick<Backup, 'repositoryId'>): boolean => repositoryId !== data.repositoryId;
       return { ...state, repositories: state.repositories.filter(({ id }) => id !== data.repositoryId), backups: state.backups.filter(isElsewhere), toPurge: state.toPurge.filter(isElsewhere) };

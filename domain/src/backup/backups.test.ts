@@ -97,6 +97,14 @@ describe('a repository', () => {
     expect(() => configure(having(), S3, { ...cluster, status: 'deleted' })).toThrow('cluster-deleted');
     expect(() => configure(having(), { ...S3, ...LOCAL })).toThrow('no-snapshots');
   });
+  it('is forgotten only when nothing goes there and nothing is retained', () => {
+    const forget = (id: string, ...events: BackupEvent[]): unknown => {
+      const decision = domain.decideForget(after(having(), ...events), id, day(1));
+      return decision.accepted ? after(having(), ...decision.events).repositories : decision.refusal.code;
+    };
+    expect(['local', 's3', 'x'].map((id) => forget(id))).toEqual([[S3], 'repository-in-use', 'unknown-repository']);
+    expect([15, 0].map((days) => forget('s3', { type: 'BackupsRetained', data: { days, until: time(days) } }))).toEqual(['backup-retained', [LOCAL]]);
+  });
   it('is there by default only for provider local', () => {
     const refusal = (provider: string, kind?: 's3'): unknown => domain.repositoryRefusal({ cluster: { ...cluster, provider }, backups: domain.NO_BACKUPS }, kind)?.code;
     expect([refusal('local'), refusal('local', 's3'), refusal('ssh')]).toEqual([undefined, 'no-repository', 'no-repository']);

@@ -3,7 +3,7 @@ import type { FactMetadata, NewFact } from '../kernel/fact.js';
 import type { OperationPlan } from '../operation/operation.state.js';
 import type { ClusterEvent, ClusterLifeEvent, OperationAcceptedData } from './cluster.events.js';
 import type { ClusterShape } from './cluster.shape.js';
-import { ABSENT_CLUSTER, evolveCluster, isBackupWork, type Cluster, type ExistingCluster } from './cluster.state.js';
+import { ABSENT_CLUSTER, DELETION, evolveCluster, isBackupWork, type Cluster, type ExistingCluster } from './cluster.state.js';
 import type { DeployClusterInput, Offer } from './deployment.rules.js';
 
 /** One requested change: the name of its operation, and the input with everything filled in. */
@@ -81,7 +81,7 @@ export const decideOperation = (cluster: Cluster, request: OperationRequest, con
 
 /** A deletion needs both locks. */
 const holderAgainst = ({ busyWith, backupWork }: ExistingCluster, kind: string): ExistingCluster['busyWith'] => {
-  if (kind === 'delete-cluster' || busyWith?.kind === 'delete-cluster') return busyWith ?? backupWork;
+  if (kind === DELETION || busyWith?.kind === DELETION) return busyWith ?? backupWork;
   return isBackupWork(kind) ? backupWork : busyWith;
 };
 

@@ -12,7 +12,7 @@ const INPUT = {
  */
 export const backUpCluster = operation<typeof INPUT, InputOf<typeof INPUT> & { readonly scheduled?: true }>({
   name: 'back-up-cluster',
-  summary: 'Backs up a cluster now. The backup is kept until somebody deletes it.',
+  summary: 'Backs up a cluster now. The backup is kept until it is deleted, or 15 days after its cluster is.',
   route: 'POST /v1/clusters/{cluster}/backups',
   permission: 'backup.create',
   command: 'backups create <cluster>',

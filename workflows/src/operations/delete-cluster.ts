@@ -145,6 +145,6 @@ const forgetCluster = (given: RunbookGiven): RunbookSummary => {
       `Nothing is stopped: where the computer still runs without Holdfast, clients can write to ${name}, and what they write is lost.`,
       `Should Holdfast run on that computer again, it stops ${left.join(', ')}, and removes them with their data 72 hours later.`,
     ],
-    undo: 'None.',
+    undo: `./holdfast clusters undelete ${name}, if a backup lies outside that computer.`,
   };
 };

@@ -27,6 +27,8 @@ export const PERMISSIONS = {
   'PUT /v1/clusters/{cluster}/backup-schedule': 'backup.configure',
   'POST /v1/clusters/{cluster}/backups/{backup}/download': 'backup.download',
   'POST /v1/clusters/{cluster}/recovery-file': 'backup.key',
+  /** Also needed to delete a cluster with all its backups at once. */
+  'POST /v1/clusters/{cluster}/backup-repository/forget': 'backup.destroy',
   'POST /v1/backups/import': 'backup.import',
   'GET /v1/me/address': 'cluster.read',
   'GET /v1/hosts': 'host.read',
@@ -71,9 +73,6 @@ export const PERMISSIONS = {
 /** Besides `credentials.read`, for the password of the administrator: who runs an application needs no right to its users and databases. */
 export const SEE_ADMINISTRATOR = 'credentials.administrator';
 
-/** Besides `cluster.delete`, to delete a cluster with all its backups at once. */
-const DESTROY_BACKUPS = 'backup.destroy';
-
 /** What changing a setting needs. */
 export const SETTINGS = {
   terminationProtection: 'settings.protect',
@@ -86,7 +85,7 @@ export const SETTINGS = {
 
 const TABLE: ReadonlyMap<string, string> = new Map([...Object.entries(PERMISSIONS), ...OPERATIONS.map(({ route, permission }): [string, string] => [route, permission])]);
 
-export const ALL_PERMISSIONS: readonly string[] = [...new Set([...TABLE.values(), ...Object.values(SETTINGS), SEE_ADMINISTRATOR, DESTROY_BACKUPS])].filter((name) => name !== 'public').sort();
+export const ALL_PERMISSIONS: readonly string[] = [...new Set([...TABLE.values(), ...Object.values(SETTINGS), SEE_ADMINISTRATOR])].filter((name) => name !== 'public').sort();
 
 /** `POST /v1/clusters/:cluster/nodes` → `POST /v1/clusters/{cluster}/nodes`. */
 export const routeKey = (method: string, url: string): string => `${method} ${url.replaceAll(/:([A-Za-z]+)/g, '{$1}')}`;

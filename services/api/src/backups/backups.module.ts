@@ -9,6 +9,7 @@ import {
   clusterRequested,
   clusterStream,
   currentRepository,
+  decideForget,
   decideRepository,
   DEFAULT_SCHEDULE,
   deploymentFaults,
@@ -52,6 +53,8 @@ const location = z.strictObject({
 });
 const login = z.strictObject({ accessKeyId: text, secretAccessKey: text, sshPrivateKey: z.string().max(20_000) }).partial();
 const repositoryBody = location.partial({ url: true }).extend({ login: login.optional(), reason }).meta({ id: 'BackupRepositoryBody' });
+
+const forgetBody = z.strictObject({ repositoryId: identifier, reason }).meta({ id: 'ForgetRepositoryBody' });
 
 const scheduleBody = z
   .strictObject({
@@ -123,10 +126,18 @@ export class BackupsController {
     const { cluster } = await this.locator.findOr404(name);
     await this.record(context, cluster.id, why, (state) => {
       const repository = currentRepository(state, kind);
-      if (repository === undefined) throw new Problem(409, 'no-repository', `Cluster ${cluster.name} has no ${kind} repository. Run ./holdfast backups configure ${cluster.name} ${kind} first.`);
+      if (repository === undefined) throw new Problem(409, 'no-repository', `Cluster ${cluster.name} has no ${kind} repository. Run ./holdfast backups configure ${cluster.name} ${kind} URL first.`);
       const offsetMs = at === undefined ? DEFAULT_SCHEDULE.offsetMs : Date.parse(`1970-01-01T${at}:00Z`);
       return eventsOf(decideRepository(cluster, state, { id: repository.id, location: repository.location, ...(everyMs > 0 && { schedule: { everyMs, offsetMs } }) }, 'BackupScheduleChanged'));
     });
+    return this.show(cluster.id);
+  }
+
+  @Post('clusters/:cluster/backup-repository/forget')
+  @Answers(200, 'Gives up a repository that is lost, with the backups there. Nothing in it is removed.', backupsView)
+  async forget(@Context() context: RequestContext, @Param('cluster') name: string, @Body({ schema: forgetBody }) body: z.infer<typeof forgetBody>): Promise<BackupsView> {
+    const { cluster } = await this.locator.findBackups(name);
+    await this.record(context, cluster.id, body.reason, (state) => eventsOf(decideForget(state, body.repositoryId, new Date())));
     return this.show(cluster.id);
   }
 

@@ -17,7 +17,7 @@ const REASON = new Option('--reason <text>', 'why; it goes into the facts');
 
 export const addBackupCommands = (program: Command, running: Running, verb?: string): Promise<void> => {
   const summary = 'Backups: configure, schedule, create, list, verify, restore, download';
-  return addWithOperations(program.command('backups').summary(summary).description(`${summary}.`), running, verb, [show, list, configure, schedule, recoveryFile, download, importBackups]);
+  return addWithOperations(program.command('backups').summary(summary).description(`${summary}.`), running, verb, [show, list, configure, schedule, forget, recoveryFile, download, importBackups]);
 };
 
 const COLUMNS: readonly Column<Backups['items'][number]>[] = [
@@ -48,11 +48,11 @@ const show: Leaf<object> = {
   run: async (context, [cluster = '']) => print(context, await read(context, cluster)),
 };
 
-const configure: Leaf<{ endpoint?: string; region?: string; pathStyle?: true; checksums: boolean; sshKey?: string; hostKey?: string; reason?: string }> = {
+const configure: Leaf<{ endpoint?: string; region?: string; pathStyle?: boolean; checksums: boolean; sshKey?: string; hostKey?: string; reason?: string }> = {
   usage: 'configure <cluster> <s3|borg|local> [url]',
   summary: 'Test a repository, and back the cluster up to it now and every day',
   examples: [
-    'AWS_ACCESS_KEY_ID=… AWS_SECRET_ACCESS_KEY=… ./holdfast backups configure shop s3 s3://bucket/holdfast --endpoint https://s3.example.org --path-style',
+    'AWS_ACCESS_KEY_ID=… AWS_SECRET_ACCESS_KEY=… ./holdfast backups configure shop s3 s3://bucket/holdfast --endpoint https://s3.example.org',
     './holdfast backups configure shop borg ssh://backup@vault.example.org/srv/borg --ssh-key id_backup --host-key "ssh-ed25519 AAAA…"',
     './holdfast backups configure shop borg /mnt/backups',
     './holdfast backups configure shop local /mnt/backups     # has a schedule from support level 2',
@@ -60,7 +60,8 @@ const configure: Leaf<{ endpoint?: string; region?: string; pathStyle?: true; ch
   options: [
     new Option('--endpoint <url>', 's3: the address of another service than Amazon’s'),
     new Option('--region <region>', 's3: the bucket’s region'),
-    new Option('--path-style', 's3: name the bucket in the path, not in the host name'),
+    new Option('--path-style', 's3: name the bucket in the path, as is the default with --endpoint'),
+    new Option('--no-path-style', 's3: name the bucket in the host name'),
     new Option('--no-checksums', 's3: for services that refuse CRC32 headers'),
     SSH_KEY,
     new Option('--host-key <key>', 'ssh://: the server’s public key'),
@@ -78,11 +79,19 @@ const schedule: Leaf<{ every: number; at?: string; reason?: string }> = {
   summary: 'Say how often the cluster is backed up to a repository',
   examples: ['./holdfast backups schedule shop s3 --every 1d --at 02:30', './holdfast backups schedule shop local --every 6h', './holdfast backups schedule shop borg --every never'],
   options: [
-    new Option('--every <duration>', '1h to 7d, or never').makeOptionMandatory().argParser((text) => (text === 'never' ? 0 : millisecondsOf(text))),
+    new Option('--every <duration>', '1h to 7d, or never; without any schedule the log is no longer archived').makeOptionMandatory().argParser((text) => (text === 'never' ? 0 : millisecondsOf(text))),
     new Option('--at <HH:MM>', 'time of day in UTC; 03:00 when absent'),
     REASON,
   ],
   run: async (context, [cluster = '', kind], { every: everyMs, at, reason }) => print(context, await new HoldfastApi(context).send('PUT', `${pathOf(cluster)}/backup-schedule`, { kind, everyMs, at, reason })),
+};
+
+const forget: Leaf<{ reason?: string }> = {
+  usage: 'forget <cluster> <repository-id>',
+  summary: 'Give up a repository that is lost, with the backups there; nothing in it is removed',
+  examples: ['./holdfast backups forget shop cl-1f2e3d4c5b6a7988-70cbb870'],
+  options: [REASON],
+  run: async (context, [cluster = '', repositoryId], { reason }) => print(context, await new HoldfastApi(context).send('POST', `${pathOf(cluster)}/backup-repository/forget`, { repositoryId, reason })),
 };
 
 const recoveryFile: Leaf<object> = {
@@ -105,7 +114,7 @@ const recoveryFile: Leaf<object> = {
 
 const download: Leaf<{ backup: string }> = {
   usage: 'download <cluster>',
-  summary: 'Print a script that fetches and decrypts a backup with standard tools',
+  summary: 'Print a script that fetches and decrypts a backup with standard tools; addresses of S3 expire after an hour',
   examples: ['./holdfast backups download shop --backup b-6f2b8f8e7a11 > download.sh'],
   options: [new Option('--backup <backup>', 'its id').makeOptionMandatory()],
   run: async (context, [cluster = ''], { backup }) => {

@@ -40,7 +40,7 @@ export const resetCommand: Leaf<object> = {
     const stack = new Stack(context.env, context.repository, context.say);
     const { home, configuration } = stack.places;
     refuseWhileRecovering(home);
-    await insist(context, `All clusters of ${home} and their data will be removed for good.`);
+    await insist(context, `All clusters of ${home} and their data will be removed for good. So will the backups in that folder; others will be readable only with a recovery file.`);
     const hosts = await giveBack(context, stack);
     await stack.stop();
     const machines = await destroyMachines(stack.places);
