@@ -7,7 +7,6 @@ import {
   CLIENT_LOGINS,
   currentRepository,
   decideRepository,
-  DELETION,
   deploymentLike,
   findBackup,
   loginOf,
@@ -15,7 +14,6 @@ import {
   newRepositoryId,
   objectPrefix,
   parentFor,
-  REPAIR,
   RepositoryFailed,
   repositoryLoginReference,
   repositoryOf,
@@ -30,6 +28,7 @@ import {
   type ClusterBackups,
   type ClusterNode,
   type CopyProgress,
+  type EngineBackups,
   type EngineNode,
   type ExistingCluster,
   type Proof,
@@ -46,6 +45,7 @@ import { Context } from '@temporalio/activity';
 import { ApplicationFailure } from '@temporalio/common';
 import type { WatchRecord } from './journal.activities.js';
 import { afterPromotion, BackupAccess, type BackupPorts } from './lib/backup-access.js';
+import { CATCH_UP_MS_MAX, chooseNodes, expectSameSlots, outcomeOf, verifyOrReadBack, whileCaughtUp } from './lib/backup-checks.js';
 import { engineNode, hasServed, type ClusterAccess } from './lib/cluster-access.js';
 import { cancellationSignal, forAll } from './lib/poll.js';
 import { ConditionNotMet, Refused, toApplicationFailure } from './lib/failures.js';
@@ -53,7 +53,6 @@ import { engineFor } from './lib/registries.js';
 
 /** A backup that kept trying would hold up all others of its cluster. The schedule tries again later. */
 const ATTEMPTS_MAX = 3;
-const CATCH_UP_MS_MAX = 60_000;
 const DAY_MS = 24 * 60 * 60_000;
 
 type Ports = BackupPorts & { readonly watches: WatchRecord };
@@ -84,11 +83,13 @@ export class BackupActivitiesOnRepositories implements BackupActivities {
     return tolerating(async () => access.driver(cluster).log?.flush(await access.node(cluster, servingPrimaryOf(cluster).id), await access.credentials(cluster), signal), 'The rest of the log was not archived.');
   }
 
-  takeBackup(context: StepContext, order: BackupOrder): Promise<TakenBackup> {
+  async takeBackup(context: StepContext, order: BackupOrder): Promise<Backup> {
+    // With the whole log, the backup before the last one holds the same data.
+    if (order.origin === 'last') await this.flushLog(context);
     return givingUp(() => take(this.clusters, this.ports, context, order));
   }
 
-  async publishBackup(context: StepContext, taken: TakenBackup): Promise<{ notice: string }> {
+  async publishBackup(context: StepContext, { proof, ...taken }: Backup): Promise<{ notice: string }> {
     const cluster = await this.clusters.ledger.held(context);
     const access = accessFor(this.ports, context);
     const { id } = taken;
@@ -102,7 +103,9 @@ export class BackupActivitiesOnRepositories implements BackupActivities {
       await writeManifest(repository, cluster, backup);
       await repository.remove(others);
     });
-    return { notice: `Backup ${id} holds the data of ${timeOf(backup)}.` };
+    if (proof) await this.publishProof(context, id, proof);
+    const checked = backup.origin === 'last' ? ` ${proof?.detail ?? 'It was read back, but not restored: there was no room for a sandbox.'}` : '';
+    return { notice: `Backup ${id} holds the data of ${timeOf(backup)}.${checked}` };
   }
 
   async cleanUpBackup(context: StepContext): Promise<void> {
@@ -135,7 +138,7 @@ export class BackupActivitiesOnRepositories implements BackupActivities {
         }
         return proofOf('proven', sentences.join(' '));
       },
-      ({ type, message }) => this.publishProof(context, backupId, proofOf(type === 'object-damaged' || type === 'object-missing' ? 'damaged' : 'failed', message)),
+      (failure) => this.publishProof(context, backupId, proofOf(outcomeOf(failure), failure.message)),
     );
   }
 
@@ -226,7 +229,7 @@ const backupOf = (state: ClusterBackups, backupId: string): Backup => {
 
 const objectNamesOf = (parts: readonly ServerBackup[]): string[] => parts.flatMap(({ objects }) => objects.map(({ name }) => name));
 
-const take = async (clusters: ClusterAccess, ports: Ports, context: StepContext, order: BackupOrder): Promise<TakenBackup> => {
+const take = async (clusters: ClusterAccess, ports: Ports, context: StepContext, order: BackupOrder): Promise<Backup> => {
   const cluster = await afterPromotion(() => clusters.openProvider(context));
   const access = accessFor(ports, context);
   const id = backupIdOf(context);
@@ -246,17 +249,15 @@ const take = async (clusters: ClusterAccess, ports: Ports, context: StepContext,
   const progress = progressOf(access, context, state.backups.at(-1)?.parts.reduce((sum, { dataBytes }) => sum + dataBytes, 0));
   // Each attempt has its own objects: one that is late cannot overwrite those that were recorded.
   const attempt = randomUUID().slice(0, 8);
-  const parts = (await forAll([...sources.entries()], async ([index, { id: nodeId, role }]) => {
+  const jobs = await forAll([...sources.entries()], async ([index, { id: nodeId, role }]): Promise<RestoreJob> => {
     const node = await access.node(cluster, nodeId);
     const primary = role === 'replica' ? cluster.nodes.find((other) => other.role === 'primary') : undefined;
-    if (primary) await engineFor(ports.drivers, cluster.engine).waitUntilCaughtUp(node, await access.node(cluster, primary.id), credentials, AbortSignal.any([signal, AbortSignal.timeout(CATCH_UP_MS_MAX)]));
-    const attached = await repository.attach(node.machine);
+    const job = { node, credentials, repository: await repository.attach(node.machine), signal, onProgress: progress(index) };
     const before = parent?.parts[index];
-    const part = await driver.take({ node, credentials, repository: attached, signal, onProgress: progress(index), prefix: `${objectPrefix(id)}${attempt}-${index + 1}/`, ...(before && { parent: before }) });
-    // It is about to be the only copy.
-    if (isLast) for (const object of part.objects) await attached.get(object, { argv: ['wc', '-c'] }, { signal });
-    return part;
-  })) as [ServerBackup, ...ServerBackup[]];
+    const takePart = (): Promise<ServerBackup> => driver.take({ ...job, prefix: `${objectPrefix(id)}${attempt}-${index + 1}/`, ...(before && { parent: before }) });
+    return { ...job, chain: [await (primary ? whileCaughtUp(engineFor(ports.drivers, cluster.engine), job, await access.node(cluster, primary.id), takePart) : takePart())] };
+  });
+  const parts = jobs.map(({ chain }) => chain[0]) as [ServerBackup, ...ServerBackup[]];
 
   expectSameSlots(cluster, await clusters.ledger.held(context));
   const incomplete = driver.whyIncomplete?.(parts);
@@ -269,8 +270,17 @@ const take = async (clusters: ClusterAccess, ports: Ports, context: StepContext,
     shape: { version, mode, supportLevel, nodes: cluster.nodes.length, ...(mode === 'sharded' && { shards: parts.length }) },
     ...(parent && parts[0].isIncremental && { parentId: parent.id }),
   };
+  const proof = isLast ? await proveLast(ports, driver, jobs) : undefined;
   await writeManifest(repository, cluster, backup);
-  return backup;
+  return { ...backup, ...(proof && { proof }) };
+};
+
+/** One part after the other, since machines may share their disk and memory. */
+const proveLast = async ({ clock }: Ports, driver: EngineBackups, jobs: readonly RestoreJob[]): Promise<Proof | undefined> => {
+  const began = performance.now();
+  const sentences: (string | undefined)[] = [];
+  for (const job of jobs) sentences.push(await verifyOrReadBack(driver, job));
+  return sentences.includes(undefined) ? undefined : { outcome: 'proven', detail: sentences.join(' '), at: clock.now().toISOString(), durationMs: Math.round(performance.now() - began) };
 };
 
 const writeManifest = (repository: BackupRepository, cluster: ExistingCluster, backup: TakenBackup): Promise<void> =>
@@ -309,21 +319,6 @@ const addRepository = async (access: BackupAccess, cluster: ExistingCluster, set
     await (await access.open(repository)).check();
     return decision.events;
   });
-};
-
-/** One node for each shard, or one in all. In a group, the member that gets the writes stands for the primary. */
-const chooseNodes = async ({ watches }: Ports, cluster: ExistingCluster, wanted: 'primary' | 'replica'): Promise<ClusterNode[]> => {
-  const readings = await watches.kept(cluster.id);
-  const isFit = ({ id, status, differs }: ClusterNode): boolean => status === 'active' && differs === undefined && readings.every(({ nodeId, condition }) => nodeId !== id || condition === 'healthy' || condition === 'unknown');
-  const members = cluster.nodes.filter((node) => node.role === 'member' && hasServed(node));
-  const primaries = members.length > 0 ? [members.find(isFit) ?? (members[0] as ClusterNode)] : cluster.mode === 'sharded' ? shardPrimariesOf(cluster) : cluster.nodes.filter(({ role }) => role === 'primary');
-  return primaries.map((primary) => (wanted === 'replica' && cluster.nodes.findLast((node) => node !== primary && node.shard === primary.shard && isFit(node))) || primary);
-};
-
-/** Shards are copied one beside the other, so a key that moves meanwhile could be in none of the copies. */
-const expectSameSlots = (before: ExistingCluster, after: ExistingCluster): void => {
-  const moves = Object.values(after.operations).some(({ id, kind }) => kind !== REPAIR && kind !== DELETION && (before.operations[id]?.outcome ?? 'running') === 'running');
-  if (after.mode === 'sharded' && moves) throw new ConditionNotMet('slots-moving', `Another operation changes ${after.name}, so keys may move between shards. Back it up afterwards.`, undefined, true);
 };
 
 const restoreJob = async (access: BackupAccess, context: StepContext, node: EngineNode, backupId: string, part: number): Promise<Omit<RestoreJob, 'credentials'>> => {

@@ -1,4 +1,4 @@
-import { renameSync } from 'node:fs';
+import { renameSync, rmSync, writeFileSync } from 'node:fs';
 import { type EngineNode, findEngine, type LogArchiving, type ServerBackup } from '@holdfast/domain';
 import { GaleraEngine, GroupReplicationEngine, MARIADB, MYSQL, MysqlEngine } from '@holdfast/infra/engines/mysql';
 import { holdsSoon } from '../support/holds-soon.js';
@@ -113,7 +113,7 @@ const fullBackups = (): void => {
     const [extract, pack] = software === 'mysql' ? ['tar -x', 'tar -c .'] : [`${bin}/mbstream -x`, `${bin}/mbstream -c $(find * -type f)`];
     // MariaDB would repair a changed page from its redo log.
     const damage = software === 'mysql' ? 'sed -i s/a-marker/tampered/ app/note.ibd' : 'cp app/note.frm app/orphan.frm';
-    await expect(scene.verify(second, await scene.tampered(second, own, `${extract} < object; rm object; ${damage}; ${pack}`))).rejects.toThrow(/damaged|does not start on the data/);
+    await expect(scene.verify(second, await scene.tampered(second, own, `${extract} < object; rm object; ${damage}; ${pack}`))).rejects.toThrow(/data in the backup is damaged/);
     expect([...(await leftovers(first)), ...(await leftovers(second))]).toEqual([]);
   }, TEST_MS);
 
@@ -138,6 +138,39 @@ const fullBackups = (): void => {
     const full = (node: EngineNode): EngineNode => ({ ...node, machine: Object.assign(Object.create(node.machine) as EngineNode['machine'], { metrics: async () => ({ ...(await node.machine.metrics()), diskFreeBytes: 0 }) }) });
     await expect(scene.take(full(first))).rejects.toThrow(/free disk space/);
     expect(await scene.verify(second, await scene.take(full(second)))).toContain('CHECK TABLE: 2.');
+  }, TEST_MS);
+};
+
+const misleadingLogs = (): void => {
+  it("replays a statement that contains the decoder's delimiter as one, and believes no forged name", async () => {
+    const own = await scene.take(first);
+    await column(first, "ALTER EVENT paused DO BEGIN DO 1 /*!*/; DO '/*!*/;'; END", CREDENTIALS.application);
+    await column(first, "INSERT INTO note VALUES (2, '\n/*!*/;')", CREDENTIALS.application);
+    await flush(first);
+    const node = await scene.installed('delimited');
+    await scene.restore(node, own, { at: log.restorableUntil(own, await archived()) });
+    await engine.startAsPrimary(node, NEW_CREDENTIALS);
+    expect(await column(node, "SELECT EVENT_DEFINITION FROM information_schema.EVENTS WHERE EVENT_NAME = 'paused'")).toEqual([expect.stringContaining("DO '/*!*/;'; END")]);
+    expect(await column(node, 'SELECT body FROM note WHERE id = 2')).toEqual(['\n/*!*/;']);
+    await scene.remove(node);
+    const [{ timeline, to }, atMs] = [own.details, Date.now() + 3_600_000];
+    const forged = `${scene.store.folder}/log/binlog-${timeline}-${atMs}-${to}-${to}`;
+    writeFileSync(forged, '');
+    await expect(scene.verify(second, own, { at: new Date(atMs).toISOString() }).finally(() => rmSync(forged))).rejects.toThrow('no readable object confirms');
+  }, TEST_MS);
+
+  if (software === 'mysql') it('neither backs up nor rolls forward a replica with an errant transaction', async () => {
+    const errant = ["SET gtid_next = 'aaaaaaaa-aaaa-aaaa-aaaa-aaaaaaaaaaaa:1'", 'BEGIN', 'COMMIT'];
+    await engine.waitUntilCaughtUp(second, first, CREDENTIALS, never());
+    await inOneSession(second, ['SET GLOBAL clone_max_data_bandwidth = 0', ...errant]);
+    await expect(scene.take(second)).rejects.toThrow('that its primary lacks: aaaaaaaa-');
+    // Without a primary to ask, the backup is taken.
+    await ask(second, 'STOP REPLICA IO_THREAD');
+    const own = await scene.take(second).finally(() => ask(second, 'START REPLICA IO_THREAD'));
+    for (const id of [30, 31]) await ask(first, `INSERT INTO app.row_written VALUES (${id})`);
+    await flush(first);
+    await expect(scene.verify(second, own, { at: log.restorableUntil(own, await archived()) })).rejects.toThrow('the archived log does not continue this backup');
+    await inOneSession(first, errant);
   }, TEST_MS);
 };
 
@@ -255,5 +288,5 @@ describe(`backups of ${software} ${version}${group ? ' as a group' : ''}`, () =>
   }, TEST_MS);
   afterAll(() => scene.close(), TEST_MS);
   // Each test goes on with the cluster as the one before has left it.
-  for (const tests of group ? [groupBackups] : [fullBackups, pointInTime]) tests();
+  for (const tests of group ? [groupBackups] : [fullBackups, misleadingLogs, pointInTime]) tests();
 });

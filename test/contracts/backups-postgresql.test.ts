@@ -1,8 +1,10 @@
 // HOLDFAST_TEST_BACKUPS chooses the server: postgresql-18 (the default), postgresql-15, timescaledb-17. The tests follow the life of one cluster, in order.
-import { readFileSync, renameSync, writeFileSync } from 'node:fs';
+import { readFileSync, renameSync, rmSync, writeFileSync } from 'node:fs';
 import { afterAll, beforeAll, describe, expect, it, jest } from '@jest/globals';
 import { type BackupJob, type EngineCredentials, type EngineNode, type LogArchiving, POOL_LOOKUP, type RestoreJob, type ServerBackup } from '@holdfast/domain';
 import { PostgresqlEngine, type PostgresqlFlavour } from '@holdfast/infra/engines/postgresql';
+import { outcomeOf, verifyOrReadBack, whileCaughtUp } from '../../activities/src/lib/backup-checks.js';
+import { toApplicationFailure } from '../../activities/src/lib/failures.js';
 import { holdsSoon } from '../support/holds-soon.js';
 import { folderRepository, type TestRepository } from '../support/repositories.js';
 import { ask, TEST_TIMEOUT_MS, withDisk } from './engine-postgresql.context.js';
@@ -87,6 +89,16 @@ const whileDamaged = async (name: string, work: () => Promise<void>): Promise<vo
   await work().finally(() => writeFileSync(path, content));
 };
 
+/** Begins a backup of the primary that never ends by itself. */
+const stalledBackup = async (): Promise<{ ended: Promise<unknown> }> => {
+  const job = await jobOn(primary);
+  const put: BackupJob['repository']['put'] = (name, producer, options) =>
+    job.repository.put(name, { ...producer, argv: ['bash', '-c', '"$@" | { head -c 100000; touch begun; sleep 600; }', 'bash', ...producer.argv] }, options);
+  const ended = Promise.allSettled([backups.take({ ...job, repository: { ...job.repository, put }, prefix: 'killed/' })]);
+  await holdsSoon(async () => expect(await primary.machine.fileExists('pgbackup/begun')).toBe(true), PATIENCE_MS);
+  return { ended };
+};
+
 beforeAll(async () => {
   const { provider, destroy } = await localHarness();
   harness = postgresqlHarness(version, (name, port) => provider.create(request([port], name)), destroy, true, flavour);
@@ -159,7 +171,7 @@ describe(`backups of ${flavour} ${version}`, () => {
     const job = { ...(await jobOn(replica)), chain: [full] } as const;
     expect(await backups.verify(job)).toMatch(/\d{4} rows were read from \d{3} tables and catalogs in 3 databases/);
     await whileDamaged(full.objects[0]?.name ?? '', () => expect(backups.verify(job)).rejects.toMatchObject({ code: 'object-damaged' }));
-    await expect(backups.verify({ ...job, node: withDisk(replica, { diskFreeBytes: 1 }) })).rejects.toMatchObject({ code: 'ENOSPC' });
+    await expect(backups.verify({ ...job, node: withDisk(replica, { diskFreeBytes: 1 }) })).rejects.toMatchObject({ name: 'NoRoomForBackup' });
     await expect(backups.verify({ ...job, node: withDisk(replica, { memoryAvailableBytes: 1 }) })).rejects.toThrow('memory');
     await expect(backups.verify({ ...job, node: { ...replica, engineVersion: '13' } })).rejects.toThrow(`only be restored with ${version}`);
     for (const at of ['2000-01-01T00:00:00Z', '2999-01-01T00:00:00Z']) await expect(backups.verify({ ...job, at })).rejects.toThrow(`reach from ${full.consistentAt}`);
@@ -168,18 +180,65 @@ describe(`backups of ${flavour} ${version}`, () => {
   });
 
   it('keeps WAL while a backup runs, and leaves no slot, file or object when it is killed', async () => {
-    const job = await jobOn(primary);
     const slots = (): Promise<string[]> => ask(primary, 'select slot_name from pg_replication_slots where temporary and restart_lsn is not null');
-    const put: BackupJob['repository']['put'] = (name, producer, options) =>
-      job.repository.put(name, { ...producer, argv: ['bash', '-c', '"$@" | { head -c 100000; touch begun; sleep 600; }', 'bash', ...producer.argv] }, options);
-    const ended = Promise.allSettled([backups.take({ ...job, repository: { ...job.repository, put }, prefix: 'killed/' })]);
-    await holdsSoon(async () => expect(await primary.machine.fileExists('pgbackup/begun')).toBe(true), PATIENCE_MS);
+    const { ended } = await stalledBackup();
     expect(await slots()).toHaveLength(1);
     await backups.cleanUp(primary);
     expect(await ended).toMatchObject([{ status: 'rejected' }]);
     await holdsSoon(async () => expect(await slots()).toEqual([]));
     expect(await store.repository.list('killed/')).toEqual([]);
     expect(await primary.machine.fileExists('pgbackup')).toBe(false);
+  });
+});
+
+describe('safeguards', () => {
+  it('call a backup with a corrupt page or a missing file damaged, and only read a last backup back where no sandbox fits', async () => {
+    const job = await jobOn(primary);
+    const verdictOn = (backup: ServerBackup, node = primary): Promise<unknown> => verifyOrReadBack(backups, { ...job, node, chain: [backup] }).catch((error: unknown) => outcomeOf(toApplicationFailure(error)));
+    const changed = async (script: string): Promise<ServerBackup> => {
+      for (const object of full.objects.slice(0, 1)) await job.repository.get(object, { argv: ['sh', '-c', 'mkdir changed && tar -xi -C changed'] }, job);
+      return { ...full, objects: [await job.repository.put(`changed/${counter++}`, { argv: ['sh', '-ec', `cd changed; ${script}; tar -c *; rm -r ../changed`] }, job)] };
+    };
+    const [file] = await ask(primary, `select pg_relation_filepath('information_schema.sql_features')`);
+    const withoutChecksums = `sed -i -e '$d' -e 's/, "Checksum-Algorithm.*"//' backup_manifest; echo "\\"Manifest-Checksum\\": \\"$(sha256sum < backup_manifest | head -c 64)\\"}" >> backup_manifest`;
+    await expect(backups.verify({ ...job, chain: [await changed(`sed -i s/Embedded/Tampered/ ${file}; ${withoutChecksums}`)] })).rejects.toThrow(/backup is damaged.*invalid page/s);
+    expect(await verdictOn(await changed(`rm ${file}`))).toBe('damaged');
+    const small = withDisk(primary, { memoryAvailableBytes: 1 });
+    expect(await verdictOn(full, small)).toBeUndefined();
+    await whileDamaged(full.objects[0]?.name ?? '', async () => expect(await verdictOn(full, small)).toBe('damaged'));
+  });
+
+  it('end a sandbox when the disk fills', async () => {
+    const job = await jobOn(replica);
+    const disk = { diskFreeBytes: 2 ** 50 };
+    const get: BackupJob['repository']['get'] = (object, consumer, options) => {
+      disk.diskFreeBytes = 1;
+      return job.repository.get(object, { ...consumer, argv: ['sleep', '600'] }, options);
+    };
+    await expect(backups.verify({ ...job, node: withDisk(replica, disk), repository: { ...job.repository, get }, chain: [full] })).rejects.toMatchObject({ name: 'NoRoomForBackup' });
+    expect(await replica.machine.fileExists('pgsandbox')).toBe(false);
+  });
+
+  it('refuse the backup of a replica whose replay has stalled meanwhile', async () => {
+    const stall = jest.fn(async () => {
+      await ask(replica, 'select pg_wal_replay_pause()');
+      await holdsSoon(async () => expect(await ask(replica, 'select pg_get_wal_replay_pause_state()')).toEqual(['paused']));
+      await write();
+    });
+    await caughtUp();
+    await expect(whileCaughtUp(engine, await jobOn(replica), primary, stall, 5_000).finally(() => ask(replica, 'select pg_wal_replay_resume()'))).rejects.toThrow('would lack recent commits');
+    expect(stall).toHaveBeenCalled();
+  });
+
+  it('believe no forged mark', async () => {
+    await flush();
+    const atMs = Date.now() + 3_600_000;
+    const forged = `${store.folder}/${(await archived()).findLast((name) => name.endsWith('.mark'))?.replace(/\d+\.mark/, `${atMs}.mark`)}`;
+    // A newer segment's mark would take the place of the forged one.
+    await primary.machine.removeService('postgresql-archive');
+    writeFileSync(forged, '');
+    await expect(backups.verify({ ...(await jobOn(replica)), chain: [full], at: new Date(atMs).toISOString() }).finally(() => rmSync(forged))).rejects.toThrow('no readable object confirms');
+    await log.start(primary, credentials, (await jobOn(primary)).repository);
   });
 });
 
@@ -292,5 +351,31 @@ describe('point-in-time recovery', () => {
     await log.stop(primary, credentials);
     expect(await harness.reservationsOn(primary)).toEqual([]);
     expect(await log.findProblem(primary, credentials, [])).toContain('does not run');
+  });
+});
+
+describe('safeguards of a server that does not archive', () => {
+  it('end a backup as soon as its slot is lost, and stop a summarizer that is stuck', async () => {
+    const { ended } = await stalledBackup();
+    if (hasIncrements) await ask(primary, 'alter system set summarize_wal = on');
+    for (const setting of [`max_slot_wal_keep_size = '16MB'`, `max_wal_size = '32MB'`, 'wal_keep_size = 0']) await ask(primary, `alter system set ${setting}`);
+    await ask(primary, 'select pg_reload_conf()');
+    const writeLog = async (): Promise<void> => {
+      for (const statement of ['select pg_switch_wal()', 'checkpoint']) await ask(primary, statement);
+    };
+    await holdsSoon(async () => {
+      await writeLog();
+      expect(await ask(primary, 'select slot_name from pg_replication_slots where temporary')).toEqual([]);
+    }, PATIENCE_MS);
+    expect(await ended).toMatchObject([{ reason: { name: 'BackupRefused', message: expect.stringContaining('max_slot_wal_keep_size (16MB)') } }]);
+    if (!hasIncrements) return;
+    const [pid] = await ask(primary, `select pid from pg_stat_activity where backend_type = 'walsummarizer'`);
+    const send = (signal: string): Promise<unknown> => primary.machine.run({ argv: ['sh', '-c', `kill -${signal} ${pid}`], timeoutMs: PATIENCE_MS });
+    await send('STOP');
+    await holdsSoon(async () => {
+      await writeLog();
+      await backups.guard?.(primary, credentials);
+      expect(await ask(primary, 'show summarize_wal')).toEqual(['off']);
+    }, PATIENCE_MS).finally(() => send('CONT'));
   });
 });

@@ -51,7 +51,7 @@ describe(`backups of ${flavour} ${version}`, () => {
   }, TEST_MS);
 
   it('finds a damaged snapshot, and removes the sandbox of a dead worker', async () => {
-    await expect(scene.verify(replica, await scene.tampered(replica, backup, 'sed s/original/tampered/ object'))).rejects.toThrow(/does not start on the data/);
+    await expect(scene.verify(replica, await scene.tampered(replica, backup, 'sed s/original/tampered/ object'))).rejects.toThrow(/data in the backup is damaged/);
     await expect(scene.verify(replica, backup, { node: dyingAtSandbox(replica) })).rejects.toThrow(/dead/);
     expect(await leftovers(replica)).toEqual(['folder', 'sandbox']);
     await engine.backups.cleanUp(replica);

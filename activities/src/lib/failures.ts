@@ -104,7 +104,7 @@ const verdictOf = (error: unknown): Verdict => {
 };
 
 /** Conditions of adapters that do not pass by themselves. */
-const REFUSED_BY_ADAPTERS: readonly string[] = ['parameter-refused', 'pool-port-taken', 'cannot-inspect', 'backup-refused'];
+const REFUSED_BY_ADAPTERS: readonly string[] = ['parameter-refused', 'pool-port-taken', 'cannot-inspect', 'backup-refused', 'backup-damaged', 'no-room-for-backup'];
 
 /** Adapters name their errors after the condition, in two words or more, such as `ServerDidNotStart`; `TypeError` is no condition. */
 const CONDITION_NAME = /^(?:[A-Z][a-z]*){2,}(?<!Error)$/;

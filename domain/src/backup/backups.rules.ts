@@ -70,7 +70,9 @@ export const isBackupDue = (state: ClusterBackups, { id, schedule, isRetired }: 
   if (schedule === undefined || isRetired === true) return false;
   const run = lastRunOf(schedule, now);
   // Equal and not later: a backup from a time when the clock was ahead must not stop the schedule.
-  return !state.backups.some((backup) => backup.repositoryId === id && backup.origin === 'scheduled' && lastRunOf(schedule, new Date(backup.startedAt)) === run && isSound(state, backup));
+  const taken = state.backups.filter((backup) => backup.repositoryId === id && backup.origin === 'scheduled' && lastRunOf(schedule, new Date(backup.startedAt)) === run);
+  // A damaged backup is replaced once: where the node's own data is corrupt, replacements would fill the repository.
+  return !taken.some((backup) => isSound(state, backup)) && taken.length < 2;
 };
 
 /** The scheduled backup that follows this one in its repository. */

@@ -63,6 +63,7 @@ describe('a schedule', () => {
     const isDue = (...backups: Backup[]): boolean => domain.isBackupDue(having(...backups), S3, day(5.5));
     expect([isDue(backup(0)), isDue(backup(0), backup(5.4))]).toEqual([true, false]);
     expect(isDue(backup(5, { origin: 'manual' }), backup(5.1, proof('damaged')), backup(40))).toBe(true);
+    expect(isDue(backup(5, proof('damaged')), backup(5.1, proof('damaged')))).toBe(false);
     expect(domain.isBackupDue(having(), { ...S3, isRetired: true }, day(1))).toBe(false);
   });
   it('builds only on short and sound chains', () => {

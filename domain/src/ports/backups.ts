@@ -145,10 +145,15 @@ export interface EngineBackups {
    * the shards) then serve this data. The accounts in `credentials` get these passwords, and no other; nothing of the source's replication or archiving remains.
    */
   restore(job: RestoreJob): Promise<void>;
-  /** Restores into a sandbox beside the node's own server, starts and checks it, and removes it. Refuses when disk or memory would run short. Returns what was checked. */
+  /**
+   * Restores into a sandbox beside the node's own server, starts and checks it, and removes it. Returns what was checked.
+   * Throws an error named `NoRoomForBackup` when disk or memory run short, and one named `BackupDamaged` for corrupt data.
+   */
   verify(job: RestoreJob): Promise<string>;
   /** Ends and removes whatever a killed `take` or `verify` has left on the node. */
   cleanUp(node: EngineNode): Promise<void>;
+  /** Keeps what `take` has switched on in a server from filling its disk. To be called regularly for every node, whether or not the log is archived. */
+  guard?(node: EngineNode, credentials: EngineCredentials): Promise<void>;
   /** Why the backups of all shards together are no backup of the cluster, as a sentence: slots have moved between them. */
   whyIncomplete?(shards: readonly ServerBackup[]): string | undefined;
   /** Absent where the engine has no point-in-time recovery. */

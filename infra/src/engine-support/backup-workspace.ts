@@ -1,4 +1,6 @@
-import type { BackupJob, Command, EngineNode, PipedCommand, RestoreJob, ServerBackup } from '@holdfast/domain';
+import { text } from 'node:stream/consumers';
+import { setTimeout as sleep } from 'node:timers/promises';
+import { type BackupJob, type Command, type EngineNode, MachineUnreachable, type PipedCommand, type RestoreJob, type ServerBackup } from '@holdfast/domain';
 import { COPY_TIMEOUT_MS, freeBytesBesideKept } from './kept-data.js';
 import { EngineNodeError, LOG_TAIL_LINES, ServerDidNotStart, WrongNodeState } from './node-errors.js';
 import { readIfThere } from './read-if-there.js';
@@ -14,11 +16,36 @@ const MARK = 'HOLDFAST_BACKUP_WORKSPACE';
 const TOOL_TIMEOUT_MS = 60_000;
 const SANDBOX_TIMEOUT_MS = 60 * 60_000;
 const POLL_MS = 100;
+const WATCH_INTERVAL_MS = 2_000;
+const WITNESSES_MAX = 3;
+/** A server that crashes prints a stack trace after the cause. */
+const CRASH_LOG_LINES = 200;
 
 /** Thrown when a backup cannot be taken, verified or restored. Trying again at once does not help. */
 export class BackupRefused extends EngineNodeError {
   override readonly name = 'BackupRefused';
 }
+
+/** Thrown when a copy or a sandbox would take disk space or memory that the node's own server needs. */
+export class NoRoomForBackup extends EngineNodeError {
+  override readonly name = 'NoRoomForBackup';
+}
+
+/** Thrown when the data in a backup is corrupt. Never for a fault of the sandbox or of the archived log: the backup is no longer offered afterwards. */
+export class BackupDamaged extends EngineNodeError {
+  override readonly name = 'BackupDamaged';
+  constructor(nodeName: string, evidence: readonly string[]) {
+    super(nodeName, 'the data in the backup is damaged. Take a new backup; if that is damaged too, so is the data of the node that it was taken from.', evidence.slice(0, LOG_TAIL_LINES));
+  }
+}
+
+/** Throws BackupDamaged if lines of a program's output match the engine's words for corrupt data. */
+export const throwIfDamaged = ({ name }: EngineNode, output: string, damage: RegExp): void => {
+  const evidence = output.split('\n').filter((line) => damage.test(line));
+  if (evidence.length > 0) throw new BackupDamaged(name, evidence);
+};
+
+export const sandboxLog = async ({ machine }: EngineNode): Promise<string> => (await machine.serviceLog(WORKSPACE, CRASH_LOG_LINES)).join('\n');
 
 const END_MARKED = `for file in $(grep -lsxzF -- "$1" /proc/[0-9]*/environ); do
   pid=\${file#/proc/}
@@ -57,9 +84,61 @@ const mib = (bytes: number): string => `${Math.ceil(bytes / 1024 ** 2)} MiB`;
 export const requireResources = async ({ machine, name }: EngineNode, diskBytes: number, memoryBytes = 0): Promise<void> => {
   const metrics = await machine.metrics();
   const needed = freeBytesBesideKept(metrics, diskBytes);
-  if (metrics.diskFreeBytes < needed) throw new BackupRefused(name, `the backup needs ${mib(needed)} of free disk space, and ${mib(metrics.diskFreeBytes)} are free. Free disk space, or use a larger machine.`);
-  if (metrics.memoryAvailableBytes < memoryBytes) throw new BackupRefused(name, `a sandbox needs ${mib(memoryBytes)} of memory, and ${mib(metrics.memoryAvailableBytes)} are available. Restore the backup to a new cluster to check it.`);
+  if (metrics.diskFreeBytes < needed) throw new NoRoomForBackup(name, `the backup needs ${mib(needed)} of free disk space, and ${mib(metrics.diskFreeBytes)} are free. Free disk space, or use a larger machine.`);
+  if (metrics.memoryAvailableBytes < memoryBytes) throw new NoRoomForBackup(name, `a sandbox needs ${mib(memoryBytes)} of memory, and ${mib(metrics.memoryAvailableBytes)} are available. Restore the backup to a new cluster to check it.`);
 };
+
+/** Calls `check` every few seconds while `work` runs. When it throws, cancels the work and throws that error. */
+export const whileChecking = async <Job extends BackupJob, T>(job: Job, check: () => Promise<unknown>, work: (job: Job) => Promise<T>): Promise<T> => {
+  const over = new AbortController();
+  const watch = async (): Promise<never> => {
+    for (;;) {
+      await sleep(WATCH_INTERVAL_MS, undefined, { signal: over.signal });
+      await check().catch((error: unknown) => {
+        // If that lasts, the work fails by itself.
+        if (!(error instanceof MachineUnreachable)) throw error;
+      });
+    }
+  };
+  const working = work({ ...job, signal: AbortSignal.any([job.signal, over.signal]) });
+  try {
+    return await Promise.race([working, watch()]);
+  } finally {
+    over.abort();
+    await Promise.allSettled([working]);
+  }
+};
+
+/** For work beside the node's own server. It may write more than expected, so it is cancelled when the disk's reserve is reached. */
+export const withinRoom = async <Job extends BackupJob, T>(job: Job, expected: { readonly diskBytes: number; readonly memoryBytes?: number }, work: (job: Job) => Promise<T>): Promise<T> => {
+  await requireResources(job.node, expected.diskBytes, expected.memoryBytes);
+  return whileChecking(job, () => requireResources(job.node, 0), work);
+};
+
+/** The names under `log/`. They pass through a file in the folder, since the output of a command is cut at 1 MiB. */
+export const listArchived = async (job: BackupJob, folder: string): Promise<string[]> => {
+  await runFor(job, ['sh', '-c', '"$1" list log/ > "$2"', 'sh', job.repository.program, `${folder}/names`]);
+  return (await text(job.node.machine.download(`${folder}/names`))).split('\n');
+};
+
+/**
+ * Fetches one of the objects whose names say that the log is complete up to the job's time. A repository can list any name, but only
+ * a holder of the key can have stored an object under it.
+ */
+export const requireWitness = async ({ node, repository, signal, at }: RestoreJob, folder: string, names: readonly string[]): Promise<void> => {
+  const failures: string[] = [];
+  for (const name of names.slice(0, WITNESSES_MAX)) {
+    const { exitCode, stderr } = await node.machine.exec({ ...marked(node, [repository.program, 'pull', name, `${folder}/witness`]), signal, timeoutMs: SANDBOX_TIMEOUT_MS });
+    if (exitCode === 0) return node.machine.removePath(`${folder}/witness`);
+    failures.push(`${name}: ${stderr.trim()}`);
+  }
+  throw new LogNotConfirmed(node.name, `no readable object confirms that the archived log reaches ${at}. Check the repository, or choose an earlier time.`, failures);
+};
+
+/** May pass: the repository was away, or a newer object has just replaced the listed one. */
+class LogNotConfirmed extends EngineNodeError {
+  override readonly name = 'LogNotConfirmed';
+}
 
 /** Returns the job's backup, unless another engine or version has made it. */
 export const backupFor = ({ chain: [backup], node }: RestoreJob, engine: string): ServerBackup => {
@@ -96,20 +175,24 @@ export const checkRestored = async ({ machine, name }: EngineNode): Promise<bool
   return order !== undefined;
 };
 
-/** A sandbox that has ended is not started again. When memory runs out, the kernel ends it before the node's own server. */
+/** Runs a script's arguments with a lower priority than the node's own server. When memory runs out, the kernel ends this process first. */
+export const EXEC_AS_SANDBOX = 'echo 1000 > /proc/self/oom_score_adj; exec nice -n 5 "$@"';
+
+/** A sandbox that has ended is not started again. */
 const START_ONCE = `if mkdir ${WORKSPACE}/started 2> /dev/null; then
-  echo 1000 > /proc/self/oom_score_adj
-  exec "$@"
+  ${EXEC_AS_SANDBOX}
 fi
 : > ${WORKSPACE}/ended
 exec sleep infinity`;
 
-export const startSandbox = async ({ node: { machine, name }, signal }: BackupJob, argv: Command['argv'], isReady: () => Promise<boolean>): Promise<void> => {
+export const startSandbox = async ({ node, signal }: BackupJob, argv: Command['argv'], damage: RegExp, isReady: () => Promise<boolean>): Promise<void> => {
+  const { machine, name } = node;
   await machine.ensureService({ name: WORKSPACE, argv: ['sh', '-c', START_ONCE, 'sh', ...argv], stopSignal: 'SIGTERM' });
   const failure = async (): Promise<Error> => new ServerDidNotStart(name, 'a server does not start on the data of this backup.', await machine.serviceLog(WORKSPACE, LOG_TAIL_LINES));
   const look = async (): Promise<true | undefined> => {
-    if (await machine.fileExists(`${WORKSPACE}/ended`)) throw await failure();
-    return (await isReady()) || undefined;
+    if (!(await machine.fileExists(`${WORKSPACE}/ended`))) return (await isReady()) || undefined;
+    throwIfDamaged(node, await sandboxLog(node), damage);
+    throw await failure();
   };
   await waitFor(look, { timeoutMs: SANDBOX_TIMEOUT_MS, intervalMs: POLL_MS, signal, onTimeout: failure });
 };

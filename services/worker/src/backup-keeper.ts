@@ -139,10 +139,14 @@ export class BackupKeeper {
   }
 
   private async setArchiving(cluster: ExistingCluster, state: ClusterBackups, nodeId: string): Promise<void> {
-    const { log } = this.access.driver(cluster);
+    const driver = this.access.driver(cluster);
+    const { log } = driver;
     const archive = state.repositories.find(({ id }) => id === state.archiveId);
-    if (log === undefined || (archive === undefined && this.stopped.has(nodeId))) return;
+    const isSettled = log === undefined || (archive === undefined && this.stopped.has(nodeId));
+    if (isSettled && driver.guard === undefined) return;
     const [node, credentials] = await Promise.all([this.access.node(cluster, nodeId), this.access.credentials(cluster)]);
+    await driver.guard?.(node, credentials);
+    if (isSettled) return;
     this.stopped.delete(nodeId);
     if (archive !== undefined) return log.start(node, credentials, await (await this.access.open(archive)).attach(node.machine));
     await log.stop(node, credentials);

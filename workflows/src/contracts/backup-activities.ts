@@ -1,4 +1,4 @@
-import type { Proof, RepositoryKind, RestoreSource, TakenBackup } from '@holdfast/domain';
+import type { Backup, Proof, RepositoryKind, RestoreSource, TakenBackup } from '@holdfast/domain';
 import type { StepContext } from './activity-context.js';
 
 export interface BackupOrder {
@@ -13,9 +13,9 @@ export interface BackupActivities {
   checkRepository(context: StepContext): Promise<void>;
   /** Says so, and does not fail, when the rest of the log cannot be archived. */
   flushLog(context: StepContext): Promise<{ notice?: string }>;
-  /** Stores this operation's backup. It counts as unfinished until it is published. */
-  takeBackup(context: StepContext, order: BackupOrder): Promise<TakenBackup>;
-  publishBackup(context: StepContext, backup: TakenBackup): Promise<{ notice: string }>;
+  /** Stores this operation's backup. It counts as unfinished until it is published. A last backup comes with its proof, unless there is no room for a sandbox. */
+  takeBackup(context: StepContext, order: BackupOrder): Promise<Backup>;
+  publishBackup(context: StepContext, backup: Backup): Promise<{ notice: string }>;
   /** Removes what an unfinished backup or a sandbox has left. Never fails for a node or repository that is away: that is caught up later. */
   cleanUpBackup(context: StepContext): Promise<void>;
   /** Restores the backup in a sandbox. When that fails, records why and throws. */

@@ -45,7 +45,7 @@ export const deleteCluster = operation({
       step('check-repository', { title: 'Check that the repository takes a backup.', deadline: '15m', do: ({ backups }) => backups.checkRepository(), noUndo: 'It changes nothing of the cluster.' });
     }
     if (cluster.status !== 'stopped' && mode !== 'sharded') closeEndpoint(given);
-    const last = takesLastBackup(cluster, input) && step('take-last-backup', { title: 'Take a last backup, and read it back.', deadline: '12h', do: ({ backups }) => backups.takeBackup({ origin: 'last' }), undo: CLEAN_UP });
+    const last = takesLastBackup(cluster, input) && step('take-last-backup', { title: 'Take a last backup, and prove it in a sandbox if there is room for one.', deadline: '12h', do: ({ backups }) => backups.takeBackup({ origin: 'last' }), undo: CLEAN_UP });
     if (cluster.status === 'running' && input.skipLastBackup === true) {
       step('flush-log', { title: 'Archive the rest of the log, where it is archived and the primary answers.', deadline: '5m', do: ({ backups }) => backups.flushLog(), noUndo: 'It changes nothing of the cluster.' });
     }

@@ -25,6 +25,7 @@ it.each([
   ['the log of another system', [wal(A, 2, 20).replace('/7/', '/8/')], 10],
   ['a gap', [wal(A, 2, 20), wal(A, 4, 40), mark(A, 4, 50)], 20],
   ['no commit since before the backup', [mark(A, 1, 50)], 50],
+  ['a time that is no date', [wal(A, 2, 20), mark(A, 2, 1e19)], 20],
   ['a clock that was ahead', [wal(A, 2, 9000), mark(A, 2, 9001), wal(A, 3, 30), mark(A, 3, 31)], 31],
   ['a segment that the successor has shipped', [wal([1, 0, 'b'], 2, 0), promotion(B, 30), wal(B, 3, 40)], 40],
   ['a former primary that runs on', [wal(A, 2, 20), mark(A, 2, 90), wal(A, 3, 95), promotion(B, 30)], 30],

@@ -13,8 +13,8 @@ import { parseLsn } from './log-position.js';
 
 /** initdb's default, which Holdfast never changes. */
 export const SEGMENT_BYTES = 16 * 1024 ** 2;
-const SEGMENT_NAME = /^log\/(\d+)\/([0-9A-F]{8})([0-9A-F]{8})([0-9A-F]{8})-([0-9A-F]{16})-(\w+)-(\d+)\.(wal|mark)$/;
-const HISTORY_NAME = /^log\/(\d+)\/([0-9A-F]{8})-([0-9A-F]{16})-([0-9A-F]{8})-([0-9A-F]{16})-(\w+)-(\d+)\.history$/;
+const SEGMENT_NAME = /^log\/(\d+)\/([0-9A-F]{8})([0-9A-F]{8})([0-9A-F]{8})-([0-9A-F]{16})-(\w+)-(\d{1,13})\.(wal|mark)$/;
+const HISTORY_NAME = /^log\/(\d+)\/([0-9A-F]{8})-([0-9A-F]{16})-([0-9A-F]{8})-([0-9A-F]{16})-(\w+)-(\d{1,13})\.history$/;
 
 /** `timeline`, which began at `timelineStart`, is that of the backup's end. */
 export type BackupDetails = Readonly<Record<'system' | 'major' | 'timeline' | 'timelineStart' | 'startLsn' | 'endLsn' | 'preparedTransactions' | 'locksPerTransaction', string>>;
@@ -33,6 +33,8 @@ export interface Replay {
   /** Without a gap, from the one in which the backup ends. */
   readonly segments: readonly ArchivedFile[];
   readonly histories: readonly ArchivedFile[];
+  /** The objects from whose names `untilMs` is known, each with the time up to which it says that `segments` are complete. */
+  readonly witnesses: readonly Pick<Entry, 'name' | 'timeMs'>[];
 }
 
 interface Entry extends ArchivedFile {
@@ -93,6 +95,7 @@ const findReplay = (backup: ServerBackup, archived: readonly string[], promotedB
   const path = root === undefined || isOfFormerTwin(root, consistentMs) ? [] : newestPath(root, end, promotedBeforeMs);
   const primaries = new Set(path.map(({ histories }) => histories[0]?.node));
   const segments: Entry[] = [];
+  const witnesses: Entry[] = [];
   let [next, timeline, segmentMs, markMs, marked] = [segmentOf(end), Number(details.timeline), 0, 0, -1];
   for (const [at, branch] of path.entries()) {
     const child = path[at + 1];
@@ -102,20 +105,23 @@ const findReplay = (backup: ServerBackup, archived: readonly string[], promotedB
     const limitMs = (child && promotedMs(child)) || Infinity;
     const isShared = hasTwins(branch);
     const own = (entries: Entry[] = []): Entry[] => (isShared ? entries.filter(({ node }) => primaries.has(node)) : entries);
+    const note = (entries: Entry[]): void => entries.forEach((entry) => witnesses.push(entry.timeMs > limitMs ? { ...entry, timeMs: limitMs } : entry));
     for (; next < limit; next++) {
       const entries = own(branch.segments.get(next));
       if (entries[0] === undefined) break;
       segments.push(entries[0]);
+      note(entries);
       timeline = branch.timeline;
       segmentMs = Math.min(latest(entries), limitMs) || segmentMs;
     }
     // The last time counts, not the highest: a clock may have been wrong for a while.
     for (const [number, entries] of branch.marks) {
+      if (number < next) note(own(entries));
       if (number < next && number > marked) [marked, markMs] = [number, Math.min(latest(own(entries)), limitMs) || markMs];
     }
     if (next < limit) break;
   }
-  return { untilMs: Math.max(consistentMs, segmentMs, markMs), timeline, segments, histories: path.slice(1).flatMap(({ histories }) => histories.slice(0, 1)) };
+  return { untilMs: Math.max(consistentMs, segmentMs, markMs), timeline, segments, witnesses, histories: path.slice(1).flatMap(({ histories }) => histories.slice(0, 1)) };
 };
 
 /** From a branch to its most recently promoted descendant, among those that contain the log up to `from`. */

@@ -10,7 +10,6 @@ import { removeWorkFolder } from './sandbox.js';
 import { isInRecovery, type Server, TOOL_TIMEOUT_MS } from './server.js';
 import { oneRow, OWN_APPLICATION_NAME, ownOptions, quoteIdentifier, withSession } from './sql.js';
 import { releaseReplica, reserveReplica } from './streaming.js';
-import { stopStuckSummarizer } from './settings.js';
 
 const SHIPPER = 'postgresql-archive';
 /** Has a replication slot, as a replica of this name would. */
@@ -170,7 +169,6 @@ const start = async (server: Server, node: EngineNode, credentials: EngineCreden
   const nowMs = await withSession(node, credentials.superuser, async (session) => {
     const lacking = await session.query(`select where not pg_is_in_recovery() and not has_function_privilege($1, 'pg_switch_wal()', 'execute')`, [user]);
     if (lacking.length > 0) await session.query(`set synchronous_commit = local; grant execute on function pg_switch_wal() to ${quoteIdentifier(user)}`);
-    await stopStuckSummarizer(node, session);
     return (await oneRow<{ now: number }>(session, `select ${NOW_MS} as now`)).now;
   });
   // A new version has another name, which restarts the service.

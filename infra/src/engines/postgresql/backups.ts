@@ -1,5 +1,6 @@
 import { randomUUID } from 'node:crypto';
 import type { EngineBackups, EngineNode, ServerBackup, StoredObject } from '@holdfast/domain';
+import { BackupRefused, whileChecking } from '../../engine-support/backup-workspace.js';
 import { WrongNodeState } from '../../engine-support/node-errors.js';
 import { readIfThere } from '../../engine-support/read-if-there.js';
 import { unlessAborted } from '../../engine-support/waiting.js';
@@ -13,7 +14,7 @@ import { restore, verify } from './restore.js';
 import { inWorkFolder, removeWorkFolder } from './sandbox.js';
 import { isInRecovery, type Server, TOOL_TIMEOUT_MS } from './server.js';
 import { errorCode, oneRow, type Session, withSession } from './sql.js';
-import { startSummarizer } from './settings.js';
+import { startSummarizer, stopStuckSummarizer } from './settings.js';
 
 type Take = Parameters<EngineBackups['take']>[0];
 
@@ -37,6 +38,7 @@ export const postgresqlBackups = (server: Server): EngineBackups => ({
   cleanUp: async (node) => {
     for (const folder of [LAYOUT.backup, LAYOUT.sandbox]) await removeWorkFolder(node, folder);
   },
+  guard: (node, { superuser }) => withSession(node, superuser, async (session) => void (await stopStuckSummarizer(node, session))),
   log: logArchiving(server),
 });
 
@@ -48,7 +50,7 @@ export const postgresqlBackups = (server: Server): EngineBackups => ({
 const take = async (server: Server, job: Take, session: Session, folder: string): Promise<ServerBackup> => {
   const { node, credentials, repository, prefix, parent, signal, onProgress } = job;
   // The WAL is added at the archive's end. This slot keeps it until then, and ends with the session.
-  await session.query('select pg_create_physical_replication_slot($1, true, true)', [`holdfast_backup_${randomUUID().slice(0, 8)}`]);
+  const { lsn } = await oneRow<{ lsn: string }>(session, 'select lsn::text from pg_create_physical_replication_slot($1, true, true)', [`holdfast_backup_${randomUUID().slice(0, 8)}`]);
   const isSummarized = (await canCombine(server, node)) && (await startSummarizer(node, session));
   // A replica's backup ends at its minimum recovery point. A restartpoint with nothing to do, as the backup's will be, moves that to the end of replay.
   if (await isInRecovery(session)) await unlessAborted(session.query('checkpoint'), signal);
@@ -61,10 +63,12 @@ const take = async (server: Server, job: Take, session: Session, folder: string)
   const conninfo = conninfoOf({ ...upstreamSettings(node, node, credentials), nodeName: 'pg_basebackup' }, {}, ['wal_sender_timeout=0']);
   const command = [await server.program(node, 'pg_basebackup'), '--dbname', conninfo, '--pgdata=-', '--format=tar', '--wal-method=fetch', '--checkpoint=fast', '--no-password'];
   const stream = (...options: string[]): Promise<StoredObject> =>
-    repository.put(
-      `${prefix}base.tar`,
-      { argv: ['bash', '-c', STREAM_SCRIPT, 'bash', ...command, ...options], cwd: folder },
-      { signal, onProgress: ({ doneBytes }) => onProgress?.({ doneBytes, ...(options.length === 0 ? { totalBytes: Math.max(bytes, doneBytes) } : {}) }) },
+    whileChecking(job, () => requireSlot(job, session, lsn), (watched) =>
+      repository.put(
+        `${prefix}base.tar`,
+        { argv: ['bash', '-c', STREAM_SCRIPT, 'bash', ...command, ...options], cwd: folder },
+        { signal: watched.signal, onProgress: ({ doneBytes }) => onProgress?.({ doneBytes, ...(options.length === 0 ? { totalBytes: Math.max(bytes, doneBytes) } : {}) }) },
+      ),
     );
   const increment = isSummarized && parent && detailsOf(parent).system === source.system ? await tryIncremental(job, parent, folder, stream) : undefined;
   const archive = increment ?? (await stream());
@@ -73,6 +77,23 @@ const take = async (server: Server, job: Take, session: Session, folder: string)
   const details: BackupDetails = { ...source, major: String(majorOf(node.engineVersion)), ...(await logRange(node, folder)) };
   const manifest = await repository.put(`${prefix}backup_manifest`, { argv: ['cat', `${folder}/backup_manifest`] }, { signal });
   return { objects: [archive, manifest], isIncremental: increment !== undefined, consistentAt: new Date(ms).toISOString(), dataBytes: bytes, details };
+};
+
+/** The server takes a slot away by ending its session. pg_basebackup would notice the missing WAL only after it has sent all data. */
+const requireSlot = async ({ node, credentials }: Take, session: Session, keptFrom: string): Promise<void> => {
+  try {
+    await session.query('select');
+  } catch (error) {
+    const [exceeded] = await withSession(node, credentials.superuser, (other) =>
+      other.query<{ size: string }>(
+        `select size from current_setting('max_slot_wal_keep_size') as size
+         where size <> '-1' and case when pg_is_in_recovery() then greatest(pg_last_wal_receive_lsn(), pg_last_wal_replay_lsn()) else pg_current_wal_lsn() end - $1::pg_lsn > pg_size_bytes(size)`,
+        [keptFrom],
+      ),
+    );
+    if (exceeded === undefined) throw error;
+    throw new BackupRefused(node.name, `more WAL was written during the backup than max_slot_wal_keep_size (${exceeded.size}) keeps. Back up at a quieter time, or to a faster repository.`);
+  }
 };
 
 const canCombine = async (server: Server, node: EngineNode): Promise<boolean> =>

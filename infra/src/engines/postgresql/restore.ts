@@ -1,6 +1,5 @@
-import { text } from 'node:stream/consumers';
-import { CLIENT_LOGINS, type EngineCredentials, POOL_LOOKUP, POSTGRESQL_CHECK, type RestoreJob, type ServerBackup, type StoredObject } from '@holdfast/domain';
-import { freeBytesBesideKept } from '../../engine-support/kept-data.js';
+import { CLIENT_LOGINS, CommandFailed, type EngineCredentials, POOL_LOOKUP, POSTGRESQL_CHECK, type RestoreJob, type ServerBackup, type StoredObject } from '@holdfast/domain';
+import { BackupDamaged, BackupRefused, listArchived, requireWitness, throwIfDamaged, withinRoom } from '../../engine-support/backup-workspace.js';
 import { NotEnoughDisk, WrongNodeState } from '../../engine-support/node-errors.js';
 import { readIfThere } from '../../engine-support/read-if-there.js';
 import { detailsOf, planReplay, type Replay } from './archived-log.js';
@@ -8,7 +7,7 @@ import { FIRST_SHARED_SETTINGS, renderSharedConfig } from './configuration.js';
 import { LAYOUT, majorOf } from './layout.js';
 import { setLogins } from './passwords.js';
 import { renameDirectory } from './primary.js';
-import { BackupNotRestored, inWorkFolder, Sandbox } from './sandbox.js';
+import { DAMAGE, inWorkFolder, Sandbox } from './sandbox.js';
 import type { Server } from './server.js';
 import type { Session } from './sql.js';
 import { ensureUsers, resetPassword, userOf } from './users.js';
@@ -62,7 +61,11 @@ export const verify = (server: Server, job: RestoreJob): Promise<string> =>
     const databases = await sandbox.session.query<{ datname: string }>('select datname from pg_database where datallowconn and datconnlimit <> -2');
     let [tables, rows] = [0, 0];
     for (const { datname } of databases) {
-      for (const [, count] of (await sandbox.psql(READ_TABLES, datname)).matchAll(/^COPY (\d+)$/gm)) [tables, rows] = [tables + 1, rows + Number(count)];
+      const output = await sandbox.psql(READ_TABLES, datname).catch(async (error: unknown) => {
+        if (error instanceof CommandFailed) throwIfDamaged(job.node, await sandbox.log(), DAMAGE);
+        throw error;
+      });
+      for (const [, count] of output.matchAll(/^COPY (\d+)$/gm)) [tables, rows] = [tables + 1, rows + Number(count)];
     }
     await sandbox.stop();
     return `All files match their checksums, the server recovered${job.at === undefined ? '' : ` to ${job.at}`}, and ${rows} rows were read from ${tables} tables and catalogs in ${databases.length} databases.`;
@@ -79,39 +82,40 @@ const roomForPrepared = (job: RestoreJob, count: number): Record<string, string>
 
 const withRestored = <T>(server: Server, job: RestoreJob, purpose: 'restore' | 'verify', work: (sandbox: Sandbox) => Promise<T>): Promise<T> =>
   inWorkFolder(job.node, LAYOUT.sandbox, async (folder) => {
-    await refuseIfImpossible(job, purpose);
-    const sandbox = new Sandbox(server, job, folder, { ...roomForPrepared(job, PREPARED_TRANSACTIONS_MIN), fsync: purpose === 'restore' ? 'on' : 'off' });
-    const replay = job.at === undefined ? undefined : await prepareReplay(sandbox, job, job.at);
-    await unpack(sandbox, job);
-    if (job.at !== undefined && replay?.segments.length) await recoverTo(sandbox, job, replay, job.at);
-    else await recover(sandbox, { restore_command: 'false', recovery_target_timeline: detailsOf(lastOf(job)).timeline });
-    return work(sandbox);
+    const { node, chain, at } = job;
+    refuseIfImpossible(job);
+    const run = async (watched: RestoreJob): Promise<T> => {
+      const sandbox = new Sandbox(server, watched, folder, { ...roomForPrepared(job, PREPARED_TRANSACTIONS_MIN), fsync: purpose === 'restore' ? 'on' : 'off' });
+      const replay = at === undefined ? undefined : await prepareReplay(sandbox, watched, at);
+      await unpack(sandbox, watched);
+      if (at !== undefined && replay?.segments.length) await recoverTo(sandbox, watched, replay, at);
+      else await recover(sandbox, { restore_command: 'false', recovery_target_timeline: detailsOf(lastOf(job)).timeline });
+      return work(sandbox);
+    };
+    const diskBytes = archivedBytes(job) + (chain.length > 1 ? lastOf(job).dataBytes : 0) + (at === undefined ? 0 : REPLAYED_LOG_BYTES);
+    if (purpose === 'verify') return withinRoom(job, { diskBytes, memoryBytes: SANDBOX_MEMORY_BYTES }, run);
+    const { diskFreeBytes } = await node.machine.metrics();
+    if (diskFreeBytes < diskBytes) throw new NotEnoughDisk(node.name, 'the backup', diskBytes, diskFreeBytes);
+    return run(job);
   });
 
-const refuseIfImpossible = async (job: RestoreJob, purpose: 'restore' | 'verify'): Promise<void> => {
-  const { node, chain, at } = job;
+const refuseIfImpossible = (job: RestoreJob): void => {
+  const { node, chain } = job;
   const { major } = detailsOf(lastOf(job));
-  if (Number(major) !== majorOf(node.engineVersion)) throw new BackupNotRestored(node.name, `it has PostgreSQL ${majorOf(node.engineVersion)}, and the backup can only be restored with ${major}.`);
-  if (chain[0].isIncremental) throw new BackupNotRestored(node.name, 'an incremental backup cannot be restored without the full backup that it builds on.');
-  const metrics = await node.machine.metrics();
-  const bytes = archivedBytes(job) + (chain.length > 1 ? lastOf(job).dataBytes : 0) + (at === undefined ? 0 : REPLAYED_LOG_BYTES);
-  const neededBytes = purpose === 'verify' ? freeBytesBesideKept(metrics, bytes) : bytes;
-  if (metrics.diskFreeBytes < neededBytes) throw new NotEnoughDisk(node.name, 'the backup', neededBytes, metrics.diskFreeBytes);
-  if (purpose === 'verify' && metrics.memoryAvailableBytes < SANDBOX_MEMORY_BYTES) {
-    throw new WrongNodeState(node.name, `verifying a backup needs ${SANDBOX_MEMORY_BYTES / MIB} MiB of memory, and ${Math.floor(metrics.memoryAvailableBytes / MIB)} MiB are available.`);
-  }
+  if (Number(major) !== majorOf(node.engineVersion)) throw new BackupRefused(node.name, `it has PostgreSQL ${majorOf(node.engineVersion)}, and the backup can only be restored with ${major}.`);
+  if (chain[0].isIncremental) throw new BackupRefused(node.name, 'an incremental backup cannot be restored without the full backup that it builds on.');
 };
 
 /** Chooses the archived files that the server may fetch. */
 const prepareReplay = async (sandbox: Sandbox, job: RestoreJob, at: string): Promise<Replay> => {
   const { machine, name } = job.node;
   const [backup, atMs] = [lastOf(job), Date.parse(at)];
-  // Through a file: a command's output is cut at 1 MiB.
-  await sandbox.shell('echo "$1" > repository; "$1" list log/ > names', job.repository.program);
-  const replay = planReplay(backup, (await text(machine.download(`${sandbox.folder}/names`))).split('\n'), atMs);
+  const replay = planReplay(backup, await listArchived(job, sandbox.folder), atMs);
   if (!(atMs >= Date.parse(backup.consistentAt) && atMs <= replay.untilMs)) {
-    throw new BackupNotRestored(name, `the backup and the archived WAL reach from ${backup.consistentAt} to ${new Date(replay.untilMs).toISOString()}, not to ${at}. Choose another time or backup.`);
+    throw new BackupRefused(name, `the backup and the archived WAL reach from ${backup.consistentAt} to ${new Date(replay.untilMs).toISOString()}, not to ${at}. Choose another time or backup.`);
   }
+  if (atMs > Date.parse(backup.consistentAt)) await requireWitness(job, sandbox.folder, replay.witnesses.flatMap((each) => (each.timeMs >= atMs ? each.name : [])));
+  await machine.writeFile(`${sandbox.folder}/repository`, job.repository.program);
   await machine.writeFile(`${sandbox.folder}/files`, [...replay.histories, ...replay.segments].map((each) => `${each.file} ${each.name}\n`).join(''));
   await machine.writeFile(`${sandbox.folder}/fetch.sh`, FETCH_SCRIPT);
   return replay;
@@ -126,7 +130,9 @@ const unpack = async (sandbox: Sandbox, job: RestoreJob): Promise<void> => {
     await sandbox.shell('mkdir -m 700 "$1"', part);
     await repository.get(archive, { argv: ['tar', '-xif', '-', '-C', part], cwd: sandbox.folder }, { signal, onProgress: ({ doneBytes }) => onProgress?.({ doneBytes: before + doneBytes, totalBytes: archivedBytes(job) }) });
     // The WAL is checked by its replay.
-    await sandbox.run('pg_verifybackup', '--no-parse-wal', '--quiet', part);
+    await sandbox.run('pg_verifybackup', '--no-parse-wal', '--quiet', part).catch((error: unknown) => {
+      throw error instanceof CommandFailed && error.exitCode === 1 && !error.outputTail.includes('out of memory') ? new BackupDamaged(job.node.name, error.outputTail.split('\n')) : error;
+    });
     parts.push(part);
     before += archive.bytes;
   }

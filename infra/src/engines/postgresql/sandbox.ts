@@ -1,4 +1,5 @@
 import type { EngineNode, RestoreJob } from '@holdfast/domain';
+import { EXEC_AS_SANDBOX, throwIfDamaged } from '../../engine-support/backup-workspace.js';
 import { COPY_TIMEOUT_MS } from '../../engine-support/kept-data.js';
 import { EngineNodeError, LOG_TAIL_LINES } from '../../engine-support/node-errors.js';
 import { readIfThere } from '../../engine-support/read-if-there.js';
@@ -35,8 +36,11 @@ const ISOLATED = {
   log_min_error_statement: 'panic',
 };
 
+/** How the server reports corrupt data files. Corrupt WAL is not among them: it may be the archive's. */
+export const DAMAGE = /(?:ERROR|FATAL|PANIC): +(?:(?:\d+ )?invalid pages? (?:in|among) block|(?:missing|unexpected) chunk|compressed \w+ data is corrupt|could not read block.*read only)/;
+
 /** Trying again with the same backup and time does not help, unless the repository was away. */
-export class BackupNotRestored extends EngineNodeError {
+class BackupNotRestored extends EngineNodeError {
   override readonly name = 'BackupNotRestored';
 }
 
@@ -124,7 +128,7 @@ export class Sandbox {
     await this.shell('echo local all all trust > hba.conf; cd data; rm -f standby.signal postmaster.pid backup_manifest; : > postgresql.auto.conf; : > recovery.signal');
     // A command and not a service, so that it neither outlives its worker nor starts again.
     const command = machine.exec({
-      argv: ['sh', '-c', 'exec "$@" > server.log 2>&1', 'sh', await this.server.program(node, 'postgres'), '-D', this.data, '-c', `config_file=${this.folder}/server.conf`],
+      argv: ['sh', '-c', `${EXEC_AS_SANDBOX} > server.log 2>&1`, 'sh', await this.server.program(node, 'postgres'), '-D', this.data, '-c', `config_file=${this.folder}/server.conf`],
       ...{ cwd: this.folder, timeoutMs: COPY_TIMEOUT_MS, signal },
     });
     let hasEnded = false;
@@ -150,6 +154,8 @@ export class Sandbox {
   }
 
   async failure(why: string): Promise<Error> {
-    return new BackupNotRestored(this.job.node.name, `the backup cannot be restored: ${why}`, (await this.log()).trim().split('\n').slice(-LOG_TAIL_LINES));
+    const log = await this.log();
+    throwIfDamaged(this.job.node, log, DAMAGE);
+    return new BackupNotRestored(this.job.node.name, `the backup cannot be restored: ${why}`, log.trim().split('\n').slice(-LOG_TAIL_LINES));
   }
 }

@@ -1,5 +1,5 @@
 import type { BackupJob, EngineBackups, EngineNode, RestoreJob, ServerBackup } from '@holdfast/domain';
-import { backupFor, BackupRefused, clearWorkspace, inWorkspace, marked, requireResources, restoreOnce, runFor, startSandbox, timeOn, unpack, WORKSPACE, WORKSPACE_DATA } from '../../engine-support/backup-workspace.js';
+import { backupFor, BackupRefused, clearWorkspace, inWorkspace, marked, requireResources, restoreOnce, runFor, startSandbox, timeOn, unpack, withinRoom, WORKSPACE, WORKSPACE_DATA } from '../../engine-support/backup-workspace.js';
 import { sizeOnDisk } from '../../engine-support/kept-data.js';
 import { fieldOf, ReplicaNotReady, WrongNodeState } from '../../engine-support/node-errors.js';
 import { waitFor } from '../../engine-support/waiting.js';
@@ -20,6 +20,7 @@ const ANSWER_TIMEOUT_MS = 60_000;
 const POLL_MS = 50;
 /** Allows for the allocator's overhead. */
 const SANDBOX_MEMORY_RATIO = 1.25;
+const DAMAGE = /Wrong RDB checksum|RDB CRC error|Internal error in RDB reading|Wrong signature trying to load/;
 
 /** A server with an append-only file ignores dump.rdb, so the snapshot becomes the base of that file. */
 const AS_APPEND_ONLY = `cd ${WORKSPACE_DATA} && rm ${LAYOUT.users} && mkdir appendonlydir && mv ${SNAPSHOT} appendonlydir/appendonly.aof.1.base.rdb &&
@@ -66,16 +67,16 @@ export class RedisBackups implements EngineBackups {
   async verify(job: RestoreJob): Promise<string> {
     const { node } = job;
     const { dataBytes, details } = this.backupOf(job);
-    const work = async (): Promise<string> => {
-      await requireResources(node, dataBytes, Number(details['memoryBytes']) * SANDBOX_MEMORY_RATIO);
-      await unpackSnapshot(job);
+    const room = { diskBytes: dataBytes, memoryBytes: Number(details['memoryBytes']) * SANDBOX_MEMORY_RATIO };
+    const work = async (watched: RestoreJob): Promise<string> => {
+      await unpackSnapshot(watched);
       const options = ['--port', '0', '--dir', pathOn(node, WORKSPACE_DATA), '--unixsocket', 'sandbox.sock', '--unixsocketperm', '700', '--appendonly', 'yes', '--save', '', '--sanitize-dump-payload', 'yes'];
       let info = '';
-      await startSandbox(job, [await this.server.program(node), ...options], async () => parseInfo((info = await sandboxInfo(node))).get('loading') === '0');
+      await startSandbox(watched, [await this.server.program(node), ...options], DAMAGE, async () => parseInfo((info = await sandboxInfo(node))).get('loading') === '0');
       const keys = [...info.matchAll(/^db\d+:keys=(\d+)/gm)].reduce((sum, [, count]) => sum + Number(count), 0);
       return `${this.flavour.title} loaded the snapshot and checked its checksum. Keys: ${keys}.`;
     };
-    return inWorkspace(job, work, this.cleanUp);
+    return inWorkspace(job, () => withinRoom(job, room, work), this.cleanUp);
   }
 
   readonly cleanUp = async (node: EngineNode): Promise<void> => {

@@ -1,6 +1,6 @@
 import { describe, expect, it } from '@jest/globals';
 import type { ServerBackup } from '@holdfast/domain';
-import { countTransactions, obsolete, planReplay, restorableUntil } from './archive.js';
+import { countHoles, countTransactions, obsolete, planReplay, restorableUntil } from './archive.js';
 
 const backupAt = (timeline: number, timeMs: number, from: number, to = from): ServerBackup => ({
   objects: [],
@@ -19,6 +19,11 @@ const FAILOVER = [...segments('0-10-0-10', '0-20-10-20', '0-90-20-21', '30-40-0-
 describe('the archive of binary logs', () => {
   it('counts transactions in both dialects', () => {
     expect(['', '0-77-5', 'a-1-9:1-5:7,\nb-2-9:tag:3-4'].map(countTransactions)).toEqual([0, 5, 8]);
+  });
+
+  it('counts holes, and ignores a time that is no date', () => {
+    expect(['a:1-15,b:1', 'a:1-100:102,b:1', 'a:1-5,b:10-12'].map(countHoles)).toEqual([0, 1, 1]);
+    expect(until(backupAt(0, 5, 3), segments('0-10-0-10', `0-${1e19}-10-10`))).toBe(10);
   });
 
   it('ends the range at a gap, after which a newer backup goes on', () => {

@@ -34,10 +34,14 @@ export const countTransactions = (gtids: string): number =>
     return [...entry.matchAll(/:(\d+)(?:-(\d+))?/g)].map(([, first, last = first]) => Number(last) - Number(first) + 1);
   }).reduce((sum, count) => sum + count, 0);
 
+/** How many ranges are missing inside a MySQL GTID set, or at its beginning. */
+export const countHoles = (gtids: string): number => [...gtids.matchAll(/:(\d+)/g)].filter(([, first]) => first !== '1').length;
+
+/** Names with a time of more than 13 digits are ignored: it may be no valid date. */
 export const parseArchive = (names: readonly string[]): Archive => {
   const matching = (pattern: RegExp): (readonly [string, ...number[]])[] => names.filter((name) => pattern.test(name)).map((name) => [name, ...name.split('-').slice(1).map(Number)]);
   return {
-    segments: matching(/^log\/binlog(-\d+){4}$/)
+    segments: matching(/^log\/binlog(-\d{1,13}){2}(-\d+){2}$/)
       .map(([name, timeline = 0, timeMs = 0, from = 0, to = 0]) => ({ name, timeline, timeMs, from, to }))
       .sort((one, other) => one.timeline - other.timeline || one.to - other.to || one.from - other.from || one.timeMs - other.timeMs),
     promotions: new Map(matching(/^log\/promotion(-\d+){3}$/).map(([, timeline = 0, parent = 0, fork = 0]) => [timeline, { parent, fork }])),
@@ -59,7 +63,7 @@ const ancestryOf = ({ promotions }: Archive, timeline: number): ReadonlyMap<numb
 };
 
 /** Follows the log from the backup into one timeline, until a gap or until `goalMs` is reached. */
-const follow = (archive: Archive, backup: ServerBackup, timeline: number, goalMs: number): { steps: ReplayStep[]; reachedMs: number } => {
+const follow = (archive: Archive, backup: ServerBackup, timeline: number, goalMs: number): { steps: ReplayStep[]; reachedMs: number; witness?: string } => {
   const start = placeOf(backup);
   const limits = ancestryOf(archive, timeline);
   const steps: ReplayStep[] = [];
@@ -75,7 +79,7 @@ const follow = (archive: Archive, backup: ServerBackup, timeline: number, goalMs
     if (until > position) steps.push({ segment, until });
     position = Math.max(position, until);
     if (segment.timeline === timeline && segment.to >= first) reachedMs = Math.max(reachedMs, Math.min(segment.timeMs, replacedMs));
-    if (reachedMs >= goalMs) break;
+    if (reachedMs >= goalMs) return { steps, reachedMs, witness: segment.name };
   }
   return { steps, reachedMs };
 };
@@ -94,6 +98,9 @@ export const planReplay = (backup: ServerBackup, names: readonly string[], atMs:
   if (atMs < timeMs) return undefined;
   return followAll(backup, names, atMs).find(({ reachedMs }) => reachedMs >= atMs)?.steps ?? (atMs === timeMs ? [] : undefined);
 };
+
+/** The segment by whose name `planReplay` knows that the log reaches this time. It may be empty, and so in no step. */
+export const witnessesOf = (backup: ServerBackup, names: readonly string[], atMs: number): string[] => followAll(backup, names, atMs).flatMap(({ witness }) => witness ?? []).slice(0, 1);
 
 /** Promotions are kept, and so is the last segment, where an archiver resumes. */
 export const obsolete = (backups: readonly ServerBackup[], names: readonly string[]): string[] => {

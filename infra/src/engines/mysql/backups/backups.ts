@@ -1,6 +1,6 @@
 import type { BackupJob, EngineBackups, EngineNode, LogArchiving, RestoreJob, ServerBackup } from '@holdfast/domain';
 import { escape } from 'mysql2';
-import { backupFor, BackupRefused, inWorkspace, requireResources, restoreOnce, runFor, stopSandbox, timeOn, WORKSPACE_DATA } from '../../../engine-support/backup-workspace.js';
+import { backupFor, BackupRefused, inWorkspace, restoreOnce, runFor, stopSandbox, timeOn, withinRoom, WORKSPACE_DATA } from '../../../engine-support/backup-workspace.js';
 import { isOnLoopback } from '../../../engine-support/certificate-checks.js';
 import { releaseAllReplicas } from '../accounts.js';
 import { bufferPoolBytes } from '../configuration.js';
@@ -55,13 +55,12 @@ export class MysqlBackups implements EngineBackups {
 
   async verify(job: RestoreJob): Promise<string> {
     const { dataBytes } = this.backupOf(job);
-    const work = async (): Promise<string> => {
-      await requireResources(job.node, dataBytes, VERIFY_MEMORY_BYTES);
-      const sandbox = new Sandbox(this.server, job);
-      const replayed = await sandbox.recover(VERIFY_BUFFER_BYTES, () => requireResources(job.node, 0));
+    const work = async (watched: RestoreJob): Promise<string> => {
+      const sandbox = new Sandbox(this.server, watched);
+      const replayed = await sandbox.recover(VERIFY_BUFFER_BYTES);
       return `A server started on the backup. Tables that passed CHECK TABLE: ${await sandbox.checkTables()}.${job.at === undefined ? '' : ` Transactions replayed: ${replayed}.`}`;
     };
-    return inWorkspace(job, work, this.cleanUp);
+    return inWorkspace(job, () => withinRoom(job, { diskBytes: dataBytes, memoryBytes: VERIFY_MEMORY_BYTES }, work), this.cleanUp);
   }
 
   readonly cleanUp = (node: EngineNode): Promise<void> => cleanUp(this.server, node);

@@ -1,32 +1,36 @@
-import { text } from 'node:stream/consumers';
+import { randomBytes } from 'node:crypto';
 import { CommandFailed, type RestoreJob } from '@holdfast/domain';
 import { format } from 'mysql2';
-import { BackupRefused, runFor, startSandbox, unpack, WORKSPACE, WORKSPACE_DATA } from '../../../engine-support/backup-workspace.js';
+import { BackupDamaged, BackupRefused, listArchived, requireWitness, runFor, sandboxLog, startSandbox, throwIfDamaged, unpack, WORKSPACE, WORKSPACE_DATA } from '../../../engine-support/backup-workspace.js';
 import { renderAccounts } from '../accounts.js';
 import { lines } from '../configuration.js';
 import type { Dialect, Row, Session, Setting } from '../dialect.js';
 import { pathOn } from '../layout.js';
 import { positionIn } from '../mariadb-copy.js';
 import type { Server } from '../server.js';
-import { countTransactions, planReplay, type ReplayStep, restorableUntil } from './archive.js';
+import { countHoles, countTransactions, planReplay, type ReplayStep, restorableUntil, witnessesOf } from './archive.js';
 
 const CONFIG = `${WORKSPACE}/sandbox.cnf`;
 const ACCOUNTS = `${WORKSPACE}/accounts.sql`;
 const SEGMENT = `${WORKSPACE}/segment`;
+/** The only folder in which statements may read and write files. */
+const FILES = `${WORKSPACE}/files`;
+const DAMAGE = /page corruption|corrupt(?:ed)? (?:database )?page|checksum mismatch in (?:data)?file/i;
 
 const OWN_SETTINGS: Readonly<Record<Dialect['software'], readonly Setting[]>> = {
   mariadb: [['skip_slave_start', '1'], ['symbolic_links', '0']],
-  mysql: [['skip_replica_start', '1'], ['mysqlx', '0'], ['secure_file_priv', 'NULL'], ['partial_revokes', '1'], ['gtid_mode', 'ON'], ['enforce_gtid_consistency', 'ON']],
+  mysql: [['skip_replica_start', '1'], ['mysqlx', '0'], ['partial_revokes', '1'], ['gtid_mode', 'ON'], ['enforce_gtid_consistency', 'ON']],
 };
 
 /**
- * Finds the transactions to replay in a binary log, and prints: first byte, last byte, position reached, and whether the time has ended the search.
+ * Finds the transactions to replay in a binary log, and prints: first byte, last byte, position reached, whether the time has ended the search,
+ * and how often it has replaced the decoder's delimiter in a statement (event 2) by the mask: see UNMASK.
  * The servers' tools cannot select by position, and compare only whole seconds. Event 162 begins a transaction in MariaDB, 33 and 42 in MySQL.
  * https://mariadb.com/kb/en/gtid_event/, https://dev.mysql.com/doc/dev/mysql-server/latest/classmysql_1_1binlog_1_1event_1_1Gtid__event.html
  */
-const FIND_RANGE = `my ($path, $position, $reached, $until, $at_ms) = @ARGV;
-open(my $log, '<:raw', $path) or die "$path: $!";
-my ($offset, $start, $is_late) = (4, 0, 0);
+const FIND_RANGE = `my ($path, $position, $reached, $until, $at_ms, $mask) = @ARGV;
+open(my $log, '+<:raw', $path) or die "$path: $!";
+my ($offset, $start, $is_late, $masked) = (4, 0, 0, 0);
 while (seek($log, $offset, 0) && read($log, my $event, 75) >= 19) {
   my ($seconds, $type, undef, $length) = unpack('V C V V', $event);
   last if $length < 19 || $offset + $length > -s $log;
@@ -41,9 +45,26 @@ while (seek($log, $offset, 0) && read($log, my $event, 75) >= 19) {
       $reached = $position;
     }
   }
+  if ($type == 2 && $start) {
+    seek($log, $offset, 0) && read($log, $event, $length) or die "$path: $!";
+    if (my $count = $event =~ s{/[*]![*]/;}{pack('H*', $mask)}ge) {
+      seek($log, $offset, 0) && print $log $event or die "$path: $!";
+      $masked += $count;
+    }
+  }
   $offset += $length;
 }
-print "$start $offset $reached $is_late";`;
+close($log) or die "$path: $!";
+print "$start $offset $reached $is_late $masked";`;
+
+/**
+ * The decoder ends statements with a fixed delimiter. The client would split a user's statement that contains it, and run the pieces as the superuser.
+ * This runs the decoder, gives its delimiter a random suffix, and puts the user's text back in place of the mask.
+ */
+const UNMASK = `my ($mask, $suffix) = (quotemeta(pack('H*', shift)), shift);
+open(my $decoded, '-|', @ARGV) or die "$ARGV[0]: $!";
+while (<$decoded>) { s{(/[*]![*]/;)}{$1$suffix}g; s{$mask}{/*!*/;}g; print }
+close($decoded) or exit 1;`;
 
 /** Of an error only the number is shown: its text may quote rows. */
 const REPLAY = `{ "$@" || : > ${WORKSPACE}/failed; } | sql > /dev/null 2> ${WORKSPACE}/errors || {
@@ -76,26 +97,32 @@ export class Sandbox implements Session {
   }
 
   /** Unpacks the backup, starts the server and replays the log up to the job's time. Returns the number of replayed transactions. */
-  async recover(bufferBytes: number, beforeSegment?: () => Promise<void>): Promise<number> {
+  async recover(bufferBytes: number): Promise<number> {
     const steps = await this.plan();
     await this.unpack();
     await this.start(bufferBytes);
     if (steps.length === 0) return 0;
     const first = await this.position();
+    const holes = countHoles(await this.gtids());
     let position = first;
     for (const step of steps.filter(({ until }) => until > first)) {
-      await beforeSegment?.();
       position = await this.replay(step, position);
       if (position < step.until) break;
     }
-    if (this.dialect.software === 'mysql' && (await this.position()) !== position) throw this.mismatch('the archived log');
+    // A new hole is a transaction that was skipped because the backup has one that is not in the log.
+    if (this.dialect.software === 'mysql' && ((await this.position()) !== position || countHoles(await this.gtids()) > holes)) throw this.mismatch('the archived log');
     return position - first;
   }
 
   /** Reads every table and index, and returns the number of tables. */
   async checkTables(): Promise<number> {
-    const [count, ...damaged] = (await this.shell(CHECK_TABLES, LIST_CHECKS).catch(this.explain('the tables of the backup could not be read, so it may be damaged'))).trim().split('\n');
-    if (damaged.length > 0) throw new BackupRefused(this.nodeName, `these tables of the backup are damaged: ${damaged.join(', ')}. Check them in the cluster, and take a new backup.`);
+    const output = await this.shell(CHECK_TABLES, LIST_CHECKS).catch(async (error: unknown) => {
+      // InnoDB may end the server when it reads a corrupt page.
+      throwIfDamaged(this.job.node, await sandboxLog(this.job.node), DAMAGE);
+      return this.explain('the tables of the backup could not be read')(error);
+    });
+    const [count, ...damaged] = output.trim().split('\n');
+    if (damaged.length > 0) throw new BackupDamaged(this.nodeName, [`CHECK TABLE fails for ${damaged.join(', ')}.`]);
     return Number(count);
   }
 
@@ -114,13 +141,12 @@ export class Sandbox implements Session {
   }
 
   private async plan(): Promise<readonly ReplayStep[]> {
-    const { node, repository, at, chain: [backup] } = this.job;
+    const { node, at, chain: [backup] } = this.job;
     if (at === undefined) return [];
-    // Through a file, since the output of a command is cut at 1 MiB.
-    await runFor(this.job, ['sh', '-c', `"$1" list log/ > ${WORKSPACE}/names`, 'sh', repository.program]);
-    const names = (await text(node.machine.download(`${WORKSPACE}/names`))).split('\n');
+    const names = await listArchived(this.job, WORKSPACE);
     const steps = planReplay(backup, names, Date.parse(at));
     if (steps === undefined) throw new BackupRefused(node.name, `this backup cannot be restored to ${at}. Choose a time from ${backup.consistentAt} to ${restorableUntil(backup, names)}.`);
+    if (Date.parse(at) > Date.parse(backup.consistentAt)) await requireWitness(this.job, pathOn(node, WORKSPACE), witnessesOf(backup, names, Date.parse(at)));
     return steps;
   }
 
@@ -129,7 +155,10 @@ export class Sandbox implements Session {
     const data = pathOn(job.node, WORKSPACE_DATA);
     if (this.dialect.software === 'mysql') return unpack(job, ['tar', '-xf', '-', '-C', data]);
     await unpack(job, [await server.program(job.node, 'mbstream'), '-x', '-C', data]);
-    await runFor(job, [await server.program(job.node, 'mariadb-backup'), '--no-defaults', '--prepare', `--target-dir=${data}`]);
+    await runFor(job, [await server.program(job.node, 'mariadb-backup'), '--no-defaults', '--prepare', `--target-dir=${data}`]).catch((error: unknown) => {
+      if (error instanceof CommandFailed) throwIfDamaged(job.node, error.outputTail, DAMAGE);
+      throw error;
+    });
   }
 
   private async start(bufferBytes: number): Promise<void> {
@@ -142,6 +171,8 @@ export class Sandbox implements Session {
       ['pid_file', 'sandbox.pid'],
       ['relay_log', 'relay'],
       ['skip_networking', '1'],
+      ['secure_file_priv', pathOn(node, FILES)],
+      ['local_infile', '0'],
       ['event_scheduler', 'OFF'],
       ['performance_schema', 'OFF'],
       ['character_set_server', 'utf8mb4'],
@@ -153,7 +184,8 @@ export class Sandbox implements Session {
     const client = lines([['protocol', 'socket'], ['socket', `${WORKSPACE_DATA}/sandbox.sock`], ['user', credentials.superuser.user], ['max_allowed_packet', '1G'], ['default_character_set', 'utf8mb4']]);
     await node.machine.writeFile(CONFIG, `[${dialect.serverProgram}]\nskip_log_bin\n${server}[client]\n${client}`, { mode: 0o600 });
     await node.machine.writeFile(ACCOUNTS, renderAccounts(dialect, credentials), { mode: 0o600 });
-    await startSandbox(job, [await this.server.program(node, dialect.serverProgram), `--defaults-file=${pathOn(node, CONFIG)}`], () => this.answers());
+    await runFor(job, ['mkdir', '-m', '700', FILES]);
+    await startSandbox(job, [await this.server.program(node, dialect.serverProgram), `--defaults-file=${pathOn(node, CONFIG)}`], DAMAGE, () => this.answers());
   }
 
   private async answers(): Promise<boolean> {
@@ -165,11 +197,15 @@ export class Sandbox implements Session {
     }
   }
 
+  private async gtids(): Promise<string> {
+    const [row] = await this.query(`SELECT ${this.dialect.position} AS position`);
+    return row?.['position'] ?? '';
+  }
+
   /** MariaDB's data holds only what it has replicated; mariadb-backup notes the rest in a file, whose name depends on its version. */
   private async position(): Promise<number> {
-    const [row] = await this.query(`SELECT ${this.dialect.position} AS position`);
     const noted = this.dialect.software === 'mariadb' ? positionIn(await runFor(this.job, ['sh', '-c', `cat ${WORKSPACE_DATA}/*backup_binlog_info`])) : '';
-    return Math.max(countTransactions(row?.['position'] ?? ''), countTransactions(noted));
+    return Math.max(countTransactions(await this.gtids()), countTransactions(noted));
   }
 
   /** Returns the position reached, which is before the step's end only if the job's time is. */
@@ -177,12 +213,16 @@ export class Sandbox implements Session {
     const { job, job: { node } } = this;
     const atMs = Date.parse(job.at ?? '');
     await runFor(job, [job.repository.program, 'pull', segment.name, pathOn(node, SEGMENT)]);
-    const range = await runFor(job, ['perl', '-', SEGMENT, ...[segment.from, position, until, segment.timeMs > atMs ? atMs : 0].map(String)], { stdin: FIND_RANGE });
-    const [start, stop, reached = position, isLate] = range.split(' ').map(Number);
+    // As long as the delimiter, and without ASCII, of which the decoder's own output consists.
+    const mask = Buffer.from(randomBytes(6).map((byte) => byte | 0x80)).toString('hex');
+    const range = await runFor(job, ['perl', '-', SEGMENT, ...[segment.from, position, until, segment.timeMs > atMs ? atMs : 0].map(String), mask], { stdin: FIND_RANGE });
+    const [start, stop, reached = position, isLate, masked] = range.split(' ').map(Number);
     if (segment.from > position || (isLate !== 1 && reached !== until)) throw this.mismatch(segment.name);
     if (reached > position) {
       const decoder = await this.server.program(node, this.dialect.software === 'mysql' ? 'mysqlbinlog' : 'mariadb-binlog');
-      await this.shell(REPLAY, '', [decoder, '--no-defaults', '--verify-binlog-checksum', `--start-position=${start}`, `--stop-position=${stop}`, SEGMENT]).catch(this.explain(`${segment.name} could not be replayed`));
+      // A masked event no longer has its checksum.
+      const decode = masked === 0 ? [decoder, '--no-defaults', '--verify-binlog-checksum'] : ['perl', '-e', UNMASK, mask, randomBytes(4).toString('hex'), decoder, '--no-defaults'];
+      await this.shell(REPLAY, '', [...decode, `--start-position=${start}`, `--stop-position=${stop}`, SEGMENT]).catch(this.explain(`${segment.name} could not be replayed`));
     }
     await node.machine.removePath(SEGMENT);
     return reached;

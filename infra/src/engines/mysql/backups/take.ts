@@ -1,6 +1,6 @@
 import type { BackupJob, EngineNode, ServerBackup, StoredObject } from '@holdfast/domain';
 import { escape } from 'mysql2';
-import { BackupRefused, clearWorkspace, marked, requireResources, runFor, timeOn, WORKSPACE, WORKSPACE_DATA } from '../../../engine-support/backup-workspace.js';
+import { BackupRefused, clearWorkspace, marked, runFor, timeOn, withinRoom, WORKSPACE, WORKSPACE_DATA } from '../../../engine-support/backup-workspace.js';
 import { COPY_TIMEOUT_MS, hasRoomBesideKept } from '../../../engine-support/kept-data.js';
 import { ReplicaNotReady } from '../../../engine-support/node-errors.js';
 import { waitFor } from '../../../engine-support/waiting.js';
@@ -17,6 +17,7 @@ import { renderClientOptions } from './archiver.js';
 const CLIENT_OPTIONS = `${WORKSPACE}/clone.cnf`;
 const SPOOL = `${WORKSPACE}/data.mbstream`;
 const TOOL_TIMEOUT_MS = 60_000;
+const COMMIT_SECONDS_MAX = 3;
 
 type TakeJob = BackupJob & { readonly prefix: string };
 
@@ -27,13 +28,15 @@ export const takeBackup = async (server: Server, job: TakeJob, engine: string): 
   const role = await roleOf(node);
   if (role?.seed !== undefined || (await node.machine.fileExists(LAYOUT.unfinished))) throw new ReplicaNotReady(node.name, 'its copy of the data is not complete. Back up another node.');
   if (dialect.software === 'mysql') await ask(requireInnodb);
-  const disabledEvents = JSON.stringify(await ask((session) => findDisabledEvents(session, job)));
+  // On a replica all scheduled events look disabled.
+  const disabledEvents = JSON.stringify(await ask((session) => onPrimary(session, job, (primary) => eventsWhere(primary, "STATUS = 'DISABLED'"))));
   const position = async (): Promise<string> => String(countTransactions((await ask(readState)).position));
   const bytes = await dataBytes(node.machine);
   const from = await position();
   const store = await (dialect.software === 'mysql' ? copyMysql(server, job, bytes) : copyMariadb(server, job, bytes, role?.role === 'replica'));
   const details = { engine: `${engine} ${node.engineVersion}`, disabledEvents, from, to: await position(), timeline: String((await roleOf(node))?.promotedAt ?? 0) };
   const consistentAt = new Date(await timeOn(node)).toISOString();
+  if (dialect.software === 'mysql') await ask((session) => refuseErrant(session, job));
   return { objects: [await store()], isIncremental: false, consistentAt, dataBytes: bytes, details };
 };
 
@@ -53,19 +56,17 @@ const copyMariadb = async (server: Server, job: TakeJob, bytes: number, isReplic
     const object = await repository.put(name, marked(node, backup), job);
     return () => Promise.resolve(object);
   }
-  await requireResources(node, bytes);
-  await runFor(job, ['sh', '-c', `exec "$@" > ${SPOOL}`, 'sh', ...backup]);
+  await withinRoom(job, { diskBytes: bytes }, (watched) => runFor(watched, ['sh', '-c', `exec "$@" > ${SPOOL}`, 'sh', ...backup]));
   return () => repository.put(name, marked(node, ['cat', SPOOL]), job);
 };
 
 /** A server makes one clone at a time, so this one waits while a new replica is copied. */
 const copyMysql = async (server: Server, job: TakeJob, bytes: number): Promise<Store> => {
-  const { node, credentials, repository, signal } = job;
-  await requireResources(node, bytes);
+  const { node, credentials, repository } = job;
   await node.machine.writeFile(CLIENT_OPTIONS, renderClientOptions(credentials), { mode: 0o600 });
-  const clone = async (): Promise<true | undefined> => {
+  const clone = async (watched: BackupJob): Promise<true | undefined> => {
     try {
-      await runFor(job, [await server.program(node, 'mysql'), `--defaults-file=${CLIENT_OPTIONS}`], { stdin: `CLONE LOCAL DATA DIRECTORY = ${escape(pathOn(node, WORKSPACE_DATA))}` });
+      await runFor(watched, [await server.program(node, 'mysql'), `--defaults-file=${CLIENT_OPTIONS}`], { stdin: `CLONE LOCAL DATA DIRECTORY = ${escape(pathOn(node, WORKSPACE_DATA))}` });
       return true;
     } catch (error) {
       if (!messageOf(error).includes('concurrent clone operations')) throw error;
@@ -73,7 +74,8 @@ const copyMysql = async (server: Server, job: TakeJob, bytes: number): Promise<S
       return undefined;
     }
   };
-  await waitFor(clone, { timeoutMs: COPY_TIMEOUT_MS, intervalMs: 1_000, signal, onTimeout: () => new BackupRefused(node.name, 'another copy of its data does not end.') });
+  const onTimeout = (): Error => new BackupRefused(node.name, 'another copy of its data does not end.');
+  await withinRoom(job, { diskBytes: bytes }, (watched) => waitFor(() => clone(watched), { timeoutMs: COPY_TIMEOUT_MS, intervalMs: 1_000, signal: watched.signal, onTimeout }));
   await node.machine.removePath(CLIENT_OPTIONS);
   return () => repository.put(`${job.prefix}data.tar`, marked(node, ['tar', '--sparse', '-cf', '-', '-C', WORKSPACE_DATA, '.']), job);
 };
@@ -84,16 +86,26 @@ const requireInnodb = async (session: Session): Promise<void> => {
   if (tables.length > 0) throw new BackupRefused(session.nodeName, `a backup of MySQL holds only InnoDB tables, and would lack the rows of ${tables.map(({ name }) => name).join(', ')}. Convert them with ALTER TABLE … ENGINE = InnoDB.`);
 };
 
-/** On a replica all scheduled events look disabled, so its primary is asked if it answers. */
-const findDisabledEvents = async (session: Session, { node, credentials }: BackupJob): Promise<string[]> => {
-  const disabledOn = (server: Session): Promise<string[]> => eventsWhere(server, "STATUS = 'DISABLED'");
+/** Positions count transactions, so replay would skip one of the primary's for each that only the replica has. */
+const refuseErrant = async (session: Session, job: BackupJob): Promise<void> => {
+  const { position } = await readState(session);
+  // A replica may apply a transaction before the primary has finished its commit.
+  const [row] = await onPrimary(session, job, async (primary) => {
+    await primary.query('SELECT WAIT_FOR_EXECUTED_GTID_SET(?, ?)', [position, COMMIT_SECONDS_MAX]);
+    return primary.query('SELECT GTID_SUBTRACT(?, @@global.gtid_executed) AS errant', [position]);
+  });
+  if (row?.['errant']) throw new ReplicaNotReady(session.nodeName, `it has transactions that its primary lacks: ${row['errant']}. Back up another node, and replace this one.`);
+};
+
+/** Asks the server's primary, or the server itself if it has none that answers. */
+const onPrimary = async <T>(session: Session, { node, credentials }: BackupJob, ask: (primary: Session) => Promise<T>): Promise<T> => {
   const { upstream } = await readState(session);
-  if (upstream?.receiving !== true) return disabledOn(session);
+  if (upstream?.receiving !== true) return ask(session);
   try {
-    return await withSessionAt(session.dialect, `The primary of ${node.name}`, upstream, credentials.superuser, disabledOn, { authority: node.authority });
+    return await withSessionAt(session.dialect, `The primary of ${node.name}`, upstream, credentials.superuser, ask, { authority: node.authority });
   } catch (error) {
     if (!isConnectionProblem(error)) throw error;
-    return disabledOn(session);
+    return ask(session);
   }
 };
 
