@@ -62,7 +62,7 @@ describe(`a cluster of ${CHOSEN}`, () => {
     expect(await run(stack, `clusters delete ${NAME} --confirm ${NAME} --wait`)).toContain(`clusters undelete ${NAME}`);
     expect(await leftovers(stack, `${firstId}-n`)).toEqual({ processes: [], directories: [] });
     const [last] = (await backupsOf(stack, NAME)).items;
-    expect(last?.origin).toBe('last');
+    expect(last).toMatchObject({ origin: 'last', proof: { outcome: 'proven' } });
     expect((await stack.api.request('DELETE', `/clusters/${NAME}/backups`, { confirm: NAME, backup: last?.id })).body).toMatchObject({ code: 'cluster-deleted' });
     expect((await stack.api.request('DELETE', `/clusters/${NAME}`, { confirm: NAME, noBackup: true })).body).toMatchObject({ code: 'cluster-deleted' });
   }, LIMIT_MS);
