@@ -340,7 +340,7 @@ const progressOf = ({ ports }: BackupAccess, { clusterId, operationId, step }: S
     const totalBytes = sum('totalBytes') || expectedBytes;
     const progress = { operationId, step, doneBytes: sum('doneBytes'), elapsedMs: Math.round(performance.now() - began), ...(totalBytes !== undefined && { totalBytes }) };
     heartbeat(progress);
-    ports.backups.readings.write(clusterId, { progress }).catch((error: unknown) => log.warn('Progress was not stored.', { err: error }));
+    ports.backups.readings.write(clusterId, { progress }).catch((error: unknown) => void log.warn('Progress was not stored.', { err: error }));
   };
 };
 

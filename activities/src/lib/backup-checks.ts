@@ -11,7 +11,7 @@ export const chooseNodes = async ({ watches }: { readonly watches: WatchRecord }
   const readings = await watches.kept(cluster.id);
   const isFit = ({ id, status, differs }: ClusterNode): boolean => status === 'active' && differs === undefined && readings.every(({ nodeId, condition }) => nodeId !== id || condition === 'healthy' || condition === 'unknown');
   const members = cluster.nodes.filter((node) => node.role === 'member' && hasServed(node));
-  const primaries = members.length > 0 ? [members.find(isFit) ?? (members[0] as ClusterNode)] : cluster.mode === 'sharded' ? shardPrimariesOf(cluster) : cluster.nodes.filter(({ role }) => role === 'primary');
+  const primaries = members[0] ? [members.find(isFit) ?? members[0]] : cluster.mode === 'sharded' ? shardPrimariesOf(cluster) : cluster.nodes.filter(({ role }) => role === 'primary');
   return primaries.map((primary) => (wanted === 'replica' && cluster.nodes.findLast((node) => node !== primary && node.shard === primary.shard && isFit(node))) || primary);
 };
 
