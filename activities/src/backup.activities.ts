@@ -70,9 +70,7 @@ export class BackupActivitiesOnRepositories implements BackupActivities {
     const access = accessFor(this.ports, context);
     await givingUp(async () => {
       const repository = await access.open(await ensureRepository(access, cluster));
-      // First, since `check` would create a folder that is only not mounted.
-      await repository.list('base/');
-      await repository.check();
+      await repository.check({ mustExist: true });
     });
   }
 

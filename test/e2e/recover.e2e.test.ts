@@ -45,7 +45,8 @@ const doctorSays = (pattern: RegExp): Promise<boolean> =>
     expect((await former.cli('doctor')).stdout).toMatch(pattern);
     return true;
   });
-const tokens = (): string[] => [first, second].map(({ id }) => readFileSync(join(former.configuration.machinesDirectory, 'machines', id, 'fencing-token'), 'utf8'));
+const tokenFile = ({ id }: ClusterNode): string => join(former.configuration.machinesDirectory, 'machines', id, 'fencing-token');
+const tokens = (): string[] => [first, second].map((node) => readFileSync(tokenFile(node), 'utf8'));
 
 beforeAll(async () => {
   chmodSync(folder, 0o755);
@@ -163,5 +164,24 @@ describe('a recovery from a backup that misses a new node and a switchover', () 
     for (const change of ['destroy', 'reboot', 'quarantine'] as const) await expect(provider[change](second.id)).rejects.toThrow(ControlPlaneSuperseded);
     expect(tokens()).toEqual(before);
     await succeeds(env, 'psql', 'rescued', '--', '-c', 'delete from kept');
+  }, TEST_MS);
+
+  it('takes over the other machines when one reports the last epoch and one a token that cannot be sent', async () => {
+    const third = { ...env, HOLDFAST_HOME: join(folder, 'third'), HOLDFAST_EVENT_STORE_PORT: String((await freePorts(1))[0]) };
+    await former.kill('worker');
+    await new Stack(env, REPOSITORY).stop();
+    const before = tokens();
+    const forge = (values: string[]): void => [first, second].forEach((node, at) => writeFileSync(tokenFile(node), values[at] ?? ''));
+    forge(['9000000000000000000\n', '19999999999999998\n']);
+    try {
+      const report = JSON.parse(await succeeds(third, 'recover', backup, '--identity', identity, '--json')) as { confirmation: string };
+      expect(JSON.parse(await succeeds(third, 'recover', '--confirm', report.confirmation, '--json'))).toMatchObject({
+        takeover: { epoch: 2, machines: 2, inMaintenance: ['rescued'] },
+        differences: expect.arrayContaining([expect.objectContaining({ kind: 'implausible-epoch', subject: first.name }), expect.objectContaining({ kind: 'not-taken-over', subject: second.name })]),
+      });
+    } finally {
+      forge(before);
+      await new Stack(third, REPOSITORY).stop();
+    }
   }, TEST_MS);
 });

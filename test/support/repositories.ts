@@ -19,7 +19,7 @@ export interface TestRepository {
 export const folderRepository = async (clusterId: string = randomUUID()): Promise<TestRepository> => {
   const directory = mkdtempSync(join(tmpdir(), 'holdfast-repository-'));
   chmodSync(directory, 0o755);
-  const repositories = createBackupRepositories({ toolsDirectory, workDirectory: join(directory, 'work') });
+  const repositories = createBackupRepositories({ toolsDirectory, workDirectory: join(directory, 'work'), defaultFolder: join(directory, 'backups') });
   const access: RepositoryAccess = { clusterId, location: { kind: 'local', url: join(directory, 'backups') }, login: {}, key: await repositories.generateKey() };
   const repository = repositories.open(access);
   await repository.check();

@@ -44,8 +44,8 @@ export interface BackupRepositories {
  * Every object is compressed and encrypted before it leaves its machine, and appears whole or not at all. Methods throw RepositoryFailed.
  */
 export interface BackupRepository {
-  /** Creates the cluster's place if needed, then writes, reads and removes a test object. */
-  check(): Promise<void>;
+  /** Creates the cluster's place if needed, then writes, reads and removes a test object. With `mustExist` no place is created: a missing one may only be unmounted. */
+  check(options?: { readonly mustExist?: boolean }): Promise<void>;
   /** Names that begin with the prefix, sorted. Throws, and never returns an empty list, when the repository cannot be reached. */
   list(prefix: string): Promise<readonly string[]>;
   /** For small texts. Replaces an earlier one. */
@@ -53,7 +53,7 @@ export interface BackupRepository {
   readText(name: string): Promise<string>;
   /** Objects that do not exist are ignored. */
   remove(names: readonly string[]): Promise<void>;
-  /** Removes all objects and unfinished uploads with the prefix, and throws if a listing still shows one. The empty prefix removes the cluster's place. */
+  /** Removes all objects and unfinished uploads with the prefix, and throws if a listing still shows one. The empty prefix removes the cluster's place. Former versions in a bucket stay if the login may not delete them. */
   purge(prefix: string): Promise<void>;
   /** A shell pipeline of standard tools that prints the object's content, given the key in the file `backup.key`. For S3 it holds an address that is signed for an hour. */
   downloadCommand(name: string): Promise<string>;

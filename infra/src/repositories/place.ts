@@ -72,7 +72,7 @@ export const refuseLinkLocal = async ({ ssh, location }: Place): Promise<void> =
 
 const ADVICE: Readonly<Record<RepositoryFailed['code'], string>> = {
   'repository-unreachable': 'Check that the repository is running and can be reached from there, then try again.',
-  'repository-refused': "Check the login and its permissions, and over SSH the server's host key.",
+  'repository-refused': "Check the login and its permissions, and over SSH the server's host key. A folder must be writable for the machines' user.",
   'repository-missing': 'Check the address, and that the bucket exists or the folder is mounted there.',
   'repository-full': 'Make room in the repository, or delete backups that are no longer needed.',
   'object-missing': 'Use another backup.',

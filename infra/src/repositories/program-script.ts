@@ -1,3 +1,5 @@
+import { LISTING_BYTES_MAX } from './limits.js';
+
 /** Exit code of `put` and `get` when the caller's command has failed. Standard error then holds its exit code, and its output from the next line on. */
 export const COMMAND_FAILED = 5;
 
@@ -77,15 +79,17 @@ explain() {
   # Borg puts the reason before a long traceback.
   text=$(grep -vE '^(Borg server: )?( |$|Traceback|Platform|Linux|Borg:|PID|sys.argv|SSH_ORIG)' "$tmp/$culprit.log" | tail -c 2000)
   case $text in
+    *'unknown unencrypted repository'* | *'encryption method changed'* | *'was previously located at'*) fail repository-refused 'The Borg repository was replaced by another or an unencrypted one. Have its server checked.' ;;
     *[Nn]'o space left'* | *[Qq]uota*xceeded* | *StorageFull* | *'Insufficient free space'*) fail repository-full "$text" ;;
     *'Permission denied'* | *'Read-only file'* | *'Host key verification'* | *'path not allowed'* | *Forbidden* | *AccessDenied* | *InvalidAccessKeyId* | *SignatureDoesNotMatch*) fail repository-refused "$text" ;;
     *[Ii]ntegrity* | *passphrase*incorrect* | *'not found in repository'* | *'has no manifest'* | *Archive*'does not exist'*) fail object-damaged "$text" ;;
     *'does not exist'* | *'not a valid repository'* | *NoSuchBucket* | *'directory not found'*) fail repository-missing "$text" ;;
-    *'acquire the lock'*) fail repository-unreachable "$text Another transfer uses the repository. If none is running on any machine, run borg break-lock on it." ;;
+    *'acquire the lock'*) fail repository-unreachable "$text Another transfer, or a machine that died during one, holds the lock. See docs/backup-repositories.md before you run borg break-lock." ;;
   esac
   fail repository-unreachable "\${text:-A process of the transfer ended with $status.}"
 }
 
+at_most() { head -c "$1" && [ "$(head -c 1 | wc -c)" = 0 ] || { echo "The answer is longer than $1 bytes." >&2; return 1; }; }
 must() { stage store "$@" || explain; }
 exists() { must store_find > "$tmp/found"; [ -s "$tmp/found" ]; }
 explain_read() {
@@ -132,7 +136,7 @@ case $action in
   pull)
     [ -n "\${3:-}" ] || { echo 'Usage: pull NAME FILE' >&2; exit 1; }
     store_read file | stage file save "$3.$unique" && stage file mv -fT -- "$3.$unique" "$3" || { rm -f -- "$3.$unique"; explain_read; } ;;
-  list) stage store store_list | { grep "^\${name//./\\\\.}" || [ $? = 1 ]; } | sort -u || explain ;;
+  list) stage store store_list | stage limit at_most ${LISTING_BYTES_MAX} | { grep "^\${name//./\\\\.}" || [ $? = 1 ]; } | sort -u || explain ;;
   write) store_write text cat || explain ;;
   read) store_read text || explain_read ;;
   find) exists || fail object-missing "There is no object $name." 4; cat "$tmp/found" ;;

@@ -1,15 +1,15 @@
 import { execFile, spawn } from 'node:child_process';
 import { randomUUID } from 'node:crypto';
 import { once } from 'node:events';
-import { chmod, lchown, mkdir, mkdtemp, readdir, rm, rmdir, writeFile } from 'node:fs/promises';
-import { dirname, join, resolve } from 'node:path';
-import { text as readAll } from 'node:stream/consumers';
+import { constants, lchown, mkdir, mkdtemp, open, readdir, realpath, rmdir, writeFile, type FileHandle } from 'node:fs/promises';
+import { basename, dirname, join, resolve } from 'node:path';
 import { promisify } from 'node:util';
 import { CommandFailed, type AttachedRepository, type BackupRepositories, type BackupRepository, type Machine, type PipedCommand, type StoredObject, type TransferOptions } from '@holdfast/domain';
 import { digestOf } from '../digest/index.js';
 import { sendSignal } from '../processes/index.js';
 import { findSoftware, unprivilegedUser } from '../toolchain/index.js';
 import type { Bucket } from './bucket.js';
+import { ANSWER_BYTES_MAX, LISTING_BYTES_MAX, NAMES_MAX, readAtMost } from './limits.js';
 import { checkedName, checkedPrefix, failure, modeOf, PROGRAM, programFailure, programFiles, quoted, readPlace, refuseLinkLocal, type Place } from './place.js';
 import { COMMAND_FAILED } from './program-script.js';
 import { MARKER } from './store-scripts.js';
@@ -18,10 +18,16 @@ export interface BackupRepositoriesOptions {
   readonly toolsDirectory: string;
   /** For Borg's cache, and for keys while they are in use. Under root the tools run as the unprivileged user, who must be able to reach it. */
   readonly workDirectory: string;
+  /** The only repository that is created with this process's rights. All others are created by the unprivileged user. */
+  readonly defaultFolder?: string;
+  /** No repository but the default one is created in this folder. */
+  readonly home?: string;
 }
 
 const CALL_MS = 5 * 60_000;
 const REMOVAL_MS = 60 * 60_000;
+/** For each tool that runs on the control plane. */
+const MEMORY_KIB_MAX = 2 * 2 ** 20;
 const COMMAND_MS = 60_000;
 /** Commands must have a limit; this is near the longest that a timer allows. */
 const TRANSFER_MS = 20 * 24 * 3_600_000;
@@ -35,7 +41,7 @@ export const createBackupRepositories = (options: BackupRepositoriesOptions): Ba
     const { stdout } = await promisify(execFile)(join(binDirectory, 'age-keygen'), { timeout: CALL_MS });
     return stdout.replaceAll(/^#.*/gm, '').trim();
   },
-  open: (access) => new Repository(readPlace(access), resolve(options.toolsDirectory), resolve(options.workDirectory)),
+  open: (access) => new Repository(readPlace(access), resolve(options.toolsDirectory), resolve(options.workDirectory), options),
 });
 
 class Repository implements BackupRepository {
@@ -48,6 +54,7 @@ class Repository implements BackupRepository {
     private readonly place: Place,
     private readonly tools: string,
     private readonly work: string,
+    private readonly own: Pick<BackupRepositoriesOptions, 'defaultFolder' | 'home'>,
   ) {
     this.folder = `${place.base}/${place.clusterId}`;
     this.isOnThisComputer = place.location.url.startsWith('/');
@@ -55,10 +62,10 @@ class Repository implements BackupRepository {
     this.cache = join(work, `cache-${digestOf([place.clusterId, place.location.url]).slice(0, 16)}`);
   }
 
-  async check(): Promise<void> {
-    if (this.isOnThisComputer) await this.makeFolders();
+  async check({ mustExist = false } = {}): Promise<void> {
+    if (this.isOnThisComputer && !mustExist) await this.prepareFolder();
     if (this.isBucket) await this.inBucket('Opening the bucket', (bucket) => bucket.list('check-'));
-    else await this.run('Preparing', 'create');
+    else if (!mustExist) await this.run('Preparing', 'create');
     const name = `check-${randomUUID()}`;
     await this.writeText(name, name);
     await this.readText(name);
@@ -68,7 +75,9 @@ class Repository implements BackupRepository {
   async list(prefix: string): Promise<readonly string[]> {
     checkedPrefix(prefix);
     if (this.isBucket) return this.inBucket('Listing', (bucket) => bucket.list(prefix));
-    return (await this.run('Listing', 'list', prefix)).split('\n').slice(0, -1);
+    const names = (await this.run('Listing', 'list', prefix)).split('\n', NAMES_MAX + 2).slice(0, -1);
+    if (names.length > NAMES_MAX) throw failure(this.place.location, 'repository-unreachable', 'Listing', `The answer is longer than ${NAMES_MAX} names`);
+    return names;
   }
 
   async writeText(name: string, text: string): Promise<void> {
@@ -82,18 +91,18 @@ class Repository implements BackupRepository {
   async remove(names: readonly string[]): Promise<void> {
     const lines = names.map((name) => `${checkedName(name)}\n`).join('');
     if (names.length === 0) return;
-    if (this.isBucket) await this.inBucket('Removing objects', (bucket) => bucket.remove(names));
+    if (this.isBucket) await this.inBucket('Removing objects', (bucket) => bucket.remove(names), REMOVAL_MS);
     else await this.run('Removing objects', 'remove', '', lines);
   }
 
   async purge(prefix: string): Promise<void> {
     checkedPrefix(prefix);
-    if (this.isBucket) await this.inBucket('Purging', (bucket) => bucket.purge(prefix));
+    if (this.isBucket) await this.inBucket('Purging', (bucket) => bucket.purge(prefix), REMOVAL_MS);
     else await this.run('Purging', 'purge', prefix);
     const [left] = await this.list(prefix);
     if (left !== undefined) throw failure(this.place.location, 'repository-refused', 'Purging', `${left} is still there; a machine may still be writing`);
     if (prefix !== '') return;
-    await rm(this.cache, { recursive: true, force: true });
+    await removeFolder(this.cache);
     if (this.isOnThisComputer) await rmdir(this.folder).catch(ignoring('ENOENT'));
   }
 
@@ -119,14 +128,19 @@ class Repository implements BackupRepository {
   }
 
   /** The SDK is large, so it is loaded on first use. */
-  private async inBucket<T>(doing: string, use: (bucket: Bucket) => Promise<T>): Promise<T> {
+  private async inBucket<T>(doing: string, use: (bucket: Bucket) => Promise<T>, limitMs = CALL_MS): Promise<T> {
     await refuseLinkLocal(this.place);
-    return (await import('./bucket.js')).withBucket(this.place, doing, use);
+    return (await import('./bucket.js')).withBucket(this.place, doing, limitMs, use);
   }
 
-  private async makeFolders(): Promise<void> {
+  private async prepareFolder(): Promise<void> {
+    const { defaultFolder, home } = this.own;
     try {
-      for (const folder of [join(this.place.base, MARKER), this.folder]) await makeToolsOwnFolder(folder);
+      if (defaultFolder !== undefined && this.place.base === resolve(defaultFolder)) {
+        for (const folder of [join(this.place.base, MARKER), this.folder]) await makeToolsOwnFolder(folder);
+      } else if (home !== undefined && (await withoutLinks(this.folder)).startsWith(`${await withoutLinks(home)}/`)) {
+        throw new Error("It lies in Holdfast's home. Choose a folder outside it.");
+      }
     } catch (problem) {
       throw failure(this.place.location, (problem as NodeJS.ErrnoException).code === 'ENOSPC' ? 'repository-full' : 'repository-refused', 'Creating the folder', String(problem));
     }
@@ -149,7 +163,7 @@ class Repository implements BackupRepository {
       if (!isDone) throw programFailure(this.place, `${doing} from the control plane`, stderr);
       return stdout;
     } finally {
-      await rm(folder, { recursive: true, force: true });
+      await removeFolder(folder);
     }
   }
 }
@@ -235,43 +249,63 @@ class Transfers implements AttachedRepository {
 
 const runIn = async (folder: string, args: readonly string[], limitMs: number): Promise<{ isDone: boolean; stdout: string; stderr: string }> => {
   const env = { PATH: '/usr/local/bin:/usr/bin:/bin', HOME: folder };
-  const child = spawn('sh', ['-c', 'exec bash "$0" "$@" < input', join(folder, PROGRAM), ...args], { cwd: folder, env, detached: true, stdio: ['ignore', 'pipe', 'pipe'], ...unprivilegedUser() });
-  let late = '';
-  const timer = setTimeout(() => {
-    late = `No answer came within ${limitMs / 60_000} minutes.`;
-    if (child.pid !== undefined) sendSignal(-child.pid, 'SIGKILL');
-  }, limitMs);
-  const [stdout, stderr] = await Promise.all([readAll(child.stdout), readAll(child.stderr), once(child, 'close')]).finally(() => clearTimeout(timer));
-  return { isDone: child.exitCode === 0, stdout, stderr: stderr + late };
+  const child = spawn('sh', ['-c', `ulimit -d ${MEMORY_KIB_MAX}; exec bash "$0" "$@" < input`, join(folder, PROGRAM), ...args], { cwd: folder, env, detached: true, stdio: ['ignore', 'pipe', 'pipe'], ...unprivilegedUser() });
+  let cutOff: string | undefined;
+  const kill = (reason: string): string => {
+    if (cutOff === undefined && child.pid !== undefined) sendSignal(-child.pid, 'SIGKILL');
+    return (cutOff ??= reason);
+  };
+  const read = (stream: AsyncIterable<Buffer>, bytesMax: number): Promise<string> => readAtMost(stream, bytesMax).then(String, (problem: unknown) => kill(String(problem)));
+  const timer = setTimeout(() => kill(`No answer came within ${limitMs / 60_000} minutes.`), limitMs);
+  const ended = Promise.all([read(child.stdout, args[0] === 'list' ? LISTING_BYTES_MAX : ANSWER_BYTES_MAX), read(child.stderr, ANSWER_BYTES_MAX), once(child, 'close')]);
+  const [stdout, stderr] = await ended.finally(() => clearTimeout(timer));
+  return { isDone: child.exitCode === 0 && cutOff === undefined, stdout, stderr: cutOff ?? stderr };
 };
 
 /** Also removes the folders, and with them the keys, that killed processes have left. */
 const makeCallFolder = async (work: string): Promise<string> => {
-  await makeFolder(work, 0o755);
+  await (await openOrCreate(work, 0o755)).close();
   for (const entry of await readdir(work)) {
-    if (Number(/^call-(\d+)-/.exec(entry)?.[1]) < Date.now() - 2 * REMOVAL_MS) await rm(join(work, entry), { recursive: true, force: true });
+    if (Number(/^call-(\d+)-/.exec(entry)?.[1]) < Date.now() - 2 * REMOVAL_MS) await removeFolder(join(work, entry));
   }
   return mkdtemp(join(work, `call-${Date.now()}-`));
 };
 
 /** An existing folder keeps its owner. */
-const makeToolsOwnFolder = async (folder: string): Promise<void> => {
-  if (await makeFolder(folder, 0o700)) await handOver(folder);
+const makeToolsOwnFolder = async (folder: string): Promise<void> => (await openOrCreate(folder, 0o700, unprivilegedUser())).close();
+
+/** New parents can be entered by everybody, whatever the umask. Works through descriptors, so a link that replaces a new folder is not followed. */
+const openOrCreate = async (folder: string, mode: number, owner?: { uid: number; gid: number }): Promise<FileHandle> => {
+  const existing = await open(folder, constants.O_DIRECTORY).catch(ignoring('ENOENT'));
+  if (existing) return existing;
+  const parent = await openOrCreate(dirname(folder), 0o755);
+  const path = `/proc/self/fd/${parent.fd}/${basename(folder)}`;
+  let made: FileHandle | undefined;
+  try {
+    await mkdir(path, mode).catch(ignoring('EEXIST'));
+    made = await open(path, constants.O_DIRECTORY | constants.O_NOFOLLOW);
+    await made.chmod(mode);
+    if (owner) await made.chown(owner.uid, owner.gid);
+    return made;
+  } catch (problem) {
+    await made?.close();
+    throw Object.assign(problem as Error, { message: (problem as Error).message.replace(path, folder) });
+  } finally {
+    await parent.close();
+  }
 };
 
-/** Reports whether the folder is new. New parents can be entered by everybody, whatever the umask. */
-const makeFolder = async (folder: string, mode: number): Promise<boolean> => {
-  const first = await mkdir(folder, { recursive: true });
-  if (first === undefined) return false;
-  for (let each = folder; each.length >= first.length; each = dirname(each)) await chmod(each, each === folder ? mode : 0o755);
-  return true;
-};
+/** The path need not exist. */
+const withoutLinks = async (path: string): Promise<string> => (await realpath(path).catch(ignoring('ENOENT'))) ?? join(await withoutLinks(dirname(path)), basename(path));
+
+/** Unlike Node's `rm`, this one does not follow a link that the folder's owner swaps in meanwhile. */
+const removeFolder = (folder: string): Promise<unknown> => promisify(execFile)('rm', ['-rf', '--', folder], { timeout: CALL_MS });
 
 const handOver = async (path: string): Promise<void> => {
   const user = unprivilegedUser();
   if (user) await lchown(path, user.uid, user.gid);
 };
 
-const ignoring = (code: string) => (problem: unknown): void => {
+const ignoring = (code: string) => (problem: unknown): undefined => {
   if ((problem as NodeJS.ErrnoException).code !== code) throw problem;
 };

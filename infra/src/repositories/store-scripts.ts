@@ -26,7 +26,8 @@ const FOLDER = `${SEALED}
 # Runs a script of sh where the folder is.
 there() {
   local script="export LC_ALL=C; umask 077; base=\${base@Q} cluster=$cluster name=$name flat=\${name//\\//+} unique=$unique; $1"
-  if [ -z "$ssh_bin" ]; then "$BASH" -c "$script"; else (cd "$here" && exec "$ssh_bin/ssh" -F ssh_config repository "sh -c '\${script//\\'/\\'\\\\\\'\\'}'"); fi
+  if [ -z "$ssh_bin" ]; then "$BASH" -c "$script"; return; fi
+  { (cd "$here" && exec "$ssh_bin/ssh" -F ssh_config repository "sh -c '\${script//\\'/\\'\\\\\\'\\'}'") 2>&1 >&7 | tail -c 4000 >&2; } 7>&1
 }
 inside() { there "\${2:-}"'ls -d "$base/$cluster" 2>&1 | grep -q "No such file" && { echo "The folder $base/$cluster does not exist." >&2; exit 1; }; cd "$base/$cluster" || exit; '"$1"; }
 unless_purged() { inside "$1" '[ ! -e "$base/$cluster" ] && [ -e "$base/${MARKER}" ] && exit; '; }
@@ -39,7 +40,7 @@ upload() {
   inside 'folder=$(dirname $name); mkdir -p $folder && '"$publish $file"' $name && sync $folder $(dirname $folder) .; status=$?; '"rm -f $file"'; exit $status'
 }
 download() { inside 'cat $name' < /dev/null; }
-store_find() { inside 'found=$(ls -d $name 2>&1) && echo $name || case $found in *"No such file"*) ;; *) echo "$found" >&2; exit 1 ;; esac' < /dev/null; }
+store_find() { inside 'found=$(ls -d $name 2>&1) && echo $name || case $found in *"No such file"*) ;; *) echo "$found" >&2; exit 1 ;; esac' < /dev/null | at_most 1000; }
 store_list() { unless_purged 'find . -ignore_readdir_race -name ".?*" -prune -o -type f -path "./$name*" -printf "%P\\n"' < /dev/null; }
 store_create() { there 'mkdir -p "$base/${MARKER}" "$base/$cluster"'; }
 store_remove() { unless_purged 'xargs -r rm -f --'; }
@@ -84,10 +85,10 @@ host_id=$HOSTNAME@$(cat /etc/machine-id 2> /dev/null)$(stat -Lc %i /proc/self/ns
 borg() (
   cd "$here" || exit
   export BORG_PASSCOMMAND='cat key' BORG_BASE_DIR=\${cache:-$here/cache} BORG_RSH="\${ssh_bin@Q}/ssh -F ssh_config" BORG_HOST_ID=$host_id
-  export BORG_RELOCATED_REPO_ACCESS_IS_OK=yes BORG_UNKNOWN_UNENCRYPTED_REPO_ACCESS_IS_OK=\${unencrypted:-no} BORG_DELETE_I_KNOW_WHAT_I_AM_DOING=YES
+  export BORG_RELOCATED_REPO_ACCESS_IS_OK=no BORG_UNKNOWN_UNENCRYPTED_REPO_ACCESS_IS_OK=\${unencrypted:-no} BORG_DELETE_I_KNOW_WHAT_I_AM_DOING=YES
   # Borg tries a lock only 20 times however long it waits, so many short waits get it sooner than a long one.
   SECONDS=0
-  until { said=$("$borg_bin/borg" --lock-wait 10 "$@" 2>&1 >&7); } 7>&1; do
+  until { said=$("$borg_bin/borg" --lock-wait 10 "$@" 2>&1 >&7 | tail -c 20000); } 7>&1; do
     [[ $said = *'acquire the lock'*'(timeout)'* && $SECONDS -lt $lock_wait ]] || { echo "$said" >&2; exit 1; }
   done
 )
@@ -100,7 +101,9 @@ delete() {
   while mapfile -t -n 2000 batch && [ \${#batch[@]} -gt 0 ]; do borg delete "$1" "\${batch[@]}" < /dev/null || return; done
   borg compact "$1"
 }
-is_purged() { ! archives "$files" none 2> "$tmp/purged" && grep -q 'does not exist' "$tmp/purged" && unencrypted=yes archives "$base/${MARKER}" none 2> /dev/null; }
+# The marker is not encrypted. If Borg remembered it, a server could offer it in place of the other two, and would be sent plaintext.
+on_marker() { cache=$tmp/marker unencrypted=yes "$@"; }
+is_purged() { ! archives "$files" none 2> "$tmp/purged" && grep -q 'does not exist' "$tmp/purged" && on_marker archives "$base/${MARKER}" none 2> /dev/null; }
 
 create() {
   borg create --json --compression zstd,1 --files-cache disabled --checkpoint-interval 99999999 --content-from-command "$1" -- \\
@@ -131,7 +134,7 @@ store_read() { stage store extract "$1"; }
 store_find() { archives "$files" "$flat@*" | tail -n 1; }
 store_list() { archives "$files" "$flat*" | sed 's/@.*//; y|+|/|' || { grep -q 'does not exist' "$tmp/store.log" && is_purged; }; }
 init() { tolerate 'already exists' borg init --make-parent-dirs --encryption "$@"; }
-store_create() { init none "$base/${MARKER}" && init repokey "$streams" && init repokey "$files"; }
+store_create() { on_marker init none "$base/${MARKER}" && init repokey "$streams" && init repokey "$files"; }
 store_remove() {
   tr / + | sort -u > "$tmp/names"
   archives "$files" '*' | sort -t @ -k 1,1 | join -t @ - "$tmp/names" > "$tmp/removed" || { is_purged; return; }

@@ -62,7 +62,7 @@ function dependenciesOf({ keys, tools, home, backupsDirectory, temporal: { ui } 
     secrets,
     logger,
     readModels: new PostgresReadModels(store.pool),
-    backups: { repositories: createBackupRepositories({ toolsDirectory: tools, workDirectory: join(home, 'repositories') }), readings: new PostgresBackupReadings(store.pool), defaultFolder: backupsDirectory },
+    backups: { repositories: createBackupRepositories({ toolsDirectory: tools, workDirectory: join(home, 'repositories'), home, defaultFolder: backupsDirectory }), readings: new PostgresBackupReadings(store.pool), defaultFolder: backupsDirectory },
     tokens: new ApiTokens(store),
     versionSources: {
       local: async (software) => (await listSoftware(software, tools)).map(({ version }) => version),

@@ -16,10 +16,14 @@ import { probeNode } from './cluster-watch.js';
 import { readJournal } from './operation-record.js';
 import { wire, type Wiring } from './wiring.js';
 
+/** How far a machine's epoch may be ahead of the backup's. Epochs are few, so one machine must not be able to use them up. */
+const EPOCHS_AHEAD_MAX = 20;
+
 type Subject = Pick<RecoveryDifference, 'clusterId' | 'cluster' | 'subject'>;
 
 /** A machine that answered, with the highest token that it has seen. */
 interface SeenMachine {
+  readonly about: Subject;
   readonly provider: Provider;
   readonly machineId: string;
   readonly epoch: number;
@@ -55,12 +59,20 @@ class Recovery {
     return { differences: this.differences, confirmation: digestOf([this.backupAt, this.differences.map(keyOf)]).slice(0, 8) };
   }
 
-  /** After `compare`. An interrupted takeover is repeated with the next epoch. */
+  /** After `compare`. An interrupted takeover is repeated with the next epoch. A machine that fails is added to the differences that `compare` returned. */
   async takeOver(): Promise<{ epoch: number; machines: number; inMaintenance: readonly string[] }> {
     const { backupAt, differences } = this;
     const epoch = Math.max(this.epoch, ...this.machines.map((machine) => machine.epoch)) + 1;
-    // Each keeps its token, so that a later comparison still sees when it was last changed.
-    for (const { provider, machineId, fencingToken } of this.machines) await (await provider.get(machineId, { epoch, fencingToken })).assertFencingToken();
+    let machines = 0;
+    for (const { about, provider, machineId, fencingToken } of this.machines) {
+      try {
+        // Each keeps its token, so that a later comparison still sees when it was last changed.
+        await (await provider.get(machineId, { epoch, fencingToken })).assertFencingToken();
+        machines += 1;
+      } catch (error) {
+        this.note(about, 'not-taken-over', messageOf(error));
+      }
+    }
     const inMaintenance: string[] = [];
     for (const cluster of this.clusters.filter(({ id }) => differences.some(({ clusterId }) => clusterId === id))) {
       const maintenance = decideMaintenance(cluster, { forMs: MAINTENANCE_MS_MAX }, new Date());
@@ -71,7 +83,7 @@ class Recovery {
       await this.endOperations(cluster);
     }
     await this.record(CONTROL_PLANE_STREAM, [{ type: 'ControlPlaneRecovered', data: { epoch, backupAt, differences } }]);
-    return { epoch, machines: this.machines.length, inMaintenance };
+    return { epoch, machines, inMaintenance };
   }
 
   private async compareCluster(cluster: ExistingCluster): Promise<void> {
@@ -94,7 +106,8 @@ class Recovery {
       if (!(error instanceof StaleFencingToken)) return this.note(about, 'machine-unreachable', messageOf(error));
       seen = { epoch: error instanceof ControlPlaneSuperseded ? error.epoch : 0, fencingToken: error.highestToken };
     }
-    this.machines.push({ provider, machineId, ...seen });
+    if (seen.epoch > this.epoch + EPOCHS_AHEAD_MAX) return this.note(about, 'implausible-epoch', `It reports epoch ${seen.epoch}, and the backup has ${this.epoch}. It will not be taken over.`);
+    this.machines.push({ about, provider, machineId, ...seen });
     if (seen.epoch > this.epoch) this.note(about, 'later-epoch', `Another recovery has taken it over since the backup, with epoch ${seen.epoch}.`);
     if (seen.fencingToken > fencingTokenOf(Date.parse(this.backupAt), 0, 0)) this.note(about, 'changed-since-backup', 'An operation that began after the backup has worked on it.');
   }

@@ -69,7 +69,7 @@ export const wire = (configuration: Configuration): Wiring => {
     endpoint: new HaproxyEndpoint(),
     pool: new PgbouncerPool(),
   } satisfies Drivers;
-  const repositories = createBackupRepositories({ toolsDirectory: configuration.tools, workDirectory: join(configuration.home, 'repositories') });
+  const repositories = createBackupRepositories({ toolsDirectory: configuration.tools, workDirectory: join(configuration.home, 'repositories'), home: configuration.home, defaultFolder: configuration.backupsDirectory });
   const backups = { repositories, readings: new PostgresBackupReadings(store.pool), defaultFolder: configuration.backupsDirectory };
   const ports = { store, secrets, backups, certificates: new X509Issuer(), clock: { now: () => new Date() }, signatures: new AnswerVerifier(keys.answerVerifying), drivers, watches: new NodeReadings(store.pool) };
   const client = connectTemporal({ ...temporal, dataConverter });

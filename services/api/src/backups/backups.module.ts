@@ -110,7 +110,7 @@ export class BackupsController {
       const events = eventsOf(decideRepository(cluster, state, repository));
       // A new key would make the existing backups unreadable.
       const key = await (state.repositories.length > 0 ? secrets.get(backupKeyReference(cluster.id)) : secrets.ensure(backupKeyReference(cluster.id), () => backups.repositories.generateKey()));
-      await backups.repositories.open({ clusterId: repository.id, location: repository.location, login: given as RepositoryLogin, key }).check();
+      await backups.repositories.open({ clusterId: repository.id, location: repository.location, login: given as RepositoryLogin, key }).check({ mustExist: state.backups.some(({ repositoryId }) => repositoryId === repository.id) });
       await secrets.put(repositoryLoginReference(cluster.id, repository.id), JSON.stringify(given));
       return events;
     });

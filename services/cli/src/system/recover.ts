@@ -115,6 +115,7 @@ const compare = async (context: CliContext, stack: Stack, confirm: string | unde
     rmSync(recoveryFolder(home), { recursive: true });
     context.document(report);
     context.print(`This control plane has taken over ${takeover.machines} machines, with epoch ${takeover.epoch}.\n`);
+    for (const { cluster, subject, detail } of differences.filter(({ kind }) => kind === 'not-taken-over')) context.print(`${subject} of ${cluster} was not taken over: ${detail}\n`);
     for (const name of takeover.inMaintenance) context.print(`${name} gets no automatic failover or repair for 7 days, or until: ./holdfast clusters maintenance ${name} off\n`);
     return context.print('Next: ./holdfast up, then ./holdfast control-plane schedule …\n');
   }

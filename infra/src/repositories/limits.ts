@@ -1,0 +1,17 @@
+// A repository's answers are not trusted: one server or node must not exhaust a worker that serves all clusters.
+export const NAMES_MAX = 1_000_000;
+export const LISTING_BYTES_MAX = 100 * 2 ** 20;
+/** For a text, and for one response of S3. */
+export const ANSWER_BYTES_MAX = 4 * 2 ** 20;
+
+/** Throws, and closes the stream, when it is longer. */
+export const readAtMost = async (stream: AsyncIterable<Buffer>, bytesMax: number): Promise<Buffer> => {
+  let [all, bytes] = [Buffer.alloc(0), 0];
+  for await (const piece of stream) {
+    if (bytes + piece.length > bytesMax) throw new Error(`The answer is longer than ${bytesMax} bytes.`);
+    // One buffer: a list of very small pieces would take many times their size.
+    if (bytes + piece.length > all.length) all = Buffer.concat([all], Math.min(bytesMax, 2 * (bytes + piece.length)));
+    bytes += piece.copy(all, bytes);
+  }
+  return all.subarray(0, bytes);
+};
