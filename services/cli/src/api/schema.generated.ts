@@ -207,6 +207,23 @@ export interface paths {
         patch?: never;
         trace?: never;
     };
+    "/v1/clusters/{cluster}/backup-repository/forget": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        get?: never;
+        put?: never;
+        /** Gives up a repository that is lost, with the backups there. Nothing in it is removed. */
+        post: operations["backups.forget"];
+        delete?: never;
+        options?: never;
+        head?: never;
+        patch?: never;
+        trace?: never;
+    };
     "/v1/clusters/{cluster}/backup-schedule": {
         parameters: {
             query?: never;
@@ -234,7 +251,7 @@ export interface paths {
         /** Shows the backups of a cluster, also of a deleted one: the times that can be restored, proofs, repositories and schedules. */
         get: operations["backups.show"];
         put?: never;
-        /** Backs up a cluster now. The backup is kept until somebody deletes it. */
+        /** Backs up a cluster now. The backup is kept until it is deleted, or 15 days after its cluster is. */
         post: operations["backupcluster.request"];
         /** Deletes a manual backup. Scheduled backups, and those of a deleted cluster, only expire. */
         delete: operations["deletebackup.request"];
@@ -2172,6 +2189,11 @@ export interface components {
             detail: string;
             field: string;
         };
+        ForgetRepositoryBody: {
+            /** @description Why; goes into the facts. */
+            reason?: string;
+            repositoryId: string;
+        };
         FoundNode: {
             address?: string;
             cluster: {
@@ -3468,6 +3490,41 @@ export interface operations {
             };
         };
     };
+    "backups.forget": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path: {
+                cluster: string;
+            };
+            cookie?: never;
+        };
+        requestBody: {
+            content: {
+                "application/json": components["schemas"]["ForgetRepositoryBody"];
+            };
+        };
+        responses: {
+            /** @description Gives up a repository that is lost, with the backups there. Nothing in it is removed. */
+            200: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/json": components["schemas"]["Backups"];
+                };
+            };
+            /** @description A problem. */
+            default: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+        };
+    };
     "backups.schedule": {
         parameters: {
             query?: never;
@@ -3553,7 +3610,7 @@ export interface operations {
             };
         };
         responses: {
-            /** @description Backs up a cluster now. The backup is kept until somebody deletes it. */
+            /** @description Backs up a cluster now. The backup is kept until it is deleted, or 15 days after its cluster is. */
             202: {
                 headers: {
                     [name: string]: unknown;
