@@ -128,7 +128,7 @@ export class BackupActivitiesOnRepositories implements BackupActivities {
     return givingUp(
       async () => {
         await cleanUpNodes(access, cluster);
-        const nodes = await chooseNodes(this.ports, cluster, 'replica');
+        const nodes = await chooseNodes(this.ports, cluster, 'sandbox');
         const sentences: string[] = [];
         for (const part of backup.parts.keys()) {
           const node = await access.node(cluster, (nodes[part % nodes.length] as ClusterNode).id);

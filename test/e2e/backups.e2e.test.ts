@@ -14,7 +14,7 @@ import { loseMachine } from '../support/lose-machine.js';
 import { startS3, type S3Server } from '../support/s3-server.js';
 import { SecretSearch } from '../support/secret-search.js';
 import { TestStack } from '../support/test-stack.js';
-import { readCluster, stepStarted } from '../support/truth.js';
+import { onNode, readCluster, stepStarted } from '../support/truth.js';
 
 const LIMIT_MS = 600_000;
 const SOON_MS = 240_000;
@@ -80,6 +80,9 @@ describe('backups of PostgreSQL', () => {
 
   it('outlive their worker', async () => {
     times.push(await insert(2));
+    // Without a checkpoint since its last backup, a replica can only take a full one.
+    const cluster = await readCluster(stack, 'saved');
+    await onNode(stack, cluster, servingPrimaryOf(cluster), (client) => client.query('checkpoint'));
     const backup = await stack.api.accepted('POST', '/clusters/saved/backups', { incremental: true });
     await stepStarted(stack, backup, 'take-backup', SOON_MS);
     await stack.kill('worker');

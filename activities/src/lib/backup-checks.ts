@@ -7,12 +7,14 @@ import { ConditionNotMet, toApplicationFailure } from './failures.js';
 export const CATCH_UP_MS_MAX = 60_000;
 
 /** One node for each shard, or one in all. In a group, the member that gets the writes stands for the primary. */
-export const chooseNodes = async ({ watches }: { readonly watches: WatchRecord }, cluster: ExistingCluster, wanted: 'primary' | 'replica'): Promise<ClusterNode[]> => {
+export const chooseNodes = async ({ watches }: { readonly watches: WatchRecord }, cluster: ExistingCluster, wanted: 'primary' | 'replica' | 'sandbox'): Promise<ClusterNode[]> => {
   const readings = await watches.kept(cluster.id);
-  const isFit = ({ id, status, differs }: ClusterNode): boolean => status === 'active' && differs === undefined && readings.every(({ nodeId, condition }) => nodeId !== id || condition === 'healthy' || condition === 'unknown');
+  // A sandbox needs only the machine, and replication is broken everywhere when the primary is lost.
+  const accepted = ['healthy', 'unknown', ...(wanted === 'sandbox' ? ['replication-broken', 'wrong-role', 'not-serving'] : [])];
+  const isFit = ({ id, status, differs }: ClusterNode): boolean => status === 'active' && differs === undefined && readings.every(({ nodeId, condition }) => nodeId !== id || accepted.includes(condition));
   const members = cluster.nodes.filter((node) => node.role === 'member' && hasServed(node));
   const primaries = members[0] ? [members.find(isFit) ?? members[0]] : cluster.mode === 'sharded' ? shardPrimariesOf(cluster) : cluster.nodes.filter(({ role }) => role === 'primary');
-  return primaries.map((primary) => (wanted === 'replica' && cluster.nodes.findLast((node) => node !== primary && node.shard === primary.shard && isFit(node))) || primary);
+  return primaries.map((primary) => (wanted !== 'primary' && cluster.nodes.findLast((node) => node !== primary && node.shard === primary.shard && isFit(node))) || primary);
 };
 
 /** Shards are copied one beside the other, so a key that moves meanwhile could be in none of the copies. */
