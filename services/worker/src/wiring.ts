@@ -52,6 +52,7 @@ export const wire = (configuration: Configuration): Wiring => {
   const secrets = new PostgresSecrets(store.pool, loadOrCreateKeyFile(keys.secrets));
   const dataConverter = createDataConverter(keys.codec, temporal.encrypt);
   const workerHost = workerHostOf(configuration);
+  const ssh = new SshProvider({ registry: new EventStoreHostRegistry(store, secrets, SSH_PROVIDER) });
   const drivers = {
     engines: {
       mariadb: { replicated: new MysqlEngine(MARIADB), multiPrimary: new GaleraEngine() },
@@ -63,7 +64,7 @@ export const wire = (configuration: Configuration): Wiring => {
     },
     providers: {
       local: inEpoch(localProvider(configuration, workerHost), store),
-      ssh: inEpoch(new SshProvider({ registry: new EventStoreHostRegistry(store, secrets, SSH_PROVIDER) }), store),
+      ssh: inEpoch(ssh, store),
       docker: inEpoch(new DockerProvider({ installation: configuration.installation, workerHost }), store),
     },
     endpoint: new HaproxyEndpoint(),
@@ -82,7 +83,7 @@ export const wire = (configuration: Configuration): Wiring => {
     activities: createActivities(ports),
     workerHost,
     providers: Object.values(drivers.providers),
-    close: () => Promise.all([drivers.providers.ssh.close(), client.connection.close(), store.close()]),
+    close: () => Promise.all([ssh.close(), client.connection.close(), store.close()]),
   };
 };
 
