@@ -51,6 +51,14 @@ const moment = async (): Promise<string> => {
   return new Date(at).toISOString();
 };
 
+/** Until a checkpoint has passed a table's creation, MySQL rebuilds its damaged pages from the redo log. */
+const checkpoint = async (node: EngineNode): Promise<void> => {
+  const lsn = async (name: string): Promise<number> => Number(await column(node, `SELECT VARIABLE_VALUE FROM performance_schema.global_status WHERE VARIABLE_NAME = 'Innodb_redo_log_${name}_lsn'`, CREDENTIALS.superuser));
+  const goal = await lsn('current');
+  expect(goal).toBeGreaterThan(0);
+  await holdsSoon(async () => expect(await lsn('checkpoint')).toBeGreaterThanOrEqual(goal), 120_000);
+};
+
 const rowsAt = async (name: string, at: string): Promise<unknown[]> => {
   const node = await scene.installed(name);
   await scene.restore(node, backup, { at });
@@ -105,6 +113,7 @@ const fullBackups = (): void => {
 
   it("verifies a primary's backup with its log, finds a damaged table, and leaves nothing", async () => {
     await inOneSession(first, ['FLUSH TABLES app.note FOR EXPORT', 'UNLOCK TABLES']);
+    if (software === 'mysql') await checkpoint(first);
     const own = await scene.take(first);
     await ask(first, 'INSERT INTO app.row_written VALUES (4)');
     await flush(first);
@@ -170,7 +179,12 @@ const misleadingLogs = (): void => {
     for (const id of [30, 31]) await ask(first, `INSERT INTO app.row_written VALUES (${id})`);
     await flush(first);
     await expect(scene.verify(second, own, { at: log.restorableUntil(own, await archived()) })).rejects.toThrow('the archived log does not continue this backup');
+    // The replica never confirms a transaction that it has already.
+    await engine.setSyncPolicy(first, { required: 0, among: [] }, CREDENTIALS);
     await inOneSession(first, errant);
+    await ask(first, 'INSERT INTO app.row_written VALUES (32)');
+    await engine.waitUntilCaughtUp(second, first, CREDENTIALS, never());
+    await engine.setSyncPolicy(first, { required: 1, among: [second.name] }, CREDENTIALS);
   }, TEST_MS);
 };
 
