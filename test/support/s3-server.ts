@@ -69,7 +69,8 @@ const installMinio = async (): Promise<string> => {
   const folder = join(toolsDirectory, 'minio');
   await installFolder(folder, 'minio', async (made, scratch) => {
     if (findProgram('micromamba') === undefined) throw new Error('This test needs MinIO. Put minio on the PATH, or micromamba, which fetches it.');
-    await runWithRetries(['micromamba', 'create', '-y', '-q', '-p', join(scratch, 'env'), '-c', 'conda-forge', 'minio-server'], { timeoutMs: 300_000 }, () => undefined);
+    // micromamba refuses a folder that a failed attempt has left.
+    await runWithRetries(['sh', '-c', 'rm -rf "$0" && exec micromamba create -y -q -p "$0" -c conda-forge minio-server', join(scratch, 'env')], { timeoutMs: 300_000 }, () => undefined);
     await copyFile(join(scratch, 'env', 'bin', 'minio'), join(made, 'minio'));
   });
   return join(folder, 'minio');

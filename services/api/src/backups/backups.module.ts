@@ -39,6 +39,7 @@ import { Problem, refused } from '../problems/problem.js';
 import { backupsView, repositoryKind, viewBackups, type BackupsView } from '../views/backups.view.js';
 
 const HOUR_MS = 3_600_000;
+const MANIFESTS_LENGTH_MAX = 32 * 2 ** 20;
 const text = z.string().min(1).max(2_000).regex(/^[^\p{Cc}\p{Cs}]*$/u, 'Expected one line of text.');
 const identifier = z.string().regex(/^[a-z0-9][a-z0-9-]{0,63}$/);
 
@@ -191,10 +192,14 @@ export class BackupsController {
   /** Oldest first, and without incremental backups whose parent is gone. */
   private async readManifests({ key, repositories }: RecoveryFile): Promise<{ cluster: DeployClusterInput; backup: TakenBackup }[]> {
     const found: { cluster: DeployClusterInput; backup: TakenBackup }[] = [];
+    let length = 0;
     for (const { id, ...place } of repositories) {
       const repository = this.ports.backups.repositories.open({ clusterId: id, key, location: place.location as RepositoryLocation, login: { ...place.login } as RepositoryLogin });
       for (const name of (await repository.list('base/')).filter((each) => each.endsWith(`/${MANIFEST}`))) {
-        const { data } = manifest.safeParse(JSON.parse(await repository.readText(name)));
+        const content = await repository.readText(name);
+        length += content.length;
+        if (length > MANIFESTS_LENGTH_MAX) throw new Problem(422, 'unknown-manifest', `The descriptions of the backups in ${place.location.url} are too large to import. Move backups that you do not need elsewhere.`);
+        const { data } = manifest.safeParse(JSON.parse(content));
         if (data === undefined) throw new Problem(422, 'unknown-manifest', `${name} in ${place.location.url} is not understood. It may come from a newer version of Holdfast.`);
         found.push({ cluster: data.cluster as DeployClusterInput, backup: { ...data.backup, repositoryId: id } as unknown as TakenBackup });
       }
