@@ -1,6 +1,6 @@
 import type { MemberHealth } from '@holdfast/domain';
 import type { GroupActivities, StepContext } from '@holdfast/workflows/contracts';
-import { adoptParameters } from './configuration.activities.js';
+import { adoptParameters } from './node.activities.js';
 import { expectLost, groupOf, rememberAmong, VERIFY_LIMITS } from './lib/open-group.js';
 import { cancellationSignal, forAll, untilContent } from './lib/poll.js';
 import { ConditionNotMet } from './lib/failures.js';

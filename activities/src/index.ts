@@ -1,7 +1,75 @@
-export { createActivities, type ActivityPorts, type AllActivities } from './activities.js';
+import type { CertificateIssuer } from '@holdfast/domain';
+import type {
+  BackupActivities, ClusterActivities, EndpointActivities, EngineActivities, GroupActivities, JournalActivities, MachineActivities, PoolActivities,
+  ShardActivities,
+} from '@holdfast/workflows/contracts';
+import { BackupActivitiesOnRepositories } from './backup.activities.js';
+import { CertificateActivities, Certifier } from './certificate.activities.js';
+import { CredentialActivities } from './credential.activities.js';
+import { AccessActivities, EndpointActivitiesOnDriver } from './endpoint.activities.js';
+import { GroupActivitiesOnDriver } from './group.activities.js';
+import { ClusterActivitiesOnLedger, JournalActivitiesOnStore, type SignatureCheck, type WatchRecord } from './journal.activities.js';
+import type { BackupPorts } from './lib/backup-access.js';
+import { ClusterAccess } from './lib/cluster-access.js';
+import { ClusterLedger } from './lib/cluster-ledger.js';
+import { MachineActivitiesOnProviders } from './machine.activities.js';
+import { ConfigurationActivities, InspectionActivities, NodeActivities } from './node.activities.js';
+import { PoolActivitiesOnDriver } from './pool.activities.js';
+import { RecoveryActivities } from './recovery.activities.js';
+import { ReplicationActivities } from './replication.activities.js';
+import { ResyncActivities } from './resync.activities.js';
+import { ShardActivitiesOnDriver } from './shard.activities.js';
+import { SwitchoverActivities } from './switchover.activities.js';
+
 export type { SignatureCheck } from './journal.activities.js';
 export { activityInterceptors, outsideTemporal, ownCallsOnly } from './lib/activity.interceptor.js';
 export { deterministicUuid, factId } from './lib/cluster-ledger.js';
 export type { Drivers, EngineDrivers, EngineRegistry, ProviderRegistry } from './lib/registries.js';
 export { presentable, toApplicationFailure } from './lib/failures.js';
 export * from './lib/backup-access.js';
+
+/** Every activity that workflows may call. */
+export type AllActivities = JournalActivities & BackupActivities & ClusterActivities & MachineActivities & EngineActivities & GroupActivities & ShardActivities & EndpointActivities;
+
+export interface ActivityPorts extends BackupPorts {
+  readonly certificates: CertificateIssuer;
+  readonly signatures: SignatureCheck;
+  readonly watches: WatchRecord;
+}
+
+/** The activities as the worker registers them: plain functions by name. */
+export const createActivities = (ports: ActivityPorts): AllActivities => {
+  const { store, secrets, certificates, clock, signatures, drivers, watches } = ports;
+  const ledger = new ClusterLedger(store);
+  const clusters = new ClusterAccess(ledger, drivers, secrets);
+  const certifier = new Certifier(clusters, certificates, clock);
+  return {
+    ...methodsOf<JournalActivities>(new JournalActivitiesOnStore(store, signatures, clock, drivers, watches)),
+    ...methodsOf<ClusterActivities>(new ClusterActivitiesOnLedger(ledger, secrets)),
+    ...methodsOf<Omit<MachineActivities, keyof AccessActivities>>(new MachineActivitiesOnProviders(clusters)),
+    ...methodsOf<Pick<MachineActivities, keyof AccessActivities>>(new AccessActivities(clusters)),
+    ...methodsOf<BackupActivities>(new BackupActivitiesOnRepositories(clusters, ports)),
+    ...methodsOf<GroupActivities>(new GroupActivitiesOnDriver(clusters)),
+    ...methodsOf<ShardActivities>(new ShardActivitiesOnDriver(clusters)),
+    ...methodsOf<Omit<EndpointActivities, keyof PoolActivities>>(new EndpointActivitiesOnDriver(clusters, certifier)),
+    ...methodsOf<PoolActivities>(new PoolActivitiesOnDriver(certifier)),
+    ...methodsOf<Pick<EngineActivities, keyof InspectionActivities>>(new InspectionActivities(clusters)),
+    ...methodsOf<Pick<EngineActivities, keyof NodeActivities>>(new NodeActivities(certifier)),
+    ...methodsOf<Pick<EngineActivities, keyof CertificateActivities>>(new CertificateActivities(certifier)),
+    ...methodsOf<Pick<EngineActivities, keyof ConfigurationActivities>>(new ConfigurationActivities(clusters)),
+    ...methodsOf<Pick<EngineActivities, keyof CredentialActivities>>(new CredentialActivities(clusters, clock)),
+    ...methodsOf<Pick<EngineActivities, keyof ReplicationActivities>>(new ReplicationActivities(clusters)),
+    ...methodsOf<Pick<EngineActivities, keyof RecoveryActivities>>(new RecoveryActivities(clusters, watches)),
+    ...methodsOf<Pick<EngineActivities, keyof ResyncActivities>>(new ResyncActivities(clusters)),
+    ...methodsOf<Pick<EngineActivities, keyof SwitchoverActivities>>(new SwitchoverActivities(clusters)),
+  };
+};
+
+/** A class's methods, bound: Temporal registers what is enumerable, which methods are not. All of them become activities, so these classes have no private ones. */
+const methodsOf = <A extends object>(instance: A): A => {
+  const prototype = Object.getPrototypeOf(instance) as Record<string, unknown>;
+  const names = Object.getOwnPropertyNames(prototype).filter((name) => name !== 'constructor');
+  return Object.fromEntries(
+    names.map((name) => [name, (...args: unknown[]) => (prototype[name] as (...args: unknown[]) => unknown).apply(instance, args)]),
+  ) as A;
+};

@@ -1,5 +1,8 @@
-import { CLUSTER_FOLD, clusterStream, EMPTY_JOURNAL, evolveJournal, operationStream, VersionConflict, type Clock, type EventStore, type NewFact, type NodeReading, type OperationEvent, type RecordedFact } from '@holdfast/domain';
-import { answerKey, resumedKey, type JournalActivities, type OperatorAnswer, type SignedAnswer, type StepContext } from '@holdfast/workflows/contracts';
+import {
+  CLUSTER_FOLD, clusterStream, EMPTY_JOURNAL, evolveJournal, operationStream, secretPrefix, VersionConflict, type Clock, type ClusterEvent,
+  type EventStore, type NewFact, type NodeReading, type OperationEvent, type RecordedFact, type Secrets,
+} from '@holdfast/domain';
+import { answerKey, resumedKey, type ClusterActivities, type JournalActivities, type OperatorAnswer, type SignedAnswer, type StepContext } from '@holdfast/workflows/contracts';
 import { ApplicationFailure } from '@temporalio/common';
 import { ClusterLedger, factId } from './lib/cluster-ledger.js';
 import { Refused } from './lib/failures.js';
@@ -112,3 +115,21 @@ const refuseLateUndo = (stored: readonly RecordedFact[], entries: JournalEntries
   if (![...(stored as unknown as OperationEvent[]), ...entries.map(({ event }) => event)].reduce(evolveJournal, EMPTY_JOURNAL).pointOfNoReturnPassed) return;
   throw new Refused({ code: 'past-point-of-no-return', detail: 'The operation has passed its point of no return. Terminate this workflow in Temporal: it is then started again, forward.' });
 };
+
+export class ClusterActivitiesOnLedger implements ClusterActivities {
+  constructor(
+    private readonly ledger: ClusterLedger,
+    private readonly secrets: Secrets,
+  ) {}
+
+  async recordFacts(context: StepContext, events: readonly ClusterEvent[]): Promise<void> {
+    await this.ledger.record(context, events);
+    // The authority for certificates is made before the step that destroys the others when it is undone.
+    if (events.some(({ type }) => type === 'ClusterDiscarded')) await this.secrets.destroy(secretPrefix(context.clusterId));
+  }
+
+  async destroySecrets(context: StepContext): Promise<void> {
+    await this.ledger.held(context);
+    await this.secrets.destroy(secretPrefix(context.clusterId));
+  }
+}

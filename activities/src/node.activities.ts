@@ -1,10 +1,14 @@
-import { CommandFailed, SoftwareNotAvailable, type EngineCredentials, type EngineNode } from '@holdfast/domain';
+import {
+  CommandFailed, loginOf, SoftwareNotAvailable, traitsOf, type Configured, type EngineCredentials, type EngineNode, type LoginWithOwnPassword,
+  type NodeSettings, type ReplicatedEngine, type ServerParameters,
+} from '@holdfast/domain';
 import type { EngineActivities, StepContext } from '@holdfast/workflows/contracts';
 import type { Certifier } from './certificate.activities.js';
+import { claimedNode, engineNode, hasServed, isGone, memberOf, type ClusterAccess, type OpenCluster } from './lib/cluster-access.js';
+import { ConditionNotMet, Refused, toApplicationFailure } from './lib/failures.js';
 import { isLost } from './lib/lost-node.js';
-import { Refused, toApplicationFailure } from './lib/failures.js';
+import { cancellationSignal } from './lib/poll.js';
 import { multiPrimaryFor, shardedFor } from './lib/registries.js';
-import { engineNode, hasServed, isGone, memberOf, type OpenCluster, type ClusterAccess } from './lib/cluster-access.js';
 
 /** A stop in good order writes all that is in memory; meanwhile nobody waits for the node. */
 const STOP_TIMEOUT_MS = 120_000;
@@ -87,3 +91,77 @@ const nodeDriver = ({ drivers }: ClusterAccess, { cluster, engine }: OpenCluster
       return { install: (node) => engine.install(node), stop: (...stop) => engine.stopCleanly(...stop), start: (...start) => engine.start(...start) };
   }
 };
+
+/** What servers are set to, and who may use them. */
+export class ConfigurationActivities implements Pick<EngineActivities, 'configureNode' | 'activatePasswords' | 'restoreParameters'> {
+  constructor(private readonly clusters: ClusterAccess) {}
+
+  async configureNode(context: StepContext, nodeId: string, settings: NodeSettings): Promise<Configured> {
+    return configure(this.clusters, context, nodeId, settings);
+  }
+
+  async activatePasswords(context: StepContext, logins: readonly LoginWithOwnPassword[]): Promise<void> {
+    const cluster = await this.clusters.ledger.held(context);
+    for (const login of logins) await this.clusters.secrets.activateNext(loginOf(cluster, login).reference);
+  }
+
+  /** One at a time: a name that the node refuses was never set, and has nothing to be taken back. */
+  async restoreParameters(context: StepContext, nodeId: string, former: ServerParameters): Promise<void> {
+    for (const [name, value] of Object.entries(former)) {
+      try {
+        await configure(this.clusters, context, nodeId, { parameters: { [name]: value } });
+      } catch (error) {
+        if (value !== null || toApplicationFailure(error).type !== 'parameter-refused') throw error;
+      }
+    }
+  }
+}
+
+const configure = async (clusters: ClusterAccess, context: StepContext, nodeId: string, settings: NodeSettings): Promise<Configured> => {
+  const open = await clusters.open(context);
+  const node = await claimedNode(open, nodeId);
+  const credentials = await withNextPasswords(clusters, context, open, settings.resetPasswords);
+  return driverOf(clusters, open).configure(node, { ...settings, parameters: { ...open.cluster.parameters, ...settings.parameters } }, credentials);
+};
+
+/** The former password may be what somebody else knows: who gets a new one gets the next, which is the same for each node. */
+const withNextPasswords = async (clusters: ClusterAccess, context: StepContext, { cluster }: OpenCluster, logins: readonly LoginWithOwnPassword[] = []): Promise<EngineCredentials> => {
+  const current = await clusters.credentials(context, { makesAdministrator: true });
+  const next = async <T extends object>(login: LoginWithOwnPassword, known: T): Promise<T> =>
+    logins.includes(login) ? { ...known, password: await clusters.secrets.prepareNext(loginOf(cluster, login).reference) } : known;
+  const { application, administrator } = current;
+  return { ...current, application: await next('application', application), ...(administrator === undefined ? {} : { administrator: await next('administrator', administrator) }) };
+};
+
+/** For a node that joined or came back: what people have set meanwhile is no data, so replication does not bring it. */
+export const adoptParameters = async (clusters: ClusterAccess, open: OpenCluster, node: EngineNode, credentials: EngineCredentials): Promise<void> => {
+  const { parameters } = open.cluster;
+  if (parameters !== undefined) await driverOf(clusters, open).configure(node, { parameters }, credentials);
+};
+
+const driverOf = ({ drivers }: ClusterAccess, { cluster, engine }: OpenCluster): Pick<ReplicatedEngine, 'configure'> => {
+  if (cluster.mode === 'sharded') return shardedFor(drivers, cluster.engine);
+  return cluster.mode === 'multi-primary' ? multiPrimaryFor(drivers, cluster.engine) : engine;
+};
+
+/** The read-only server on the data that a former primary had. */
+export class InspectionActivities implements Pick<EngineActivities, 'startInspection' | 'endInspection'> {
+  constructor(private readonly clusters: ClusterAccess) {}
+
+  async startInspection(context: StepContext, nodeId: string): Promise<{ notice: string }> {
+    const open = await this.clusters.open(context);
+    const { cluster, engine } = open;
+    const { name, kept } = memberOf(cluster, nodeId);
+    const port = traitsOf(cluster.engine).inspectionPort;
+    if (kept === undefined || port === undefined || engine.startInspection === undefined) throw new ConditionNotMet('cannot-inspect', `${name} has no kept data on which a server can start.`, name, true);
+    if (cluster.withFormerRules?.includes(nodeId) === true) throw new ConditionNotMet('cannot-inspect', `The allowlist could not be enforced on ${name}. Try again when its machine answers.`, name, true);
+    const node = await engineNode(open, nodeId);
+    const { statements = '' } = await engine.startInspection({ node, kept, port, credentials: await this.clusters.credentials(context), signal: cancellationSignal() });
+    return { notice: `The former data of ${name} can be read at ${node.machine.address}:${port}. ${statements}`.trim().concat(` To connect: ./holdfast psql ${cluster.name} --inspection ${name}`) };
+  }
+
+  async endInspection(context: StepContext, nodeId: string): Promise<void> {
+    const open = await this.clusters.open(context);
+    if (!(await isGone(open.provider, nodeId))) await open.engine.endInspection?.(await engineNode(open, nodeId));
+  }
+}

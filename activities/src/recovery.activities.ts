@@ -1,7 +1,7 @@
 import { confirmsCommits, judgeDisk, MachineUnreachable, primaryOf, replicasBehind, replicasOf, SUCCESSOR_GONE, SYNC_REPLICAS_REQUIRED, syncPolicyOf, whyLossNeedsConsent, type ClusterNode, type EngineCredentials, type EngineNode, type FailoverCandidate, type FailoverFindings, type FencingMethod, type NodeHealth, type NodeReading } from '@holdfast/domain';
 import type { EngineActivities, FailoverAllowances, Reported, StepContext } from '@holdfast/workflows/contracts';
 import { Context } from '@temporalio/activity';
-import { adoptParameters } from './configuration.activities.js';
+import { adoptParameters } from './node.activities.js';
 import { announceReturn, setPrimaryPolicy } from './replication.activities.js';
 import { starts } from './switchover.activities.js';
 import type { WatchRecord } from './journal.activities.js';

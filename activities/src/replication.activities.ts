@@ -1,6 +1,6 @@
 import { findNode, syncPolicyOf, type EngineNode, type NodeHealth, type SyncPolicy } from '@holdfast/domain';
 import type { EngineActivities, StepContext } from '@holdfast/workflows/contracts';
-import { adoptParameters } from './configuration.activities.js';
+import { adoptParameters } from './node.activities.js';
 import { cancellationSignal, forAll, onEach, showProgress, untilContent } from './lib/poll.js';
 import { isLost, whilePrimaryLives } from './lib/lost-node.js';
 import { ConditionNotMet } from './lib/failures.js';

@@ -2,7 +2,7 @@ import { randomUUID } from 'node:crypto';
 import { afterAll, beforeAll, describe, expect, it } from '@jest/globals';
 import { clusterStream, foldMachine, MachineExists, machineStream, type ClusterEvent, type MachineEvent, type MachineRequest } from '@holdfast/domain';
 import { createPool, PostgresEventStore } from '@holdfast/infra/event-store-postgres';
-import { MachineReaper } from '../../services/worker/src/machine-reaper.js';
+import { MachineReaper } from '../../services/worker/src/dispatching.js';
 import { startEventStoreServer, type EventStoreServer } from '../support/event-store-server.js';
 import { localHarness, type LocalHarness } from './machine.local-harness.js';
 import { request, talker } from './machine.harness.js';

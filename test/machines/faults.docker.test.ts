@@ -6,7 +6,7 @@ import { endpointMachineId, nextNodes, operationStream, type StepProblem } from 
 import { buildMachineImage, DockerProvider, MACHINE_IMAGE } from '@holdfast/infra/providers/docker';
 import Docker from 'dockerode';
 import { pino } from 'pino';
-import { MachineReaper } from '../../services/worker/src/machine-reaper.js';
+import { MachineReaper } from '../../services/worker/src/dispatching.js';
 import { eventually } from '../support/api-client.js';
 import { testDocker, type TestDocker } from '../support/docker-daemon.js';
 import { toolsDirectory } from '../support/event-store-server.js';

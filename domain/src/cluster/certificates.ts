@@ -1,6 +1,6 @@
 import { HOST_ADDRESS } from '../host/host.decide.js';
 import type { Fault } from '../kernel/decision.js';
-import type { Identity } from '../ports/certificate-issuer.js';
+import type { Identity } from '../ports/secrets.js';
 import type { MachineAddresses } from '../ports/machine.js';
 import type { ClusterNode, ClusterShape, NodeCertificate } from './cluster.shape.js';
 import { secretPrefix } from './logins.js';

@@ -1,11 +1,10 @@
 import type { ClusterMode, Replication } from '../catalogue/engine-traits.js';
-import type { FailoverFindings, FailoverTrigger } from '../health/failover-findings.js';
+import type { FailoverFindings, FailoverTrigger } from '../health/node-reading.js';
 import type { OperationPlan, StepProblem } from '../operation/operation.state.js';
 import type { Divergence } from '../ports/engine.js';
 import type { MachineAddresses } from '../ports/machine.js';
-import type { ClusterNode, ClusterPool, ClusterSettings, ClusterShape, KeptData, NodeCertificate, ServerParameters } from './cluster.shape.js';
+import type { ClusterNode, ClusterPool, ClusterSettings, ClusterShape, KeptData, NodeCertificate, NodeRole, ServerParameters } from './cluster.shape.js';
 import type { ClientLogin, LoginWithOwnPassword } from './logins.js';
-import type { NodeRole } from './node-role.js';
 
 /** Everything that happens to one cluster, in stream `cluster-{id}`. The stream is also the lock: see OperationAccepted. */
 export type ClusterEvent = ClusterLifeEvent | ClusterNodeEvent | OperationBoundaryEvent;

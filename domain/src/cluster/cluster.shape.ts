@@ -1,7 +1,14 @@
 import type { ClusterMode, Replication } from '../catalogue/engine-traits.js';
 import type { MachineAddresses } from '../ports/machine.js';
 import type { ClientLogins } from './logins.js';
-import type { NodeRole } from './node-role.js';
+
+/**
+ * What a node is for. `primary`, `replica`: of a cluster with one writable node. `member`: of a group in which all write.
+ * `shard-primary`, `shard-replica`: of one shard.
+ */
+export type NodeRole = 'primary' | 'replica' | 'member' | 'shard-primary' | 'shard-replica';
+
+export const NODE_ROLES = ['primary', 'replica', 'member', 'shard-primary', 'shard-replica'] as const satisfies readonly NodeRole[];
 
 /** `reserved` → `provisioned` → `configured` → `active`; a primary is `fenced` while another takes over. */
 export type NodeStatus = 'reserved' | 'provisioned' | 'configured' | 'active' | 'fenced';

@@ -4,7 +4,7 @@ import type { ClusterEvent } from './cluster.events.js';
 import { foldCluster, type ExistingCluster } from './cluster.state.js';
 import type { DeployClusterInput } from './deployment.rules.js';
 import { nextNodes } from './node-identity.js';
-import type { NodeRole } from './node-role.js';
+import type { NodeRole } from './cluster.shape.js';
 
 export const CLUSTER_ID = 'c-orders-1';
 export const given = givenOf(foldCluster);

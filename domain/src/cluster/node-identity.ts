@@ -1,4 +1,5 @@
 import { findTraits } from '../catalogue/engines.js';
+import type { Cluster } from './cluster.state.js';
 
 export const nodeIdFor = (clusterId: string, ordinal: number): string => `${clusterId}-n${ordinal}`;
 /** The cluster of a node's or an endpoint's machine. */
@@ -30,4 +31,13 @@ export const nextNodes = (
     chosen.push({ nodeId, name, ordinal });
   }
   return chosen;
+};
+
+/**
+ * Ids of every machine that may be there, for all who ask: a node's from before it is made until it is destroyed, since it is in the
+ * facts for that long; the endpoint's while the cluster exists, or an operation still works on it.
+ */
+export const machineIdsOf = (cluster: Cluster): string[] => {
+  if (cluster.status === 'absent' || (cluster.status === 'deleted' && cluster.busyWith === undefined)) return [];
+  return [...cluster.nodes.map((node) => node.id), endpointMachineId(cluster.id)];
 };

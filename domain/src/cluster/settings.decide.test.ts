@@ -1,7 +1,7 @@
 import type { ClusterEvent } from './cluster.events.js';
-import type { Cluster } from './cluster.state.js';
-import { acceptedOperation, CLUSTER_ID, given, servingCluster } from './cluster.test-support.js';
-import { decideSettings } from './settings.decide.js';
+import { evolveCluster, type Cluster, type ExistingCluster } from './cluster.state.js';
+import { acceptedOperation, CLUSTER_ID, existing, given, node, servingCluster } from './cluster.test-support.js';
+import { decideMaintenance, decideSettings, maintenanceOf, type MaintenanceOrder } from './settings.decide.js';
 
 const protect = (on: boolean) => (cluster: Cluster) => decideSettings(cluster, { terminationProtection: on });
 const changed = (on: boolean): ClusterEvent => ({ type: 'SettingsChanged', data: { clusterId: CLUSTER_ID, terminationProtection: on } });
@@ -74,5 +74,38 @@ describe('alternative names', () => {
   it('are names that a client can connect to, and not too many', () => {
     for (const wrong of ['', 'a b', 'https://db']) given(...servingCluster()).when(name(wrong)).thenRefused('invalid', 'invalid-alternative-names');
     given(...servingCluster()).when(name(...Array.from({ length: 21 }, (_, at) => `db-${at}`))).thenRefused('invalid', 'invalid-alternative-names');
+  });
+});
+
+const NOW = new Date('2027-01-01T12:00:00.000Z');
+const LATER = new Date('2027-01-01T13:00:00.000Z');
+const maintain = (order: MaintenanceOrder) => (cluster: Cluster) => decideMaintenance(cluster, order, NOW);
+const began = (subjectId: string): ClusterEvent => ({ type: 'MaintenanceBegan', data: { clusterId: CLUSTER_ID, subjectId, until: LATER.toISOString() } });
+const ended = (subjectId: string): ClusterEvent => ({ type: 'MaintenanceEnded', data: { clusterId: CLUSTER_ID, subjectId } });
+const HOUR_MS = 3_600_000;
+
+describe('maintenance', () => {
+  it('begins for a cluster or a node, again as well, and ends before its time', () => {
+    given(...servingCluster()).when(maintain({ forMs: HOUR_MS })).thenAccepted(began(CLUSTER_ID));
+    given(...servingCluster(), began(CLUSTER_ID)).when(maintain({ forMs: HOUR_MS })).thenAccepted(began(CLUSTER_ID));
+    given(...servingCluster()).when(maintain({ node: node(2).name, forMs: HOUR_MS })).thenAccepted(began(node(2).nodeId));
+    given(...servingCluster(), began(node(2).nodeId)).when(maintain({ node: node(2).nodeId, forMs: 0 })).thenAccepted(ended(node(2).nodeId));
+    given(...servingCluster()).when(maintain({ forMs: 0 })).thenAccepted();
+  });
+  it('needs a cluster, and a node of it', () => {
+    given().when(maintain({ forMs: 1 })).thenRefused('not-found', 'unknown-cluster');
+    given(...servingCluster(), { type: 'ClusterDeleted', data: { clusterId: CLUSTER_ID } }).when(maintain({ forMs: 1 })).thenRefused('conflict', 'cluster-deleted');
+    given(...servingCluster()).when(maintain({ node: 'pg-000000', forMs: 1 })).thenRefused('not-found', 'unknown-node');
+  });
+  it('says whose it is and why, and is over by itself', () => {
+    const told = { ...began(CLUSTER_ID), at: NOW.toISOString(), meta: { actor: 'token:ana', reason: 'new switch', correlationId: 'r' } };
+    const cluster = evolveCluster(existing(...servingCluster()), told) as ExistingCluster;
+    expect(maintenanceOf(cluster, CLUSTER_ID, NOW)).toEqual({ until: LATER.toISOString(), by: 'token:ana', reason: 'new switch', at: NOW.toISOString() });
+    expect(maintenanceOf(cluster, CLUSTER_ID, LATER)).toBeUndefined();
+    expect(maintenanceOf(cluster, node(2).nodeId, NOW)).toBeUndefined();
+  });
+  it('is forgotten with its node', () => {
+    const cluster = existing(...servingCluster(), began(node(3).nodeId), began(node(2).nodeId), began(CLUSTER_ID), { type: 'NodeRemoved', data: { clusterId: CLUSTER_ID, nodeId: node(3).nodeId } }, ended(node(2).nodeId));
+    expect(Object.keys(cluster.maintenance ?? {})).toEqual([CLUSTER_ID]);
   });
 });

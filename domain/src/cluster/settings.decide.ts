@@ -2,7 +2,7 @@ import { accept, refuse, type Decision } from '../kernel/decision.js';
 import { alternativeNamesFault } from './certificates.js';
 import type { ClusterEvent } from './cluster.events.js';
 import type { ClusterSettings } from './cluster.shape.js';
-import type { Cluster } from './cluster.state.js';
+import { findNode, type Cluster, type ExistingCluster, type Maintenance } from './cluster.state.js';
 
 /** What is left out stays as it is. */
 export type SettingsChange = { readonly [K in keyof ClusterSettings]?: ClusterSettings[K] | undefined };
@@ -31,4 +31,31 @@ export const decideSettings = (cluster: Cluster, settings: SettingsChange, now?:
   const fault = alternativeNamesFault(settings.alternativeNames ?? []);
   if (fault !== undefined) return refuse('invalid', fault.code, fault.detail, { errors: [fault] });
   return Object.keys(changes).length === 0 ? accept() : accept<ClusterEvent>({ type: 'SettingsChanged', data: { clusterId: cluster.id, ...changes } });
+};
+
+/** Who needs longer says so again: what nobody watches over must not be forgotten. */
+export const MAINTENANCE_MS_MAX = 7 * 24 * 60 * 60_000;
+
+export interface MaintenanceOrder {
+  /** Id or name of a node; absent: the whole cluster. */
+  readonly node?: string | undefined;
+  /** From now; 0 ends it. */
+  readonly forMs: number;
+}
+
+/** The watcher leaves a cluster or a node alone for a while. Takes no lock: nothing is done to a server. */
+export const decideMaintenance = (cluster: Cluster, { node: idOrName, forMs }: MaintenanceOrder, now: Date): Decision<ClusterEvent> => {
+  if (cluster.status === 'absent') return refuse('not-found', 'unknown-cluster', 'There is no such cluster.');
+  if (cluster.status === 'deleted') return refuse('conflict', 'cluster-deleted', `Cluster ${cluster.name} is deleted.`);
+  const subjectId = idOrName === undefined ? cluster.id : findNode(cluster, idOrName)?.id;
+  if (subjectId === undefined) return refuse('not-found', 'unknown-node', `Cluster ${cluster.name} has no node ${idOrName}.`);
+  const about = { clusterId: cluster.id, subjectId };
+  if (forMs > 0) return accept<ClusterEvent>({ type: 'MaintenanceBegan', data: { ...about, until: new Date(now.getTime() + forMs).toISOString() } });
+  return maintenanceOf(cluster, subjectId, now) === undefined ? accept() : accept<ClusterEvent>({ type: 'MaintenanceEnded', data: about });
+};
+
+/** Of the cluster or of one node, by id; undefined once it is over. */
+export const maintenanceOf = ({ maintenance }: ExistingCluster, subjectId: string, now: Date): Maintenance | undefined => {
+  const found = maintenance?.[subjectId];
+  return found !== undefined && Date.parse(found.until) > now.getTime() ? found : undefined;
 };

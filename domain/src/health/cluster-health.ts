@@ -1,10 +1,9 @@
 import { traitsOf } from '../catalogue/engines.js';
-import type { ClusterNode } from '../cluster/cluster.shape.js';
+import type { ClusterNode, NodeRole } from '../cluster/cluster.shape.js';
 import { FAILOVER, REPAIR, statusWord, type ExistingCluster } from '../cluster/cluster.state.js';
-import { maintenanceOf } from '../cluster/maintenance.decide.js';
-import type { NodeRole } from '../cluster/node-role.js';
+import { maintenanceOf } from '../cluster/settings.decide.js';
 import { confirmsCommits } from '../cluster/sync-policy.js';
-import type { FailoverTrigger } from './failover-findings.js';
+import type { FailoverTrigger } from './node-reading.js';
 import { healthOfNode, watchedNodes, type ClusterReadings, type NodeCondition, type NodeHealthNow, type NodeReading } from './node-health.js';
 
 export interface ClusterHealth {

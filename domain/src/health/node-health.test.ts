@@ -3,8 +3,7 @@ import type { ClusterNode } from '../cluster/cluster.shape.js';
 import type { ExistingCluster } from '../cluster/cluster.state.js';
 import { acceptedOperation, CLUSTER_ID, existing, failed, node, servingCluster, succeeded } from '../cluster/cluster.test-support.js';
 import type { OwnHealth } from '../ports/engine.js';
-import type { MemberHealth } from '../ports/multi-primary-engine.js';
-import type { ShardNodeHealth } from '../ports/sharded-engine.js';
+import type { MemberHealth, ShardNodeHealth } from '../ports/group-engines.js';
 import { healthOfCluster, needsRepair } from './cluster-health.js';
 import {
   AWAY_MS_MAX,

@@ -3,8 +3,7 @@ import type { ClusterNode } from '../cluster/cluster.shape.js';
 import { statusWord, type ExistingCluster } from '../cluster/cluster.state.js';
 import type { OwnHealth } from '../ports/engine.js';
 import type { MachineMetrics } from '../ports/machine.js';
-import type { MemberHealth } from '../ports/multi-primary-engine.js';
-import type { ShardNodeHealth } from '../ports/sharded-engine.js';
+import type { MemberHealth, ShardNodeHealth } from '../ports/group-engines.js';
 import type { NodeCondition, NodeFinding, NodeReading } from './node-reading.js';
 
 export type { NodeCondition, NodeFinding, NodeReading };

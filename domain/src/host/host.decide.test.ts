@@ -1,4 +1,4 @@
-import { HostRefused } from '../ports/host-registry.js';
+import { HostRefused } from '../ports/provider.js';
 import { decideAssignHost, decideFreeHost, decidePinHostKey, decideRecordCheck, decideRegisterHost, decideRemoveHost } from './host.decide.js';
 import type { HostProblem } from './host-check.rules.js';
 import type { Host, HostEvent } from './host.state.js';

@@ -1,5 +1,4 @@
-import { endpointMachineId } from '../cluster/node-identity.js';
-import { machineIdsOf } from '../cluster/cluster-machines.js';
+import { endpointMachineId, machineIdsOf } from '../cluster/node-identity.js';
 import type { ClusterEvent } from '../cluster/cluster.events.js';
 import { foldCluster } from '../cluster/cluster.state.js';
 import { accept, refuse, type Decision } from '../kernel/decision.js';

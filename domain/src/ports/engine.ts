@@ -1,6 +1,6 @@
 import type { KeptData, ServerParameters } from '../cluster/cluster.shape.js';
 import type { LoginWithOwnPassword } from '../cluster/logins.js';
-import type { Identity } from './certificate-issuer.js';
+import type { Identity } from './secrets.js';
 import type { Machine } from './machine.js';
 
 /** Where a node's server listens: enough to ask it. */

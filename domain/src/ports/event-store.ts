@@ -118,3 +118,8 @@ export class PositionLost extends Error {
 export class EventStoreUnavailable extends Error {
   override readonly name = 'EventStoreUnavailable';
 }
+
+/** The only source of time outside workflows. */
+export interface Clock {
+  now(): Date;
+}

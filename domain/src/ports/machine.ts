@@ -1,6 +1,3 @@
-import type { Firewall } from './firewall.js';
-import type { MachineLeases } from './leases.js';
-
 /** A command as an argument list: never a string that a shell would read. */
 export interface Command {
   readonly argv: readonly [string, ...string[]];
@@ -212,4 +209,62 @@ export class MachineGone extends MachineUnreachable {
   constructor(message: string) {
     super(message, { code: 'machine-gone' });
   }
+}
+
+/**
+ * Who may connect to the TCP ports of a machine's servers. Its rules stand beside those of the machine's owner and of other programs, and change
+ * nothing about them. Every call may be repeated.
+ */
+export interface Firewall {
+  /**
+   * Lets only these addresses and ranges, in canonical form, connect to these ports; besides them the machine itself, and every computer that has
+   * worked on it for Holdfast. At once and as a whole, and before servers start after a reboot. Connections of others are ended.
+   */
+  restrict(ports: readonly number[], allowed: readonly string[]): Promise<void>;
+  /** Lets everybody connect: nothing of the rules is left. */
+  open(): Promise<void>;
+  /** Lets the computer where this process runs connect, whatever the rules. */
+  admitHoldfast(): Promise<void>;
+  /** The addresses from which the machine connects to these: it may have several. */
+  sourcesTowards(addresses: readonly string[]): Promise<readonly string[]>;
+}
+
+/**
+ * Leases keep a primary whose machine is silent from serving clients beside its successor. The endpoint's machine grants them to one node at a time.
+ * The packet filter of that node's machine lets its server's answers out only during a lease, and ends the lease by itself. Holdfast has no part in
+ * granting them, so databases do not notice when it is away. See decision 0054.
+ */
+export interface MachineLeases {
+  /** On the endpoint's machine: from now on this node gets leases, and no other. Answers the key to ask with. On the disk when it answers. */
+  grant(nodeId: string): Promise<string>;
+  /** On the endpoint's machine: milliseconds since a lease was granted last. */
+  grantedMsAgo(): Promise<number>;
+  /**
+   * On the endpoint's machine: nobody gets another lease. Answers in how many milliseconds the last one is surely over. Throws LeaseHeld, and changes nothing,
+   * where one was granted within the last `quietMs`.
+   */
+  end(quietMs: number): Promise<number>;
+
+  /** On a node's machine: the programs that `require` needs. May take minutes. */
+  install(): Promise<void>;
+  /**
+   * On the primary's machine, within seconds: answers of the server at `ports` need a lease from now on, also after a reboot. Clients notice nothing. Throws
+   * LeaseNotGranted where none is had; then `waive` must be called.
+   */
+  require(key: string, endpointAddress: string, ports: readonly number[]): Promise<void>;
+  /** On any machine: answers need no lease. */
+  waive(): Promise<void>;
+}
+
+/** While a primary has its lease, it asks for the next one after half a second. Without a question for so long, it is silent, or cut off from the endpoint. */
+export const LEASE_QUIET_MS = 1_500;
+
+/** The endpoint's machine does not answer the node's questions, or says no. */
+export class LeaseNotGranted extends Error {
+  override readonly name = 'LeaseNotGranted';
+}
+
+/** The primary asks for leases, and gets them: it is not lost. */
+export class LeaseHeld extends Error {
+  override readonly name = 'LeaseHeld';
 }

@@ -1,9 +1,8 @@
 import { text } from 'node:stream/consumers';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { type BackupJob, type Command, type EngineNode, MachineUnreachable, type PipedCommand, type RestoreJob, type ServerBackup } from '@holdfast/domain';
-import { COPY_TIMEOUT_MS, freeBytesBesideKept } from './kept-data.js';
+import { COPY_TIMEOUT_MS, freeBytesBesideKept, readIfThere } from './kept-data.js';
 import { EngineNodeError, LOG_TAIL_LINES, ServerDidNotStart, WrongNodeState } from './node-errors.js';
-import { readIfThere } from './read-if-there.js';
 import { waitFor } from './waiting.js';
 
 /** Folder in the machine's data directory where a backup is made or unpacked, and the name of its sandbox's service. */

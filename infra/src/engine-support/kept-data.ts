@@ -1,5 +1,6 @@
-import type { KeptData, Machine, MachineMetrics } from '@holdfast/domain';
-import { LONGEST_MS, runWhileWriting } from './waiting.js';
+import type { EngineNode, Inspection, KeptData, Machine, MachineMetrics, ServiceSpec } from '@holdfast/domain';
+import { EngineNodeError, LOG_TAIL_LINES, NodeNotAnswering } from './node-errors.js';
+import { LONGEST_MS, runWhileWriting, waitFor } from './waiting.js';
 
 /** Folder in a machine's data directory; each entry is one piece of former data, named after the time when it was moved there. */
 const KEPT = 'kept';
@@ -88,7 +89,7 @@ export const planToKeep = async (machine: Machine, contents: KeptData['contents'
 };
 
 /** A sweeper that an earlier version started still runs its old script. */
-export const restartSweeper = async (machine: Machine): Promise<void> => {
+const restartSweeper = async (machine: Machine): Promise<void> => {
   await machine.removeService(SWEEPER);
   await ensureSweeper(machine);
 };
@@ -121,3 +122,67 @@ export const copyToKept = async (machine: Machine, kept: KeptData, paths: readon
 };
 
 const absolute = (machine: Machine, path: string): string => `${machine.dataDirectory.replace(/\/+$/, '')}/${path}`;
+
+/** Room for what both servers write after the copy, before the sweeper removes it. */
+const MARGIN_RATIO = 0.25;
+const START_TIMEOUT_MS = 5 * 60_000;
+const START_POLL_MS = 100;
+const STOP_TIMEOUT_MS = 5_000;
+
+/** Trying again does not help. */
+class CannotInspect extends EngineNodeError {
+  override readonly name = 'CannotInspect';
+}
+
+/**
+ * Makes a new copy of the kept data: a server changes the files that it starts on.
+ *
+ * @param directory name of the data directory within the kept folder
+ */
+export const copyForInspection = async ({ node, kept, signal }: Inspection, directory: string): Promise<void> => {
+  const { machine, name } = node;
+  const source = `${kept.path}/${directory}`;
+  const limits = { timeoutMs: COPY_TIMEOUT_MS, signal };
+  await endInspection(node);
+  if (!(await machine.fileExists(source))) throw new CannotInspect(name, `${kept.path} was removed. Data is kept until ${kept.keptUntil}, or until the disk is nearly full.`);
+  const bytes = Number.parseInt((await machine.run({ argv: ['du', '-s', '-B1', '--', source], ...limits })).stdout, 10);
+  if (!(await hasRoomBesideKept(machine, bytes * (1 + MARGIN_RATIO)))) throw new CannotInspect(name, `a copy of ${bytes} bytes would nearly fill its disk. Free disk space, or copy ${source} to another machine.`);
+  await restartSweeper(machine);
+  await machine.run({ argv: ['mkdir', '-m', '700', INSPECTION], ...limits });
+  await machine.run({ argv: ['cp', '-a', '--reflink=auto', '--', source, INSPECTED_DATA], ...limits });
+};
+
+/** Starts the server, and returns when it says that it is read-only. */
+export const serveInspection = async ({ node: { machine, name }, port, signal }: Inspection, service: Omit<ServiceSpec, 'name'>, isReadOnly: () => Promise<boolean>): Promise<void> => {
+  await machine.ensureService({ name: INSPECTION, ...service });
+  const failure = async (what: string): Promise<Error> => new CannotInspect(name, `the server on port ${port} ${what}.`, await machine.serviceLog(INSPECTION, LOG_TAIL_LINES));
+  const look = (): Promise<boolean | undefined> =>
+    isReadOnly().catch((error: unknown) => {
+      if (error instanceof NodeNotAnswering) return undefined;
+      throw error;
+    });
+  if (!(await waitFor(look, { timeoutMs: START_TIMEOUT_MS, intervalMs: START_POLL_MS, signal, onTimeout: () => failure('did not start') }))) throw await failure('is not read-only');
+};
+
+export const endInspection = async ({ machine }: EngineNode): Promise<void> => {
+  if ((await machine.serviceStatus(INSPECTION)).state !== 'absent') await machine.stopService(INSPECTION, { timeoutMs: STOP_TIMEOUT_MS, killAfterTimeout: true });
+  await machine.removeService(INSPECTION);
+  await machine.removePath(INSPECTION);
+};
+
+/** Who may log in. The copy has the accounts of the past, which may have been dropped or given new passwords since. */
+export const inspectorsOf = ({ credentials: { superuser, application, administrator } }: Inspection): readonly { readonly user: string; readonly password: string }[] => [
+  superuser,
+  application,
+  ...(administrator === undefined ? [] : [{ user: administrator.username, password: administrator.password }]),
+];
+
+/** The file's text, or undefined where there is none. One question to the machine, not two. */
+export const readIfThere = async (machine: Machine, path: string): Promise<string | undefined> => {
+  try {
+    return await machine.readFile(path);
+  } catch (problem) {
+    if ((problem as NodeJS.ErrnoException).code === 'ENOENT') return undefined;
+    throw problem;
+  }
+};

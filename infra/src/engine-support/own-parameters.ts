@@ -1,6 +1,6 @@
 import { whyParameterIsClosed, type EngineFamily, type EngineNode, type ServerParameters } from '@holdfast/domain';
 import { ParameterRefused } from './node-errors.js';
-import { readIfThere } from './read-if-there.js';
+import { readIfThere } from './kept-data.js';
 
 /** How one kind of server is told its parameters. */
 export interface ParameterStore {

@@ -1,8 +1,7 @@
 import { existsSync } from 'node:fs';
 import { chmod, mkdir, mkdtemp, readdir, readFile, rm, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
-import { baseSystem } from './base-system.js';
-import { findProgram, runProgram, runWithRetries, type Report } from './command.js';
+import { findProgram, runProgram, runWithRetries, ToolInstallFailed, type Report } from './command.js';
 
 const UPDATE_MS = 300_000;
 const INSTALL_MS = 600_000;
@@ -116,3 +115,66 @@ const ownLists = async ({ scratch, status, source }: Unpacking): Promise<string[
 /** Names in lines such as `Inst haproxy (2.6.12-1 Debian:12.1/stable [amd64])`. */
 export const installedBySimulation = (output: string): readonly string[] =>
   [...output.matchAll(/^Inst (\S+)/gm)].map((match) => match[1] ?? '').filter((name) => name !== '');
+
+/**
+ * dpkg's list of what is installed, cut down to what every Debian system has: packages that are essential or of priority
+ * `required`, and those they need (Debian Policy, 2.5 "Priorities"). What is unpacked against this list keeps working when the
+ * system's other packages are upgraded or removed.
+ * @param status text of /var/lib/dpkg/status
+ */
+export const baseSystem = (status: string): string => {
+  const stanzas = status.split(/\n\n+/).filter((stanza) => /^Status: install ok installed$/m.test(stanza));
+  const byName = new Map<string, string[]>();
+  for (const stanza of stanzas) for (const name of namesOf(stanza)) byName.set(name, [...(byName.get(name) ?? []), stanza]);
+  const kept = new Set<string>();
+  const pending = stanzas.filter((stanza) => /^(Essential: yes|Priority: required)$/m.test(stanza));
+  for (let stanza = pending.pop(); stanza !== undefined; stanza = pending.pop()) {
+    if (kept.has(stanza)) continue;
+    kept.add(stanza);
+    pending.push(...dependenciesIn(stanza).flatMap((name) => byName.get(name) ?? []));
+  }
+  return stanzas.filter((stanza) => kept.has(stanza)).map((stanza) => `${stanza.trim()}\n\n`).join('');
+};
+
+/** A package's own name and those it provides. */
+const namesOf = (stanza: string): readonly string[] => [...fieldOf(stanza, 'Package'), ...fieldOf(stanza, 'Provides')];
+
+/** Of alternatives all that are installed count: which of them fulfils the need does not matter here. */
+const dependenciesIn = (stanza: string): readonly string[] => [...fieldOf(stanza, 'Pre-Depends'), ...fieldOf(stanza, 'Depends')];
+
+/** Names in a list such as `libc6 (>= 2.34), debconf (>= 0.5) | debconf-2.0, python3:any`. */
+const fieldOf = (stanza: string, field: string): readonly string[] => {
+  const text = new RegExp(`^${field}: (.*(?:\\n .*)*)`, 'm').exec(stanza)?.[1] ?? '';
+  return [...text.replaceAll(/\([^)]*\)/g, '').matchAll(/[a-z0-9][a-z0-9+.-]*(?=(:[a-z0-9]+)?\s*(?:[,|]|$))/g)].map(([name]) => name);
+};
+
+const ASK_MS = 20_000;
+const FORMAT = '$(ORIGIN)|$(LABEL)|$(REPO_URI)|$(SIGNED_BY)';
+
+/** Whether this computer runs Debian, and not a system that is made from it: those have packages and mirrors of their own. */
+export const isDebian = async (): Promise<boolean> => {
+  try {
+    return /^ID=debian$/m.test(await readFile('/etc/os-release', 'utf8'));
+  } catch {
+    return false; // No such file: not Debian.
+  }
+};
+
+/**
+ * A line for sources.list: another suite of the mirror that this computer's own Debian packages come from, so that no other host is
+ * asked than the one its owner chose. Throws ToolInstallFailed where its sources name none.
+ */
+export const debianSuite = async (suite: string): Promise<string> => {
+  const { text } = await runProgram(['apt-get', 'indextargets', '--format', FORMAT, 'Created-By: Packages'], { timeoutMs: ASK_MS, env: { LC_ALL: 'C' } });
+  const source = suiteOfMirror(text, suite);
+  if (source === undefined) throw new ToolInstallFailed('No mirror of Debian is known to this computer. Run: apt-get update');
+  return source;
+};
+
+/** From lines such as `Debian|Debian|http://mirror/debian/|/usr/share/keyrings/archive.gpg`; what is not set is `$(SIGNED_BY)`. */
+export const suiteOfMirror = (targets: string, suite: string): string | undefined => {
+  const [, , uri, signedBy] = targets.split('\n').map((line) => line.split('|')).find(([origin, label]) => origin === 'Debian' && label === 'Debian') ?? [];
+  if (uri === undefined) return undefined;
+  const options = signedBy === undefined || signedBy.startsWith('$') || signedBy === '' ? '' : `[signed-by=${signedBy}] `;
+  return `deb ${options}${uri} ${suite} main`;
+};

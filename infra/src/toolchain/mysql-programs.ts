@@ -2,9 +2,8 @@ import { existsSync } from 'node:fs';
 import { mkdir, readdir, rename, symlink, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { SoftwareNotAvailable } from '@holdfast/domain';
-import { hasApt, unpackFromSource, unpackPackage, unpackPackages, unpackWithoutNeeds } from './apt.js';
+import { debianSuite, hasApt, isDebian, unpackFromSource, unpackPackage, unpackPackages, unpackWithoutNeeds } from './apt.js';
 import { findProgram, runProgram, ToolInstallFailed, type Report } from './command.js';
-import { debianSuite, isDebian } from './debian-suite.js';
 import { installFolder, writeStarter, writeStarterWithLoader } from './install-folder.js';
 import { aptPolicy, candidateIn, type ListOffered, type OfferedSoftware } from './offered-software.js';
 

@@ -1,9 +1,8 @@
 import { chmod, rm, symlink } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
 import { SoftwareNotAvailable } from '@holdfast/domain';
-import { hasApt, unpackFromSource, unpackPackage } from './apt.js';
+import { debianSuite, hasApt, isDebian, unpackFromSource, unpackPackage } from './apt.js';
 import { findProgram, isExecutable, runProgram, ToolInstallFailed, type Report } from './command.js';
-import { debianSuite, isDebian } from './debian-suite.js';
 import { installFolder, writeStarter, writeStarterWithLoader } from './install-folder.js';
 import type { ListOffered, OfferedSoftware } from './offered-software.js';
 import { installPinnedWheel, type PinnedWheel } from './python-wheels.js';

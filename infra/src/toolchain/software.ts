@@ -1,14 +1,31 @@
 import { writeFile } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
 import { SoftwareNotAvailable } from '@holdfast/domain';
-import { hasApt, unpackPackages } from './apt.js';
+import { hasApt, unpackPackage, unpackPackages } from './apt.js';
 import { locateHaproxy, runProgram, ToolInstallFailed, type Report } from './command.js';
 import { installFolder, writeStarter } from './install-folder.js';
 import { offeredMariadb, offeredMysql } from './mysql-programs.js';
-import { askVersion, compareVersions, type InstalledSoftware, type ListOffered, type OfferedSoftware } from './offered-software.js';
-import { offeredPgbouncer } from './pgbouncer.js';
+import { aptPolicy, askVersion, candidateIn, compareVersions, type InstalledSoftware, type ListOffered, type OfferedSoftware } from './offered-software.js';
 import { offeredPostgresql, offeredTimescaledb } from './postgresql-programs.js';
 import { offeredRedisFamily } from './redis-programs.js';
+
+const NAME = 'pgbouncer';
+
+/** PgBouncer from this computer's package sources, unpacked into the tools when it is first asked for. */
+const offeredPgbouncer: ListOffered = async (tools) => {
+  const version = hasApt() ? candidateIn(await aptPolicy([NAME]), NAME) : undefined;
+  if (version === undefined) return [];
+  const folder = join(tools, `${NAME}-${version}`);
+  return [{ version, binDirectory: join(folder, 'bin'), fetch: (report) => unpack(folder, report) }];
+};
+
+const unpack = (folder: string, report: Report): Promise<void> =>
+  installFolder(folder, join('bin', NAME), async (made, scratch) => {
+    report('Unpacking PgBouncer into the tools …');
+    await unpackPackage(NAME, made, join(scratch, 'apt'), report);
+    const tried = await runProgram([await writeStarter(made, NAME, `usr/sbin/${NAME}`), '--version'], { timeoutMs: 60_000 });
+    if (tried.exitCode !== 0) throw new ToolInstallFailed(`The unpacked PgBouncer does not start: ${tried.text.trim()}`);
+  });
 
 const offeredHaproxy: ListOffered = async (tools) => {
   const program = locateHaproxy(tools);

@@ -1,14 +1,14 @@
-import type { Provider } from '@holdfast/domain';
+import { factId } from '@holdfast/activities';
+import { CLUSTER_STREAM_PREFIX, machineStream, POSITION_START, type Clock, type EventStore, type MachineListing, type Provider, type UnknownMachine } from '@holdfast/domain';
 import { whileLocked, type PostgresEventStore } from '@holdfast/infra/event-store-postgres';
+import { readStandings, reap, type ReaperReport } from '@holdfast/infra/providers';
 import { NodeReadings } from '@holdfast/infra/read-models';
 import type { Client } from '@temporalio/client';
 import type { Logger } from 'pino';
-import { DispatchTable } from './dispatch-table.js';
-import { Dispatcher } from './dispatcher.js';
-import { MachineReaper } from './machine-reaper.js';
-import { OperationStarter } from './operation-starter.js';
+import { DispatchTable, END_TYPES, readOperation, type OpenOperation } from './dispatch-table.js';
+import { isTemporalAway, OperationStarter } from './workflow-run.js';
 import { Reconciler } from './reconciler.js';
-import { repeat } from './repeat.js';
+import { pause, repeat } from './repeat.js';
 
 /** Advisory lock of the one dispatcher at work: "lead" in ASCII. */
 const LEADER_LOCK = 0x6c656164;
@@ -63,3 +63,160 @@ export class Dispatching {
     await Promise.all([dispatcher.run(leading), reconciler.run(leading), this.reaperOf(({ workerHost }) => workerHost === undefined).run(leading)]);
   }
 }
+
+const FOLLOWED_TYPES = ['OperationAccepted', ...END_TYPES];
+const RETRY_MS = 500;
+/** Between tries while Temporal is away: from a quarter of a second, doubled up to this. */
+const PAUSE_MS_MIN = 250;
+const PAUSE_MS_MAX = 5_000;
+
+/**
+ * Follows accepted operations and starts their workflows: the fact is the queue, and the workflow's id is the operation's, so a
+ * start is never lost and never doubled. While Temporal is away they wait, in the order of their acceptance.
+ */
+class Dispatcher {
+  /** Ends the starter's pause. */
+  private arrived = new AbortController();
+
+  constructor(
+    private readonly store: EventStore,
+    private readonly table: DispatchTable,
+    private readonly starter: OperationStarter,
+    private readonly logger: Pick<Logger, 'info' | 'warn'>,
+  ) {}
+
+  /** Until the signal. Only one may run at a time: see Dispatching. */
+  async run(signal: AbortSignal): Promise<void> {
+    const rhythm = { intervalMs: RETRY_MS, signal, logger: this.logger };
+    await Promise.all([repeat({ ...rhythm, name: 'Following accepted operations' }, () => this.follow(signal)), this.startWaiting(signal)]);
+  }
+
+  private async follow(signal: AbortSignal): Promise<void> {
+    const after = await this.table.checkpoint();
+    for await (const page of this.store.subscribe({ after, types: FOLLOWED_TYPES, streamPrefix: CLUSTER_STREAM_PREFIX, signal })) {
+      if (page.facts.length === 0) continue;
+      await this.table.follow(page.facts, page.next);
+      this.arrived.abort();
+    }
+  }
+
+  private async startWaiting(signal: AbortSignal): Promise<void> {
+    let pauseMs = PAUSE_MS_MIN;
+    while (!signal.aborted) {
+      this.arrived = new AbortController();
+      const allStarted = await this.startAll(signal);
+      pauseMs = allStarted ? PAUSE_MS_MIN : Math.min(pauseMs * 2, PAUSE_MS_MAX);
+      // What arrives while Temporal is away does not make it come back.
+      await pause(allStarted ? PAUSE_MS_MAX : pauseMs, allStarted ? AbortSignal.any([signal, this.arrived.signal]) : signal);
+    }
+  }
+
+  /** Answers whether nothing waits any longer. */
+  private async startAll(signal: AbortSignal): Promise<boolean> {
+    try {
+      const waiting = await this.table.waiting();
+      let failures = 0;
+      for (const operation of waiting) {
+        if (signal.aborted) return true;
+        if (!(await this.startOrTell(operation))) failures += 1;
+      }
+      return failures === 0;
+    } catch (error) {
+      if (signal.aborted) return true;
+      this.logger.warn({ err: error }, 'Accepted operations wait: they cannot be started now.');
+      return false;
+    }
+  }
+
+  /** One operation that cannot be started must not hold up the others; Temporal's absence concerns them all, and is thrown. */
+  private async startOrTell({ operationId, clusterId }: OpenOperation): Promise<boolean> {
+    try {
+      const record = await readOperation(this.store, clusterId, operationId);
+      if (record !== undefined && !record.ended) {
+        const first = await this.starter.once(record.input);
+        this.logger.info({ operationId, clusterId }, first ? 'Operation started.' : 'Operation was started already.');
+      }
+      await this.table.markStarted(operationId);
+      return true;
+    } catch (error) {
+      if (isTemporalAway(error)) throw error;
+      this.logger.warn({ err: error, operationId, clusterId }, 'An accepted operation cannot be started.');
+      return false;
+    }
+  }
+}
+
+const INTERVAL_MS = 5 * 60_000;
+const PAGE = 1_000;
+
+/** Removes machines that were given up and not destroyed, and records those that no fact names: a person decides about them. */
+export class MachineReaper {
+  constructor(
+    private readonly store: EventStore,
+    private readonly providers: readonly Provider[],
+    private readonly clock: Clock,
+    private readonly logger: Pick<Logger, 'info' | 'warn'>,
+  ) {}
+
+  /** Until the signal. */
+  async run(signal: AbortSignal): Promise<void> {
+    await repeat({ name: 'Looking for machines that were given up', intervalMs: INTERVAL_MS, signal, logger: this.logger }, () => this.reapAll());
+  }
+
+  /** One look at each provider: one that does not answer keeps none of the others from theirs. */
+  async reapAll(): Promise<void> {
+    for (const provider of this.providers) {
+      try {
+        await this.reap(provider);
+      } catch (error) {
+        // Most installations have no Docker, and need none.
+        if (await isUsed(this.store, provider.name)) this.logger.warn({ provider: provider.name, err: error }, 'Its machines could not be looked at.');
+      }
+    }
+  }
+
+  /** One look. */
+  async reap(provider: Provider): Promise<ReaperReport> {
+    const report = await reap(provider, { readStandings: (machines) => readStandings(this.store, machines), clock: this.clock });
+    for (const machine of report.unknown) await this.recordUnknown(provider.name, machine);
+    this.tell(provider.name, report);
+    return report;
+  }
+
+  private async recordUnknown(provider: string, { machineId, clusterId, name, address, createdAt }: MachineListing): Promise<void> {
+    const data: UnknownMachine = { machineId, provider, clusterId, name, address, createdAt };
+    const meta = { actor: 'system:reaper', reason: 'No fact names this machine.', correlationId: machineId };
+    // Once for each machine, since the id of the fact is always the same.
+    await this.store.append(machineStream(machineId), 'any', [{ id: factId('unknown-machine', machineId), type: 'UnknownMachineFound', schemaVersion: 1, data, meta }]);
+  }
+
+  private tell(provider: string, { failed, ...found }: ReaperReport): void {
+    for (const [what, machines] of Object.entries(found)) {
+      if (machines.length > 0) this.logger.warn({ provider, machines: machines.map((machine) => machine.machineId) }, SENTENCES[what as keyof typeof SENTENCES]);
+    }
+    for (const { machine, error } of failed) this.logger.warn({ provider, machine: machine.machineId, err: error }, 'A machine that was given up could not be stopped or removed.');
+  }
+}
+
+const SENTENCES: Readonly<Record<Exclude<keyof ReaperReport, 'failed'>, string>> = {
+  quarantined: 'Machines that were given up were stopped and set aside with their data.',
+  removed: 'Machines that were given up were removed after their time in quarantine.',
+  waiting: 'Machines that were given up are in quarantine.',
+  unknown: 'No fact names these machines; they are left as they are. Decide about them: holdfast machines list',
+  wanted: 'Machines are in quarantine although a cluster has them, or somebody keeps them: somebody must look.',
+};
+
+/** Whether a cluster that was not deleted is on this provider. */
+const isUsed = async (store: EventStore, provider: string): Promise<boolean> => {
+  const clusters = new Set<string>();
+  let after = POSITION_START;
+  for (;;) {
+    const { facts, next } = await store.readAll({ after, limit: PAGE, streamPrefix: CLUSTER_STREAM_PREFIX, types: ['ClusterRequested', 'ClusterDiscarded', 'ClusterDeleted'] });
+    for (const { stream, type, data } of facts) {
+      if (type === 'ClusterRequested' && (data as { provider?: string }).provider === provider) clusters.add(stream);
+      else clusters.delete(stream);
+    }
+    if (next === after || facts.length === 0) return clusters.size > 0;
+    after = next;
+  }
+};

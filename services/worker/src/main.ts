@@ -9,12 +9,11 @@ import { keepBackups } from './backup-keeper.js';
 import { DirectRuns } from './direct-runs.js';
 import { Dispatching } from './dispatching.js';
 import { Notifications } from './notifications.js';
-import { OperationStarter } from './operation-starter.js';
+import { OperationStarter } from './workflow-run.js';
 import { repeat } from './repeat.js';
-import { installRuntime, runTemporalWorker } from './temporal-worker.js';
+import { installRuntime, readWorkflowBundle, runTemporalWorker } from './temporal-worker.js';
 import { wire } from './wiring.js';
 import { Watcher } from './watcher.js';
-import { readWorkflowBundle } from './workflow-bundle.js';
 
 const SCHEMA_RETRY_MS = 1_000;
 

@@ -2,7 +2,7 @@ import { clusterStream, operationStream, PositionLost, type Clock, type ClusterE
 import { whileLocked, type PostgresEventStore } from '@holdfast/infra/event-store-postgres';
 import type { Logger } from 'pino';
 import { KEEPER } from './backup-keeper.js';
-import { END_TYPES, isEnd } from './operation-record.js';
+import { END_TYPES, isEnd } from './dispatch-table.js';
 import { pause, repeat } from './repeat.js';
 
 /** Advisory lock of the one worker that sends: "note" in ASCII. */

@@ -1,7 +1,7 @@
 import type { EventStore } from '@holdfast/domain';
 import type { Client } from '@temporalio/client';
 import type { DispatchTable } from './dispatch-table.js';
-import type { OperationStarter } from './operation-starter.js';
+import type { OperationStarter } from './workflow-run.js';
 import { Reconciler } from './reconciler.js';
 
 const operations = ['first', 'second', 'third'].map((operationId) => ({ operationId, clusterId: 'c' }));

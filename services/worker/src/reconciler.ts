@@ -5,11 +5,9 @@ import type { NodeReadings } from '@holdfast/infra/read-models';
 import { withinCallTimeout } from '@holdfast/infra/temporal';
 import type { Client } from '@temporalio/client';
 import type { Logger } from 'pino';
-import type { DispatchTable, OpenOperation } from './dispatch-table.js';
-import { isTemporalAway, type OperationStarter } from './operation-starter.js';
-import { changeRunner, readJournal, readOperation, type JournalRecord } from './operation-record.js';
+import { changeRunner, readJournal, readOperation, type DispatchTable, type JournalRecord, type OpenOperation } from './dispatch-table.js';
+import { isTemporalAway, lookAtRun, type ClosedRun, type FailingRun, type OperationStarter, type RefusedRun } from './workflow-run.js';
 import { repeat } from './repeat.js';
-import { lookAtRun, type ClosedRun, type FailingRun, type RefusedRun } from './workflow-run.js';
 
 const INTERVAL_MS = 2_000;
 const ACTOR = 'system:reconciler';

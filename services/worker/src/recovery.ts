@@ -13,7 +13,7 @@ import { digestOf } from '@holdfast/infra/digest';
 import { readEpoch, readStandings } from '@holdfast/infra/providers';
 import { fencingTokenOf } from '@holdfast/workflows/operations';
 import { probeNode } from './cluster-watch.js';
-import { readJournal } from './operation-record.js';
+import { readJournal } from './dispatch-table.js';
 import { wire, type Wiring } from './wiring.js';
 
 /** How far a machine's epoch may be ahead of the backup's. Epochs are few, so one machine must not be able to use them up. */

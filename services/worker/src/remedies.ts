@@ -1,15 +1,20 @@
 import { randomUUID } from 'node:crypto';
-import { deterministicUuid } from '@holdfast/activities';
-import { acceptanceFacts, CLIENT_LOGINS, CLUSTER_FOLD, clusterStream, decideOperation, decideSettings, failoverTrigger, healthOfCluster, healthStream, loginsToRetire, lostEndpoint, maintenanceOf, neededFailover, neededRepair, needsCertificates, operationIdOf, statusWord, VersionConflict, type Clock, type ClusterEvent, type EventStore, type ExistingCluster, type FailoverTrigger, type HealthEvent, type NodeReading, type OperationRequest, type RecordedFact } from '@holdfast/domain';
+import { deterministicUuid, factId } from '@holdfast/activities';
+import {
+  acceptanceFacts, CLIENT_LOGINS, CLUSTER_FOLD, clusterStream, decideOperation, decideSettings, EMPTY_JOURNAL, evolveJournal, failoverTrigger,
+  healthOfCluster, healthStream, loginsToRetire, lostEndpoint, maintenanceOf, neededFailover, neededRepair, needsCertificates, operationIdOf,
+  operationStream, statusWord, VersionConflict, type Clock, type ClusterEvent, type EventStore, type ExistingCluster, type FailoverTrigger,
+  type HealthEvent, type NodeReading, type OperationEvent, type OperationJournal, type OperationPlan, type OperationRequest, type OperatorVerb,
+  type RecordedFact,
+} from '@holdfast/domain';
 import { digestOf } from '@holdfast/infra/digest';
-import type { SignedAnswer } from '@holdfast/workflows/contracts';
+import { answerKey, type OperatorAnswer, type SignedAnswer } from '@holdfast/workflows/contracts';
 import { failOverCluster, operationNamed, planOperation, renewCertificates, repairCluster, replaceEndpoint, retireCredentials } from '@holdfast/workflows/operations';
 import { WorkflowUpdateFailedError } from '@temporalio/client';
 import type { Logger } from 'pino';
 import type { DirectRuns } from './direct-runs.js';
-import { readOperation } from './operation-record.js';
-import type { OperationStarter } from './operation-starter.js';
-import { makeWay } from './takeover.js';
+import { readOperation } from './dispatch-table.js';
+import type { OperationStarter } from './workflow-run.js';
 
 const ACTOR = 'system:watcher';
 const HOUR_MS = 60 * 60_000;
@@ -236,3 +241,48 @@ class Remedy {
     this.lastAt = now.getTime();
   }
 }
+
+/** Longer than an answer is on its way, and too short for one that was held up. */
+const VALID_MS = 15_000;
+
+/** What a failover needs to know of the operation that holds its cluster. */
+export interface Holder {
+  readonly clusterId: string;
+  readonly operationId: string;
+  /** Name of the primary that is lost. */
+  readonly primary: string;
+}
+
+/**
+ * Answers the operation that keeps a replica from taking over, as a person would: it stops, undoes what it did, and frees the cluster. The answer is first
+ * recorded in the operation's stream, and holds through that: only the API can sign. Returns what was answered; undefined where nothing can be done.
+ * @param send throws when the operation does not take it; then it may be called again
+ */
+const makeWay = async (store: EventStore, send: (signed: SignedAnswer) => Promise<void>, holder: Holder, actor: string, reason: string): Promise<OperatorVerb | undefined> => {
+  const { clusterId, operationId, primary } = holder;
+  const [accepted] = (await store.readOperationBounds(operationId)) as RecordedFact<Extract<ClusterEvent, { type: 'OperationAccepted' }>>[];
+  const facts = (await store.readStream(operationStream(operationId))) as RecordedFact<OperationEvent>[];
+  // Whether an answer of this sort has reached the operation is not known: only what it did since counts.
+  const journal = facts.filter((fact) => fact.type !== 'OperatorAnswered' || fact.meta.actor !== actor).reduce((state, fact) => evolveJournal(state, fact as OperationEvent), EMPTY_JOURNAL);
+  const given = accepted && answerThatMakesWay(journal, accepted.data.plan, primary);
+  if (given === undefined) return undefined;
+  const { verb, step } = given;
+  // The same each time, so that a repeat records nothing.
+  const nonce = `failover/${verb}/${step}`;
+  const answer: OperatorAnswer = { operationId, step, verb, actor, reason, nonce, expiresAt: new Date(Date.now() + VALID_MS).toISOString() };
+  await store.append(operationStream(operationId), 'any', [
+    { id: factId(operationId, 'journal', answerKey(nonce)), type: 'OperatorAnswered', schemaVersion: 1, data: { operationId, clusterId, step, verb, actor, reason }, meta: { actor, reason, correlationId: operationId, step } },
+  ]);
+  await send({ answer, signature: '' });
+  return verb;
+};
+
+/** Undefined past the point of no return, and while the operation itself may have stopped the primary: a step that works on nothing else gets its deadline. */
+export const answerThatMakesWay = ({ pointOfNoReturnPassed, undoing, stuck, steps }: OperationJournal, plan: OperationPlan, primary: string): { verb: OperatorVerb; step: string } | undefined => {
+  if (pointOfNoReturnPassed) return undefined;
+  // What cannot be undone without the primary, and may be left as it is, is left.
+  if (undoing) return stuck?.answers.includes('skip') === true ? { verb: 'skip', step: stuck.step } : undefined;
+  const step = steps.at(-1)?.name ?? plan.steps[0]?.name ?? '';
+  const nodes = plan.steps.find(({ name }) => name === step)?.nodes;
+  return stuck === undefined && nodes?.join() === primary ? undefined : { verb: 'cancel', step };
+};

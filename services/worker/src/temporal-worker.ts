@@ -1,10 +1,13 @@
-import { TASK_QUEUE, taskQueueOf } from '@holdfast/workflows/contracts';
+import { existsSync, readFileSync } from 'node:fs';
+import { dirname, join } from 'node:path';
+import { fileURLToPath } from 'node:url';
 import { activityInterceptors, ownCallsOnly, type AllActivities } from '@holdfast/activities';
 import { ensureSearchAttributes } from '@holdfast/infra/temporal';
+import { TASK_QUEUE, taskQueueOf } from '@holdfast/workflows/contracts';
 import type { Client } from '@temporalio/client';
 import { DefaultLogger, NativeConnection, Runtime, Worker, type WorkerOptions } from '@temporalio/worker';
 import type { Logger } from 'pino';
-import { WANTED_ATTRIBUTES } from './operation-starter.js';
+import { WANTED_ATTRIBUTES } from './workflow-run.js';
 import { repeat } from './repeat.js';
 
 /** Between tries to reach Temporal. */
@@ -95,4 +98,20 @@ const runUntil = async (worker: Worker, signal: AbortSignal): Promise<void> => {
   } finally {
     signal.removeEventListener('abort', stop);
   }
+};
+
+/** Written by the build (scripts/bundle-workflows.mjs), beside the compiled workflows. The second one encrypts the messages of its failures. */
+const FOLDER = join(dirname(fileURLToPath(import.meta.url)), '..', '..', '..', 'workflows', 'dist');
+const fileOf = (encrypt: boolean): string => join(FOLDER, encrypt ? 'workflow-bundle.encrypting.js' : 'workflow-bundle.js');
+
+/** There is no bundle of the workflows. */
+export class NotBuilt extends Error {
+  override readonly name = 'NotBuilt';
+}
+
+/** The workflows' code for Temporal's sandbox. Throws NotBuilt. */
+export const readWorkflowBundle = (encrypt: boolean): { code: string } => {
+  const file = fileOf(encrypt);
+  if (!existsSync(file)) throw new NotBuilt(`${file} does not exist: run npm run build and node scripts/bundle-workflows.mjs.`);
+  return { code: readFileSync(file, 'utf8') };
 };

@@ -1,6 +1,5 @@
 import type { Configured, FailoverFindings, LoginWithOwnPassword, NodeCertificate, NodeSettings, ReplicaDifference, ServerParameters } from '@holdfast/domain';
 import type { StepContext } from './activity-context.js';
-import type { CredentialCalls } from './credential-activities.js';
 
 /** A step returns this as its result, and the failover report reads it from the journal. */
 export interface Reported {
@@ -135,4 +134,97 @@ export interface EngineActivities extends CredentialCalls {
   /** With `unless-lost`, as an undo needs it, a node whose machine is silent or whose server does not start is passed over: a later failover or repair is for it. */
   stopNode(context: StepContext, nodeId: string, how?: 'unless-lost'): Promise<void>;
   startNode(context: StepContext, nodeId: string, how?: 'unless-lost'): Promise<void>;
+}
+
+export interface Rotation {
+  readonly login: LoginWithOwnPassword;
+  /** The user name that goes with the new password. */
+  readonly user: string;
+  readonly graceMs: number;
+}
+
+/** The engine's activities that rotate clients' passwords. An operation has one new password, which no activity returns. */
+export interface CredentialCalls {
+  /** With a grace period, every server must have the password that Holdfast shows. Without, one on which it can be changed must answer. */
+  preflightRotation(context: StepContext, rotation: Rotation): Promise<void>;
+  /** Returns when every server accepts the new password beside the present one. */
+  addPassword(context: StepContext, rotation: Rotation): Promise<void>;
+  /** Takes the new password from the servers that answer, and destroys it. */
+  withdrawPassword(context: StepContext, login: LoginWithOwnPassword): Promise<void>;
+  /** Makes the new password the one that Holdfast shows, and begins the grace period. Fact CredentialsRotated. */
+  publishPassword(context: StepContext, rotation: Rotation): Promise<{ formerValidUntil: string }>;
+  /** Leaves only the password that Holdfast shows on every server that answers, and ends inspections (fact InspectionEnded). Then throws `password-not-retired` unless these were all. */
+  removeFormerPassword(context: StepContext, login: LoginWithOwnPassword): Promise<void>;
+  /** As `removeFormerPassword`, and ends the login's sessions and all pooled ones. Returns a notice instead of throwing when servers were left out. */
+  revokePasswords(context: StepContext, login: LoginWithOwnPassword): Promise<{ notice?: string }>;
+  destroyPasswords(context: StepContext, references: readonly string[]): Promise<void>;
+}
+
+/**
+ * What the driver of a group does in which every node takes writes. `memberIds` is always the whole group as it shall be; the
+ * rest comes from the cluster's facts.
+ */
+export interface GroupActivities {
+  /** Begins the group; generates the passwords where there are none. Fact MemberJoined. */
+  bootstrapGroup(context: StepContext, nodeId: string, memberIds: readonly string[]): Promise<void>;
+  /** The node gets the group's state and takes writes. Fact MemberJoined. */
+  joinGroup(context: StepContext, nodeId: string, memberIds: readonly string[]): Promise<void>;
+  /** Each of `nodeIds` that runs learns who belongs to the group, without a restart. */
+  rememberMembers(context: StepContext, nodeIds: readonly string[], memberIds: readonly string[]): Promise<void>;
+  /** The node says goodbye and stops; one whose machine is gone has nothing to say. */
+  leaveGroup(context: StepContext, nodeId: string): Promise<void>;
+  /** Throws `verification-failed` unless each of them takes writes, has a quorum, and sees exactly these. */
+  verifyGroup(context: StepContext, memberIds: readonly string[]): Promise<void>;
+  /** Throws `quorum-at-risk` unless those who stay take writes and are, alone, more than half of the group that they see. */
+  preflightLeave(context: StepContext, stayingIds: readonly string[]): Promise<void>;
+  /**
+   * For a member that is lost: throws `member-serves` where it is in the group, `member-still-in-group` where one of the others
+   * counts it, and `quorum-lost` unless those of the others that serve are more than half of all, it included.
+   */
+  preflightLost(context: StepContext, lostId: string, stayingIds: readonly string[]): Promise<void>;
+  /** Each of them that serves learns that they are the group; another that is lost, too, is told nothing, and is taken out by itself. */
+  forgetLost(context: StepContext, stayingIds: readonly string[]): Promise<void>;
+  /**
+   * Starts a group that was stopped as a whole, from the member that has the most; nothing to do where it serves. Members that do not answer
+   * are waited for, unless `withoutSilent`: what only they have is lost then. Nobody is waited for where the member answers that was stopped last.
+   */
+  startGroup(context: StepContext, memberIds: readonly string[], withoutSilent?: boolean): Promise<void>;
+}
+
+/** Nodes of one shard. */
+export interface ShardOrder {
+  readonly primaryId: string;
+  readonly replicaIds: readonly string[];
+}
+
+/** What the driver of a sharded engine does on nodes. Addresses, ports and versions come from the cluster's facts. */
+export interface ShardActivities {
+  /** Server in cluster mode without slots; generates the passwords where there are none. */
+  startEmptyNode(context: StepContext, nodeId: string): Promise<void>;
+  /** Facts ShardNodeJoined of every node, SlotsSpread. */
+  formCluster(context: StepContext, shards: readonly ShardOrder[]): Promise<void>;
+  /** Waits until the node has caught up. Fact ShardNodeJoined. */
+  attachReplica(context: StepContext, nodeId: string, primaryId: string): Promise<void>;
+  /** Moves an even share of the slots to an empty primary, while clients write. `primaryIds`: those that serve. Facts ShardNodeJoined, SlotsSpread. */
+  moveSlotsTo(context: StepContext, primaryId: string, primaryIds: readonly string[]): Promise<void>;
+  /** Moves all slots of a primary to the others, while clients write. Fact SlotsSpread. */
+  drainShard(context: StepContext, primaryId: string, otherPrimaryIds: readonly string[]): Promise<void>;
+  /** Moves slots until each of them has its even share. Fact SlotsSpread. */
+  spreadSlots(context: StepContext, primaryIds: readonly string[]): Promise<void>;
+  /** `otherIds` forget the nodes for good. A node that has no machine is forgotten by nobody: nobody knew it. */
+  forgetNodes(context: StepContext, nodeIds: readonly string[], otherIds: readonly string[]): Promise<void>;
+  /** A replica takes its shard over from a primary that serves. */
+  takeShardOver(context: StepContext, replicaId: string, primaryId: string): Promise<void>;
+  /**
+   * Throws `primary-serves` where the node answers as the primary of its shard, `machine-unreachable` where nobody says that it is off,
+   * `no-replica-answers`, and `primary-connected` while a replica still gets changes: that ends within a minute, or the primary serves again.
+   */
+  expectShardLost(context: StepContext, primaryId: string, primaryIsOff: boolean, replicaIds?: readonly string[]): Promise<void>;
+  /** One of the replicas takes the shard over from a primary that is gone. Answers who serves it: the primary itself where it came back first. */
+  replaceShardPrimary(context: StepContext, replicaIds: readonly string[], primaryId?: string): Promise<{ nodeId: string; notice?: string }>;
+  /**
+   * Throws `verification-failed` unless all slots are served, each primary has slots, and each replica streams from its primary.
+   * Where several ways are given, one of them will do.
+   */
+  verifyShards(context: StepContext, ...ways: (readonly ShardOrder[])[]): Promise<void>;
 }

@@ -1,13 +1,7 @@
 export * from './activity-context.js';
 export type * from './backup-activities.js';
-export * from './cluster-activities.js';
-export type * from './credential-activities.js';
-export * from './endpoint-activities.js';
-export * from './engine-activities.js';
-export * from './failures.js';
-export * from './group-activities.js';
 export * from './journal-activities.js';
+export * from './engine-activities.js';
 export * from './machine-activities.js';
 export * from './operation-start.js';
 export * from './operation-workflow.js';
-export * from './shard-activities.js';

@@ -26,3 +26,10 @@ export interface JournalActivities {
   /** Throws `answer-not-signed` unless the signature is the API's, the answer is for this operation, and it has not expired. */
   verifyAnswer(context: StepContext, answer: SignedAnswer): Promise<void>;
 }
+
+export interface ClusterActivities {
+  /** Records facts in the cluster's stream, each after `decideRecord`; what is recorded already is skipped. */
+  recordFacts(context: StepContext, events: readonly ClusterEvent[]): Promise<void>;
+  /** Removes all passwords of the cluster. */
+  destroySecrets(context: StepContext): Promise<void>;
+}

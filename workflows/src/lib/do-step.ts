@@ -1,6 +1,6 @@
 import { SUCCESSOR_GONE, type OperatorVerb, type PlannedStep, type StepProblem } from '@holdfast/domain';
 import { patched } from '@temporalio/workflow';
-import { PRIMARY_LOST } from '../contracts/failures.js';
+import { PRIMARY_LOST } from '../contracts/activity-context.js';
 import { HOST_AWAY } from './activities.js';
 import { now, spokenDuration, type JournalEntry } from './journal.js';
 import { HOST_ANSWERS, type AttemptEnd, type OperationRun } from './operation-run.js';

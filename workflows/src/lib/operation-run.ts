@@ -1,15 +1,13 @@
 import { nodeNameFor, type OperationEvent, type OperationJournal, type StepProblem } from '@holdfast/domain';
 import { ActivityFailure, ApplicationFailure, CancellationScope, isCancellation, log, patched, proxyActivities, sleep, TemporalFailure, workflowInfo } from '@temporalio/workflow';
 import type { JournalActivities, OperationWorkflowInput, OperatorAnswer, StepContext } from '../contracts/index.js';
-import type { FailureDetail } from '../contracts/failures.js';
+import type { FailureDetail } from '../contracts/activity-context.js';
 import { answerKey, taskQueueOf } from '../contracts/operation-workflow.js';
 import { CHANGES_OF_VERSION, clusterOf } from './before-version-0.2.js';
-import { isUnheard, problemOf, toolsFor, type StepWatch } from './activities.js';
-import { Journal, now, spokenDuration, type JournalEntry } from './journal.js';
-import { Notices } from './notices.js';
+import { contextFor, isUnheard, problemOf, toolsFor, type StepWatch } from './activities.js';
+import { Journal, Notices, now, spokenDuration, type JournalEntry } from './journal.js';
 import type { StepTools } from './operation.js';
 import { OperatorAnswers } from './operator-answers.js';
-import { contextFor } from './own-calls.js';
 import { fencingTokenOf } from './run-rules.js';
 
 type DataOf<T extends OperationEvent['type']> = Omit<Extract<OperationEvent, { type: T }>['data'], 'operationId' | 'clusterId'>;

@@ -1,10 +1,7 @@
 import type { BackupSubject, Caller, ClusterEvent, ClusterNode, ClusterShape, NodeReading, Offer, Refusal } from '@holdfast/domain';
 import type { BackupActivities } from '../contracts/backup-activities.js';
-import type { EndpointActivities } from '../contracts/endpoint-activities.js';
-import type { EngineActivities } from '../contracts/engine-activities.js';
-import type { GroupActivities } from '../contracts/group-activities.js';
-import type { MachineActivities } from '../contracts/machine-activities.js';
-import type { ShardActivities } from '../contracts/shard-activities.js';
+import type { EndpointActivities, MachineActivities } from '../contracts/machine-activities.js';
+import type { EngineActivities, GroupActivities, ShardActivities } from '../contracts/engine-activities.js';
 
 /**
  * What an operation is declared with. The file of an operation is read twice: by the API, to make the plan that people agree to, and

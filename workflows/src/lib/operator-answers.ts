@@ -2,7 +2,7 @@ import type { OperatorVerb } from '@holdfast/domain';
 import { ActivityFailure, ApplicationFailure, condition, defineUpdate, proxyLocalActivities, setHandler, type CancellationScope } from '@temporalio/workflow';
 import { ANSWER_UPDATE, type JournalActivities, type OperatorAnswer, type SignedAnswer, type StepContext } from '../contracts/index.js';
 import { now } from './journal.js';
-import { contextFor, expectAnswer } from './own-calls.js';
+import { contextFor, expectAnswer } from './activities.js';
 
 const answerUpdate = defineUpdate<void, [SignedAnswer]>(ANSWER_UPDATE);
 

@@ -1,11 +1,8 @@
 import type { ClusterEvent } from '@holdfast/domain';
 import type { BackupActivities } from '../contracts/backup-activities.js';
-import type { ClusterActivities } from '../contracts/cluster-activities.js';
-import type { EndpointActivities } from '../contracts/endpoint-activities.js';
-import type { EngineActivities } from '../contracts/engine-activities.js';
-import type { GroupActivities } from '../contracts/group-activities.js';
-import type { MachineActivities } from '../contracts/machine-activities.js';
-import type { ShardActivities } from '../contracts/shard-activities.js';
+import type { ClusterActivities } from '../contracts/journal-activities.js';
+import type { EndpointActivities, MachineActivities } from '../contracts/machine-activities.js';
+import type { EngineActivities, GroupActivities, ShardActivities } from '../contracts/engine-activities.js';
 import type { InStep, StepTools } from './operation.js';
 
 /**

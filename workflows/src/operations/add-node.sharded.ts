@@ -1,8 +1,7 @@
 import { shardPrimariesOf, type ClusterNode } from '@holdfast/domain';
 import type { RunbookGiven, RunbookSummary } from '../lib/operation.js';
 import { namesOf } from '../lib/plan-operation.js';
-import { GOES_WITH_THE_MACHINE, makeNodes, newNodes, ONLY_READS } from './common-steps.js';
-import { newShards, shardsOf, shareOfShard } from './shards.js';
+import { GOES_WITH_THE_MACHINE, makeNodes, newNodes, newShards, ONLY_READS, shardsOf, shareOfShard } from './common-steps.js';
 
 /** Adds one replica to a shard. */
 export const addReplicaToShard = (given: RunbookGiven, shard: number, plan: string): RunbookSummary => {

@@ -1,9 +1,8 @@
 import { LOGINS, replicasOf, servingPrimaryOf, traitsOf, whyParameterIsClosed, type ClusterShape, type Configured, type Fault, type ServerParameters } from '@holdfast/domain';
 import { operation, type InputOf, type RunbookGiven, type RunbookSummary } from '../lib/operation.js';
 import { invalid } from '../lib/plan-operation.js';
-import { ONLY_READS } from './common-steps.js';
+import { ONLY_READS, shardsOf } from './common-steps.js';
 import { unfinishedRotation } from './rotate-credentials.js';
-import { shardsOf } from './shards.js';
 
 const INPUT = {
   set: { type: 'pairs', option: '--set <name=value>', description: 'Parameters of the servers, by the engine’s own names.' },

@@ -1,7 +1,6 @@
 import type { ClusterShape, DeployClusterInput } from '@holdfast/domain';
 import type { RunbookGiven, RunbookSummary } from '../lib/operation.js';
-import { GOES_WITH_THE_MACHINE, makeNodes, NEW_CLUSTER, ONLY_READS, publishCluster } from './common-steps.js';
-import { newShards, shardsOf } from './shards.js';
+import { GOES_WITH_THE_MACHINE, makeNodes, NEW_CLUSTER, newShards, ONLY_READS, publishCluster, shardsOf } from './common-steps.js';
 
 /** Makes a new sharded cluster. It has no endpoint: clients begin with any node, and each node tells where a key lies. */
 export const deployShards = (given: RunbookGiven<DeployClusterInput>): RunbookSummary => {

@@ -2,8 +2,7 @@ import { POOL_DRAIN_SECONDS, PROMOTION_LAG_BYTES_MAX, replicasOf, servingPrimary
 import { NOBODY } from '../contracts/activity-context.js';
 import { operation, type InputOf, type RunbookGiven, type RunbookSummary } from '../lib/operation.js';
 import { conflict } from '../lib/plan-operation.js';
-import { ONLY_READS } from './common-steps.js';
-import { shardsOf } from './shards.js';
+import { ONLY_READS, shardsOf } from './common-steps.js';
 
 /** What every operation asks that may move the primary. */
 export const PROMOTION_INPUT = {

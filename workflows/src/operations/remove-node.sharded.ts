@@ -1,8 +1,7 @@
 import { shardPrimariesOf, SHARDS_MIN, type ClusterNode, type Refusal } from '@holdfast/domain';
 import type { Given, RunbookGiven, RunbookSummary } from '../lib/operation.js';
 import { conflict, namesOf } from '../lib/plan-operation.js';
-import { destroyNodes, ONLY_READS } from './common-steps.js';
-import { shardsOf, shareOfShard } from './shards.js';
+import { destroyNodes, ONLY_READS, shardsOf, shareOfShard } from './common-steps.js';
 
 export const refuseShardRemoval = ({ cluster, node }: Given, wholeShard: boolean): Refusal | undefined => {
   if (wholeShard) {

@@ -1,7 +1,7 @@
 import { operation } from '../lib/operation.js';
 import { conflict } from '../lib/plan-operation.js';
 import { startServers } from './repair-cluster.js';
-import { shardsOf } from './shards.js';
+import { shardsOf } from './common-steps.js';
 
 const INPUT = {
   withoutSilent: { type: 'flag', description: 'Nodes whose machines do not answer are not waited for. What only they have is lost.' },

@@ -1,7 +1,6 @@
 import type { EngineNode, KeptData, Machine } from '@holdfast/domain';
-import { hasRoomBesideKept, moveToKept, planToKeep } from '../../engine-support/kept-data.js';
+import { hasRoomBesideKept, moveToKept, planToKeep, readIfThere } from '../../engine-support/kept-data.js';
 import { NotEnoughDisk } from '../../engine-support/node-errors.js';
-import { readIfThere } from '../../engine-support/read-if-there.js';
 import { addressOf, LAYOUT } from './layout.js';
 import type { Server } from './server.js';
 

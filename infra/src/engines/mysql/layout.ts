@@ -1,6 +1,6 @@
 import { traitsOf, type EngineNode, type KeptData, type ServerAddress } from '@holdfast/domain';
-import { CERTIFICATE_FILES } from '../../engine-support/certificate-checks.js';
-import { readIfThere } from '../../engine-support/read-if-there.js';
+import { CERTIFICATE_FILES } from '../../engine-support/connection-checks.js';
+import { readIfThere } from '../../engine-support/kept-data.js';
 
 /** The service's name on the machine. */
 export const SERVICE = 'mysql';

@@ -1,4 +1,4 @@
-import { CERTIFICATE_FILES } from '../../engine-support/certificate-checks.js';
+import { CERTIFICATE_FILES } from '../../engine-support/connection-checks.js';
 import { WrongNodeState } from '../../engine-support/node-errors.js';
 import { runWhileWriting, waitFor } from '../../engine-support/waiting.js';
 import { backupLogin } from './accounts.js';

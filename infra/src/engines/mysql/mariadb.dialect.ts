@@ -1,8 +1,7 @@
 import { createHash } from 'node:crypto';
 import { MARIADB_REPLICA_CHECK } from '@holdfast/domain';
 import { NotASyncPolicy } from '../../engine-support/node-errors.js';
-import { renderCheckAccount } from './accounts.js';
-import { mariadbAdministration } from './administrator.js';
+import { mariadbAdministration, renderCheckAccount } from './accounts.js';
 import type { Dialect, Gap, Row, Session } from './dialect.js';
 import { pathsOf } from './layout.js';
 import { copyByBackup } from './mariadb-copy.js';

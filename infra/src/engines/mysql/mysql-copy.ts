@@ -1,8 +1,8 @@
 import { CommandFailed, type EngineNode, WorkerStopping } from '@holdfast/domain';
 import { escape } from 'mysql2';
-import { CERTIFICATE_FILES } from '../../engine-support/certificate-checks.js';
+import { CERTIFICATE_FILES } from '../../engine-support/connection-checks.js';
 import { LOG_TAIL_LINES, ReplicaNotReady } from '../../engine-support/node-errors.js';
-import { readIfThere } from '../../engine-support/read-if-there.js';
+import { readIfThere } from '../../engine-support/kept-data.js';
 import { waitFor } from '../../engine-support/waiting.js';
 import { backupLogin } from './accounts.js';
 import { COPY_SERVICE, dataBytes, isCopying, orderOf } from './data-directory.js';

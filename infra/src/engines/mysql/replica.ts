@@ -1,6 +1,6 @@
 import { randomInt } from 'node:crypto';
 import type { Divergence, EngineCredentials, EngineNode, Rejoined as RejoinResult } from '@holdfast/domain';
-import { CERTIFICATE_FILES } from '../../engine-support/certificate-checks.js';
+import { CERTIFICATE_FILES } from '../../engine-support/connection-checks.js';
 import { ReplicaNotReady, WrongNodeState } from '../../engine-support/node-errors.js';
 import { waitFor, whileWriting } from '../../engine-support/waiting.js';
 import { releaseAllReplicas, reserveReplica, toolPassword } from './accounts.js';

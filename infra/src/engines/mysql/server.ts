@@ -1,12 +1,14 @@
-import { CommandFailed, type EngineCredentials, type EngineNode } from '@holdfast/domain';
+import { createHash } from 'node:crypto';
+import { CommandFailed, type Configured, type EngineCredentials, type EngineNode, type LoginWithOwnPassword, type NodeSettings, type ServerParameters } from '@holdfast/domain';
+import { escape } from 'mysql2';
 import { checkRestored } from '../../engine-support/backup-workspace.js';
-import { LOG_TAIL_LINES, ServerDidNotStart, StopTimedOut, WrongNodeState } from '../../engine-support/node-errors.js';
+import { LOG_TAIL_LINES, ParameterRefused, ServerDidNotStart, StopTimedOut, WrongNodeState } from '../../engine-support/node-errors.js';
+import { changeParameters } from '../../engine-support/own-parameters.js';
 import { waitFor, whileWriting } from '../../engine-support/waiting.js';
-import { renderAccounts } from './accounts.js';
-import { renderConfig } from './configuration.js';
-import type { Dialect } from './dialect.js';
-import { LAYOUT, pathOn, pathsOf, type Role, roleOf, SERVICE } from './layout.js';
-import { isConnectionProblem, type Session, withSession } from './session.js';
+import { ensureUsers, renderAccounts } from './accounts.js';
+import type { Dialect, Setting } from './dialect.js';
+import { adminPortOf, LAYOUT, pathOn, pathsOf, roleOf, SERVICE, type Role, type ServerPaths } from './layout.js';
+import { errorCode, isConnectionProblem, withSession, type Login, type Session } from './session.js';
 import { readState, type ReplicationState } from './state.js';
 
 /** A server that ends again and again in its first minute does not come up. */
@@ -122,3 +124,135 @@ export const applyRole = (session: Session, role: Role): Promise<void> =>
   session.dialect.exclusively(session, async () => {
     for (const [name, value] of session.dialect.roleSettings(role)) await session.query(`SET GLOBAL ${name} = ${value}`);
   });
+
+/** Parameters on the node itself; users and their passwords on a primary, from where replicas get them. All that is open takes effect at once. */
+export const configure = async (server: Server, node: EngineNode, settings: NodeSettings, credentials: EngineCredentials): Promise<Configured> => {
+  const role = await roleOf(node);
+  if (role === undefined) throw new WrongNodeState(node.name, 'it has no data yet.');
+  // The configuration of an earlier version does not include the file of parameters.
+  await server.saveRole(node, role);
+  return configureServer(server.dialect, node, settings, credentials, role.role === 'primary');
+};
+
+/** @param keepsUsers whether this server makes the users of all */
+export const configureServer = (
+  dialect: Dialect,
+  node: EngineNode,
+  { parameters = {}, resetPasswords = [] }: NodeSettings,
+  credentials: EngineCredentials,
+  keepsUsers: boolean,
+): Promise<Configured> =>
+  withSession(dialect, node, credentials.superuser, async (session) => {
+    await setParameters(session, node, parameters);
+    if (!keepsUsers) return { restartNeeded: [], changedPasswords: [] };
+    await ensureUsers(session, credentials);
+    const logins = loginsOf(credentials);
+    for (const [kind, login] of logins) if (resetPasswords.includes(kind)) await session.query(`ALTER USER ${escape(login.user)}@'%' ${dialect.identifiedBy(login, credentials)}`);
+    const changedPasswords: LoginWithOwnPassword[] = [];
+    for (const [kind, login] of logins) if (!(await isLetIn(dialect, node, login))) changedPasswords.push(kind);
+    return { restartNeeded: [], changedPasswords };
+  });
+
+export const loginsOf = ({ application, administrator }: EngineCredentials): (readonly [LoginWithOwnPassword, Login])[] => [
+  ['application', application],
+  ...(administrator === undefined ? [] : [['administrator', { user: administrator.username, password: administrator.password }] as const]),
+];
+
+const isLetIn = async (dialect: Dialect, node: EngineNode, { user, password }: Login): Promise<boolean> => {
+  try {
+    await withSession(dialect, node, { user, password }, (session) => session.query('SELECT 1'));
+    return true;
+  } catch (error) {
+    if (errorCode(error) === 'ER_ACCESS_DENIED_ERROR') return false;
+    throw error;
+  }
+};
+
+/** What option files read otherwise than it is written. */
+const UNWRITABLE = /["\\\r\n\0]/;
+
+const setParameters = async (session: Session, node: EngineNode, parameters: ServerParameters): Promise<void> => {
+  const unwritable = Object.entries(parameters).find(([, value]) => value !== null && UNWRITABLE.test(value));
+  if (unwritable !== undefined) throw new ParameterRefused(node.name, `a value of ${unwritable[0]} has no quotes, backslashes and line breaks.`);
+  await changeParameters(node, parameters, {
+    path: LAYOUT.parameters,
+    family: 'mysql',
+    render: (set) => renderParameters(session.dialect, set),
+    read: async (name) => (await session.query(`SELECT @@global.${name} AS value`))[0]?.['value'] ?? '',
+    // Servers do not take a number that is written as a text.
+    tell: async (name, value) => void (await session.query(`SET GLOBAL ${name} = ${/^-?\d+(\.\d+)?$/.test(value) ? value : escape(value)}`)),
+    isConnectionProblem,
+  });
+};
+
+const MIB = 1024 * 1024;
+/** How long the log is kept for replicas that are away. */
+const LOG_DAYS = 3;
+
+export interface ServerSource {
+  readonly address: string;
+  readonly port: number;
+  readonly memoryBytes: number;
+  readonly paths: ServerPaths;
+  /** Whether the server has a certificate. */
+  readonly encrypts?: boolean;
+}
+
+export interface ConfigSource extends ServerSource {
+  readonly name: string;
+  readonly role: Role;
+}
+
+/** A number of 32 bits from the node's name, never 0: servers of a cluster must differ in it. */
+export const serverIdOf = (name: string): number => createHash('sha256').update(name).digest().readUInt32BE(0) || 1;
+
+/** Half of the memory, as the rest goes to connections and the system (https://mariadb.com/kb/en/innodb-buffer-pool/ gives up to 80 % to a dedicated server). */
+export const bufferPoolBytes = (memoryBytes: number): number => Math.max(Math.floor(memoryBytes / 2 / MIB), 16) * MIB;
+
+export const lines = (settings: readonly Setting[]): string => settings.map((setting) => `${setting.join('=')}\n`).join('');
+
+/** What every server is told, whatever its part. */
+export const renderServer = (dialect: Dialect, { address, port, memoryBytes, paths, encrypts = false }: ServerSource): string =>
+  `# Written by Holdfast.\n[${dialect.serverProgram}]\n${lines([
+    ['datadir', paths.data],
+    ['tmpdir', paths.temporary],
+    ['bind_address', address],
+    ['port', String(port)],
+    ...dialect.adminSettings(address, adminPortOf(port)),
+    // Relative to the data directory: a socket's whole path may have 107 bytes.
+    ['socket', 'server.sock'],
+    ['pid_file', 'server.pid'],
+    ...(encrypts ? [['ssl_cert', paths.identity] as const, ['ssl_key', paths.identity] as const, ['ssl_ca', paths.authority] as const] : []),
+    ['skip_name_resolve', '1'],
+    // Else whoever may make a table has its file where he likes, in the data of another server of this computer, too. MySQL has it so by default.
+    ...(dialect.software === 'mariadb' ? [['symbolic_links', '0'] as const] : []),
+    ['character_set_server', 'utf8mb4'],
+    ['innodb_buffer_pool_size', String(bufferPoolBytes(memoryBytes))],
+    ['innodb_flush_log_at_trx_commit', '1'],
+  ])}`;
+
+/** Settings of a server that replicates, which both dialects know. */
+const replication = ({ name, address, port, paths, role }: ConfigSource): readonly Setting[] => [
+  ['init_file', paths.accounts],
+  ['sync_binlog', '1'],
+  ['server_id', String(role.serverId ?? serverIdOf(name))],
+  ['report_host', address],
+  ['report_port', String(port)],
+  ['log_bin', 'binlog'],
+  ['binlog_expire_logs_seconds', String(LOG_DAYS * 24 * 60 * 60)],
+  ['relay_log', 'relay'],
+  ['relay_log_recovery', '1'],
+];
+
+/** The last line of a configuration: the last value of a setting counts. Servers pass over an included file that is not there. */
+export const includeParameters = ({ paths }: ServerSource): string => `!include ${paths.parameters}\n`;
+
+const renderConfig = (dialect: Dialect, source: ConfigSource): string =>
+  `${renderServer(dialect, source)}${lines([...replication(source), ...dialect.settings(source.memoryBytes), ...dialect.roleSettings(source.role)])}${includeParameters(source)}`;
+
+/** Options whose names differ from those of the variables that they set. */
+const OPTIONS: Readonly<Record<string, string>> = { time_zone: 'default_time_zone' };
+
+/** `loose`: a server of another version that does not know one starts nevertheless. */
+const renderParameters = (dialect: Dialect, parameters: readonly Setting[]): string =>
+  `[${dialect.serverProgram}]\n${parameters.map(([name, value]) => `loose_${OPTIONS[name] ?? name}="${value}"\n`).join('')}`;

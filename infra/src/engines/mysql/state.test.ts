@@ -1,10 +1,9 @@
 import type { EngineCredentials } from '@holdfast/domain';
 import { describe, expect, it } from '@jest/globals';
-import { cachingSha2 } from './caching-sha2.js';
-import { serverIdOf } from './configuration.js';
+import { cachingSha2, missingIn, MYSQL } from './mysql.dialect.js';
+import { serverIdOf } from './server.js';
 import { positionIn } from './mariadb-copy.js';
 import { gapBetween, MARIADB } from './mariadb.dialect.js';
-import { missingIn, MYSQL } from './mysql.dialect.js';
 
 const { hasReached, roleSettings } = MARIADB;
 

@@ -1,8 +1,8 @@
 import { createHash } from 'node:crypto';
 import type { AttachedRepository, EngineCredentials, EngineNode, LogArchiving } from '@holdfast/domain';
-import { CERTIFICATE_FILES } from '../../engine-support/certificate-checks.js';
+import { CERTIFICATE_FILES } from '../../engine-support/connection-checks.js';
 import { EngineNodeError, WrongNodeState } from '../../engine-support/node-errors.js';
-import { readIfThere } from '../../engine-support/read-if-there.js';
+import { readIfThere } from '../../engine-support/kept-data.js';
 import { waitFor } from '../../engine-support/waiting.js';
 import { newestArchivedMs, obsolete, restorableUntil, SEGMENT_BYTES } from './archived-log.js';
 import { LAYOUT, pathOn, slotNameOf } from './layout.js';

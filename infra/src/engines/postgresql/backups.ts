@@ -2,7 +2,7 @@ import { randomUUID } from 'node:crypto';
 import type { EngineBackups, EngineNode, ServerBackup, StoredObject } from '@holdfast/domain';
 import { BackupRefused, whileChecking } from '../../engine-support/backup-workspace.js';
 import { WrongNodeState } from '../../engine-support/node-errors.js';
-import { readIfThere } from '../../engine-support/read-if-there.js';
+import { readIfThere } from '../../engine-support/kept-data.js';
 import { unlessAborted } from '../../engine-support/waiting.js';
 import { type BackupDetails, detailsOf } from './archived-log.js';
 import { logArchiving } from './archiving.js';

@@ -1,7 +1,7 @@
 import type { CopyProgress, EngineCredentials, EngineNode } from '@holdfast/domain';
 import { CommandFailed, WorkerStopping } from '@holdfast/domain';
 import { LOG_TAIL_LINES, NodeNotAnswering, NotEnoughDisk, ReplicaNotReady } from '../../engine-support/node-errors.js';
-import { readIfThere } from '../../engine-support/read-if-there.js';
+import { readIfThere } from '../../engine-support/kept-data.js';
 import { STALL_MS, waitFor } from '../../engine-support/waiting.js';
 import { conninfoOf } from './configuration.js';
 import { COPY_SERVICE, LAYOUT, pathOn, slotNameOf } from './layout.js';

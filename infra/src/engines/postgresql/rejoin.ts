@@ -1,8 +1,7 @@
 import type { Divergence, EngineCredentials, EngineNode, KeptData, LogPosition, Rejoined } from '@holdfast/domain';
 import { CommandFailed } from '@holdfast/domain';
-import { copyToKept, freeBytesBesideKept, hasRoomBesideKept, moveToKept, planToKeep, sizeOnDisk } from '../../engine-support/kept-data.js';
+import { copyToKept, freeBytesBesideKept, hasRoomBesideKept, moveToKept, planToKeep, readIfThere, sizeOnDisk } from '../../engine-support/kept-data.js';
 import { NoRoomForFormerData, NotEnoughDisk, ServerDidNotStart, WrongNodeState } from '../../engine-support/node-errors.js';
-import { readIfThere } from '../../engine-support/read-if-there.js';
 import { runWhileWriting } from '../../engine-support/waiting.js';
 import { conninfoOf } from './configuration.js';
 import { cloneFrom, type Copy, copyBytesOf } from './copy.js';

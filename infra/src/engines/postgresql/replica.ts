@@ -1,5 +1,5 @@
 import type { EngineCredentials, EngineNode } from '@holdfast/domain';
-import { CERTIFICATE_FILES } from '../../engine-support/certificate-checks.js';
+import { CERTIFICATE_FILES } from '../../engine-support/connection-checks.js';
 import { conninfoOf, renderUpstreamConfig, type UpstreamSettings } from './configuration.js';
 import { ReplicaNotReady, WrongNodeState } from '../../engine-support/node-errors.js';
 import { LAYOUT, pathOn, slotNameOf } from './layout.js';

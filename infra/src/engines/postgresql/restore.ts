@@ -1,7 +1,7 @@
 import { CLIENT_LOGINS, CommandFailed, type EngineCredentials, POOL_LOOKUP, POSTGRESQL_CHECK, type RestoreJob, type ServerBackup, type StoredObject } from '@holdfast/domain';
 import { BackupDamaged, BackupRefused, listArchived, requireWitness, throwIfDamaged, withinRoom } from '../../engine-support/backup-workspace.js';
 import { NotEnoughDisk, WrongNodeState } from '../../engine-support/node-errors.js';
-import { readIfThere } from '../../engine-support/read-if-there.js';
+import { readIfThere } from '../../engine-support/kept-data.js';
 import { detailsOf, planReplay, type Replay } from './archived-log.js';
 import { FIRST_SHARED_SETTINGS, renderSharedConfig } from './configuration.js';
 import { LAYOUT, majorOf } from './layout.js';

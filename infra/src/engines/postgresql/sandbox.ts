@@ -1,8 +1,7 @@
 import type { EngineNode, RestoreJob } from '@holdfast/domain';
 import { EXEC_AS_SANDBOX, throwIfDamaged } from '../../engine-support/backup-workspace.js';
-import { COPY_TIMEOUT_MS } from '../../engine-support/kept-data.js';
+import { COPY_TIMEOUT_MS, readIfThere } from '../../engine-support/kept-data.js';
 import { EngineNodeError, LOG_TAIL_LINES } from '../../engine-support/node-errors.js';
-import { readIfThere } from '../../engine-support/read-if-there.js';
 import { waitFor } from '../../engine-support/waiting.js';
 import { renderSharedConfig } from './configuration.js';
 import { pathOn } from './layout.js';

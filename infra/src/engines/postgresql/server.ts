@@ -1,11 +1,11 @@
 import type { Command, EngineCredentials, EngineNode, Machine, ServiceSpec } from '@holdfast/domain';
 import { renderHba, renderMainConfig, renderPassfile, renderSharedConfig, SHARED_SETTINGS, withoutOwnedSettings } from './configuration.js';
-import { CERTIFICATE_FILES } from '../../engine-support/certificate-checks.js';
+import { CERTIFICATE_FILES } from '../../engine-support/connection-checks.js';
 import { LOG_TAIL_LINES, ServerDidNotStart, WrongNodeState } from '../../engine-support/node-errors.js';
 import { type Flavour, LAYOUT, majorOf, pathOn, SERVICE } from './layout.js';
 import { type ControlData, parseControlData } from './log-position.js';
 import { CANNOT_CONNECT_NOW, errorCode, isConnectionProblem, oneRow, type Session, withSession } from './sql.js';
-import { readIfThere } from '../../engine-support/read-if-there.js';
+import { readIfThere } from '../../engine-support/kept-data.js';
 import { waitFor, whileWriting } from '../../engine-support/waiting.js';
 
 /** A server that does not even listen after this long will not. */

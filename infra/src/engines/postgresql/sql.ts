@@ -3,8 +3,7 @@ import { Socket } from 'node:net';
 import { TLSSocket } from 'node:tls';
 import pg from 'pg';
 import type { ServerAddress } from '@holdfast/domain';
-import { withAnswerLimit } from '../../engine-support/answer-limit.js';
-import { ServerNotProven, tlsTo, unprovenOr } from '../../engine-support/certificate-checks.js';
+import { ServerNotProven, tlsTo, unprovenOr, withAnswerLimit } from '../../engine-support/connection-checks.js';
 import { NodeNotAnswering } from '../../engine-support/node-errors.js';
 import { ADDRESS_UNREACHABLE_CODES } from '../../networks/index.js';
 

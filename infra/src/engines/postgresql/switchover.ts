@@ -1,6 +1,6 @@
 import type { EngineCredentials, EngineNode, LogPosition, ServerAddress } from '@holdfast/domain';
 import { CommandFailed } from '@holdfast/domain';
-import { ServerNotProven } from '../../engine-support/certificate-checks.js';
+import { ServerNotProven } from '../../engine-support/connection-checks.js';
 import { PromotionTimedOut, ReplicaNotReady, StopTimedOut, WrongNodeState } from '../../engine-support/node-errors.js';
 import { compareLsn, historyFileOf, isAhead, isCleanlyStopped, parseLsn, parseTimelineHistory, type ReceivedLog, restPosition, segmentSuffix } from './log-position.js';
 import { isInRecovery, type Server } from './server.js';

@@ -1,7 +1,7 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import type { EngineCredentials, EngineNode, Shard } from '@holdfast/domain';
 import { NodeNotAnswering, PromotionTimedOut, ReplicaNotReady, WrongNodeState } from '../../engine-support/node-errors.js';
-import { readIfThere } from '../../engine-support/read-if-there.js';
+import { readIfThere } from '../../engine-support/kept-data.js';
 import { waitFor } from '../../engine-support/waiting.js';
 import { parseInfo } from './info.js';
 import { addressIn, addressTextOf, rangesOf, shardHealth, SLOT_COUNT, slotsIn, viewOf, whyNotAllSlots } from './cluster-view.js';

@@ -1,5 +1,5 @@
 import type { EngineNode, LogPosition } from '@holdfast/domain';
-import { readIfThere } from '../../engine-support/read-if-there.js';
+import { readIfThere } from '../../engine-support/kept-data.js';
 import { type Address, addressOf } from './session.js';
 
 /** One family, two servers: they speak the same protocol and keep the same files. */
@@ -33,7 +33,7 @@ export const LAYOUT = {
   users: 'users.acl',
   /** Parameters that people have set. */
   parameters: 'parameters.conf',
-  /** Starts the server; see starter.ts. */
+  /** Starts the server; see server.ts. */
   starter: 'start-server.sh',
   /** Written at each start, and removed by the server when it stops cleanly. */
   running: 'running.pid',

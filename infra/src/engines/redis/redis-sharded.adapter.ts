@@ -1,8 +1,8 @@
 import type { Configured, EngineCredentials, EngineNode, MoveOptions, NodeProbe, NodeSettings, ServerAddress, ServerIdentity, Shard, ShardedEngine, ShardNodeHealth } from '@holdfast/domain';
 import { RedisBackups } from './backups.js';
-import { certify } from './certify.js';
+import { certify } from './settings.js';
 import { attachReplica, failOverWithinShard, forgetLostNodes, forgetNode, formCluster, joinCluster } from './cluster-forming.js';
-import { replaceLostPrimary } from './lost-primary.js';
+import { replaceLostPrimary } from './log-end.js';
 import { probe, shardHealth } from './cluster-view.js';
 import { FLAVOURS, type RedisFlavour, roleOf } from './layout.js';
 import { saveRequired } from './primary.js';

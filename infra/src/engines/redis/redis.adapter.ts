@@ -1,34 +1,16 @@
 import type {
-  Configured,
-  CopyProgress,
-  DatabaseUser,
-  Divergence,
-  EngineCredentials,
-  EngineNode,
-  LogPosition,
-  NodeHealth,
-  NodeProbe,
-  NodeSettings,
-  OwnHealth,
-  Rejoined,
-  Reopened,
-  ReopenOptions,
-  ReplicatedEngine,
-  RowComparison,
-  ServerAddress,
-  ServerIdentity,
-  SyncPolicy,
+  Configured, CopyProgress, DatabaseUser, Divergence, EngineCredentials, EngineNode, LogPosition, NodeHealth, NodeProbe, NodeSettings, OwnHealth,
+  Rejoined, Reopened, ReopenOptions, ReplicatedEngine, RowComparison, ServerAddress, ServerIdentity, SyncPolicy,
 } from '@holdfast/domain';
 import { RedisBackups } from './backups.js';
-import { certify } from './certify.js';
-import { compareRows } from './compare-rows.js';
-import { health, probe } from './info.js';
+import { health, parseInfo, probe } from './info.js';
 import { FLAVOURS, LAYOUT, type RedisFlavour } from './layout.js';
-import { setParameters } from './parameters.js';
+import { hasMore } from './log-end.js';
 import { fence, prepareSwitchover, promote, setSyncPolicy, startAsPrimary, unfence, waitForPosition } from './primary.js';
-import { cloneFrom, condemnData, findDivergence, followUpstream, rejoinAsReplica, requireRoomForCopy, waitUntilCaughtUp } from './replica.js';
+import { cloneFrom, condemnData, findDivergence, followUpstream, rejoinAsReplica, requireRoomForCopy, waitUntilCaughtUp, type Copy } from './replica.js';
 import { Server } from './server.js';
-import { hasMore } from './lost-primary.js';
+import { withSession, type Session } from './session.js';
+import { certify, setParameters } from './settings.js';
 import { reopenPrimary } from './unclean-stop.js';
 import { ensureOwnUsers, PASSWORDS, releaseReplica, removeUser, reserveReplica, setUser } from './users.js';
 
@@ -174,3 +156,97 @@ export class RedisEngine implements ReplicatedEngine {
     return rejoinAsReplica({ server: this.server, node, upstream, credentials, signal, onProgress });
   }
 }
+
+const KEYS_AT_ONCE = 100;
+/** The server answers nobody else while it hashes a key. */
+const KEY_BYTES_MAX = 4 * 1024 ** 2;
+/** A replica hides expired keys by its own clock. */
+const EXPIRES_SOON_MS = 60_000;
+const ROUNDS = 3;
+const SKIPPED = 'skipped';
+
+/** Returns the cursor and the keys in hexadecimal: keys are bytes, and replies are read as text. */
+const SCAN = `
+  local found = redis.call('SCAN', ARGV[1], 'COUNT', ${KEYS_AT_ONCE})
+  for i, key in ipairs(found[2]) do found[2][i] = key:gsub('.', function(c) return string.format('%02x', c:byte()) end) end
+  return found`;
+
+/** Sets and hashes have another order on each server, so the hashes of their entries are sorted. */
+const HASH = `
+  local key = KEYS[1]
+  local kind, ttl = redis.call('TYPE', key).ok, redis.call('PTTL', key)
+  if kind == 'none' then return kind end
+  local read = ({ string = {'MGET', key}, list = {'LRANGE', key, 0, -1}, set = {'SMEMBERS', key}, hash = {'HGETALL', key},
+    zset = {'ZRANGE', key, 0, -1, 'WITHSCORES'}, stream = {'XRANGE', key, '-', '+'} })[kind]
+  if not read or (ttl >= 0 and ttl < ${EXPIRES_SOON_MS}) or redis.call('MEMORY', 'USAGE', key) > ${KEY_BYTES_MAX} then return '${SKIPPED}' end
+  local values, hashes, width = redis.call(unpack(read)), {}, kind == 'hash' and 2 or 1
+  for i = 1, #values, width do hashes[#hashes + 1] = redis.sha1hex(cmsgpack.pack(unpack(values, i, i + width - 1))) end
+  if kind == 'set' or kind == 'hash' then table.sort(hashes) end
+  return kind .. redis.sha1hex(table.concat(hashes))`;
+
+interface Pair {
+  readonly copy: Copy;
+  readonly primary: Session;
+  readonly replica: Session;
+}
+
+/** Compares the value of every key that either server has, up to the first difference in each database. Keys are not named: they may be secrets. */
+const compareRows = (copy: Copy): Promise<RowComparison> =>
+  withSession(copy.upstream, copy.credentials.superuser, (primary) =>
+    withSession(copy.node, copy.credentials.superuser, async (replica) => {
+      const found = { different: [] as string[], skipped: [] as string[] };
+      const keyspaces = await Promise.all([primary, replica].map((session) => session.text('INFO', 'keyspace')));
+      for (const database of parseInfo(keyspaces.join('\n')).keys()) {
+        await Promise.all([primary, replica].map((session) => session.ask('SELECT', database.replace('db', ''))));
+        const skipped = await compareDatabase({ copy, primary, replica });
+        if (skipped === 'different') found.different.push(database);
+        else if (skipped > 0) found.skipped.push(`${skipped} keys of ${database} (being changed, about to expire, or too large)`);
+      }
+      return found;
+    }),
+  );
+
+/** Returns how many keys could not be compared, unless one differs. */
+const compareDatabase = async (pair: Pair): Promise<number | 'different'> => {
+  const { copy, primary, replica } = pair;
+  let skipped = 0;
+  for (const scanned of [primary, replica]) {
+    const isSettled = async (key: Buffer): Promise<boolean> => {
+      if (scanned === replica) return (await primary.ask('EXISTS', key)) === 1;
+      const [original, copied] = await Promise.all([hashOf(primary, key), hashOf(replica, key)]);
+      return original === copied && original !== SKIPPED;
+    };
+    let cursor = '0';
+    do {
+      copy.signal.throwIfAborted();
+      const [next, names] = (await scanned.ask('EVAL_RO', SCAN, '0', cursor)) as [string, string[]];
+      const keys = names.map((name) => Buffer.from(name, 'hex'));
+      const settled = await Promise.all(keys.map(isSettled));
+      for (const key of keys.filter((_, index) => settled[index] !== true)) {
+        const verdict = await compareKey(pair, key);
+        if (verdict === 'different') return verdict;
+        if (verdict === SKIPPED) skipped += 1;
+      }
+      cursor = next;
+    } while (cursor !== '0');
+  }
+  return skipped;
+};
+
+/** A difference counts only if WATCH shows that nobody has touched the key on the primary while the replica caught up and was read. */
+const compareKey = async ({ copy, primary, replica }: Pair, key: Buffer): Promise<'same' | 'different' | typeof SKIPPED> => {
+  for (let round = 0; round < ROUNDS; round += 1) {
+    await primary.ask('WATCH', key);
+    const original = await hashOf(primary, key);
+    if (original !== SKIPPED) await waitUntilCaughtUp(copy);
+    const copied = await hashOf(replica, key);
+    await primary.ask('MULTI');
+    const wasTouched = (await primary.ask('EXEC')) === null;
+    if (original === SKIPPED || copied === SKIPPED) return SKIPPED;
+    if (original === copied) return 'same';
+    if (wasTouched) return SKIPPED;
+  }
+  return 'different';
+};
+
+const hashOf = (session: Session, key: Buffer): Promise<unknown> => session.ask('EVAL_RO', HASH, '1', key);

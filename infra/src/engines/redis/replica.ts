@@ -1,12 +1,11 @@
 import { type CopyProgress, type Divergence, type EngineCredentials, type EngineNode, type KeptData, type Rejoined, WorkerStopping } from '@holdfast/domain';
-import { hasRoomBesideKept, moveToKept, planToKeep } from '../../engine-support/kept-data.js';
+import { hasRoomBesideKept, moveToKept, planToKeep, readIfThere } from '../../engine-support/kept-data.js';
 import { EngineNodeError, NotEnoughDisk, ReplicaNotReady, WrongNodeState } from '../../engine-support/node-errors.js';
-import { readIfThere } from '../../engine-support/read-if-there.js';
 import { waitFor, whileChanging } from '../../engine-support/waiting.js';
 import { hasReached, isOfHistory, parseInfo, positionOf, readState, type ReplicationState } from './info.js';
 import { isReplicaOf, LAYOUT, pathOn, replicaOf, roleOf, saveRole, SERVICE } from './layout.js';
 import { leadOf, readLogEnd } from './log-end.js';
-import { adoptParameters } from './parameters.js';
+import { adoptParameters } from './settings.js';
 import { endClients } from './primary.js';
 import type { Server } from './server.js';
 import { addressOf, type Session, withSession } from './session.js';

@@ -1,7 +1,6 @@
 import { ClientClosedError, ClientOfflineError, ConnectionTimeoutError, DisconnectsClientError, RedisClient, SocketClosedUnexpectedlyError } from '@redis/client';
 import type { ServerAddress } from '@holdfast/domain';
-import { tlsTo, unprovenOr } from '../../engine-support/certificate-checks.js';
-import { requireOwnListener } from '../../engine-support/listener-owner.js';
+import { requireOwnListener, tlsTo, unprovenOr } from '../../engine-support/connection-checks.js';
 import { fieldOf, NodeNotAnswering } from '../../engine-support/node-errors.js';
 import { ADDRESS_UNREACHABLE_CODES } from '../../networks/index.js';
 

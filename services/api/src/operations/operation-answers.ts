@@ -6,8 +6,7 @@ import { v4 } from 'uuid';
 import { READ_MODELS, TEMPORAL_GATEWAY, type ReadModels } from '../api-dependencies.js';
 import { Problem, unavailable } from '../problems/problem.js';
 import { AnswerRefused, TemporalUnavailable, type TemporalGateway } from '../temporal/temporal-gateway.js';
-import { OperationReader, type OperationHistory } from './operation-history.js';
-import { stateOf } from './view-operation.js';
+import { OperationReader, stateOf, type OperationHistory } from './view-operation.js';
 
 /** An answer that was held up for longer is no longer what somebody wants now. */
 const ANSWER_VALID_MS = 15_000;

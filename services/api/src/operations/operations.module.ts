@@ -1,16 +1,223 @@
-import { Module } from '@nestjs/common';
-import type { EventStore } from '@holdfast/domain';
-import { API_DEPENDENCIES, EVENT_STORE, type ApiDependencies } from '../api-dependencies.js';
+import { FAILOVER, type EventStore, type NodeReading, type OperatorVerb } from '@holdfast/domain';
+import { operationNamed, OPERATIONS, type Operation } from '@holdfast/workflows/operations';
+import { applyDecorators, Body, Controller, Delete, Get, Inject, Module, Param, Post, Put, Query, Res, type Type } from '@nestjs/common';
+import { ApiBody, ApiParam, ApiTags } from '@nestjs/swagger';
+import type { FastifyReply } from 'fastify';
+import { z } from 'zod';
+import { allows } from '../access/permissions.js';
+import { API_DEPENDENCIES, EVENT_STORE, READ_MODELS, type ApiDependencies, type Page, type ReadModels } from '../api-dependencies.js';
 import { CatalogueModule } from '../catalogue/catalogue.module.js';
 import { Offers } from '../catalogue/offers.js';
 import { ClusterLocator } from '../clusters/cluster-locator.js';
 import { ClustersModule } from '../clusters/clusters.module.js';
-import { OperationAcceptance, OperationPlanner } from './accept-operation.js';
+import { waitFor } from '../facts/wait-for-position.js';
+import { Context, type RequestContext } from '../http/request-context.js';
+import { Answers, flag, listOf, pageFields, pageOf, reason, validated } from '../http/schemas.js';
+import { notFound, Problem } from '../problems/problem.js';
+import { failoverReport, type FailoverReport } from '../views/cluster.view.js';
+import { operationRow, operationState, operationView, operatorVerb, planAnswer, type OperationRow, type OperationView, type PlanAnswer } from '../views/operation.view.js';
+import { acceptedOperation, OperationAcceptance, OperationPlanner, type AcceptedOperation } from './accept-operation.js';
 import { OperationAnswers } from './operation-answers.js';
-import { OperationReader } from './operation-history.js';
-import { OPERATION_CONTROLLERS, PlansController } from './operation-routes.js';
+import { OperationReader, reportFailover, viewOperation } from './view-operation.js';
+import { bodyOf, confirmedQuery, pascalCase, planOrderOf, requestOf, type RequestBody } from './operation-request.js';
 import { OperationStarter } from './operation-starter.js';
-import { OperationsController } from './operations.controller.js';
+
+/** How far a report looks ahead for the fact that the old primary has rejoined. */
+const REPORT_FACTS_MAX = 1_000;
+
+const listQuery = z.strictObject({
+  ...pageFields,
+  cluster: z.string().max(200).optional().meta({ description: 'Id or name.' }),
+  state: operationState.optional(),
+  stuck: flag.optional().meta({ description: '`true`: only those that wait for an answer.' }),
+});
+
+const answerBody = z
+  .strictObject({
+    step: z.string().max(200).optional().meta({ description: 'The step that it is meant for; refused when the operation is at another one. Required except for `cancel`.' }),
+    reason,
+  })
+  .meta({ id: 'AnswerBody' })
+  .optional();
+type AnswerBody = z.infer<typeof answerBody>;
+
+const answerTaken = z
+  .object({ operation: z.object({ id: z.string() }), verb: operatorVerb, step: z.string() })
+  .meta({ id: 'AnswerTaken', description: 'The workflow has taken the answer; the operation shows what it does.' });
+type AnswerTaken = z.infer<typeof answerTaken>;
+
+@ApiTags('operations')
+@Controller('v1/operations')
+class OperationsController {
+  constructor(
+    @Inject(OperationReader) private readonly reader: OperationReader,
+    @Inject(READ_MODELS) private readonly readModels: ReadModels,
+    @Inject(ClusterLocator) private readonly locator: ClusterLocator,
+    @Inject(OperationAnswers) private readonly answers: OperationAnswers,
+    @Inject(EVENT_STORE) private readonly store: EventStore,
+    @Inject(API_DEPENDENCIES) private readonly ports: ApiDependencies,
+  ) {}
+
+  @Get()
+  @Answers(200, 'Lists operations, newest first.', listOf('OperationList', operationRow))
+  async list(@Query({ schema: listQuery }) query: z.infer<typeof listQuery>): Promise<Page<OperationRow>> {
+    await waitFor(this.readModels, query.minPosition, 'operations');
+    if (query.cluster !== undefined) await this.locator.findOr404(query.cluster);
+    return this.readModels.operations({ ...pageOf(query), cluster: query.cluster, state: query.state, stuck: query.stuck });
+  }
+
+  @Get(':operation')
+  @Answers(200, 'Shows an operation: plan, steps, problem, and what may be answered.', operationView)
+  async show(@Param('operation') operation: string): Promise<OperationView> {
+    const view = viewOperation(await this.reader.read(operation));
+    const { progress } = view.endedAt === undefined ? await this.ports.backups.readings.read(view.cluster.id) : {};
+    if (progress?.operationId !== view.id) return view;
+    const { doneBytes, totalBytes = 0, elapsedMs } = progress;
+    const rest = doneBytes > 0 && totalBytes > doneBytes && { totalBytes, remainingMs: Math.round((elapsedMs * (totalBytes - doneBytes)) / doneBytes) };
+    return { ...view, steps: view.steps.map((step) => (step.name === progress.step && step.status === 'running' ? { ...step, progress: { doneBytes, ...rest } } : step)) };
+  }
+
+  @Get(':operation/failover-report')
+  @Answers(200, 'Explains a failover, also one that was refused: readings, rule, candidates, fencing, possible loss, phases.', failoverReport)
+  async failoverReport(@Param('operation') operation: string): Promise<FailoverReport> {
+    const history = await this.reader.read(operation);
+    const { stream, version, data } = history.accepted;
+    if (data.kind !== FAILOVER) throw notFound('not-a-failover', `Operation ${operation} is ${data.kind}; only a failover has a report.`);
+    return reportFailover(history, await this.store.readStream(stream, { fromVersion: version, limit: REPORT_FACTS_MAX }));
+  }
+
+  @Post(':operation/cancel')
+  @ApiBody({ required: false })
+  @Answers(202, 'Stops it and undoes what it has done; before the point of no return.', answerTaken)
+  cancel(@Context() context: RequestContext, @Param('operation') operation: string, @Body({ schema: answerBody }) body: AnswerBody): Promise<AnswerTaken> {
+    return this.answer(context, operation, 'cancel', body);
+  }
+
+  @Post(':operation/retry')
+  @ApiBody({ required: false })
+  @Answers(202, 'Tries the stuck step again.', answerTaken)
+  retry(@Context() context: RequestContext, @Param('operation') operation: string, @Body({ schema: answerBody }) body: AnswerBody): Promise<AnswerTaken> {
+    return this.answer(context, operation, 'retry', body);
+  }
+
+  @Post(':operation/skip')
+  @ApiBody({ required: false })
+  @Answers(202, 'Goes on as if the stuck step were done.', answerTaken)
+  skip(@Context() context: RequestContext, @Param('operation') operation: string, @Body({ schema: answerBody }) body: AnswerBody): Promise<AnswerTaken> {
+    return this.answer(context, operation, 'skip', body);
+  }
+
+  @Post(':operation/abort')
+  @ApiBody({ required: false })
+  @Answers(202, 'Gives up at the stuck step and undoes what was done.', answerTaken)
+  abort(@Context() context: RequestContext, @Param('operation') operation: string, @Body({ schema: answerBody }) body: AnswerBody): Promise<AnswerTaken> {
+    return this.answer(context, operation, 'abort', body);
+  }
+
+  /** Hands a person's answer to the running operation. It is only taken at the step that the person saw. */
+  private async answer({ actor }: RequestContext, id: string, verb: OperatorVerb, body: AnswerBody = {}): Promise<AnswerTaken> {
+    return { operation: { id }, verb, step: await this.answers.give(id, { verb, actor, ...body }) };
+  }
+}
+
+const METHODS = { POST: Post, PUT: Put, DELETE: Delete } as const;
+
+/** Route and method of a declaration: `POST /v1/clusters/{cluster}/nodes`. */
+const routeOf = ({ route }: Operation): { method: keyof typeof METHODS; path: string; parameters: string[] } => {
+  const [method = '', path = ''] = route.split(' ');
+  return { method: method as keyof typeof METHODS, path: path.replaceAll(/\{([a-z]+)\}/g, ':$1'), parameters: [...path.matchAll(/\{([a-z]+)\}/g)].map(([, name = '']) => name) };
+};
+
+/** The controller of one operation, made from its declaration. */
+const controllerFor = (operation: Operation): Type => {
+  const { method, path, parameters } = routeOf(operation);
+  const schema = bodyOf(operation);
+  const byQuery = method === 'DELETE';
+  // Where nothing is required a body is not either; with DELETE the rest may stand in the query.
+  const isOptional = byQuery || schema.safeParse({}).success;
+  const body = (byQuery ? (schema as unknown as z.ZodObject).partial().meta({ id: `Partial${pascalCase(operation.name)}Body` }) : schema) as z.ZodType<RequestBody>;
+
+  @ApiTags('operations')
+  @Controller()
+  class OperationController {
+    constructor(@Inject(OperationAcceptance) private readonly acceptance: OperationAcceptance) {}
+
+    @(METHODS[method](path))
+    @Answers(202, operation.summary, acceptedOperation)
+    @applyDecorators(...parameters.map((name) => ApiParam({ name, type: String, description: 'Id or name.' })), ...(isOptional ? [ApiBody({ required: false })] : []))
+    async request(
+      @Context() context: RequestContext,
+      @Param() { cluster, node }: Readonly<Record<string, string | undefined>>,
+      @Query({ schema: byQuery ? confirmedQuery : z.unknown() }) query: unknown,
+      @Body({ schema: isOptional ? body.optional() : body }) sent: RequestBody | undefined,
+      @Res({ passthrough: true }) reply: FastifyReply,
+    ): Promise<AcceptedOperation> {
+      const given = byQuery ? validated(schema, { ...(query as object), ...sent }) : (sent ?? {});
+      const further = operation.furtherPermission?.(given as never);
+      if (further !== undefined && !allows(context.token, further)) throw new Problem(403, 'forbidden', `The token does not have the permission ${further}.`);
+      const accepted = await this.acceptance.accept({
+        kind: operation.name,
+        context,
+        target: cluster === undefined ? { newName: String(given['name']) } : { cluster },
+        request: (state) => requestOf(operation, state, given, { node, confirm: given.confirm }),
+        body: given,
+        reason: given.reason,
+        planHash: given.planHash,
+      });
+      void reply.header('location', `/v1/operations/${accepted.operation.id}`);
+      return accepted;
+    }
+  }
+  // The description names each request by its controller.
+  Object.defineProperty(OperationController, 'name', { value: `${pascalCase(operation.name)}Controller` });
+  return OperationController;
+};
+
+const OPERATION_CONTROLLERS: readonly Type[] = OPERATIONS.map(controllerFor);
+
+const ofNewCluster = OPERATIONS.filter(({ route }) => !route.includes('{cluster}')).map(planOrderOf);
+const ofCluster = OPERATIONS.filter(({ route }) => route.includes('{cluster}')).map(planOrderOf);
+type PlanOrders = [ReturnType<typeof planOrderOf>, ...ReturnType<typeof planOrderOf>[]];
+const newClusterPlanBody = z.discriminatedUnion('operation', ofNewCluster as PlanOrders).meta({ id: 'DeploymentPlanBody' });
+const clusterPlanBody = z.discriminatedUnion('operation', ofCluster as PlanOrders).meta({ id: 'ClusterPlanBody' });
+
+@ApiTags('operations')
+@Controller('v1')
+class PlansController {
+  constructor(
+    @Inject(ClusterLocator) private readonly locator: ClusterLocator,
+    @Inject(OperationPlanner) private readonly planner: OperationPlanner,
+    @Inject(READ_MODELS) private readonly readModels: ReadModels,
+  ) {}
+
+  @Post('plans')
+  @Answers(200, 'Shows what a deployment would do. Changes nothing.', planAnswer)
+  deployment(@Context() context: RequestContext, @Body({ schema: newClusterPlanBody }) body: z.infer<typeof newClusterPlanBody>): Promise<PlanAnswer> {
+    return this.plan(context, body);
+  }
+
+  @Post('clusters/:cluster/plans')
+  @Answers(200, 'Shows what an operation on this cluster would do. Changes nothing.', planAnswer)
+  change(@Context() context: RequestContext, @Param('cluster') cluster: string, @Body({ schema: clusterPlanBody }) body: z.infer<typeof clusterPlanBody>): Promise<PlanAnswer> {
+    return this.plan(context, body, cluster);
+  }
+
+  private async plan({ address }: RequestContext, { operation: name, input = {} }: z.infer<typeof clusterPlanBody>, cluster?: string): Promise<PlanAnswer> {
+    const operation = operationNamed(name);
+    const fields: Readonly<Record<string, unknown>> = input;
+    const history = await (cluster === undefined ? this.locator.findByName(String(fields['name'])) : this.locator.find(cluster));
+    const node = typeof fields['node'] === 'string' ? fields['node'] : undefined;
+    const { plan, planHash, context, clusterName, request } = await this.planner.plan((state) => requestOf(operation, state, fields, { node }), history, address, cluster ?? '');
+    const whyNotNow = operation.whyNotNow && history && operation.whyNotNow({ cluster: history.cluster, input: request.input }, await this.seenOf(history.clusterId));
+    return { plan: structuredClone(plan) as PlanAnswer['plan'], planHash, cluster: { id: context.clusterId, name: clusterName }, ...(whyNotNow === undefined ? {} : { whyNotNow }) };
+  }
+
+  /** Nothing where nobody watches the cluster any more. */
+  private async seenOf(clusterId: string): Promise<readonly NodeReading[]> {
+    const { nodes, lostAt } = await this.readModels.readingsOf(clusterId);
+    return lostAt === undefined ? nodes : [];
+  }
+}
 
 @Module({
   imports: [ClustersModule, CatalogueModule],

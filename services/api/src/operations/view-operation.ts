@@ -1,6 +1,71 @@
-import { never, type OperatorVerb, type PlannedStep } from '@holdfast/domain';
+import {
+  CLUSTER_FOLD, confirmsCommits, EMPTY_JOURNAL, evolveJournal, never, operationStream, traitsOf, type ClusterEvent, type ClusterNode, type EventStore,
+  type FailoverCandidate, type FailoverFindings, type FailoverTrigger, type FencingMethod, type NodeReading, type OperationEvent, type OperationJournal,
+  type OperatorVerb, type PlannedStep, type RecordedFact,
+} from '@holdfast/domain';
+import { Inject, Injectable } from '@nestjs/common';
+import { EVENT_STORE } from '../api-dependencies.js';
+import { notFound } from '../problems/problem.js';
+import type { FailoverReport } from '../views/cluster.view.js';
 import type { OperationView, StepView } from '../views/operation.view.js';
-import type { EndFact, OperationHistory } from './operation-history.js';
+
+type BoundaryFact<T extends ClusterEvent['type']> = RecordedFact<Extract<ClusterEvent, { type: T }>>;
+type EndFact = BoundaryFact<'OperationSucceeded' | 'OperationFailed' | 'OperationCancelled' | 'OperationUndone'>;
+
+/** Everything the facts say about one operation. */
+export interface OperationHistory {
+  readonly clusterName: string;
+  readonly accepted: BoundaryFact<'OperationAccepted'>;
+  readonly journal: OperationJournal;
+  readonly journalFacts: readonly RecordedFact<OperationEvent>[];
+  readonly end?: EndFact;
+}
+
+const JOURNAL_TYPES = new Set<string>([
+  'StepStarted',
+  'StepCompleted',
+  'StepFailed',
+  'StepSkipped',
+  'UndoStarted',
+  'StepUndone',
+  'PointOfNoReturnPassed',
+  'OperationStuck',
+  'OperatorAnswered',
+  'OperationInterrupted',
+  'FencingTokenRaised',
+  'RunnerChanged',
+  'OperationResumed',
+] satisfies OperationEvent['type'][]);
+
+/** Undefined for an operation that nobody accepted. */
+const readOperation = async (store: EventStore, operationId: string): Promise<OperationHistory | undefined> => {
+  const [accepted, end] = (await store.readOperationBounds(operationId)) as [BoundaryFact<'OperationAccepted'>?, EndFact?];
+  if (accepted === undefined) return undefined;
+  const [cluster, journal] = await Promise.all([store.readState(accepted.stream, CLUSTER_FOLD), store.readStream(operationStream(operationId))]);
+  if (cluster === undefined || cluster.state.status === 'absent') return undefined;
+  // Unknown types of newer versions say nothing that could be shown here.
+  const journalFacts = journal.filter((fact): fact is RecordedFact<OperationEvent> => JOURNAL_TYPES.has(fact.type));
+  return {
+    clusterName: cluster.state.name,
+    accepted,
+    journal: journalFacts.reduce((state, fact) => evolveJournal(state, fact as OperationEvent), EMPTY_JOURNAL),
+    journalFacts,
+    ...(end === undefined ? {} : { end }),
+  };
+};
+
+/** Reads an operation from the facts, by its id alone. */
+@Injectable()
+export class OperationReader {
+  constructor(@Inject(EVENT_STORE) private readonly store: EventStore) {}
+
+  /** Throws 404. */
+  async read(operationId: string): Promise<OperationHistory> {
+    const operation = await readOperation(this.store, operationId);
+    if (operation === undefined) throw notFound('unknown-operation', `There is no operation ${operationId}.`);
+    return operation;
+  }
+}
 
 /** The operation as its facts say: the plan, and how far it has come. */
 export const viewOperation = (history: OperationHistory): OperationView => {
@@ -121,3 +186,126 @@ const interruptionsOf = ({ journalFacts }: OperationHistory): OperationView['int
 
 const lastPosition = ({ accepted, journalFacts, end }: OperationHistory): string =>
   [accepted.position, journalFacts.at(-1)?.position ?? '', end?.position ?? ''].reduce((one, other) => (one > other ? one : other));
+
+const RULES: Readonly<Record<FailoverTrigger['rule'], (afterMs: number) => string>> = {
+  'server-down': (ms) => `No server listened on the primary for ${ms} ms.`,
+  'machine-silent': () => 'The primary answered no probe and stopped asking for leases.',
+  'no-answer': (ms) => `The primary answered no probe for ${ms} ms.`,
+  'shard-primary-lost': (ms) => `The primary of the shard answered no probe for ${ms} ms.`,
+};
+
+const VERDICTS: Readonly<Record<FailoverCandidate['verdict'] | 'not-active' | 'not-recorded', string>> = {
+  'most-advanced': 'No eligible replica had received more.',
+  'already-primary': 'It was accepting writes already.',
+  'not-ahead': 'It had received no more than the chosen replica.',
+  answers: 'It answered; the replicas were not compared.',
+  'stopped-following': 'It had stopped replicating before the primary was lost.',
+  differs: 'A resync had found that it differs from the primary.',
+  'server-silent': 'Its server did not answer.',
+  'machine-silent': 'Its machine did not answer.',
+  'not-active': 'It was not an active replica.',
+  'not-recorded': 'No examination of it is recorded.',
+};
+
+const FENCING: Readonly<Record<FencingMethod, string>> = {
+  'server-stopped': 'The old primary was stopped, and stays stopped over a reboot.',
+  'lease-expired': 'The last lease of the old primary expired, and it gets no other.',
+  'machine-gone': 'The machine of the old primary no longer exists.',
+  'declared-off': 'A person declared the machine of the old primary off. Holdfast could not verify that.',
+};
+
+type ClusterFact = ClusterEvent & Pick<RecordedFact, 'at' | 'meta'>;
+
+/** The report of a failover, in any state. @param since facts of the cluster from the acceptance of the failover on */
+export const reportFailover = (history: OperationHistory, since: readonly RecordedFact[]): FailoverReport => {
+  const operation = viewOperation(history);
+  const { cluster, trigger } = history.accepted.data;
+  const facts = since as unknown as readonly ClusterFact[];
+  const own = facts.filter(({ meta }) => meta.correlationId === operation.id);
+  const findings = findingsOf(history, own);
+  const readings = trigger?.readings ?? findings.find((found) => found.readings)?.readings ?? [];
+  const examined = findings.findLast((found) => found.candidates)?.candidates ?? [];
+  const nameOf = (nodeId: string): string => cluster?.nodes.find(({ id }) => id === nodeId)?.name ?? 'endpoint';
+  const nodes = cluster?.nodes.filter(({ shard }) => shard === operation.input['shard']) ?? [];
+  const old = nodes.find(({ role }) => role === 'primary' || role === 'shard-primary');
+  const lastSeen = readings.find(({ nodeId }) => nodeId === old?.id);
+  const promotion = own.find((fact) => fact.type === 'NodePromoted');
+  const successor = nodes.find(({ id }) => id === promotion?.data.nodeId);
+  const fencing = fencingOf(operation, findings);
+  // Each commit was confirmed by one replica, so none is lost when all were compared. Valkey and Redis acknowledge before a replica confirms.
+  const wereCompared = examined.length > 0 && examined.every(({ verdict }) => verdict === 'most-advanced' || verdict === 'not-ahead');
+  const isSafe = cluster !== undefined && confirmsCommits(cluster) && cluster.hasSoleCopy !== true && wereCompared && traitsOf(cluster.engine).family !== 'redis';
+  return {
+    operation: operation.id,
+    cluster: operation.cluster,
+    state: operation.state,
+    problem: operation.stuck?.problem ?? operation.problem,
+    actor: operation.actor,
+    acceptedAt: operation.acceptedAt,
+    oldPrimary: old?.name,
+    newPrimary: successor?.name,
+    rule: ruleOf(operation, trigger),
+    readings: readings.map(({ nodeId, condition, evidence, since, logBytes }) => ({ node: nameOf(nodeId), condition, evidence, since, logBytes })),
+    candidates: nodes.filter((node) => node !== old).map((node) => candidateOf(node, examined, node === successor)),
+    fencing,
+    loss: promotion && (isSafe ? noLoss(cluster.engine) : possibleLoss(cluster?.engine, lastSeen, examined.find(({ nodeId }) => nodeId === successor?.id), fencing?.at)),
+    kept: promotion && facts.filter((fact) => fact.type === 'NodeRejoined').find(({ data }) => data.nodeId === old?.id)?.data.kept,
+    phases: phasesOf(operation, lastSeen),
+  };
+};
+
+type DatedFindings = FailoverFindings & { readonly at: string; readonly step?: string };
+
+/** Oldest first. */
+const findingsOf = ({ journalFacts }: OperationHistory, own: readonly ClusterFact[]): DatedFindings[] => [
+  ...journalFacts.flatMap(({ data, at }) => ('result' in data ? [{ ...(data.result as { findings?: FailoverFindings } | null)?.findings, at, step: data.step }] : [])),
+  ...own.flatMap((fact) => (fact.type === 'FailoverRefused' ? [{ ...fact.data.findings, at: fact.at }] : [])),
+].sort((one, other) => Date.parse(one.at) - Date.parse(other.at));
+
+const ruleOf = ({ actor, reason, input }: OperationView, trigger: FailoverTrigger | undefined): FailoverReport['rule'] => {
+  if (trigger !== undefined) return { code: trigger.rule, text: RULES[trigger.rule](trigger.afterMs) };
+  const given = reason === undefined ? '' : ` Reason: ${reason}`;
+  if (actor.startsWith('system:')) return { code: 'not-recorded', text: `The version that began it recorded no rule.${given}` };
+  return { code: 'requested', text: `${actor} requested it${input['allowDataLoss'] === true ? ' and accepted a loss of data' : ''}.${given}` };
+};
+
+const candidateOf = ({ id, name, status }: ClusterNode, examined: readonly FailoverCandidate[], isPromoted: boolean): FailoverReport['candidates'][number] => {
+  const found = examined.find(({ nodeId }) => nodeId === id);
+  const code = found?.verdict ?? (status === 'active' ? 'not-recorded' : 'not-active');
+  return { node: name, chosen: isPromoted || code === 'most-advanced', code, text: VERDICTS[code], position: found?.position, logBytes: found?.logBytes };
+};
+
+const fencingOf = ({ steps }: OperationView, findings: readonly DatedFindings[]): FailoverReport['fencing'] => {
+  const found = findings.findLast(({ fencing }) => fencing);
+  return found?.fencing && { code: found.fencing, text: FENCING[found.fencing], at: found.at, undone: steps.some(({ name, status }) => name === found.step && status === 'undone') };
+};
+
+const noLoss = (engine: string): FailoverReport['loss'] => {
+  const caveat = traitsOf(engine).family === 'mysql' ? ' This assumes that no replica restarted after the primary was lost: a restart discards its relay log.' : '';
+  return { possible: false, text: `No acknowledged write: a replica confirmed each commit, and the most advanced of all replicas took over.${caveat}${emptiedTables(engine)}` };
+};
+
+const emptiedTables = (engine: string | undefined): string => {
+  const tables = engine === undefined ? undefined : traitsOf(engine).localTables;
+  return tables === undefined ? '' : ` Apart from that, all rows of ${tables} are lost.`;
+};
+
+const possibleLoss = (engine: string | undefined, lastSeen: NodeReading | undefined, candidate: FailoverCandidate | undefined, until: string | undefined): FailoverReport['loss'] => {
+  // The position of a node that was promoted earlier includes its own writes.
+  const { position: afterPosition, logBytes } = candidate?.verdict === 'most-advanced' ? candidate : {};
+  const bytesMin = lastSeen?.logBytes === undefined || logBytes === undefined ? undefined : Math.max(0, lastSeen.logBytes - logBytes);
+  const range = `${afterPosition === undefined ? 'and had not replicated' : `after position ${afterPosition}`}${until === undefined ? '' : `, until ${until} at the latest`}`;
+  const amount = bytesMin === undefined ? 'The amount is unknown.' : bytesMin === 0 ? 'The new primary has all that the last probe saw.' : `At least ${bytesMin} bytes of log are missing.`;
+  return { possible: true, text: `Writes that the old primary acknowledged ${range}. ${amount}${emptiedTables(engine)}`, afterPosition, until, bytesMin };
+};
+
+const phasesOf = ({ acceptedAt, steps }: OperationView, lastSeen: NodeReading | undefined): FailoverReport['phases'] => {
+  // Readings carry the time of the worker, facts that of the event store.
+  const between = (name: string, from?: string, to?: string): FailoverReport['phases'] =>
+    from === undefined || to === undefined ? [] : [{ name, status: 'completed', durationMs: Math.max(0, Date.parse(to) - Date.parse(from)) }];
+  return [
+    ...between('detect', lastSeen?.condition === 'unreachable' ? lastSeen.since : undefined, acceptedAt),
+    ...between('dispatch', acceptedAt, steps[0]?.startedAt),
+    ...steps.filter(({ status }) => status !== 'pending').map(({ name, status, durationMs }) => ({ name, status, durationMs })),
+  ];
+};

@@ -1,9 +1,8 @@
 import { createHash, randomUUID } from 'node:crypto';
 import type { AttachedRepository, EngineCredentials, EngineNode, LogArchiving } from '@holdfast/domain';
 import { timeOn } from '../../../engine-support/backup-workspace.js';
-import { COPY_TIMEOUT_MS } from '../../../engine-support/kept-data.js';
+import { COPY_TIMEOUT_MS, readIfThere } from '../../../engine-support/kept-data.js';
 import { WrongNodeState } from '../../../engine-support/node-errors.js';
-import { readIfThere } from '../../../engine-support/read-if-there.js';
 import { waitFor } from '../../../engine-support/waiting.js';
 import { backupLogin } from '../accounts.js';
 import { LAYOUT, pathOn, roleOf } from '../layout.js';

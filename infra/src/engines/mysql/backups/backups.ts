@@ -1,13 +1,11 @@
 import type { BackupJob, EngineBackups, EngineNode, LogArchiving, RestoreJob, ServerBackup } from '@holdfast/domain';
 import { escape } from 'mysql2';
 import { backupFor, BackupRefused, inWorkspace, restoreOnce, runFor, stopSandbox, timeOn, withinRoom, WORKSPACE_DATA } from '../../../engine-support/backup-workspace.js';
-import { isOnLoopback } from '../../../engine-support/certificate-checks.js';
+import { isOnLoopback } from '../../../engine-support/connection-checks.js';
 import { releaseAllReplicas } from '../accounts.js';
-import { bufferPoolBytes } from '../configuration.js';
+import { bufferPoolBytes, loginsOf, type Server } from '../server.js';
 import { LAYOUT, SERVICE } from '../layout.js';
 import { alterEvent, eventsWhere } from '../primary.js';
-import type { Server } from '../server.js';
-import { loginsOf } from '../settings.js';
 import { BinlogArchiving } from './archiver.js';
 import { Sandbox } from './sandbox.js';
 import { cleanUp, takeBackup } from './take.js';

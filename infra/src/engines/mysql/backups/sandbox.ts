@@ -3,11 +3,10 @@ import { CommandFailed, type RestoreJob } from '@holdfast/domain';
 import { format } from 'mysql2';
 import { BackupDamaged, BackupRefused, listArchived, requireWitness, runFor, sandboxLog, startSandbox, throwIfDamaged, unpack, WORKSPACE, WORKSPACE_DATA } from '../../../engine-support/backup-workspace.js';
 import { renderAccounts } from '../accounts.js';
-import { lines } from '../configuration.js';
+import { lines, type Server } from '../server.js';
 import type { Dialect, Row, Session, Setting } from '../dialect.js';
 import { pathOn } from '../layout.js';
 import { positionIn } from '../mariadb-copy.js';
-import type { Server } from '../server.js';
 import { countHoles, countTransactions, planReplay, type ReplayStep, restorableUntil, witnessesOf } from './archive.js';
 
 const CONFIG = `${WORKSPACE}/sandbox.cnf`;

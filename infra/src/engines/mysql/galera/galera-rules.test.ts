@@ -2,8 +2,7 @@ import type { EngineCredentials, EngineNode } from '@holdfast/domain';
 import { describe, expect, it } from '@jest/globals';
 import { groupName, renderMember } from './configuration.js';
 import { mostAdvanced } from './galera.adapter.js';
-import { healthIn } from './health.js';
-import { parseRecovered, parseState, renderMemberAccounts } from './member-server.js';
+import { healthIn, parseRecovered, parseState, renderMemberAccounts } from './member-server.js';
 
 const HISTORY = '4a0b5c6d-0000-11f0-8000-aaaaaaaaaaaa';
 const OTHER_HISTORY = '99999999-0000-11f0-8000-bbbbbbbbbbbb';

@@ -2,18 +2,16 @@ import { randomUUID } from 'node:crypto';
 import type { Configured, EngineCredentials, EngineNode, GroupStart, GroupStartOptions, MemberHealth, MultiPrimaryEngine, NodeProbe, NodeSettings, ServerAddress, ServerIdentity } from '@holdfast/domain';
 import { WrongNodeState } from '../../../engine-support/node-errors.js';
 import { ensureUsers } from '../accounts.js';
-import { refuseClear, reloadCertificate, writeIdentity } from '../certify.js';
+import { refuseClear, reloadCertificate, writeIdentity } from '../primary.js';
 import { clearForCopy, condemnData } from '../data-directory.js';
 import { findGroup, isFull, isInGroup, type SeenMember } from '../group-start.js';
 import { MysqlBackups } from '../backups/backups.js';
 import { LAYOUT } from '../layout.js';
 import { MARIADB } from '../mariadb.dialect.js';
-import { configureServer } from '../settings.js';
+import { configureServer } from '../server.js';
 import { withSession } from '../session.js';
-import { keepAllowlist } from './configuration.js';
-import { memberHealth, probe } from './health.js';
-import { groupAddress, type Membership, membershipOf, peersOf } from './layout.js';
-import { allowToBegin, forgetHistory, MemberServer, notedState, renderPosition, type SavedState, savedState } from './member-server.js';
+import { groupAddress, keepAllowlist, membershipOf, peersOf, type Membership } from './configuration.js';
+import { allowToBegin, forgetHistory, memberHealth, MemberServer, notedState, probe, renderPosition, savedState, type SavedState } from './member-server.js';
 
 /**
  * MariaDB 10.11 and newer as a group by Galera, on any machine. It works by files and programs on the machine and by SQL as the

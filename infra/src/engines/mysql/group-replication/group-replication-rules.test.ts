@@ -1,9 +1,8 @@
 import type { EngineCredentials, EngineNode } from '@holdfast/domain';
 import { describe, expect, it } from '@jest/globals';
-import { renderMember, renderMemberAccounts } from './configuration.js';
+import { groupAddress, groupName, renderMember, renderMemberAccounts, type Membership } from './configuration.js';
 import { mostAdvanced } from './group-replication.adapter.js';
-import { healthIn, type SeenState } from './health.js';
-import { groupAddress, groupName, type Membership } from './layout.js';
+import { healthIn, type SeenState } from './member-server.js';
 
 const CREDENTIALS: EngineCredentials = {
   superuser: { user: 'holdfast', password: "super'secret" },

@@ -3,18 +3,17 @@ import type { Configured, EngineCredentials, EngineNode, GroupStart, GroupStartO
 import { ServerDidNotStart, WrongNodeState } from '../../../engine-support/node-errors.js';
 import { waitFor, whileWriting } from '../../../engine-support/waiting.js';
 import { ensureUsers } from '../accounts.js';
-import { refuseClear, reloadCertificate, writeIdentity } from '../certify.js';
+import { refuseClear, reloadCertificate, writeIdentity } from '../primary.js';
 import { clearForCopy, condemnData } from '../data-directory.js';
 import { findGroup, isFull, isInGroup, type SeenMember } from '../group-start.js';
 import { MysqlBackups } from '../backups/backups.js';
 import { LAYOUT } from '../layout.js';
 import { copyByClone } from '../mysql-copy.js';
 import { missingIn, MYSQL } from '../mysql.dialect.js';
-import { configureServer } from '../settings.js';
+import { configureServer } from '../server.js';
 import { withSession } from '../session.js';
-import { memberHealth, probe } from './health.js';
-import { type Membership, membershipOf, peersOf } from './layout.js';
-import { APPLIER_CHANNEL, MemberServer } from './member-server.js';
+import { APPLIER_CHANNEL, memberHealth, MemberServer, probe } from './member-server.js';
+import { type Membership, membershipOf, peersOf } from './configuration.js';
 
 /**
  * MySQL 8.4 and newer as a group by Group Replication in its multi-primary mode, on any machine. It works by files and programs on

@@ -4,7 +4,7 @@ import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
 import { afterEach, beforeEach, describe, expect, it } from '@jest/globals';
 import { LAYOUT, renderRole } from './layout.js';
-import { STARTER } from './starter.js';
+import { STARTER } from './server.js';
 
 const CONFIG = 'masteruser "holdfast_replication:vk-1"\n';
 const PRIMARY = { 'server.conf': CONFIG, 'role.conf': renderRole({ role: 'primary' }), 'users.acl': 'user app on #aa\nuser holdfast_replication:vk-2 on #aa\n' };

@@ -1,6 +1,5 @@
 import { EMPTY_JOURNAL, type FailoverCandidate, type RecordedFact } from '@holdfast/domain';
-import type { OperationHistory } from './operation-history.js';
-import { reportFailover } from './report-failover.js';
+import { reportFailover, type OperationHistory } from './view-operation.js';
 
 const at = '2027-01-01T00:00:00.000Z';
 const fact = (type: string, data: object, correlationId = 'op'): RecordedFact => ({ id: '', stream: '', version: 0, position: '', schemaVersion: 1, type, data, at, meta: { actor: 'system:watcher', correlationId } });

@@ -1,6 +1,6 @@
 import { describe, expect, it } from '@jest/globals';
 import { POSITION_START, type EventStore, type MachineListing, type NewFact, type Provider, type RecordedFact } from '@holdfast/domain';
-import { MachineReaper } from './machine-reaper.js';
+import { MachineReaper } from './dispatching.js';
 
 const HOUR_MS = 3_600_000;
 const NOW = new Date('2030-01-10T00:00:00Z');

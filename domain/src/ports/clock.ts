@@ -1,4 +1,0 @@
-/** The only source of time outside workflows. */
-export interface Clock {
-  now(): Date;
-}
