@@ -9,7 +9,7 @@ export const run = async (stack: TestStack, line: string): Promise<string> => {
   return stdout;
 };
 
-export const backupsOf = async (stack: TestStack, name: string): Promise<BackupsView> => (await stack.api.get(`/clusters/${name}/backups`)).body as unknown as BackupsView;
+export const backupsOf = async (stack: TestStack, name: string): Promise<BackupsView> => (await stack.api.get(`/clusters/${name}/backups`)).body;
 
 /** Waits until the cluster has at least so many backups, all are proven, and nothing runs. Throws when an operation that Holdfast began for them has failed. */
 export const provenBackups = async (stack: TestStack, name: string, count: number): Promise<BackupsView> => {

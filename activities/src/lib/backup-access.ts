@@ -1,11 +1,13 @@
 import { randomUUID } from 'node:crypto';
 import {
   accessTo,
+  BACKUP,
   backupSecretPrefix,
   CLUSTER_FOLD,
   clusterStream,
   expiredBackups,
   objectPrefix,
+  PROMOTIONS,
   readBackups,
   recordBackups,
   repositoryOf,
@@ -126,18 +128,18 @@ const backupsTakeLocks = ({ engine, mode }: ExistingCluster): boolean => mode ==
 /** Ends a backup that could keep these replicas from taking over, or from following the successor. Failures are only logged; after `waitMs` the work goes on unawaited. */
 export const interruptBackup = async (drivers: Drivers, open: OpenCluster, nodeIds: readonly string[], waitMs: number): Promise<void> => {
   const { cluster } = open;
-  if (cluster.backupWork?.kind !== 'back-up-cluster' || !backupsTakeLocks(cluster)) return;
+  if (cluster.backupWork?.kind !== BACKUP || !backupsTakeLocks(cluster)) return;
   const { log, sleep } = Context.current();
   // Without a fencing token, so that the next step does not end these commands.
   const ended = forAll(nodeIds, async (id) => backupsFor(drivers, cluster.engine, cluster.mode).cleanUp(await engineNode({ ...open, fencing: {} }, id)));
-  await Promise.race([ended.catch((error: unknown) => log.warn('A running backup could not be ended.', { err: error })), sleep(waitMs)]);
+  await Promise.race([ended.catch((error: unknown) => void log.warn('A running backup could not be ended.', { err: error })), sleep(waitMs)]);
 };
 
 /** Returns the cluster once no operation runs whose promotion a backup could hinder: an interrupted backup is tried again at once. */
 export const afterPromotion = async (read: () => Promise<Pick<OpenCluster, 'cluster'>>): Promise<ExistingCluster> => {
   for (;;) {
     const { cluster } = await read();
-    if (!backupsTakeLocks(cluster) || !['fail-over-cluster', 'promote-node', 'drain-node', 'reboot-node'].includes(cluster.busyWith?.kind ?? '')) return cluster;
+    if (!backupsTakeLocks(cluster) || !PROMOTIONS.includes(cluster.busyWith?.kind ?? '')) return cluster;
     await Context.current().sleep('1s');
   }
 };

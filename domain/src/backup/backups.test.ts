@@ -104,6 +104,7 @@ describe('a repository', () => {
       return decision.accepted ? after(having(), ...decision.events).repositories : decision.refusal.code;
     };
     expect(['local', 's3', 'x'].map((id) => forget(id))).toEqual([[S3], 'repository-in-use', 'unknown-repository']);
+    expect(forget('local', { type: 'BackupStarted', data: { backupId: 'b1', repositoryId: 'local' } })).toBe('repository-in-use');
     expect([15, 0].map((days) => forget('s3', { type: 'BackupsRetained', data: { days, until: time(days) } }))).toEqual(['backup-retained', [LOCAL]]);
   });
   it('is there by default only for provider local', () => {
@@ -139,6 +140,8 @@ describe('a point to restore', () => {
   });
   it('is the newest only by a recent listing of the log', () => {
     const listed = (number: number): unknown => choose({}, { backups: { ...subject.backups, archiveId: 's3' }, reading: { ...subject.reading, listedAt: time(number) } });
+    const deleted = after({ ...subject.backups, archiveId: 's3' }, { type: 'BackupsRetained', data: { until: time(15), days: 15 } });
+    expect(choose({}, { backups: deleted, reading: { ...subject.reading, listedAt: time(1) } })).toEqual(['b3', time(4)]);
     expect([listed(5.9), listed(6)]).toEqual(['log-not-listed', ['b3', time(4)]]);
   });
   it('gets the shards of the backup and the allowlist of its cluster', () => {
@@ -162,10 +165,10 @@ describe('facts of backups', () => {
     const record = async (conflicts: number, events: BackupEvent[]): Promise<number> => {
       let appends = 0;
       const append = (): Promise<never> => ((appends += 1) <= conflicts ? Promise.reject(new domain.VersionConflict('', 0)) : Promise.resolve({} as never));
-      await domain.recordBackups({ append, readState: () => Promise.resolve(undefined) }, { clusterId: 'cl-1', meta: { actor: '', correlationId: '' }, newId: () => '' }, () => events);
+      await domain.recordBackups({ append, readState: () => Promise.resolve(appends === 0 || conflicts === 0 ? undefined : ({ state: having(), last: { version: 0 } } as never)) }, { clusterId: 'cl-1', meta: { actor: '', correlationId: '' }, newId: () => '' }, () => events);
       return appends;
     };
-    expect([await record(0, []), await record(2, [{ type: 'BackupStarted', data: place }])]).toEqual([0, 3]);
+    expect([await record(0, []), await record(0, [{ type: 'BackupStarted', data: place }]), await record(2, [{ type: 'BackupStarted', data: place }])]).toEqual([0, 1, 3]);
     await expect(record(99, [{ type: 'BackupStarted', data: place }])).rejects.toThrow(domain.VersionConflict);
   });
 });
@@ -195,3 +198,5 @@ it('the support level changes once a month', () => {
   const changed = { ...cluster, settingsChanged: { supportLevel: { by: '', at: time(0) } } };
   expect([29, 30].map((number) => domain.decideSettings(changed, { supportLevel: 3 }, day(number)).accepted)).toEqual([false, true]);
 });
+
+it('a failure of a repository has a code', () => expect(new domain.RepositoryFailed('repository-full', 'Full.')).toMatchObject({ name: 'RepositoryFailed', code: 'repository-full' }));

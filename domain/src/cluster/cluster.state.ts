@@ -162,7 +162,7 @@ const OUTCOMES = {
 const OPERATIONS_MAX = 20;
 
 /** Whether the operation takes the lock of the backups instead of the cluster's. */
-export const isBackupWork = (kind: string): boolean => ['back-up-cluster', 'verify-backup', 'delete-backup'].includes(kind);
+export const isBackupWork = (kind: string): boolean => [BACKUP, 'verify-backup', 'delete-backup'].includes(kind);
 
 const evolveBoundary = (cluster: ExistingCluster, event: OperationBoundaryEvent): ExistingCluster => {
   if (isBackupWork(event.data.kind)) {
@@ -336,7 +336,11 @@ export type ClusterStatusWord = (typeof CLUSTER_STATUS_WORDS)[number];
 export const FAILOVER = 'fail-over-cluster';
 export const REPAIR = 'repair-cluster';
 
+/** Operations that others have to make way for, or take into account. */
 export const DELETION = 'delete-cluster';
+export const ADDITION = 'add-node';
+export const BACKUP = 'back-up-cluster';
+export const PROMOTIONS: readonly string[] = [FAILOVER, 'promote-node', 'drain-node', 'reboot-node'];
 
 const WORDS: Readonly<Record<string, ClusterStatusWord>> = { [DELETION]: 'deleting', [FAILOVER]: 'failing-over', 'stop-cluster': 'stopping', 'start-cluster': 'starting' };
 

@@ -24,8 +24,6 @@ import {
   type Decision,
   type DeployClusterInput,
   type Repository,
-  type RepositoryLocation,
-  type RepositoryLogin,
   type TakenBackup,
 } from '@holdfast/domain';
 import { v4 } from 'uuid';
@@ -110,11 +108,11 @@ export class BackupsController {
       const before = currentRepository(state, place.kind);
       const same = state.repositories.find(({ location: other }) => other.kind === place.kind && other.url === url && other.endpoint === place.endpoint);
       const schedule = place.kind === 'local' && RETENTION[cluster.supportLevel].snapshots === 0 ? undefined : (before?.schedule ?? DEFAULT_SCHEDULE);
-      const repository: Repository = { id: same !== undefined && (same === before || state.backups.some(({ repositoryId }) => repositoryId === same.id)) ? same.id : newId, location: { ...place, url } as RepositoryLocation, ...(schedule && { schedule }) };
+      const repository: Repository = { id: same !== undefined && (same === before || state.backups.some(({ repositoryId }) => repositoryId === same.id)) ? same.id : newId, location: { ...place, url }, ...(schedule && { schedule }) };
       const events = eventsOf(decideRepository(cluster, state, repository));
       // A new key would make the existing backups unreadable.
       const key = await (state.repositories.length > 0 ? secrets.get(backupKeyReference(cluster.id)) : secrets.ensure(backupKeyReference(cluster.id), () => backups.repositories.generateKey()));
-      await backups.repositories.open({ clusterId: repository.id, location: repository.location, login: given as RepositoryLogin, key }).check({ mustExist: state.backups.some(({ repositoryId }) => repositoryId === repository.id) });
+      await backups.repositories.open({ clusterId: repository.id, location: repository.location, login: given, key }).check({ mustExist: state.backups.some(({ repositoryId }) => repositoryId === repository.id) });
       await secrets.put(repositoryLoginReference(cluster.id, repository.id), JSON.stringify(given));
       return events;
     });
@@ -182,7 +180,7 @@ export class BackupsController {
     for (const { id, login: given = {} } of file.repositories) await secrets.put(repositoryLoginReference(clusterId, id), JSON.stringify(given));
     await store.append(clusterStream(clusterId), 'no-stream', [factOf(clusterRequested(newest, { clusterId, generation: 1 }), context), factOf({ type: 'ClusterDeleted', data: { clusterId } }, context)]);
     await this.record(context, clusterId, undefined, () => [
-      ...file.repositories.map(({ id, location: place }): BackupEvent => ({ type: 'RepositoryConfigured', data: { repository: { id, location: place as RepositoryLocation } } })),
+      ...file.repositories.map(({ id, location: place }): BackupEvent => ({ type: 'RepositoryConfigured', data: { repository: { id, location: place } } })),
       ...found.map(({ backup }): BackupEvent => ({ type: 'BackupTaken', data: { backup } })),
       { type: 'BackupsImported', data: {} },
     ]);
@@ -194,7 +192,7 @@ export class BackupsController {
     const found: { cluster: DeployClusterInput; backup: TakenBackup }[] = [];
     let length = 0;
     for (const { id, ...place } of repositories) {
-      const repository = this.ports.backups.repositories.open({ clusterId: id, key, location: place.location as RepositoryLocation, login: { ...place.login } as RepositoryLogin });
+      const repository = this.ports.backups.repositories.open({ clusterId: id, key, location: place.location, login: { ...place.login } });
       for (const name of (await repository.list('base/')).filter((each) => each.endsWith(`/${MANIFEST}`))) {
         const content = await repository.readText(name);
         length += content.length;

@@ -86,7 +86,7 @@ export class OperationPlanner {
   private async resolve({ kind, input }: OperationRequest, named: ExistingHistory | undefined, target: string): Promise<{ request: OperationRequest; history: ExistingHistory | undefined }> {
     const { withBackups } = operationNamed(kind);
     if (withBackups === undefined) return { request: { kind, input }, history: named };
-    const resolved = withBackups(input as never, await this.locator.findBackups(target));
+    const resolved = withBackups(input, await this.locator.findBackups(target));
     if (resolved.refusal !== undefined) throw refused(resolved.refusal);
     const request = { kind, input: (resolved as { input: object }).input };
     return { request, history: makesCluster(kind) ? await this.locator.findByName((request.input as DeployClusterInput).name) : named };
