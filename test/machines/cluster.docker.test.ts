@@ -4,6 +4,9 @@ import { setTimeout as delay } from 'node:timers/promises';
 import { afterAll, afterEach, beforeAll, describe, expect, it } from '@jest/globals';
 import { primaryOf, replicasOf, type ClusterNode } from '@holdfast/domain';
 import { buildMachineImage } from '@holdfast/infra/providers/docker';
+import Docker from 'dockerode';
+import { provenBackups, run } from '../support/backups.js';
+import { startS3 } from '../support/s3-server.js';
 import { withDebianSuites } from '../support/further-sources.js';
 import { byName } from '../support/by-name.js';
 import { testDocker, type TestDocker } from '../support/docker-daemon.js';
@@ -220,6 +223,23 @@ describe.each(chosen.map((life) => [life.engine, life.version, life.shape?.mode 
   const name = `docker-${life.name}`;
   if (life.shape === undefined) ofPrimaryWithReplicas(life, name);
   else ofEquals({ engine, version, shape: life.shape }, name);
+
+  it('is backed up to a bucket, and proves the backup', async () => {
+    const address = String((await readCluster(stack, name)).nodes[0]?.address);
+    const docker = new Docker({ socketPath: daemon.socketPath });
+    const container = (await docker.listContainers()).find(({ NetworkSettings }) => Object.values(NetworkSettings.Networks).some(({ IPAddress }) => IPAddress === address));
+    const s3 = await startS3(undefined, { address, pid: (await docker.getContainer(String(container?.Id)).inspect()).State.Pid });
+    const { body } = await stack.api.request('PUT', `/clusters/${name}/backup-repository`, { ...s3.location, login: s3.login });
+    try {
+      expect(body).toMatchObject({ repositories: [{ kind: 's3' }] });
+      await provenBackups(stack, name, 1);
+    } finally {
+      await s3.stop();
+      // Its address goes with the cluster's network.
+      const [, id] = /holdfast\/(cl-[\w-]+)/.exec(await run(stack, `backups schedule ${name} s3 --every never`)) ?? [];
+      await run(stack, `backups forget ${name} ${id}`);
+    }
+  }, DEPLOY_MS);
 
   it('is deleted, and leaves no container, no volume and no network', async () => {
     await operation('DELETE', `/clusters/${name}`, { confirm: name, noBackup: true });

@@ -23,16 +23,16 @@ export interface S3Server {
   stop(): Promise<void>;
 }
 
-/** MinIO on loopback, with an empty bucket. */
-export const startS3 = async (parent = tmpdir()): Promise<S3Server> => {
+/** MinIO on loopback, or in the network of a container, with an empty bucket. */
+export const startS3 = async (parent = tmpdir(), container?: { readonly pid: number; readonly address: string }): Promise<S3Server> => {
   const program = findProgram('minio') ?? (await installMinio());
   const directory = mkdtempSync(join(parent, 'holdfast-s3-'));
-  const address = `127.0.0.1:${await freePort()}`;
+  const address = `${container?.address ?? '127.0.0.1'}:${await freePort()}`;
   const endpoint = `http://${address}`;
   const login = { accessKeyId: 'holdfast', secretAccessKey: `${randomUUID()}/+#;$'` };
   const env = { HOME: directory, MINIO_ROOT_USER: login.accessKeyId, MINIO_ROOT_PASSWORD: login.secretAccessKey, MINIO_BROWSER: 'off', MINIO_UPDATE: 'off' };
   const start = async (): Promise<() => Promise<unknown>> => {
-    const child = spawn(program, ['server', '--quiet', '--address', address, join(directory, 'data')], { env, cwd: directory, stdio: 'ignore' });
+    const child = spawn(container ? 'nsenter' : program, [...(container ? ['--net', `--target=${container.pid}`, program] : []), 'server', '--quiet', '--address', address, join(directory, 'data')], { env, cwd: directory, stdio: 'ignore' });
     const ended = once(child, 'exit');
     await holdsSoon(async () => {
       if (!(await fetch(`${endpoint}/minio/health/cluster`, { method: 'HEAD' })).ok) throw new Error('MinIO is not ready.');
