@@ -11,7 +11,7 @@ import { requestFor } from './scenes.js';
 const TIMEOUT_MS = 180_000;
 
 /** The machines are on a computer where no worker runs. */
-const request = requestFor('delete-cluster');
+const request = requestFor('delete-cluster', {}, { noBackup: true });
 
 const onHost = (workerHost: string, { input, history }: Request): Request => ({ history, input: { ...input, cluster: { ...input.cluster, workerHost } } }) as Request;
 
