@@ -76,11 +76,12 @@ const goForward = async (run: OperationRun, operation: Operation): Promise<{ rea
     if (listed.undo !== undefined && (mayBegin || listed.undo.always === true) && before?.status !== 'undone') registered.push({ step: planned.name, undo: listed.undo });
     run.currentStep = planned.name;
     if (!mayBegin) return { reason: undoes ? interruptedReason(input, planned.name) : { outcome: 'cancelled', step: planned.name }, registered };
-    if (undoes) continue;
+    // An undo may read the results of earlier steps, too.
     if (before?.status === 'completed' || before?.status === 'skipped') {
       results.set(name, before.result);
       continue;
     }
+    if (undoes) continue;
     const commits = planned.afterPointOfNoReturn && !run.committed;
     if (commits && answers.cancelledBy !== undefined) return { reason: { outcome: 'cancelled', step: planned.name }, registered };
     const end = await doStep(run, planned, listed, commits ? commit(run, planned) : []);
