@@ -175,6 +175,8 @@ export class RecoveryActivities implements Recovery {
       await adoptParameters(this.clusters, open, node, credentials);
       // It rests until a promotion; a replica that was away may have an older one.
       if (open.cluster.replication === 'sync') await open.engine.setSyncPolicy(node, syncPolicyOf(open.cluster, open.cluster.nodes.map(({ name }) => name)), credentials);
+      // An undo may not have reached it.
+      if (open.cluster.replication === 'sync' && member.status === 'active') await open.engine.setConfirming?.(node, true, credentials);
       if (rejoined.way === 'as-is' && member.status === 'active' && member.differs !== 'writes') return;
       await this.clusters.ledger.record(context, [{ type: 'NodeRejoined', data: { clusterId: context.clusterId, nodeId: member.id, upstreamId: primaryId, ...rejoined } }]);
     }));

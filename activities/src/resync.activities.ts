@@ -9,6 +9,8 @@ import { releaseReplicas, setPrimaryPolicy } from './replication.activities.js';
 import { starts } from './switchover.activities.js';
 
 const LISTED_MAX = 5;
+/** An undo that waits for a lagging replica holds up a failover. The new node stays instead. */
+const HAND_OVER_MS_MAX = 15_000;
 
 type Resync = Pick<EngineActivities, 'compareReplicas' | 'prepareWithdrawal' | 'withdrawReplica' | 'handOverCommits' | 'dismissNewReplica' | 'awaitReplica' | 'settleReplicas'>;
 type Depth = Parameters<Resync['compareReplicas']>[3];
@@ -75,13 +77,7 @@ export class ResyncActivities implements Resync {
   }
 
   handOverCommits(context: StepContext, nodeId: string, primaryId: string): Promise<void> {
-    return withPrimary(this.clusters, context, primaryId, async (source) => {
-      const { open, credentials } = source;
-      if (!confirmsCommits(open.cluster)) return;
-      const [running] = await answeringOf(open, [nodeId], credentials);
-      if (running !== undefined) await open.engine.setConfirming?.(await claimedNode(open, nodeId), false, credentials);
-      await awaitOtherReplica(source, memberOf(open.cluster, nodeId));
-    });
+    return withPrimary(this.clusters, context, primaryId, (source) => handOver(source, nodeId, cancellationSignal()));
   }
 
   async dismissNewReplica(context: StepContext, nodeId: string, primaryId: string): Promise<void> {
@@ -92,10 +88,12 @@ export class ResyncActivities implements Resync {
       // First, so that the node also stays if this undo fails or is skipped.
       await record('NodeReturning');
       if ((await followersOf({ open, credentials })).every(({ machine }) => machine.id === nodeId)) return resumeConfirming(open, nodeId, credentials);
+      const late = AbortSignal.timeout(HAND_OVER_MS_MAX);
       try {
-        await this.handOverCommits(context, nodeId, primaryId);
+        await withPrimary(this.clusters, context, primaryId, (source) => handOver(source, nodeId, AbortSignal.any([cancellationSignal(), late])));
       } catch (error) {
         await resumeConfirming(open, nodeId, credentials);
+        if (late.aborted) return;
         throw error;
       }
       await record('NodeFenced');
@@ -198,9 +196,17 @@ const followersOf = async ({ open, credentials }: Omit<Source, 'primary'>): Prom
   return (await answeringOf(open, activeIds, credentials)).filter(({ health }) => health.streaming).map(({ node }) => node);
 };
 
-const awaitOtherReplica = async (source: Source, { name }: Pick<EngineNode, 'name'>): Promise<void> => {
+const handOver = async (source: Source, nodeId: string, signal: AbortSignal): Promise<void> => {
+  const { open, credentials } = source;
+  if (!confirmsCommits(open.cluster)) return;
+  const [running] = await answeringOf(open, [nodeId], credentials);
+  if (running !== undefined) await open.engine.setConfirming?.(await claimedNode(open, nodeId), false, credentials);
+  await awaitOtherReplica(source, memberOf(open.cluster, nodeId), signal);
+};
+
+const awaitOtherReplica = async (source: Source, { name }: Pick<EngineNode, 'name'>, signal = cancellationSignal()): Promise<void> => {
   const { open, primary, credentials } = source;
   const other = (await followersOf(source)).find((node) => node.name !== name);
   if (other === undefined) throw new ConditionNotMet('last-replica', `No other replica follows ${primary.name} any more, so ${name} is still needed. Repair the cluster first.`, name, true);
-  await open.engine.waitUntilCaughtUp(other, primary, credentials, cancellationSignal());
+  await open.engine.waitUntilCaughtUp(other, primary, credentials, signal);
 };

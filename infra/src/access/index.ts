@@ -74,10 +74,15 @@ const SCHEMA = `
     expires_at timestamptz,
     revoked_at timestamptz
   );
-  alter table access.api_tokens
-    add column if not exists created_by text,
-    add column if not exists content_hash text,
-    add column if not exists repeat_salt bytea;
+  -- Even an ALTER that changes nothing would wait for a backup of the control plane, and block all readers meanwhile.
+  do $$ begin
+    if not exists (select from pg_attribute where attrelid = 'access.api_tokens'::regclass and attname = 'repeat_salt') then
+      alter table access.api_tokens
+        add column if not exists created_by text,
+        add column if not exists content_hash text,
+        add column if not exists repeat_salt bytea;
+    end if;
+  end $$;
   update access.api_tokens newer set actor = actor || '-' || id
     where exists (select 1 from access.api_tokens older where older.actor = newer.actor and (older.created_at, older.id) < (newer.created_at, newer.id));
   create unique index if not exists api_tokens_actor on access.api_tokens (actor);`;

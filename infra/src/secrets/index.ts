@@ -9,7 +9,12 @@ const SCHEMA = `
   create table if not exists secrets.secrets (
     reference text primary key, key_id text not null, version int not null, wrapped_key bytea not null, ciphertext bytea not null,
     created_at timestamptz not null default now());
-  alter table secrets.secrets add column if not exists next_wrapped_key bytea, add column if not exists next_ciphertext bytea;`;
+  -- Even an ALTER that changes nothing would wait for a backup of the control plane, and block all readers meanwhile.
+  do $$ begin
+    if not exists (select from pg_attribute where attrelid = 'secrets.secrets'::regclass and attname = 'next_ciphertext') then
+      alter table secrets.secrets add column if not exists next_wrapped_key bytea, add column if not exists next_ciphertext bytea;
+    end if;
+  end $$;`;
 
 /** The key file is not the one with which the secrets in the database were sealed. */
 export class SecretsKeyReplaced extends Error {

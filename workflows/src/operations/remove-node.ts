@@ -96,7 +96,8 @@ const removeReplica = ({ cluster, node, step, forwardStep }: RunbookGiven, lost:
       nodes: [node],
       deadline: '5m',
       do: ({ engine }) => engine.stopNode(node.id),
-      undo: { title: `Start ${node.name} again.`, do: ({ engine }) => engine.startNode(node.id) },
+      // A fenced node may be a former primary: only a repair starts it.
+      undo: { title: `Start ${node.name} again.`, do: async ({ engine, patched }) => (node.status === 'fenced' && patched('fenced-stays-stopped') ? undefined : engine.startNode(node.id)) },
     });
   }
 
