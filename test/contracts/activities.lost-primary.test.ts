@@ -186,7 +186,7 @@ describe('a failover of a synchronous cluster loses no commit unasked', () => {
     await scene.write([{ type: 'SyncPolicyChanged', data: { clusterId, required: 0 } }, { type: 'NodeReturning', data: { clusterId, nodeId: scene.id(2) } }]);
     scene.world.server(SECOND.name).hasData = hasData;
     const [operation, cluster] = [operationNamed('fail-over-cluster'), await clusterOf(scene)];
-    expect([false, true].map((allowDataLoss) => operation.refuse?.({ ...givenOf(operation, cluster, { allowDataLoss }), offer: {} as never, caller: undefined })?.code)).toEqual(['data-at-risk', undefined]);
+    expect([false, true].map((allowDataLoss) => operation.refuse?.(Object.assign(givenOf(operation, cluster, { allowDataLoss }), { offer: {} as never, caller: undefined }))?.code)).toEqual(['data-at-risk', undefined]);
     expect(await failOver(scene, { allowDataLoss: true })).toBe(outcome);
   });
 

@@ -3,6 +3,7 @@ import { afterAll, beforeAll, describe, expect, it } from '@jest/globals';
 import { PostgresEventStore } from '@holdfast/infra/event-store-postgres';
 import { AnswerSigner } from '@holdfast/infra/temporal';
 import type { AllActivities } from '@holdfast/activities';
+import { BACKUP_TIMEOUTS } from '../../workflows/src/lib/timeouts.js';
 import { startEventStoreServer, type EventStoreServer } from '../support/event-store-server.js';
 import { Scene } from './activities.harness.js';
 import { MODE_ACTIVITIES } from './activities.mode-stages.js';
@@ -106,8 +107,8 @@ const ACTIVITIES: readonly (readonly [keyof AllActivities, (scene: Scene) => Pro
 ];
 
 describe('every activity', () => {
-  it('is in this table', () => {
-    expect([...new Set(ACTIVITIES.map(([name]) => name)), 'appendJournal', 'lastWatched', 'placeCluster', 'raiseFencingToken', 'verifyAnswer'].sort()).toEqual(Object.keys(activitiesOf()).sort());
+  it('is in this table, except those of backups, which need a repository and run in e2e/backups', () => {
+    expect([...new Set(ACTIVITIES.map(([name]) => name)), ...Object.keys(BACKUP_TIMEOUTS), 'appendJournal', 'lastWatched', 'placeCluster', 'raiseFencingToken', 'verifyAnswer'].sort()).toEqual(Object.keys(activitiesOf()).sort());
   });
 
   /** Runs it undisturbed and answers what it recorded and what the world then is, without the scene's own ids. */

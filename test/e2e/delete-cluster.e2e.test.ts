@@ -15,7 +15,7 @@ describe('delete-cluster on real servers', () => {
   }, 240_000);
   afterAll(() => stack.stop(), 120_000);
 
-  const remove = (confirm: string) => stack.api.request('DELETE', '/clusters/gone', { confirm });
+  const remove = (confirm: string, more = {}) => stack.api.request('DELETE', '/clusters/gone', { confirm, ...more });
 
   it('is refused with another name, and under termination protection', async () => {
     expect((await remove('gnoe')).body).toMatchObject({ status: 422, code: 'wrong-confirmation' });
@@ -32,7 +32,7 @@ describe('delete-cluster on real servers', () => {
     // A server that does not stop by itself: so the step is not over before the answer comes.
     signalAll([String(server)], 'SIGSTOP');
     try {
-      const operation = String((await remove('gone')).body['operation']?.['id']);
+      const operation = String((await remove('gone', { skipLastBackup: true })).body['operation']?.['id']);
       await stepStarted(stack, operation, 'stop-nodes', 60_000);
       expect((await stack.api.post(`/operations/${operation}/cancel`)).status).toBe(202);
       signalAll([String(server)], 'SIGCONT');
