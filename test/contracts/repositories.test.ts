@@ -204,7 +204,7 @@ it('fails while the repository is away, and works when it is back', async () => 
 
 it('reports a full repository, and works when there is room again', async () => {
   // MinIO may reset the connection of a large upload before its answer is read; that is reported as unreachable.
-  await storage.whileFull(() => expectFailure(put('full', `head -c ${isBorg ? '8M' : '64K'} /dev/urandom`), 'repository-full'));
+  await storage.whileFull(() => expectFailure(put('full', 'head -c 8M /dev/urandom'), '(repository-full|repository-unreachable .* failed to upload part: RequestError:)'));
   expect(await repository.list('full')).toEqual([]);
   await holdsSoon(async () => expectContent(await put('full', 'cat one'), 'one'));
 });
