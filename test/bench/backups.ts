@@ -1,8 +1,9 @@
+import { execFileSync } from 'node:child_process';
 import { join } from 'node:path';
 import type { BackupJob, BackupRepository, EngineNode, LogArchiving, ServerBackup } from '@holdfast/domain';
 import { PostgresqlEngine } from '@holdfast/infra/engines/postgresql';
 import { connectTo, POSTGRESQL_CREDENTIALS as credentials, postgresqlHarness } from '../contracts/engine-postgresql.harness.js';
-import { deploy, never, readRows, writeRows, type EngineHarness } from '../contracts/engine.harness.js';
+import { deploy, join as attach, never, readRows, writeRows, type EngineHarness } from '../contracts/engine.harness.js';
 import { request } from '../contracts/machine.harness.js';
 import { localHarness } from '../contracts/machine.local-harness.js';
 import { installWithCertificate } from '../contracts/node-identity.js';
@@ -28,16 +29,30 @@ interface Scene {
 export const backups: Benchmark = {
   name: 'backups',
   measures: "PostgreSQL's driver with S3 on this computer (HOLDFAST_BENCH_MB of rows, default 2048), against pg_basebackup to nowhere and a plain copy.",
+  run: (context) => inScene((scene) => measure(scene, context)),
+};
+
+export const backupLatency: Benchmark = {
+  name: 'backup-latency',
+  measures: "p95 of pgbench's transactions on a primary while its replica is backed up, against the same before. Each has a core of its own; they share the disk, unless TMPDIR is in memory.",
   run: async (context) => {
-    const megabytes = Number(process.env['HOLDFAST_BENCH_MB'] ?? 2048);
-    if (!Number.isInteger(megabytes) || megabytes < 1) throw new Error('HOLDFAST_BENCH_MB is a whole number from 1.');
-    return withBucket((repository) =>
-      using(localHarness, (local) => local.destroy(), ({ provider, destroy }) => {
-        const harness = postgresqlHarness(VERSION, (name, port) => provider.create(request([port], name)), destroy);
-        return measure({ harness, repository, megabytes, destroy: (node) => provider.destroy(node.machine.id) }, context);
-      }),
-    );
+    // Everything that this process starts inherits its core.
+    const cores = execFileSync('taskset', ['-cp', String(process.pid)], { encoding: 'utf8' }).split(': ')[1]?.trim() ?? '';
+    const pin = (list: string): unknown => execFileSync('taskset', ['-acp', list, String(process.pid)]);
+    pin('1');
+    return inScene((scene) => measureLatency(scene, context)).finally(() => pin(cores));
   },
+};
+
+const inScene = (work: (scene: Scene) => Promise<Figure[]>): Promise<Figure[]> => {
+  const megabytes = Number(process.env['HOLDFAST_BENCH_MB'] ?? 2048);
+  if (!Number.isInteger(megabytes) || megabytes < 1) throw new Error('HOLDFAST_BENCH_MB is a whole number from 1.');
+  return withBucket((repository) =>
+    using(localHarness, (local) => local.destroy(), ({ provider, destroy }) => {
+      const harness = postgresqlHarness(VERSION, (name, port) => provider.create(request([port], name)), destroy);
+      return work({ harness, repository, megabytes, destroy: (node) => provider.destroy(node.machine.id) });
+    }),
+  );
 };
 
 const withBucket = <T>(work: (repository: BackupRepository) => Promise<T>): Promise<T> =>
@@ -45,9 +60,42 @@ const withBucket = <T>(work: (repository: BackupRepository) => Promise<T>): Prom
     using(folderRepository, async (folder) => folder.destroy(), ({ repositories, access }) => work(repositories.open({ ...access, location, login }))),
   );
 
-const measure = async (scene: Scene, { runs = 3, say }: BenchContext): Promise<Figure[]> => {
+const filledPrimary = async (scene: Scene): Promise<EngineNode> => {
   const { primary } = await deploy(scene.harness, 'backups', 0);
   await execute(primary, `create table filler with (autovacuum_enabled = off) as select n as id, repeat(md5(n::text), 30) as body from generate_series(1, ${scene.megabytes * ROWS_PER_MB}) n`, 'vacuum freeze filler', 'checkpoint');
+  return primary;
+};
+
+const measureLatency = async (scene: Scene, { runs = 5, say }: BenchContext): Promise<Figure[]> => {
+  const [primary, replica] = [await filledPrimary(scene), await scene.harness.createNode('replica')];
+  await pgbench(primary, '--initialize --scale 10');
+  await attach(scene.harness, replica, primary);
+  const job = await jobOn(scene, replica);
+  await primary.machine.run({ argv: ['sh', '-c', 'server=$(head -n 1 pgdata/postmaster.pid); for pid in $server $(pgrep -P $server); do taskset -cp 0 $pid; done'], timeoutMs });
+  const p95 = async (): Promise<number> => {
+    const micros = (await pgbench(primary, "--client 4 --rate 200 --time 6 --log > /dev/null && awk '{ print $3 }' pgbench_log.* | sort -n && rm pgbench_log.*")).trim().split('\n');
+    return Number(micros[Math.floor(micros.length * 0.95)]) / 1000;
+  };
+  const [before, during]: [number[], number[]] = [[], []];
+  for (let run = 0; run < runs; run += 1) {
+    before.push(await p95());
+    const [ms, [, backupMs]] = await Promise.all([p95(), take(job, `${run}/`)]);
+    if (backupMs < 6_000) throw new Error('The backup ended before the measurement. Raise HOLDFAST_BENCH_MB.');
+    during.push(ms);
+    say(`run ${run + 1}: p95 ${before[run]} ms before, ${during[run]} ms during`);
+  }
+  return [paired({ bench: 'backup-latency', what: 'p95 during a backup; raw: before it', unit: 'ms', goal: 'ratio ≤ 1.20' }, during, before, (ratio) => ratio <= 1.2)];
+};
+
+/** On the primary's core. */
+const pgbench = async ({ machine, port }: EngineNode, rest: string): Promise<string> => {
+  const program = join((await machine.ensureSoftware('postgresql', VERSION)).binDirectory, 'pgbench');
+  const env = { PGHOST: machine.address, PGPORT: String(port), PGUSER: credentials.superuser.user, PGPASSWORD: credentials.superuser.password, PGDATABASE: 'postgres' };
+  return (await machine.run({ argv: ['sh', '-c', `taskset -c 0 "$0" ${rest}`, program], env, timeoutMs })).stdout;
+};
+
+const measure = async (scene: Scene, { runs = 3, say }: BenchContext): Promise<Figure[]> => {
+  const primary = await filledPrimary(scene);
   const job = await jobOn(scene, primary);
   await log.start(primary, credentials, job.repository);
   const rounds: Awaited<ReturnType<typeof round>>[] = [];

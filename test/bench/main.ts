@@ -7,7 +7,7 @@ import { REPOSITORY_ROOT } from '../support/repository-root.js';
 import { accept } from './accept.js';
 import { addNode } from './add-node.js';
 import { append } from './append.js';
-import { backups } from './backups.js';
+import { backupLatency, backups } from './backups.js';
 import { removeAll, type Benchmark } from './benchmark.js';
 import { clustersList } from './clusters-list.js';
 import { deploy } from './deploy.js';
@@ -24,7 +24,7 @@ import { stepOverhead } from './step-overhead.js';
 import { pauses } from './pauses.js';
 import { watch } from './watch.js';
 
-const BENCHMARKS: readonly Benchmark[] = [append, replay, longHistory, stepOverhead, accept, clustersList, deploy, addNode, resync, backups, promote, failover, watch, pauses, resharding, docker];
+const BENCHMARKS: readonly Benchmark[] = [append, replay, longHistory, stepOverhead, accept, clustersList, deploy, addNode, resync, backups, backupLatency, promote, failover, watch, pauses, resharding, docker];
 
 interface Outcome {
   readonly bench: string;

@@ -97,7 +97,10 @@ ${LISTENING}
 ${replicaServers(state)}`;
 
 const UNCHECKED_WRITER = `# Not checked: whom it leads to is decided by operations, never by HAProxy.
-backend ${READ_WRITE}`;
+backend ${READ_WRITE}
+  # A client that is being connected to a dead primary only learns of its successor when the attempt ends.
+  timeout connect 500ms
+  retries 20`;
 /** A member is left after five seconds without an answer, as its group does (evs.suspect_timeout of Galera). That ends its connections. */
 const LISTENING_WRITER = '  default-server check inter 1s fall 5 rise 2 on-marked-down shutdown-sessions';
 /**

@@ -20,12 +20,34 @@ type Take = Parameters<EngineBackups['take']>[0];
 
 const CHECKPOINT_TIMEOUT_MS = 30 * 60_000;
 
-/** Prints pg_basebackup's archive, and keeps the manifest from its end. */
-const STREAM_SCRIPT = `set -o pipefail
-exec 5> >(tar -xif - backup_manifest)
-"$@" 2> errors | tee /dev/fd/5 || { cat errors >&2; exit 1; }
-exec 5>&-
-wait $!`;
+/**
+ * Passes a tar archive on, and saves the manifest from it. `tee` into `tar` would double the time of a backup: pg_basebackup writes small pieces,
+ * and each would wake every process of the pipeline. Here they collect in a large pipe (1031 is F_SETPIPE_SZ).
+ */
+export const KEEP_MANIFEST = String.raw`
+my $is_wide = fcntl STDIN, 1031, 1 << 20;
+sub pass {
+  my ($left, $copy) = @_;
+  while ($left > 0) {
+    my $count = sysread(STDIN, my $piece, $left < 1 << 20 ? $left : 1 << 20) // die "$!\n";
+    return 0 unless $count;
+    for (my $at = 0; $at < $count; ) { $at += syswrite(STDOUT, $piece, $count, $at) // die "$!\n" }
+    $copy->($piece) if $copy;
+    $left -= $count;
+    select undef, undef, undef, 0.001 if $is_wide && $left > 1 << 18 && $count < 1 << 18;
+  }
+  1;
+}
+open my $manifest, '>', 'backup_manifest' or die "$!\n";
+for (my $header = ''; pass(512, sub { $header .= shift }); $header = '') {
+  my ($name, $digits) = unpack 'Z100 x24 a12', $header;
+  # Sizes from 8 GiB on are binary.
+  my $size = ord($digits) == 128 ? unpack('x4 Q>', $digits) : oct $digits;
+  pass($size, $name eq 'backup_manifest' && sub { print $manifest shift }) && pass(-$size % 512) or die "The archive ends within $name.\n";
+}
+close $manifest or die "$!\n";`;
+
+const STREAM_SCRIPT = 'set -o pipefail; "$@" 2> errors | LC_ALL=C perl keep-manifest.pl || { cat errors >&2; exit 1; }';
 
 /** How the server refuses an incremental backup. From basebackup_incremental.c and walsummarizer.c. */
 const NOT_INCREMENTAL = /ERROR: .*(?:WAL summar|manifest)/;
@@ -62,6 +84,7 @@ const take = async (server: Server, job: Take, session: Session, folder: string)
   );
   const conninfo = conninfoOf({ ...upstreamSettings(node, node, credentials), nodeName: 'pg_basebackup' }, {}, ['wal_sender_timeout=0']);
   const command = [await server.program(node, 'pg_basebackup'), '--dbname', conninfo, '--pgdata=-', '--format=tar', '--wal-method=fetch', '--checkpoint=fast', '--no-password'];
+  await node.machine.writeFile(`${folder}/keep-manifest.pl`, KEEP_MANIFEST);
   const stream = (...options: string[]): Promise<StoredObject> =>
     whileChecking(job, () => requireSlot(job, session, lsn), (watched) =>
       repository.put(

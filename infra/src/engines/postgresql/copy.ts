@@ -21,17 +21,36 @@ const COPY_SENDER_TIMEOUT = '10min';
 const APPLICATION_NAME_BYTES_MAX = 63;
 
 /**
+ * Defines `write_behind DIRECTORY COMMAND…`, which runs a command that fills the directory. Meanwhile it asks the kernel to begin writing the large files, so that
+ * the fsync afterwards has little left to do. After 30 s the kernel does that by itself. Unlike an fsync, the request takes no write error away from the later one.
+ */
+export const WRITE_BEHIND = `write_behind() {
+  (
+    cd /
+    for _ in $(seq 120); do sleep 0.25; find "$1" -type f -size +32M -exec dd if={} iflag=nocache count=0 ';'; done
+    # Keeps its process id until the kill.
+    while kill -0 $$; do sleep 1; done
+  ) > /dev/null 2>&1 &
+  shift
+  "$@"
+  set -- $?
+  kill $! 2> /dev/null
+  return $1
+}`;
+
+/**
  * A service is started again when its program ends, a copy must not be. After a reboot of the machine there is no result, and the copy
  * begins anew.
  */
 const COPY_SCRIPT = `#!/bin/sh
 # Written by Holdfast. sh ${LAYOUT.copyScript} RESULT DIRECTORY PROGRAM [ARGUMENT...]
 # Runs the program once, which fills the directory, and leaves its exit code in the file RESULT.
+${WRITE_BEHIND}
 result=$1 directory=$2
 shift 2
 if [ ! -e "$result" ]; then
   rm -rf "$directory"
-  "$@"
+  write_behind "$directory" "$@"
   echo $? > "$result.new" && mv "$result.new" "$result"
 fi
 exec sleep infinity

@@ -4,6 +4,7 @@ import { NotEnoughDisk, WrongNodeState } from '../../engine-support/node-errors.
 import { readIfThere } from '../../engine-support/kept-data.js';
 import { detailsOf, planReplay, type Replay } from './archived-log.js';
 import { FIRST_SHARED_SETTINGS, renderSharedConfig } from './configuration.js';
+import { WRITE_BEHIND } from './copy.js';
 import { LAYOUT, majorOf } from './layout.js';
 import { setLogins } from './passwords.js';
 import { renameDirectory } from './primary.js';
@@ -27,6 +28,8 @@ for pause in 1 5 0; do
 done
 exit 255
 `;
+
+const UNPACK_SCRIPT = `${WRITE_BEHIND}\nwrite_behind "$1" tar -b 2048 -xif - -C "$1"`;
 
 /** Leaves a cleanly stopped data directory on a new timeline. */
 export const restore = async (server: Server, job: RestoreJob): Promise<void> => {
@@ -128,7 +131,7 @@ const unpack = async (sandbox: Sandbox, job: RestoreJob): Promise<void> => {
   for (const archive of chain.map(archiveOf)) {
     const part = chain.length === 1 ? sandbox.data : `${sandbox.folder}/part-${parts.length}`;
     await sandbox.shell('mkdir -m 700 "$1"', part);
-    await repository.get(archive, { argv: ['tar', '-xif', '-', '-C', part], cwd: sandbox.folder }, { signal, onProgress: ({ doneBytes }) => onProgress?.({ doneBytes: before + doneBytes, totalBytes: archivedBytes(job) }) });
+    await repository.get(archive, { argv: ['sh', '-c', UNPACK_SCRIPT, 'sh', part], cwd: sandbox.folder }, { signal, onProgress: ({ doneBytes }) => onProgress?.({ doneBytes: before + doneBytes, totalBytes: archivedBytes(job) }) });
     // The WAL is checked by its replay.
     await sandbox.run('pg_verifybackup', '--no-parse-wal', '--quiet', part).catch((error: unknown) => {
       throw error instanceof CommandFailed && error.exitCode === 1 && !error.outputTail.includes('out of memory') ? new BackupDamaged(job.node.name, error.outputTail.split('\n')) : error;
