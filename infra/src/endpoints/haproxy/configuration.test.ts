@@ -46,6 +46,9 @@ frontend read_only
 
 # Not checked: whom it leads to is decided by operations, never by HAProxy.
 backend read_write
+  # A client that is being connected to a dead primary only learns of its successor when the attempt ends.
+  timeout connect 500ms
+  retries 20
   server primary 127.5.0.2:5432
 
 backend read_only
@@ -79,7 +82,7 @@ describe('the configuration of HAProxy', () => {
   it('asks replicas whether they follow, and has readers go to the primary and then to any replica while none does', () => {
     const config = renderConfig('127.5.0.1', planSlots(PORTS, { readWrite: one, readOnly: [six], check: REDIS_CHECK }, undefined));
     expect(config).toContain('lua.wait_for_server read_only read_stale\n  use_backend read_stale if { nbsrv(read_only) eq 0 }\n  default_backend read_only\n');
-    expect(config).toContain('backend read_write\n  server primary 127.5.0.2:5432\n');
+    expect(config).toContain('  retries 20\n  server primary 127.5.0.2:5432\n');
     expect(config).toContain(`backend read_only\n  balance leastconn\n${renderCheck(REDIS_CHECK)}  timeout check 1s\n`);
     expect(config).toContain('  server primary 127.5.0.2:5432 backup\n  server replica1 [2001:db8::6]:5432\n');
     expect(config).toContain('backend read_stale\n  balance leastconn\n  default-server check inter 1s fall 2 rise 2 on-marked-down shutdown-sessions\n  server replica1 [2001:db8::6]:5432\n');
