@@ -1,4 +1,4 @@
-import { accept, never, refuse } from './decision.js';
+import { accept, messageOf, never, refuse } from './decision.js';
 
 describe('a decision', () => {
   it('carries events when accepted', () => {
@@ -14,4 +14,8 @@ describe('a branch that cannot be reached', () => {
   it('is a bug that names the case when it is reached', () => {
     expect(() => never({ type: 'NodePainted' } as never)).toThrow('Unhandled case: {"type":"NodePainted"}');
   });
+});
+
+describe('what was thrown', () => {
+  it('has a message, also when it is no error', () => expect([new Error('full'), 'full'].map(messageOf)).toEqual(['full', 'full']));
 });

@@ -5,7 +5,7 @@ import { userInfo } from 'node:os';
 import { fileURLToPath } from 'node:url';
 import { presentable } from '@holdfast/activities';
 import {
-  CLUSTER_FOLD, CLUSTER_STREAM_PREFIX, clusterStream, CONTROL_PLANE_STREAM, ControlPlaneSuperseded, decideMaintenance, findNode, machineIdsOf, MAINTENANCE_MS_MAX, StaleFencingToken, watchedNodes,
+  CLUSTER_FOLD, CLUSTER_STREAM_PREFIX, clusterStream, CONTROL_PLANE_STREAM, ControlPlaneSuperseded, decideMaintenance, findNode, machineIdsOf, MAINTENANCE_MS_MAX, messageOf, StaleFencingToken, watchedNodes,
   type ClusterEvent, type ClusterNode, type ControlPlaneRecovered, type ExistingCluster, type Provider, type RecoveryDifference,
 } from '@holdfast/domain';
 import { readConfiguration } from '@holdfast/infra/configuration';
@@ -161,7 +161,6 @@ class Recovery {
 }
 
 const openOperations = ({ busyWith, backupWork }: ExistingCluster): { operationId: string; kind: string }[] => [busyWith, backupWork].filter((operation) => operation !== undefined);
-const messageOf = (error: unknown): string => (error instanceof Error ? error.message : String(error));
 
 // The process is ended explicitly: connections to machines would keep it alive.
 try {

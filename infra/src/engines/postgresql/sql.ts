@@ -2,7 +2,7 @@ import type { EventEmitter } from 'node:events';
 import { Socket } from 'node:net';
 import { TLSSocket } from 'node:tls';
 import pg from 'pg';
-import type { ServerAddress } from '@holdfast/domain';
+import { messageOf, type ServerAddress } from '@holdfast/domain';
 import { ServerNotProven, tlsTo, unprovenOr, withAnswerLimit } from '../../engine-support/connection-checks.js';
 import { NodeNotAnswering } from '../../engine-support/node-errors.js';
 import { ADDRESS_UNREACHABLE_CODES } from '../../networks/index.js';
@@ -188,8 +188,6 @@ export const oneRow = async <R extends Row>(session: Session, sql: string, value
   if (!row) throw new Error(`No row from: ${sql}`);
   return row;
 };
-
-const messageOf = (error: unknown): string => (error instanceof Error ? error.message : String(error));
 
 /** True for errors that say "not now": nobody listens yet, or the connection broke. Wrong passwords and bad SQL are not among them. */
 export const isConnectionProblem = (error: unknown): boolean => {

@@ -1,5 +1,6 @@
 import { existsSync, mkdirSync, readdirSync, readFileSync, renameSync, rmSync, statSync, writeFileSync } from 'node:fs';
 import { join, resolve } from 'node:path';
+import { messageOf } from '@holdfast/domain';
 import { readConfiguration, refuseWhileRecovering } from '@holdfast/infra/configuration';
 import { findSoftware, runProgram } from '@holdfast/infra/toolchain';
 import { InvalidArgumentError, Option, type Command } from 'commander';
@@ -148,7 +149,6 @@ export const runScript = async ({ env, repository, tools }: StackPlaces, what: s
 
 const failureFile = ({ home }: StackPlaces): string => join(home, 'run', 'backup-failure');
 const readSchedule = (places: StackPlaces): Schedule => JSON.parse(readFileSync(scheduleFile(places), 'utf8')) as Schedule;
-const messageOf = (error: unknown): string => (error instanceof Error ? error.message : String(error));
 
 /** A time in the future counts by its distance, so that a clock that is set back does not suspend the schedule. */
 const isWithin = (file: string, ms: number): boolean => Math.abs(Date.now() - (statSync(file, { throwIfNoEntry: false })?.mtimeMs ?? 0)) < ms;
