@@ -37,16 +37,29 @@ interface Outcome {
 /** As a shell tells a program that Ctrl-C ended. */
 const INTERRUPTED = 130;
 
+const USAGE = ['Usage: ./holdfast bench [name …] [--runs N] [--json FILE]', 'Benchmarks:', ...BENCHMARKS.map((bench) => `  ${bench.name.padEnd(14)} ${bench.measures}`)].join('\n');
+
 const say = (line: string): void => console.error(line);
 
 /** Ends 1 when a benchmark could not run, 2 for a name that is none; never for a goal that was missed: timings are not tests. */
 const main = async (): Promise<number> => {
-  const { values, positionals } = parseArgs({ allowPositionals: true, options: { json: { type: 'string' }, runs: { type: 'string' }, yes: { type: 'boolean' } } });
+  let parsed;
+  try {
+    parsed = parseArgs({ allowPositionals: true, options: { json: { type: 'string' }, runs: { type: 'string' }, yes: { type: 'boolean' }, help: { type: 'boolean', short: 'h' } } });
+  } catch (problem) {
+    say(`${(problem as Error).message}\n${USAGE}`);
+    return 2;
+  }
+  const { values, positionals } = parsed;
+  if (values.help === true) {
+    console.log(USAGE);
+    return 0;
+  }
   const runs = values.runs === undefined ? undefined : Number(values.runs);
   const unknown = positionals.filter((name) => !BENCHMARKS.some((bench) => bench.name === name));
   if (unknown.length > 0 || (runs !== undefined && !(Number.isInteger(runs) && runs >= 1))) {
     say(unknown.length > 0 ? `There is no benchmark ${unknown.join(', ')}.` : '--runs is a whole number from 1.');
-    say(['Benchmarks:', ...BENCHMARKS.map((bench) => `  ${bench.name.padEnd(14)} ${bench.measures}`)].join('\n'));
+    say(USAGE);
     return 2;
   }
   await ensureTools(toolsDirectory(), say);
