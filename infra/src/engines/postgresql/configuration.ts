@@ -191,7 +191,7 @@ export const renderSyncConfig = (policy: SyncPolicy): string => `synchronous_sta
 const quoteHba = (value: string): string => `"${value.replaceAll('"', '""')}"`;
 
 /**
- * Who may connect: everybody by password (SCRAM, but for endpoints), from the cluster's networks only. The replication user reaches nothing but
+ * Who may connect: everybody by password (SCRAM, but for endpoints), from the given networks only. The replication user reaches nothing but
  * replication and, for pg_rewind, the database `postgres`.
  *
  * @param onlyEncrypted refuses connections in clear, but those that do not leave the computer

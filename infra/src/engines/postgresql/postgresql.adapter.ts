@@ -27,7 +27,7 @@ const HALT_TIMEOUT_MS = 10_000;
 export interface PostgresqlOptions {
   /** Default: PostgreSQL itself. */
   readonly flavour?: PostgresqlFlavour;
-  /** Who may connect to a node, by network; default: loopback for nodes on it, else the node's own networks. */
+  /** Who may connect to a node, by network; default: loopback for nodes on it, else all. */
   readonly clientNetworks?: ClientNetworks;
   /** A copy that has not got further for so long is given up. */
   readonly copyStallTimeoutMs?: number;

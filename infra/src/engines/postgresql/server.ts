@@ -17,12 +17,12 @@ const LOOKS_PER_LOG_CHECK = 50;
 const RESERVES_CONNECTIONS_SINCE = 16;
 export const TOOL_TIMEOUT_MS = 60_000;
 
-/** Which networks may connect to a node; entries as in pg_hba.conf: CIDR, `samenet`, `samehost`. */
+/** Which networks may connect to a node; entries as in pg_hba.conf: CIDR, `samenet`, `all`. */
 export type ClientNetworks = (node: EngineNode) => readonly string[];
 
-/** Loopback addresses for a node on one, else the networks that the machine is directly connected to. */
+/** Loopback addresses for a node on one, else all: nodes, endpoint and workers may be in different subnets. The packet filter enforces the allowlist. */
 export const defaultClientNetworks: ClientNetworks = (node) =>
-  node.machine.address.startsWith('127.') || node.machine.address === '::1' ? ['127.0.0.0/8'] : ['samenet'];
+  node.machine.address.startsWith('127.') || node.machine.address === '::1' ? ['127.0.0.0/8'] : ['all'];
 
 /** The server of one node: its programs, files and service. Knows nothing of replication. */
 export class Server {
