@@ -158,3 +158,13 @@ describe('waiting for an operation', () => {
     expect(await interrupted).toMatchObject({ code: 130, err: expect.stringContaining('./holdfast operations watch add-node-1') });
   });
 });
+
+describe('an answer to a stuck operation', () => {
+  it.each(['retry', 'skip', 'abort'])('%s names the step that was shown', async (verb) => {
+    const stuck = { step: 'clone', undoing: false, problem: { code: 'disk-full', message: 'No room.' }, since: '2026-11-21T06:00:00.000Z' };
+    api.on('GET /v1/operations/add-node-1', { body: operation('stuck', { stuck }) });
+    api.on(`POST /v1/operations/add-node-1/${verb}`, { status: 202, body: {} });
+    expect(await api.holdfast(['operations', verb, 'add-node-1'])).toMatchObject({ code: 0, err: expect.stringContaining('clone: No room.') });
+    expect(api.seen.at(-1)?.body).toEqual({ step: 'clone' });
+  });
+});

@@ -1,7 +1,7 @@
 import { describe, expect, it } from '@jest/globals';
 import { SEARCH_ATTRIBUTES } from '@holdfast/workflows/contracts';
 import { eventually } from '../support/api-client.js';
-import { hanging, nthOf } from './fakes/behaviours.js';
+import { faltering, hanging, nthOf } from './fakes/behaviours.js';
 import { Harness, type Started } from './harness.js';
 import { requestFor, withDeadline } from './scenes.js';
 import { callsOf } from './fakes/fake-world.js';
@@ -20,6 +20,14 @@ describe('Temporal’s web UI', () => {
     });
   const detailsOf = async (started: Started): Promise<string> =>
     (await started.handle.query<{ currentDetails: string }>('__temporal_workflow_metadata')).currentDetails;
+
+  it('shows the last error of a step that is tried again', async () => {
+    const started = await harness.start(request, { behaviour: faltering((call) => call.step === 'install-engine') });
+    await started.until('a failed try', (world) => world.of('StepFailed').length > 0);
+    expect(await detailsOf(started)).toMatch(/Port 5432 is taken by another\..* It is tried again until its deadline/);
+    await started.answer('cancel', 'install-engine');
+    await started.result();
+  }, TIMEOUT_MS);
 
   it(
     'shows the step, how to stop it, and what it waits for',

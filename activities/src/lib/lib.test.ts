@@ -14,6 +14,7 @@ import {
 } from '@holdfast/domain';
 import { deterministicUuid, factId, sameJson } from './cluster-ledger.js';
 import { ConditionNotMet, presentable, Refused, toApplicationFailure } from './failures.js';
+import { forAll } from './poll.js';
 
 describe('ids from names', () => {
   it('are version 5 of RFC 9562, by its own example', () => {
@@ -148,5 +149,18 @@ describe('what is shown of an output', () => {
   it('is the end of it', () => {
     expect(presentable(`first ${'x'.repeat(5_000)}last`)).toHaveLength(4_000);
     expect(presentable(`${'x'.repeat(5_000)}last`)).toMatch(/last$/);
+  });
+});
+
+describe('work on several nodes', () => {
+  it('fails only when all of it has ended, so that no undo begins beside it', async () => {
+    const ended: string[] = [];
+    const work = async (node: string): Promise<void> => {
+      if (node === 'broken') throw new Error('No room.');
+      await new Promise((resolve) => setImmediate(resolve));
+      ended.push(node);
+    };
+    await expect(forAll(['broken', 'slow'], work)).rejects.toThrow('No room.');
+    expect(ended).toEqual(['slow']);
   });
 });

@@ -74,16 +74,17 @@ const checkReadiness = async ({ places }: Stack): Promise<readonly Finding[]> =>
 const checkOperations = async (context: CliContext): Promise<readonly Finding[]> => {
   try {
     const api = new HoldfastApi(context);
-    const { items } = await api.answer(api.http.GET('/v1/operations', { params: { query: { stuck: 'true', limit: '20' } } }));
-    if (items.length === 0) return [good('operations', 'none waits for an answer')];
-    return await Promise.all(
-      items.map(async ({ id, cluster }) => {
-        const { stuck } = await api.answer(api.http.GET('/v1/operations/{operation}', { params: { path: { operation: id } } }));
-        const page = await context.temporalPage(id);
-        const found = stuck === undefined ? 'goes on' : `waits for an answer since ${stuck.since}, at ${stuck.step}: ${stuck.problem.message}`;
-        return (stuck === undefined ? note : bad)(`${id} of ${cluster.name}`, found, `See: ./holdfast operations show ${id}${page === undefined ? '' : `, or ${page}`}`);
-      }),
-    );
+    const lists = await Promise.all((['stuck', 'running'] as const).map((state) => api.answer(api.http.GET('/v1/operations', { params: { query: { state, limit: '20' } } }))));
+    const findings: Finding[] = [];
+    for (const { id, cluster } of lists.flatMap(({ items }) => items)) {
+      const { stuck, steps } = await api.answer(api.http.GET('/v1/operations/{operation}', { params: { path: { operation: id } } }));
+      const page = await context.temporalPage(id);
+      const [what, advice] = [`${id} of ${cluster.name}`, `See: ./holdfast operations show ${id}${page === undefined ? '' : `, or ${page}`}`];
+      const running = steps.find(({ status }) => status === 'running');
+      if (stuck !== undefined) findings.push(bad(what, `waits for an answer since ${stuck.since}, at ${stuck.step}: ${stuck.problem.message}`, advice));
+      else if (running?.problem !== undefined) findings.push(note(what, `is trying ${running.name} again, after: ${running.problem.message}`, advice));
+    }
+    return findings.length === 0 ? [good('operations', 'none waits for an answer')] : findings;
   } catch {
     return []; // `checkParts` tells why the API does not answer, or refuses the token.
   }
