@@ -140,6 +140,7 @@ export const rejoining = (context: Context): void => {
       const [, away] = cluster.replicas as [EngineNode, EngineNode];
       expect(await harness.engine.rejoinAsReplica(away, cluster.primary, harness.credentials, never())).toMatchObject({ way: harness.wayAfterAbsence });
       await harness.engine.waitUntilCaughtUp(away, cluster.primary, harness.credentials, never());
+      expect(await readRows(harness, away)).toEqual(await readRows(harness, cluster.primary));
       await expectRoles(context, cluster.primary, cluster.replicas);
     },
     TEST_TIMEOUT_MS,
