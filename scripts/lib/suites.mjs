@@ -34,6 +34,9 @@ const CHOICES = {
   'e2e/undelete-cluster': { setting: 'HOLDFAST_TEST_ENGINES', usual: ['postgresql', 'valkey', 'mariadb'], further: ['valkey-sharded', 'mysql', 'mariadb-group', 'mysql-group', 'timescaledb', 'redis'] },
   'e2e/five-members': { setting: 'HOLDFAST_TEST_ENGINES', further: ['mariadb', 'mysql'] },
   'e2e/rotate-credentials': { setting: 'HOLDFAST_TEST_ENGINES', usual: ['postgresql'], further: ['valkey-sharded', 'mariadb-group'] },
+  // The last commit without backups, and the first with them. They need git's history: keep them out of test/durations.json.
+  'e2e/upgrade': { setting: 'HOLDFAST_TEST_UPGRADE_FROM', further: ['2b8241e', '9064bf4'] },
+  'e2e/unknown-machines': { setting: 'HOLDFAST_TEST_ENGINES', usual: ['postgresql'], further: ['mariadb', 'mysql', 'valkey'] },
   'e2e/sharded-cluster': { setting: 'HOLDFAST_TEST_SHARDS', usual: ['valkey-9'], further: ['valkey-8', 'redis-8', 'redis-7'] },
 };
 

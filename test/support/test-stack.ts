@@ -47,6 +47,11 @@ export class TestStack {
       rmSync(home, { recursive: true, force: true });
       throw error;
     }
+    return TestStack.attach(stack);
+  }
+
+  /** Connects to an installation that runs. */
+  static attach(stack: Stack): TestStack {
     // Read again: the event store has its password only now.
     const configuration = readConfiguration(stack.places.env, REPOSITORY);
     const token = readFileSync(configuration.tokenFile, 'utf8').trim();
