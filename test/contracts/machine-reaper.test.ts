@@ -81,6 +81,10 @@ describe('the reaper, after the event store was restored from a backup', () => {
       expect(await look(100)).toMatchObject({ quarantined: [], unknown: [{ machineId }] });
       expect(await statusOf(machineId)).toBe('running');
 
+      await record(restored, machineStream(machineId), { type: 'MachineKept', data: { machineId } }, 'a person');
+      expect(await look(1_000)).toMatchObject({ quarantined: [], removed: [], unknown: [] });
+      expect(await statusOf(machineId)).toBe('running');
+
       await record(restored, machineStream(machineId), { type: 'MachineReleased', data: { machineId } }, 'a person');
       expect(await look(1)).toMatchObject({ quarantined: [{ machineId }], unknown: [] });
       expect(await look(100)).toMatchObject({ removed: [{ machineId }] });

@@ -31,13 +31,13 @@ const listMachines: Leaf<{ all?: boolean }> = {
 
 const keepMachine: Leaf<{ reason?: string }> = {
   usage: 'keep <machine>',
-  summary: 'Leave such a machine as it is, and report it no more',
+  summary: 'Adopt such a machine: it runs on in your care, and is no longer reported',
   examples: ['./holdfast machines keep cl-1f2e3d4c5b6a7988-n4 --reason "holds the orders"'],
   options: [REASON],
   run: async (context, [machine = ''], { reason }) => {
     const api = new HoldfastApi(context);
     context.document(await api.answer(api.http.POST('/v1/machines/{machine}/keep', { params: { path: { machine } }, body: reason === undefined ? {} : { reason } })));
-    context.print(`${machine} stays as it is.\n`);
+    context.print(`${machine} stays as it is, without failover and backups. To move its data into a new cluster, see docs/unknown-machines.md.\n`);
   },
 };
 
