@@ -7,7 +7,7 @@ import { LOGINS, type EngineCredentials, type EngineNode } from '@holdfast/domai
 import { findSoftware } from '@holdfast/infra/toolchain';
 import { renderHba } from '../../infra/src/engines/postgresql/configuration.js';
 import { defaultClientNetworks } from '../../infra/src/engines/postgresql/server.js';
-import { installPackages } from '../support/debian-packages.js';
+import { installMissing } from '../support/debian-packages.js';
 import { toolsDirectory } from '../support/event-store-server.js';
 
 const [SERVER, CLIENT] = ['192.0.2.1', '198.51.100.1'];
@@ -30,7 +30,7 @@ const folder = mkdtempSync(join(tmpdir(), 'holdfast-subnets-'));
 afterAll(() => rmSync(folder, { recursive: true }));
 
 it('the access rules of a node admit a client from another subnet, with its password only', async () => {
-  await installPackages(['iproute2']);
+  await installMissing({ ip: 'iproute2' });
   const { binDirectory } = await findSoftware('postgresql', '18', toolsDirectory());
   chmodSync(folder, 0o777);
   writeFileSync(join(folder, 'hba'), renderHba({ replication: LOGINS.replication } as EngineCredentials, defaultClientNetworks({ machine: { address: SERVER } } as EngineNode)));

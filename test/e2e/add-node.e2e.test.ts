@@ -1,5 +1,7 @@
 import { afterAll, beforeAll, describe, expect, it } from '@jest/globals';
+import { secretReference } from '@holdfast/domain';
 import { startWriter } from '../../services/cli/src/demo/write-gap.js';
+import { eventually } from '../support/api-client.js';
 import { clientUrl } from '../support/client-url.js';
 import { rowsOnNodes } from '../support/rows-on-nodes.js';
 import { onNode, readCluster, serversSayWhatFactsSay } from '../support/truth.js';
@@ -34,6 +36,7 @@ describe('add-node on real servers', () => {
     expect(await startTime()).toBe(before);
     await serversSayWhatFactsSay(stack, 'grows');
     const cluster = await readCluster(stack, 'grows');
+    expect(cluster.nodes.map(({ version }) => version)).toEqual(['18', '18', '18']);
     expect(cluster).toMatchObject({ mode: 'primary-replica', nodes: [{ role: 'primary' }, { role: 'replica' }, { role: 'replica' }] });
   }, 240_000);
 
@@ -42,4 +45,20 @@ describe('add-node on real servers', () => {
     expect(written).toBeGreaterThan(10);
     expect(await rowsOnNodes(stack, cluster, 'holdfast_write_gap', written)).toEqual([written, written, written]);
   }, 120_000);
+
+  it('shows the last error of a step while it runs, and goes on when the missing password is back', async () => {
+    const reference = secretReference((await readCluster(stack, 'grows')).id, 'replication');
+    const password = await stack.secrets.get(reference);
+    await stack.secrets.destroy(reference);
+    const operation = await stack.api.accepted('POST', '/clusters/grows/nodes', {});
+    await eventually('the doctor tells it', 120_000, async () => {
+      expect((await stack.cli('doctor')).stdout).toMatch(new RegExp(`${operation} .*is trying .*${reference}`));
+      return true;
+    });
+    const step = expect.objectContaining({ status: 'running', problem: expect.objectContaining({ code: 'password-missing' }) });
+    expect((await stack.api.get(`/operations/${operation}`)).body).toMatchObject({ state: 'running', steps: expect.arrayContaining([step]) });
+    expect((await stack.cli('operations', 'show', operation)).stdout).toContain(reference);
+    await stack.secrets.put(reference, password);
+    await stack.succeeded(operation);
+  }, 400_000);
 });

@@ -99,7 +99,7 @@ describe(`an installation of ${FROM}`, () => {
     for (const operation of operations) {
       await stack.succeeded(operation);
       // Its history was replayed: it was not started again from its journal.
-      expect((await stack.store.readStream(operationStream(operation))).map(({ type }) => type)).not.toContain('OperationInterrupted');
+      expect((await stack.store.readStream(operationStream(operation))).map(({ type }) => type)).not.toContain('OperationResumed');
     }
     for (const name of [GROWING, SWITCHING]) await serversSayWhatFactsSay(stack, name);
     expect(await Promise.all(writers.map((writer) => writer.stop()))).toMatchObject([{ missingIds: [], brokenCount: 0 }, { missingIds: [] }]);

@@ -70,7 +70,7 @@ const checkReadiness = async ({ places }: Stack): Promise<readonly Finding[]> =>
   });
 };
 
-/** Operations that wait for a person, with the reason. */
+/** Operations that wait for a person or retry a step, with the reason. */
 const checkOperations = async (context: CliContext): Promise<readonly Finding[]> => {
   try {
     const api = new HoldfastApi(context);
