@@ -94,7 +94,7 @@ describe(`an installation of ${FROM}`, () => {
     for (const writer of writers) await writer.nextAcknowledged(LIMIT_MS);
     const tracked = await shell('git -C "$SOURCE" stash create');
     await shell(`${checkOut(tracked || 'HEAD')}\n./holdfast up --yes`);
-    for (const operation of operations) expect((await stack.store.readOperationBounds(operation))?.end).toBeUndefined();
+    for (const operation of operations) expect(await stack.store.readOperationBounds(operation)).toMatchObject([{ type: 'OperationAccepted' }]);
     thaw();
     for (const operation of operations) {
       await stack.succeeded(operation);
