@@ -103,7 +103,7 @@ describe(`an installation of ${FROM}`, () => {
     }
     for (const name of [GROWING, SWITCHING]) await serversSayWhatFactsSay(stack, name);
     expect(await Promise.all(writers.map((writer) => writer.stop()))).toMatchObject([{ missingIds: [], brokenCount: 0 }, { missingIds: [] }]);
-    await eventually('the doctor finds nothing bad', 60_000, () => run(stack, 'doctor'));
+    await eventually('the doctor finds nothing bad', 60_000, () => shell('./holdfast doctor >&2'));
     expect(await run(stack, 'clusters list')).toContain(GROWING);
   }, LIMIT_MS);
 
@@ -117,6 +117,7 @@ describe(`an installation of ${FROM}`, () => {
 
   it('backs such a cluster up, and proves the backup', async () => {
     await run(stack, `backups configure ${GROWING} local`);
+    await run(stack, `backups create ${GROWING} --wait`);
     await provenBackups(stack, GROWING, 1);
   }, LIMIT_MS);
 
