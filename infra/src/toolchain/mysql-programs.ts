@@ -1,4 +1,4 @@
-import { existsSync } from 'node:fs';
+import { existsSync, readFileSync } from 'node:fs';
 import { mkdir, readdir, rename, symlink, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { SoftwareNotAvailable } from '@holdfast/domain';
@@ -117,7 +117,6 @@ const LAST_MADE = join('bin', 'libgalera_smm.so');
 const PROGRAMS: readonly (readonly [string, string])[] = [
   ['mariadbd', 'usr/sbin/mariadbd'],
   ['mariadb', 'usr/bin/mariadb'],
-  ['mariadb-dump', 'usr/bin/mariadb-dump'],
   ['mariadb-backup', 'usr/bin/mariadb-backup'],
   ['mbstream', 'usr/bin/mbstream'],
   ['mariadb-install-db', 'usr/bin/mariadb-install-db'],
@@ -128,7 +127,7 @@ export const offeredMariadb: ListOffered = async (tools) => {
   const version = hasApt() ? candidateIn(await aptPolicy([SERVER_PACKAGE]), SERVER_PACKAGE) : undefined;
   if (version === undefined) return [];
   const folder = join(tools, 'mysql-family', `mariadb-${version}`);
-  return [{ version, binDirectory: join(folder, 'bin'), fetch: (report) => unpackMariadb(folder, report).then(() => addLogDecoder(folder, report)) }];
+  return [{ version, binDirectory: join(folder, 'bin'), fetch: (report) => unpackMariadb(folder, report).then(() => addClients(folder, report)) }];
 };
 
 const unpackMariadb = (folder: string, report: Report): Promise<void> =>
@@ -143,11 +142,14 @@ const unpackMariadb = (folder: string, report: Report): Promise<void> =>
   });
 
 /** Added to the folder instead of replacing it: servers may run from one that an earlier version has unpacked. */
-const addLogDecoder = async (folder: string, report: Report): Promise<void> => {
-  const name = 'mariadb-binlog';
-  if (existsSync(join(folder, 'bin', name))) return;
-  await installFolder(join(folder, 'client'), `usr/bin/${name}`, async (made, scratch) => void (await unpackWithoutNeeds(['mariadb-client'], made, join(scratch, 'apt'), report)));
-  await rename(await writeStarter(folder, `.${name}-${process.pid}`, `client/usr/bin/${name}`), join(folder, 'bin', name));
+const addClients = async (folder: string, report: Report): Promise<void> => {
+  for (const name of ['mariadb-binlog', 'mariadb-dump']) {
+    const [starter, program] = [join(folder, 'bin', name), `client/usr/bin/${name}`];
+    // Earlier versions wrote a starter for a mariadb-dump that they had not unpacked.
+    if (existsSync(starter) && readFileSync(starter, 'utf8').includes(program)) continue;
+    await installFolder(join(folder, 'client'), `usr/bin/${name}`, async (made, scratch) => void (await unpackWithoutNeeds(['mariadb-client'], made, join(scratch, 'apt'), report)));
+    await rename(await writeStarter(folder, `.${name}-${process.pid}`, program), starter);
+  }
 };
 
 /** Options that tell a program where its own files are, since it was not built for this folder. They come after --defaults-file. */
