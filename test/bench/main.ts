@@ -13,6 +13,7 @@ import { clustersList } from './clusters-list.js';
 import { deploy } from './deploy.js';
 import { renderTable, type Figure } from './figures.js';
 import { docker } from './docker.js';
+import { leases } from './leases.js';
 import { longHistory } from './long-history.js';
 import { describeMachine, machineFacts, type MachineFacts } from './machine-facts.js';
 import { promote } from './promote.js';
@@ -24,7 +25,7 @@ import { stepOverhead } from './step-overhead.js';
 import { pauses } from './pauses.js';
 import { watch } from './watch.js';
 
-const BENCHMARKS: readonly Benchmark[] = [append, replay, longHistory, stepOverhead, accept, clustersList, deploy, addNode, resync, backups, promote, failover, watch, pauses, resharding, docker];
+const BENCHMARKS: readonly Benchmark[] = [append, replay, longHistory, stepOverhead, accept, clustersList, deploy, addNode, resync, backups, promote, failover, watch, pauses, resharding, docker, leases];
 
 interface Outcome {
   readonly bench: string;

@@ -187,9 +187,19 @@ sub ask {
   return 0;
 }
 
+# RUN/ages has lines of MILLISECONDS COUNT: how old leases were when the next one took effect, to two significant digits.
+my %ages;
+sub count_age {
+  my $age = 0 + sprintf('%.2g', 1000 * $_[0]);
+  $ages{$age}++;
+  note('ages.new', join('', map { "$_ $ages{$_}\\n" } keys %ages));
+  rename(RUN . '/ages.new', RUN . '/ages');
+  warn "The lease had expired: it was renewed after $age ms.\\n" if $_[0] > LEASE_SECONDS;
+}
+
 sub holder {
   my ($key, $address, $ports) = split / /, line_of(FOLDER . '/holds');
-  my ($slot, $next, $count) = ('b', 'a', 0);
+  my ($slot, $next, $count, $held_since) = ('b', 'a', 0);
   load_gate($ports) unless is_gated();
   while (1) {
     my $begun = uptime();
@@ -198,6 +208,8 @@ sub holder {
     if (ask($key, $address, ASK_SECONDS) && nft(say_yes($slot))) {
       ($slot, $next) = ($next, $slot);
       note('held', ++$count . " $begun");
+      count_age(uptime() - $held_since) if defined $held_since;
+      $held_since = $begun;
       next if $count < 2;
     }
     my $rest = $begun + ASK_SECONDS - uptime();
