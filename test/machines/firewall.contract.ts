@@ -125,6 +125,23 @@ export const firewallContract = (name: string, make: () => Promise<FirewallHarne
       await leases.waive();
       expect(await seen()).toEqual([true, true, 'hello', 'hello', 'hello']);
     });
+    it('renews leases at high priority and without starting a program, ends them while the holder is paused, and restores a flushed gate', async () => {
+      const sh = (script: string): Promise<string> => harness.asRoot(server, 'sh', '-c', script);
+      await server.leases?.require(String(await friend.leases?.grant(server.id)), friend.address, [PORT]);
+      const pid = await sh('systemctl show --value --property=MainPID holdfast-lease');
+      // Fields of proc(5): page faults of its children, and its nice value.
+      const stat = (): Promise<string> => sh(`cut -d ' ' -f 11,19 /proc/${pid}/stat`);
+      const before = await stat();
+      await sh(`kill -STOP ${pid}`);
+      await eventually('the lease is over', async () => !(await isServed(stranger)));
+      await sh(`kill -CONT ${pid}`);
+      await eventually('the lease is renewed', () => isServed(stranger));
+      expect(await stat()).toBe(`${before.split(' ')[0]} -15`);
+      await eventually('the expiry is logged', async () => (await sh(`journalctl --no-pager -o cat _PID=${pid}`)).includes('The lease had expired'));
+      await sh('nft delete table inet holdfast_lease');
+      await eventually('the gate is back, and open', async () => (await tables()).includes('without_lease') && isServed(stranger));
+      await server.leases?.waive();
+    });
     it('says from where the machine connects to others', async () => {
       expect(await firewall.sourcesTowards([friend.address, stranger.address])).toEqual([server.address]);
     });

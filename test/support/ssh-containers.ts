@@ -76,7 +76,7 @@ ssh-keygen -lf /etc/ssh/ssh_host_ed25519_key.pub | cut -d ' ' -f 2`;
 
 /** What systemd needs in a container; the same as the docker provider's machines. */
 const FLAGS = [
-  ...['--cap-add', 'SYS_ADMIN', '--cap-add', 'NET_ADMIN', '--security-opt', 'seccomp=unconfined', '--security-opt', 'apparmor=unconfined'],
+  ...['--cap-add', 'SYS_ADMIN', '--cap-add', 'NET_ADMIN', '--cap-add', 'SYS_NICE', '--security-opt', 'seccomp=unconfined', '--security-opt', 'apparmor=unconfined'],
   ...['--cgroupns=host', '-v', '/sys/fs/cgroup:/sys/fs/cgroup:rw', '--tmpfs', '/run', '--tmpfs', '/run/lock', '--tmpfs', '/tmp', '--env', 'container=docker'],
   // A reboot ends a container: it is started again, as a server is.
   ...['--restart', 'always'],

@@ -147,11 +147,35 @@ sub is_loaded { return system("nft list $_[0] > /dev/null 2>&1") == 0 }
 # A gate of an earlier version has no chain of this name, and is replaced.
 sub is_gated { return is_loaded('chain inet holdfast_lease without_lease') }
 
-# One element stands for all ports. \`add element\` would first read every set of the machine, and a list of who may connect may be long; \`add set\` reads none.
-sub begin_timer { my ($slot, $seconds) = @_; return "add set inet holdfast_lease timer_$slot { type inet_proto; flags timeout; elements = { tcp timeout " . int(1000 * $seconds) . 'ms }; }' }
-sub say_yes { my ($slot) = @_; return "add set inet holdfast_lease yes_$slot { type inet_proto; elements = { tcp }; }" }
+# Renewals use netlink directly: on a busy machine, starting nft takes longer than a lease lasts (decision 0077).
+# The numbers are those of linux/netlink.h, linux/netfilter/nfnetlink.h and nf_tables.h.
+use constant { AF_NETLINK => 16, SOCK_RAW => 3, NETLINK_NETFILTER => 12, REQUEST => 1, ACK => 4, CREATE => 0x400, NESTED => 0x8000, INET => 1, TCP => 6 };
+use constant { NFTABLES => 10, BATCH_BEGIN => 16, BATCH_END => 17, NEWSETELEM => 0xa0c, DELSETELEM => 0xa0e };
+use constant { LIST_TABLE => 1, LIST_SET => 2, LIST_ELEMENTS => 3, LIST_ELEM => 1, ELEM_KEY => 1, ELEM_TIMEOUT => 4, DATA_VALUE => 1 };
+sub attribute { my ($type, $value) = @_; return pack('S S a* x!4', 4 + length($value), $type, $value) }
+sub message { my ($type, $flags, $body) = @_; return pack('L S S x8 C x n a*', 20 + length($body), $type, REQUEST | $flags, INET, NFTABLES, $body) }
+sub set_named { return attribute(LIST_TABLE, "holdfast_lease\\0") . attribute(LIST_SET, "$_[0]\\0") }
+sub flush_set { return message(DELSETELEM, ACK, set_named($_[0])) }
+sub fill_set {
+  my ($set, $seconds) = @_;
+  my $element = attribute(NESTED | ELEM_KEY, attribute(DATA_VALUE, chr(TCP)));
+  $element .= attribute(ELEM_TIMEOUT, pack('x4 N', 1000 * $seconds)) if defined $seconds;
+  return message(NEWSETELEM, ACK | CREATE, set_named($set) . attribute(NESTED | LIST_ELEMENTS, attribute(NESTED | LIST_ELEM, $element)));
+}
 
-# @extra: commands of the same transaction.
+# Applies all of the messages or none; dies if the kernel refuses one.
+sub transact {
+  my ($kernel, @messages) = @_;
+  send($kernel, join('', message(BATCH_BEGIN, 0, ''), @messages, message(BATCH_END, 0, '')), 0) or die "the packet filter cannot be set: $!\\n";
+  for (@messages) {
+    sysread($kernel, my $answer, 4096) or die "the packet filter does not answer: $!\\n";
+    my $error = -unpack('x16 l', $answer) or next;
+    $! = $error;
+    die "the packet filter cannot be set: $!\\n";
+  }
+}
+
+# The one element of a set, tcp, stands for all ports. @extra: commands of the same transaction.
 sub load_gate {
   my ($ports, @extra) = @_;
   nft(join('; ', 'add table inet holdfast_lease', 'delete table inet holdfast_lease', 'add table inet holdfast_lease',
@@ -201,11 +225,13 @@ sub holder {
   my ($key, $address, $ports) = split / /, line_of(FOLDER . '/holds');
   my ($slot, $next, $count, $held_since) = ('b', 'a', 0);
   load_gate($ports) unless is_gated();
+  socket(my $kernel, AF_NETLINK, SOCK_RAW, NETLINK_NETFILTER) or die "netlink: $!\\n";
   while (1) {
     my $begun = uptime();
-    nft("flush set inet holdfast_lease yes_$slot; flush set inet holdfast_lease timer_$slot; " . begin_timer($slot, LEASE_SECONDS)) or die "the packet filter cannot be set\\n";
+    transact($kernel, flush_set("yes_$slot"), flush_set("timer_$slot"), fill_set("timer_$slot", LEASE_SECONDS));
     # The slot that holds is left alone until the other one does.
-    if (ask($key, $address, ASK_SECONDS) && nft(say_yes($slot))) {
+    if (ask($key, $address, ASK_SECONDS)) {
+      transact($kernel, fill_set("yes_$slot"));
       ($slot, $next) = ($next, $slot);
       note('held', ++$count . " $begun");
       count_age(uptime() - $held_since) if defined $held_since;
@@ -230,7 +256,9 @@ sub require_lease {
     keep(DROP_IN, "[Service]\\nExecStartPre=+/usr/bin/perl $0 gate\\n");
     keep(FOLDER . '/holds', "$key $address $ports\\n");
     unlink(RUN . '/held');
-    load_gate($ports, begin_timer('a', FIRST_SECONDS), say_yes('a'));
+    # \`add element\` would first read every set of the machine, and a list of who may connect may be long; \`add set\` reads none.
+    load_gate($ports, 'add set inet holdfast_lease timer_a { type inet_proto; flags timeout; elements = { tcp timeout ' . FIRST_SECONDS . 's }; }',
+      'add set inet holdfast_lease yes_a { type inet_proto; elements = { tcp }; }');
   }
   ensure_daemon('holder', $is_new);
   my $deadline = uptime() + FIRST_SECONDS / 2;

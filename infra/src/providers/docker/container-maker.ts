@@ -122,7 +122,8 @@ const machineContainer = (options: {
 }): Docker.ContainerCreateOptions => {
   const { image, installation, request, labels, network, address, cpuCountMax } = options;
   const isolation: Docker.HostConfig & { CgroupnsMode: 'host' } = {
-    CapAdd: ['SYS_ADMIN', 'NET_ADMIN'],
+    // Without SYS_NICE, systemd silently ignores the priority of the lease programs.
+    CapAdd: ['SYS_ADMIN', 'NET_ADMIN', 'SYS_NICE'],
     SecurityOpt: ['seccomp=unconfined', 'apparmor=unconfined'],
     CgroupnsMode: 'host',
     Binds: ['/sys/fs/cgroup:/sys/fs/cgroup:rw'],
