@@ -1,4 +1,4 @@
-import { findNode, syncPolicyOf, type EngineNode, type NodeHealth, type SyncPolicy } from '@holdfast/domain';
+import { ADDITION, confirmsCommits, findNode, syncPolicyOf, type EngineNode, type NodeHealth, type SyncPolicy } from '@holdfast/domain';
 import type { EngineActivities, StepContext } from '@holdfast/workflows/contracts';
 import { adoptParameters } from './node.activities.js';
 import { cancellationSignal, forAll, onEach, showProgress, untilContent } from './lib/poll.js';
@@ -47,6 +47,7 @@ export class ReplicationActivities implements Replication {
     const credentials = await this.clusters.credentials(context);
     await whilePrimaryLives(open, upstreamId, credentials, async () => {
       const [node, upstream] = await Promise.all([engineNode(open, nodeId), engineNode(open, upstreamId)]);
+      await announceReturn(this.clusters, context, open, nodeId, upstream);
       await open.engine.followUpstream(node, upstream, credentials);
       await open.engine.waitUntilCaughtUp(node, upstream, credentials, cancellationSignal());
       await adoptParameters(this.clusters, open, node, credentials);
@@ -122,14 +123,16 @@ export class ReplicationActivities implements Replication {
   }
 }
 
-/** To be called before a fenced node is made a replica: it confirms commits as soon as it connects, and a failover must know that. */
+/** To be called before a fenced or new node is made a replica: it confirms commits as soon as it connects, and a failover must know that. */
 export const announceReturn = async (clusters: ClusterAccess, context: StepContext, { cluster, engine }: OpenCluster, nodeId: string, primary: EngineNode): Promise<void> => {
   const { status, returning } = memberOf(cluster, nodeId);
-  if (cluster.replication !== 'sync' || status !== 'fenced' || returning === true) return;
+  // Engines with `setConfirming` have no list of confirming replicas that could leave a new one out.
+  const isNew = status === 'configured' && engine.setConfirming !== undefined && cluster.busyWith?.kind === ADDITION && cluster.mode !== 'single' && confirmsCommits(cluster);
+  if (cluster.replication !== 'sync' || (status !== 'fenced' && !isNew) || returning === true) return;
   // If the primary is lost already, the fact would only hold up the failover.
   const health = await engine.health(primary, await clusters.credentials(context));
   if (!health.reachable) throw new ConditionNotMet('primary-not-answering', health.problem, primary.name, false);
-  await clusters.ledger.record(context, [{ type: 'NodeReturning', data: { clusterId: context.clusterId, nodeId } }]);
+  await clusters.ledger.record(context, [{ type: 'NodeReturning', data: { clusterId: context.clusterId, nodeId, ...(isNew && { isNew }) } }]);
 };
 
 /** Sets what commits wait for. Recorded is what is certain: that no replica confirms them before it is so, and that one does after it is so. */

@@ -87,13 +87,14 @@ export class ResyncActivities implements Resync {
     if (await mayHaveConfirmed(open, nodeId, credentials)) {
       // First, so that the node also stays if this undo fails or is skipped.
       await record('NodeReturning');
-      if ((await followersOf({ open, credentials })).every(({ machine }) => machine.id === nodeId)) return resumeConfirming(open, nodeId, credentials);
+      const keep = (): Promise<void> => keepConfirming({ open, credentials }, nodeId, primaryId);
+      if ((await followersOf({ open, credentials })).every(({ machine }) => machine.id === nodeId)) return keep();
       const late = AbortSignal.timeout(HAND_OVER_MS_MAX);
       try {
         await withPrimary(this.clusters, context, primaryId, (source) => handOver(source, nodeId, AbortSignal.any([cancellationSignal(), late])));
       } catch (error) {
+        if (late.aborted || (error instanceof ConditionNotMet && error.code === 'last-replica')) return keep();
         await resumeConfirming(open, nodeId, credentials);
-        if (late.aborted) return;
         throw error;
       }
       await record('NodeFenced');
@@ -182,13 +183,24 @@ const listed = (names: readonly string[]): string => `${names.slice(0, LISTED_MA
 const mayHaveConfirmed = async (open: OpenCluster, nodeId: string, credentials: EngineCredentials): Promise<boolean> => {
   const { status, returning } = memberOf(open.cluster, nodeId);
   if (!confirmsCommits(open.cluster) || open.cluster.mode === 'single') return false;
-  if (status !== 'configured') return status === 'active' || returning === true;
+  if (status !== 'configured' || returning === true) return status === 'active' || returning === true;
+  // An earlier version started a new replica without recording that.
   const [running] = open.engine.setConfirming === undefined ? [] : await answeringOf(open, [nodeId], credentials);
   return running !== undefined && open.engine.hasCompleteData(running.node);
 };
 
 const resumeConfirming = async (open: OpenCluster, nodeId: string, credentials: EngineCredentials): Promise<void> => {
   for (const { node } of await answeringOf(open, [nodeId], credentials)) await open.engine.setConfirming?.(node, true, credentials);
+};
+
+/** Puts a new replica that stays back on the primary's list: commits would otherwise wait for replicas that are dead or lag. See decision 0078. */
+const keepConfirming = async ({ open, credentials }: Omit<Source, 'primary'>, nodeId: string, primaryId: string): Promise<void> => {
+  await resumeConfirming(open, nodeId, credentials);
+  const [running] = await answeringOf(open, [nodeId], credentials);
+  // Its primary may be lost, and then a failover waits for this undo.
+  if (running?.health.streaming !== true) return;
+  const policy = syncPolicyOf(open.cluster, open.cluster.nodes.map(({ name }) => name));
+  await whilePrimaryLives(open, primaryId, credentials, async () => open.engine.setSyncPolicy(await claimedNode(open, primaryId), policy, credentials));
 };
 
 const followersOf = async ({ open, credentials }: Omit<Source, 'primary'>): Promise<EngineNode[]> => {

@@ -82,7 +82,7 @@ export class FakeWorld {
   /** On the primary, and nowhere else. */
   localTables: readonly LocalTable[] = [];
   /** Awaited by each call before it does anything. */
-  gate: ((call: string) => Promise<void>) | undefined;
+  gate: ((call: string, signal?: AbortSignal) => Promise<void>) | undefined;
   /** Set to make calls of the engine fail before they do anything. */
   engineError: Error | undefined;
 
@@ -99,9 +99,9 @@ export class FakeWorld {
     return server;
   }
 
-  async enter(call: string): Promise<void> {
+  async enter(call: string, signal?: AbortSignal): Promise<void> {
     this.calls.push(call);
-    await this.gate?.(call);
+    await this.gate?.(call, signal);
   }
 
   /** Programs only. */
@@ -250,8 +250,8 @@ export const configuring =
 
 /** One log for all: the position is a constant, the state is what matters here. The driver's own behaviour has its own contract. */
 export const fakeEngine = (world: FakeWorld): ReplicatedEngine => {
-  const call = async (text: string): Promise<void> => {
-    await world.enter(text);
+  const call = async (text: string, signal?: AbortSignal): Promise<void> => {
+    await world.enter(text, signal);
     if (world.engineError !== undefined) throw world.engineError;
   };
   const of = (node: EngineNode): FakeServer => {
@@ -297,7 +297,7 @@ export const fakeEngine = (world: FakeWorld): ReplicatedEngine => {
       of(node).hasData = true;
     },
     followUpstream: follow,
-    waitUntilCaughtUp: async (node) => call(`catch up ${node.name}`),
+    waitUntilCaughtUp: async (node, _, __, signal) => call(`catch up ${node.name}`, signal),
     setSyncPolicy: async (node, policy) => {
       await call(`sync ${node.name}`);
       of(node).sync = `${policy.required} of ${policy.among.join()}`;

@@ -1,13 +1,14 @@
 import { afterAll, beforeAll, describe, expect, it } from '@jest/globals';
 import { primaryOf, replicasOf, type ClusterNode } from '@holdfast/domain';
+import { localCrashes } from '../chaos/crashes.js';
 import { eventually } from '../support/api-client.js';
 import { loseMachine } from '../support/lose-machine.js';
 import { TestStack } from '../support/test-stack.js';
-import { readCluster, stepStarted, writeThroughEndpoint } from '../support/truth.js';
+import { leftovers, readCluster, stepStarted, writeThroughEndpoint } from '../support/truth.js';
 
 const BACK_MS = 180_000;
 
-describe('a primary that is lost while an operation changes its cluster', () => {
+describe('a node that is lost while an operation changes its cluster', () => {
   let stack: TestStack;
   beforeAll(async () => {
     stack = await TestStack.start();
@@ -39,5 +40,39 @@ describe('a primary that is lost while an operation changes its cluster', () => 
     expect(report.missingIds).toEqual([]);
     console.log(`${kind}, lost in ${step}: longest gap ${report.longestGapMs} ms.`);
     await stack.succeeded(await stack.api.accepted('DELETE', `/clusters/${name}`, { confirm: name, noBackup: true }));
+  }, 400_000);
+
+  it('together with the new replica of MariaDB, which may have confirmed commits: nobody takes over unasked', async () => {
+    const name = 'meanwhile-both';
+    await stack.deploy(name, { engine: 'mariadb', version: '10.11', nodes: 2, replication: 'sync' });
+    await stack.api.accepted('POST', `/clusters/${name}/nodes`, {});
+    const lost = await eventually('the new replica may confirm', BACK_MS, async () => {
+      const [primary, , added] = (await readCluster(stack, name)).nodes;
+      return added?.returning === true && (await leftovers(stack, added.id)).processes.some((line) => line.includes('mariadbd')) ? [added, primary as ClusterNode] : undefined;
+    });
+    await Promise.all(lost.map((node) => loseMachine(stack, node, 'local')));
+    const { id } = await eventually('a failover begins', BACK_MS, async () => Object.values((await readCluster(stack, name)).operations).find(({ kind }) => kind === 'fail-over-cluster'));
+    expect(await stack.ended(id, BACK_MS)).toBe('failed');
+    expect((await stack.api.get(`/operations/${id}`)).body['problem']).toMatchObject({ code: 'data-at-risk', message: expect.stringContaining(String(lost[0]?.name)) });
+    await stack.api.request('PUT', `/clusters/${name}/settings`, { autoFailover: false });
+  }, 400_000);
+
+  it('and was the only synchronous replica: commits wait, and go on with the replica of a cancelled add-node', async () => {
+    const name = 'meanwhile-replica';
+    await stack.deploy(name, { nodes: 2, replication: 'sync' });
+    // No repair begins by itself.
+    expect((await stack.cli('clusters', 'maintenance', name, 'on')).exitCode).toBe(0);
+    const writer = await writeThroughEndpoint(stack, name);
+    await localCrashes(stack).machine(replicasOf(await readCluster(stack, name))[0] as ClusterNode);
+    await eventually('it says why commits wait', BACK_MS, async () => JSON.stringify((await stack.api.get(`/clusters/${name}`)).body).includes('synchronous commits need one') || undefined);
+    const operation = await stack.api.accepted('POST', `/clusters/${name}/nodes`, {});
+    // The step waits ten seconds for the dead replica.
+    await stepStarted(stack, operation, 'set-sync-policy', BACK_MS);
+    await stack.api.post(`/operations/${operation}/cancel`, {});
+    expect(await stack.ended(operation, BACK_MS)).toBe('cancelled');
+    await writer.nextAcknowledged(60_000);
+    expect((await writer.stop()).missingIds).toEqual([]);
+    const { nodes, unconfirmed } = await readCluster(stack, name);
+    expect([nodes[2]?.returning, unconfirmed]).toEqual([true, undefined]);
   }, 400_000);
 });

@@ -54,7 +54,7 @@ export interface ClusterNode {
   readonly port?: number;
   /** Clients are led to others until it is put back. */
   readonly drained?: true;
-  /** It is fenced, but its server may be confirming commits: a failover has to ask it. */
+  /** It is fenced or has not joined yet, but its server may be confirming commits: a failover has to ask it. */
   readonly returning?: true;
   /** What a resync has found and not aligned yet: `data` that must be copied again, or a server that takes `writes`. A failover passes over it. */
   readonly differs?: 'data' | 'writes';

@@ -217,7 +217,7 @@ const evolveNode = (cluster: ExistingCluster, event: ClusterNodeEvent): Existing
     case 'NodeFenced':
       return patchNode(cluster, event.data.nodeId, { status: 'fenced' }, 'returning');
     case 'NodeReturning':
-      return patchNode(cluster, event.data.nodeId, { status: 'fenced', returning: true });
+      return patchNode(cluster, event.data.nodeId, { ...(event.data.isNew !== true && { status: 'fenced' }), returning: true });
     case 'NodeCompared':
       return patchNode(cluster, event.data.nodeId, { ...(event.data.differs && { differs: event.data.differs }) }, 'differs');
     case 'NodeDrained':

@@ -269,6 +269,15 @@ describe('replicas in doubt', () => {
     expect(whyNoFailover(pair, seen('unreachable', 'replication-broken'))).toContain('--allow-data-loss');
     expect(needsRepair(pair, seen('healthy', 'healthy'), after(0))).toBe(true);
   });
+  it('that are new keep their status', () => {
+    const announced = existing(...servingCluster(), { type: 'NodeConfigured', data: about(3) }, { type: 'NodeReturning', data: { ...about(3), isNew: true } });
+    expect(announced.nodes[2]).toMatchObject({ status: 'configured', returning: true });
+  });
+  it.each([['sync', 'replication-broken', true], ['sync', 'healthy', false], ['async', 'unreachable', false]] as const)('are named as what commits wait for (%s, the last one %s): %s', (replication, last, isSaid) => {
+    const serving = existing(...servingCluster({ replication }));
+    const placed = { ...serving, nodes: serving.nodes.map((each) => ({ ...each, address: '127.0.0.1', port: 5432 })) };
+    expect(healthOfCluster(placed, { nodes: seen('healthy', 'unreachable', last) })?.evidence?.includes('synchronous commits need one')).toBe(isSaid);
+  });
   it('differ until they are copied, or found to be the same', () => {
     const returning = evolveCluster(differing, { type: 'NodeReturning', data: about(2) });
     const rejoined = (way: 'rewind' | 'clone') => evolveCluster(returning, { type: 'NodeRejoined', data: { ...about(2), upstreamId: node(1).nodeId, way } });

@@ -30,7 +30,7 @@ export const healthOfCluster = (cluster: ExistingCluster, readings: ClusterReadi
   const [worst] = faults;
   if (worst !== undefined || endpoint !== undefined) {
     const advice = worst === undefined ? adviceForEndpoint(cluster) : adviceFor(cluster, worst, readings.nodes, now);
-    return { state: 'degraded', ...told([...faults, ...(endpoint === undefined ? [] : [endpoint])], worst && WITHOUT[worst.node.role]), advice };
+    return { state: 'degraded', ...told([...faults, ...(endpoint === undefined ? [] : [endpoint])], worst && (WITHOUT[worst.node.role] || whyCommitsWait(cluster, faults))), advice };
   }
   const unknown = found.filter(({ condition }) => condition === 'unknown');
   if (unknown.length > 0) return { state: 'unknown', ...told(unknown), advice: readings.lostAt === undefined ? 'It is looked at each second. If this lasts: ./holdfast logs worker' : 'Start the worker: ./holdfast up' };
@@ -41,6 +41,13 @@ export const healthOfCluster = (cluster: ExistingCluster, readings: ClusterReadi
 /** A cluster of one node has nobody who could confirm, and its owner knows. */
 const whyUnconfirmed = ({ replication, unconfirmed, nodes }: ExistingCluster): string[] =>
   replication === 'sync' && unconfirmed === true && nodes.length > 1 ? ['No replica confirms commits: they are on the primary alone until one follows it, and would be lost with it.'] : [];
+
+/** A synchronous cluster gives up availability, not durability. Empty while some replica may be confirming. */
+const whyCommitsWait = (cluster: ExistingCluster, faults: readonly Fault[]): string => {
+  const isAway = ({ id }: ClusterNode): boolean => faults.some(({ nodeId, condition }) => nodeId === id && (condition === 'unreachable' || condition === 'replication-broken'));
+  const isBlocked = cluster.mode === 'primary-replica' && confirmsCommits(cluster) && watchedNodes(cluster).every((node) => node.role === 'primary' || isAway(node));
+  return isBlocked ? 'No replica is seen to follow the primary, and synchronous commits need one.' : '';
+};
 
 const whyDiffering = ({ name, nodes }: ExistingCluster): string[] =>
   nodes.filter(({ differs }) => differs !== undefined).map((node) => `${node.name} differs from the primary, so a failover passes over it. To align it: ./holdfast clusters resync ${name}`);

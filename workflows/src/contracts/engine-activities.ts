@@ -33,7 +33,7 @@ export interface EngineActivities extends CredentialCalls {
   /** Gives the room back; an upstream that is stopped or gone has none. */
   releaseReplicas(context: StepContext, upstreamId: string, replicaIds: readonly string[]): Promise<void>;
   cloneReplica(context: StepContext, nodeId: string, upstreamId: string): Promise<void>;
-  /** Starts the copy as a replica and waits until it has caught up. Fact ReplicaJoined. */
+  /** Starts the copy as a replica and waits until it has caught up. Fact ReplicaJoined; first NodeReturning, if it confirms commits at once. */
   startReplica(context: StepContext, nodeId: string, upstreamId: string): Promise<void>;
   /** Sets the same rule on each node that runs, so that it stays right over a promotion. `memberIds`: all nodes that count. */
   applySyncPolicy(context: StepContext, memberIds: readonly string[]): Promise<void>;
@@ -113,7 +113,7 @@ export interface EngineActivities extends CredentialCalls {
   handOverCommits(context: StepContext, nodeId: string, primaryId: string): Promise<void>;
   /**
    * As handOverCommits and releaseReplicas, for a replica whose addition is undone. Facts NodeReturning, then NodeFenced. If the primary is lost or no other
-   * replica follows, the node stays returning, and the rest of the undo neither destroys nor releases it.
+   * replica follows, the node stays returning and confirms commits, and the rest of the undo neither destroys nor releases it.
    */
   dismissNewReplica(context: StepContext, nodeId: string, primaryId: string): Promise<void>;
   /** Waits until a replica has applied what the primary has now. */
