@@ -1,6 +1,11 @@
+import { execFileSync } from 'node:child_process';
+import { setTimeout as delay } from 'node:timers/promises';
 import { afterAll, beforeAll, describe, expect, it } from '@jest/globals';
 import { startWriter } from '../../services/cli/src/demo/write-gap.js';
 import { clientUrl } from '../support/client-url.js';
+import { localProviderOf } from '../chaos/crashes.js';
+import { eventually } from '../support/api-client.js';
+import { connectTo } from '../support/pooled-clients.js';
 import { rowsOnNodes } from '../support/rows-on-nodes.js';
 import { onNode, readCluster, serversSayWhatFactsSay } from '../support/truth.js';
 import { TestStack } from '../support/test-stack.js';
@@ -42,4 +47,30 @@ describe('add-node on real servers', () => {
     expect(written).toBeGreaterThan(10);
     expect(await rowsOnNodes(stack, cluster, 'holdfast_write_gap', written)).toEqual([written, written, written]);
   }, 120_000);
+
+  it('drains a new node only when its reader has left', async () => {
+    const reader = await connectTo(clientUrl((await stack.api.get('/clusters/grows/credentials')).body, 'readOnly'));
+    const address = async (): Promise<unknown> => (await reader.query<{ host: string }>('select host(inet_server_addr())')).rows[0]?.host;
+    const at = await address();
+    const node = (await readCluster(stack, 'grows')).nodes.find((each) => each.address === at);
+    const drain = await stack.api.accepted('POST', `/clusters/grows/nodes/${node?.name}/drain`, { graceMs: 600_000 });
+    await eventually('it gets no new readers', 60_000, async () => (await readCluster(stack, 'grows')).endpoint?.readOnlyNodeIds.length === 1 || undefined);
+    // Time for a drain that does not wait to cut the reader off.
+    await delay(2_000);
+    expect([await address(), (await readCluster(stack, 'grows')).busyWith?.operationId]).toEqual([at, drain]);
+    await reader.end();
+    await stack.succeeded(drain);
+  }, 120_000);
+
+  it('leads clients of the direct address to a new node that became the primary, verified and without the endpoint', async () => {
+    const url = (await stack.cli('clusters', 'connect', 'grows', '--direct')).stdout.trim();
+    expect(url).toContain('sslmode=verify-full');
+    const { nodes, endpoint } = await readCluster(stack, 'grows');
+    const node = nodes.findLast(({ drained }) => drained !== true);
+    await stack.succeeded(await stack.api.accepted('POST', `/clusters/grows/nodes/${node?.name}/promote`, { confirm: node?.name }));
+    const provider = localProviderOf(stack);
+    await provider.destroy(String(endpoint?.machineId));
+    const { binDirectory } = await (await provider.get(String(node?.id))).ensureSoftware('postgresql', '18');
+    expect(execFileSync(`${binDirectory}/psql`, ['-Atc', 'select host(inet_server_addr()), pg_is_in_recovery()', url], { encoding: 'utf8', timeout: 60_000 })).toBe(`${node?.address}|f\n`);
+  }, 240_000);
 });

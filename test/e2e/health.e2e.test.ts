@@ -1,7 +1,9 @@
+import { readFileSync } from 'node:fs';
 import { afterAll, beforeAll, describe, expect, it } from '@jest/globals';
 import { primaryOf, type ClusterNode } from '@holdfast/domain';
 import { eventually } from '../support/api-client.js';
 import { loseMachine } from '../support/lose-machine.js';
+import { SseReader } from '../support/sse-reader.js';
 import { TestStack } from '../support/test-stack.js';
 import { readCluster } from '../support/truth.js';
 
@@ -20,11 +22,16 @@ describe('the health of a cluster', () => {
   const healthIs = (state: string): Promise<true> =>
     eventually(`the cluster is ${state}`, SEEN_MS, async () => ((await stack.api.get('/clusters/guarded')).body['health']?.['state'] === state ? true : undefined));
 
-  it('is told by the API, the command line and the doctor when the machine of its primary dies, also without Temporal', async () => {
+  it('is told by the API, the event stream, the command line and the doctor when the machine of its primary dies, also without Temporal', async () => {
     await healthIs('healthy');
     await stack.stopPart('temporal');
     const primary = primaryOf(await readCluster(stack, 'guarded')) as ClusterNode;
+    const events = await SseReader.open(`${stack.api.url}/v1/events?types=NodeUnhealthy`, { authorization: `Bearer ${readFileSync(stack.configuration.tokenFile, 'utf8').trim()}` });
     await loseMachine(stack, primary, 'local');
+    let told: { readonly condition?: string } = {};
+    while (told.condition !== 'unreachable') told = JSON.parse(String((await events.take(1))[0]?.data)).data;
+    await events.close();
+    expect(told).toMatchObject({ name: primary.name, evidence: expect.stringContaining(primary.name), since: expect.any(String) });
     await healthIs('degraded');
     const { body } = await stack.api.get('/clusters/guarded/nodes');
     const nodes = body['items'] as unknown as { name: string; health: object }[];

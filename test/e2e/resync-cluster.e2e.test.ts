@@ -139,6 +139,19 @@ describe.each(deployableEngines().filter(({ id }) => ENGINES.includes(id)))('a r
     await serversSayWhatFactsSay(stack, name);
   }, LIMIT_MS);
 
+  it('leaves the next replica alone when it is cancelled', async () => {
+    const operation = await begin({ copy: true });
+    await stepStarted(stack, operation, 'align-replica-1', LIMIT_MS);
+    await stack.api.post(`/operations/${operation}/cancel`, {});
+    expect(await stack.ended(operation, LIMIT_MS)).toBe('cancelled');
+    const facts = await stack.store.readStream(clusterStream((await readCluster(stack, name)).id));
+    expect(facts.filter(({ type, meta }) => type === 'NodeFenced' && meta.correlationId === operation).length).toBeLessThan(2);
+    await writer.nextAcknowledged(60_000);
+    // Refused while a repair runs that has begun by itself.
+    await holdsSoon(async () => void (await resync({})), 120_000);
+    await serversSayWhatFactsSay(stack, name);
+  }, LIMIT_MS);
+
   it('makes way for a failover when the primary is lost during a copy', async () => {
     const operation = await begin({ copy: true });
     await stepStarted(stack, operation, 'align-replica-1', LIMIT_MS);

@@ -5,8 +5,6 @@ import { afterAll, afterEach, beforeAll, describe, expect, it } from '@jest/glob
 import { primaryOf, replicasOf, type ClusterNode } from '@holdfast/domain';
 import { buildMachineImage } from '@holdfast/infra/providers/docker';
 import Docker from 'dockerode';
-import { provenBackups, run } from '../support/backups.js';
-import { startS3 } from '../support/s3-server.js';
 import { withDebianSuites } from '../support/further-sources.js';
 import { byName } from '../support/by-name.js';
 import { testDocker, type TestDocker } from '../support/docker-daemon.js';
@@ -16,6 +14,7 @@ import { clusterIsAsFactsSay, writeTo } from '../support/mode-truth.js';
 import { rowsOnNodes } from '../support/rows-on-nodes.js';
 import { TestStack } from '../support/test-stack.js';
 import { readCluster, serversSayWhatFactsSay, stopWriters, writeThroughEndpoint } from '../support/truth.js';
+import { provesBackupInBucket } from './backup-in-bucket.js';
 import { putClockAhead } from './clock-ahead.js';
 import { atDocker, NOTHING } from './docker-truth.js';
 
@@ -228,17 +227,7 @@ describe.each(chosen.map((life) => [life.engine, life.version, life.shape?.mode 
     const address = String((await readCluster(stack, name)).nodes[0]?.address);
     const docker = new Docker({ socketPath: daemon.socketPath });
     const container = (await docker.listContainers()).find(({ NetworkSettings }) => Object.values(NetworkSettings.Networks).some(({ IPAddress }) => IPAddress === address));
-    const s3 = await startS3(undefined, { address, pid: (await docker.getContainer(String(container?.Id)).inspect()).State.Pid });
-    const { body } = await stack.api.request('PUT', `/clusters/${name}/backup-repository`, { ...s3.location, login: s3.login });
-    try {
-      expect(body).toMatchObject({ repositories: [{ kind: 's3' }] });
-      await provenBackups(stack, name, 1);
-    } finally {
-      await s3.stop();
-      // Its address goes with the cluster's network.
-      const [, id] = /holdfast\/(cl-[\w-]+)/.exec(await run(stack, `backups schedule ${name} s3 --every never`)) ?? [];
-      await run(stack, `backups forget ${name} ${id}`);
-    }
+    await provesBackupInBucket(stack, name, { address, pid: (await docker.getContainer(String(container?.Id)).inspect()).State.Pid });
   }, DEPLOY_MS);
 
   it('is deleted, and leaves no container, no volume and no network', async () => {

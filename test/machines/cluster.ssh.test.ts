@@ -15,6 +15,7 @@ import { connectTo, queryOnce } from '../support/pooled-clients.js';
 import { startSshContainers, type SshContainers, type SshServerOptions } from '../support/ssh-containers.js';
 import { TestStack } from '../support/test-stack.js';
 import { onNode, readCluster, serversSayWhatFactsSay, stepStarted, stopWriters, writeThroughEndpoint } from '../support/truth.js';
+import { provesBackupInBucket } from './backup-in-bucket.js';
 
 const NAME = 'on-hosts';
 /** Packages are installed on each host. */
@@ -164,6 +165,10 @@ describe('clusters on servers over SSH', () => {
   it('are maintained, with a server that restarts, stopped and started, and lose nothing', async () => {
     await isMaintained(stack, NAME);
     await queryOnce(await pooledUrl(), WRITE);
+  }, DEPLOY_MS);
+
+  it('are backed up to a bucket on another server, and prove the backup', async () => {
+    await provesBackupInBucket(stack, NAME, { address: stranger, pid: await containers.initOf(stranger) });
   }, DEPLOY_MS);
 
   it('say that a server shows another key, and go on once somebody has agreed to it; the server of a removed node is as it was, and free', async () => {
