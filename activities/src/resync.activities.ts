@@ -93,8 +93,9 @@ export class ResyncActivities implements Resync {
       try {
         await withPrimary(this.clusters, context, primaryId, (source) => handOver(source, nodeId, AbortSignal.any([cancellationSignal(), late])));
       } catch (error) {
-        if (late.aborted || (error instanceof ConditionNotMet && error.code === 'last-replica')) return keep();
-        await resumeConfirming(open, nodeId, credentials);
+        const code = error instanceof ConditionNotMet ? error.code : undefined;
+        await (code === 'primary-lost' ? resumeConfirming(open, nodeId, credentials) : keep());
+        if (late.aborted || code === 'last-replica') return;
         throw error;
       }
       await record('NodeFenced');
@@ -196,9 +197,8 @@ const resumeConfirming = async (open: OpenCluster, nodeId: string, credentials: 
 /** Puts a new replica that stays back on the primary's list: commits would otherwise wait for replicas that are dead or lag. See decision 0078. */
 const keepConfirming = async ({ open, credentials }: Omit<Source, 'primary'>, nodeId: string, primaryId: string): Promise<void> => {
   await resumeConfirming(open, nodeId, credentials);
-  const [running] = await answeringOf(open, [nodeId], credentials);
-  // Its primary may be lost, and then a failover waits for this undo.
-  if (running?.health.streaming !== true) return;
+  // If the primary is lost, a failover waits for this undo.
+  if ((await answeringOf(open, [primaryId], credentials)).length === 0) return;
   const policy = syncPolicyOf(open.cluster, open.cluster.nodes.map(({ name }) => name));
   await whilePrimaryLives(open, primaryId, credentials, async () => open.engine.setSyncPolicy(await claimedNode(open, primaryId), policy, credentials));
 };

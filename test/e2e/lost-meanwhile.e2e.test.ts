@@ -1,5 +1,5 @@
 import { afterAll, beforeAll, describe, expect, it } from '@jest/globals';
-import { primaryOf, replicasOf, type ClusterNode } from '@holdfast/domain';
+import { clusterStream, primaryOf, replicasOf, type ClusterNode } from '@holdfast/domain';
 import { localCrashes } from '../chaos/crashes.js';
 import { eventually } from '../support/api-client.js';
 import { loseMachine } from '../support/lose-machine.js';
@@ -47,8 +47,9 @@ describe('a node that is lost while an operation changes its cluster', () => {
     await stack.deploy(name, { engine: 'mariadb', version: '10.11', nodes: 2, replication: 'sync' });
     await stack.api.accepted('POST', `/clusters/${name}/nodes`, {});
     const lost = await eventually('the new replica may confirm', BACK_MS, async () => {
-      const [primary, , added] = (await readCluster(stack, name)).nodes;
-      return added?.returning === true && (await leftovers(stack, added.id)).processes.some((line) => line.includes('mariadbd')) ? [added, primary as ClusterNode] : undefined;
+      const { id, nodes: [primary, , added] } = await readCluster(stack, name);
+      const isAnnounced = (await stack.store.readStream(clusterStream(id))).some(({ type }) => type === 'NodeReturning');
+      return isAnnounced && added !== undefined && (await leftovers(stack, added.id)).processes.some((line) => line.includes('mariadbd')) ? [added, primary as ClusterNode] : undefined;
     });
     await Promise.all(lost.map((node) => loseMachine(stack, node, 'local')));
     const { id } = await eventually('a failover begins', BACK_MS, async () => Object.values((await readCluster(stack, name)).operations).find(({ kind }) => kind === 'fail-over-cluster'));
@@ -61,7 +62,7 @@ describe('a node that is lost while an operation changes its cluster', () => {
     const name = 'meanwhile-replica';
     await stack.deploy(name, { nodes: 2, replication: 'sync' });
     // No repair begins by itself.
-    expect((await stack.cli('clusters', 'maintenance', name, 'on')).exitCode).toBe(0);
+    expect((await stack.cli('clusters', 'maintenance', name, 'on', '--for', '1h', '--reason', 'A test.')).exitCode).toBe(0);
     const writer = await writeThroughEndpoint(stack, name);
     await localCrashes(stack).machine(replicasOf(await readCluster(stack, name))[0] as ClusterNode);
     await eventually('it says why commits wait', BACK_MS, async () => JSON.stringify((await stack.api.get(`/clusters/${name}`)).body).includes('synchronous commits need one') || undefined);

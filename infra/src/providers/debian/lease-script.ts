@@ -73,6 +73,7 @@ sub ensure_daemon {
     run('systemctl', '--quiet', 'enable', 'holdfast-lease');
     $again = 1;
   }
+  unlink(RUN . '/held') if $again;
   run('systemctl', '--quiet', $again ? 'restart' : 'start', 'holdfast-lease') == 0 or die "the program for leases does not start\\n";
 }
 
@@ -225,6 +226,8 @@ sub holder {
   my ($key, $address, $ports) = split / /, line_of(FOLDER . '/holds');
   my ($slot, $next, $count, $held_since) = ('b', 'a', 0);
   load_gate($ports) unless is_gated();
+  # A stalled journal must not hold up renewals.
+  STDERR->blocking(0);
   socket(my $kernel, AF_NETLINK, SOCK_RAW, NETLINK_NETFILTER) or die "netlink: $!\\n";
   while (1) {
     my $begun = uptime();
@@ -234,7 +237,7 @@ sub holder {
       transact($kernel, fill_set("yes_$slot"));
       ($slot, $next) = ($next, $slot);
       note('held', ++$count . " $begun");
-      count_age(uptime() - $held_since) if defined $held_since;
+      eval { count_age(uptime() - $held_since); 1 } or warn $@ if defined $held_since;
       $held_since = $begun;
       next if $count < 2;
     }
@@ -255,7 +258,6 @@ sub require_lease {
     mkdir(DROP_IN =~ s|/[^/]*$||r);
     keep(DROP_IN, "[Service]\\nExecStartPre=+/usr/bin/perl $0 gate\\n");
     keep(FOLDER . '/holds', "$key $address $ports\\n");
-    unlink(RUN . '/held');
     # \`add element\` would first read every set of the machine, and a list of who may connect may be long; \`add set\` reads none.
     load_gate($ports, 'add set inet holdfast_lease timer_a { type inet_proto; flags timeout; elements = { tcp timeout ' . FIRST_SECONDS . 's }; }',
       'add set inet holdfast_lease yes_a { type inet_proto; elements = { tcp }; }');
