@@ -1,6 +1,7 @@
 import type { MemberHealth } from '@holdfast/domain';
 import type { GroupActivities, StepContext } from '@holdfast/workflows/contracts';
 import { adoptParameters } from './node.activities.js';
+import { expectMachineSilent } from './lib/lost-node.js';
 import { expectLost, groupOf, rememberAmong, VERIFY_LIMITS } from './lib/open-group.js';
 import { cancellationSignal, forAll, untilContent } from './lib/poll.js';
 import { ConditionNotMet } from './lib/failures.js';
@@ -56,6 +57,22 @@ export class GroupActivitiesOnDriver implements GroupActivities {
 
   async preflightLost(context: StepContext, lostId: string, stayingIds: readonly string[]): Promise<void> {
     await expectLost(await groupOf(this.clusters, context), lostId, stayingIds);
+  }
+
+  async expectMemberLost(context: StepContext, lostId: string): Promise<{ answeringIds: string[] }> {
+    const group = await groupOf(this.clusters, context);
+    const otherIds = group.open.cluster.nodes.map(({ id }) => id).filter((id) => id !== lostId);
+    await expectMachineSilent(group.open, lostId);
+    await expectLost(group, lostId, otherIds);
+    return { answeringIds: (await nodesInReach(group.open, otherIds)).map(({ machine }) => machine.id) };
+  }
+
+  async expectServing(context: StepContext, nodeId: string): Promise<void> {
+    const { driver, open, credentials } = await groupOf(this.clusters, context);
+    const [node] = await nodesInReach(open, [nodeId]);
+    const seen = node && (await driver.memberHealth(node, credentials));
+    const { name } = memberOf(open.cluster, nodeId);
+    if (seen?.reachable !== true || !seen.writable) throw new ConditionNotMet('member-not-serving', `${name} takes no writes, and this operation needs it. Repair the cluster or replace the node first.`, name, true);
   }
 
   async forgetLost(context: StepContext, stayingIds: readonly string[]): Promise<void> {

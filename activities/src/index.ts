@@ -18,6 +18,7 @@ import { PoolActivitiesOnDriver } from './pool.activities.js';
 import { RecoveryActivities } from './recovery.activities.js';
 import { ReplicationActivities } from './replication.activities.js';
 import { ResyncActivities } from './resync.activities.js';
+import { NodeResyncActivities } from './resync-nodes.activities.js';
 import { ShardActivitiesOnDriver } from './shard.activities.js';
 import { SwitchoverActivities } from './switchover.activities.js';
 
@@ -61,6 +62,7 @@ export const createActivities = (ports: ActivityPorts): AllActivities => {
     ...methodsOf<Pick<EngineActivities, keyof ReplicationActivities>>(new ReplicationActivities(clusters)),
     ...methodsOf<Pick<EngineActivities, keyof RecoveryActivities>>(new RecoveryActivities(clusters, watches)),
     ...methodsOf<Pick<EngineActivities, keyof ResyncActivities>>(new ResyncActivities(clusters)),
+    ...methodsOf<Pick<EngineActivities, keyof NodeResyncActivities>>(new NodeResyncActivities(clusters)),
     ...methodsOf<Pick<EngineActivities, keyof SwitchoverActivities>>(new SwitchoverActivities(clusters)),
   };
 };

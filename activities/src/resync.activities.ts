@@ -176,7 +176,7 @@ const divergenceOf = async ({ open, primary, credentials }: Source, node: Engine
   return open.engine.findDivergence(node, primary, credentials);
 };
 
-const listed = (names: readonly string[]): string => `${names.slice(0, LISTED_MAX).join(', ')}${names.length > LISTED_MAX ? ` and ${names.length - LISTED_MAX} more` : ''}`;
+export const listed = (names: readonly string[]): string => `${names.slice(0, LISTED_MAX).join(', ')}${names.length > LISTED_MAX ? ` and ${names.length - LISTED_MAX} more` : ''}`;
 
 /** Engines with `setConfirming` let a new replica confirm as soon as it streams, before it has joined. */
 const mayHaveConfirmed = async (open: OpenCluster, nodeId: string, credentials: EngineCredentials): Promise<boolean> => {

@@ -2,6 +2,7 @@ import { SYNC_REPLICAS_REQUIRED, type EngineNode, type MoveOptions, type Shard, 
 import type { ShardActivities, ShardOrder, StepContext } from '@holdfast/workflows/contracts';
 import { Context } from '@temporalio/activity';
 import { expectSilent } from './lib/leases.js';
+import { expectMachineSilent } from './lib/lost-node.js';
 import { cancellationSignal, untilContent } from './lib/poll.js';
 import { ConditionNotMet } from './lib/failures.js';
 import { shardedFor } from './lib/registries.js';
@@ -64,15 +65,28 @@ export class ShardActivitiesOnDriver implements ShardActivities {
   }
 
   /** One after the other, replicas of a node before it where they stand before it: a node is asked for its own id. Others that are lost are not told. */
-  async forgetNodes(context: StepContext, nodeIds: readonly string[], otherIds: readonly string[]): Promise<void> {
+  async forgetNodes(context: StepContext, nodeIds: readonly string[], otherIds: readonly string[], how?: 'even-if-silent'): Promise<void> {
     const { driver, open, credentials } = await shardsOf(this.clusters, context);
     const others = await nodesInReach(open, otherIds);
-    const lost = await Promise.all(nodeIds.map((id) => isGone(open.provider, id)));
+    const lost = await Promise.all(nodeIds.map(async (id) => (how === undefined ? isGone(open.provider, id) : (await nodesInReach(open, [id])).length === 0)));
     for (const nodeId of nodeIds.filter((_, index) => lost[index] === false)) await driver.forgetNode(await engineNode(open, nodeId), others, credentials);
     if (!lost.includes(true)) return;
     // Also of those that do not answer now, and may come back.
     const kept = otherIds.map((id) => memberOf(open.cluster, id)).map(({ address, port }) => `${address}:${port}`);
     await driver.forgetLostNodes(others, kept, credentials);
+  }
+
+  async expectReplicaLost(context: StepContext, lostId: string, primaryId: string): Promise<void> {
+    const { driver, open, credentials } = await shardsOf(this.clusters, context);
+    await expectMachineSilent(open, lostId);
+    const { name, address, port } = memberOf(open.cluster, lostId);
+    const primary = await engineNode(open, primaryId);
+    await untilContent(async () => {
+      const seen = await driver.shardHealth(primary, credentials);
+      if (!seen.reachable || seen.role !== 'primary') return new ConditionNotMet('not-the-primary', `${primary.name} does not serve its shard, so ${name} may have the best data. Repair the cluster first.`, primary.name, true);
+      const isCounted = seen.knownAddresses.includes(`${address}:${port}`) && seen.failedAddresses?.includes(`${address}:${port}`) !== true;
+      return isCounted ? new ConditionNotMet('node-still-in-shard', `${primary.name} still reaches ${name}. Look at the network between Holdfast and that machine.`, name, true) : undefined;
+    }, VERIFY_LIMITS);
   }
 
   async takeShardOver(context: StepContext, replicaId: string, primaryId: string): Promise<void> {
@@ -88,7 +102,7 @@ export class ShardActivitiesOnDriver implements ShardActivities {
     });
     // Operations of earlier versions name none.
     if (replicaIds.length === 0) return;
-    const seen = await Promise.all((await nodesInReach(open, replicaIds)).map(async (node) => ({ name: node.name, health: await driver.shardHealth(node, credentials) })));
+    const seen = await Promise.all((await successorsAmong({ driver, open, credentials }, replicaIds)).map(async (node) => ({ name: node.name, health: await driver.shardHealth(node, credentials) })));
     const answering = seen.flatMap(({ name, health }) => (health.reachable ? [{ name, health }] : []));
     const { name } = memberOf(open.cluster, primaryId);
     if (answering.length === 0) throw new ConditionNotMet('no-replica-answers', `No replica of the shard answers: there is nobody to take over from ${name}.`, name, true);
@@ -99,7 +113,7 @@ export class ShardActivitiesOnDriver implements ShardActivities {
   async replaceShardPrimary(context: StepContext, replicaIds: readonly string[], primaryId?: string): Promise<{ nodeId: string; notice?: string }> {
     const { driver, open, credentials } = await shardsOf(this.clusters, context);
     const [lost] = primaryId === undefined ? [] : await nodesInReach(open, [primaryId]);
-    const serving = memberOf(open.cluster, await driver.replaceLostPrimary(lost, await nodesInReach(open, replicaIds), credentials));
+    const serving = memberOf(open.cluster, await driver.replaceLostPrimary(lost, await successorsAmong({ driver, open, credentials }, replicaIds), credentials));
     return { nodeId: serving.id, ...(serving.id === primaryId ? { notice: `${serving.name} serves its shard again: nothing was changed.` } : {}) };
   }
 
@@ -114,6 +128,13 @@ export class ShardActivitiesOnDriver implements ShardActivities {
     }, VERIFY_LIMITS);
   }
 }
+
+/** A replica that a resync has fenced may be empty, so it counts only if the servers have elected it. */
+const successorsAmong = async ({ driver, open, credentials }: OpenShards, replicaIds: readonly string[]): Promise<EngineNode[]> => {
+  const nodes = await nodesInReach(open, replicaIds);
+  const counts = await Promise.all(nodes.map(async (node) => memberOf(open.cluster, node.name).status !== 'fenced' || driver.shardHealth(node, credentials).then((seen) => seen.reachable && seen.role === 'primary')));
+  return nodes.filter((_, index) => counts[index]);
+};
 
 /** As the servers say themselves. Of a shard that its replica took over meanwhile, the slots of the shard. */
 const recordSlots = async (clusters: ClusterAccess, context: StepContext, primaryIds: readonly string[]): Promise<void> => {

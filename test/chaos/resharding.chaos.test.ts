@@ -139,6 +139,9 @@ const takenOverByItself = async (stack: TestStack, client: ShardClient, name: st
   } finally {
     process.kill(pid, 'SIGCONT');
   }
-  await stack.succeeded(await stack.api.accepted('POST', `/clusters/${name}/nodes/${replica.name}/promote`, { confirm: replica.name }));
+  await eventually('the takeover is recorded', 60_000, async () => {
+    const { nodes, busyWith } = await readCluster(stack, name);
+    return (busyWith === undefined && nodes.some(({ id, role }) => id === replica.id && role === 'shard-primary')) || undefined;
+  });
   return writeFor(client, 'after', 1_000);
 };

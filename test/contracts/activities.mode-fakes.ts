@@ -22,6 +22,15 @@ const setState =
 
 const namesOf = (nodes: readonly EngineNode[]): string => nodes.map((node) => node.name).sort().join();
 
+/** Two servers differ in the tables that are wrong on only one of them. */
+const resyncing = (world: FakeWorld): Pick<MultiPrimaryEngine, 'compareRows' | 'discardData'> => ({
+  compareRows: async (node, other) => {
+    const wrong = [node, other].flatMap(({ name }) => world.server(name).wrongTables ?? []);
+    return { different: wrong.filter((table) => wrong.indexOf(table) === wrong.lastIndexOf(table)), skipped: [] };
+  },
+  discardData: async ({ name }) => void Object.assign(world.server(name), { hasData: false, wrongTables: [] }),
+});
+
 /** Every running server is in the one group. */
 export const fakeGroup = (world: FakeWorld): MultiPrimaryEngine => {
   const call = entering(world);
@@ -32,6 +41,7 @@ export const fakeGroup = (world: FakeWorld): MultiPrimaryEngine => {
   const leave = setState(world, 'stopped');
   return {
     install: (node) => install(world, node),
+    ...resyncing(world),
     bootstrapGroup: join,
     joinGroup: join,
     rememberMembers: async (node, members) => {
@@ -86,6 +96,7 @@ export const fakeShards = (world: FakeWorld): ShardedEngine => {
         for (const replica of replicas) await attach(replica, primary);
       }
     },
+    ...resyncing(world),
     attachReplica: attach,
     addShard: (primary, primaries, _, options) => spread([...primaries, primary], options),
     drainShard: (_, others, __, options) => spread(others, options),

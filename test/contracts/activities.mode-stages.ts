@@ -18,6 +18,14 @@ const shardPrimaryLost = async (scene: Scene): Promise<void> => {
   await shards(scene);
   scene.world.server(FIRST.name).state = 'stopped';
 };
+const shardReplicaLost = async (scene: Scene): Promise<void> => {
+  await shards(scene);
+  scene.world.machines.delete(scene.id(6));
+};
+const memberFenced = async (scene: Scene): Promise<void> => {
+  await members(scene);
+  await scene.run((a, c, id) => a.fenceNode(c, id(3), true, false));
+};
 const futureShards = (scene: Scene): Promise<void> => scene.installedAs('sharded');
 
 const all = (id: Ids): string[] => [id(1), id(2), id(3)];
@@ -32,6 +40,13 @@ export const MODE_ACTIVITIES: readonly Row[] = [
   ['verifyGroup', members, (a, c, id) => a.verifyGroup(c, all(id)), []],
   ['preflightLeave', members, (a, c, id) => a.preflightLeave(c, [id(1), id(2)]), []],
   ['preflightLost', losingOne, (a, c, id) => a.preflightLost(c, id(3), [id(1), id(2)]), []],
+  ['expectMemberLost', losingOne, (a, c, id) => a.expectMemberLost(c, id(3)), []],
+  ['expectServing', members, (a, c, id) => a.expectServing(c, id(3)), []],
+  ['expectReplicaLost', shardReplicaLost, (a, c, id) => a.expectReplicaLost(c, id(6), id(5)), []],
+  ['compareNodes', members, (a, c, id) => a.compareNodes(c, all(id), 'rows'), []],
+  ['fenceNode', shards, (a, c, id) => a.fenceNode(c, id(2), true, true), ['NodeFenced']],
+  ['withdrawNode', memberFenced, (a, c, id) => a.withdrawNode(c, id(3), true), []],
+  ['returnNode', memberFenced, (a, c, id) => a.returnNode(c, id(3)), ['NodeUnfenced']],
   ['forgetLost', losingOne, (a, c, id) => a.forgetLost(c, [id(1), id(2)]), []],
   ['startGroup', members, (a, c, id) => a.startGroup(c, all(id)), []],
   ['startEmptyNode', futureShards, (a, c, id) => a.startEmptyNode(c, id(1)), []],

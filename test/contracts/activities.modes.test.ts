@@ -192,3 +192,27 @@ describe('a worker without the driver of a mode', () => {
     expect(await group.failureOf((a, c, id) => a.verifyGroup(c, [id(1)]))).toMatchObject({ type: 'engine-not-built', nonRetryable: true });
   });
 });
+
+describe('a resync', () => {
+  it('takes no member away where no majority agrees, or none would be left', async () => {
+    const group = new Scene(store, keys);
+    await group.servingAs('multi-primary');
+    for (const { name } of [FIRST, SECOND]) group.world.server(name).wrongTables = [name];
+    expect(await group.failureOf((a, c, id) => a.compareNodes(c, [id(1)], 'rows'))).toMatchObject({ type: 'no-majority', nonRetryable: true });
+    group.world.server(THIRD.name).state = 'stopped';
+    expect(await group.failureOf((a, c, id) => a.fenceNode(c, id(1), true, true))).toMatchObject({ type: 'quorum-at-risk', nonRetryable: true });
+  });
+  it('discards nothing in a shard whose primary is lost, and its replica only takes over by an election', async () => {
+    const shards = new Scene(store, keys);
+    await shards.servingAs('sharded');
+    await shards.run((a, c, id) => a.fenceNode(c, id(2), true, true));
+    shards.world.server(FIRST.name).state = 'stopped';
+    expect(await shards.failureOf((a, c, id) => a.withdrawNode(c, id(2), true))).toMatchObject({ type: 'not-the-primary', nonRetryable: true });
+    await shards.run((a, c, id) => a.returnNode(c, id(2), 'if-possible'));
+    expect(shards.world.server(SECOND.name)).toMatchObject({ hasData: true, state: 'running' });
+    const lost: Ask = (a, c, id) => a.expectShardLost(c, id(1), false, [id(2)]);
+    expect(await shards.failureOf(lost)).toMatchObject({ type: 'no-replica-answers' });
+    Object.assign(shards.world.server(SECOND.name), { upstream: undefined, slots: 4000 });
+    await shards.run(lost);
+  });
+});

@@ -1,6 +1,6 @@
 import { clusterToPlan, makesCluster, type Cluster, type ClusterEvent, type DeployClusterInput, type OperationPlan, type OperationRequest, type PlannedStep } from '@holdfast/domain';
 import { isAboutNode, OPERATIONS, planOperation } from '@holdfast/workflows/operations';
-import { acceptedOperation, CLUSTER_ID, clusterFor, deployInput, existing, newClusterInput, requestedCluster, requiredOf } from '../../domain/src/cluster/cluster.test-support.js';
+import { acceptedOperation, CLUSTER_ID, clusterFor, deployInput, existing, newClusterInput, node as nodeAt, requestedCluster, requiredOf } from '../../domain/src/cluster/cluster.test-support.js';
 import type { Request } from './harness.js';
 
 type Shape = Partial<DeployClusterInput>;
@@ -69,7 +69,7 @@ export const scenesOf = (sort: keyof typeof SHAPES): Scene[] => {
       const flags = Object.entries(operation.input).flatMap(([name, field]) => (field.type in samples ? [{ [name]: samples[field.type] }] : field.type === 'choice' ? [{ [name]: field.of[0] }] : []));
       const required = requiredOf(operation.input);
       // On the first shape alone: on others flags do nothing else.
-      const inputs = makesCluster(operation.name) || index > 0 ? [{}] : [{}, ...('shard' in operation.input ? [{ shard: 2 }] : []), ...(operation.name === 'rotate-credentials' ? [{ graceMs: 0 }] : []), ...flags];
+      const inputs = makesCluster(operation.name) || index > 0 ? [{}] : [{}, ...('shard' in operation.input ? [{ shard: 2 }] : []), ...(operation.name === 'rotate-credentials' ? [{ graceMs: 0 }] : []), ...('replace' in operation.input ? [{ replace: nodeAt(2).nodeId }] : []), ...flags];
       // The second node is a replica or a member; some operations do something else with a primary.
       const cases = inputs.flatMap((input) => (shape.mode !== 'multi-primary' && isAboutNode(operation) ? [{ input, target: 2 }, { input, target: 1 }] : [{ input, target: 2 }]));
       return cases.flatMap(({ input, target }) => {

@@ -23,6 +23,13 @@ export const isLost = async (open: OpenCluster, nodeId: string, credentials?: En
   }
 };
 
+/** Throws `machine-answers`: a node whose machine answers is repaired, not replaced. */
+export const expectMachineSilent = async (open: OpenCluster, nodeId: string): Promise<void> => {
+  const [node] = await nodesInReach(open, [nodeId]);
+  if (node === undefined) return;
+  throw new ConditionNotMet('machine-answers', `The machine of ${node.name} answers, so the node is not replaced. If its server does not serve: ./holdfast clusters resync ${open.cluster.name}`, node.name, true);
+};
+
 /** Whether the endpoint's machine is gone or stays silent. */
 export const isEndpointLost = async ({ cluster, provider, fencing }: OpenCluster): Promise<boolean> => {
   const id = endpointMachineId(cluster.id);

@@ -98,6 +98,8 @@ export interface ClusterSettings {
   readonly maxLossBytes: number;
   /** After so many failovers within an hour a person is asked. */
   readonly failoversPerHour: number;
+  /** Groups and shards: a node is replaced when it has not answered for so long; 0: never. Read it with `replaceAfterMsOf`. */
+  readonly replaceAfterMs?: number;
   /** DNS names and addresses by which clients come, besides those of its machines. Certificates bear them; when they change, the watcher renews these. */
   readonly alternativeNames?: readonly string[];
 }

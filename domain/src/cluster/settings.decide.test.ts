@@ -109,3 +109,9 @@ describe('maintenance', () => {
     expect(Object.keys(cluster.maintenance ?? {})).toEqual([CLUSTER_ID]);
   });
 });
+
+it('automatic replacement is a setting of groups and shards', () => {
+  const set = (cluster: Cluster) => decideSettings(cluster, { replaceAfterMs: 0 });
+  expect(given(...servingCluster({ mode: 'multi-primary' })).when(set).thenState()).toMatchObject({ replaceAfterMs: 0 });
+  given(...servingCluster()).when(set).thenRefused('conflict', 'no-replacement-here');
+});

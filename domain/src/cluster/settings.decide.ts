@@ -10,6 +10,12 @@ export type SettingsChange = { readonly [K in keyof ClusterSettings]?: ClusterSe
 /** The state of a cluster knows its newest operations only, and counts the failovers among them. */
 export const FAILOVERS_PER_HOUR_MAX = 10;
 
+/** The default: longer than a machine takes to restart. */
+const REPLACE_AFTER_MS = 30 * 60_000;
+
+/** Undefined in the modes in which no node is replaced automatically. */
+export const replaceAfterMsOf = ({ mode, replaceAfterMs = REPLACE_AFTER_MS }: ExistingCluster): number | undefined => (mode === 'multi-primary' || mode === 'sharded' ? replaceAfterMs : undefined);
+
 const MONTH_MS = 30 * 24 * 60 * 60_000;
 
 /** Changes the settings that are named. Takes no lock: settings change no server at once. @param now needed to change the support level again */
@@ -20,6 +26,9 @@ export const decideSettings = (cluster: Cluster, settings: SettingsChange, now?:
   const { autoFailover, maxLossBytes, failoversPerHour } = settings;
   if ((autoFailover ?? maxLossBytes ?? failoversPerHour) !== undefined && cluster.mode !== 'primary-replica') {
     return refuse('conflict', 'no-failover-here', `Cluster ${cluster.name} is ${cluster.mode}: ${cluster.mode === 'single' ? 'it has no replica that could take over' : 'its servers fail over by themselves'}.`);
+  }
+  if (settings.replaceAfterMs !== undefined && replaceAfterMsOf(cluster) === undefined) {
+    return refuse('conflict', 'no-replacement-here', `Cluster ${cluster.name} is ${cluster.mode}; only nodes of groups and shards are replaced automatically.`);
   }
   if (changes.terminationProtection === true && cluster.busyWith?.kind === 'delete-cluster') {
     return refuse('conflict', 'cluster-busy', `Cluster ${cluster.name} is being deleted.`, { operationId: cluster.busyWith.operationId });

@@ -1,7 +1,7 @@
 import type { ClusterEvent } from '../cluster/cluster.events.js';
 import { evolveCluster, type ExistingCluster } from '../cluster/cluster.state.js';
 import { acceptedOperation, CLUSTER_ID, existing, node, servingCluster } from '../cluster/cluster.test-support.js';
-import { failoverTrigger, healthOfCluster, lostEndpoint, neededFailover, neededRepair, needsRepair, replicasBehind, whyNoFailover } from './cluster-health.js';
+import { failoverTrigger, healthOfCluster, lostEndpoint, neededFailover, neededRepair, neededReplacement, needsRepair, replicasBehind, whyNoFailover } from './cluster-health.js';
 import type { NodeCondition, NodeReading } from './node-health.js';
 
 const SINCE = Date.parse('2027-01-01T00:00:00.000Z');
@@ -216,6 +216,11 @@ describe('automatic failover of a shard', () => {
     expect(neededFailover(shards, lost, after(7_999))).toBeUndefined();
     expect(neededFailover(shards, lost, after(8_000))).toEqual({ shard: 2 });
   });
+  it('records at once that a primary has become a replica, also beside a shard that is lost as a whole', () => {
+    const readings = seen('unreachable', 'unreachable', 'healthy', 'healthy').map((reading, at) => ({ ...reading, isDemoted: at === 2 }));
+    for (const ms of [0, 60_000]) expect(neededFailover(shards, readings, after(ms))).toEqual({ shard: 2 });
+    expect(failoverTrigger(shards, readings).rule).toBe('shard-primary-demoted');
+  });
   it('needs a replica of that shard that answers', () => {
     for (const condition of ['unreachable', 'unknown'] as const) expect(neededFailover(shards, seen('healthy', 'healthy', 'unreachable', condition, 'healthy', 'healthy'), after(60_000))).toBeUndefined();
     expect(neededFailover(shards, seen('healthy', 'unreachable'), after(60_000))).toBeUndefined();
@@ -279,5 +284,37 @@ describe('replicas in doubt', () => {
     const why = (required: number) => whyNoFailover(evolveCluster(promoted, { type: 'SyncPolicyChanged', data: { clusterId: CLUSTER_ID, required } }) as ExistingCluster, seen('unreachable', 'unreachable', 'replication-broken'));
     expect([why(0), why(1)]).toEqual([expect.stringContaining('since the last failover'), undefined]);
     expect(needsRepair(promoted, seen('unreachable', 'healthy', 'healthy'), after(0))).toBe(true);
+  });
+});
+
+describe('automatic replacement', () => {
+  const [UP, GONE, WAITED_MS] = ['healthy', 'unreachable', 30 * 60_000] as const;
+  const group = existing(...servingCluster({ mode: 'multi-primary', nodes: 3 }));
+  const shards = existing(...servingCluster({ mode: 'sharded', nodes: 6 }));
+  const changed = (ordinal: number, change: object): ExistingCluster => ({ ...group, nodes: group.nodes.map((one) => ({ ...one, address: '10.0.0.1', ...(one.ordinal === ordinal && change) })) });
+  const oneGone = seen(UP, GONE, UP);
+
+  it.each([
+    ['a member', group, oneGone],
+    ['one of two members of five', existing(...servingCluster({ mode: 'multi-primary', nodes: 5 })), seen(UP, GONE, GONE, UP, UP)],
+    ['the replica of a shard', shards, seen(UP, GONE, UP, UP, UP, UP)],
+  ])('begins for %s after half an hour', (_, which, readings) => {
+    expect([WAITED_MS - 1, WAITED_MS].map((ms) => neededReplacement(which, readings, after(ms)))).toEqual([undefined, { replace: node(2).name }]);
+  });
+  it.each<[string, ExistingCluster, NodeReading[]]>([
+    ['when all serve', group, seen(UP, UP, UP)],
+    ['when it is off', { ...group, replaceAfterMs: 0 }, oneGone],
+    ['without a majority', group, seen(UP, GONE, GONE)],
+    ['while any node is in maintenance', { ...group, maintenance: { [node(3).nodeId]: { until: after(2 * WAITED_MS).toISOString(), by: '', at: '' } } }, oneGone],
+    ['for a drained node', changed(2, { drained: true }), oneGone],
+    ['beside a node with wrong data', changed(1, { differs: 'data' }), oneGone],
+    ['in a shard without its primary', shards, seen(GONE, GONE, UP, UP, UP, UP)],
+    ['beside a node that cannot be asked', shards, seen(UP, GONE, UP, 'unknown', UP, UP)],
+    ['in a cluster with one primary', cluster, oneGone],
+  ])('does not begin %s', (_, which, readings) => expect(neededReplacement(which, readings, after(WAITED_MS))).toBeUndefined());
+  it('is announced', () => expect(healthOfCluster(changed(1, {}), { nodes: oneGone })?.advice).toContain(`--replace ${node(2).name} (this begins by itself after 30 min)`));
+  it('is not the advice for what a resync has found or left', () => {
+    for (const change of [{ differs: 'data' }, { status: 'fenced' }]) expect(healthOfCluster(changed(2, change), { nodes: seen(UP, UP, UP) })?.evidence).toContain('clusters resync orders');
+    expect(healthOfCluster(changed(2, { status: 'fenced' }), { nodes: oneGone })?.advice).toContain('clusters resync orders');
   });
 });

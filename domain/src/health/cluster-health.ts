@@ -1,7 +1,7 @@
 import { traitsOf } from '../catalogue/engines.js';
 import type { ClusterNode, NodeRole } from '../cluster/cluster.shape.js';
 import { FAILOVER, REPAIR, statusWord, type ExistingCluster } from '../cluster/cluster.state.js';
-import { maintenanceOf } from '../cluster/settings.decide.js';
+import { maintenanceOf, replaceAfterMsOf } from '../cluster/settings.decide.js';
 import { confirmsCommits } from '../cluster/sync-policy.js';
 import type { FailoverTrigger } from './node-reading.js';
 import { healthOfNode, watchedNodes, type ClusterReadings, type NodeCondition, type NodeHealthNow, type NodeReading } from './node-health.js';
@@ -42,8 +42,12 @@ export const healthOfCluster = (cluster: ExistingCluster, readings: ClusterReadi
 const whyUnconfirmed = ({ replication, unconfirmed, nodes }: ExistingCluster): string[] =>
   replication === 'sync' && unconfirmed === true && nodes.length > 1 ? ['No replica confirms commits: they are on the primary alone until one follows it, and would be lost with it.'] : [];
 
-const whyDiffering = ({ name, nodes }: ExistingCluster): string[] =>
-  nodes.filter(({ differs }) => differs !== undefined).map((node) => `${node.name} differs from the primary, so a failover passes over it. To align it: ./holdfast clusters resync ${name}`);
+const whyDiffering = ({ name, nodes, busyWith }: ExistingCluster): string[] =>
+  nodes.flatMap((node) => {
+    const align = `To align it: ./holdfast clusters resync ${name}`;
+    if (node.differs !== undefined) return [`${node.name} differs from ${node.role === 'replica' ? 'the primary, so a failover passes over it' : 'the other nodes'}. ${align}`];
+    return isReplaceable(node) && node.status === 'fenced' && busyWith === undefined ? [`${node.name} was left out of service by a resync. ${align}`] : [];
+  });
 
 /** What clients cannot do without such a node. */
 const WITHOUT: Readonly<Record<NodeRole, string>> = { primary: 'Clients cannot write.', 'shard-primary': 'Clients cannot write to every shard.', replica: '', 'shard-replica': '', member: '' };
@@ -70,7 +74,7 @@ const faultsOf = (cluster: ExistingCluster, readings: readonly NodeReading[]): r
 const IN_THE_END = new Date(8.64e15);
 
 const adviceFor = (cluster: ExistingCluster, fault: Fault, readings: readonly NodeReading[], now?: Date): string => {
-  const { name, busyWith, operations, mode } = cluster;
+  const { name, busyWith, operations } = cluster;
   const { node, condition } = fault;
   const running = busyWith && `${busyWith.kind} runs. To follow it: ./holdfast operations watch ${busyWith.operationId}`;
   if (running !== undefined && statusWord(cluster) === 'failing-over') return running;
@@ -84,10 +88,16 @@ const adviceFor = (cluster: ExistingCluster, fault: Fault, readings: readonly No
   if (isPrimary(fault) && condition === 'unreachable') {
     return `${begins(FAILOVER, 'A replica takes over by itself within seconds.')} If none takes over: ./holdfast clusters fail-over ${name}${node.shard === undefined ? '' : ` --shard ${node.shard}`}`;
   }
-  const repair = `./holdfast clusters repair ${name}`;
+  const repair = `./holdfast clusters ${isReplaceable(node) && node.status === 'fenced' ? 'resync' : 'repair'} ${name}`;
   const comes = needsRepair(cluster, readings, IN_THE_END);
   const first = comes ? `${begins(REPAIR, 'A repair begins by itself within a minute.')} To begin one now: ${repair}` : `${PATIENCE[condition] ?? 'To mend it:'} ${repair}`;
-  return condition === 'unreachable' ? `${first}. If its machine is gone for good: ./holdfast nodes remove ${node.name}${mode === 'sharded' ? '' : ' --lost'}, then ./holdfast nodes add ${name}` : first;
+  return condition === 'unreachable' ? `${first}. If its machine is gone for good: ${howToReplace(cluster, node, readings)}` : first;
+};
+
+const howToReplace = (cluster: ExistingCluster, node: ClusterNode, readings: readonly NodeReading[]): string => {
+  if (!isReplaceable(node)) return `./holdfast nodes remove ${node.name} --lost, then ./holdfast nodes add ${cluster.name}`;
+  const comes = neededReplacement(cluster, readings, IN_THE_END) !== undefined;
+  return `./holdfast nodes add ${cluster.name} --replace ${node.name}${comes ? ` (this begins by itself after ${Math.ceil(Number(replaceAfterMsOf(cluster)) / 60_000)} min)` : ''}`;
 };
 
 const PATIENCE: Readonly<Partial<Record<NodeCondition, string>>> = {
@@ -160,6 +170,26 @@ export const needsRepair = ({ engine, mode, nodes, unconfirmed, hasSoleCopy, wit
   });
 };
 
+/** Whether add-node can replace a node of this role. */
+export const isReplaceable = ({ role }: ClusterNode): boolean => role === 'member' || role === 'shard-replica';
+
+/**
+ * The member or replica of a shard that shall be replaced now. Each node must be healthy or lost for long enough, and none in maintenance. The healthy ones
+ * must include the primary of every shard, or be the majority of the group.
+ */
+export const neededReplacement = (cluster: ExistingCluster, readings: readonly NodeReading[], now: Date): { readonly replace: string } | undefined => {
+  const { nodes, mode } = cluster;
+  const afterMs = replaceAfterMsOf(cluster) ?? 0;
+  if (afterMs === 0 || nodes.some(({ id }) => maintenanceOf(cluster, id, now) !== undefined)) return undefined;
+  const seenAs = (is: (reading: NodeReading) => boolean): ClusterNode[] => nodes.filter(({ id }) => readings.some((reading) => reading.nodeId === id && is(reading)));
+  const healthy = seenAs(({ condition, isDemoted }) => condition === 'healthy' && isDemoted !== true);
+  // Somebody works on a drained node. Beside one with wrong data, the lost node may have had the right data.
+  const lost = seenAs(({ condition, since }) => condition === 'unreachable' && now.getTime() - Date.parse(since) >= afterMs).filter((node) => isReplaceable(node) && node.drained !== true);
+  const hasQuorum = mode === 'sharded' || healthy.length * 2 > nodes.length;
+  const isAllowed = hasQuorum && healthy.length + lost.length === nodes.length && healthy.every(({ differs }) => differs === undefined);
+  return isAllowed && lost[0] !== undefined ? { replace: lost[0].name } : undefined;
+};
+
 /** A server that died is started again by its machine, and serves again within this time unless more is wrong with it. systemd waits for a second before. */
 const RESTART_MS = 1_000;
 const RESTART_BY_SYSTEMD_MS = 3_000;
@@ -180,9 +210,11 @@ export const neededFailover = (cluster: ExistingCluster, readings: readonly Node
   const lasted = ({ since }: NodeReading): number => now.getTime() - Date.parse(since);
   if (cluster.mode === 'sharded' && cluster.status === 'running') {
     const isSeen = ({ id }: ClusterNode, is: (reading: NodeReading) => boolean): boolean => readings.some((reading) => reading.nodeId === id && is(reading));
-    const lost = cluster.nodes.find((node) => node.role === 'shard-primary' && maintenanceOf(cluster, node.id, now) === undefined && isSeen(node, (reading) => reading.condition === 'unreachable' && lasted(reading) >= ELECTION_MS));
-    const hasSuccessor = cluster.nodes.some((node) => node.role === 'shard-replica' && node.shard === lost?.shard && isSeen(node, ({ condition }) => condition !== 'unreachable' && condition !== 'unknown'));
-    return lost?.shard !== undefined && hasSuccessor ? { shard: lost.shard } : undefined;
+    const isLost = (reading: NodeReading): boolean => reading.isDemoted === true || (reading.condition === 'unreachable' && lasted(reading) >= ELECTION_MS);
+    const hasSuccessor = ({ shard }: ClusterNode): boolean =>
+      cluster.nodes.some((node) => node.role === 'shard-replica' && node.shard === shard && isSeen(node, ({ condition }) => condition !== 'unreachable' && condition !== 'unknown'));
+    const lost = cluster.nodes.find((node) => node.role === 'shard-primary' && maintenanceOf(cluster, node.id, now) === undefined && isSeen(node, isLost) && hasSuccessor(node));
+    return lost?.shard === undefined ? undefined : { shard: lost.shard };
   }
   const silent = silentPrimary(cluster, readings);
   return silent !== undefined && lasted(silent) >= patienceMs(cluster, silent) && whyNoFailover(cluster, readings, now) === undefined ? {} : undefined;
@@ -197,6 +229,7 @@ const patienceMs = ({ provider }: ExistingCluster, { isDown, isQuiet }: NodeRead
 /** The rule by which `neededFailover` has asked for a failover. */
 export const failoverTrigger = (cluster: ExistingCluster, readings: readonly NodeReading[]): FailoverTrigger => {
   const silent = silentPrimary(cluster, readings);
+  if (readings.some(({ isDemoted }) => isDemoted)) return { rule: 'shard-primary-demoted', afterMs: 0, readings };
   if (silent === undefined) return { rule: 'shard-primary-lost', afterMs: ELECTION_MS, readings };
   return { rule: silent.isDown === true ? 'server-down' : silent.isQuiet === true ? 'machine-silent' : 'no-answer', afterMs: patienceMs(cluster, silent), readings };
 };

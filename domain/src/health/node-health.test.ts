@@ -98,6 +98,10 @@ describe('a node of a sharded cluster', () => {
   ])('is %s', (condition, seen) => {
     expect(judgeShardNode(primary, seen).condition).toBe(condition);
   });
+  it('is marked when the servers have made it a replica', () => {
+    const seen = shardNode({ role: 'replica', streaming: true });
+    expect((['shard-primary', 'shard-replica'] as const).map((role) => judgeShardNode({ ...primary, role }, seen).isDemoted)).toEqual([true, undefined]);
+  });
 });
 
 describe('what an operation explains', () => {
@@ -154,7 +158,7 @@ describe('the health of a cluster', () => {
     const seen = healthOfCluster(shards, { nodes: shards.nodes.map((which, at) => reading(which, conditions[at] as NodeCondition)) });
     expect(seen).toMatchObject({ evidence: `Clients cannot write to every shard. ${shards.nodes[2]?.name}: it is unreachable.`, advice: expect.stringMatching(/within seconds\. If none takes over: .* orders --shard 2$/) });
     const [first] = shards.nodes as [ClusterNode];
-    expect(healthOfCluster(shards, { nodes: [reading(shards.nodes[1] as ClusterNode, 'unreachable')] })?.advice).toMatch(/ remove \S+, then \.\/holdfast nodes add orders$/);
+    expect(healthOfCluster(shards, { nodes: [reading(shards.nodes[1] as ClusterNode, 'unreachable')] })?.advice).toMatch(/ nodes add orders --replace \S+$/);
     expect(healthOfCluster(shards, { nodes: [reading(first, 'not-serving')] })).toMatchObject({ evidence: expect.stringContaining(first.name), advice: expect.stringMatching(/^It may be starting.* repair orders$/) });
   });
   it('names the primary first, wherever it stands', () => {

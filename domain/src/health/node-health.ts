@@ -59,12 +59,13 @@ export const judgeMember = ({ name }: ClusterNode, seen: MemberHealth): NodeFind
 };
 
 /** A node of a sharded cluster. Which of a shard's nodes is the primary is the cluster's own choice: it fails over by itself. */
-export const judgeShardNode = ({ name }: ClusterNode, seen: ShardNodeHealth): NodeFinding => {
+export const judgeShardNode = ({ name, role }: ClusterNode, seen: ShardNodeHealth): NodeFinding => {
   if (!seen.reachable) return { condition: 'unreachable', evidence: seen.problem };
   if (seen.role === 'replica' && !seen.streaming) {
     return { condition: 'replication-broken', evidence: `${name}: its replication is broken: it gets no changes from the primary of its shard.` };
   }
   if (!seen.clusterOk) return { condition: 'not-serving', evidence: `${name}: some slots of the cluster are served by nobody.` };
+  if (role === 'shard-primary' && seen.role === 'replica') return { ...HEALTHY, isDemoted: true };
   return seen.role === 'empty' ? { condition: 'not-serving', evidence: `${name}: it belongs to no shard.` } : HEALTHY;
 };
 

@@ -18,6 +18,8 @@ export interface NodeFinding {
   readonly isQuiet?: boolean;
   /** Of a healthy one: its disk is nearly full. */
   readonly isDiskShort?: boolean;
+  /** Of a shard's primary by the facts: the servers have made it a replica. */
+  readonly isDemoted?: boolean;
 }
 
 /** A finding that was made on several looks in a row. */
@@ -30,7 +32,7 @@ export interface NodeReading extends NodeFinding {
 
 /** Why the watcher began a failover. Part of `OperationAccepted`. */
 export interface FailoverTrigger {
-  readonly rule: 'server-down' | 'machine-silent' | 'no-answer' | 'shard-primary-lost';
+  readonly rule: 'server-down' | 'machine-silent' | 'no-answer' | 'shard-primary-lost' | 'shard-primary-demoted';
   /** How long the rule waits for the primary. */
   readonly afterMs: number;
   readonly readings: readonly NodeReading[];

@@ -1,4 +1,5 @@
-import type { Configured, EngineCredentials, EngineNode, LogPosition, NodeProbe, NodeSettings, ServerAddress, ServerIdentity } from './engine.js';
+import type { KeptData } from '../cluster/cluster.shape.js';
+import type { Configured, EngineCredentials, EngineNode, LogPosition, NodeProbe, NodeSettings, RowComparison, ServerAddress, ServerIdentity } from './engine.js';
 
 /** What a member says of itself and of the group as it sees it. */
 export type MemberHealth =
@@ -72,6 +73,10 @@ export interface MultiPrimaryEngine {
    * is stopped. Throws when that takes longer than allowed.
    */
   leaveGroup(node: EngineNode, credentials: EngineCredentials, timeoutMs: number): Promise<void>;
+  /** Compares the tables of two members that take writes, while clients write to any member. Takes no lock. */
+  compareRows(node: EngineNode, other: EngineNode, credentials: EngineCredentials, signal: AbortSignal): Promise<RowComparison>;
+  /** Moves the data of a member that has left aside, so that `joinGroup` copies everything. A repeated call may not say where it is kept. */
+  discardData(node: EngineNode, other: EngineNode): Promise<KeptData | undefined>;
   memberHealth(node: EngineNode, credentials: EngineCredentials): Promise<MemberHealth>;
   /** As `ReplicatedEngine.configure`. Users are made by the first member, and the others get them from there. */
   configure(node: EngineNode, settings: NodeSettings, credentials: EngineCredentials): Promise<Configured>;
@@ -117,6 +122,8 @@ export type ShardNodeHealth =
       readonly position: LogPosition;
       /** `host:port` of every node that it knows, itself included, sorted; none that was forgotten. */
       readonly knownAddresses: readonly string[];
+      /** Those of them that most primaries count as failed. Absent where there is none. */
+      readonly failedAddresses?: readonly string[];
       readonly serverVersion: string;
     };
 
@@ -175,6 +182,13 @@ export interface ShardedEngine {
   forgetLostNodes(members: readonly EngineNode[], addresses: readonly string[], credentials: EngineCredentials): Promise<void>;
   /** Where `primaries` do not hold their even share, slots move until they do: the way back of a broken addShard or drainShard. */
   spreadEvenly(primaries: readonly EngineNode[], credentials: EngineCredentials, options: MoveOptions): Promise<void>;
+  /** As `ReplicatedEngine.compareRows`. */
+  compareRows(node: EngineNode, primary: EngineNode, credentials: EngineCredentials, signal: AbortSignal): Promise<RowComparison>;
+  /**
+   * Moves the data of a stopped replica aside, so that it copies everything at its next start. A repeated call may not say where it is kept.
+   * A node that served slots when it stopped is started again, and the call throws.
+   */
+  discardData(node: EngineNode, primary: EngineNode, credentials: EngineCredentials): Promise<KeptData | undefined>;
   shardHealth(node: EngineNode, credentials: EngineCredentials): Promise<ShardNodeHealth>;
   /** As `ReplicatedEngine.configure`. */
   configure(node: EngineNode, settings: NodeSettings, credentials: EngineCredentials): Promise<Configured>;

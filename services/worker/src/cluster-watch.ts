@@ -225,7 +225,8 @@ export class ClusterWatch {
     const known = this.firsts.get(nodeId);
     const first = known?.condition === condition ? known : { condition, at: now };
     this.firsts.set(nodeId, first);
-    if (before?.condition === condition) return { ...before, ...found };
+    // A flag of a healthy node holds only as long as it is found.
+    if (before?.condition === condition) return condition === 'healthy' ? { nodeId, ...found, condition, since: before.since, announced: before.announced } : { ...before, ...found };
     // A replica connects again by itself after a moment; a server that does not answer was asked twice.
     const isCertain = first === known || condition === 'healthy' || condition === 'unreachable';
     const isFault = condition !== 'healthy' && condition !== 'unknown';

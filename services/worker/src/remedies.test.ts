@@ -114,6 +114,26 @@ describe('a failover that nobody asked for', () => {
   });
 });
 
+describe('a replacement that nobody asked for', () => {
+  const group = existing(...servingCluster({ mode: 'multi-primary', nodes: 3 }));
+  const lost: NodeReading[] = [{ nodeId: node(3).nodeId, condition: 'unreachable', evidence: '', since: new Date(START).toISOString() }];
+  it('pauses after one that has failed', async () => {
+    const look = watch(group);
+    for (const [minute, count] of [[29, 0], [30, 1], [34, 1], [35, 2]] as const) expect(await look(minute, 'healthy', group, lost)).toEqual(Array(count).fill('add-node'));
+  });
+  it('waits for the end of maintenance', async () => {
+    const look = watch({ ...group, maintenance: { [group.id]: { until: new Date(START + 60 * MINUTE_MS).toISOString(), by: 'token:ana', at: '' } } });
+    expect(await look(59, 'healthy', undefined, lost)).toEqual([]);
+    expect(await look(60, 'healthy', undefined, lost)).toEqual(['add-node']);
+  });
+  it('is switched off after three within a day, until a person switches it on', async () => {
+    const often = { ...group, operations: Object.fromEntries(['a', 'b', 'c'].map((id) => [id, { id, kind: 'add-node', requestHash: '', planHash: '', outcome: 'failed' as const }])) };
+    expect(await watch(often)(60, 'healthy', often, lost)).toEqual([expect.stringContaining('"replaceAfterMs":0')]);
+    expect(await watch(often)(25 * 60, 'healthy', often, lost)).toEqual(['add-node']);
+    expect(await watch({ ...often, settingsChanged: { replaceAfterMs: { by: 'token:ana', at: new Date(START + MINUTE_MS).toISOString() } } })(60, 'healthy', often, lost)).toEqual(['add-node']);
+  });
+});
+
 describe('another machine for the endpoint that nobody asked for', () => {
   const machineId = `${CLUSTER_ID}-endpoint`;
   const withEndpoint = (kind: string): ExistingCluster => ({ ...busyWith(kind), endpoint: { machineId, address: '10.0.0.9', readWritePort: 1, readOnlyPort: 2, readOnlyNodeIds: [] } });

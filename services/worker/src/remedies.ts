@@ -2,14 +2,14 @@ import { randomUUID } from 'node:crypto';
 import { deterministicUuid, factId } from '@holdfast/activities';
 import {
   acceptanceFacts, CLIENT_LOGINS, CLUSTER_FOLD, clusterStream, decideOperation, decideSettings, EMPTY_JOURNAL, evolveJournal, failoverTrigger,
-  healthOfCluster, healthStream, loginsToRetire, lostEndpoint, maintenanceOf, neededFailover, neededRepair, needsCertificates, operationIdOf,
+  healthOfCluster, healthStream, loginsToRetire, lostEndpoint, maintenanceOf, neededFailover, neededRepair, neededReplacement, needsCertificates, operationIdOf,
   operationStream, statusWord, VersionConflict, type Clock, type ClusterEvent, type EventStore, type ExistingCluster, type FailoverTrigger,
   type HealthEvent, type NodeReading, type OperationEvent, type OperationJournal, type OperationPlan, type OperationRequest, type OperatorVerb,
-  type RecordedFact,
+  type RecordedFact, type SettingsChange,
 } from '@holdfast/domain';
 import { digestOf } from '@holdfast/infra/digest';
 import { answerKey, type OperatorAnswer, type SignedAnswer } from '@holdfast/workflows/contracts';
-import { failOverCluster, operationNamed, planOperation, renewCertificates, repairCluster, replaceEndpoint, retireCredentials } from '@holdfast/workflows/operations';
+import { addNode, failOverCluster, operationNamed, planOperation, renewCertificates, repairCluster, replaceEndpoint, retireCredentials } from '@holdfast/workflows/operations';
 import { WorkflowUpdateFailedError } from '@temporalio/client';
 import type { Logger } from 'pino';
 import type { DirectRuns } from './direct-runs.js';
@@ -22,6 +22,13 @@ const HOUR_MS = 60 * 60_000;
 const ENDPOINT_LOST_MS = 30_000;
 /** Between answers to an operation that holds the cluster. */
 const ANSWER_INTERVAL_MS = 2_000;
+/** After so many within a day, successful or not, a person looks for the cause. */
+const REPLACEMENTS_PER_DAY_MAX = 3;
+/** Why an operation begins for a cluster that is healthy. */
+const REASONS: Readonly<Record<string, string>> = {
+  [failOverCluster.name]: 'The servers of a shard have chosen another primary.',
+  [renewCertificates.name]: 'Its certificates are old, or lack an address by which clients come.',
+};
 
 export interface RemedyParts {
   readonly store: EventStore;
@@ -48,6 +55,7 @@ export class Remedies {
       // Clients cannot write meanwhile: the next try comes soon.
       new Remedy(failOverCluster.name, neededFailover, { min: 15_000, max: 10 * 60_000 }, ({ mode, busyWith }) => mode !== 'sharded' && busyWith?.kind !== replaceEndpoint.name),
       new Remedy(repairCluster.name, neededRepair, { min: 5 * 60_000, max: 12 * HOUR_MS }),
+      new Remedy(addNode.name, neededReplacement, { min: 5 * 60_000, max: HOUR_MS }),
       new Remedy(renewCertificates.name, (cluster, _, now) => (needsCertificates(cluster, now) ? {} : undefined), { min: HOUR_MS, max: 24 * HOUR_MS }),
       // One for each login: while a node is away, neither is ever finished.
       ...CLIENT_LOGINS.map((login) => new Remedy(retireCredentials.name, (cluster, _, now) => (loginsToRetire(cluster, now).includes(login) ? { login } : undefined), { min: 15_000, max: 10 * 60_000 })),
@@ -65,9 +73,8 @@ export class Remedies {
     const due = cluster?.status === 'running' ? this.due(cluster, readings, now) : undefined;
     if (cluster?.status !== 'running' || due === undefined) return;
     const { remedy, input } = due;
-    const { evidence = 'Its certificates are old, or lack an address by which clients come.' } = remedy.kind === retireCredentials.name ? { evidence: 'The grace period of a former password is over.' } : (healthOfCluster(cluster, { nodes: readings }) ?? {});
-    // More do not help, and a person looks for the cause. Shards choose their primaries themselves, as often as they must.
-    if (remedy.kind === failOverCluster.name && cluster.mode !== 'sharded' && (await this.failoversWithinHour(cluster)) >= cluster.failoversPerHour) return this.leaveToPeople(cluster, evidence);
+    const { evidence = REASONS[remedy.kind] ?? 'The watcher found it necessary.' } = remedy.kind === retireCredentials.name ? { evidence: 'The grace period of a former password is over.' } : (healthOfCluster(cluster, { nodes: readings }) ?? {});
+    if (await this.isLeftToPeople(cluster, remedy.kind, evidence)) return;
     // Not waited for: Temporal may be away, and the nodes are to be looked at meanwhile.
     if (cluster.busyWith !== undefined) return this.aside(this.takeOver(clusterId, cluster, cluster.busyWith, remedy.kind, evidence));
     const trigger = remedy.kind === failOverCluster.name ? failoverTrigger(cluster, readings) : undefined;
@@ -83,7 +90,7 @@ export class Remedies {
 
   /** The operation that holds the cluster may have to run without Temporal. */
   private keepRunning({ id, busyWith }: ExistingCluster): void {
-    if (busyWith !== undefined) this.parts.direct.consider(id, busyWith.operationId, this.all.some(({ kind }) => kind === busyWith.kind));
+    if (busyWith !== undefined) this.parts.direct.consider(id, busyWith.operationId, this.all.some(({ kind }) => kind === busyWith.kind && kind !== addNode.name));
   }
 
   private aside(call: Promise<void>): void {
@@ -138,13 +145,31 @@ export class Remedies {
     return accepted.filter((fact) => fact?.meta.actor === ACTOR && now.getTime() - Date.parse(fact.at) < HOUR_MS).length;
   }
 
-  private async leaveToPeople({ id: clusterId, failoversPerHour }: ExistingCluster, evidence: string): Promise<void> {
-    const reason = `${failoversPerHour} failovers within an hour did not help. ${evidence}`;
+  /** Since the setting was last changed, if that is later. */
+  private async replacementsWithinDay({ operations, settingsChanged }: ExistingCluster): Promise<number> {
+    const { store } = this.parts;
+    const since = Math.max((await store.now()).getTime() - 24 * HOUR_MS, new Date(settingsChanged?.replaceAfterMs?.at ?? 0).getTime());
+    const accepted = await Promise.all(Object.values(operations).filter(({ kind }) => kind === addNode.name).map(async ({ id }) => (await store.readOperationBounds(id))[0]));
+    return accepted.filter((fact) => fact?.meta.actor === ACTOR && Date.parse(fact.at) > since).length;
+  }
+
+  /** Switches a remedy off that was needed too often. Shards choose their primaries themselves, as often as they must. */
+  private async isLeftToPeople(cluster: ExistingCluster, kind: string, evidence: string): Promise<boolean> {
+    if (kind === failOverCluster.name && cluster.mode !== 'sharded' && (await this.failoversWithinHour(cluster)) >= cluster.failoversPerHour) {
+      await this.switchOff(cluster.id, { autoFailover: false }, `${cluster.failoversPerHour} failovers within an hour did not help. ${evidence}`);
+      return true;
+    }
+    if (kind !== addNode.name || (await this.replacementsWithinDay(cluster)) < REPLACEMENTS_PER_DAY_MAX) return false;
+    await this.switchOff(cluster.id, { replaceAfterMs: 0 }, `${REPLACEMENTS_PER_DAY_MAX} replacements within a day did not help. ${evidence}`);
+    return true;
+  }
+
+  private async switchOff(clusterId: string, setting: SettingsChange, reason: string): Promise<void> {
     const switchedOff = await this.append(clusterId, (cluster) => {
-      const decision = decideSettings(cluster, { autoFailover: false });
+      const decision = decideSettings(cluster, setting);
       return decision.accepted ? { events: decision.events, reason, operationId: operationIdOf('watch', cluster.name, randomUUID()) } : undefined;
     });
-    if (switchedOff !== undefined) this.parts.logger.warn({ clusterId, evidence }, 'A cluster has failed over too often; automatic failover is off until somebody switches it on.');
+    if (switchedOff !== undefined) this.parts.logger.warn({ clusterId, reason, setting }, 'A cluster has needed an automatic operation too often; that is off until somebody switches it on.');
   }
 
   private async accept(clusterId: string, { kind, input }: OperationRequest, reason: string, trigger?: FailoverTrigger): Promise<boolean> {

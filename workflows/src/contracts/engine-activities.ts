@@ -120,6 +120,14 @@ export interface EngineActivities extends CredentialCalls {
   awaitReplica(context: StepContext, nodeId: string, primaryId: string): Promise<void>;
   /** After an interrupted resync, and without the primary: starts replicas that were only stopped, and halts fenced ones that cannot have confirmed commits. */
   settleReplicas(context: StepContext, replicaIds: readonly string[]): Promise<void>;
+  /** As `compareReplicas`: members with the majority of their group, or replicas with the primaries of their shards. Fact NodeCompared. */
+  compareNodes(context: StepContext, nodeIds: readonly string[], depth: 'log' | 'rows' | 'copy'): Promise<{ differences: readonly ReplicaDifference[]; notice: string }>;
+  /** Checks that its group or shard can do without the node, and that a needed copy fits. Fact NodeFenced. */
+  fenceNode(context: StepContext, nodeId: string, needsCopy: boolean, allowNoReplica: boolean): Promise<void>;
+  /** Stops the fenced node, and moves its data aside if it needs a copy. */
+  withdrawNode(context: StepContext, nodeId: string, needsCopy: boolean): Promise<{ notice?: string }>;
+  /** Lets a fenced node join its group or shard again. Fact NodeUnfenced. With `if-possible` it stays fenced where its machine or its source is lost. */
+  returnNode(context: StepContext, nodeId: string, how?: 'if-possible'): Promise<void>;
 
   /**
    * Brings a node to what the facts say of its parameters, with the changes in `settings`, and its users to what they are to be. Those in
@@ -182,6 +190,10 @@ export interface GroupActivities {
    * counts it, and `quorum-lost` unless those of the others that serve are more than half of all, it included.
    */
   preflightLost(context: StepContext, lostId: string, stayingIds: readonly string[]): Promise<void>;
+  /** As `preflightLost`, and throws `machine-answers`. Returns the members whose machines answer. */
+  expectMemberLost(context: StepContext, lostId: string): Promise<{ answeringIds: readonly string[] }>;
+  /** Throws `member-not-serving` unless the member takes writes. */
+  expectServing(context: StepContext, nodeId: string): Promise<void>;
   /** Each of them that serves learns that they are the group; another that is lost, too, is told nothing, and is taken out by itself. */
   forgetLost(context: StepContext, stayingIds: readonly string[]): Promise<void>;
   /**
@@ -212,7 +224,9 @@ export interface ShardActivities {
   /** Moves slots until each of them has its even share. Fact SlotsSpread. */
   spreadSlots(context: StepContext, primaryIds: readonly string[]): Promise<void>;
   /** `otherIds` forget the nodes for good. A node that has no machine is forgotten by nobody: nobody knew it. */
-  forgetNodes(context: StepContext, nodeIds: readonly string[], otherIds: readonly string[]): Promise<void>;
+  forgetNodes(context: StepContext, nodeIds: readonly string[], otherIds: readonly string[], how?: 'even-if-silent'): Promise<void>;
+  /** Throws `machine-answers`, `not-the-primary`, and `node-still-in-shard` unless the servers count the replica as failed. */
+  expectReplicaLost(context: StepContext, lostId: string, primaryId: string): Promise<void>;
   /** A replica takes its shard over from a primary that serves. */
   takeShardOver(context: StepContext, replicaId: string, primaryId: string): Promise<void>;
   /**

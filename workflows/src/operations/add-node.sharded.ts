@@ -21,6 +21,29 @@ export const addReplicaToShard = (given: RunbookGiven, shard: number, plan: stri
   return { nodesTouched: [primary, added], makes: [added], dataAtRisk: 'Nothing: existing nodes are only read.', undo: `Remove ${added.name}.` };
 };
 
+/** Adds a replica to the shard of a lost one, which is then forgotten. `given` does not include the lost node. */
+export const replaceShardReplica = (given: RunbookGiven, plan: string, lost: ClusterNode): RunbookSummary => {
+  const { cluster, step, forwardStep } = given;
+  const [primary] = shardPrimariesOf(cluster).filter(({ shard }) => shard === lost.shard) as [ClusterNode];
+  step('preflight', {
+    title: `Check that the machine of ${lost.name} does not answer, and that ${primary.name} serves and counts it as failed.`,
+    nodes: [primary],
+    deadline: '2m',
+    do: ({ shards }) => shards.expectReplicaLost(lost.id, primary.id),
+    noUndo: ONLY_READS,
+  });
+  const summary = addReplicaToShard(given, Number(lost.shard), plan);
+  const nodes = [...cluster.nodes, ...(summary.makes ?? [])];
+  forwardStep('forget-node', {
+    title: `Let every node forget ${lost.name}.`,
+    nodes,
+    deadline: '5m',
+    do: ({ shards }) => shards.forgetNodes([lost.id], nodes.map(({ id }) => id), 'even-if-silent'),
+    skippable: true,
+  });
+  return summary;
+};
+
 /** Adds a shard, which takes its share of the data while clients write. A slot is served by one node at any time; undone, slots that moved go back. */
 export const addShard = (given: RunbookGiven, plan: string): RunbookSummary => {
   const { cluster, step } = given;

@@ -29,7 +29,7 @@ export const failOverCluster = operation({
       return invalid({ field: 'shard', code: 'shard-of-sharded', detail: mode === 'sharded' ? `Cluster ${name} is sharded: say which shard has lost its primary.` : `Cluster ${name} is ${mode}; it has no shards.` });
     }
     if (shard !== undefined && !nodes.some((node) => node.shard === shard)) return notFound('unknown-shard', `Cluster ${name} has no shard ${shard}.`);
-    const replicas = nodes.filter((node) => node.status === 'active' && (node.role === 'replica' || (node.role === 'shard-replica' && node.shard === shard)));
+    const replicas = nodes.filter((node) => (node.status === 'active' && node.role === 'replica') || mayServeShard(node, shard));
     if (replicas.length > 0) return undefined;
     if (nodes.some(({ returning }) => returning)) {
       return allowDataLoss === true ? undefined : conflict('data-at-risk', `No replica of ${name} had finished rejoining, so acknowledged writes may be missing. Bring the primary back, or accept that loss (--allow-data-loss).`);
@@ -155,10 +155,13 @@ const dataAtRiskOf = (cluster: ClusterShape, old: ClusterNode, allowsLoss: boole
   return `${emptied}${unsent} These writes are kept on the machine of ${old.name} when it comes back.`;
 };
 
+/** Also one that a resync has fenced: the servers may have elected it. */
+const mayServeShard = (node: ClusterNode, shard: number | undefined): boolean => node.role === 'shard-replica' && node.shard === shard && ['active', 'fenced'].includes(node.status);
+
 /** The servers of a sharded cluster do this by themselves within seconds, unless most of their primaries are lost. */
 const replaceShardPrimary = ({ cluster, input, step, forwardStep }: RunbookGiven<Input>, shard: number): RunbookSummary => {
   const [old] = shardPrimariesOf(cluster).filter((node) => node.shard === shard) as [ClusterNode];
-  const replicas = cluster.nodes.filter((node) => node.shard === shard && node.role === 'shard-replica' && node.status === 'active');
+  const replicas = cluster.nodes.filter((node) => mayServeShard(node, shard));
   const replicaIds = replicas.map(({ id }) => id);
   step('preflight', {
     title: `Check that ${old.name} does not serve, and that a replica of shard ${shard} answers and is no longer connected to it.`,
@@ -182,6 +185,7 @@ const replaceShardPrimary = ({ cluster, input, step, forwardStep }: RunbookGiven
     deadline: '1m',
     do: async ({ record }) => {
       const { nodeId } = successor.result;
+      if (replicas.some(({ id, status }) => id === nodeId && status === 'fenced')) await record({ type: 'NodeUnfenced', nodeId });
       if (nodeId !== old.id) await record({ type: 'NodePromoted', nodeId, demotedId: old.id });
     },
   });
@@ -190,7 +194,7 @@ const replaceShardPrimary = ({ cluster, input, step, forwardStep }: RunbookGiven
     whenLate: 'undo',
     writes: 'none',
     dataAtRisk: `Writes that ${old.name} acknowledged and had not sent when it stopped.`,
-    warnings: [`${old.name} becomes a replica by itself when its machine comes back. Where it does not: remove it, and add a replica to shard ${shard}.`],
+    warnings: [`${old.name} becomes a replica by itself when its machine comes back. Where it does not, replace it: ./holdfast nodes add ${cluster.name} --replace ${old.name}.`],
     undo: `Promote ${old.name} again, once it is back as a replica.`,
   };
 };

@@ -62,7 +62,11 @@ const RESTART_MS = 60_000;
 const pauseWithout = (cluster: ClusterShape, node: ClusterNode): string | undefined => {
   const { role, name } = node;
   if ((role === 'primary' || role === 'shard-primary') && successorOf(cluster, node) === undefined) return `clients can neither read nor write ${role === 'primary' ? cluster.name : `shard ${node.shard}`}`;
-  if (cluster.replication !== 'sync' || (role !== 'primary' && role !== 'replica')) return undefined;
+  if (cluster.replication !== 'sync' || role === 'member') return undefined;
+  if (cluster.mode === 'sharded') {
+    const left = cluster.nodes.filter((other) => other.shard === node.shard && other.status === 'active' && other !== node).length;
+    return left > SYNC_REPLICAS_REQUIRED ? undefined : `shard ${node.shard} refuses writes, since no other replica follows its primary`;
+  }
   // A former primary is a replica then.
   const confirming = replicasOf(cluster).filter((replica) => replica.status === 'active' && replica.name !== name).length - (role === 'primary' ? 1 : 0);
   return confirming >= SYNC_REPLICAS_REQUIRED ? undefined : 'commits wait for it, since no other replica can confirm them';

@@ -34,10 +34,23 @@ const stopped: ClusterEvent = { type: 'ClusterStopped', data: { clusterId: CLUST
 const drained = (ordinal: number): ClusterEvent => ({ type: 'NodeDrained', data: { clusterId: CLUSTER_ID, nodeId: node(ordinal).nodeId } });
 const isProtected: ClusterEvent = { type: 'SettingsChanged', data: { clusterId: CLUSTER_ID, terminationProtection: true } };
 
+it.each([
+  [{}, { replace: node(2).name }, 'conflict', 'no-replacement-here'],
+  [SHARDS, { replace: node(1).name }, 'conflict', 'node-is-primary'],
+  [SHARDS, { replace: node(2).name, shard: 1 }, 'invalid', 'replace-or-shard'],
+  [GROUP, { replace: '' }, 'not-found', 'unknown-node'],
+] as const)('a replacement in %j with %j is refused', (shape, input, kind, code) => {
+  given(...servingCluster(shape)).when(ask({ kind: 'add-node', input })).thenRefused(kind, code);
+});
+
+it.each([1, 2])('node %i of a synchronous shard of two is not rebooted, since the shard would refuse writes', (ordinal) => {
+  given(...servingCluster({ mode: 'sharded', nodes: 6, replication: 'sync' })).when(ask({ kind: 'reboot-node', input: { nodeId: node(ordinal).nodeId } })).thenRefused('conflict', 'no-other-node');
+});
+
 describe('a resync', () => {
   it.each([
-    [GROUP, {}, 'conflict', 'no-primary'],
-    [SHARDS, {}, 'conflict', 'no-primary'],
+    [GROUP, { copy: true }, 'invalid', 'copy-needs-node'],
+    [SHARDS, { node: node(1).name }, 'conflict', 'not-a-replica'],
     [{ mode: 'single', nodes: 1 }, {}, 'conflict', 'no-replica'],
     [{}, { node: node(1).name }, 'conflict', 'not-a-replica'],
     [{}, { node: '' }, 'not-found', 'unknown-node'],

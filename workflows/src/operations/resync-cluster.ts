@@ -1,14 +1,16 @@
-import { findNode, replicasOf, servingPrimaryOf, type ClusterNode, type ReplicaDifference } from '@holdfast/domain';
-import { operation, type InputOf, type RunbookGiven, type StepTools } from '../lib/operation.js';
+import { findNode, servingPrimaryOf, traitsOf, type ClusterNode, type ClusterShape, type ReplicaDifference } from '@holdfast/domain';
+import { operation, type InputOf, type RunbookGiven, type RunbookSummary, type StepTools } from '../lib/operation.js';
 import { conflict, invalid, namesOf, notFound } from '../lib/plan-operation.js';
 
 const INPUT = {
-  node: { type: 'text', description: 'Only this replica, by id or name. Default: every replica.', example: 'pg-3f9a1c' },
+  node: { type: 'text', description: 'Only this replica or member, by id or name. Default: all.', example: 'pg-3f9a1c' },
   rows: { type: 'flag', description: 'Also compare hashes of the rows. This reads all data on the primary and on the replicas.' },
   copy: { type: 'flag', description: 'Do not compare: replace the data of the replicas by a new copy.' },
   checkOnly: { type: 'flag', description: 'Report what differs, and align nothing.' },
   allowNoReplica: { type: 'flag', description: 'Also align the last replica that follows. Meanwhile no failover is possible, and commits wait for no replica.' },
 } as const;
+
+type Input = InputOf<typeof INPUT>;
 
 /**
  * Compares replicas with the primary, and aligns those that differ, one at a time. All of that comes before the point of no return, so that a person or a
@@ -16,7 +18,7 @@ const INPUT = {
  */
 export const resyncCluster = operation({
   name: 'resync-cluster',
-  summary: 'Finds replicas that differ from the primary and aligns them one at a time, by rewind or by a new copy.',
+  summary: 'Finds replicas that differ from their primary, or members that differ from their group, and aligns them one at a time, by rewind or by a new copy.',
   route: 'POST /v1/clusters/{cluster}/resync',
   permission: 'cluster.resync',
   command: 'clusters resync <cluster>',
@@ -25,22 +27,23 @@ export const resyncCluster = operation({
   input: INPUT,
   refuse: ({ cluster, input }) => {
     const { name, mode } = cluster;
-    if (mode === 'multi-primary' || mode === 'sharded') {
-      return conflict('no-primary', `Cluster ${name} is ${mode}; only a cluster with one primary can be resynchronised. To start nodes that are down, repair it. To replace the data of a node, add a node and remove that one.`);
+    if (mode === 'multi-primary' && input.copy === true && input.node === undefined) {
+      return invalid({ field: 'node', code: 'copy-needs-node', detail: 'Copying every member would spread the unchecked data of one to all. Name the member (--node), or compare them (--rows).' });
     }
     if (input.copy === true && (input.rows ?? input.checkOnly) === true) return invalid({ field: 'copy', code: 'copy-compares-nothing', detail: 'A new copy compares nothing, so --copy cannot be combined with --rows or --check-only.' });
-    if (replicasOf(cluster).length === 0) return conflict('no-replica', `Cluster ${name} has no replica.`);
+    if (!cluster.nodes.some(canBeAligned)) return conflict('no-replica', `Cluster ${name} has no replica.`);
     if (input.node === undefined) return undefined;
     const node = findNode(cluster, input.node);
     if (node === undefined) return notFound('unknown-node', `Cluster ${name} has no node ${input.node}. It has: ${namesOf(cluster.nodes).join(', ')}.`);
-    return node.role === 'replica' ? undefined : conflict('not-a-replica', `${node.name} is the primary, which the others are aligned with. If its data is damaged, promote a replica first.`);
+    return canBeAligned(node) ? undefined : conflict('not-a-replica', `${node.name} is the primary, which the others are aligned with. If its data is damaged, promote a replica first.`);
   },
   runbook: (given) => {
-    const { cluster, input, step, forwardStep } = given;
+    const { cluster, input, step } = given;
+    if (cluster.mode === 'multi-primary' || cluster.mode === 'sharded') return resyncNodes(given);
     const primary = servingPrimaryOf(cluster);
-    const replicas = replicasOf(cluster).filter((node) => input.node === undefined || node === findNode(cluster, input.node));
+    const replicas = chosenOf(cluster, input);
     const names = namesOf(replicas).join(', ');
-    const depth = input.copy === true ? 'copy' : input.rows === true ? 'rows' : 'log';
+    const depth = depthOf(input);
     const aligns = input.checkOnly !== true;
 
     const compared = step('compare', {
@@ -51,11 +54,7 @@ export const resyncCluster = operation({
       noUndo: 'It changes no data.',
     });
     if (aligns) for (const index of replicas.keys()) alignReplica(given, replicas, index + 1, () => compared.result.differences);
-    forwardStep('publish', {
-      title: 'Record what differed.',
-      deadline: '1m',
-      do: ({ record }) => record({ type: aligns ? 'ClusterResynced' : 'ClusterCompared', differences: compared.result.differences }),
-    });
+    publish(given, () => compared.result.differences);
 
     const warnings = depth === 'rows' ? [`All data is read on ${primary.name}, once for each replica. MySQL and MariaDB: writes to a busy table may wait for a few seconds.`] : [];
     if (!aligns) return { nodesTouched: [], dataAtRisk: 'Nothing: it only compares.', warnings, undo: 'There is nothing to undo.' };
@@ -68,8 +67,20 @@ export const resyncCluster = operation({
   },
 });
 
+const canBeAligned = ({ role }: ClusterNode): boolean => role !== 'primary' && role !== 'shard-primary';
+const chosenOf = (cluster: ClusterShape, input: Input): ClusterNode[] => cluster.nodes.filter((node) => canBeAligned(node) && (input.node === undefined || node === findNode(cluster, input.node)));
+const depthOf = ({ copy, rows }: Input) => (copy === true ? 'copy' : rows === true ? 'rows' : 'log');
+
+const publish = ({ input, forwardStep }: RunbookGiven<Input>, differences: () => readonly ReplicaDifference[]): void => {
+  forwardStep('publish', {
+    title: 'Record what differed.',
+    deadline: '1m',
+    do: ({ record }) => record({ type: input.checkOnly === true ? 'ClusterCompared' : 'ClusterResynced', differences: differences() }),
+  });
+};
+
 /** Lists the steps for one replica. The comparison decides which one; they do nothing where fewer replicas differ. */
-const alignReplica = ({ cluster, input, step }: RunbookGiven<InputOf<typeof INPUT>>, replicas: readonly ClusterNode[], turn: number, differences: () => readonly ReplicaDifference[]): void => {
+const alignReplica = ({ cluster, input, step }: RunbookGiven<Input>, replicas: readonly ClusterNode[], turn: number, differences: () => readonly ReplicaDifference[]): void => {
   const primary = servingPrimaryOf(cluster);
   const ifAny = (work: (tools: StepTools, difference: ReplicaDifference) => Promise<unknown>) => async (tools: StepTools) => {
     const difference = differences()[turn - 1];
@@ -112,5 +123,72 @@ const alignReplica = ({ cluster, input, step }: RunbookGiven<InputOf<typeof INPU
       return endpoint.routeEndpoint();
     }),
     ...covered,
+  });
+};
+
+/** Groups and shards. A member is compared with the majority of its group, a replica with the primary of its shard. See decision 0076. */
+const resyncNodes = (given: RunbookGiven<Input>): RunbookSummary => {
+  const { cluster, input, step } = given;
+  const [nodes, depth, isGroup] = [chosenOf(cluster, input), depthOf(input), cluster.mode === 'multi-primary'] as const;
+  const names = namesOf(nodes).join(', ');
+  const source = isGroup ? 'the majority of the group' : 'the primary of the shard';
+  const compared = step('compare', {
+    title: `Compare the replication state${depth === 'rows' ? ' and the rows' : ''} of ${names} with ${source}.`,
+    nodes: cluster.nodes,
+    deadline: depth === 'rows' ? '12h' : '2m',
+    do: ({ engine }) => engine.compareNodes(nodes.map(({ id }) => id), depth),
+    noUndo: 'It changes no data.',
+  });
+  if (input.checkOnly !== true) for (const index of nodes.keys()) alignNode(given, nodes, index + 1, () => compared.result.differences[index]);
+  publish(given, () => compared.result.differences);
+
+  const warnings = depth === 'rows' ? ['All data is read on the nodes that are compared, some of it several times.'] : [];
+  if (input.checkOnly === true) return { nodesTouched: [], dataAtRisk: 'Nothing: it only compares.', warnings, undo: 'There is nothing to undo.' };
+  const meanwhile = isGroup ? 'The group has one member less meanwhile.' : `A shard without another replica cannot fail over meanwhile${cluster.replication === 'sync' ? ', and refuses writes' : ''}.`;
+  return {
+    nodesTouched: nodes,
+    writePauseMs: isGroup ? (traitsOf(cluster.engine).groupChangePauseMs ?? 0) : 0,
+    dataAtRisk: `${depth === 'copy' ? `All data on ${names}` : `Data on ${names} that differs`} is erased and replaced by that of ${isGroup ? 'another member' : source}. The former data stays on its machine for 7 days if the disk has room.`,
+    warnings: [...warnings, 'Connections to a node are closed when its turn comes.', meanwhile],
+    undo: 'It cannot be undone; the operation says where the former data of a node is kept.',
+  };
+};
+
+/** As `alignReplica`. A cancel takes effect between nodes: the undo finishes the one that was begun. */
+const alignNode = ({ cluster, input, step }: RunbookGiven<Input>, nodes: readonly ClusterNode[], turn: number, difference: () => ReplicaDifference | undefined): void => {
+  const hasEndpoint = cluster.mode !== 'sharded';
+  const ifAny = (work: (tools: StepTools, found: ReplicaDifference) => Promise<unknown>) => async (tools: StepTools) => {
+    const found = difference();
+    return found && work(tools, found);
+  };
+  step(`withdraw-node-${turn}`, {
+    title: `Take the ${turn === 1 ? 'first' : 'next'} node that differs, if any, out of service, and move wrong data aside.`,
+    nodes,
+    deadline: '1h',
+    do: ifAny(async ({ engine, endpoint }, { nodeId, needsCopy }) => {
+      await engine.fenceNode(nodeId, needsCopy, input.allowNoReplica === true);
+      if (hasEndpoint) await endpoint.routeEndpoint();
+      return engine.withdrawNode(nodeId, needsCopy);
+    }),
+    undo: {
+      title: 'Let it join again, if the others serve.',
+      do: ifAny(async ({ engine, endpoint }, { nodeId }) => {
+        await engine.returnNode(nodeId, 'if-possible');
+        if (hasEndpoint) await endpoint.routeEndpoint({ unlessLost: true });
+      }),
+      // The node stays fenced until the next resync.
+      skippable: true,
+    },
+  });
+  step(`align-node-${turn}`, {
+    title: 'Let it join again, with what it lacks or with a new copy, and serve.',
+    nodes,
+    // A copy goes on after the deadline; a person is told.
+    deadline: '12h',
+    do: ifAny(async ({ engine, endpoint }, { nodeId }) => {
+      await engine.returnNode(nodeId);
+      if (hasEndpoint) await endpoint.routeEndpoint();
+    }),
+    noUndo: 'What is aligned stays so.',
   });
 };

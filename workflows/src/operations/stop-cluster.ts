@@ -1,7 +1,7 @@
 import type { ClusterNode } from '@holdfast/domain';
 import { operation, type RunbookGiven, type StepUndo } from '../lib/operation.js';
 import { conflict, namesOf } from '../lib/plan-operation.js';
-import { closeEndpoint, stopNodes } from './common-steps.js';
+import { closeEndpoint, ONLY_READS, stopNodes } from './common-steps.js';
 
 /**
  * Takes a cluster out of service, with its data and machines as they are. Clients are refused first, then the servers stop in an order in which no
@@ -21,8 +21,12 @@ export const stopCluster = operation({
     return name === undefined ? undefined : conflict('inspection-runs', `The read-only server on ${name} would go on running. First run ./holdfast nodes end-inspection ${name}`);
   },
   runbook: (given) => {
-    const { cluster, forwardStep } = given;
+    const { cluster, step, forwardStep } = given;
     const { name, nodes, mode } = cluster;
+    if (mode === 'multi-primary') {
+      const last = lastOf(nodes);
+      step('preflight', { title: `Check that ${last.name}, which stops last, takes writes.`, nodes: [last], deadline: '2m', do: ({ group }) => group.expectServing(last.id), noUndo: ONLY_READS });
+    }
     if (mode !== 'sharded') closeEndpoint(given);
     if (mode === 'multi-primary') stopGroup(given);
     // Replicas get all that a primary still has to send. Those of a shard would take over from it, so they stop before it.

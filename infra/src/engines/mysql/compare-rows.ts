@@ -12,6 +12,8 @@ const LOCK_SECONDS = 1;
 /** The server ends the session of a worker that freezes while it holds a lock. */
 const IDLE_SECONDS = 5;
 const ROUNDS = 3;
+/** How often a table of a group must differ: a row may have changed and changed back between two snapshots. */
+const SIGHTINGS = 5;
 const WAITERS_INTERVAL_MS = 500;
 const WAITING = /^Waiting for table (metadata lock|flush)/;
 const BUSY = ['ER_LOCK_WAIT_TIMEOUT', 'ER_LOCK_DEADLOCK', 'ER_TABLE_DEF_CHANGED'];
@@ -54,13 +56,68 @@ export const compareRows = async (comparison: Comparison): Promise<RowComparison
   return found;
 };
 
+/** Compares two members of a group, of which `primary` is the reference. No lock holds on all members, so a difference must be seen several times: see decision 0076. */
+export const compareMembers = async (comparison: Comparison): Promise<RowComparison> => {
+  const found = { different: [] as string[], skipped: [] as string[] };
+  const lists = await Promise.all([comparison.node, comparison.primary].map((server) => sessionsFor(comparison)(server, (session) => session.query(TABLES))));
+  for (const [table, { db, name, engine }] of new Map(lists.flat().map((row) => [`${escapeId(row['db'], true)}.${escapeId(row['name'], true)}`, row]))) {
+    const verdict = engine === 'InnoDB' ? await judgeTable(comparison, table) : 'not InnoDB';
+    if (verdict === 'different') found.different.push(`${db}.${name}`);
+    else if (verdict !== 'same') found.skipped.push(`${db}.${name} (${verdict})`);
+  }
+  return found;
+};
+
+const judgeTable = async (comparison: Comparison, table: string): Promise<'same' | 'different' | 'too busy'> => {
+  const seen = { different: 0, busy: 0 };
+  while (seen.different < SIGHTINGS && seen.busy < ROUNDS) {
+    const same = await isSameInGroup(comparison, table);
+    if (same === true) return 'same';
+    seen[same === false ? 'different' : 'busy'] += 1;
+  }
+  return seen.busy < ROUNDS ? 'different' : 'too busy';
+};
+
+/** Takes a snapshot on the node between two on the reference, in the group's order of commits. Returns undefined when the table has changed in between, or is busy. */
+const isSameInGroup = (comparison: Comparison, table: string): Promise<boolean | undefined> => {
+  const { node, primary, signal } = comparison;
+  const on = sessionsFor(comparison);
+  const compare = async (first: Session, own: Session, last: Session): Promise<boolean | undefined> => {
+    const before = await takeSnapshot(first, table);
+    if (!(await catchesUp(own, first))) return undefined;
+    const between = await takeSnapshot(own, table);
+    if (!(await catchesUp(last, own))) return undefined;
+    const after = await takeSnapshot(last, table);
+    const hashes: string[] = [];
+    const matches = async (): Promise<boolean> => {
+      hashes.push(...(await Promise.all([before(), between()])));
+      if (hashes[0] !== hashes[1]) hashes.push(await after());
+      return hashes[1] === hashes[0] || hashes[1] === hashes[2];
+    };
+    const same = await on(primary, (monitor) => on(node, (second) => unlessBlocking([{ reader: first, monitor }, { reader: last, monitor }, { reader: own, monitor: second }], matches, signal)));
+    return same === false && hashes[0] !== hashes[2] ? undefined : same;
+  };
+  return unlessBusy(on(primary, (first) => on(node, (own) => on(primary, (last) => compare(first, own, last)))));
+};
+
+/** Lets the session's next transaction see all that the other member has committed. Returns false when its member is too far behind. */
+const catchesUp = async (session: Session, other: Session): Promise<boolean> => {
+  if (session.dialect.software !== 'mysql') return session.query('SET wsrep_sync_wait = 1').then(() => true);
+  const [goal] = await other.query('SELECT @@global.gtid_executed AS position');
+  const [waited] = await session.query(`SELECT WAIT_FOR_EXECUTED_GTID_SET(?, ${LOCK_SECONDS}) AS late`, [goal?.['position'] ?? '']);
+  return waited?.['late'] === '0';
+};
+
+const sessionsFor = ({ dialect, credentials }: Comparison) => <T>(server: EngineNode, work: (session: Session) => Promise<T>): Promise<T> =>
+  withSession(dialect, server, credentials.superuser, async (session) => {
+    await session.query(`SET lock_wait_timeout = ${LOCK_SECONDS}, time_zone = '+00:00', ${dialect.software === 'mysql' ? 'max_execution_time' : 'max_statement_time'} = 0`);
+    return work(session);
+  });
+
 /** Returns undefined when the table is busy or has been dropped. */
-const isSame = async ({ dialect, node, primary, credentials, signal }: Comparison, table: string, how: 'locked' | 'unlocked'): Promise<boolean | undefined> => {
-  const on = <T>(server: EngineNode, work: (session: Session) => Promise<T>): Promise<T> =>
-    withSession(dialect, server, credentials.superuser, async (session) => {
-      await session.query(`SET lock_wait_timeout = ${LOCK_SECONDS}, time_zone = '+00:00', ${dialect.software === 'mysql' ? 'max_execution_time' : 'max_statement_time'} = 0`);
-      return work(session);
-    });
+const isSame = (comparison: Comparison, table: string, how: 'locked' | 'unlocked'): Promise<boolean | undefined> => {
+  const { node, primary, signal } = comparison;
+  const on = sessionsFor(comparison);
   const compare = async (source: Session, replica: Session): Promise<boolean | undefined> => {
     const snapshots = () => Promise.all([takeSnapshot(source, table), takeSnapshot(replica, table)]);
     const hashes = await (how === 'locked' ? on(primary, (locker) => whileAtRest(locker, replica, table, snapshots)) : snapshots());
@@ -68,8 +125,12 @@ const isSame = async ({ dialect, node, primary, credentials, signal }: Compariso
     const areEqual = async (): Promise<boolean> => new Set(await Promise.all(hashes.map((hash) => hash()))).size === 1;
     return on(primary, (first) => on(node, (second) => unlessBlocking([{ reader: source, monitor: first }, { reader: replica, monitor: second }], areEqual, signal)));
   };
+  return unlessBusy(on(primary, (source) => on(node, (replica) => compare(source, replica))));
+};
+
+const unlessBusy = async <T>(work: Promise<T>): Promise<T | undefined> => {
   try {
-    return await on(primary, (source) => on(node, (replica) => compare(source, replica)));
+    return await work;
   } catch (error) {
     if ([...BUSY, ...MISSING].includes(errorCode(error))) return undefined;
     throw error;

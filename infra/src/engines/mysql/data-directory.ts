@@ -55,6 +55,13 @@ export const clearForCopy = async ({ server, node, upstream }: { readonly server
   return kept ? { kept } : {};
 };
 
+/** Moves a member's data aside, and leaves the mark of an unfinished copy. */
+export const discardData = async (server: Server, node: EngineNode, upstream: EngineNode): Promise<KeptData | undefined> => {
+  const { machine } = node;
+  if ((await machine.fileExists(LAYOUT.data)) && !(await machine.fileExists(LAYOUT.unfinished))) await condemnData(node, upstream, true);
+  return (await clearForCopy({ server, node, upstream })).kept;
+};
+
 /** Where a copy runs by itself on the node's machine. */
 export const COPY_SERVICE = 'copy';
 

@@ -116,6 +116,7 @@ export const probe = (node: ServerAddress, superuser: EngineCredentials['superus
 const lookAt = async (session: Session): Promise<ShardNodeHealth> => {
   const [state, view, info] = [await readState(session), await viewOf(session), parseInfo(await session.text('CLUSTER', 'INFO'))];
   const serving = servingIn(view);
+  const failedAddresses = view.members.filter(({ failed }) => failed).map(addressIn);
   return {
     reachable: true,
     role: view.me.role === 'replica' ? 'replica' : view.me.slots.length === 0 ? 'empty' : 'primary',
@@ -128,6 +129,7 @@ const lookAt = async (session: Session): Promise<ShardNodeHealth> => {
     replayLagBytes: state.role === 'replica' ? Math.max(0, state.receivedOffset - state.offset) : 0,
     position: positionOf(state),
     knownAddresses: view.members.filter(({ handshake, host }) => !handshake && host !== '').map(addressIn).sort(),
+    ...(failedAddresses.length > 0 && { failedAddresses }),
     serverVersion: state.serverVersion,
   };
 };

@@ -1,4 +1,4 @@
-import type { Configured, EngineCredentials, EngineNode, MoveOptions, NodeProbe, NodeSettings, ServerAddress, ServerIdentity, Shard, ShardedEngine, ShardNodeHealth } from '@holdfast/domain';
+import type { Configured, EngineCredentials, EngineNode, KeptData, MoveOptions, NodeProbe, NodeSettings, RowComparison, ServerAddress, ServerIdentity, Shard, ShardedEngine, ShardNodeHealth } from '@holdfast/domain';
 import { RedisBackups } from './backups.js';
 import { certify } from './settings.js';
 import { attachReplica, failOverWithinShard, forgetLostNodes, forgetNode, formCluster, joinCluster } from './cluster-forming.js';
@@ -6,7 +6,8 @@ import { replaceLostPrimary } from './log-end.js';
 import { probe, shardHealth } from './cluster-view.js';
 import { FLAVOURS, type RedisFlavour, roleOf } from './layout.js';
 import { saveRequired } from './primary.js';
-import { configure } from './redis.adapter.js';
+import { compareRows, configure } from './redis.adapter.js';
+import { discardShardData } from './replica.js';
 import { Server } from './server.js';
 import { moveToEvenShares } from './slot-moves.js';
 
@@ -66,6 +67,14 @@ export class RedisShardedEngine implements ShardedEngine {
 
   shardHealth(node: EngineNode, credentials: EngineCredentials): Promise<ShardNodeHealth> {
     return shardHealth(node, credentials);
+  }
+
+  compareRows(node: EngineNode, primary: EngineNode, credentials: EngineCredentials, signal: AbortSignal): Promise<RowComparison> {
+    return compareRows({ server: this.server, node, upstream: primary, credentials, signal }, 'sharded');
+  }
+
+  discardData(node: EngineNode, primary: EngineNode, credentials: EngineCredentials): Promise<KeptData | undefined> {
+    return discardShardData({ server: this.server, node, upstream: primary, credentials });
   }
 
   forgetLostNodes(members: readonly EngineNode[], addresses: readonly string[], credentials: EngineCredentials): Promise<void> {

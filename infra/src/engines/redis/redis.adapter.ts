@@ -191,9 +191,11 @@ interface Pair {
 }
 
 /** Compares the value of every key that either server has, up to the first difference in each database. Keys are not named: they may be secrets. */
-const compareRows = (copy: Copy): Promise<RowComparison> =>
+export const compareRows = (copy: Copy, mode?: 'sharded'): Promise<RowComparison> =>
   withSession(copy.upstream, copy.credentials.superuser, (primary) =>
     withSession(copy.node, copy.credentials.superuser, async (replica) => {
+      // Otherwise the replica of a shard redirects every read.
+      if (mode === 'sharded') await replica.ask('READONLY');
       const found = { different: [] as string[], skipped: [] as string[] };
       const keyspaces = await Promise.all([primary, replica].map((session) => session.text('INFO', 'keyspace')));
       for (const database of parseInfo(keyspaces.join('\n')).keys()) {

@@ -2,6 +2,7 @@ import { type CopyProgress, type Divergence, type EngineCredentials, type Engine
 import { hasRoomBesideKept, moveToKept, planToKeep, readIfThere } from '../../engine-support/kept-data.js';
 import { EngineNodeError, NotEnoughDisk, ReplicaNotReady, WrongNodeState } from '../../engine-support/node-errors.js';
 import { waitFor, whileChanging } from '../../engine-support/waiting.js';
+import { parseClusterNodes } from './cluster-view.js';
 import { hasReached, isOfHistory, parseInfo, positionOf, readState, type ReplicationState } from './info.js';
 import { isReplicaOf, LAYOUT, pathOn, replicaOf, roleOf, saveRole, SERVICE } from './layout.js';
 import { leadOf, readLogEnd } from './log-end.js';
@@ -194,6 +195,22 @@ export const condemnData = async (node: EngineNode, primary: EngineNode, credent
     await keepFormerData(node);
   }
   await machine.writeFile(LAYOUT.unfinished, '');
+};
+
+/** Keeps nodes.conf, and with it the node's place in its shard. The servers elect no replica that has not been connected since its start. */
+export const discardShardData = async ({ server, node, upstream, credentials }: Omit<Copy, 'signal'>): Promise<KeptData | undefined> => {
+  const { machine } = node;
+  const view = await readIfThere(machine, `${LAYOUT.data}/nodes.conf`);
+  if (view !== undefined && parseClusterNodes(view).me.slots.length > 0) {
+    await server.start(node, credentials);
+    throw new WrongNodeState(node.name, 'it served slots when it stopped, so it was started again with its data.');
+  }
+  await machine.removePath(`${LAYOUT.data}/dump.rdb`);
+  if (!(await machine.fileExists(`${LAYOUT.data}/${LOG_FOLDER}`))) return undefined;
+  await setAside(node, upstream, credentials);
+  const kept = await keepFormerData(node);
+  await machine.removePath(`${LAYOUT.data}/${LOG_FOLDER}`);
+  return kept;
 };
 
 export const findDivergence = async (node: EngineNode, primary: EngineNode, credentials: EngineCredentials): Promise<Divergence | undefined> => {

@@ -80,6 +80,7 @@ export const SETTINGS = {
   autoFailover: 'cluster.fail-over',
   maxLossBytes: 'cluster.fail-over',
   failoversPerHour: 'cluster.fail-over',
+  replaceAfterMs: 'node.remove',
   alternativeNames: 'cluster.certify',
 } as const satisfies Readonly<Record<keyof ClusterSettings, string>>;
 

@@ -191,6 +191,7 @@ const RULES: Readonly<Record<FailoverTrigger['rule'], (afterMs: number) => strin
   'server-down': (ms) => `No server listened on the primary for ${ms} ms.`,
   'machine-silent': () => 'The primary answered no probe and stopped asking for leases.',
   'no-answer': (ms) => `The primary answered no probe for ${ms} ms.`,
+  'shard-primary-demoted': () => 'The servers had made the primary of the shard a replica.',
   'shard-primary-lost': (ms) => `The primary of the shard answered no probe for ${ms} ms.`,
 };
 

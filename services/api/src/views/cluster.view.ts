@@ -1,5 +1,5 @@
 import {
-  CLUSTER_STATUS_WORDS, healthOfCluster, healthOfNode, maintenanceOf, NODE_CONDITIONS, NODE_ROLES, seedsOf, statusWord, type Caller, type ClusterNode,
+  CLUSTER_STATUS_WORDS, healthOfCluster, healthOfNode, maintenanceOf, replaceAfterMsOf, NODE_CONDITIONS, NODE_ROLES, seedsOf, statusWord, type Caller, type ClusterNode,
   type ClusterReadings, type ExistingCluster,
 } from '@holdfast/domain';
 import { z } from 'zod';
@@ -78,6 +78,7 @@ export const clusterView = z
     autoFailover: z.boolean().optional().meta({ description: 'This and the two others about failover only of a cluster with one primary and replicas.' }),
     maxLossBytes: z.int().optional(),
     failoversPerHour: z.int().optional(),
+    replaceAfterMs: z.int().optional().meta({ description: 'Groups and shards: after how long a lost node is replaced; 0: never.' }),
     settingsChanged: z.record(z.string(), changeNote).optional().meta({ description: 'Who has changed a setting last, by its name.' }),
     maintenance,
     leased: z.boolean().optional().meta({ description: 'Whether the primary serves during leases alone, so that a replica can take over although its machine is silent. Where `autoFailover` is.' }),
@@ -105,6 +106,7 @@ export type ClusterRow = z.infer<typeof clusterRow>;
 export const viewCluster = (history: ExistingHistory, seen?: ClusterReadings, now = new Date()): ClusterView => {
   const { cluster } = history;
   const { autoFailover, maxLossBytes, failoversPerHour, settingsChanged } = cluster;
+  const replaceAfterMs = replaceAfterMsOf(cluster);
   const health = seen === undefined ? undefined : healthOfCluster(cluster, seen, now);
   return {
     id: cluster.id,
@@ -122,6 +124,7 @@ export const viewCluster = (history: ExistingHistory, seen?: ClusterReadings, no
     supportLevel: cluster.supportLevel,
     terminationProtection: cluster.terminationProtection,
     ...(cluster.mode === 'primary-replica' ? { autoFailover, maxLossBytes, failoversPerHour, leased: cluster.endpoint?.leasedNodeId !== undefined } : {}),
+    ...(replaceAfterMs === undefined ? {} : { replaceAfterMs }),
     ...(settingsChanged === undefined ? {} : { settingsChanged }),
     ...restOf(cluster, cluster.id, now),
     alternativeNames: [...(cluster.alternativeNames ?? [])],
@@ -191,7 +194,7 @@ export const failoverReport = z
     acceptedAt: z.iso.datetime(),
     oldPrimary: z.string().optional(),
     newPrimary: z.string().optional(),
-    rule: z.object({ code: z.enum(['server-down', 'machine-silent', 'no-answer', 'shard-primary-lost', 'requested', 'not-recorded']), text: z.string() }),
+    rule: z.object({ code: z.enum(['server-down', 'machine-silent', 'no-answer', 'shard-primary-lost', 'shard-primary-demoted', 'requested', 'not-recorded']), text: z.string() }),
     readings: z.array(z.object({ node: z.string(), condition: z.enum(NODE_CONDITIONS), evidence: z.string(), since: z.iso.datetime(), logBytes })),
     candidates: z.array(z.object({ node: z.string(), chosen: z.boolean(), code: z.string(), text: z.string(), position: z.string().optional(), logBytes })),
     fencing: z.object({ code: z.enum(['server-stopped', 'lease-expired', 'machine-gone', 'declared-off']), text: z.string(), at: z.iso.datetime(), undone: z.boolean() }).optional(),

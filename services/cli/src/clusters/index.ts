@@ -5,12 +5,12 @@ import { addWithOperations } from '../operations/add-with-operations.js';
 import { escapeLine, showTime } from '../output/format.js';
 import { CliFailure, EXIT } from '../problem.js';
 import { showCredentials } from './credentials.js';
-import { alternativeNames, autoFailover, maintainCluster, protectCluster, supportLevel } from './settings.js';
+import { alternativeNames, autoFailover, autoReplace, maintainCluster, protectCluster, supportLevel } from './settings.js';
 import { paintClusterStatus, paintHealth, renderCluster } from './render-cluster.js';
 
 export const addClusterCommands = (program: Command, running: Running, verb?: string): Promise<void> => {
   const noun = program.command('clusters').summary('Clusters: deploy, look at, connect to, protect, configure, fail over, repair, stop, start, delete').description('Clusters: deploy, look at, connect to, protect, configure, fail over, repair, stop, start, delete.');
-  return addWithOperations(noun, running, verb, [listClusters, showCluster, showCredentials('connect <cluster>', 'clusters connect'), supportLevel, protectCluster, autoFailover, showFailoverReport, alternativeNames, maintainCluster]);
+  return addWithOperations(noun, running, verb, [listClusters, showCluster, showCredentials('connect <cluster>', 'clusters connect'), supportLevel, protectCluster, autoFailover, autoReplace, showFailoverReport, alternativeNames, maintainCluster]);
 };
 
 const listClusters: Leaf<ListOptions & { status?: string; deleted?: boolean }> = {

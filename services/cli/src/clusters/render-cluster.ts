@@ -54,6 +54,9 @@ const failoverLine = ({ autoFailover, leased, maxLossBytes = 0, failoversPerHour
   return `Failover      automatic${leased === true ? ', also when the primary’s machine is silent' : ''}, ${failoversPerHour} an hour at most${replication === 'async' ? `, with a known loss of at most ${showBytes(maxLossBytes)}` : ''}`;
 };
 
+const replacementLines = ({ replaceAfterMs, settingsChanged = {} }: ClusterView, context: CliContext): string[] =>
+  replaceAfterMs === undefined ? [] : [`Lost nodes    replaced ${replaceAfterMs === 0 ? 'only by a person' : `after ${Math.ceil(replaceAfterMs / 60_000)} min`}${noteText(settingsChanged['replaceAfterMs'], context)}`];
+
 const maintenanceLines = (cluster: ClusterView, context: CliContext): string[] =>
   [{ name: 'whole cluster', maintenance: cluster.maintenance }, ...cluster.nodes].flatMap(({ name, maintenance }) =>
     maintenance === undefined ? [] : [`Maintenance   ${name} until ${showTime(maintenance.until, context.atTerminal)}${noteText(maintenance, context)}`],
@@ -71,6 +74,7 @@ export const renderCluster = (cluster: ClusterView, context: CliContext, at: str
     ...(cluster.seeds === undefined ? addressLines(endpoint) : [`Seeds         ${cluster.seeds.join(', ') || '-'}`]),
     `Protection    ${cluster.terminationProtection ? 'on: it cannot be deleted' : 'off'}${noteText(cluster.settingsChanged?.['terminationProtection'], context)}`,
     ...(cluster.autoFailover === undefined ? [] : [failoverLine(cluster, context)]),
+    ...replacementLines(cluster, context),
     ...(backups === undefined ? [] : [`Backups       ${backups.summary}${backups.failingSince === undefined ? '' : `; FAILING since ${backups.failingSince}: ./holdfast backups show ${cluster.name}`}`]),
     ...maintenanceLines(cluster, context),
     ...cluster.nodes.flatMap(({ name, address, inspectionPort }) => (inspectionPort === undefined ? [] : [`Inspection    ${address}:${inspectionPort}, until ./holdfast nodes end-inspection ${name}`])),

@@ -56,6 +56,17 @@ export const autoFailover: Leaf<{ reason?: string; maxLoss?: number; perHour?: n
   },
 };
 
+export const autoReplace: Leaf<{ reason?: string; after: number }> = {
+  usage: 'auto-replace <cluster> <on|off>',
+  summary: 'Turn automatic replacement on or off: a lost member of a group, or replica of a shard, is replaced by a new node',
+  examples: ['./holdfast clusters auto-replace cache on --after 10m', './holdfast clusters auto-replace cache off --reason "no spare hosts"'],
+  options: [new Option('--after <duration>', 'how long a node must have been silent').argParser(millisecondsOf).default(1_800_000, '30m'), reasonOption()],
+  run: async (context, [cluster = '', word = ''], { after, reason }) => {
+    await change(context, cluster, { replaceAfterMs: onOrOff('Automatic replacement', word) ? Math.max(1, after) : 0, reason });
+    context.print(`Automatic replacement of lost nodes of ${cluster} is ${word}.\n`);
+  },
+};
+
 export const alternativeNames: Leaf<{ reason?: string }> = {
   usage: 'names <cluster> [names...]',
   summary: 'Set the DNS names and addresses by which clients come, besides those of the machines: certificates bear them',

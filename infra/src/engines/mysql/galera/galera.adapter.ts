@@ -1,9 +1,10 @@
 import { randomUUID } from 'node:crypto';
-import type { Configured, EngineCredentials, EngineNode, GroupStart, GroupStartOptions, MemberHealth, MultiPrimaryEngine, NodeProbe, NodeSettings, ServerAddress, ServerIdentity } from '@holdfast/domain';
+import type { Configured, EngineCredentials, EngineNode, GroupStart, GroupStartOptions, KeptData, MemberHealth, MultiPrimaryEngine, NodeProbe, NodeSettings, RowComparison, ServerAddress, ServerIdentity } from '@holdfast/domain';
 import { WrongNodeState } from '../../../engine-support/node-errors.js';
 import { ensureUsers } from '../accounts.js';
 import { refuseClear, reloadCertificate, writeIdentity } from '../primary.js';
-import { clearForCopy, condemnData } from '../data-directory.js';
+import { compareMembers } from '../compare-rows.js';
+import { clearForCopy, condemnData, discardData } from '../data-directory.js';
 import { findGroup, isFull, isInGroup, type SeenMember } from '../group-start.js';
 import { MysqlBackups } from '../backups/backups.js';
 import { LAYOUT } from '../layout.js';
@@ -53,6 +54,17 @@ export class GaleraEngine implements MultiPrimaryEngine {
 
   memberHealth(node: EngineNode, credentials: EngineCredentials): Promise<MemberHealth> {
     return memberHealth(node, credentials);
+  }
+
+  compareRows(node: EngineNode, other: EngineNode, credentials: EngineCredentials, signal: AbortSignal): Promise<RowComparison> {
+    return compareMembers({ dialect: MARIADB, node, primary: other, credentials, signal });
+  }
+
+  async discardData(node: EngineNode, other: EngineNode): Promise<KeptData | undefined> {
+    const kept = await discardData(this.server.programs, node, other);
+    // Galera makes the copy itself, and knows when it is complete.
+    await node.machine.removePath(LAYOUT.unfinished);
+    return kept;
   }
 
   /** The first of its members makes the users of all: two who did so at once would contradict each other. */

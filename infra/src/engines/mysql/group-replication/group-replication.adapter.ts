@@ -1,10 +1,11 @@
 import { randomUUID } from 'node:crypto';
-import type { Configured, EngineCredentials, EngineNode, GroupStart, GroupStartOptions, MemberHealth, MultiPrimaryEngine, NodeProbe, NodeSettings, ServerAddress, ServerIdentity } from '@holdfast/domain';
+import type { Configured, EngineCredentials, EngineNode, GroupStart, GroupStartOptions, KeptData, MemberHealth, MultiPrimaryEngine, NodeProbe, NodeSettings, RowComparison, ServerAddress, ServerIdentity } from '@holdfast/domain';
 import { ServerDidNotStart, WrongNodeState } from '../../../engine-support/node-errors.js';
 import { waitFor, whileWriting } from '../../../engine-support/waiting.js';
 import { ensureUsers } from '../accounts.js';
 import { refuseClear, reloadCertificate, writeIdentity } from '../primary.js';
-import { clearForCopy, condemnData } from '../data-directory.js';
+import { compareMembers } from '../compare-rows.js';
+import { clearForCopy, condemnData, discardData } from '../data-directory.js';
 import { findGroup, isFull, isInGroup, type SeenMember } from '../group-start.js';
 import { MysqlBackups } from '../backups/backups.js';
 import { LAYOUT } from '../layout.js';
@@ -13,7 +14,7 @@ import { missingIn, MYSQL } from '../mysql.dialect.js';
 import { configureServer } from '../server.js';
 import { withSession } from '../session.js';
 import { APPLIER_CHANNEL, memberHealth, MemberServer, probe } from './member-server.js';
-import { type Membership, membershipOf, peersOf } from './configuration.js';
+import { MEMBERS_FILE, type Membership, membershipOf, peersOf } from './configuration.js';
 
 /**
  * MySQL 8.4 and newer as a group by Group Replication in its multi-primary mode, on any machine. It works by files and programs on
@@ -63,6 +64,17 @@ export class GroupReplicationEngine implements MultiPrimaryEngine {
 
   memberHealth(node: EngineNode, credentials: EngineCredentials): Promise<MemberHealth> {
     return memberHealth(node, credentials);
+  }
+
+  compareRows(node: EngineNode, other: EngineNode, credentials: EngineCredentials, signal: AbortSignal): Promise<RowComparison> {
+    return compareMembers({ dialect: MYSQL, node, primary: other, credentials, signal });
+  }
+
+  async discardData(node: EngineNode, other: EngineNode): Promise<KeptData | undefined> {
+    const kept = await discardData(this.server.programs, node, other);
+    // Otherwise `startGroup` would try to start it, to ask for its position.
+    await node.machine.removePath(MEMBERS_FILE);
+    return kept;
   }
 
   /** The first of its members makes the users of all: two who did so at once would contradict each other. */
