@@ -61,7 +61,7 @@ export class GroupActivitiesOnDriver implements GroupActivities {
 
   async expectMemberLost(context: StepContext, lostId: string): Promise<{ answeringIds: string[] }> {
     const group = await groupOf(this.clusters, context);
-    const otherIds = group.open.cluster.nodes.map(({ id }) => id).filter((id) => id !== lostId);
+    const otherIds = group.open.cluster.nodes.filter(hasServed).map(({ id }) => id).filter((id) => id !== lostId);
     await expectMachineSilent(group.open, lostId);
     await expectLost(group, lostId, otherIds);
     return { answeringIds: (await nodesInReach(group.open, otherIds)).map(({ machine }) => machine.id) };

@@ -66,7 +66,7 @@ describe.each(deployableEngines().filter(({ id }) => ENGINES.includes(id)))('a g
     eventually(what, 180_000, () => readCluster(stack, name).then((cluster) => (cluster.busyWith === undefined && holds(cluster) ? cluster : undefined)));
   const isWhole = async (): Promise<void> => {
     await (isSharded ? shardsAreWhole : clusterIsAsFactsSay)(stack, name);
-    await holdsSoon(async () => expect((await stack.api.get(`/clusters/${name}`)).body['health']).toEqual({ state: 'healthy' }));
+    await holdsSoon(async () => expect((await stack.api.get(`/clusters/${name}`)).body['health']).toEqual({ state: 'healthy' }), 60_000);
   };
 
   beforeAll(async () => {

@@ -75,7 +75,9 @@ export const scenesOf = (sort: keyof typeof SHAPES): Scene[] => {
       return cases.flatMap(({ input, target }) => {
         const flag = Object.keys(input).map((name) => ` ${name.replaceAll(/[A-Z]/g, (letter) => `-${letter.toLowerCase()}`)}`);
         try {
-          const request = requestFor(operation.name, shape, { ...(makesCluster(operation.name) ? {} : required), ...input }, target);
+          // A resync has the same steps for each node: one of the many replicas of shards is enough.
+          const one = operation.name === 'resync-cluster' && shape.mode === 'sharded' ? { node: nodeAt(2).nodeId } : {};
+          const request = requestFor(operation.name, shape, { ...(makesCluster(operation.name) ? {} : required), ...one, ...input }, target);
           const steps = `${operation.name}: ${namesOf(request.input.plan.steps).join()}`;
           // A flag that adds no step and takes none away changes nothing of what happens when one fails. An undeletion has every step of a restore.
           const brief = index > 0 || operation.name === 'restore-backup' || tried.has(steps);

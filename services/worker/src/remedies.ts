@@ -1,7 +1,7 @@
 import { randomUUID } from 'node:crypto';
 import { deterministicUuid, factId } from '@holdfast/activities';
 import {
-  acceptanceFacts, CLIENT_LOGINS, CLUSTER_FOLD, clusterStream, decideOperation, decideSettings, EMPTY_JOURNAL, evolveJournal, failoverTrigger,
+  acceptanceFacts, ADDITION, CLIENT_LOGINS, CLUSTER_FOLD, clusterStream, decideOperation, decideSettings, EMPTY_JOURNAL, evolveJournal, failoverTrigger,
   healthOfCluster, healthStream, loginsToRetire, lostEndpoint, maintenanceOf, neededFailover, neededRepair, neededReplacement, needsCertificates, operationIdOf,
   operationStream, statusWord, VersionConflict, type Clock, type ClusterEvent, type EventStore, type ExistingCluster, type FailoverTrigger,
   type HealthEvent, type NodeReading, type OperationEvent, type OperationJournal, type OperationPlan, type OperationRequest, type OperatorVerb,
@@ -9,7 +9,7 @@ import {
 } from '@holdfast/domain';
 import { digestOf } from '@holdfast/infra/digest';
 import { answerKey, type OperatorAnswer, type SignedAnswer } from '@holdfast/workflows/contracts';
-import { addNode, failOverCluster, operationNamed, planOperation, renewCertificates, repairCluster, replaceEndpoint, retireCredentials } from '@holdfast/workflows/operations';
+import { failOverCluster, operationNamed, planOperation, renewCertificates, repairCluster, replaceEndpoint, retireCredentials } from '@holdfast/workflows/operations';
 import { WorkflowUpdateFailedError } from '@temporalio/client';
 import type { Logger } from 'pino';
 import type { DirectRuns } from './direct-runs.js';
@@ -55,7 +55,7 @@ export class Remedies {
       // Clients cannot write meanwhile: the next try comes soon.
       new Remedy(failOverCluster.name, neededFailover, { min: 15_000, max: 10 * 60_000 }, ({ mode, busyWith }) => mode !== 'sharded' && busyWith?.kind !== replaceEndpoint.name),
       new Remedy(repairCluster.name, neededRepair, { min: 5 * 60_000, max: 12 * HOUR_MS }),
-      new Remedy(addNode.name, neededReplacement, { min: 5 * 60_000, max: HOUR_MS }),
+      new Remedy(ADDITION, neededReplacement, { min: 5 * 60_000, max: HOUR_MS }),
       new Remedy(renewCertificates.name, (cluster, _, now) => (needsCertificates(cluster, now) ? {} : undefined), { min: HOUR_MS, max: 24 * HOUR_MS }),
       // One for each login: while a node is away, neither is ever finished.
       ...CLIENT_LOGINS.map((login) => new Remedy(retireCredentials.name, (cluster, _, now) => (loginsToRetire(cluster, now).includes(login) ? { login } : undefined), { min: 15_000, max: 10 * 60_000 })),
@@ -90,7 +90,7 @@ export class Remedies {
 
   /** The operation that holds the cluster may have to run without Temporal. */
   private keepRunning({ id, busyWith }: ExistingCluster): void {
-    if (busyWith !== undefined) this.parts.direct.consider(id, busyWith.operationId, this.all.some(({ kind }) => kind === busyWith.kind && kind !== addNode.name));
+    if (busyWith !== undefined) this.parts.direct.consider(id, busyWith.operationId, this.all.some(({ kind }) => kind === busyWith.kind && kind !== ADDITION));
   }
 
   private aside(call: Promise<void>): void {
@@ -149,7 +149,7 @@ export class Remedies {
   private async replacementsWithinDay({ operations, settingsChanged }: ExistingCluster): Promise<number> {
     const { store } = this.parts;
     const since = Math.max((await store.now()).getTime() - 24 * HOUR_MS, new Date(settingsChanged?.replaceAfterMs?.at ?? 0).getTime());
-    const accepted = await Promise.all(Object.values(operations).filter(({ kind }) => kind === addNode.name).map(async ({ id }) => (await store.readOperationBounds(id))[0]));
+    const accepted = await Promise.all(Object.values(operations).filter(({ kind }) => kind === ADDITION).map(async ({ id }) => (await store.readOperationBounds(id))[0]));
     return accepted.filter((fact) => fact?.meta.actor === ACTOR && Date.parse(fact.at) > since).length;
   }
 
@@ -159,7 +159,7 @@ export class Remedies {
       await this.switchOff(cluster.id, { autoFailover: false }, `${cluster.failoversPerHour} failovers within an hour did not help. ${evidence}`);
       return true;
     }
-    if (kind !== addNode.name || (await this.replacementsWithinDay(cluster)) < REPLACEMENTS_PER_DAY_MAX) return false;
+    if (kind !== ADDITION || (await this.replacementsWithinDay(cluster)) < REPLACEMENTS_PER_DAY_MAX) return false;
     await this.switchOff(cluster.id, { replaceAfterMs: 0 }, `${REPLACEMENTS_PER_DAY_MAX} replacements within a day did not help. ${evidence}`);
     return true;
   }

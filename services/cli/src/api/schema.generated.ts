@@ -644,7 +644,7 @@ export interface paths {
         };
         get?: never;
         put?: never;
-        /** Finds replicas that differ from the primary and aligns them one at a time, by rewind or by a new copy. */
+        /** Finds replicas that differ from their primary, or members that differ from their group, and aligns them one at a time, by rewind or by a new copy. */
         post: operations["resynccluster.request"];
         delete?: never;
         options?: never;
@@ -1181,6 +1181,8 @@ export interface components {
             planHash?: string;
             /** @description Why; goes into the facts. */
             reason?: string;
+            /** @description A member of a group or a replica of a shard whose machine is lost, by id or name. It is removed once the new node serves. Needs the permission `node.remove`, too. */
+            replace?: string;
             /** @description Sharded cluster: number of the shard that gets one more replica. */
             shard?: number;
         };
@@ -1406,6 +1408,8 @@ export interface components {
             position: string;
             provider: string;
             region: string;
+            /** @description Groups and shards: after how long a lost node is replaced; 0: never. */
+            replaceAfterMs?: number;
             /** @enum {string} */
             replication: "async" | "sync";
             /** Format: date-time */
@@ -1442,6 +1446,8 @@ export interface components {
                  * @example MEDIUM-2C-4G
                  */
                 plan?: string;
+                /** @description A member of a group or a replica of a shard whose machine is lost, by id or name. It is removed once the new node serves. Needs the permission `node.remove`, too. */
+                replace?: string;
                 /** @description Sharded cluster: number of the shard that gets one more replica. */
                 shard?: number;
             };
@@ -1549,7 +1555,7 @@ export interface components {
                  */
                 copy?: true;
                 /**
-                 * @description Only this replica, by id or name. Default: every replica.
+                 * @description Only this replica or member, by id or name. Default: all.
                  * @example pg-3f9a1c
                  */
                 node?: string;
@@ -2177,7 +2183,7 @@ export interface components {
             }[];
             rule: {
                 /** @enum {string} */
-                code: "server-down" | "machine-silent" | "no-answer" | "shard-primary-lost" | "requested" | "not-recorded";
+                code: "server-down" | "machine-silent" | "no-answer" | "shard-primary-lost" | "shard-primary-demoted" | "requested" | "not-recorded";
                 text: string;
             };
             /** @enum {string} */
@@ -2776,7 +2782,7 @@ export interface components {
              */
             copy?: true;
             /**
-             * @description Only this replica, by id or name. Default: every replica.
+             * @description Only this replica or member, by id or name. Default: all.
              * @example pg-3f9a1c
              */
             node?: string;
@@ -2829,6 +2835,8 @@ export interface components {
             maxLossBytes?: number;
             /** @description Why; goes into the facts. */
             reason?: string;
+            /** @description Groups and shards: a node is replaced when its machine has not answered for so long; 0: never. Needs the permission `node.remove`. */
+            replaceAfterMs?: number;
             /**
              * @description How long scheduled backups are kept from now on. Once a month; needs the permission `backup.configure`.
              * @enum {number}
@@ -4577,7 +4585,7 @@ export interface operations {
             };
         };
         responses: {
-            /** @description Finds replicas that differ from the primary and aligns them one at a time, by rewind or by a new copy. */
+            /** @description Finds replicas that differ from their primary, or members that differ from their group, and aligns them one at a time, by rewind or by a new copy. */
             202: {
                 headers: {
                     [name: string]: unknown;
