@@ -2,7 +2,7 @@ import type { MemberHealth } from '@holdfast/domain';
 import type { GroupActivities, StepContext } from '@holdfast/workflows/contracts';
 import { adoptParameters } from './node.activities.js';
 import { expectMachineSilent } from './lib/lost-node.js';
-import { expectLost, groupOf, rememberAmong, VERIFY_LIMITS } from './lib/open-group.js';
+import { expectLost, groupOf, joinAmong, rememberAmong, VERIFY_LIMITS } from './lib/open-group.js';
 import { cancellationSignal, forAll, untilContent } from './lib/poll.js';
 import { ConditionNotMet } from './lib/failures.js';
 import { engineNode, engineNodes, hasServed, isGone, memberOf, nodesInReach, type ClusterAccess } from './lib/cluster-access.js';
@@ -23,7 +23,7 @@ export class GroupActivitiesOnDriver implements GroupActivities {
   async joinGroup(context: StepContext, nodeId: string, memberIds: readonly string[]): Promise<void> {
     const { driver, open, credentials } = await groupOf(this.clusters, context);
     const node = await engineNode(open, nodeId);
-    await driver.joinGroup(node, await engineNodes(open, memberIds), credentials, cancellationSignal());
+    await joinAmong({ driver, open, credentials }, node, memberIds);
     await adoptParameters(this.clusters, open, node, credentials);
     await this.clusters.ledger.record(context, [{ type: 'MemberJoined', data: { clusterId: context.clusterId, nodeId } }]);
   }

@@ -1,8 +1,8 @@
 import type { ClusterNode, Divergence, EngineCredentials, EngineNode, ReplicaDifference, RowComparison, ShardedEngine } from '@holdfast/domain';
 import type { EngineActivities, StepContext } from '@holdfast/workflows/contracts';
-import { claimedNode, engineNode, engineNodes, memberOf, nodesInReach, type ClusterAccess, type OpenCluster } from './lib/cluster-access.js';
+import { claimedNode, engineNode, memberOf, nodesInReach, type ClusterAccess, type OpenCluster } from './lib/cluster-access.js';
 import { ConditionNotMet, presentable } from './lib/failures.js';
-import { groupOf, rememberAmong, type OpenGroup } from './lib/open-group.js';
+import { groupOf, joinAmong, rememberAmong, type OpenGroup } from './lib/open-group.js';
 import { cancellationSignal } from './lib/poll.js';
 import { shardedFor } from './lib/registries.js';
 import { adoptParameters } from './node.activities.js';
@@ -48,10 +48,10 @@ export class NodeResyncActivities implements Resync {
     await this.clusters.ledger.record(context, [{ type: 'NodeFenced', data: { clusterId: context.clusterId, nodeId } }]);
   }
 
-  async withdrawNode(context: StepContext, nodeId: string, needsCopy: boolean): Promise<{ notice?: string }> {
+  async withdrawNode(context: StepContext, nodeId: string, needsCopy: boolean, allowNoReplica: boolean): Promise<{ notice?: string }> {
     const mode = await modeOf(this.clusters, context);
     const member = memberOf(mode.open.cluster, nodeId);
-    await mode.expectSpare(member, await mode.sourceOf(member), true);
+    await mode.expectSpare(member, await mode.sourceOf(member), allowNoReplica);
     const node = await claimedNode(mode.open, nodeId);
     await mode.driver.stop(node, mode.credentials, STOP_TIMEOUT_MS);
     if (!needsCopy) return {};
@@ -184,10 +184,7 @@ const inGroup = (group: OpenGroup): Mode => {
       await expectInReach(open, nodes);
       // A replacement that was undone has taken it from the lists.
       await rememberAmong(group, ids);
-      // The last in the list gives the copy, so members with wrong data come first.
-      const donors = nodes.toSorted((one, other) => Number(one.differs === undefined) - Number(other.differs === undefined));
-      await driver.joinGroup(node, await engineNodes(open, donors.map(({ id }) => id)), credentials, cancellationSignal());
-      await driver.rememberMembers(node, await engineNodes(open, ids), credentials);
+      await joinAmong(group, node, ids);
     },
   };
 };
@@ -201,7 +198,9 @@ const compareWithMajority = async ({ open, driver, credentials }: OpenGroup, ser
     const disputed = [...verdicts.values()].flatMap(({ different }) => different);
     // A member on which a disputed table was not compared has no vote.
     const agreeing = [...verdicts.values()].filter(({ different, skipped }) => different.length === 0 && !disputed.some((table) => skipped.some((entry) => entry.startsWith(`${table} (`))));
-    if ((1 + agreeing.length) * 2 > open.cluster.nodes.length) return verdicts.set(reference.name, { different: [], skipped: [...new Set(agreeing.flatMap(({ skipped }) => skipped))] });
+    // A member that was found wrong before may have passed its data on, so its side overrules nobody.
+    const isTainted = disputed.length > 0 && serving.some(({ name }) => memberOf(open.cluster, name).differs !== undefined && (verdicts.get(name)?.different.length ?? 0) === 0);
+    if (!isTainted && (1 + agreeing.length) * 2 > open.cluster.nodes.length) return verdicts.set(reference.name, { different: [], skipped: [...new Set(agreeing.flatMap(({ skipped }) => skipped))] });
     findings.push(...disputed);
   }
   const reason = findings.length === 0 ? 'too few of them take writes. Repair the cluster first.' : `they differ in ${presentable(listed([...new Set(findings)]))}. Correct those rows by hand, or restore a backup.`;

@@ -80,11 +80,12 @@ export class ShardActivitiesOnDriver implements ShardActivities {
     const { driver, open, credentials } = await shardsOf(this.clusters, context);
     await expectMachineSilent(open, lostId);
     const { name, address, port } = memberOf(open.cluster, lostId);
+    const isAddressReused = open.cluster.nodes.some((node) => node.id !== lostId && node.address === address);
     const primary = await engineNode(open, primaryId);
     await untilContent(async () => {
       const seen = await driver.shardHealth(primary, credentials);
       if (!seen.reachable || seen.role !== 'primary') return new ConditionNotMet('not-the-primary', `${primary.name} does not serve its shard, so ${name} may have the best data. Repair the cluster first.`, primary.name, true);
-      const isCounted = seen.knownAddresses.includes(`${address}:${port}`) && seen.failedAddresses?.includes(`${address}:${port}`) !== true;
+      const isCounted = !isAddressReused && seen.knownAddresses.includes(`${address}:${port}`) && seen.failedAddresses?.includes(`${address}:${port}`) !== true;
       return isCounted ? new ConditionNotMet('node-still-in-shard', `${primary.name} still reaches ${name}. Look at the network between Holdfast and that machine.`, name, true) : undefined;
     }, VERIFY_LIMITS);
   }

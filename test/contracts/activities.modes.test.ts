@@ -202,12 +202,21 @@ describe('a resync', () => {
     group.world.server(THIRD.name).state = 'stopped';
     expect(await group.failureOf((a, c, id) => a.fenceNode(c, id(1), true, true))).toMatchObject({ type: 'quorum-at-risk', nonRetryable: true });
   });
+  it('lets no majority overrule a member when one of that majority was found wrong before', async () => {
+    const group = new Scene(store, keys);
+    await group.servingAs('multi-primary');
+    const compare: Ask = (a, c, id) => a.compareNodes(c, [id(1), id(2), id(3)], 'rows');
+    group.world.server(THIRD.name).wrongTables = ['t'];
+    await group.run(compare);
+    group.world.server(SECOND.name).wrongTables = ['t'];
+    expect(await group.failureOf(compare)).toMatchObject({ type: 'no-majority' });
+  });
   it('discards nothing in a shard whose primary is lost, and its replica only takes over by an election', async () => {
     const shards = new Scene(store, keys);
     await shards.servingAs('sharded');
     await shards.run((a, c, id) => a.fenceNode(c, id(2), true, true));
     shards.world.server(FIRST.name).state = 'stopped';
-    expect(await shards.failureOf((a, c, id) => a.withdrawNode(c, id(2), true))).toMatchObject({ type: 'not-the-primary', nonRetryable: true });
+    expect(await shards.failureOf((a, c, id) => a.withdrawNode(c, id(2), true, true))).toMatchObject({ type: 'not-the-primary', nonRetryable: true });
     await shards.run((a, c, id) => a.returnNode(c, id(2), 'if-possible'));
     expect(shards.world.server(SECOND.name)).toMatchObject({ hasData: true, state: 'running' });
     const lost: Ask = (a, c, id) => a.expectShardLost(c, id(1), false, [id(2)]);

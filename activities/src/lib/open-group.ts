@@ -1,8 +1,8 @@
 import { groupIdentityReference, MachineUnreachable, type EngineCredentials, type EngineNode, type MemberHealth, type MultiPrimaryEngine } from '@holdfast/domain';
 import type { StepContext } from '@holdfast/workflows/contracts';
-import { engineNode, memberOf, type ClusterAccess, type OpenCluster } from './cluster-access.js';
+import { engineNode, engineNodes, memberOf, type ClusterAccess, type OpenCluster } from './cluster-access.js';
 import { factId } from './cluster-ledger.js';
-import { onEach, untilContent } from './poll.js';
+import { cancellationSignal, onEach, untilContent } from './poll.js';
 import { ConditionNotMet } from './failures.js';
 import { multiPrimaryFor } from './registries.js';
 
@@ -74,4 +74,12 @@ export const rememberAmong = async (group: OpenGroup, stayingIds: readonly strin
   const nodes = seen.flatMap(({ node }) => node ?? []);
   const told = seen.flatMap(({ node, health }) => (node && health.reachable && health.hasQuorum ? [node] : []));
   await onEach(told, (node) => group.driver.rememberMembers(node, nodes, group.credentials));
+};
+
+/** The last member in the list gives the copy, so those with wrong data come first while the node joins. */
+export const joinAmong = async ({ open, driver, credentials }: OpenGroup, node: EngineNode, memberIds: readonly string[]): Promise<void> => {
+  const members = await engineNodes(open, memberIds);
+  const wrong = members.filter(({ name }) => memberOf(open.cluster, name).differs !== undefined);
+  await driver.joinGroup(node, [...new Set([...wrong, ...members])], credentials, cancellationSignal());
+  if (wrong.length > 0) await driver.rememberMembers(node, members, credentials);
 };

@@ -121,6 +121,11 @@ describe('a replacement that nobody asked for', () => {
     const look = watch(group);
     for (const [minute, count] of [[29, 0], [30, 1], [34, 1], [35, 2]] as const) expect(await look(minute, 'healthy', group, lost)).toEqual(Array(count).fill('add-node'));
   });
+  it.each([['system:watcher', 1], ['user:ann', 0]])('that %s began gets %i cancels when the group is down', async (actor, count) => {
+    const begun = await watch({ ...group, busyWith: { operationId: 'op', kind: 'add-node' } }, { actor, minute: 0 })(1, 'unreachable', undefined, lost);
+    await new Promise(setImmediate);
+    expect(begun).toEqual(Array(count).fill(expect.stringContaining('"verb":"cancel"')));
+  });
   it('waits for the end of maintenance', async () => {
     const look = watch({ ...group, maintenance: { [group.id]: { until: new Date(START + 60 * MINUTE_MS).toISOString(), by: 'token:ana', at: '' } } });
     expect(await look(59, 'healthy', undefined, lost)).toEqual([]);

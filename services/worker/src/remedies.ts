@@ -53,8 +53,9 @@ export class Remedies {
         return lost !== undefined && now.getTime() - Date.parse(lost.since) >= ENDPOINT_LOST_MS;
       }),
       // Clients cannot write meanwhile: the next try comes soon.
-      new Remedy(failOverCluster.name, neededFailover, { min: 15_000, max: 10 * 60_000 }, ({ mode, busyWith }) => mode !== 'sharded' && busyWith?.kind !== replaceEndpoint.name),
-      new Remedy(repairCluster.name, neededRepair, { min: 5 * 60_000, max: 12 * HOUR_MS }),
+      new Remedy(failOverCluster.name, neededFailover, { min: 15_000, max: 10 * 60_000 }, ({ mode, busyWith }) => (mode === 'sharded' ? busyWith?.kind === ADDITION : busyWith?.kind !== replaceEndpoint.name)),
+      new Remedy(repairCluster.name, neededRepair, { min: 5 * 60_000, max: 12 * HOUR_MS }, ({ mode, busyWith, endpoint }, readings) =>
+        mode === 'multi-primary' && busyWith?.kind === ADDITION && readings.every(({ nodeId, condition }) => condition !== 'healthy' || nodeId === endpoint?.machineId)),
       new Remedy(ADDITION, neededReplacement, { min: 5 * 60_000, max: HOUR_MS }),
       new Remedy(renewCertificates.name, (cluster, _, now) => (needsCertificates(cluster, now) ? {} : undefined), { min: HOUR_MS, max: 24 * HOUR_MS }),
       // One for each login: while a node is away, neither is ever finished.
@@ -115,7 +116,11 @@ export class Remedies {
     const primary = nodes.find(({ role }) => role === 'primary');
     // A direct run finds the answer in the journal.
     const send = async (signed: SignedAnswer): Promise<void> => (direct.isTemporalAway ? undefined : operations.answer(signed));
+    let isUrgent = true;
     try {
+      // In groups and shards, a failover or a repair only cancels the watcher's own replacement.
+      if (primary === undefined && needed !== replaceEndpoint.name) isUrgent = (await store.readOperationBounds(operationId))[0]?.meta.actor === ACTOR;
+      if (!isUrgent) return;
       if (await this.mayMend(clusterId, operationId, needed === replaceEndpoint.name ? endpoint?.machineId : primary?.id)) return;
       const verb = await makeWay(store, send, { clusterId, operationId, primary: primary?.name ?? '' }, ACTOR, `${needed} has to begin. ${evidence}`);
       if (verb !== undefined) logger.info({ clusterId, operationId, verb }, `${kind} ends, so that ${needed} can begin.`);
@@ -123,7 +128,7 @@ export class Remedies {
       // It has taken an answer before, or passed its point of no return meanwhile.
       if (!(error instanceof WorkflowUpdateFailedError)) logger.warn({ err: error, clusterId, operationId }, `${kind} keeps ${needed} from beginning, and cannot be cancelled now; it is tried again.`);
     } finally {
-      direct.consider(clusterId, operationId, true);
+      direct.consider(clusterId, operationId, isUrgent);
     }
   }
 

@@ -125,7 +125,7 @@ export interface EngineActivities extends CredentialCalls {
   /** Checks that its group or shard can do without the node, and that a needed copy fits. Fact NodeFenced. */
   fenceNode(context: StepContext, nodeId: string, needsCopy: boolean, allowNoReplica: boolean): Promise<void>;
   /** Stops the fenced node, and moves its data aside if it needs a copy. */
-  withdrawNode(context: StepContext, nodeId: string, needsCopy: boolean): Promise<{ notice?: string }>;
+  withdrawNode(context: StepContext, nodeId: string, needsCopy: boolean, allowNoReplica: boolean): Promise<{ notice?: string }>;
   /** Lets a fenced node join its group or shard again. Fact NodeUnfenced. With `if-possible` it stays fenced where its machine or its source is lost. */
   returnNode(context: StepContext, nodeId: string, how?: 'if-possible'): Promise<void>;
 

@@ -38,7 +38,7 @@ export const addMember = (given: RunbookGiven, plan: string, lost?: ClusterNode)
     nodes: [...cluster.nodes, added],
     deadline: '12h',
     do: ({ group }) => group.joinGroup(added.id, members()),
-    undo: { title: `Let ${added.name} leave, so that the group does not miss it.`, do: ({ group }) => group.leaveGroup(added.id) },
+    undo: { title: `Let ${added.name} leave, so that the group does not miss it.`, do: ({ group }) => group.leaveGroup(added.id), ...(lost && { skippable: true }) },
   });
   step('verify', {
     title: 'Ask every member whether it takes writes and whom it sees.',

@@ -4,35 +4,39 @@ import { namesOf } from '../lib/plan-operation.js';
 import { GOES_WITH_THE_MACHINE, makeNodes, newNodes, newShards, ONLY_READS, shardsOf, shareOfShard } from './common-steps.js';
 
 /** Adds one replica to a shard. */
-export const addReplicaToShard = (given: RunbookGiven, shard: number, plan: string): RunbookSummary => {
+export const addReplicaToShard = (given: RunbookGiven, shard: number, plan: string, lost?: ClusterNode): RunbookSummary => {
   const { cluster, step } = given;
   const [primary] = shardPrimariesOf(cluster).filter((node) => node.shard === shard) as [ClusterNode];
   const [added] = newNodes(cluster, [{ role: 'shard-replica', shard }], plan) as [ClusterNode];
+  const expectLost = (name: string) =>
+    lost &&
+    step(name, {
+      title: `Check that the machine of ${lost.name} does not answer, and that ${primary.name} serves and counts it as failed.`,
+      nodes: [primary],
+      deadline: '2m',
+      do: ({ shards }) => shards.expectReplicaLost(lost.id, primary.id),
+      noUndo: ONLY_READS,
+    });
 
+  expectLost('preflight');
   startNodes(given, [added]);
   step('attach-replica', {
     title: `Let ${added.name} copy ${primary.name} until it has caught up.`,
     nodes: [primary, added],
     deadline: '12h',
     do: ({ shards }) => shards.attachReplica(added.id, primary.id),
-    undo: { title: `Let every node forget ${added.name}.`, do: ({ shards }) => shards.forgetNodes([added.id], cluster.nodes.map(({ id }) => id)) },
+    undo: { title: `Let every node forget ${added.name}.`, do: ({ shards }) => shards.forgetNodes([added.id], cluster.nodes.map(({ id }) => id)), ...(lost && { skippable: true }) },
   });
+  // It may have come back during the copy.
+  expectLost('check-again');
   publish(given, [added]);
   return { nodesTouched: [primary, added], makes: [added], dataAtRisk: 'Nothing: existing nodes are only read.', undo: `Remove ${added.name}.` };
 };
 
 /** Adds a replica to the shard of a lost one, which is then forgotten. `given` does not include the lost node. */
 export const replaceShardReplica = (given: RunbookGiven, plan: string, lost: ClusterNode): RunbookSummary => {
-  const { cluster, step, forwardStep } = given;
-  const [primary] = shardPrimariesOf(cluster).filter(({ shard }) => shard === lost.shard) as [ClusterNode];
-  step('preflight', {
-    title: `Check that the machine of ${lost.name} does not answer, and that ${primary.name} serves and counts it as failed.`,
-    nodes: [primary],
-    deadline: '2m',
-    do: ({ shards }) => shards.expectReplicaLost(lost.id, primary.id),
-    noUndo: ONLY_READS,
-  });
-  const summary = addReplicaToShard(given, Number(lost.shard), plan);
+  const { cluster, forwardStep } = given;
+  const summary = addReplicaToShard(given, Number(lost.shard), plan, lost);
   const nodes = [...cluster.nodes, ...(summary.makes ?? [])];
   forwardStep('forget-node', {
     title: `Let every node forget ${lost.name}.`,

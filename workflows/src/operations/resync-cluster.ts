@@ -168,7 +168,7 @@ const alignNode = ({ cluster, input, step }: RunbookGiven<Input>, nodes: readonl
     do: ifAny(async ({ engine, endpoint }, { nodeId, needsCopy }) => {
       await engine.fenceNode(nodeId, needsCopy, input.allowNoReplica === true);
       if (hasEndpoint) await endpoint.routeEndpoint();
-      return engine.withdrawNode(nodeId, needsCopy);
+      return engine.withdrawNode(nodeId, needsCopy, input.allowNoReplica === true);
     }),
     undo: {
       title: 'Let it join again, if the others serve.',

@@ -60,7 +60,9 @@ export const compareRows = async (comparison: Comparison): Promise<RowComparison
 export const compareMembers = async (comparison: Comparison): Promise<RowComparison> => {
   const found = { different: [] as string[], skipped: [] as string[] };
   const lists = await Promise.all([comparison.node, comparison.primary].map((server) => sessionsFor(comparison)(server, (session) => session.query(TABLES))));
-  for (const [table, { db, name, engine }] of new Map(lists.flat().map((row) => [`${escapeId(row['db'], true)}.${escapeId(row['name'], true)}`, row]))) {
+  // The last entry of a table counts, so it is compared if either member has it in InnoDB.
+  const tables = [...lists.flat(), ...lists.flat().filter(({ engine }) => engine === 'InnoDB')];
+  for (const [table, { db, name, engine }] of new Map(tables.map((row) => [`${escapeId(row['db'], true)}.${escapeId(row['name'], true)}`, row]))) {
     const verdict = engine === 'InnoDB' ? await judgeTable(comparison, table) : 'not InnoDB';
     if (verdict === 'different') found.different.push(`${db}.${name}`);
     else if (verdict !== 'same') found.skipped.push(`${db}.${name} (${verdict})`);

@@ -72,7 +72,7 @@ class ClustersService {
   }
 
   async changeSettings(context: RequestContext, cluster: string, { reason, ...settings }: SettingsChange & { readonly reason?: string | undefined }): Promise<ClusterView> {
-    for (const [name, permission] of Object.entries(SETTINGS)) {
+    for (const [name, permission] of [...Object.entries(SETTINGS), ['replaceAfterMs', 'node.add'] as const]) {
       if (settings[name as keyof SettingsChange] === undefined || allows(context.token, permission)) continue;
       throw new Problem(403, 'forbidden', `The token does not have the permission ${permission}, which ${name} needs.`);
     }
@@ -147,7 +147,7 @@ const settingsBody = z
     autoFailover: z.boolean().optional().meta({ description: 'Lets a replica take over from a primary that is lost, without asking anybody. This and what follows need the permission `cluster.fail-over`.' }),
     maxLossBytes: z.int().min(0).optional().meta({ description: 'Asynchronous clusters: no replica takes over by itself that lacks more than this of the log that the primary had a second before. Without effect in MySQL and MariaDB, which do not count bytes.' }),
     failoversPerHour: z.int().min(1).max(FAILOVERS_PER_HOUR_MAX).optional().meta({ description: 'After so many within an hour automatic failover is switched off, and a person is asked.' }),
-    replaceAfterMs: z.int().min(0).optional().meta({ description: 'Groups and shards: a node is replaced when its machine has not answered for so long; 0: never. Needs the permission `node.remove`.' }),
+    replaceAfterMs: z.int().min(0).optional().meta({ description: 'Groups and shards: a node is replaced when its machine has not answered for so long; 0: never. Needs the permissions `node.add` and `node.remove`.' }),
     alternativeNames: z.array(z.string().max(255)).max(100).optional().meta({ description: 'All DNS names and addresses by which clients come, besides those of the machines. Certificates that lack one are renewed by themselves. Needs the permission `cluster.certify`.' }),
     reason,
   })

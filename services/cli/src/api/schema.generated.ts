@@ -2835,7 +2835,7 @@ export interface components {
             maxLossBytes?: number;
             /** @description Why; goes into the facts. */
             reason?: string;
-            /** @description Groups and shards: a node is replaced when its machine has not answered for so long; 0: never. Needs the permission `node.remove`. */
+            /** @description Groups and shards: a node is replaced when its machine has not answered for so long; 0: never. Needs the permissions `node.add` and `node.remove`. */
             replaceAfterMs?: number;
             /**
              * @description How long scheduled backups are kept from now on. Once a month; needs the permission `backup.configure`.
