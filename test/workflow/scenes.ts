@@ -1,6 +1,6 @@
 import { clusterToPlan, makesCluster, type Cluster, type ClusterEvent, type DeployClusterInput, type OperationPlan, type OperationRequest, type PlannedStep } from '@holdfast/domain';
 import { isAboutNode, OPERATIONS, planOperation } from '@holdfast/workflows/operations';
-import { acceptedOperation, CLUSTER_ID, clusterFor, deployInput, existing, newClusterInput, requestedCluster, requiredOf } from '../../domain/src/cluster/cluster.test-support.js';
+import { acceptedOperation, CLUSTER_ID, clusterFor, deployInput, existing, newClusterInput, node as nodeAt, requestedCluster, requiredOf } from '../../domain/src/cluster/cluster.test-support.js';
 import type { Request } from './harness.js';
 
 type Shape = Partial<DeployClusterInput>;
@@ -69,13 +69,15 @@ export const scenesOf = (sort: keyof typeof SHAPES): Scene[] => {
       const flags = Object.entries(operation.input).flatMap(([name, field]) => (field.type in samples ? [{ [name]: samples[field.type] }] : field.type === 'choice' ? [{ [name]: field.of[0] }] : []));
       const required = requiredOf(operation.input);
       // On the first shape alone: on others flags do nothing else.
-      const inputs = makesCluster(operation.name) || index > 0 ? [{}] : [{}, ...('shard' in operation.input ? [{ shard: 2 }] : []), ...(operation.name === 'rotate-credentials' ? [{ graceMs: 0 }] : []), ...flags];
+      const inputs = makesCluster(operation.name) || index > 0 ? [{}] : [{}, ...('shard' in operation.input ? [{ shard: 2 }] : []), ...(operation.name === 'rotate-credentials' ? [{ graceMs: 0 }] : []), ...('replace' in operation.input ? [{ replace: nodeAt(2).nodeId }] : []), ...flags];
       // The second node is a replica or a member; some operations do something else with a primary.
       const cases = inputs.flatMap((input) => (shape.mode !== 'multi-primary' && isAboutNode(operation) ? [{ input, target: 2 }, { input, target: 1 }] : [{ input, target: 2 }]));
       return cases.flatMap(({ input, target }) => {
         const flag = Object.keys(input).map((name) => ` ${name.replaceAll(/[A-Z]/g, (letter) => `-${letter.toLowerCase()}`)}`);
         try {
-          const request = requestFor(operation.name, shape, { ...(makesCluster(operation.name) ? {} : required), ...input }, target);
+          // A resync has the same steps for each node: one of the many replicas of shards is enough.
+          const one = operation.name === 'resync-cluster' && shape.mode === 'sharded' ? { node: nodeAt(2).nodeId } : {};
+          const request = requestFor(operation.name, shape, { ...(makesCluster(operation.name) ? {} : required), ...one, ...input }, target);
           const steps = `${operation.name}: ${namesOf(request.input.plan.steps).join()}`;
           // A flag that adds no step and takes none away changes nothing of what happens when one fails. An undeletion has every step of a restore.
           const brief = index > 0 || operation.name === 'restore-backup' || tried.has(steps);
