@@ -7,10 +7,8 @@ import {
   CLIENT_LOGINS,
   currentRepository,
   decideRepository,
-  deploymentLike,
   findBackup,
   loginOf,
-  MANIFEST,
   newRepositoryId,
   objectPrefix,
   parentFor,
@@ -24,7 +22,6 @@ import {
   successorOf,
   timeOf,
   type Backup,
-  type BackupRepository,
   type ClusterBackups,
   type ClusterNode,
   type CopyProgress,
@@ -42,17 +39,15 @@ import {
 } from '@holdfast/domain';
 import type { BackupActivities, BackupOrder, StepContext } from '@holdfast/workflows/contracts';
 import { Context } from '@temporalio/activity';
-import { ApplicationFailure } from '@temporalio/common';
 import type { WatchRecord } from './journal.activities.js';
 import { afterPromotion, BackupAccess, type BackupPorts } from './lib/backup-access.js';
-import { CATCH_UP_MS_MAX, chooseNodes, expectSameSlots, outcomeOf, verifyOrReadBack, whileCaughtUp } from './lib/backup-checks.js';
+import { ATTEMPTS_MAX, CATCH_UP_MS_MAX, chooseNodes, expectSameSlots, givingUp, outcomeOf, tolerating, verifyOrReadBack, whileCaughtUp } from './lib/backup-checks.js';
+import { findCompleted, objectNamesOf, removeOtherAttempts, settleAbandoned, writeManifest } from './lib/backup-manifest.js';
 import { engineNode, hasServed, type ClusterAccess } from './lib/cluster-access.js';
 import { cancellationSignal, forAll } from './lib/poll.js';
-import { ConditionNotMet, Refused, toApplicationFailure } from './lib/failures.js';
+import { ConditionNotMet, Refused } from './lib/failures.js';
 import { engineFor } from './lib/registries.js';
 
-/** A backup that kept trying would hold up all others of its cluster. The schedule tries again later. */
-const ATTEMPTS_MAX = 3;
 const DAY_MS = 24 * 60 * 60_000;
 
 type Ports = BackupPorts & { readonly watches: WatchRecord };
@@ -70,6 +65,15 @@ export class BackupActivitiesOnRepositories implements BackupActivities {
     await givingUp(async () => {
       const repository = await access.open(await ensureRepository(access, cluster));
       await repository.check({ mustExist: true });
+    });
+  }
+
+  async admitShardClients(context: StepContext, areAdmitted: boolean): Promise<void> {
+    const open = await this.clusters.open(context);
+    const [driver, credentials] = [accessFor(this.ports, context).driver(open.cluster), await this.clusters.credentials(context)];
+    await forAll(open.cluster.nodes.filter(hasServed), ({ id, role }): Promise<unknown> => {
+      const admit = async (): Promise<unknown> => driver.admitClients?.(await engineNode(open, id), credentials, areAdmitted);
+      return areAdmitted || role === 'shard-primary' ? admit() : tolerating(admit, 'A replica takes no writes.');
     });
   }
 
@@ -92,15 +96,9 @@ export class BackupActivitiesOnRepositories implements BackupActivities {
     const access = accessFor(this.ports, context);
     const { id } = taken;
     const backup = backupOf(await access.record(({ started }) => (started?.backupId === id ? [{ type: 'BackupTaken', data: { backup: taken } }] : [])), id);
-    // Other attempts may have stored objects, and a manifest that names them.
-    await tolerating(async () => {
-      const repository = await access.open(repositoryOf(await access.read(), backup));
-      const own = [objectPrefix(id) + MANIFEST, ...objectNamesOf(backup.parts)];
-      const others = (await repository.list(objectPrefix(id))).filter((name) => !own.includes(name));
-      if (others.length === 0) return;
-      await writeManifest(repository, cluster, backup);
-      await repository.remove(others);
-    });
+    const target = repositoryOf(await access.read(), backup);
+    await tolerating(async () => removeOtherAttempts(await access.open(target), cluster, backup));
+    await tolerating(() => access.protect(target));
     if (proof) await this.publishProof(context, id, proof);
     const checked = backup.origin === 'last' ? ` ${proof?.detail ?? 'It was read back, but not restored: there was no room for a sandbox.'}` : '';
     return { notice: `Backup ${id} holds the data of ${timeOf(backup)}.${checked}` };
@@ -109,6 +107,7 @@ export class BackupActivitiesOnRepositories implements BackupActivities {
   async cleanUpBackup(context: StepContext): Promise<void> {
     const { cluster } = await this.clusters.openProvider(context);
     const access = accessFor(this.ports, context);
+    await access.beginAttempt(context);
     await cleanUpNodes(access, cluster);
     await access.record(({ started }) => (started?.backupId === backupIdOf(context) ? [{ type: 'BackupDeleted', data: { ...started, cause: 'unfinished' } }] : []));
     await tolerating(() => access.purge());
@@ -125,6 +124,7 @@ export class BackupActivitiesOnRepositories implements BackupActivities {
     const [until, next] = [(await this.ports.backups.readings.read(cluster.id)).restorableUntil?.[backupId], successorOf(state, backup)];
     const untilMs = Math.min(Date.parse(until ?? timeOf(backup)), next ? Date.parse(timeOf(next)) : Infinity);
     const at = untilMs > Date.parse(timeOf(backup)) ? { at: new Date(untilMs).toISOString() } : {};
+    await access.beginAttempt(context);
     return givingUp(
       async () => {
         await cleanUpNodes(access, cluster);
@@ -136,7 +136,8 @@ export class BackupActivitiesOnRepositories implements BackupActivities {
         }
         return proofOf('proven', sentences.join(' '));
       },
-      (failure) => this.publishProof(context, backupId, proofOf(outcomeOf(failure), failure.message)),
+      // A successor removes this attempt's sandbox, which looks like damage from here.
+      (failure) => access.expectNewestAttempt().then(() => this.publishProof(context, backupId, proofOf(outcomeOf(failure), failure.message))),
     );
   }
 
@@ -160,7 +161,7 @@ export class BackupActivitiesOnRepositories implements BackupActivities {
       const backup = findBackup(state, backupId);
       return backup === undefined ? [] : [{ type: 'BackupDeleted', data: { backupId, repositoryId: backup.repositoryId, cause: 'requested' } }];
     });
-    return tolerating(() => access.purge());
+    return purge(access);
   }
 
   async retainBackups(context: StepContext, wantedDays: number, how?: 'host-is-gone'): Promise<{ notice?: string }> {
@@ -171,15 +172,15 @@ export class BackupActivitiesOnRepositories implements BackupActivities {
     const days = backups.length === 0 ? 0 : wantedDays;
     if (days > 0) for (const [name, reference] of clientSecrets(cluster)) await copySecret(this.ports.secrets, reference, backupSecretPrefix(cluster.id) + name);
     const until = new Date(this.ports.clock.now().getTime() + days * DAY_MS).toISOString();
-    await access.record(({ retention, isDestroyed }) => (retention === undefined && isDestroyed !== true ? [{ type: 'BackupsRetained', data: { until, days, ...(how && { isHostGone: true }) } }] : []));
-    return days === 0 ? {} : { notice: `Its backups are kept until ${until}. To bring it back: ./holdfast clusters undelete ${cluster.name}` };
+    const retained = await access.record(({ retention, isDestroyed }) => (retention === undefined && isDestroyed !== true ? [{ type: 'BackupsRetained', data: { until, days, ...(how && { isHostGone: true }) } }] : []));
+    return days === 0 ? {} : { notice: `Its backups are kept until ${retained.retention?.until ?? until}. To bring it back: ./holdfast clusters undelete ${cluster.name}` };
   }
 
   async purgeBackups(context: StepContext): Promise<{ notice?: string }> {
     await this.clusters.ledger.held(context);
     const access = accessFor(this.ports, context);
     await access.expire();
-    return tolerating(() => access.purge());
+    return purge(access);
   }
 
   async claimBackup(context: StepContext, { clusterId, backupId, isUndeletion }: RestoreSource): Promise<void> {
@@ -225,14 +226,15 @@ const backupOf = (state: ClusterBackups, backupId: string): Backup => {
   return backup;
 };
 
-const objectNamesOf = (parts: readonly ServerBackup[]): string[] => parts.flatMap(({ objects }) => objects.map(({ name }) => name));
-
 const take = async (clusters: ClusterAccess, ports: Ports, context: StepContext, order: BackupOrder): Promise<Backup> => {
   const cluster = await afterPromotion(() => clusters.openProvider(context));
   const access = accessFor(ports, context);
   const id = backupIdOf(context);
+  await access.beginAttempt(context);
   const { state, target } = await begin(access, cluster, id, order);
   const repository = await access.open(target);
+  const completed = await findCompleted(repository, state, { backupId: id, repositoryId: target.id });
+  if (completed?.origin === order.origin) return completed;
   const driver = access.driver(cluster);
   const credentials = await access.credentials(cluster);
   const [startedAt, began, signal] = [ports.clock.now().toISOString(), performance.now(), cancellationSignal()];
@@ -269,8 +271,10 @@ const take = async (clusters: ClusterAccess, ports: Ports, context: StepContext,
     ...(parent && parts[0].isIncremental && { parentId: parent.id }),
   };
   const proof = isLast ? await proveLast(ports, driver, jobs) : undefined;
-  await writeManifest(repository, cluster, backup);
-  return { ...backup, ...(proof && { proof }) };
+  const proven = { ...backup, ...(proof && { proof }) };
+  await access.expectNewestAttempt();
+  await writeManifest(repository, cluster, proven);
+  return proven;
 };
 
 /** One part after the other, since machines may share their disk and memory. */
@@ -281,17 +285,13 @@ const proveLast = async ({ clock }: Ports, driver: EngineBackups, jobs: readonly
   return sentences.includes(undefined) ? undefined : { outcome: 'proven', detail: sentences.join(' '), at: clock.now().toISOString(), durationMs: Math.round(performance.now() - began) };
 };
 
-const writeManifest = (repository: BackupRepository, cluster: ExistingCluster, backup: TakenBackup): Promise<void> =>
-  repository.writeText(objectPrefix(backup.id) + MANIFEST, JSON.stringify({ backup, cluster: deploymentLike(cluster, backup) }));
-
 /** Records where the objects go before any is stored, so that they can always be found and removed. */
 const begin = async (access: BackupAccess, cluster: ExistingCluster, backupId: string, { to }: BackupOrder): Promise<{ state: ClusterBackups; target: Repository }> => {
   await ensureRepository(access, cluster, to);
-  const state = await access.record((now) => {
+  const state = await access.record(async (now) => {
     if (now.started?.backupId === backupId || findBackup(now, backupId) !== undefined) return [];
-    // Somebody has skipped its undo.
-    const abandoned = now.started ? [{ type: 'BackupDeleted', data: { ...now.started, cause: 'unfinished' } } as const] : [];
-    return [...abandoned, { type: 'BackupStarted', data: { backupId, repositoryId: (currentRepository(now, to) as Repository).id } }];
+    const repositoryId = (currentRepository(now, to) as Repository).id;
+    return [...(await settleAbandoned(access, now, repositoryId)), { type: 'BackupStarted', data: { backupId, repositoryId } }];
   });
   return { state, target: repositoryOf(state, state.started ?? backupOf(state, backupId)) };
 };
@@ -322,6 +322,8 @@ const addRepository = async (access: BackupAccess, cluster: ExistingCluster, set
 const restoreJob = async (access: BackupAccess, context: StepContext, node: EngineNode, backupId: string, part: number): Promise<Omit<RestoreJob, 'credentials'>> => {
   const state = await access.read();
   const backup = backupOf(state, backupId);
+  // An object that an intruder has just hidden must not count as missing.
+  await tolerating(() => access.protect(repositoryOf(state, backup)));
   const chain = chainOf(state, backup).map(({ parts }) => parts[part]) as [ServerBackup, ...ServerBackup[]];
   const repository = await (await access.open(repositoryOf(state, backup))).attach(node.machine);
   return { node, chain, repository, signal: cancellationSignal(), onProgress: progressOf(access, context, chain[0].dataBytes)(0) };
@@ -348,34 +350,16 @@ const expectUnneeded = async (access: BackupAccess, state: ClusterBackups, backu
   if (await access.isBeingRestored(state)) throw new Refused({ code: 'backup-needed', detail: 'A cluster is being restored from these backups. Try again when that has ended.' });
 };
 
+const purge = async (access: BackupAccess): Promise<{ notice?: string }> => {
+  let lockedUntil: string | undefined;
+  const failure = await tolerating(async () => (lockedUntil = await access.purge()));
+  return lockedUntil === undefined ? failure : { notice: `The bucket locks objects until ${lockedUntil}. Holdfast removes them then.` };
+};
+
 const cleanUpNodes = (access: BackupAccess, cluster: ExistingCluster): Promise<unknown> => onNodesInReach(access, cluster, (node) => access.driver(cluster).cleanUp(node));
 
 const onNodesInReach = (access: BackupAccess, cluster: ExistingCluster, work: (node: EngineNode) => Promise<unknown>): Promise<unknown> =>
   forAll(cluster.nodes.filter(hasServed), ({ id }) => tolerating(async () => work(await access.node(cluster, id))));
-
-/** Turns a failure into a notice, by default for work that the keeper or the next backup repeats. */
-const tolerating = async (work: () => Promise<unknown>, consequence = 'Holdfast tries again later.'): Promise<{ notice?: string }> => {
-  try {
-    await work();
-    return {};
-  } catch (error) {
-    const notice = `${toApplicationFailure(error).message} ${consequence}`;
-    Context.current().log.warn(notice);
-    return { notice };
-  }
-};
-
-const givingUp = async <R>(work: () => Promise<R>, beforeGivingUp?: (failure: ApplicationFailure) => Promise<unknown>): Promise<R> => {
-  try {
-    return await work();
-  } catch (error) {
-    const { info, cancellationSignal: told } = Context.current();
-    const failure = toApplicationFailure(error);
-    if (told.aborted || failure.type === 'event-store-unavailable' || (failure.nonRetryable !== true && info.attempt < ATTEMPTS_MAX)) throw error;
-    await beforeGivingUp?.(failure);
-    throw ApplicationFailure.nonRetryable(failure.message, failure.type, ...(failure.details ?? []));
-  }
-};
 
 /** What clients have, and an undeletion gives back: names among the backups' secrets, with the cluster's references. */
 const clientSecrets = (cluster: ExistingCluster): (readonly [string, string])[] => [['authority', authorityReference(cluster.id)], ...CLIENT_LOGINS.map((login) => [login, loginOf(cluster, login).reference] as const)];

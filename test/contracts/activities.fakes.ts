@@ -165,7 +165,7 @@ const machineOf = (world: FakeWorld, id: string): Machine => {
     sourcesTowards: async () => [machine.address.replace('127.1.', '127.2.')],
   };
   const known: Partial<Machine> = {
-    ...{ id, firewall, address: machine.address, addresses: sameAddresses(machine.address) },
+    ...{ id, firewall, address: machine.address, addresses: sameAddresses(machine.address), removePath: (path: string) => world.enter(`remove ${path}`) },
     assertFencingToken: async () => {
       await ask();
       if (world.overtaken.has(id)) throw new StaleFencingToken(id, 1, 2);

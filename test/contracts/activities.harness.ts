@@ -1,15 +1,15 @@
 import { randomUUID } from 'node:crypto';
 import { X509Issuer } from '@holdfast/infra/certificates';
-import { activityInterceptors, createActivities, type AllActivities } from '@holdfast/activities';
-import { clusterStream, LOGINS, operationStream, secretReference, type ClusterEvent, type EngineBackups, type EventStore, type LoginKind, type NodeReading, type RecordedFact } from '@holdfast/domain';
+import { activityInterceptors, createActivities, type ActivityPorts, type AllActivities } from '@holdfast/activities';
+import { backupsStream, clusterStream, LOGINS, operationStream, secretReference, type ClusterEvent, type EngineBackups, type EventStore, type LoginKind, type NodeReading, type RecordedFact } from '@holdfast/domain';
 import type { AnswerSigner } from '@holdfast/infra/temporal';
 import { verifySignedAnswer } from '@holdfast/infra/temporal';
 import type { StepContext } from '@holdfast/workflows/contracts';
 import { ApplicationFailure } from '@temporalio/common';
 import { MockActivityEnvironment } from '@temporalio/testing';
 import type { KeyObject } from 'node:crypto';
-import { NO_REPOSITORIES } from '../support/no-repositories.js';
 import { acceptedOperation, CLUSTER_ID, node, requestedCluster, reservedIn, servingCluster } from '../../domain/src/cluster/cluster.test-support.js';
+import { FakeBackups } from './activities.backup-fakes.js';
 import { fakeEndpoint, fakeEngine, fakePool, fakeProvider, fakeSecrets, FakeWorld, FlakyStore } from './activities.fakes.js';
 import { fakeGroup, fakeShards } from './activities.mode-fakes.js';
 
@@ -22,6 +22,10 @@ export class Scene {
   readonly clusterId = `c-${randomUUID().slice(0, 8)}`;
   operationId = `op-${randomUUID()}`;
   readonly world = new FakeWorld();
+  readonly backups = new FakeBackups(this.world, () => this.ports.clock.now());
+  readonly ports: ActivityPorts;
+  /** Of the activities' clock. */
+  aheadMs = 0;
   /** What the watcher saw last. */
   readings: readonly NodeReading[] = [];
   private readonly flaky: FlakyStore;
@@ -34,18 +38,19 @@ export class Scene {
   ) {
     this.flaky = new FlakyStore(real);
     const backups = { cleanUp: ({ name }) => this.world.enter(`end backup on ${name}`) } as EngineBackups;
-    this.activities = createActivities({
+    this.ports = {
       store: this.flaky.store,
       secrets: fakeSecrets(this.world),
-      backups: NO_REPOSITORIES,
+      backups: this.backups.ports,
       certificates: new X509Issuer(),
-      clock: { now: () => new Date() },
+      clock: { now: () => new Date(Date.now() + this.aheadMs) },
       signatures: { isSigned: (signed) => verifySignedAnswer(signed, keys.publicKey) },
       drivers: {
-        engines: { mariadb: { replicated: { ...fakeEngine(this.world), backups } }, postgresql: { replicated: fakeEngine(this.world), ...(withModes ? { multiPrimary: fakeGroup(this.world), sharded: fakeShards(this.world) } : {}) } },
+        engines: { mariadb: { replicated: { ...fakeEngine(this.world), backups } }, postgresql: { replicated: { ...fakeEngine(this.world), backups: this.backups.driver }, ...(withModes ? { multiPrimary: fakeGroup(this.world), sharded: { ...fakeShards(this.world), backups: this.backups.driver } } : {}) } },
         providers: { local: fakeProvider(this.world) }, endpoint: fakeEndpoint(this.world), pool: fakePool(this.world) },
       watches: { watchedMsAgo: async () => undefined, kept: async () => this.readings },
-    });
+    };
+    this.activities = createActivities(this.ports);
   }
 
   id = (ordinal: number): string => node(ordinal).nodeId.replace(CLUSTER_ID, this.clusterId);
@@ -148,7 +153,8 @@ export class Scene {
 
   /** Types of what this operation recorded. */
   async recorded(): Promise<string[]> {
-    return (await this.facts()).filter((fact) => fact.meta.correlationId === this.operationId).map((fact) => fact.type);
+    const streams = await Promise.all([this.facts(), ...[this.clusterId, `${this.clusterId}-source`].map((id) => this.real.readStream(backupsStream(id)))]);
+    return streams.flat().sort((one, other) => one.at.localeCompare(other.at)).filter((fact) => fact.meta.correlationId === this.operationId).map((fact) => fact.type);
   }
 }
 

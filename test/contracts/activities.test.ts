@@ -3,8 +3,8 @@ import { afterAll, beforeAll, describe, expect, it } from '@jest/globals';
 import { PostgresEventStore } from '@holdfast/infra/event-store-postgres';
 import { AnswerSigner } from '@holdfast/infra/temporal';
 import type { AllActivities } from '@holdfast/activities';
-import { BACKUP_TIMEOUTS } from '../../workflows/src/lib/timeouts.js';
 import { startEventStoreServer, type EventStoreServer } from '../support/event-store-server.js';
+import { BACKUP_ACTIVITIES } from './activities.backup-stages.js';
 import { Scene } from './activities.harness.js';
 import { MODE_ACTIVITIES } from './activities.mode-stages.js';
 import { deploying, end, fenced, installed, oneAway, primaryLost, promoted, provisioned, serving, syncServing, withKeptData, type Call } from './activities.stages.js';
@@ -103,12 +103,13 @@ const ACTIVITIES: readonly (readonly [keyof AllActivities, (scene: Scene) => Pro
   ['closePool', serving, (a, c) => a.closePool(c), []],
   ['closeEndpoint', serving, (a, c) => a.closeEndpoint(c), []],
   ...MODE_ACTIVITIES,
+  ...BACKUP_ACTIVITIES,
   ['endOperation', serving, (a, c) => a.endOperation(c, { type: 'OperationSucceeded', data: end(c) }), ['OperationSucceeded']],
 ];
 
 describe('every activity', () => {
-  it('is in this table, except those of backups, which need a repository and run in e2e/backups', () => {
-    expect([...new Set(ACTIVITIES.map(([name]) => name)), ...Object.keys(BACKUP_TIMEOUTS), 'appendJournal', 'lastWatched', 'placeCluster', 'raiseFencingToken', 'verifyAnswer'].sort()).toEqual(Object.keys(activitiesOf()).sort());
+  it('is in this table', () => {
+    expect([...new Set(ACTIVITIES.map(([name]) => name)), 'appendJournal', 'lastWatched', 'placeCluster', 'raiseFencingToken', 'verifyAnswer'].sort()).toEqual(Object.keys(activitiesOf()).sort());
   });
 
   /** Runs it undisturbed and answers what it recorded and what the world then is, without the scene's own ids. */
@@ -179,7 +180,8 @@ describe('every activity', () => {
     expect((await scene.journal()).map(({ type }) => type)).toEqual(['RunnerChanged']);
   });
 
-  const worldOf = (scene: Scene): unknown => JSON.parse(JSON.stringify(scene.world.snapshot()).replaceAll(scene.clusterId, 'CLUSTER').replaceAll(/op-[0-9a-f-]{36}/g, 'OPERATION'));
+  const worldOf = (scene: Scene): unknown =>
+    JSON.parse(JSON.stringify([scene.world.snapshot(), scene.backups.snapshot()]).replaceAll(scene.clusterId, 'CLUSTER').replaceAll(/op-[0-9a-f-]{36}/g, 'OPERATION').replaceAll(/(?<=CLUSTER-)[0-9a-f]{8}|(?<=base\/b-)[0-9a-f]{12}(\/[0-9a-f]{8})?/g, 'RANDOM'));
   const activitiesOf = (): AllActivities => {
     let all: AllActivities | undefined;
     void new Scene(store, keys).run(async (activities) => void (all = activities));

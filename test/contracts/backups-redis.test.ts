@@ -1,5 +1,6 @@
 import type { EngineCredentials, EngineNode, ServerBackup } from '@holdfast/domain';
 import { RedisEngine, type RedisFlavour, RedisShardedEngine } from '@holdfast/infra/engines/redis';
+import { holdsSoon } from '../support/holds-soon.js';
 import { connectToShards } from '../support/servers/shard-client.js';
 import { BackupScene, dyingAtSandbox, leftovers, NEW_CREDENTIALS } from './backups-engines.scene.js';
 import { ask, PORT, REDIS_CREDENTIALS, redisHarness, SERVICE } from './engine-redis.harness.js';
@@ -88,6 +89,20 @@ describe(`backups of sharded ${flavour} ${version}`, () => {
 
   beforeAll(() => scene.open(), TEST_MS);
   afterAll(() => scene.close(), TEST_MS);
+
+  it('disconnects clients and refuses them, until they are admitted again', async () => {
+    const node = await scene.installed('closed');
+    await engine.startEmpty(node, 0, REDIS_CREDENTIALS);
+    await engine.formCluster([{ primary: node, replicas: [] }], REDIS_CREDENTIALS, never());
+    const asClient = (...command: [string, ...string[]]): Promise<unknown> => ask(node, command, REDIS_CREDENTIALS.application);
+    const waiting = Promise.allSettled([asClient('BLPOP', 'queue', '0')]);
+    await holdsSoon(async () => expect(await ask(node, ['CLIENT', 'LIST'])).toContain('cmd=blpop'));
+    await engine.backups.admitClients(node, REDIS_CREDENTIALS, false);
+    expect(await ask(node, ['CLIENT', 'LIST'])).not.toContain('cmd=blpop');
+    await expect(waiting.then(() => asClient('SET', 'late', '1'))).rejects.toThrow(/WRONGPASS/);
+    await engine.backups.admitClients(node, REDIS_CREDENTIALS, true);
+    expect(await asClient('SET', 'late', '1')).toBe('OK');
+  }, TEST_MS);
 
   it('restores the slots of the backup, and refuses snapshots during and across a move', async () => {
     const [first, second, replica] = await create('source');

@@ -100,6 +100,12 @@ it('reports each new end once and signed, over restarts and refusals, and drops 
   }
 }, 120_000);
 
+it('reports that backups fail, and that they have recovered', async () => {
+  const facts = [{ type: 'BackupProblemFound', problem: 'The bucket is full.' }, { type: 'BackupProblemSolved' }];
+  await store.append('backups-c', 'any', facts.map(({ type, problem }) => ({ id: randomUUID(), type, schemaVersion: 1, data: { clusterId: 'c', ...(problem && { problem }) }, meta: { actor: 'test', correlationId: 'test' } })));
+  await runUntil(() => expect([posts.slice(-2).map(({ body }): unknown => JSON.parse(body)), mailLines.includes('The bucket is full.')]).toMatchObject([[{ type: 'backups.failing' }, { type: 'backups.recovered' }], true]));
+}, 120_000);
+
 it('sends no password to a mail server that cannot encrypt', async () => {
   const [mail] = notifiersOf({ ...ADDRESSES, HOLDFAST_SMTP_URL: `smtp://user:hidden@${hostOf(smtp)}` });
   await expect(mail?.send({ id: '1', type: 'test', timestamp: '', subject: 'Test', text: '', data: {} })).rejects.toThrow(/STARTTLS/);

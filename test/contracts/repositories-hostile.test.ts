@@ -69,6 +69,21 @@ describe('Borg', () => {
     expect(await push('log/a')).toMatchObject({ exitCode: 0 });
   });
 
+  it('releases the lock of a removed machine once it is quiet, and of no other', async () => {
+    const borg = join((await machine.ensureSoftware('borg', 'any')).binDirectory, 'borg');
+    const hosts = join(url, 'c/hosts');
+    const age = (path: string): unknown => execFileSync('find', [path, '-exec', 'touch', '-d', '10 minutes ago', '{}', '+']);
+    const isLockedAfter = (present: string[]): Promise<boolean> => repository.releaseRemoved('c-n', present).then(() => existsSync(join(files, 'lock.exclusive')));
+    expect(readdirSync(hosts)).toContainEqual(expect.stringContaining(`${machine.id}=`));
+    await machine.exec({ argv: [borg, 'with-lock', files, 'sh', '-c', 'kill -9 $PPID'], env: { BORG_HOST_ID: 'dead@1', BORG_BASE_DIR: join(folder, 'dead') }, timeoutMs });
+    for (const entry of ['c-n1=dead@1', 'c-n2=other@1']) writeFileSync(join(hosts, entry), '');
+    age(hosts);
+    expect(await isLockedAfter(['c-n2'])).toBe(true);
+    age(join(files, 'data'));
+    expect([await isLockedAfter(['c-n1']), await isLockedAfter(['c-n10'])]).toEqual([true, false]);
+    expect(await push('log/after')).toMatchObject({ exitCode: 0 });
+  });
+
   it('sends nothing when the unencrypted marker is offered as the repository', async () => {
     rmSync(files, { recursive: true });
     await machine.run({ argv: [program, 'list', 'log/'], timeoutMs });
@@ -136,6 +151,9 @@ it('purges a versioned bucket, and leaves the versions only if the login may not
     else forward(`${s3.location.endpoint}${url}`, { method, headers }, (answer) => answer.pipe(response.writeHead(answer.statusCode ?? 502, answer.headers))).end();
   }, s3.login);
   const unrestricted = open(s3.location, s3.login);
+  await unrestricted.writeText('log', 'expired');
+  await unrestricted.remove(['log']);
+  expect(await versions()).toEqual([]);
   await unrestricted.writeText('text', 'kept');
   await restricted.purge('');
   expect(await versions()).toHaveLength(1);

@@ -141,6 +141,18 @@ it('stores nothing when a part of a transfer is killed, and purges the remains',
   expect(await weigh()).toBeLessThan(before + 0.1);
 });
 
+if (!isBorg) it('removes what a killed transfer has left, and spares the objects beside it', async () => {
+  await put('mixed/whole', 'cat one');
+  const paths = async (): Promise<string[]> => [...(await storage.raw(access.clusterId)).keys()];
+  const [before, transfer] = [await paths(), await pausedPut('mixed/killed')];
+  await holdsSoon(async () => expect(await paths()).not.toEqual(before));
+  // Stopped first, so that none cleans up after another.
+  for (const signal of ['SIGSTOP', 'SIGKILL'] as const) for (const pid of transferProcesses()) sendSignal(pid, signal);
+  expect(await transfer.outcome).toBe('failed');
+  await repository.removeUnfinished('mixed/');
+  expect(await paths()).toEqual(before);
+});
+
 it('ends an earlier transfer of the same name', async () => {
   const earlier = await pausedPut('again', 'one');
   const object = await put('again', 'cat two');

@@ -1,4 +1,5 @@
 import { readdirSync } from 'node:fs';
+import { setTimeout as delay } from 'node:timers/promises';
 import { afterAll, beforeAll, describe, expect, it } from '@jest/globals';
 import type { RowConnection } from '../../services/cli/src/demo/write-gap.js';
 import { BackupKeeper } from '../../services/worker/src/backup-keeper.js';
@@ -24,6 +25,9 @@ describe(`a cluster of ${CHOSEN}`, () => {
   let stack: TestStack;
   let firstId: string;
   let before: object;
+  /** Ids from here on are written while the cluster is deleted. */
+  const LATE = 1_000;
+  let lateCount = 0;
 
   const credentials = async () => (await stack.api.get(`/clusters/${NAME}/credentials`)).body;
   const connected = async <R>(work: (rows: RowConnection) => Promise<R>): Promise<R> => {
@@ -59,7 +63,11 @@ describe(`a cluster of ${CHOSEN}`, () => {
 
   it('leaves only its backups when it is deleted, and no token can delete those', async () => {
     await write(ids(21, 40));
-    expect(await run(stack, `clusters delete ${NAME} --confirm ${NAME} --wait`)).toContain(`clusters undelete ${NAME}`);
+    const writeUntilCutOff = async (rows: RowConnection): Promise<void> => {
+      for (; ; lateCount += 1) await delay(10).then(() => rows.write(LATE + lateCount));
+    };
+    const [output] = await connected((rows) => Promise.all([run(stack, `clusters delete ${NAME} --confirm ${NAME} --wait`), Promise.allSettled([writeUntilCutOff(rows)])]));
+    expect([output, lateCount > 0]).toEqual([expect.stringContaining(`clusters undelete ${NAME}`), true]);
     expect(await leftovers(stack, `${firstId}-n`)).toEqual({ processes: [], directories: [] });
     const [last] = (await backupsOf(stack, NAME)).items;
     expect(last).toMatchObject({ origin: 'last', proof: { outcome: 'proven' } });
@@ -77,7 +85,8 @@ describe(`a cluster of ${CHOSEN}`, () => {
     await clusterIsAsFactsSay(stack, NAME);
     expect(await identity()).toEqual(before);
     await write([41]);
-    expect(new Set(await connected((rows) => rows.idsFrom(1)))).toEqual(new Set(ids(1, 41).map(String)));
+    // The write that was cut off may have been committed or not.
+    expect(new Set(await connected((rows) => rows.idsFrom(1))).add(String(LATE + lateCount))).toEqual(new Set([...ids(1, 41), ...ids(LATE, LATE + lateCount)].map(String)));
     expect((await backupsOf(stack, NAME)).repositories).toMatchObject([{ kind: 'local' }]);
   }, LIMIT_MS);
 

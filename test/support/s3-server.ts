@@ -5,7 +5,7 @@ import { mkdtempSync, rmSync } from 'node:fs';
 import { copyFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { CreateBucketCommand, S3Client } from '@aws-sdk/client-s3';
+import { CreateBucketCommand, DeleteObjectCommand, ListObjectVersionsCommand, S3Client, type ObjectVersion } from '@aws-sdk/client-s3';
 import type { RepositoryLocation, RepositoryLogin } from '@holdfast/domain';
 import { findProgram, installFolder, runWithRetries } from '@holdfast/infra/toolchain';
 import { toolsDirectory } from '../contracts/machine.local-harness.js';
@@ -63,6 +63,29 @@ export const startS3 = async (parent = tmpdir(), container?: { readonly pid: num
       rmSync(directory, { recursive: true, force: true });
     },
   };
+};
+
+export const LOCKED_BUCKET = 'locked';
+
+/** Adds a bucket with object lock. */
+export const lockedBucket = async ({ client, location }: S3Server): Promise<RepositoryLocation> => {
+  await client.send(new CreateBucketCommand({ Bucket: LOCKED_BUCKET, ObjectLockEnabledForBucket: true }));
+  return { ...location, url: `s3://${LOCKED_BUCKET}/holdfast` };
+};
+
+/** Of the locked bucket, with delete markers. */
+export const versionsIn = async ({ client }: S3Server, Prefix: string): Promise<ObjectVersion[]> => {
+  const { Versions = [], DeleteMarkers = [] } = await client.send(new ListObjectVersionsCommand({ Bucket: LOCKED_BUCKET, Prefix }));
+  return [...Versions, ...DeleteMarkers];
+};
+
+/** Destroys what the server lets its administrator destroy. */
+export const destroyVersions = async (server: S3Server, prefix: string): Promise<void> => {
+  for (const { Key, VersionId } of await versionsIn(server, prefix)) {
+    await server.client.send(new DeleteObjectCommand({ Bucket: LOCKED_BUCKET, Key, VersionId, BypassGovernanceRetention: true })).catch((problem: unknown) => {
+      if (!String(problem).includes('WORM protected')) throw problem;
+    });
+  }
 };
 
 const installMinio = async (): Promise<string> => {

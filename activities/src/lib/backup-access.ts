@@ -6,6 +6,7 @@ import {
   CLUSTER_FOLD,
   clusterStream,
   expiredBackups,
+  objectLocksOf,
   objectPrefix,
   PROMOTIONS,
   readBackups,
@@ -14,6 +15,7 @@ import {
   retentionStep,
   traitsOf,
   type BackupEvent,
+  type BackupReading,
   type BackupReadings,
   type BackupRepositories,
   type BackupRepository,
@@ -25,11 +27,14 @@ import {
   type EventStore,
   type ExistingCluster,
   type FactMetadata,
+  type Machine,
   type Repository,
   type Secrets,
 } from '@holdfast/domain';
+import type { StepContext } from '@holdfast/workflows/contracts';
 import { Context } from '@temporalio/activity';
 import { engineNode, ensureCredentials, findAuthority, type OpenCluster } from './cluster-access.js';
+import { ConditionNotMet } from './failures.js';
 import { forAll } from './poll.js';
 import { backupsFor, engineFor, providerFor, type Drivers } from './registries.js';
 
@@ -48,6 +53,8 @@ export interface BackupPorts {
 
 /** The backups of one cluster, as activities and the worker's backup keeper work on them. */
 export class BackupAccess {
+  private attempt: BackupReading['attempt'];
+
   constructor(
     readonly ports: BackupPorts,
     readonly clusterId: string,
@@ -70,11 +77,26 @@ export class BackupAccess {
     return backupsFor(this.ports.drivers, engine, mode);
   }
 
+  /** Takes the nodes' work folders over for this attempt. From then on `node` gives machines that refuse changes once a later attempt has done the same. */
+  async beginAttempt({ operationId, run = '', fencingToken = 0 }: StepContext): Promise<void> {
+    const { readings } = this.ports.backups;
+    this.attempt = { run: `${operationId} ${run}`, order: fencingToken };
+    const { attempt: before } = await readings.read(this.clusterId);
+    if (before?.run !== this.attempt.run || before.order < fencingToken) await readings.write(this.clusterId, { attempt: this.attempt });
+    await this.expectNewestAttempt();
+  }
+
+  async expectNewestAttempt(): Promise<void> {
+    const { attempt = this.attempt } = await this.ports.backups.readings.read(this.clusterId);
+    if (attempt?.run !== this.attempt?.run || attempt?.order !== this.attempt?.order) throw new ConditionNotMet('backup-superseded', 'Another attempt has taken over the work on these backups.', undefined, false);
+  }
+
   /** Without a fencing token: backups run beside the holder of the cluster's lock, and must neither end its commands nor be ended by them. */
   async node(cluster: ExistingCluster, nodeId: string): Promise<EngineNode> {
     const { drivers, secrets } = this.ports;
     const authority = (await findAuthority(secrets, cluster))?.certificate;
-    return engineNode({ cluster, engine: engineFor(drivers, cluster.engine), provider: providerFor(drivers, cluster.provider), fencing: {}, authority }, nodeId);
+    const node = await engineNode({ cluster, engine: engineFor(drivers, cluster.engine), provider: providerFor(drivers, cluster.provider), fencing: {}, authority }, nodeId);
+    return this.attempt ? { ...node, machine: checkingBeforeChanges(node.machine, () => this.expectNewestAttempt()) } : node;
   }
 
   credentials(cluster: ExistingCluster): Promise<EngineCredentials> {
@@ -99,28 +121,50 @@ export class BackupAccess {
     });
   }
 
-  /** Removes only what facts have given up: objects that no fact names may be newer than a restored event store. Throws RepositoryFailed. */
-  async purge(): Promise<void> {
+  /** Locks what is kept, and recovers what an intruder has hidden. Reports whether the repository has object lock. */
+  async protect(repository: Repository, isLogKept: (name: string) => boolean = () => false): Promise<boolean> {
+    const protection = await (await this.open(repository)).protect(objectLocksOf(await this.read(), repository.id, this.ports.clock.now(), isLogKept));
+    const count = protection?.uncovered ?? 0;
+    if (count > 0) await this.record(({ attackedAt }) => (attackedAt === undefined ? [{ type: 'BackupObjectsRecovered', data: { repositoryId: repository.id, count } }] : []));
+    return protection !== undefined;
+  }
+
+  /**
+   * Removes only what facts have given up: objects that no fact names may be newer than a restored event store. Throws RepositoryFailed.
+   * If locked objects are left for a later call, returns when the last lock ends.
+   */
+  async purge(): Promise<string | undefined> {
     const state = await this.read();
-    if (state.isImported === true) return;
+    if (state.isImported === true) return undefined;
+    const lockEnds: string[] = [];
+    const purge = async (repository: Repository, prefix: string, purged: BackupEvent): Promise<void> => {
+      const lockedUntil = await (await this.open(repository)).purge(prefix);
+      if (lockedUntil === undefined) await this.record(() => [purged]);
+      else lockEnds.push(lockedUntil);
+    };
     const isOver = retentionStep(state, this.ports.clock.now()) === 'purge' && state.backups.length === 0;
     await forAll(state.repositories, async (repository) => {
       const isUsed = [state.started, ...state.backups].some((backup) => backup?.repositoryId === repository.id);
-      if (isOver || (repository.isRetired === true && !isUsed)) {
-        await (await this.open(repository)).purge('');
-        await this.record(() => [{ type: 'RepositoryPurged', data: { repositoryId: repository.id } }]);
-        return;
-      }
-      for (const { backupId } of state.toPurge.filter((place) => repositoryOf(state, place) === repository)) {
-        await (await this.open(repository)).purge(objectPrefix(backupId));
-        await this.record(() => [{ type: 'BackupPurged', data: { backupId } }]);
-      }
+      if (isOver || (repository.isRetired === true && !isUsed)) return purge(repository, '', { type: 'RepositoryPurged', data: { repositoryId: repository.id } });
+      for (const { backupId } of state.toPurge.filter((place) => repositoryOf(state, place) === repository)) await purge(repository, objectPrefix(backupId), { type: 'BackupPurged', data: { backupId } });
     });
-    if (!isOver) return;
+    if (!isOver || lockEnds.length > 0) return lockEnds.sort().at(-1);
     await this.ports.secrets.destroy(backupSecretPrefix(this.clusterId));
     await this.record(({ isDestroyed }) => (isDestroyed === true ? [] : [{ type: 'BackupKeysDestroyed', data: {} }]));
+    return undefined;
   }
 }
+
+const CHANGES: readonly PropertyKey[] = ['exec', 'run', 'writeFile', 'upload', 'removePath', 'ensureService', 'stopService', 'removeService'] satisfies (keyof Machine)[];
+
+const checkingBeforeChanges = (machine: Machine, check: () => Promise<void>): Machine =>
+  new Proxy(machine, {
+    get: (target, key): unknown => {
+      const member: unknown = Reflect.get(target, key);
+      if (typeof member !== 'function') return member;
+      return CHANGES.includes(key) ? (...args: unknown[]) => check().then((): unknown => member.apply(target, args)) : member.bind(target);
+    },
+  });
 
 /** Backups of MySQL and MariaDB take locks that keep a replica from applying log. Those of other engines, and sandboxes, take none. */
 const backupsTakeLocks = ({ engine, mode }: ExistingCluster): boolean => mode === 'primary-replica' && traitsOf(engine).family === 'mysql';

@@ -1,10 +1,13 @@
 import { DELETION, REPAIR, shardPrimariesOf, type BackupJob, type ClusterNode, type EngineBackups, type EngineNode, type ExistingCluster, type Proof, type ReplicatedEngine, type RestoreJob } from '@holdfast/domain';
-import type { ApplicationFailure } from '@temporalio/common';
+import { Context } from '@temporalio/activity';
+import { ApplicationFailure } from '@temporalio/common';
 import type { WatchRecord } from '../journal.activities.js';
 import { hasServed } from './cluster-access.js';
 import { ConditionNotMet, toApplicationFailure } from './failures.js';
 
 export const CATCH_UP_MS_MAX = 60_000;
+/** A backup that kept trying would hold up all others of its cluster. The schedule tries again later. */
+export const ATTEMPTS_MAX = 3;
 
 /** One node for each shard, or one in all. In a group, the member that gets the writes stands for the primary. */
 export const chooseNodes = async ({ watches }: { readonly watches: WatchRecord }, cluster: ExistingCluster, wanted: 'primary' | 'replica' | 'sandbox'): Promise<ClusterNode[]> => {
@@ -49,3 +52,29 @@ export const verifyOrReadBack = async (driver: EngineBackups, job: RestoreJob): 
 };
 
 export const outcomeOf = ({ type }: ApplicationFailure): Proof['outcome'] => (type === 'object-damaged' || type === 'object-missing' || type === 'backup-damaged' ? 'damaged' : 'failed');
+
+/** Turns a failure into a notice, by default for work that the keeper or the next backup repeats. */
+export const tolerating = async (work: () => Promise<unknown>, consequence = 'Holdfast tries again later.'): Promise<{ notice?: string }> => {
+  try {
+    await work();
+    return {};
+  } catch (error) {
+    const { type, message } = toApplicationFailure(error);
+    if (type === 'event-store-unavailable') throw error;
+    const notice = `${message} ${consequence}`;
+    Context.current().log.warn(notice);
+    return { notice };
+  }
+};
+
+export const givingUp = async <R>(work: () => Promise<R>, beforeGivingUp?: (failure: ApplicationFailure) => Promise<unknown>): Promise<R> => {
+  try {
+    return await work();
+  } catch (error) {
+    const { info, cancellationSignal: told } = Context.current();
+    const failure = toApplicationFailure(error);
+    if (told.aborted || failure.type === 'event-store-unavailable' || (failure.nonRetryable !== true && info.attempt < ATTEMPTS_MAX)) throw error;
+    await beforeGivingUp?.(failure);
+    throw ApplicationFailure.nonRetryable(failure.message, failure.type, ...(failure.details ?? []));
+  }
+};

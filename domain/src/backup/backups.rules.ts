@@ -3,7 +3,7 @@ import type { ClusterShape } from '../cluster/cluster.shape.js';
 import type { ExistingCluster } from '../cluster/cluster.state.js';
 import type { DeployClusterInput } from '../cluster/deployment.rules.js';
 import { accept, refuse, type Decision, type Refusal } from '../kernel/decision.js';
-import type { RepositoryKind } from '../ports/backups.js';
+import type { ObjectLock, RepositoryKind } from '../ports/backups.js';
 import { chainOf, currentRepository, findBackup, repositoryOf, timeOf, type Backup, type BackupEvent, type BackupReading, type BackupSchedule, type ClusterBackups, type Repository } from './backups.state.js';
 
 const HOUR_MS = 3_600_000;
@@ -130,6 +130,23 @@ export const retentionStep = ({ retention }: ClusterBackups, now: Date): 'wait' 
   if (retention === undefined) return 'wait';
   if (retention.daysLeft <= 0) return now.getTime() >= Date.parse(retention.until) ? 'purge' : 'wait';
   return retention.countedAt === undefined || Math.abs(now.getTime() - Date.parse(retention.countedAt)) >= DAY_MS ? 'count' : 'wait';
+};
+
+/** What is kept beyond its days stays locked this far ahead, and so remains this long after it has expired. */
+const LOCK_AHEAD_MS = 4 * DAY_MS;
+
+/** How long each object of a repository is locked, by its name. What is not kept gets no lock. */
+export const objectLocksOf = (state: ClusterBackups, repositoryId: string, now: Date, isLogKept: (name: string) => boolean): ((name: string) => ObjectLock | undefined) => {
+  const backups = state.isImported === true ? [] : state.backups.filter((backup) => backup.repositoryId === repositoryId);
+  const { retention } = state;
+  const lockFor = (fromWriteMs: number): ObjectLock =>
+    retention ? { fromWriteMs: 0, fromNowMs: Math.max(0, Math.min(Date.parse(retention.until) - now.getTime(), DELETED_DAYS * DAY_MS)) } : { fromWriteMs, fromNowMs: LOCK_AHEAD_MS };
+  const keptMs = ({ origin, shape }: Backup): number => (origin === 'last' ? DELETED_DAYS : RETENTION[shape.supportLevel].days) * DAY_MS;
+  // A parent is locked as long as the newest backup that builds on it. The limit is for a clock that has jumped between them.
+  const laterMs = (child: Backup, parent: Backup): number => Math.max(0, Math.min(Date.parse(timeOf(child)) - Date.parse(timeOf(parent)), CHAIN_LENGTH_MAX * DAY_MS));
+  const locks = new Map(backups.flatMap((backup) => chainOf(state, backup).map((link) => [link.id, lockFor(keptMs(backup) + laterMs(backup, link))] as const)));
+  const newest = backups.at(-1);
+  return (name) => (name.startsWith('log/') ? (newest && isLogKept(name) ? lockFor(keptMs(newest)) : undefined) : locks.get(String(name.split('/')[1])));
 };
 
 export interface TimeRange {

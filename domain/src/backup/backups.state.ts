@@ -70,6 +70,8 @@ export type BackupEvent =
   | { type: 'BackupPurged'; data: { backupId: string } }
   | { type: 'BackupDownloaded'; data: { backupId: string } }
   | { type: 'RestoreStarted'; data: { backupId: string; targetId: string } }
+  /** Somebody with the bucket's login had deleted or replaced locked objects. */
+  | { type: 'BackupObjectsRecovered'; data: { repositoryId: string; count: number } }
   | { type: 'BackupProblemFound'; data: { problem: string } }
   | { type: 'BackupProblemSolved'; data: object }
   | { type: 'RecoveryFileRevealed'; data: object }
@@ -94,6 +96,8 @@ export interface ClusterBackups {
   /** The newest clusters that were restored from these backups. */
   readonly targetIds: readonly string[];
   readonly problem?: { readonly text: string; readonly since: string } | undefined;
+  /** When objects were recovered, until a bucket is configured again. */
+  readonly attackedAt?: string | undefined;
   /** Whether a recovery file was shown that names every repository. */
   readonly isRevealed?: boolean;
   readonly isImported?: true;
@@ -110,7 +114,8 @@ export const evolveBackups = (state: ClusterBackups, { type, data }: BackupEvent
     case 'RepositoryConfigured': {
       const { id, location } = data.repository;
       const others = state.repositories.filter((other) => other.id !== id).map((other) => (other.location.kind === location.kind ? { ...other, isRetired: true as const } : other));
-      return { ...state, repositories: [...others, data.repository], isRevealed: state.isRevealed === true && type === 'BackupScheduleChanged' };
+      const newLogin = type === 'RepositoryConfigured' && location.kind === 's3' && { attackedAt: undefined };
+      return { ...state, ...newLogin, repositories: [...others, data.repository], isRevealed: state.isRevealed === true && type === 'BackupScheduleChanged' };
     }
     case 'RepositoryForgotten':
     case 'RepositoryPurged': {
@@ -134,6 +139,8 @@ export const evolveBackups = (state: ClusterBackups, { type, data }: BackupEvent
       return { ...state, toPurge: state.toPurge.filter(({ backupId }) => backupId !== data.backupId) };
     case 'RestoreStarted':
       return { ...state, targetIds: [...state.targetIds, data.targetId].slice(-TARGETS_MAX) };
+    case 'BackupObjectsRecovered':
+      return { ...state, attackedAt: at };
     case 'BackupProblemFound':
       return { ...state, problem: { text: data.problem, since: at } };
     case 'BackupProblemSolved':
@@ -226,6 +233,10 @@ export interface BackupReading {
   readonly restorableUntil?: Readonly<Record<string, string>>;
   /** When the listing of the log began. */
   readonly listedAt?: string;
+  /** The repositories in which objects are locked. */
+  readonly lockedIds?: readonly string[];
+  /** The attempt that may use the nodes' work folders. `order` grows within a run. */
+  readonly attempt?: { readonly run: string; readonly order: number };
   readonly progress?: { readonly operationId: string; readonly step: string; readonly doneBytes: number; readonly totalBytes?: number; readonly elapsedMs: number };
 }
 

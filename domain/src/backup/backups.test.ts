@@ -54,6 +54,26 @@ describe('expiry', () => {
   });
 });
 
+describe('object locks', () => {
+  const daysOf = (state: ClusterBackups, name: string, today = 0): number[] => Object.values({ ...domain.objectLocksOf(state, 's3', day(today), (log) => log !== 'log/old')(name) }).map((ms) => ms / DAY_MS);
+  const state = having(backup(0), backup(2, { parentId: 'b0' }), backup(3, { origin: 'last' }), backup(4), backup(400, { parentId: 'b4' }));
+
+  it('last as long as the retention, and for a parent as long as that of its children', () => {
+    expect(['base/b0/x', 'base/b2/x', 'base/b3/x', 'base/b4/x', 'log/new'].map((name) => daysOf(state, name))).toEqual([[9, 4], [7, 4], [15, 4], [14, 4], [7, 4]]);
+  });
+  it('end with the days of a deleted cluster, whatever the clock says', () => {
+    const deleted = after(state, { type: 'BackupsRetained', data: { until: time(15), days: 15 } });
+    expect([-30, 10, 45].map((today) => daysOf(deleted, 'base/b0/x', today))).toEqual([[0, 15], [0, 5], [0, 0]]);
+  });
+  it('are not set on what is given up, unfinished or imported', () => {
+    expect([daysOf(state, 'log/old'), daysOf(state, 'base/b9/x'), daysOf(having(), 'log/new'), daysOf({ ...state, isImported: true }, 'base/b0/x')].flat()).toEqual([]);
+  });
+  it('report an attack until the bucket is configured again', () => {
+    const attacked = after(state, { type: 'BackupObjectsRecovered', data: { repositoryId: 's3', count: 1 } }, { type: 'BackupScheduleChanged', data: { repository: S3 } });
+    expect([LOCAL, S3].map((repository) => after(attacked, { type: 'RepositoryConfigured', data: { repository } }).attackedAt)).toEqual([time(0), undefined]);
+  });
+});
+
 describe('a schedule', () => {
   it('is told in words, with its next times', () => {
     expect([domain.DEFAULT_SCHEDULE, { everyMs: DAY_MS / 4, offsetMs: 60_000 }].map(domain.scheduleInWords)).toEqual(['every day at 03:00 UTC', 'every 6 hours from 00:01 UTC']);

@@ -51,16 +51,40 @@ export interface BackupRepository {
   /** For small texts. Replaces an earlier one. */
   writeText(name: string, text: string): Promise<void>;
   readText(name: string): Promise<string>;
-  /** Objects that do not exist are ignored. */
+  /** Objects that do not exist are ignored. With object lock, those that are locked stay, and so may those beyond some thousands: call it again later. */
   remove(names: readonly string[]): Promise<void>;
-  /** Removes all objects and unfinished uploads with the prefix, and throws if a listing still shows one. The empty prefix removes the cluster's place. Former versions in a bucket stay if the login may not delete them. */
-  purge(prefix: string): Promise<void>;
+  /**
+   * Removes all objects and unfinished uploads with the prefix, and throws if a listing still shows one. The empty prefix removes the cluster's place. Former versions in a bucket stay if the login may not delete them.
+   * If locked objects are left, returns when the last of their locks ends.
+   */
+  purge(prefix: string): Promise<string | undefined>;
+  /** Removes what killed transfers have left under the prefix, and no object. None may be running there. */
+  removeUnfinished(prefix: string): Promise<void>;
+  /**
+   * In a bucket with object lock: locks objects so that no login can destroy them, and brings back those that were deleted or replaced. An object is then what was
+   * first stored under its name. To be called regularly. Elsewhere it does nothing, and returns undefined.
+   */
+  protect(lockOf: (name: string) => ObjectLock | undefined): Promise<Protection | undefined>;
+  /** Frees the repository of the locks of removed machines: those whose ids have the prefix and are not in the list. Only Borg in a folder needs it. */
+  releaseRemoved(idPrefix: string, machineIds: readonly string[]): Promise<void>;
   /** A shell pipeline of standard tools that prints the object's content, given the key in the file `backup.key`. For S3 it holds an address that is signed for an hour. */
   downloadCommand(name: string): Promise<string>;
   /** Installs the tools, login and key on a machine, so that data moves directly between it and the repository. Cheap when repeated. */
   attach(machine: Machine): Promise<AttachedRepository>;
   /** Ends the machine's transfers with this repository, and removes login and key from it. */
   detach(machine: Machine): Promise<void>;
+}
+
+/** The later of two times, both by the repository's clock. A lock is never shortened. */
+export interface ObjectLock {
+  readonly fromWriteMs: number;
+  /** Extended when half of it, or two days, have passed. */
+  readonly fromNowMs: number;
+}
+
+export interface Protection {
+  /** How many objects somebody had deleted or replaced. */
+  readonly uncovered: number;
 }
 
 export interface StoredObject {
@@ -154,6 +178,8 @@ export interface EngineBackups {
   cleanUp(node: EngineNode): Promise<void>;
   /** Keeps what `take` has switched on in a server from filling its disk. To be called regularly for every node, whether or not the log is archived. */
   guard?(node: EngineNode, credentials: EngineCredentials): Promise<void>;
+  /** For shards, which have no endpoint to close: disconnects clients and refuses their logins, or admits them again. A restart admits them too. */
+  admitClients?(node: EngineNode, credentials: EngineCredentials, areAdmitted: boolean): Promise<void>;
   /** Why the backups of all shards together are no backup of the cluster, as a sentence: slots have moved between them. */
   whyIncomplete?(shards: readonly ServerBackup[]): string | undefined;
   /** Absent where the engine has no point-in-time recovery. */

@@ -1,15 +1,15 @@
 import { addAbortSignal, type Readable } from 'node:stream';
-import { AbortMultipartUploadCommand, DeleteObjectCommand, GetObjectCommand, ListMultipartUploadsCommand, ListObjectsV2Command, ListObjectVersionsCommand, S3Client, S3ServiceException } from '@aws-sdk/client-s3';
+import { AbortMultipartUploadCommand, DeleteObjectCommand, GetObjectCommand, ListMultipartUploadsCommand, ListObjectsV2Command, ListObjectVersionsCommand, S3Client } from '@aws-sdk/client-s3';
 import { getSignedUrl } from '@aws-sdk/s3-request-presigner';
-import type { RepositoryFailed } from '@holdfast/domain';
-import { ANSWER_BYTES_MAX, LISTING_BYTES_MAX, NAMES_MAX, readAtMost } from './limits.js';
+import type { ObjectLock, Protection, RepositoryFailed } from '@holdfast/domain';
+import { ANSWER_BYTES_MAX, inBatches, LISTING_BYTES_MAX, NAMES_MAX, readAtMost } from './limits.js';
+import { ignoringStatus, ObjectLocks, OBJECTS_PER_CALL, statusOf, type KnownLocks, type Version } from './object-lock.js';
 import { DEFAULT_REGION, failure, usesPathStyle, type Place } from './place.js';
 
-const REQUESTS_AT_ONCE = 16;
 const SIGNED_SECONDS = 3600;
 
 /** Lends a cluster's part of a bucket to `use`, and turns its errors into RepositoryFailed. */
-export const withBucket = async <T>(place: Place, doing: string, limitMs: number, use: (bucket: Bucket) => Promise<T>): Promise<T> => {
+export const withBucket = async <T>(place: Place, known: KnownLocks, doing: string, limitMs: number, use: (bucket: Bucket) => Promise<T>): Promise<T> => {
   const { location, login: { accessKeyId = '', secretAccessKey = '' } } = place;
   const checksums = location.checksums === false ? 'WHEN_REQUIRED' : 'WHEN_SUPPORTED';
   const deadline = AbortSignal.timeout(limitMs);
@@ -25,7 +25,7 @@ export const withBucket = async <T>(place: Place, doing: string, limitMs: number
     requestHandler: { connectionTimeout: 10_000, socketTimeout: 30_000, requestTimeout: 30_000, throwOnRequestTimeout: true },
   });
   try {
-    return await use(new Bucket(client, place));
+    return await use(new Bucket(client, place, known));
   } catch (problem) {
     throw failure(location, codeOf(problem), `${doing} from the control plane`, deadline.aborted ? `It did not end within ${limitMs / 60_000} minutes` : String(problem).slice(0, 2000));
   } finally {
@@ -33,9 +33,10 @@ export const withBucket = async <T>(place: Place, doing: string, limitMs: number
   }
 };
 
-const statusOf = (problem: unknown): number | undefined => (problem instanceof S3ServiceException ? problem.$metadata.httpStatusCode : undefined);
+class VersionLeft extends Error {}
 
 const codeOf = (problem: unknown): RepositoryFailed['code'] => {
+  if (problem instanceof VersionLeft) return 'repository-refused';
   const status = statusOf(problem) ?? 503;
   if (status === 404) return 'repository-missing';
   if (status === 507) return 'repository-full';
@@ -45,14 +46,17 @@ const codeOf = (problem: unknown): RepositoryFailed['code'] => {
 export class Bucket {
   private readonly name: string;
   private readonly root: string;
+  private readonly locks: ObjectLocks;
 
   constructor(
     private readonly client: S3Client,
     { base, clusterId }: Place,
+    known: KnownLocks,
   ) {
     const [name = '', ...prefix] = base.split('/');
     this.name = name;
     this.root = [...prefix, clusterId, ''].join('/');
+    this.locks = new ObjectLocks(client, name, known);
   }
 
   async list(prefix: string): Promise<string[]> {
@@ -63,14 +67,28 @@ export class Bucket {
     return names.sort();
   }
 
-  remove(names: readonly string[]): Promise<void> {
-    return this.delete(names.map((name) => ({ Key: this.root + name })));
+  async protect(lockOf: (name: string) => ObjectLock | undefined): Promise<Protection | undefined> {
+    if (!(await this.locks.areEnabled())) return undefined;
+    return { uncovered: await this.locks.protect(await this.versions(this.root), (key) => lockOf(key.slice(this.root.length))) };
   }
 
-  async purge(prefix: string): Promise<void> {
-    await this.abortUploads(this.root + prefix);
-    await this.deleteVersions(this.root + prefix);
-    await this.remove(await this.list(prefix));
+  async remove(names: readonly string[]): Promise<void> {
+    const keys = names.map((name) => this.root + name);
+    const versionsOf = (key: string) => async (): Promise<Version[]> => (await this.versions(key)).filter(({ Key }) => Key === key);
+    if (await this.locks.areEnabled()) return inBatches(keys.filter((key) => !this.locks.isKnownLocked(key)).slice(0, OBJECTS_PER_CALL), (key) => this.deleteUnlocked(versionsOf(key)));
+    await inBatches(keys, async (Key) => {
+      if ((await this.delete({ Key })).DeleteMarker === true) await this.deleteVersions(versionsOf(Key));
+    });
+  }
+
+  /** Returns when the last lock ends, if locked objects are left. */
+  async purge(prefix: string): Promise<string | undefined> {
+    const list = (): Promise<Version[]> => this.versions(this.root + prefix);
+    await this.abortUploads(prefix);
+    if (await this.locks.areEnabled()) return this.deleteUnlocked(list);
+    await inBatches(await this.list(prefix), (name) => this.delete({ Key: this.root + name }));
+    await this.deleteVersions(list);
+    return undefined;
   }
 
   sign(name: string): Promise<string> {
@@ -78,39 +96,52 @@ export class Bucket {
   }
 
   /** One request each: DeleteObjects requires a checksum, and services disagree on which. */
-  private async delete(objects: readonly Version[]): Promise<void> {
-    for (let at = 0; at < objects.length; at += REQUESTS_AT_ONCE) {
-      await Promise.all(objects.slice(at, at + REQUESTS_AT_ONCE).map(({ Key, VersionId }) => this.client.send(new DeleteObjectCommand({ Bucket: this.name, Key, VersionId }))));
-    }
+  private delete({ Key, VersionId }: Version): Promise<{ DeleteMarker?: boolean | undefined }> {
+    return this.client.send(new DeleteObjectCommand({ Bucket: this.name, Key, VersionId }));
   }
 
   /** Leaves them to the bucket's lifecycle rules if the login may not delete versions (403). Some services have none (501). */
-  private async deleteVersions(Prefix: string): Promise<void> {
+  private async deleteVersions(list: () => Promise<Version[]>): Promise<void> {
     try {
-      const versions = await allPages(async (after) => {
-        const page = await this.client.send(new ListObjectVersionsCommand({ Bucket: this.name, Prefix, ...after }));
-        const items = [...(page.Versions ?? []), ...(page.DeleteMarkers ?? [])].map(({ Key, VersionId }) => ({ Key, VersionId }));
-        return { items, next: page.IsTruncated === true && { KeyMarker: page.NextKeyMarker, VersionIdMarker: page.NextVersionIdMarker } };
-      });
-      await this.delete(versions);
+      const versions = await list();
+      // Delete markers last: a version that stays must not come back.
+      for (const areMarkers of [false, true]) await inBatches(versions.filter(({ ETag }) => (ETag === undefined) === areMarkers), (version) => this.delete(version));
+      expectNone(await list());
     } catch (problem) {
-      if (statusOf(problem) !== 403 && statusOf(problem) !== 501) throw problem;
+      ignoringStatus(403, 501)(problem);
     }
   }
 
+  private async deleteUnlocked(list: () => Promise<Version[]>): Promise<string | undefined> {
+    const untilMs = await this.locks.deleteUnlocked(await list());
+    if (untilMs > 0) return new Date(untilMs).toISOString();
+    expectNone(await list());
+    return undefined;
+  }
+
+  private versions(Prefix: string): Promise<Version[]> {
+    return allPages(async (after) => {
+      const page = await this.client.send(new ListObjectVersionsCommand({ Bucket: this.name, Prefix, ...after }));
+      const items = [...(page.Versions ?? []), ...(page.DeleteMarkers ?? [])].map(({ Key, VersionId, ETag, IsLatest, LastModified, Size }: Version) => ({ Key, VersionId, ETag, IsLatest, LastModified, Size }));
+      return { items, next: page.IsTruncated === true && { KeyMarker: page.NextKeyMarker, VersionIdMarker: page.NextVersionIdMarker } };
+    });
+  }
+
   /** Lists the uploads of the whole bucket: MinIO takes a prefix for a complete name. */
-  private async abortUploads(prefix: string): Promise<void> {
+  async abortUploads(prefix: string): Promise<void> {
     const uploads = await allPages(async (after) => {
       const page = await this.client.send(new ListMultipartUploadsCommand({ Bucket: this.name, ...after }));
       return { items: page.Uploads ?? [], next: page.IsTruncated === true && { KeyMarker: page.NextKeyMarker, UploadIdMarker: page.NextUploadIdMarker } };
     });
-    for (const { Key, UploadId } of uploads.filter((upload) => upload.Key?.startsWith(prefix))) {
-      await this.client.send(new AbortMultipartUploadCommand({ Bucket: this.name, Key, UploadId })).catch((problem: unknown) => {
-        if (statusOf(problem) !== 404) throw problem;
-      });
+    for (const { Key, UploadId } of uploads.filter((upload) => upload.Key?.startsWith(this.root + prefix))) {
+      await this.client.send(new AbortMultipartUploadCommand({ Bucket: this.name, Key, UploadId })).catch(ignoringStatus(404));
     }
   }
 }
+
+const expectNone = ([left]: readonly Version[]): void => {
+  if (left !== undefined) throw new VersionLeft(`A version of ${left.Key} is still there; a machine may still be writing`);
+};
 
 /** `read` gets the `next` of the page before. Throws when the listing exceeds the limits. */
 const allPages = async <T>(read: (after: object) => Promise<{ items: T[]; next: object | false }>): Promise<T[]> => {
@@ -126,8 +157,3 @@ const allPages = async <T>(read: (after: object) => Promise<{ items: T[]; next: 
   }
   return all;
 };
-
-interface Version {
-  readonly Key?: string | undefined;
-  readonly VersionId?: string | undefined;
-}

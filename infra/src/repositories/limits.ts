@@ -15,3 +15,9 @@ export const readAtMost = async (stream: AsyncIterable<Buffer>, bytesMax: number
   }
   return all.subarray(0, bytes);
 };
+
+const REQUESTS_AT_ONCE = 16;
+
+export const inBatches = async <T>(items: readonly T[], request: (item: T) => Promise<unknown>): Promise<void> => {
+  for (let at = 0; at < items.length; at += REQUESTS_AT_ONCE) await Promise.all(items.slice(at, at + REQUESTS_AT_ONCE).map(request));
+};

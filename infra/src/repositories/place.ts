@@ -89,11 +89,12 @@ export const PROGRAM = 'repository';
 /**
  * The program and all that it reads, by file name.
  * @param ensure installs a software, and returns the folder of its programs
+ * @param machine the id of the machine that runs it
  * @param cache Borg's cache; beside the program by default
  */
-export const programFiles = async (place: Place, ensure: (software: string) => Promise<{ binDirectory: string }>, cache = ''): Promise<Readonly<Record<string, string>>> => {
+export const programFiles = async (place: Place, ensure: (software: string) => Promise<{ binDirectory: string }>, machine: string, cache = ''): Promise<Readonly<Record<string, string>>> => {
   const { kind } = place.location;
-  const settings: Record<string, string> = { cluster: place.clusterId, base: kind === 'borg' && place.ssh ? `ssh://repository${place.base}` : place.base, cache };
+  const settings: Record<string, string> = { cluster: place.clusterId, base: kind === 'borg' && place.ssh ? `ssh://repository${place.base}` : place.base, machine, cache };
   for (const [software, isNeeded] of Object.entries({ age: true, borg: kind === 'borg', rclone: kind === 's3', ssh: place.ssh !== undefined })) {
     settings[`${software}_bin`] = isNeeded ? (await ensure(software)).binDirectory : '';
   }

@@ -113,7 +113,7 @@ require_same() {
 
 part='[A-Za-z0-9_][A-Za-z0-9._-]*'
 case $action in
-  list | purge | create | remove) pattern="^($part/)*($part)?$" ;;
+  list | purge | abort | create | remove) pattern="^($part/)*($part)?$" ;;
   *) pattern="^($part/)*$part$" ;;
 esac
 [[ $name =~ $pattern && \${#name} -le 200 ]] || fail repository-refused 'That is not the name of an object.'
@@ -140,7 +140,7 @@ case $action in
   write) store_write text cat || explain ;;
   read) store_read text || explain_read ;;
   find) exists || fail object-missing "There is no object $name." 4; cat "$tmp/found" ;;
-  create | remove | purge) must "store_$action" ;;
+  create | remove | purge | abort | release) must "store_$action" ;;
   *) echo 'Usage: push NAME FILE | pull NAME FILE | list PREFIX' >&2; exit 1 ;;
 esac
 `;

@@ -4,12 +4,13 @@ import { once } from 'node:events';
 import { constants, lchown, mkdir, mkdtemp, open, readdir, realpath, rmdir, writeFile, type FileHandle } from 'node:fs/promises';
 import { basename, dirname, join, resolve } from 'node:path';
 import { promisify } from 'node:util';
-import { CommandFailed, type AttachedRepository, type BackupRepositories, type BackupRepository, type Machine, type PipedCommand, type StoredObject, type TransferOptions } from '@holdfast/domain';
+import { CommandFailed, type AttachedRepository, type BackupRepositories, type BackupRepository, type Machine, type ObjectLock, type PipedCommand, type Protection, type StoredObject, type TransferOptions } from '@holdfast/domain';
 import { digestOf } from '../digest/index.js';
 import { sendSignal } from '../processes/index.js';
 import { findSoftware, unprivilegedUser } from '../toolchain/index.js';
 import type { Bucket } from './bucket.js';
 import { ANSWER_BYTES_MAX, LISTING_BYTES_MAX, NAMES_MAX, readAtMost } from './limits.js';
+import type { KnownLocks } from './object-lock.js';
 import { checkedName, checkedPrefix, failure, modeOf, PROGRAM, programFailure, programFiles, quoted, readPlace, refuseLinkLocal, type Place } from './place.js';
 import { COMMAND_FAILED } from './program-script.js';
 import { MARKER } from './store-scripts.js';
@@ -34,6 +35,9 @@ const TRANSFER_MS = 20 * 24 * 3_600_000;
 /** Longer than a spread checkpoint, and than the wait for Borg's lock. */
 const STANDSTILL_MINUTES = 30;
 
+/** By the address of a cluster's objects. */
+const knownLocks = new Map<string, KnownLocks>();
+
 /** `open` throws RepositoryFailed for a malformed location, login or key. */
 export const createBackupRepositories = (options: BackupRepositoriesOptions): BackupRepositories => ({
   generateKey: async () => {
@@ -46,6 +50,7 @@ export const createBackupRepositories = (options: BackupRepositoriesOptions): Ba
 
 class Repository implements BackupRepository {
   private readonly folder: string;
+  private readonly address: string;
   private readonly isOnThisComputer: boolean;
   private readonly isBucket: boolean;
   private readonly cache: string;
@@ -57,6 +62,7 @@ class Repository implements BackupRepository {
     private readonly own: Pick<BackupRepositoriesOptions, 'defaultFolder' | 'home'>,
   ) {
     this.folder = `${place.base}/${place.clusterId}`;
+    this.address = `${place.location.endpoint ?? ''}/${this.folder}`;
     this.isOnThisComputer = place.location.url.startsWith('/');
     this.isBucket = place.location.kind === 's3';
     this.cache = join(work, `cache-${digestOf([place.clusterId, place.location.url]).slice(0, 16)}`);
@@ -95,15 +101,32 @@ class Repository implements BackupRepository {
     else await this.run('Removing objects', 'remove', '', lines);
   }
 
-  async purge(prefix: string): Promise<void> {
+  async removeUnfinished(prefix: string): Promise<void> {
     checkedPrefix(prefix);
-    if (this.isBucket) await this.inBucket('Purging', (bucket) => bucket.purge(prefix), REMOVAL_MS);
-    else await this.run('Purging', 'purge', prefix);
+    // Borg drops an unfinished transaction at the next write.
+    if (this.isBucket) await this.inBucket('Removing unfinished uploads', (bucket) => bucket.abortUploads(prefix));
+    else if (this.place.location.kind === 'local') await this.run('Removing unfinished uploads', 'abort', prefix);
+  }
+
+  async protect(lockOf: (name: string) => ObjectLock | undefined): Promise<Protection | undefined> {
+    return this.isBucket ? this.inBucket('Locking objects', (bucket) => bucket.protect(lockOf), REMOVAL_MS) : undefined;
+  }
+
+  async releaseRemoved(idPrefix: string, machineIds: readonly string[]): Promise<void> {
+    if (this.place.location.kind === 'borg' && this.isOnThisComputer) await this.run('Releasing locks', 'release', checkedName(idPrefix), machineIds.join('\n'));
+  }
+
+  async purge(prefix: string): Promise<string | undefined> {
+    checkedPrefix(prefix);
+    const lockedUntil = this.isBucket ? await this.inBucket('Purging', (bucket) => bucket.purge(prefix), REMOVAL_MS) : void (await this.run('Purging', 'purge', prefix));
+    if (lockedUntil !== undefined) return lockedUntil;
     const [left] = await this.list(prefix);
     if (left !== undefined) throw failure(this.place.location, 'repository-refused', 'Purging', `${left} is still there; a machine may still be writing`);
-    if (prefix !== '') return;
+    if (prefix !== '') return undefined;
+    knownLocks.delete(this.address);
     await removeFolder(this.cache);
     if (this.isOnThisComputer) await rmdir(this.folder).catch(ignoring('ENOENT'));
+    return undefined;
   }
 
   async downloadCommand(name: string): Promise<string> {
@@ -130,7 +153,9 @@ class Repository implements BackupRepository {
   /** The SDK is large, so it is loaded on first use. */
   private async inBucket<T>(doing: string, use: (bucket: Bucket) => Promise<T>, limitMs = CALL_MS): Promise<T> {
     await refuseLinkLocal(this.place);
-    return (await import('./bucket.js')).withBucket(this.place, doing, limitMs, use);
+    const known = knownLocks.get(this.address) ?? (new Map() as KnownLocks);
+    knownLocks.set(this.address, known);
+    return (await import('./bucket.js')).withBucket(this.place, known, doing, limitMs, use);
   }
 
   private async prepareFolder(): Promise<void> {
@@ -149,7 +174,7 @@ class Repository implements BackupRepository {
   /** Runs the program on this computer, from a folder that exists for this call only. */
   private async run(doing: string, action: string, name = '', input = ''): Promise<string> {
     await refuseLinkLocal(this.place);
-    const files = await programFiles(this.place, (software) => findSoftware(software, 'any', this.tools), this.cache);
+    const files = await programFiles(this.place, (software) => findSoftware(software, 'any', this.tools), 'control-plane', this.cache);
     if (this.place.location.kind === 'borg') await makeToolsOwnFolder(this.cache);
     const folder = await makeCallFolder(this.work);
     try {
@@ -170,7 +195,7 @@ class Repository implements BackupRepository {
 
 const attach = async (place: Place, machine: Machine): Promise<AttachedRepository> => {
   const folder = folderOn(machine, place);
-  const files = await programFiles(place, (software) => machine.ensureSoftware(software, 'any'));
+  const files = await programFiles(place, (software) => machine.ensureSoftware(software, 'any'), machine.id);
   const digest = digestOf(files);
   const installed = await machine.run({ argv: ['sh', '-c', 'umask 077; mkdir -p "$0" && cd "$0" && if [ -e settings ] && [ -e digest ]; then cat digest; fi', folder], timeoutMs: COMMAND_MS });
   if (installed.stdout !== digest) {

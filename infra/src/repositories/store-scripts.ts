@@ -43,6 +43,7 @@ download() { inside 'cat $name' < /dev/null; }
 store_find() { inside 'found=$(ls -d $name 2>&1) && echo $name || case $found in *"No such file"*) ;; *) echo "$found" >&2; exit 1 ;; esac' < /dev/null | at_most 1000; }
 store_list() { unless_purged 'find . -ignore_readdir_race -name ".?*" -prune -o -type f -path "./$name*" -printf "%P\\n"' < /dev/null; }
 store_create() { there 'mkdir -p "$base/${MARKER}" "$base/$cluster"'; }
+store_abort() { unless_purged 'rm -f .unfinished/$flat*'; }
 store_remove() { unless_purged 'xargs -r rm -f --'; }
 store_purge() {
   if [ -n "$name" ]; then unless_purged 'rm -rf ./$name* .unfinished/$flat* && case $name in */) rm -rf ./$name ;; esac'
@@ -78,10 +79,12 @@ store_list() { local folder=\${name%"\${name##*/}"}; "\${rclone[@]}" lsf -R --fi
  * it holds logs, texts, and an empty archive for each finished stream. Archives are called NAME@VERSION, with `+` for `/`.
  */
 const BORG = `
-flat=\${name//\\//+} files=$base/$cluster/files streams=$base/$cluster/streams
+flat=\${name//\\//+} files=$base/$cluster/files streams=$base/$cluster/streams hosts=$base/$cluster/hosts
 case $action in put | get) lock_wait=1500 ;; *) lock_wait=90 ;; esac
 # Borg removes the locks of dead processes that have its own host id. Only processes that can see each other may share one.
 host_id=$HOSTNAME@$(cat /etc/machine-id 2> /dev/null)$(stat -Lc %i /proc/self/ns/pid)
+# In a shared folder, hosts/MACHINE=HOST-ID tells whose a lock is. A repository that is full or read-only must still be readable.
+[ ! -d "$files" ] || { mkdir -p "$hosts" && touch "$hosts/$machine=$host_id"; } 2> /dev/null
 borg() (
   cd "$here" || exit
   export BORG_PASSCOMMAND='cat key' BORG_BASE_DIR=\${cache:-$here/cache} BORG_RSH="\${ssh_bin@Q}/ssh -F ssh_config" BORG_HOST_ID=$host_id
@@ -140,8 +143,30 @@ store_remove() {
   archives "$files" '*' | sort -t @ -k 1,1 | join -t @ - "$tmp/names" > "$tmp/removed" || { is_purged; return; }
   forget "$tmp/removed"
 }
+# Given a removed machine's host id, Borg takes its locks for those of dead processes here, and leaves all others.
+store_release() {
+  local entry each id present=$(cat)
+  for entry in "$hosts/$name"*; do
+    each=\${entry##*/}
+    id=\${each#*=}
+    [ -e "$entry" ] && ! grep -qxF "\${each%%=*}" <<< "$present" && [ -n "$(find "$entry" -mmin +5)" ] || continue
+    # Another machine with this host id removes the locks by itself, and may hold some.
+    if [ "$(find "$hosts" -name "*=$id" | wc -l)" = 1 ]; then
+      for each in "$files" "$streams"; do
+        is_locked_by "$each" "$id" || continue
+        # A machine that was given up may only be cut off from Holdfast, and still write.
+        [ -z "$(find "$each/data" -mmin -5 -print -quit)" ] || continue 2
+        host_id=$id lock_wait=0 archives "$each" none || return
+        ! is_locked_by "$each" "$id" || continue 2
+      done
+    fi
+    rm -f "$entry"
+  done
+}
+is_locked_by() { grep -qsF "\\"$2\\"" "$1/lock.roster" || compgen -G "$1/lock.exclusive/$2.*" > /dev/null; }
 store_purge() {
   local each
+  [ -n "$name" ] || rm -rf "$hosts"
   ! is_purged || return 0
   for each in "$streams" "$files"; do
     if [ -z "$name" ]; then tolerate 'does not exist' borg delete --force "$each"; else archives "$each" "$flat*" | delete "$each"; fi || return
@@ -153,6 +178,6 @@ store_purge() {
  * Functions of the program that differ by kind. They work on `$name`; a version is `file`, `text` or `stream-ID`.
  * - `store_write VERSION COMMAND…` stores the command's output, and `store_read VERSION` prints it.
  * - `store_find` prints a line if the object exists. `store_list` prints at least the names with the prefix.
- * - `store_create`, `store_remove` (names on standard input) and `store_purge` are for the control plane.
+ * - `store_create`, `store_remove` (names on standard input) and `store_purge`, a folder's `store_abort` and Borg's `store_release`, are for the control plane.
  */
 export const STORE_SCRIPTS: Readonly<Record<RepositoryKind, string>> = { local: FOLDER, s3: S3, borg: BORG };

@@ -33,8 +33,10 @@ const TICK_MS = 3_000;
 const LOOK_INTERVAL_MS = 30_000;
 /** Before an operation that did not help is begun again. */
 const RETRY_MS = 15 * 60_000;
-/** When archiving works and the newest backup has reached no further for this long, there is a gap. */
-const STANDSTILL_MS_MAX = 2 * 60_000;
+/** When archiving works and the newest backup has reached no further for this long, there is a gap. It is reported a look later, when an archiver that only lags has said so. */
+const STANDSTILL_MS_MAX = 75_000;
+/** A listing has minutes before it fails, which is too long to say nothing. */
+const SILENCE_MS_MAX = 45_000;
 /** A scheduled backup may wait this long for others and their proofs. */
 const LATE_MS = 2 * 60 * 60_000;
 
@@ -75,6 +77,11 @@ export class BackupKeeper {
   private problemsSince = new Map<string, number>();
   private reached: { readonly until: string | undefined; readonly atMs: number } = { until: undefined, atMs: 0 };
   private reported: string | undefined;
+  private problems: ReadonlyMap<string, string> = new Map();
+  /** When the listings that are under way began, by subject. */
+  private readonly listingSince = new Map<string, number>();
+  /** Archived log that no backup needs, by repository. */
+  private readonly obsolete = new Map<string, ReadonlySet<string>>();
 
   constructor(
     private readonly ports: BackupPorts,
@@ -93,6 +100,7 @@ export class BackupKeeper {
     if (this.isFinished || workerHost !== (state.retention?.isHostGone === true ? undefined : known.state.workerHost)) return;
     const warn = (error: unknown): void => this.logger.warn({ err: error, clusterId: this.clusterId }, 'Keeping the backups of a cluster failed; it is tried again.');
     await this.beginWhatIsDue(known.state, known.last.version).catch(warn);
+    await this.reportSilence().catch(warn);
     const digest = digestOf([known.last.version, state.backups.length, state.repositories]);
     if (this.isLooking || (digest === this.last.digest && performance.now() - this.last.atMs < LOOK_INTERVAL_MS)) return;
     this.last = { atMs: performance.now(), digest };
@@ -103,12 +111,13 @@ export class BackupKeeper {
   async look(cluster: ExistingCluster): Promise<void> {
     // Its nodes and secrets are going.
     if (cluster.busyWith?.kind === DELETION) return;
-    await this.requireOurs(cluster);
     const problems = new Map<string, string>();
     const check = async (subject: string, work: () => Promise<string | undefined | void>): Promise<void> => {
       const problem = await work().catch((error: unknown) => toApplicationFailure(error).message);
-      if (problem) problems.set(subject, `${subject}: ${problem}`);
+      if (problem && !problems.has(subject)) problems.set(subject, `${subject}: ${problem}`);
     };
+    await check('Backups are not kept', () => this.requireOurs(cluster));
+    if (problems.size > 0) return this.report(problems);
     await this.access.expire();
     const state = await this.access.read();
     const before = (await this.ports.backups.readings.read(cluster.id)).restorableUntil ?? {};
@@ -117,8 +126,10 @@ export class BackupKeeper {
     await Promise.all([
       ...nodes.map(({ id, name }) => check(`Archiving on ${name}`, () => this.setArchiving(cluster, state, id))),
       ...state.repositories.map((repository) => check(subjectOf(repository), () => this.lookAtRepository(cluster, state, repository, restorableUntil))),
-      check('Removing backups', () => this.access.purge()),
+      check('Removing backups', async () => void (await this.access.purge())),
     ]);
+    // Also after a failed look, which an intruder can cause.
+    for (const repository of (await this.access.read()).repositories) await check(subjectOf(repository), () => this.protect(repository));
 
     const archive = state.repositories.find(({ id }) => id === state.archiveId);
     const until = restorableUntil[state.backups.findLast(({ repositoryId }) => repositoryId === archive?.id)?.id ?? ''];
@@ -128,7 +139,24 @@ export class BackupKeeper {
       problems.set(GAP, `The archived log has a gap after ${until}. A new backup is taken, from which times can be restored again.`);
     }
     for (const problem of cluster.status === 'running' ? problemsInFacts(cluster, state, this.ports.clock.now()) : []) problems.set(problem, problem);
+    const { attackedAt } = await this.access.read();
+    if (attackedAt !== undefined) problems.set(ATTACK, `Somebody with the bucket's login had deleted or replaced backups, which were recovered at ${attackedAt}. See "After an attack" in docs/backup-repositories.md.`);
     await this.report(problems);
+  }
+
+  /** Object lock cannot be switched off, so a bucket that seems to have lost it is a problem. */
+  private async protect(repository: Repository): Promise<string | undefined> {
+    const { readings } = this.ports.backups;
+    const isLocked = await this.access.protect(repository, (name) => this.obsolete.get(repository.id)?.has(name) !== true);
+    const { lockedIds = [] } = await readings.read(this.clusterId);
+    if (lockedIds.includes(repository.id)) return isLocked ? undefined : 'Objects are no longer locked. Allow the login s3:GetBucketObjectLockConfiguration.';
+    if (isLocked) await readings.write(this.clusterId, { lockedIds: [...lockedIds, repository.id] });
+    return undefined;
+  }
+
+  private async reportSilence(): Promise<void> {
+    const silent = [...this.listingSince].filter(([, sinceMs]) => performance.now() - sinceMs > SILENCE_MS_MAX);
+    if (silent.length > 0) await this.report(new Map([...silent.map(([subject]) => [subject, `${subject}: It does not answer.`] as const), ...this.problems]));
   }
 
   /** Repositories know no fencing tokens, so the nodes are asked. Throws ControlPlaneSuperseded. */
@@ -157,8 +185,13 @@ export class BackupKeeper {
   private async lookAtRepository(cluster: ExistingCluster, state: ClusterBackups, repository: Repository, restorableUntil: Record<string, string>): Promise<string | undefined> {
     const opened = await this.access.open(repository);
     const listedAt = this.ports.clock.now().toISOString();
+    this.listingSince.set(subjectOf(repository), performance.now());
+    const list = async (): Promise<readonly string[]> => {
+      if (state.isImported !== true) await opened.releaseRemoved(`${cluster.id}-n`, cluster.status === 'deleted' ? [] : cluster.nodes.map(({ id }) => id));
+      return opened.list('log/');
+    };
     // Also for engines without a log: it shows that the repository is there.
-    const archived = await opened.list('log/');
+    const archived = await list().finally(() => this.listingSince.delete(subjectOf(repository)));
     const { log } = this.access.driver(cluster);
     if (log === undefined) return undefined;
     const backups = state.backups.filter(({ repositoryId }) => repositoryId === repository.id);
@@ -168,6 +201,7 @@ export class BackupKeeper {
     // Manual backups stay for ever and are complete by themselves: they do not hold the log back.
     const [oldest, ...others] = backups.filter(({ origin }) => origin === 'scheduled').map(({ parts }) => parts[0]);
     const obsolete = oldest === undefined || cluster.status === 'deleted' ? [] : log.obsolete([oldest, ...others], archived);
+    this.obsolete.set(repository.id, new Set(obsolete));
     if (obsolete.length > 0 && !(await this.access.isBeingRestored(await this.access.read()))) await opened.remove(obsolete);
 
     const primary = primaryOf(cluster);
@@ -178,8 +212,9 @@ export class BackupKeeper {
   /** A problem becomes a fact when it has lasted, so that a switchover raises no alert. Its text may change without another fact. */
   private async report(problems: ReadonlyMap<string, string>): Promise<void> {
     const now = this.ports.clock.now().getTime();
+    this.problems = problems;
     this.problemsSince = new Map([...problems.keys()].map((subject) => [subject, Math.min(now, this.problemsSince.get(subject) ?? now)]));
-    const lasting = [...problems.keys()].filter((subject) => now - (this.problemsSince.get(subject) ?? now) >= LOOK_INTERVAL_MS / 2).sort();
+    const lasting = [...problems.keys()].filter((subject) => subject === ATTACK || now - (this.problemsSince.get(subject) ?? now) >= LOOK_INTERVAL_MS / 2).sort();
     const problem = lasting.map((subject) => problems.get(subject)).join(' ');
     await this.access.record((state) => {
       if (problems.size === 0) return state.problem === undefined ? [] : [{ type: 'BackupProblemSolved', data: {} }];
@@ -224,6 +259,7 @@ export class BackupKeeper {
   }
 }
 
+const ATTACK = 'Attack';
 const GAP = 'Gap in the log';
 const subjectOf = ({ location }: Repository): string => `Repository ${location.kind} (${location.url})`;
 

@@ -11,6 +11,8 @@ export interface BackupOrder {
 export interface BackupActivities {
   /** Throws unless the safest repository can be written to. */
   checkRepository(context: StepContext): Promise<void>;
+  /** Disconnects the clients of all shards and refuses their logins, or admits them again. */
+  admitShardClients(context: StepContext, areAdmitted: boolean): Promise<void>;
   /** Says so, and does not fail, when the rest of the log cannot be archived. */
   flushLog(context: StepContext): Promise<{ notice?: string }>;
   /** Stores this operation's backup. It counts as unfinished until it is published. A last backup comes with its proof, unless there is no room for a sandbox. */

@@ -45,6 +45,7 @@ export const deleteCluster = operation({
       step('check-repository', { title: 'Check that the repository takes a backup.', deadline: '15m', do: ({ backups }) => backups.checkRepository(), noUndo: 'It changes nothing of the cluster.' });
     }
     if (cluster.status !== 'stopped' && mode !== 'sharded') closeEndpoint(given);
+    if (mode === 'sharded' && takesLastBackup(cluster, input)) disconnectClients(given);
     const last = takesLastBackup(cluster, input) && step('take-last-backup', { title: 'Take a last backup, and prove it in a sandbox if there is room for one.', deadline: '12h', do: ({ backups }) => backups.takeBackup({ origin: 'last' }), undo: CLEAN_UP });
     if (cluster.status === 'running' && input.skipLastBackup === true) {
       step('flush-log', { title: 'Archive the rest of the log, where it is archived and the primary answers.', deadline: '5m', do: ({ backups }) => backups.flushLog(), noUndo: 'It changes nothing of the cluster.' });
@@ -73,7 +74,6 @@ export const deleteCluster = operation({
       dataAtRisk: dataAtRisk(cluster, input),
       warnings: [
         input.noBackup === true ? `All data of ${name} is destroyed, and all its backups.` : `After ${DELETED_DAYS} days all backups of ${name} are destroyed, manual ones too.`,
-        ...(last && mode === 'sharded' ? ['Clients of a sharded cluster are not cut off before the last backup: stop them first.'] : []),
         ...(cluster.settingsChanged?.terminationProtection === undefined ? [] : [`Its termination protection was switched off${protectedBy(cluster)}.`]),
       ],
       undo: input.noBackup === true ? 'None once the machines are destroyed.' : `./holdfast clusters undelete ${name}, while it has a backup.`,
@@ -86,8 +86,18 @@ type Input = InputOf<typeof INPUT>;
 const takesLastBackup = ({ status }: ClusterShape, { noBackup, skipLastBackup, hostIsGone }: Input): boolean => (status === 'running' || status === 'stopped') && (noBackup ?? skipLastBackup ?? hostIsGone) === undefined;
 
 const dataAtRisk = (cluster: ClusterShape, input: Input): string => {
+  if (takesLastBackup(cluster, input) && cluster.mode === 'sharded') return 'What clients write to a server that restarts once the last backup has begun.';
   if (takesLastBackup(cluster, input)) return 'What clients write directly to a node once the last backup has begun, and tables that are not logged.';
   return input.noBackup === true ? `All data of ${cluster.name}.` : `All data of ${cluster.name} that is in no earlier backup.`;
+};
+
+const disconnectClients = ({ step }: RunbookGiven): void => {
+  step('disconnect-clients', {
+    title: 'Disconnect the clients of all shards, and refuse their logins.',
+    deadline: '2m',
+    do: ({ backups }) => backups.admitShardClients(false),
+    undo: { title: 'Admit clients again.', skippable: true, do: ({ backups }) => backups.admitShardClients(true) },
+  });
 };
 
 const retainBackups = ({ forwardStep }: RunbookGiven): void => {

@@ -1,10 +1,10 @@
 import { randomUUID } from 'node:crypto';
 import type { EngineBackups, EngineNode, ServerBackup, StoredObject } from '@holdfast/domain';
-import { BackupRefused, whileChecking } from '../../engine-support/backup-workspace.js';
+import { BackupRefused, NoRoomForBackup, whileChecking } from '../../engine-support/backup-workspace.js';
 import { WrongNodeState } from '../../engine-support/node-errors.js';
 import { readIfThere } from '../../engine-support/kept-data.js';
 import { unlessAborted } from '../../engine-support/waiting.js';
-import { type BackupDetails, detailsOf } from './archived-log.js';
+import { type BackupDetails, detailsOf, SEGMENT_BYTES } from './archived-log.js';
 import { logArchiving } from './archiving.js';
 import { conninfoOf } from './configuration.js';
 import { LAYOUT, majorOf } from './layout.js';
@@ -19,6 +19,8 @@ import { startSummarizer, stopStuckSummarizer } from './settings.js';
 type Take = Parameters<EngineBackups['take']>[0];
 
 const CHECKPOINT_TIMEOUT_MS = 30 * 60_000;
+/** A backup begins two WAL segments, and a server that cannot create one stops. */
+const FREE_BYTES_MIN = 4 * SEGMENT_BYTES;
 
 /** Prints pg_basebackup's archive, and keeps the manifest from its end. */
 const STREAM_SCRIPT = `set -o pipefail
@@ -49,6 +51,7 @@ export const postgresqlBackups = (server: Server): EngineBackups => ({
  */
 const take = async (server: Server, job: Take, session: Session, folder: string): Promise<ServerBackup> => {
   const { node, credentials, repository, prefix, parent, signal, onProgress } = job;
+  if ((await node.machine.metrics()).diskFreeBytes < FREE_BYTES_MIN) throw new NoRoomForBackup(node.name, `a backup needs ${FREE_BYTES_MIN / 2 ** 20} MiB of free disk space for WAL. Free disk space, or use a larger machine.`);
   // The WAL is added at the archive's end. This slot keeps it until then, and ends with the session.
   const { lsn } = await oneRow<{ lsn: string }>(session, 'select lsn::text from pg_create_physical_replication_slot($1, true, true)', [`holdfast_backup_${randomUUID().slice(0, 8)}`]);
   const isSummarized = (await canCombine(server, node)) && (await startSummarizer(node, session));

@@ -102,6 +102,7 @@ const withRestored = <T>(server: Server, job: RestoreJob, purpose: 'restore' | '
 const refuseIfImpossible = (job: RestoreJob): void => {
   const { node, chain } = job;
   const { major } = detailsOf(lastOf(job));
+  if (!major) throw new BackupRefused(node.name, 'it runs PostgreSQL, and the backup is of another engine. Restore it to a cluster of the same engine and version.');
   if (Number(major) !== majorOf(node.engineVersion)) throw new BackupRefused(node.name, `it has PostgreSQL ${majorOf(node.engineVersion)}, and the backup can only be restored with ${major}.`);
   if (chain[0].isIncremental) throw new BackupRefused(node.name, 'an incremental backup cannot be restored without the full backup that it builds on.');
 };

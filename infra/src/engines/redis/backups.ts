@@ -1,4 +1,4 @@
-import type { BackupJob, EngineBackups, EngineNode, RestoreJob, ServerBackup } from '@holdfast/domain';
+import type { BackupJob, EngineBackups, EngineCredentials, EngineNode, RestoreJob, ServerBackup } from '@holdfast/domain';
 import { backupFor, BackupRefused, clearWorkspace, inWorkspace, marked, requireResources, restoreOnce, runFor, startSandbox, timeOn, unpack, withinRoom, WORKSPACE, WORKSPACE_DATA } from '../../engine-support/backup-workspace.js';
 import { sizeOnDisk } from '../../engine-support/kept-data.js';
 import { fieldOf, ReplicaNotReady, WrongNodeState } from '../../engine-support/node-errors.js';
@@ -9,7 +9,7 @@ import { type Flavour, LAYOUT, pathOn, roleOf, SERVICE } from './layout.js';
 import type { Server } from './server.js';
 import { messageOf, type Session, withSession } from './session.js';
 import { hasRunningMove } from './slot-moves.js';
-import { furtherUsers } from './users.js';
+import { admitPeople, furtherUsers } from './users.js';
 
 const SNAPSHOT = 'dump.rdb';
 const SAVED = `${LAYOUT.data}/${SNAPSHOT}`;
@@ -83,6 +83,11 @@ export class RedisBackups implements EngineBackups {
     if (await node.machine.fileExists(SAVING)) await node.machine.removePath(SAVED);
     await clearWorkspace(node);
   };
+
+  async admitClients(node: EngineNode, credentials: EngineCredentials, areAdmitted: boolean): Promise<void> {
+    await node.machine.assertFencingToken();
+    if (!areAdmitted || (await node.machine.serviceStatus(SERVICE)).state === 'running') await admitPeople(node, credentials, areAdmitted);
+  }
 
   whyIncomplete(shards: readonly ServerBackup[]): string | undefined {
     return this.isSharded ? whyNotAllSlots(shards.map(({ details }) => slotsIn(details['slots'] ?? ''))) : undefined;

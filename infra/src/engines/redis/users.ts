@@ -175,6 +175,15 @@ export const PASSWORDS: ClientPasswords = {
   endSessions: (node, account, { superuser }) => withSession(node, superuser, async (session) => void (await session.ask('CLIENT', 'KILL', 'USER', account))),
 };
 
+/** Switches people's users off or on. Not saved, so that backups and a restart have them on. */
+export const admitPeople = (node: EngineNode, credentials: EngineCredentials, areAdmitted: boolean): Promise<void> =>
+  withSession(node, credentials.superuser, async (session) => {
+    for (const user of ((await session.ask('ACL', 'USERS')) as string[]).filter((name) => !isReserved(name, credentials))) {
+      await session.ask('ACL', 'SETUSER', user, areAdmitted ? 'on' : 'off');
+      if (!areAdmitted) await session.ask('CLIENT', 'KILL', 'USER', user);
+    }
+  });
+
 /** Removes the user from each node and ends its connections. Nothing to do when there is none. */
 export const removeUser = async (nodes: readonly EngineNode[], name: string, credentials: EngineCredentials): Promise<void> => {
   requirePeoples(name, credentials);

@@ -165,7 +165,7 @@ export class BackupsController {
   }
 
   @Post('backups/import')
-  @Answers(200, 'Reads the repositories of a recovery file, and lists their backups under a deleted cluster with a new id, from which they can be restored. Nothing there is changed or removed.', backupsView)
+  @Answers(200, 'Reads the repositories of a recovery file, and lists their backups under a deleted cluster with a new id, from which they can be restored. Nothing there is changed, except that deleted or replaced objects are recovered in a bucket with object lock.', backupsView)
   async import(@Context() context: RequestContext, @Body({ schema: recoveryFile.meta({ id: 'ImportBackupsBody' }) }) file: RecoveryFile): Promise<BackupsView> {
     const { store, secrets } = this.ports;
     if (context.token.permissions != null) throw new Problem(403, 'forbidden', 'An import needs a token without limits: a foreign backup can run programs on the machine that restores it.');
@@ -193,6 +193,7 @@ export class BackupsController {
     let length = 0;
     for (const { id, ...place } of repositories) {
       const repository = this.ports.backups.repositories.open({ clusterId: id, key, location: place.location, login: { ...place.login } });
+      await repository.protect(() => undefined);
       for (const name of (await repository.list('base/')).filter((each) => each.endsWith(`/${MANIFEST}`))) {
         const content = await repository.readText(name);
         length += content.length;

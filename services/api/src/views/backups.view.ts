@@ -22,6 +22,7 @@ const repositoryView = z.object({
   url: z.string().meta({ description: 'Of this cluster’s folder.' }),
   isRetired: z.boolean(),
   archivesLog: z.boolean(),
+  hasObjectLock: z.boolean().meta({ description: 'Whether a worker has found object lock on the bucket, and locks what is kept there.' }),
   schedule: z.object({ words: z.string(), keeps: z.string(), next: z.array(z.iso.datetime()) }).optional(),
 });
 
@@ -74,11 +75,12 @@ const summaryOf = (subject: BackupSubject, now: Date): string => {
 
 const ageOf = (ms: number): string => (ms < 2 * 3_600_000 ? `${Math.max(0, Math.floor(ms / 60_000))} min` : `${Math.floor(ms / 3_600_000)} h`);
 
-const viewRepository = ({ cluster, backups }: BackupSubject, { id, location: { kind, url }, schedule, isRetired }: Repository, now: Date): z.infer<typeof repositoryView> => {
+const viewRepository = ({ cluster, backups, reading }: BackupSubject, { id, location: { kind, url }, schedule, isRetired }: Repository, now: Date): z.infer<typeof repositoryView> => {
   const { days, snapshots } = RETENTION[cluster.supportLevel];
   const isInUse = isRetired !== true && cluster.status !== 'deleted';
   return {
     ...{ kind, url: `${url.replace(/\/+$/, '')}/${id}`, isRetired: isRetired === true, archivesLog: isInUse && backups.archiveId === id },
+    hasObjectLock: reading.lockedIds?.includes(id) === true,
     ...(isInUse && schedule && { schedule: { words: scheduleInWords(schedule), keeps: kind === 'local' ? `the newest ${Math.max(snapshots, 1)}` : `${days} days`, next: nextRunsOf(schedule, now) } }),
   };
 };

@@ -163,8 +163,8 @@ const print = (context: CliContext, view: Backups): void => {
     problem && `Problem       since ${problem.since}: ${problem.text}`,
     operationId && `Running       ./holdfast operations watch ${operationId}`,
     ...restorable.slice(0, -1).reverse().map(({ from, to }) => `Before that   ${from === to ? `only ${from}` : `${from} to ${to}`}`),
-    ...repositories.flatMap(({ kind, url, isRetired, archivesLog, schedule: runs }) => [
-      `Repository    ${kind}, ${url}${isRetired ? ', no longer written to' : ''}${archivesLog ? ', with the log for any point in time' : ''}`,
+    ...repositories.flatMap(({ kind, url, isRetired, archivesLog, hasObjectLock, schedule: runs }) => [
+      `Repository    ${kind}, ${url}${kind === 's3' ? `, ${hasObjectLock ? 'with' : 'no'} object lock` : ''}${isRetired ? ', no longer written to' : ''}${archivesLog ? ', with the log for any point in time' : ''}`,
       runs && `              ${runs.words}, keeps ${runs.keeps}; next: ${runs.next.map((time) => time.slice(0, 16).replace('T', ' ')).join(', ')}`,
     ]),
     view.needsRecoveryFile && `To do         ./holdfast backups recovery-file ${cluster.name} ${cluster.name}.recovery.json   (without it the backups are lost with this installation)`,

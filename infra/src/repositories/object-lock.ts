@@ -1,0 +1,174 @@
+/**
+ * Buckets with S3 object lock (decision 0082). A lock protects one version, so whoever has the login can still hide an object behind a delete marker
+ * or a newer version. Holdfast does neither in such a bucket: the oldest version of a name is the object, and what covers it is somebody else's.
+ */
+import {
+  AbortMultipartUploadCommand, CompleteMultipartUploadCommand, CopyObjectCommand, CreateMultipartUploadCommand, DeleteObjectCommand, GetObjectLockConfigurationCommand, GetObjectRetentionCommand,
+  HeadObjectCommand, PutObjectRetentionCommand, S3ServiceException, UploadPartCopyCommand, type CompletedPart, type ObjectLockRetention, type ObjectVersion, type S3Client,
+} from '@aws-sdk/client-s3';
+import type { ObjectLock } from '@holdfast/domain';
+import { inBatches } from './limits.js';
+
+/** A lock may fall this far short of `fromNowMs` before it is extended, since each extension is a request. */
+const SLACK_MS = 2 * 86_400_000;
+/** After a restart every lock has to be read again. Later calls do the rest. */
+export const OBJECTS_PER_CALL = 2_000;
+const PARTS_MAX = 10_000;
+
+/** A delete marker has no ETag. */
+export type Version = Pick<ObjectVersion, 'Key' | 'VersionId' | 'ETag' | 'IsLatest' | 'LastModified' | 'Size'>;
+
+/** What this process has learnt about a repository's objects, by key. A lock in compliance mode is never shortened, so this cannot be too optimistic. */
+export type KnownLocks = Map<string, { readonly versionId?: string | undefined; readonly untilMs?: number; readonly copyId?: string | undefined }>;
+
+interface History {
+  readonly key: string;
+  readonly original: Version;
+  readonly others: readonly Version[];
+}
+
+export const statusOf = (problem: unknown): number | undefined => (problem instanceof S3ServiceException ? problem.$metadata.httpStatusCode : undefined);
+
+export const ignoringStatus = (...statuses: number[]) => (problem: unknown): undefined => {
+  if (!statuses.includes(statusOf(problem) ?? 0)) throw problem;
+};
+
+export class ObjectLocks {
+  constructor(
+    private readonly client: S3Client,
+    private readonly bucket: string,
+    private readonly known: KnownLocks,
+  ) {}
+
+  /** False too when the login may not ask, or the service does not know the request. */
+  async areEnabled(): Promise<boolean> {
+    const answer = await this.client.send(new GetObjectLockConfigurationCommand({ Bucket: this.bucket })).catch(ignoringStatus(400, 403, 404, 405, 501));
+    return answer?.ObjectLockConfiguration?.ObjectLockEnabled === 'Enabled';
+  }
+
+  isKnownLocked(key: string): boolean {
+    return (this.known.get(key)?.untilMs ?? 0) > this.now();
+  }
+
+  /** Returns how many objects were covered. @param versions all of the repository, newest first for each key */
+  async protect(versions: readonly Version[], lockOf: (key: string) => ObjectLock | undefined): Promise<number> {
+    const histories = historiesOf(versions);
+    for (const key of this.known.keys()) if (!histories.has(key)) this.known.delete(key);
+    const due = [...histories.values()].flatMap(({ key, original }) => {
+      const [lock, { versionId, untilMs = 0 } = {}] = [lockOf(key), this.known.get(key)];
+      return lock === undefined || this.extensionOf(original, lock, versionId === original.VersionId ? untilMs : 0) === undefined ? [] : [{ original, lock }];
+    });
+    // The newest are the most likely to have no lock at all.
+    due.sort((one, other) => Number(other.original.LastModified) - Number(one.original.LastModified));
+    const covered = [...histories.values()].filter((history) => this.isCovered(history));
+    // One object that fails must not leave the others unprotected.
+    const refusals: unknown[] = [];
+    const note = (problem: unknown): void => {
+      if ((statusOf(problem) ?? 503) >= 500) throw problem;
+      if (statusOf(problem) !== 404) refusals.push(problem);
+    };
+    await inBatches(due.slice(0, OBJECTS_PER_CALL), ({ original, lock }) => this.lock(original, lock).catch(note));
+    await inBatches(covered, (history) => this.uncover(history).catch(note));
+    if (refusals.length > 0) throw refusals[0];
+    return covered.length;
+  }
+
+  /** Deletes the versions that are not locked. Returns when the last lock of the others ends, or 0. */
+  async deleteUnlocked(versions: readonly Version[]): Promise<number> {
+    let lastMs = 0;
+    await inBatches(versions, async (version) => {
+      const { versionId, untilMs: knownMs = 0 } = this.known.get(String(version.Key)) ?? {};
+      const untilMs = versionId === version.VersionId && knownMs > this.now() ? knownMs : Number((await this.retentionOf(version)).RetainUntilDate ?? 0);
+      if (untilMs <= this.now()) return this.delete(version);
+      lastMs = Math.max(lastMs, untilMs);
+    });
+    return lastMs;
+  }
+
+  /** The service's time, which the client has learnt from its answers. A lock that was set by a wrong clock could not be taken back. */
+  private now(): number {
+    return Date.now() + this.client.config.systemClockOffset;
+  }
+
+  private extensionOf({ LastModified }: Version, { fromWriteMs, fromNowMs }: ObjectLock, lockedUntilMs: number): number | undefined {
+    const now = this.now();
+    const retainedMs = Math.min(Number(LastModified), now) + fromWriteMs;
+    const neededMs = Math.max(retainedMs, now + fromNowMs - Math.min(SLACK_MS, fromNowMs / 2));
+    // Some services keep whole seconds.
+    return neededMs <= Math.max(lockedUntilMs, now) ? undefined : Math.ceil(Math.max(retainedMs, now + fromNowMs) / 1000) * 1000;
+  }
+
+  private async lock(version: Version, lock: ObjectLock): Promise<void> {
+    const { Mode, RetainUntilDate = 0 } = await this.retentionOf(version);
+    const wantedMs = this.extensionOf(version, lock, Mode === 'COMPLIANCE' ? Number(RetainUntilDate) : 0);
+    if (wantedMs === undefined) return;
+    const Retention = { Mode: 'COMPLIANCE', RetainUntilDate: new Date(wantedMs) } as const;
+    await this.client.send(new PutObjectRetentionCommand({ ...this.about(version), Retention, ...(Mode === 'GOVERNANCE' && { BypassGovernanceRetention: true }) }));
+    this.remember(version, Retention);
+  }
+
+  private async retentionOf(version: Version): Promise<ObjectLockRetention> {
+    if (version.ETag === undefined) return {};
+    // For a version without a lock, Amazon answers 404 and MinIO 400.
+    const { Retention = {} } = (await this.client.send(new GetObjectRetentionCommand(this.about(version))).catch(ignoringStatus(400, 404))) ?? {};
+    this.remember(version, Retention);
+    return Retention;
+  }
+
+  private remember({ Key = '', VersionId }: Version, { Mode, RetainUntilDate }: ObjectLockRetention): void {
+    if (Mode === 'COMPLIANCE') this.known.set(Key, { ...this.known.get(Key), versionId: VersionId, untilMs: Number(RetainUntilDate) });
+  }
+
+  /** A repeated upload has the same ETag. So has a copy, unless the service encrypts with managed keys. */
+  private isCovered({ key, original, others }: History): boolean {
+    return others.some(({ IsLatest, ETag, VersionId }) => IsLatest === true && ETag !== original.ETag && VersionId !== this.known.get(key)?.copyId);
+  }
+
+  /** Where the intruder has locked a version of their own, a copy of the original goes on top of it. */
+  private async uncover({ key, original, others }: History): Promise<void> {
+    let isStillCovered = false;
+    for (const other of others) if (!(await this.delete(other).then(() => true, ignoringStatus(400, 403)))) isStillCovered = true;
+    if (isStillCovered) this.known.set(key, { ...this.known.get(key), copyId: await this.copy(original) });
+  }
+
+  /** In the parts in which it was uploaded: that keeps its ETag, and one request copies 5 GiB at most. Returns the id of the new version. */
+  private async copy(original: Version): Promise<string | undefined> {
+    const { Key = '', VersionId = '', ETag = '', Size = 0 } = original;
+    const target = { Bucket: this.bucket, Key };
+    const CopySource = `${this.bucket}/${encodeURI(Key)}?versionId=${encodeURIComponent(VersionId)}`;
+    if (!ETag.includes('-')) return (await this.client.send(new CopyObjectCommand({ ...target, CopySource, MetadataDirective: 'REPLACE' }))).VersionId;
+    const { ContentLength = 0 } = await this.client.send(new HeadObjectCommand({ ...this.about(original), PartNumber: 1 }));
+    const partBytes = Math.max(ContentLength, Math.ceil(Size / PARTS_MAX));
+    const upload = { ...target, UploadId: (await this.client.send(new CreateMultipartUploadCommand(target))).UploadId };
+    try {
+      const Parts: CompletedPart[] = [];
+      await inBatches(Array.from({ length: Math.ceil(Size / partBytes) }, (_, index) => index), async (index) => {
+        const CopySourceRange = `bytes=${index * partBytes}-${Math.min(Size, (index + 1) * partBytes) - 1}`;
+        const { CopyPartResult } = await this.client.send(new UploadPartCopyCommand({ ...upload, CopySource, CopySourceRange, PartNumber: index + 1 }));
+        Parts[index] = { PartNumber: index + 1, ETag: CopyPartResult?.ETag };
+      });
+      return (await this.client.send(new CompleteMultipartUploadCommand({ ...upload, MultipartUpload: { Parts } }))).VersionId;
+    } catch (problem) {
+      await this.client.send(new AbortMultipartUploadCommand(upload));
+      throw problem;
+    }
+  }
+
+  private async delete(version: Version): Promise<void> {
+    await this.client.send(new DeleteObjectCommand(this.about(version)));
+  }
+
+  private about({ Key, VersionId }: Version): { Bucket: string; Key: string | undefined; VersionId: string | undefined } {
+    return { Bucket: this.bucket, Key, VersionId };
+  }
+}
+
+const historiesOf = (versions: readonly Version[]): Map<string, History> => {
+  const histories = new Map<string, History & { others: Version[] }>();
+  for (const original of versions) if (original.ETag !== undefined) histories.set(String(original.Key), { key: String(original.Key), original, others: [] });
+  for (const version of versions) {
+    const history = histories.get(String(version.Key));
+    if (history?.original !== version) history?.others.push(version);
+  }
+  return histories;
+};

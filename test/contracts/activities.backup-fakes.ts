@@ -1,0 +1,78 @@
+import type { ActivityPorts } from '@holdfast/activities';
+import { RepositoryFailed, type AttachedRepository, type BackupReading, type BackupRepository, type EngineBackups, type EngineNode } from '@holdfast/domain';
+import type { FakeWorld } from './activities.fakes.js';
+
+/** Repositories and an engine's backups, in memory. The real ones have their own contracts. An object of the log is named by the time up to which it reaches. */
+export class FakeBackups {
+  /** Texts by `REPOSITORY/NAME`. */
+  readonly objects = new Map<string, string>();
+  /** By node name. */
+  readonly nodes: Record<string, { restored?: string | undefined; admitsClients?: boolean }> = {};
+  reading: BackupReading = {};
+  isAway = false;
+  /** While it is set, a purge removes nothing. */
+  lockedUntil: string | undefined;
+  archiverProblem: string | undefined;
+
+  constructor(
+    private readonly world: FakeWorld,
+    private readonly now: () => Date,
+  ) {}
+
+  readonly ports: ActivityPorts['backups'] = {
+    repositories: { generateKey: async () => 'key', open: ({ clusterId }) => this.open(`${clusterId}/`) },
+    readings: { read: async () => this.reading, write: async (_, fields) => void (this.reading = { ...this.reading, ...fields }) },
+    defaultFolder: '/backups',
+  };
+
+  readonly driver: EngineBackups = {
+    take: ({ node, repository, prefix, signal }) =>
+      this.inWorkFolder(node, 'take', async () => ({ objects: [await repository.put(`${prefix}data`, { argv: ['true'] }, { signal })], isIncremental: false, consistentAt: this.now().toISOString(), dataBytes: 1, details: {} })),
+    verify: ({ node }) => this.inWorkFolder(node, 'verify', async () => 'It was checked.'),
+    restore: async ({ node, chain }) => void (this.nodes[node.name] = { restored: chain[0].objects[0]?.name }),
+    cleanUp: ({ machine }) => machine.removePath('work folder'),
+    admitClients: async ({ name }, _, admitsClients) => void (this.nodes[name] = { admitsClients }),
+    log: {
+      start: ({ name }) => this.world.enter(`archive on ${name}`),
+      stop: async () => undefined,
+      flush: async () => undefined,
+      findProblem: async () => this.archiverProblem,
+      restorableUntil: ({ consistentAt }, archived) => String([consistentAt, ...archived.map((name) => name.slice('log/'.length))].sort().at(-1)),
+      obsolete: ([oldest], archived) => archived.filter((name) => name < `log/${oldest.consistentAt}`),
+    },
+  };
+
+  snapshot(): unknown {
+    return { objects: [...this.objects.keys()], nodes: this.nodes };
+  }
+
+  private inWorkFolder<T>(node: EngineNode, call: string, work: () => Promise<T>): Promise<T> {
+    return this.world.enter(call).then(work).finally(() => this.driver.cleanUp(node));
+  }
+
+  private open(root: string): BackupRepository {
+    const reached = async (): Promise<Map<string, string>> => {
+      await this.world.gate?.('repository');
+      if (this.isAway) throw new RepositoryFailed('repository-unreachable', 'It is away.');
+      return this.objects;
+    };
+    const list = async (prefix: string): Promise<string[]> => [...(await reached()).keys()].flatMap((key) => (key.startsWith(root + prefix) ? key.slice(root.length) : [])).sort();
+    const writeText = async (name: string, text: string): Promise<void> => void (await reached()).set(root + name, text);
+    const remove = async (names: readonly string[]): Promise<undefined> => {
+      for (const name of names) (await reached()).delete(root + name);
+    };
+    const attached: AttachedRepository = { program: '', put: (name) => writeText(name, '').then(() => ({ name, bytes: 1, storedBytes: 1, checksum: '' })), get: async () => undefined };
+    return {
+      ...{ list, writeText, remove },
+      check: async () => void (await reached()),
+      readText: async (name) => String((await reached()).get(root + name)),
+      purge: async (prefix) => this.lockedUntil ?? remove(await list(prefix)),
+      protect: async () => (this.lockedUntil === undefined ? undefined : { uncovered: 0 }),
+      removeUnfinished: async () => undefined,
+      releaseRemoved: async () => undefined,
+      downloadCommand: async () => '',
+      attach: async () => attached,
+      detach: async () => undefined,
+    };
+  }
+}

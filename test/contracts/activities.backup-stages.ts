@@ -1,0 +1,54 @@
+import { BackupAccess, type AllActivities } from '@holdfast/activities';
+import { backupKeyReference, DEFAULT_SCHEDULE, repositoryLoginReference, type Backup, type Proof, type Repository, type RestoreSource } from '@holdfast/domain';
+import type { StepContext } from '@holdfast/workflows/contracts';
+import type { Scene } from './activities.harness.js';
+import { installed, serving, type Call } from './activities.stages.js';
+
+const AT = '2020-01-01T00:00:00.000Z';
+export const BUCKET: Repository = { id: 'bucket', location: { kind: 's3', url: 's3://bucket' }, schedule: DEFAULT_SCHEDULE };
+const PROOF: Proof = { outcome: 'proven', at: AT, durationMs: 1, detail: 'It was checked.' };
+
+const backupNamed = (id: string): Backup => ({
+  ...{ id, repositoryId: BUCKET.id, origin: 'manual', startedAt: AT, durationMs: 1, shape: { version: '18', mode: 'primary-replica', nodes: 3, supportLevel: 1 } },
+  parts: [{ objects: [{ name: `base/${id}/data`, bytes: 1, storedBytes: 1, checksum: '' }], isIncremental: false, consistentAt: AT, dataBytes: 1, details: {} }],
+});
+const sourceOf = ({ clusterId }: StepContext): RestoreSource => ({ clusterId: `${clusterId}-source`, backupId: 'b-1', backupAt: AT, isUndeletion: true });
+
+export const accessOf = (scene: Scene, clusterId = scene.clusterId): BackupAccess => new BackupAccess(scene.ports, clusterId, { actor: 'test', correlationId: 'test' });
+
+const configure = async (scene: Scene, clusterId: string, ...backupIds: string[]): Promise<void> => {
+  scene.world.passwords.set(backupKeyReference(clusterId), 'key').set(repositoryLoginReference(clusterId, BUCKET.id), '{}');
+  for (const id of backupIds) scene.backups.objects.set(`${BUCKET.id}/base/${id}/data`, '');
+  await accessOf(scene, clusterId).record(() => [
+    { type: 'RepositoryConfigured', data: { repository: BUCKET } },
+    { type: 'LogArchiveChosen', data: { repositoryId: BUCKET.id } },
+    ...backupIds.map((id) => ({ type: 'BackupTaken', data: { backup: backupNamed(id) } }) as const),
+  ]);
+};
+
+export const withBucket = (scene: Scene): Promise<void> => serving(scene).then(() => configure(scene, scene.clusterId));
+export const backedUp = (scene: Scene): Promise<void> => serving(scene).then(() => configure(scene, scene.clusterId, 'b-1'));
+const restoring = (scene: Scene): Promise<void> => installed(scene).then(() => configure(scene, sourceOf(scene.context()).clusterId, 'b-1'));
+const taken = (scene: Scene): Promise<void> => withBucket(scene).then(() => scene.run(async (a, c) => void (await a.takeBackup(c, { origin: 'manual' }))));
+const givenUp = (scene: Scene): Promise<void> => backedUp(scene).then(() => scene.run(async (a, c) => void (await a.retainBackups(c, 0))));
+
+/** Rows of the table in activities.test.ts. */
+export const BACKUP_ACTIVITIES: readonly (readonly [keyof AllActivities, (scene: Scene) => Promise<void>, Call, readonly string[]])[] = [
+  ['checkRepository', serving, (a, c) => a.checkRepository(c), ['RepositoryConfigured']],
+  ['admitShardClients', (scene) => scene.servingAs('sharded'), (a, c) => a.admitShardClients(c, false), []],
+  ['flushLog', withBucket, (a, c) => a.flushLog(c), []],
+  ['takeBackup', withBucket, (a, c) => a.takeBackup(c, { origin: 'last' }), ['BackupStarted']],
+  // The objects of `taken` stand for those of another attempt.
+  ['publishBackup', taken, (a, c) => a.publishBackup(c, { ...backupNamed(`b-${c.operationId.slice(-12)}`), proof: PROOF }), ['BackupTaken', 'BackupVerified']],
+  ['cleanUpBackup', taken, (a, c) => a.cleanUpBackup(c), ['BackupDeleted', 'BackupPurged']],
+  // Each proof has its own time.
+  ['verifyBackup', backedUp, async (a, c) => (await a.verifyBackup(c, 'b-1')).outcome, []],
+  ['publishProof', backedUp, (a, c) => a.publishProof(c, 'b-1', PROOF), ['BackupVerified']],
+  ['expectUnneeded', backedUp, (a, c) => a.expectUnneeded(c, 'b-1'), []],
+  ['deleteBackup', backedUp, (a, c) => a.deleteBackup(c, 'b-1'), ['BackupDeleted', 'BackupPurged']],
+  ['retainBackups', backedUp, (a, c) => a.retainBackups(c, 15), ['BackupsRetained']],
+  ['purgeBackups', givenUp, (a, c) => a.purgeBackups(c), ['BackupDeleted', 'RepositoryPurged', 'BackupKeysDestroyed']],
+  ['claimBackup', restoring, (a, c) => a.claimBackup(c, sourceOf(c)), ['RestoreStarted']],
+  ['restoreNode', restoring, (a, c, id) => a.restoreNode(c, id(1), sourceOf(c)), []],
+  ['inheritRepositories', restoring, (a, c) => a.inheritRepositories(c, sourceOf(c)), ['RepositoryConfigured', 'LogArchiveChosen']],
+];
