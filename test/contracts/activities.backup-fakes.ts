@@ -27,7 +27,7 @@ export class FakeBackups {
 
   readonly driver: EngineBackups = {
     take: ({ node, repository, prefix, signal }) =>
-      this.inWorkFolder(node, 'take', async () => ({ objects: [await repository.put(`${prefix}data`, { argv: ['true'] }, { signal })], isIncremental: false, consistentAt: this.now().toISOString(), dataBytes: 1, details: {} })),
+      this.inWorkFolder(node, 'take', async () => ({ objects: [await repository.put(`${prefix}data`, { argv: ['true'] }, { signal })], isIncremental: false, consistentAt: this.now().toISOString(), dataBytes: 1, details: { node: node.name } })),
     verify: ({ node }) => this.inWorkFolder(node, 'verify', async () => 'It was checked.'),
     restore: async ({ node, chain }) => void (this.nodes[node.name] = { restored: chain[0].objects[0]?.name }),
     cleanUp: ({ machine }) => machine.removePath('work folder'),

@@ -1,14 +1,14 @@
 // The keeper and the activities of backups on the real event store, with fake servers and clocks that the tests move.
 import { generateKeyPairSync } from 'node:crypto';
 import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, it, jest } from '@jest/globals';
-import { backupKeyReference, backupsStream, ControlPlaneSuperseded, RepositoryFailed, type Backup, type ClusterBackups, type Provider } from '@holdfast/domain';
+import { backupKeyReference, backupsStream, ControlPlaneSuperseded, RepositoryFailed, repositoryLoginReference, type Backup, type ClusterBackups, type Provider, type RepositoryKind } from '@holdfast/domain';
 import { PostgresEventStore } from '@holdfast/infra/event-store-postgres';
 import { AnswerSigner } from '@holdfast/infra/temporal';
 import { BackupKeeper } from '../../services/worker/src/backup-keeper.js';
 import { startEventStoreServer, type EventStoreServer } from '../support/event-store-server.js';
 import { holdsSoon } from '../support/holds-soon.js';
 import { accessOf, backedUp, BUCKET, withBucket } from './activities.backup-stages.js';
-import { Scene } from './activities.harness.js';
+import { Scene, THIRD } from './activities.harness.js';
 import { clusterOf, end } from './activities.stages.js';
 
 const [LOOK_MS, MINUTE_MS, HOUR_MS, DAY_MS] = [30_000, 60_000, 3_600_000, 86_400_000];
@@ -61,10 +61,10 @@ const runAccepted = async (): Promise<string[]> => {
   if (backupWork === undefined) return [];
   scene.operationId = backupWork.operationId;
   const accepted = (await scene.facts()).findLast(({ type }) => type === 'OperationAccepted');
-  const { backup } = (accepted?.data as { input: { backup?: string } }).input;
+  const { backup, to } = (accepted?.data as { input: { backup?: string; to: RepositoryKind } }).input;
   await scene.run(async (a, c) => {
     if (backup !== undefined) return a.publishProof(c, backup, await a.verifyBackup(c, backup));
-    if (!scene.backups.isAway) return a.publishBackup(c, await a.takeBackup(c, { origin: 'scheduled' }));
+    if (!scene.backups.isAway) return a.publishBackup(c, await a.takeBackup(c, { origin: 'scheduled', to }));
     await expect(a.takeBackup(c, { origin: 'scheduled' })).rejects.toThrow('It is away.');
     return a.cleanUpBackup(c);
   });
@@ -170,6 +170,13 @@ describe('the keeper reports within two minutes', () => {
 
 describe('over days, the keeper', () => {
   beforeEach(begin);
+
+  it("follows each repository's own schedule, and backs up a replica", async () => {
+    scene.world.passwords.set(repositoryLoginReference(scene.clusterId, 'borg'), '{}');
+    await accessOf(scene).record(() => [{ type: 'RepositoryConfigured', data: { repository: { id: 'borg', location: { kind: 'borg', url: '/borg' }, schedule: { everyMs: 12 * HOUR_MS, offsetMs: 0 } } } }]);
+    await live(DAY_MS, { stepMs: HOUR_MS });
+    expect((await state()).backups.map(({ repositoryId, parts }) => [repositoryId, parts[0].details['node']])).toEqual(['bucket', 'borg', 'borg', 'borg', 'bucket'].map((id) => [id, THIRD.name]));
+  });
 
   it('reports a backup that is overdue because no operation runs', async () => {
     await live(25 * HOUR_MS, { stepMs: 5 * HOUR_MS, operationsRun: false });

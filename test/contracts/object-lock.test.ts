@@ -82,6 +82,12 @@ it("extends a lock that runs short, never shortens one, and goes by the bucket's
   expect(await lockOf('small')).toEqual(['COMPLIANCE', 10]);
 });
 
+it('locks with optional checksums switched off', async () => {
+  await put('small');
+  await tools.repositories.open({ ...tools.access, clusterId: String(root.split('/')[1]), location: { ...location, checksums: false }, login: s3.login }).protect(forDays(1));
+  expect(await lockOf('small')).toEqual(['COMPLIANCE', 1]);
+});
+
 it('removes and purges without delete markers, leaves what is locked, and says until when', async () => {
   await repository.check();
   for (const name of ['a', 'a-locked', 'b']) await repository.writeText(name, 'text');

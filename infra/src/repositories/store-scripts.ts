@@ -11,7 +11,10 @@ const SEALED = `
 label() { printf '\\x50\\x2a\\x4d\\x18\\x40\\0\\0\\0'; echo "$cluster $name $1" | sha256sum | head -c 64; }
 compress() { label "$1" && "$age_bin/zstd" -q -1 -T2; }
 expand() {
-  cmp -s <(head -c 72) <(label "$1") || { echo 'It holds the content of another object.' >&2; return 1; }
+  local found wanted
+  # A tool that is killed here must not make the object count as damaged.
+  found=$(head -c 72 | base64) && wanted=$(label "$1" | base64) || return
+  [ "$found" = "$wanted" ] || { echo 'It holds the content of another object.' >&2; return 1; }
   "$age_bin/zstd" -q -d
 }
 store_write() {
