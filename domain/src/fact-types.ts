@@ -26,7 +26,7 @@ const TYPES: Readonly<Record<FactType, true>> = {
   ...{ UnknownMachineFound: true, MachineKept: true, MachineReleased: true },
   ...{ FailoverRefused: true, InspectionStarted: true, InspectionEnded: true },
   ...{ NodeUnhealthy: true, NodeHealthy: true },
-  ...{ RepositoryConfigured: true, RepositoryPurged: true, LogArchiveChosen: true, RecoveryFileRevealed: true, BackupsImported: true, BackupProblemFound: true, BackupProblemSolved: true },
+  ...{ RepositoryConfigured: true, RepositoryPurged: true, LogArchiveChosen: true, RecoveryFileRevealed: true, BackupsImported: true, BackupObjectsRecovered: true, BackupProblemFound: true, BackupProblemSolved: true },
   ...{ BackupStarted: true, BackupTaken: true, BackupVerified: true, BackupDeleted: true, BackupPurged: true, BackupDownloaded: true, RestoreStarted: true },
   ...{ BackupScheduleChanged: true, RepositoryForgotten: true, BackupsRetained: true, RetentionDayCounted: true, BackupKeysDestroyed: true },
   ...{ TokenCreated: true, TokenRevoked: true },

@@ -77,7 +77,7 @@ export interface paths {
         };
         get?: never;
         put?: never;
-        /** Reads the repositories of a recovery file, and lists their backups under a deleted cluster with a new id, from which they can be restored. Nothing there is changed or removed. */
+        /** Reads the repositories of a recovery file, and lists their backups under a deleted cluster with a new id, from which they can be restored. Nothing there is changed, except that deleted or replaced objects are recovered in a bucket with object lock. */
         post: operations["backups.import"];
         delete?: never;
         options?: never;
@@ -1306,6 +1306,8 @@ export interface components {
             };
             repositories: {
                 archivesLog: boolean;
+                /** @description Whether a worker has found object lock on the bucket, and locks what is kept there. */
+                hasObjectLock: boolean;
                 isRetired: boolean;
                 /** @enum {string} */
                 kind: "s3" | "borg" | "local";
@@ -3111,7 +3113,7 @@ export interface operations {
             };
         };
         responses: {
-            /** @description Reads the repositories of a recovery file, and lists their backups under a deleted cluster with a new id, from which they can be restored. Nothing there is changed or removed. */
+            /** @description Reads the repositories of a recovery file, and lists their backups under a deleted cluster with a new id, from which they can be restored. Nothing there is changed, except that deleted or replaced objects are recovered in a bucket with object lock. */
             200: {
                 headers: {
                     [name: string]: unknown;
