@@ -47,7 +47,7 @@ const state = (): Promise<ClusterBackups> => accessOf(scene).read();
 const ids = async (): Promise<string[]> => (await state()).backups.map(({ id }) => id);
 const problem = async (): Promise<string | undefined> => (await state()).problem?.text;
 const alerts = async (): Promise<string[]> => (await store.readStream(backupsStream(scene.clusterId))).map(({ type }) => type).filter((type) => type.startsWith('BackupProblem'));
-const endOperation = (): Promise<unknown> => scene.run((a, c) => a.endOperation(c, { type: 'OperationSucceeded', data: end(c) }));
+const endOperation = (kind = 'promote-node'): Promise<unknown> => scene.run((a, c) => a.endOperation(c, { type: 'OperationSucceeded', data: { ...end(c), kind } }));
 
 const tickAfter = (ms: number): Promise<void> => {
   passedMs += ms;
@@ -68,7 +68,7 @@ const runAccepted = async (): Promise<string[]> => {
     await expect(a.takeBackup(c, { origin: 'scheduled' })).rejects.toThrow('It is away.');
     return a.cleanUpBackup(c);
   });
-  await endOperation();
+  await endOperation(backupWork.kind);
   return backup === undefined ? [String(accepted?.meta.reason)] : [];
 };
 

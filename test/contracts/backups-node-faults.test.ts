@@ -1,4 +1,4 @@
-// A node whose disk is really full, and backups that do not fit its engine. Needs root, to mount a disk.
+// A node whose disk is full, and backups that do not fit its engine. Needs root, to mount a disk.
 import { execFileSync } from 'node:child_process';
 import { statfsSync, statSync } from 'node:fs';
 import { jest } from '@jest/globals';
@@ -15,6 +15,7 @@ import { REDIS_CREDENTIALS } from './engine-redis.harness.js';
 import { request } from './machine.harness.js';
 import { installWithCertificate } from './node-identity.js';
 
+const SERVICES = { postgresql: 'postgresql', mariadb: 'mysql', valkey: 'redis' };
 const ROOMY = '16g';
 jest.setTimeout(300_000);
 
@@ -43,9 +44,11 @@ describe.each([
   });
 
   it('fails a backup and a proof while its disk is full, without harm to server or backup', async () => {
-    const [objects, { pid }] = [await scene.store.repository.list(''), await node.machine.serviceStatus(name === 'postgresql' ? name : name === 'mariadb' ? 'mysql' : 'redis')];
+    const [objects, { pid }] = [await scene.store.repository.list(''), await node.machine.serviceStatus(SERVICES[name])];
+    // Other files have filled it, but for the little that a server needs to accept connections.
+    execFileSync('fallocate', ['-l', '100M', `${node.machine.dataDirectory}/filler`]);
     const { blocks, bfree, bsize } = statfsSync(node.machine.dataDirectory);
-    resize((blocks - bfree + 16) * bsize);
+    resize((blocks - bfree) * bsize + 2 ** 20);
     try {
       await expect(scene.take(node)).rejects.toThrow(/free disk space/);
       const failure = await scene.verify(node, backup).then(() => undefined, toApplicationFailure);
