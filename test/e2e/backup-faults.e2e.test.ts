@@ -7,6 +7,7 @@ import { DeleteObjectCommand, GetObjectRetentionCommand, ListMultipartUploadsCom
 import { afterAll, beforeAll, expect, it, jest } from '@jest/globals';
 import { backupsStream, operationStream, readBackups, servingPrimaryOf, type ExistingCluster } from '@holdfast/domain';
 import { processIds, readProc, sendSignal } from '@holdfast/infra/processes';
+import { LocalProvider } from '@holdfast/infra/providers/local';
 import { Client } from 'pg';
 import { backupsOf, run } from '../support/backups.js';
 import { clientUrl } from '../support/client-url.js';
@@ -73,10 +74,12 @@ const KILLS = {
     const pid = all[Math.floor(fraction * all.length)];
     return pid !== undefined && sendSignal(pid, 'SIGKILL');
   },
-  // The replica, which does the work.
+  // A power cut of the replica, which does the work.
   node: async () => {
-    const { processes } = await leftovers(stack, String(cluster.nodes.find(({ role }) => role === 'replica')?.id));
+    const id = String(cluster.nodes.find(({ role }) => role === 'replica')?.id);
+    const { processes } = await leftovers(stack, id);
     signalAll(processes, 'SIGKILL');
+    await new LocalProvider({ rootDirectory: stack.configuration.machinesDirectory, toolsDirectory: stack.configuration.tools }).reboot(id);
     return processes.length > 0;
   },
   worker: async () => {
