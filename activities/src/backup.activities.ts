@@ -42,7 +42,7 @@ import { Context } from '@temporalio/activity';
 import type { WatchRecord } from './journal.activities.js';
 import { afterPromotion, BackupAccess, type BackupPorts } from './lib/backup-access.js';
 import { ATTEMPTS_MAX, CATCH_UP_MS_MAX, chooseNodes, expectSameSlots, givingUp, outcomeOf, tolerating, verifyOrReadBack, whileCaughtUp } from './lib/backup-checks.js';
-import { findCompleted, objectNamesOf, removeOtherAttempts, settleAbandoned, writeManifest } from './lib/backup-manifest.js';
+import { ensureManifestKey, findCompleted, objectNamesOf, removeOtherAttempts, settleAbandoned, writeManifest } from './lib/backup-manifest.js';
 import { engineNode, hasServed, type ClusterAccess } from './lib/cluster-access.js';
 import { cancellationSignal, forAll } from './lib/poll.js';
 import { ConditionNotMet, Refused } from './lib/failures.js';
@@ -97,7 +97,7 @@ export class BackupActivitiesOnRepositories implements BackupActivities {
     const { id } = taken;
     const backup = backupOf(await access.record(({ started }) => (started?.backupId === id ? [{ type: 'BackupTaken', data: { backup: taken } }] : [])), id);
     const target = repositoryOf(await access.read(), backup);
-    await tolerating(async () => removeOtherAttempts(await access.open(target), cluster, backup));
+    await tolerating(async () => removeOtherAttempts(access, await access.open(target), cluster, backup));
     await tolerating(() => access.protect(target));
     if (proof) await this.publishProof(context, id, proof);
     const checked = backup.origin === 'last' ? ` ${proof?.detail ?? 'It was read back, but not restored: there was no room for a sandbox.'}` : '';
@@ -233,8 +233,8 @@ const take = async (clusters: ClusterAccess, ports: Ports, context: StepContext,
   await access.beginAttempt(context);
   const { state, target } = await begin(access, cluster, id, order);
   const repository = await access.open(target);
-  const completed = await findCompleted(repository, state, { backupId: id, repositoryId: target.id });
-  if (completed?.origin === order.origin) return completed;
+  const completed = await findCompleted(access, repository, state, id);
+  if (completed !== undefined) return completed;
   const driver = access.driver(cluster);
   const credentials = await access.credentials(cluster);
   const [startedAt, began, signal] = [ports.clock.now().toISOString(), performance.now(), cancellationSignal()];
@@ -273,7 +273,7 @@ const take = async (clusters: ClusterAccess, ports: Ports, context: StepContext,
   const proof = isLast ? await proveLast(ports, driver, jobs) : undefined;
   const proven = { ...backup, ...(proof && { proof }) };
   await access.expectNewestAttempt();
-  await writeManifest(repository, cluster, proven);
+  await writeManifest(access, repository, cluster, proven);
   return proven;
 };
 
@@ -288,6 +288,8 @@ const proveLast = async ({ clock }: Ports, driver: EngineBackups, jobs: readonly
 /** Records where the objects go before any is stored, so that they can always be found and removed. */
 const begin = async (access: BackupAccess, cluster: ExistingCluster, backupId: string, { to }: BackupOrder): Promise<{ state: ClusterBackups; target: Repository }> => {
   await ensureRepository(access, cluster, to);
+  // Before the fact, so that every copy of the event store that has the fact has the key.
+  await ensureManifestKey(access);
   const state = await access.record(async (now) => {
     if (now.started?.backupId === backupId || findBackup(now, backupId) !== undefined) return [];
     const repositoryId = (currentRepository(now, to) as Repository).id;

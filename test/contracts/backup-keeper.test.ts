@@ -196,7 +196,7 @@ describe('over days, the keeper', () => {
     scene.aheadMs += days * DAY_MS;
     expect(await live(90_000)).toEqual([DUE]);
     expect(await ids()).toEqual(expect.arrayContaining(before.slice(1)));
-    for (const id of await ids()) expect(scene.backups.objects.has(`${BUCKET.id}/base/${id}/manifest.json`)).toBe(true);
+    for (const { parts } of (await state()).backups) expect(scene.backups.objects.has(`${BUCKET.id}/${parts[0].objects[0]?.name}`)).toBe(true);
   });
 });
 
@@ -248,9 +248,11 @@ describe('a backup that is complete in the repository, and only begun in a resto
     expect(await state()).toMatchObject({ backups: [backup], toPurge: [] });
   });
 
-  it.each([['"supportLevel":1', '"supportLevel":9'], ['"consistentAt":"', '"consistentAt":"x'], ['/data', '/other'], ['"parts"', '"none"'], ['{', '']])('is given up when its manifest has, for %s, %s', async (right, wrong) => {
-    const name = `${BUCKET.id}/base/${backup.id}/manifest.json`;
-    scene.backups.objects.set(name, String(scene.backups.objects.get(name)).replace(right, wrong));
+  it.each(['a node has changed its manifest', 'an object is missing'])('is given up when %s', async (fault) => {
+    const { objects } = scene.backups;
+    const [data = '', manifest = ''] = objects.keys();
+    if (fault === 'an object is missing') objects.delete(data);
+    else objects.set(manifest, String(objects.get(manifest)).replace('manual', 'scheduled'));
     await scene.nextOperation('back-up-cluster');
     await take();
     expect(await state()).toMatchObject({ backups: [], toPurge: [{ backupId: backup.id }] });

@@ -104,7 +104,7 @@ const expectNothingHalfDone = async (): Promise<void> => {
   const { backups, started, repositories } = await readBackups(stack.store, cluster.id);
   const root = `holdfast/${repositories[0]?.id}/`;
   const recorded = backups.flatMap(({ id, parts }) => [`base/${id}/manifest.json`, ...parts[0].objects.map(({ name }) => name)]);
-  expect((await versionsIn(s3, `${root}base/`)).map(({ Key }) => Key?.slice(root.length)).sort()).toEqual(recorded.sort());
+  expect((await versionsIn(s3, `${root}base/`)).map(({ Key }) => Key?.slice(root.length).replace(/[0-9a-f]{32}\//, '')).sort()).toEqual(recorded.sort());
   const { Uploads = [] } = await s3.client.send(new ListMultipartUploadsCommand({ Bucket }));
   expect([started, Uploads.filter(({ Key }) => Key?.includes('/base/')), tools()]).toEqual([undefined, [], []]);
   for (const folder of ['pgbackup', 'pgsandbox']) expect(await leftovers(stack, folder)).toEqual({ processes: [], directories: [] });

@@ -84,6 +84,9 @@ export class BackupAccess {
     const { attempt: before } = await readings.read(this.clusterId);
     if (before?.run !== this.attempt.run || before.order < fencingToken) await readings.write(this.clusterId, { attempt: this.attempt });
     await this.expectNewestAttempt();
+    // The worker may have been paused since it has checked the lock.
+    const { busyWith, backupWork } = (await this.ports.store.readState(clusterStream(this.clusterId), CLUSTER_FOLD))?.state as ExistingCluster;
+    if (busyWith?.operationId !== operationId && backupWork?.operationId !== operationId) throw new ConditionNotMet('lock-not-held', `Operation ${operationId} has ended.`, undefined, true);
   }
 
   async expectNewestAttempt(): Promise<void> {

@@ -4,7 +4,7 @@ import type { ExistingCluster } from '../cluster/cluster.state.js';
 import type { DeployClusterInput } from '../cluster/deployment.rules.js';
 import { accept, refuse, type Decision, type Refusal } from '../kernel/decision.js';
 import type { ObjectLock, RepositoryKind } from '../ports/backups.js';
-import { chainOf, currentRepository, findBackup, repositoryOf, timeOf, type Backup, type BackupEvent, type BackupReading, type BackupSchedule, type ClusterBackups, type Repository } from './backups.state.js';
+import { chainOf, currentRepository, findBackup, MANIFEST, repositoryOf, timeOf, type Backup, type BackupEvent, type BackupReading, type BackupSchedule, type ClusterBackups, type Repository } from './backups.state.js';
 
 const HOUR_MS = 3_600_000;
 const DAY_MS = 24 * HOUR_MS;
@@ -146,7 +146,11 @@ export const objectLocksOf = (state: ClusterBackups, repositoryId: string, now: 
   const laterMs = (child: Backup, parent: Backup): number => Math.max(0, Math.min(Date.parse(timeOf(child)) - Date.parse(timeOf(parent)), CHAIN_LENGTH_MAX * DAY_MS));
   const locks = new Map(backups.flatMap((backup) => chainOf(state, backup).map((link) => [link.id, lockFor(keptMs(backup) + laterMs(backup, link))] as const)));
   const newest = backups.at(-1);
-  return (name) => (name.startsWith('log/') ? (newest && isLogKept(name) ? lockFor(keptMs(newest)) : undefined) : locks.get(String(name.split('/')[1])));
+  const recorded = new Set(backups.flatMap(({ parts }) => parts.flatMap(({ objects }) => objects.map(({ name }) => name))));
+  return (name) => {
+    if (name.startsWith('log/')) return newest && isLogKept(name) ? lockFor(keptMs(newest)) : undefined;
+    return recorded.has(name) || name.endsWith(MANIFEST) ? locks.get(String(name.split('/')[1])) : undefined;
+  };
 };
 
 export interface TimeRange {

@@ -11,7 +11,7 @@ const LOCAL: Repository = { id: 'local', location: { kind: 'local', url: '/b' } 
 const proof = (outcome: Proof['outcome']): Partial<Backup> => ({ proof: { outcome, at: time(0), durationMs: 1, detail: '' } });
 const backup = (number: number, changes: Partial<Backup> = {}): Backup => ({
   ...{ id: `b${number}`, repositoryId: 's3', origin: 'scheduled', startedAt: time(number), durationMs: 1, shape: { version: '18', mode: 'primary-replica', nodes: 3, supportLevel: 1 } },
-  parts: [{ objects: [], isIncremental: false, consistentAt: time(number), dataBytes: 1, details: {} }],
+  parts: [{ objects: [{ name: `base/b${number}/x`, bytes: 1, storedBytes: 1, checksum: '' }], isIncremental: false, consistentAt: time(number), dataBytes: 1, details: {} }],
   ...changes,
 });
 const daily = (from: number, to: number, changes?: Partial<Backup>): Backup[] => Array.from({ length: to - from + 1 }, (_, index) => backup(from + index, changes));
@@ -59,14 +59,14 @@ describe('object locks', () => {
   const state = having(backup(0), backup(2, { parentId: 'b0' }), backup(3, { origin: 'last' }), backup(4), backup(400, { parentId: 'b4' }));
 
   it('last as long as the retention, and for a parent as long as that of its children', () => {
-    expect(['base/b0/x', 'base/b2/x', 'base/b3/x', 'base/b4/x', 'log/new'].map((name) => daysOf(state, name))).toEqual([[9, 4], [7, 4], [15, 4], [14, 4], [7, 4]]);
+    expect(['base/b0/x', 'base/b2/manifest.json', 'base/b3/x', 'base/b4/x', 'log/new'].map((name) => daysOf(state, name))).toEqual([[9, 4], [7, 4], [15, 4], [14, 4], [7, 4]]);
   });
   it('end with the days of a deleted cluster, whatever the clock says', () => {
     const deleted = after(state, { type: 'BackupsRetained', data: { until: time(15), days: 15 } });
     expect([-30, 10, 45].map((today) => daysOf(deleted, 'base/b0/x', today))).toEqual([[0, 15], [0, 5], [0, 0]]);
   });
   it('are not set on what is given up, unfinished or imported', () => {
-    expect([daysOf(state, 'log/old'), daysOf(state, 'base/b9/x'), daysOf(having(), 'log/new'), daysOf({ ...state, isImported: true }, 'base/b0/x')].flat()).toEqual([]);
+    expect([daysOf(state, 'log/old'), daysOf(state, 'base/b0/junk'), daysOf(state, 'base/b9/manifest.json'), daysOf(having(), 'log/new'), daysOf({ ...state, isImported: true }, 'base/b0/x')].flat()).toEqual([]);
   });
   it('report an attack until the bucket is configured again', () => {
     const attacked = after(state, { type: 'BackupObjectsRecovered', data: { repositoryId: 's3', count: 1 } }, { type: 'BackupScheduleChanged', data: { repository: S3 } });

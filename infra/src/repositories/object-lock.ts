@@ -6,7 +6,7 @@ import {
   AbortMultipartUploadCommand, CompleteMultipartUploadCommand, CopyObjectCommand, CreateMultipartUploadCommand, DeleteObjectCommand, GetObjectLockConfigurationCommand, GetObjectRetentionCommand,
   HeadObjectCommand, PutObjectRetentionCommand, S3ServiceException, UploadPartCopyCommand, type CompletedPart, type ObjectLockRetention, type ObjectVersion, type S3Client,
 } from '@aws-sdk/client-s3';
-import type { ObjectLock } from '@holdfast/domain';
+import { MANIFEST, type ObjectLock } from '@holdfast/domain';
 import { inBatches } from './limits.js';
 
 /** A lock may fall this far short of `fromNowMs` before it is extended, since each extension is a request. */
@@ -52,14 +52,14 @@ export class ObjectLocks {
 
   /** Returns how many objects were covered. @param versions all of the repository, newest first for each key */
   async protect(versions: readonly Version[], lockOf: (key: string) => ObjectLock | undefined): Promise<number> {
-    const histories = historiesOf(versions);
+    const histories = historiesOf(versions, this.known);
     for (const key of this.known.keys()) if (!histories.has(key)) this.known.delete(key);
     const due = [...histories.values()].flatMap(({ key, original }) => {
       const [lock, { versionId, untilMs = 0 } = {}] = [lockOf(key), this.known.get(key)];
-      return lock === undefined || this.extensionOf(original, lock, versionId === original.VersionId ? untilMs : 0) === undefined ? [] : [{ original, lock }];
+      return lock === undefined || this.extensionOf(original, lock, versionId === original.VersionId ? untilMs : 0) === undefined ? [] : [{ original, lock, rank: key.includes('/log/') ? 2 : Number(key.endsWith(MANIFEST)) }];
     });
-    // The newest are the most likely to have no lock at all.
-    due.sort((one, other) => Number(other.original.LastModified) - Number(one.original.LastModified));
+    // A node can add any number of logs and manifests, which must not crowd out the backups. The newest are the most likely to have no lock at all.
+    due.sort((one, other) => one.rank - other.rank || Number(other.original.LastModified) - Number(one.original.LastModified));
     const covered = [...histories.values()].filter((history) => this.isCovered(history));
     // One object that fails must not leave the others unprotected.
     const refusals: unknown[] = [];
@@ -116,7 +116,8 @@ export class ObjectLocks {
   }
 
   private remember({ Key = '', VersionId }: Version, { Mode, RetainUntilDate }: ObjectLockRetention): void {
-    if (Mode === 'COMPLIANCE') this.known.set(Key, { ...this.known.get(Key), versionId: VersionId, untilMs: Number(RetainUntilDate) });
+    const { versionId = VersionId } = this.known.get(Key) ?? {};
+    if (Mode === 'COMPLIANCE' && versionId === VersionId) this.known.set(Key, { ...this.known.get(Key), versionId: VersionId, untilMs: Number(RetainUntilDate) });
   }
 
   /** A repeated upload has the same ETag. So has a copy, unless the service encrypts with managed keys. */
@@ -163,9 +164,14 @@ export class ObjectLocks {
   }
 }
 
-const historiesOf = (versions: readonly Version[]): Map<string, History> => {
+const historiesOf = (versions: readonly Version[], known: KnownLocks): Map<string, History> => {
   const histories = new Map<string, History & { others: Version[] }>();
-  for (const original of versions) if (original.ETag !== undefined) histories.set(String(original.Key), { key: String(original.Key), original, others: [] });
+  for (const original of versions) {
+    const key = String(original.Key);
+    // An upload that was begun earlier and completed later may be listed as older than the version that is locked.
+    const isSettled = histories.has(key) && histories.get(key)?.original.VersionId === known.get(key)?.versionId;
+    if (original.ETag !== undefined && !isSettled) histories.set(key, { key, original, others: [] });
+  }
   for (const version of versions) {
     const history = histories.get(String(version.Key));
     if (history?.original !== version) history?.others.push(version);

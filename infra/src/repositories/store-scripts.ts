@@ -87,7 +87,7 @@ case $action in put | get) lock_wait=1500 ;; *) lock_wait=90 ;; esac
 # Borg removes the locks of dead processes that have its own host id. Only processes that can see each other may share one.
 host_id=$HOSTNAME@$(cat /etc/machine-id 2> /dev/null)$(stat -Lc %i /proc/self/ns/pid)
 # In a shared folder, hosts/MACHINE=HOST-ID tells whose a lock is. A repository that is full or read-only must still be readable.
-[ ! -d "$files" ] || { mkdir -p "$hosts" && touch "$hosts/$machine=$host_id"; } 2> /dev/null
+[ "$machine" = control-plane ] || [ ! -d "$files" ] || { mkdir -p "$hosts" && touch "$hosts/$machine=$host_id"; } 2> /dev/null
 borg() (
   cd "$here" || exit
   export BORG_PASSCOMMAND='cat key' BORG_BASE_DIR=\${cache:-$here/cache} BORG_RSH="\${ssh_bin@Q}/ssh -F ssh_config" BORG_HOST_ID=$host_id
@@ -148,17 +148,19 @@ store_remove() {
 }
 # Given a removed machine's host id, Borg takes its locks for those of dead processes here, and leaves all others.
 store_release() {
-  local entry each id present=$(cat)
+  local entry each id minutes present=$(cat)
+  [ ! -L "$hosts" ] || return 0
   for entry in "$hosts/$name"*; do
     each=\${entry##*/}
     id=\${each#*=}
     [ -e "$entry" ] && ! grep -qxF "\${each%%=*}" <<< "$present" && [ -n "$(find "$entry" -mmin +5)" ] || continue
     # Another machine with this host id removes the locks by itself, and may hold some.
-    if [ "$(find "$hosts" -name "*=$id" | wc -l)" = 1 ]; then
+    if [ "$id" != "$host_id" ] && [ "$(find "$hosts" -name "*=$id" | wc -l)" = 1 ]; then
       for each in "$files" "$streams"; do
         is_locked_by "$each" "$id" || continue
-        # A machine that was given up may only be cut off from Holdfast, and still write.
-        [ -z "$(find "$each/data" -mmin -5 -print -quit)" ] || continue 2
+        # A machine that was given up may only be cut off from Holdfast, and still write. A backup may stand still for half an hour.
+        [ "$each" = "$files" ] && minutes=5 || minutes=60
+        [ -z "$(find "$each/data" -mmin -$minutes -print -quit)" ] || continue 2
         host_id=$id lock_wait=0 archives "$each" none || return
         ! is_locked_by "$each" "$id" || continue 2
       done

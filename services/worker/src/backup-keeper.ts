@@ -11,6 +11,7 @@ import {
   DELETION,
   isBackupDue,
   lastRunOf,
+  machineIdsOf,
   operationIdOf,
   primaryOf,
   type ClusterBackups,
@@ -126,6 +127,7 @@ export class BackupKeeper {
     await Promise.all([
       ...nodes.map(({ id, name }) => check(`Archiving on ${name}`, () => this.setArchiving(cluster, state, id))),
       ...state.repositories.map((repository) => check(subjectOf(repository), () => this.lookAtRepository(cluster, state, repository, restorableUntil))),
+      ...state.repositories.map((repository) => check(`Locks in ${repository.location.url}`, () => this.releaseRemoved(cluster, repository))),
       check('Removing backups', async () => void (await this.access.purge())),
     ]);
     // Also after a failed look, which an intruder can cause.
@@ -142,6 +144,10 @@ export class BackupKeeper {
     const { attackedAt } = await this.access.read();
     if (attackedAt !== undefined) problems.set(ATTACK, `Somebody with the bucket's login had deleted or replaced backups, which were recovered at ${attackedAt}. See "After an attack" in docs/backup-repositories.md.`);
     await this.report(problems);
+  }
+
+  private async releaseRemoved(cluster: ExistingCluster, repository: Repository): Promise<void> {
+    await (await this.access.open(repository)).releaseRemoved(`${cluster.id}-n`, cluster.status === 'deleted' ? [] : machineIdsOf(cluster));
   }
 
   /** Object lock cannot be switched off, so a bucket that seems to have lost it is a problem. */
@@ -186,12 +192,8 @@ export class BackupKeeper {
     const opened = await this.access.open(repository);
     const listedAt = this.ports.clock.now().toISOString();
     this.listingSince.set(subjectOf(repository), performance.now());
-    const list = async (): Promise<readonly string[]> => {
-      if (state.isImported !== true) await opened.releaseRemoved(`${cluster.id}-n`, cluster.status === 'deleted' ? [] : cluster.nodes.map(({ id }) => id));
-      return opened.list('log/');
-    };
     // Also for engines without a log: it shows that the repository is there.
-    const archived = await list().finally(() => this.listingSince.delete(subjectOf(repository)));
+    const archived = await opened.list('log/').finally(() => this.listingSince.delete(subjectOf(repository)));
     const { log } = this.access.driver(cluster);
     if (log === undefined) return undefined;
     const backups = state.backups.filter(({ repositoryId }) => repositoryId === repository.id);

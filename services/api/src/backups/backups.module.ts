@@ -16,6 +16,7 @@ import {
   MANIFEST,
   newRepositoryId,
   recordBackups,
+  RepositoryFailed,
   repositoryLoginReference,
   repositoryOf,
   RETENTION,
@@ -193,7 +194,10 @@ export class BackupsController {
     let length = 0;
     for (const { id, ...place } of repositories) {
       const repository = this.ports.backups.repositories.open({ clusterId: id, key, location: place.location, login: { ...place.login } });
-      await repository.protect(() => undefined);
+      // What is visible must be imported even so. The keeper tries again, and `backups show` has its failure.
+      await repository.protect(() => undefined).catch((error: unknown) => {
+        if (!(error instanceof RepositoryFailed)) throw error;
+      });
       for (const name of (await repository.list('base/')).filter((each) => each.endsWith(`/${MANIFEST}`))) {
         const content = await repository.readText(name);
         length += content.length;
