@@ -41,8 +41,10 @@ import type { BackupActivities, BackupOrder, StepContext } from '@holdfast/workf
 import { Context } from '@temporalio/activity';
 import type { WatchRecord } from './journal.activities.js';
 import { afterPromotion, BackupAccess, type BackupPorts } from './lib/backup-access.js';
-import { ATTEMPTS_MAX, CATCH_UP_MS_MAX, chooseNodes, expectSameSlots, givingUp, outcomeOf, tolerating, verifyOrReadBack, whileCaughtUp } from './lib/backup-checks.js';
-import { ensureManifestKey, findCompleted, objectNamesOf, removeOtherAttempts, settleAbandoned, writeManifest } from './lib/backup-manifest.js';
+import {
+  ATTEMPTS_MAX, CATCH_UP_MS_MAX, chooseNodes, ensureManifestKey, expectSameSlots, findCompleted, givingUp, objectNamesOf,
+  outcomeOf, removeOtherAttempts, settleAbandoned, tolerating, verifyOrReadBack, whileCaughtUp, writeManifest,
+} from './lib/backup-checks.js';
 import { engineNode, hasServed, type ClusterAccess } from './lib/cluster-access.js';
 import { cancellationSignal, forAll } from './lib/poll.js';
 import { ConditionNotMet, Refused } from './lib/failures.js';

@@ -147,7 +147,7 @@ export class BackupKeeper {
   }
 
   private async releaseRemoved(cluster: ExistingCluster, repository: Repository): Promise<void> {
-    await (await this.access.open(repository)).releaseRemoved(`${cluster.id}-n`, cluster.status === 'deleted' ? [] : machineIdsOf(cluster));
+    await (await this.access.open(repository)).releaseRemoved(`${cluster.id}-n`, machineIdsOf(cluster));
   }
 
   /** Object lock cannot be switched off, so a bucket that seems to have lost it is a problem. */
