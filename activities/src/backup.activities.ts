@@ -8,6 +8,7 @@ import {
   currentRepository,
   decideRepository,
   deploymentLike,
+  eraOf,
   findBackup,
   loginOf,
   MANIFEST,
@@ -49,6 +50,7 @@ import { CATCH_UP_MS_MAX, chooseNodes, expectSameSlots, outcomeOf, verifyOrReadB
 import { engineNode, hasServed, type ClusterAccess } from './lib/cluster-access.js';
 import { cancellationSignal, forAll } from './lib/poll.js';
 import { ConditionNotMet, Refused, toApplicationFailure } from './lib/failures.js';
+import { attachEra } from './lib/log-eras.js';
 import { engineFor } from './lib/registries.js';
 
 /** A backup that kept trying would hold up all others of its cluster. The schedule tries again later. */
@@ -58,7 +60,7 @@ const DAY_MS = 24 * 60 * 60_000;
 type Ports = BackupPorts & { readonly watches: WatchRecord };
 
 /** Backups are taken, proven, restored and deleted. */
-export class BackupActivitiesOnRepositories implements BackupActivities {
+export class BackupActivitiesOnRepositories implements Omit<BackupActivities, 'adoptSettings' | 'endArchiving'> {
   constructor(
     private readonly clusters: ClusterAccess,
     private readonly ports: Ports,
@@ -184,7 +186,8 @@ export class BackupActivitiesOnRepositories implements BackupActivities {
 
   async claimBackup(context: StepContext, { clusterId, backupId, isUndeletion }: RestoreSource): Promise<void> {
     const cluster = await this.clusters.ledger.held(context);
-    await accessFor(this.ports, context, clusterId).record((state) => (state.targetIds.includes(cluster.id) ? [] : [{ type: 'RestoreStarted', data: { backupId: backupOf(state, backupId).id, targetId: cluster.id } }]));
+    const { operationId } = context;
+    await accessFor(this.ports, context, clusterId).record((state) => (state.claims.some((claim) => claim.operationId === operationId) ? [] : [{ type: 'RestoreStarted', data: { backupId: backupOf(state, backupId).id, targetId: cluster.id, operationId } }]));
     if (isUndeletion === true) for (const [name, reference] of clientSecrets(cluster)) await copySecret(this.ports.secrets, backupSecretPrefix(clusterId) + name, reference);
   }
 
@@ -236,13 +239,14 @@ const take = async (clusters: ClusterAccess, ports: Ports, context: StepContext,
   const driver = access.driver(cluster);
   const credentials = await access.credentials(cluster);
   const [startedAt, began, signal] = [ports.clock.now().toISOString(), performance.now(), cancellationSignal()];
-  const parent = order.incremental && parentFor(state, target.id);
+  const era = eraOf(cluster);
+  const parent = order.incremental && parentFor(state, target.id, era);
   const isLast = order.origin === 'last';
 
   expectSameSlots(cluster, cluster);
   await cleanUpNodes(access, cluster);
   // The log must be archived from the backup's beginning. A node that is away is reported by the keeper.
-  if (state.archiveId === target.id) await onNodesInReach(access, cluster, async (node) => driver.log?.start(node, credentials, await repository.attach(node.machine)));
+  if (state.archiveId === target.id) await onNodesInReach(access, cluster, async (node) => driver.log?.start(node, credentials, await attachEra(repository, node.machine, era)));
   const sources = await chooseNodes(ports, cluster, isLast || Context.current().info.attempt >= ATTEMPTS_MAX ? 'primary' : 'replica');
   const progress = progressOf(access, context, state.backups.at(-1)?.parts.reduce((sum, { dataBytes }) => sum + dataBytes, 0));
   // Each attempt has its own objects: one that is late cannot overwrite those that were recorded.
@@ -266,6 +270,7 @@ const take = async (clusters: ClusterAccess, ports: Ports, context: StepContext,
   const backup: TakenBackup = {
     ...{ id, repositoryId: target.id, origin: order.origin, startedAt, durationMs: Math.round(performance.now() - began), parts },
     shape: { version, mode, supportLevel, nodes: cluster.nodes.length, ...(mode === 'sharded' && { shards: parts.length }) },
+    ...(era > 0 && { era }),
     ...(parent && parts[0].isIncremental && { parentId: parent.id }),
   };
   const proof = isLast ? await proveLast(ports, driver, jobs) : undefined;
@@ -323,7 +328,7 @@ const restoreJob = async (access: BackupAccess, context: StepContext, node: Engi
   const state = await access.read();
   const backup = backupOf(state, backupId);
   const chain = chainOf(state, backup).map(({ parts }) => parts[part]) as [ServerBackup, ...ServerBackup[]];
-  const repository = await (await access.open(repositoryOf(state, backup))).attach(node.machine);
+  const repository = await attachEra(await access.open(repositoryOf(state, backup)), node.machine, backup.era);
   return { node, chain, repository, signal: cancellationSignal(), onProgress: progressOf(access, context, chain[0].dataBytes)(0) };
 };
 
@@ -345,7 +350,7 @@ const progressOf = ({ ports }: BackupAccess, { clusterId, operationId, step }: S
 const expectUnneeded = async (access: BackupAccess, state: ClusterBackups, backupId: string): Promise<void> => {
   const child = state.backups.find(({ parentId }) => parentId === backupId);
   if (child !== undefined) throw new Refused({ code: 'backup-needed', detail: `The incremental backup ${child.id} builds on ${backupId}, and has to go first.` });
-  if (await access.isBeingRestored(state)) throw new Refused({ code: 'backup-needed', detail: 'A cluster is being restored from these backups. Try again when that has ended.' });
+  if ((await access.claimed(state)).some(({ id }) => id === backupId)) throw new Refused({ code: 'backup-needed', detail: `Backup ${backupId} is being restored. Try again when that has ended.` });
 };
 
 const cleanUpNodes = (access: BackupAccess, cluster: ExistingCluster): Promise<unknown> => onNodesInReach(access, cluster, (node) => access.driver(cluster).cleanUp(node));

@@ -19,6 +19,7 @@ import { RecoveryActivities } from './recovery.activities.js';
 import { ReplicationActivities } from './replication.activities.js';
 import { ResyncActivities } from './resync.activities.js';
 import { ShardActivitiesOnDriver } from './shard.activities.js';
+import { SwapActivities } from './swap.activities.js';
 import { SwitchoverActivities } from './switchover.activities.js';
 
 export type { SignatureCheck } from './journal.activities.js';
@@ -27,6 +28,7 @@ export { deterministicUuid, factId } from './lib/cluster-ledger.js';
 export type { Drivers, EngineDrivers, EngineRegistry, ProviderRegistry } from './lib/registries.js';
 export { presentable, toApplicationFailure } from './lib/failures.js';
 export * from './lib/backup-access.js';
+export * from './lib/log-eras.js';
 
 /** Every activity that workflows may call. */
 export type AllActivities = JournalActivities & BackupActivities & ClusterActivities & MachineActivities & EngineActivities & GroupActivities & ShardActivities & EndpointActivities;
@@ -48,7 +50,8 @@ export const createActivities = (ports: ActivityPorts): AllActivities => {
     ...methodsOf<ClusterActivities>(new ClusterActivitiesOnLedger(ledger, secrets)),
     ...methodsOf<Omit<MachineActivities, keyof AccessActivities>>(new MachineActivitiesOnProviders(clusters)),
     ...methodsOf<Pick<MachineActivities, keyof AccessActivities>>(new AccessActivities(clusters)),
-    ...methodsOf<BackupActivities>(new BackupActivitiesOnRepositories(clusters, ports)),
+    ...methodsOf<Omit<BackupActivities, keyof SwapActivities>>(new BackupActivitiesOnRepositories(clusters, ports)),
+    ...methodsOf<Pick<BackupActivities, keyof SwapActivities>>(new SwapActivities(clusters, store)),
     ...methodsOf<GroupActivities>(new GroupActivitiesOnDriver(clusters)),
     ...methodsOf<ShardActivities>(new ShardActivitiesOnDriver(clusters)),
     ...methodsOf<Omit<EndpointActivities, keyof PoolActivities>>(new EndpointActivitiesOnDriver(clusters, certifier)),

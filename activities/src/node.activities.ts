@@ -1,5 +1,5 @@
 import {
-  CommandFailed, loginOf, SoftwareNotAvailable, traitsOf, type Configured, type EngineCredentials, type EngineNode, type LoginWithOwnPassword,
+  allNodesOf, CommandFailed, loginOf, SoftwareNotAvailable, traitsOf, type Configured, type EngineCredentials, type EngineNode, type LoginWithOwnPassword,
   type NodeSettings, type ReplicatedEngine, type ServerParameters,
 } from '@holdfast/domain';
 import type { EngineActivities, StepContext } from '@holdfast/workflows/contracts';
@@ -30,7 +30,7 @@ export class NodeActivities implements Pick<EngineActivities, 'installEngine' | 
       if (!(error instanceof CommandFailed) && !(error instanceof SoftwareNotAvailable)) throw error;
     });
     // An earlier try may have given it one. In a cluster of a version before 0.2, the others could not check it yet: they get theirs together.
-    const others = open.cluster.nodes.filter(hasServed);
+    const others = allNodesOf(open.cluster).filter(hasServed);
     const areCertified = memberOf(open.cluster, nodeId).certificate === undefined && others.every(({ certificate }) => certificate !== undefined);
     const certificate = areCertified ? await this.certifier.certify(open, nodeId, { refuseClear: others.every((other) => other.certificate?.onlyEncrypted === true) }) : null;
     const about = { clusterId: context.clusterId, nodeId };

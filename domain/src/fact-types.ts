@@ -16,7 +16,7 @@ const TYPES: Readonly<Record<FactType, true>> = {
   ...{ MaintenanceBegan: true, MaintenanceEnded: true, ClusterStopped: true, ClusterStarted: true, NodeDrained: true, NodeUndrained: true, NodeRebooted: true },
   ...{ NodeReserved: true, NodeReleased: true, NodeProvisioned: true, NodeConfigured: true, NodeCertified: true, NodeAdded: true, NodeRemoved: true },
   ...{ PrimaryStarted: true, ReplicaJoined: true, MemberJoined: true, ShardNodeJoined: true, SlotsSpread: true },
-  ...{ NodeFenced: true, NodeUnfenced: true, NodePromoted: true, NodeRejoined: true },
+  ...{ NodeFenced: true, NodeUnfenced: true, NodePromoted: true, NodeRejoined: true, NodesSwapped: true },
   ...{ EndpointProvisioned: true, EndpointRouted: true, EndpointClosed: true, PoolOpened: true, PoolClosed: true },
   ...{ ClusterCompared: true, ClusterResynced: true, NodeCompared: true, NodeReturning: true },
   ...{ OperationAccepted: true, OperationSucceeded: true, OperationFailed: true, OperationCancelled: true, OperationUndone: true },

@@ -32,6 +32,7 @@ const CHOICES = {
   'e2e/failover-report': { setting: 'HOLDFAST_TEST_ENGINES', usual: ['postgresql', 'mariadb'], further: ['mysql'] },
   'e2e/resync-cluster': { setting: 'HOLDFAST_TEST_ENGINES', usual: ['postgresql'], further: ['valkey', 'mariadb', 'mysql', 'redis'] },
   'e2e/undelete-cluster': { setting: 'HOLDFAST_TEST_ENGINES', usual: ['postgresql', 'valkey', 'mariadb'], further: ['valkey-sharded', 'mysql', 'mariadb-group', 'mysql-group', 'timescaledb', 'redis'] },
+  'e2e/restore-in-place': { setting: 'HOLDFAST_TEST_ENGINES', usual: ['postgresql'], further: ['valkey', 'mariadb', 'mariadb-group'] },
   'e2e/five-members': { setting: 'HOLDFAST_TEST_ENGINES', further: ['mariadb', 'mysql'] },
   'e2e/rotate-credentials': { setting: 'HOLDFAST_TEST_ENGINES', usual: ['postgresql'], further: ['valkey-sharded', 'mariadb-group'] },
   'e2e/sharded-cluster': { setting: 'HOLDFAST_TEST_SHARDS', usual: ['valkey-9'], further: ['valkey-8', 'redis-8', 'redis-7'] },

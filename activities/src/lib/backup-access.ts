@@ -3,9 +3,11 @@ import {
   accessTo,
   BACKUP,
   backupSecretPrefix,
+  chainOf,
   CLUSTER_FOLD,
   clusterStream,
   expiredBackups,
+  findBackup,
   objectPrefix,
   PROMOTIONS,
   readBackups,
@@ -13,6 +15,7 @@ import {
   repositoryOf,
   retentionStep,
   traitsOf,
+  type Backup,
   type BackupEvent,
   type BackupReadings,
   type BackupRepositories,
@@ -81,21 +84,28 @@ export class BackupAccess {
     return ensureCredentials(this.ports.secrets, cluster.id, () => Promise.resolve(cluster), { logins: cluster.logins });
   }
 
-  /** Whether a cluster is being deployed from one of these backups. */
-  async isBeingRestored({ targetIds }: ClusterBackups): Promise<boolean> {
-    for (const id of targetIds) if ((await this.ports.store.readState(clusterStream(id), CLUSTER_FOLD))?.state.status === 'deploying') return true;
-    return false;
+  /** The backups that running restores read, with those that they build on. */
+  async claimed(state: ClusterBackups): Promise<Backup[]> {
+    const claimed: Backup[] = [];
+    for (const { backupId, targetId, operationId } of state.claims) {
+      const backup = findBackup(state, backupId);
+      const target = backup && (await this.ports.store.readState(clusterStream(targetId), CLUSTER_FOLD))?.state;
+      if (backup === undefined || target === undefined || target.status === 'absent') continue;
+      if (operationId === undefined ? target.status === 'deploying' : target.busyWith?.operationId === operationId) claimed.push(...chainOf(state, backup));
+    }
+    return claimed;
   }
 
-  /** Records which backups are no longer kept. A restore that has claimed one before postpones this; one that comes later is refused. */
+  /** Records which backups are no longer kept. One that a restore has claimed stays until that ends; a claim that comes later is refused. */
   async expire(): Promise<void> {
     const now = this.ports.clock.now();
     await this.record(async (state) => {
       const step = retentionStep(state, now);
       if (step === 'count') return [{ type: 'RetentionDayCounted', data: { countedAt: now.toISOString() } }];
       const expired = step === 'purge' ? state.backups : expiredBackups(state);
-      if (expired.length === 0 || state.isImported === true || (await this.isBeingRestored(state))) return [];
-      return expired.map(({ id, repositoryId }) => ({ type: 'BackupDeleted', data: { backupId: id, repositoryId, cause: 'expired' } }));
+      if (expired.length === 0 || state.isImported === true) return [];
+      const claimed = await this.claimed(state);
+      return expired.filter((backup) => !claimed.includes(backup)).map(({ id, repositoryId }) => ({ type: 'BackupDeleted', data: { backupId: id, repositoryId, cause: 'expired' } }));
     });
   }
 

@@ -1,4 +1,4 @@
-import { DELETION, REPAIR, shardPrimariesOf, type BackupJob, type ClusterNode, type EngineBackups, type EngineNode, type ExistingCluster, type Proof, type ReplicatedEngine, type RestoreJob } from '@holdfast/domain';
+import { DELETION, eraOf, REPAIR, shardPrimariesOf, type BackupJob, type ClusterNode, type EngineBackups, type EngineNode, type ExistingCluster, type Proof, type ReplicatedEngine, type RestoreJob } from '@holdfast/domain';
 import type { ApplicationFailure } from '@temporalio/common';
 import type { WatchRecord } from '../journal.activities.js';
 import { hasServed } from './cluster-access.js';
@@ -17,8 +17,9 @@ export const chooseNodes = async ({ watches }: { readonly watches: WatchRecord }
   return primaries.map((primary) => (wanted !== 'primary' && cluster.nodes.findLast((node) => node !== primary && node.shard === primary.shard && isFit(node))) || primary);
 };
 
-/** Shards are copied one beside the other, so a key that moves meanwhile could be in none of the copies. */
+/** Shards are copied one beside the other, so a key that moves meanwhile could be in none of the copies. After a swap, the copy is of nodes that no longer serve. */
 export const expectSameSlots = (before: ExistingCluster, after: ExistingCluster): void => {
+  if (eraOf(before) !== eraOf(after)) throw new ConditionNotMet('nodes-swapped', `The data of ${after.name} was replaced during the backup. Back it up again.`, undefined, false);
   const moves = Object.values(after.operations).some(({ id, kind }) => kind !== REPAIR && kind !== DELETION && (before.operations[id]?.outcome ?? 'running') === 'running');
   if (after.mode === 'sharded' && moves) throw new ConditionNotMet('slots-moving', `Another operation changes ${after.name}, so keys may move between shards. Back it up afterwards.`, undefined, true);
 };

@@ -1,6 +1,6 @@
 import { createHash } from 'node:crypto';
 import {
-  ABSENT_CLUSTER, CLUSTER_FOLD, clusterStream, decideRecord, evolveCluster, operationStream, VersionConflict, type Cluster, type ClusterEvent,
+  aboutAside, ABSENT_CLUSTER, CLUSTER_FOLD, clusterStream, decideRecord, evolveCluster, exchangeNodes, operationStream, VersionConflict, type Cluster, type ClusterEvent,
   type EventStore, type ExistingCluster, type NewFact, type RecordedFact,
 } from '@holdfast/domain';
 import type { StepContext } from '@holdfast/workflows/contracts';
@@ -26,7 +26,7 @@ export class ClusterLedger {
     if (cluster.busyWith?.operationId !== context.operationId && cluster.backupWork?.operationId !== context.operationId) {
       throw new Refused({ code: 'lock-not-held', detail: `Operation ${context.operationId} does not hold the lock of cluster ${cluster.name}.` });
     }
-    return cluster;
+    return context.aside ? exchangeNodes(cluster) : cluster;
   }
 
   /** The facts of the operation. Throws Refused with `lock-not-held` when its runner has changed since the caller's run began. */
@@ -48,7 +48,7 @@ export class ClusterLedger {
       const [known, bounds] = await Promise.all([this.store.readState(stream, CLUSTER_FOLD), this.store.readOperationBounds(context.operationId), this.journalOf(context)]);
       // After the state: what is recorded in between is a conflict, and not overlooked.
       const facts = await this.factsBetween(stream, bounds);
-      const fresh = newFacts(context, known?.state ?? ABSENT_CLUSTER, facts, events);
+      const fresh = newFacts(context, known?.state ?? ABSENT_CLUSTER, facts, context.aside ? events.map(aboutAside) : events);
       if (fresh.length === 0) return;
       try {
         await this.store.append(stream, known?.last.version ?? 'no-stream', fresh);

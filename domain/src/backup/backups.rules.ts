@@ -75,12 +75,12 @@ export const scheduleInWords = ({ everyMs, offsetMs }: BackupSchedule): string =
 
 const isSound = (state: ClusterBackups, backup: Backup): boolean => chainOf(state, backup).every(({ proof }) => proof?.outcome !== 'damaged');
 
-/** Whether the newest run of its schedule has left no sound backup. However many runs were missed, one backup catches up. */
-export const isBackupDue = (state: ClusterBackups, { id, schedule, isRetired }: Repository, now: Date): boolean => {
+/** Whether the newest run of its schedule has left no sound backup of this era. However many runs were missed, one backup catches up. */
+export const isBackupDue = (state: ClusterBackups, { id, schedule, isRetired }: Repository, now: Date, era = 0): boolean => {
   if (schedule === undefined || isRetired === true) return false;
   const run = lastRunOf(schedule, now);
   // Equal and not later: a backup from a time when the clock was ahead must not stop the schedule.
-  const taken = state.backups.filter((backup) => backup.repositoryId === id && backup.origin === 'scheduled' && lastRunOf(schedule, new Date(backup.startedAt)) === run);
+  const taken = state.backups.filter((backup) => backup.repositoryId === id && (backup.era ?? 0) === era && backup.origin === 'scheduled' && lastRunOf(schedule, new Date(backup.startedAt)) === run);
   // A damaged backup is replaced once: where the node's own data is corrupt, replacements would fill the repository.
   return !taken.some((backup) => isSound(state, backup)) && taken.length < 2;
 };
@@ -99,8 +99,8 @@ export const backupToVerify = (state: ClusterBackups, now: Date): Backup | undef
   });
 
 /** What an incremental backup builds on; undefined when it is time for a full one. */
-export const parentFor = (state: ClusterBackups, repositoryId: string): Backup | undefined => {
-  const newest = state.backups.findLast((backup) => backup.repositoryId === repositoryId);
+export const parentFor = (state: ClusterBackups, repositoryId: string, era = 0): Backup | undefined => {
+  const newest = state.backups.findLast((backup) => backup.repositoryId === repositoryId && (backup.era ?? 0) === era);
   const chain = newest === undefined ? [] : chainOf(state, newest);
   return chain.length < CHAIN_LENGTH_MAX && chain.every(({ proof }) => proof === undefined || proof.outcome === 'proven') ? newest : undefined;
 };

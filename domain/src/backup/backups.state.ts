@@ -28,6 +28,8 @@ export interface TakenBackup {
   readonly durationMs: number;
   /** Of an incremental backup. */
   readonly parentId?: string;
+  /** Whose archived log continues it: see `eraOf`. 0 when absent. */
+  readonly era?: number;
   /** The cluster at that time. Its support level decides how long the backup is kept. */
   readonly shape: Pick<DeployClusterInput, 'version' | 'mode' | 'nodes' | 'shards' | 'supportLevel'>;
   /** In the order of the shards. */
@@ -51,6 +53,13 @@ interface BackupPlace {
   readonly repositoryId: string;
 }
 
+/** A restore needs this backup while its operation holds the target cluster. Earlier versions named no operation. */
+export interface BackupClaim {
+  readonly backupId: string;
+  readonly targetId: string;
+  readonly operationId?: string;
+}
+
 /** The facts of stream `backups-{clusterId}`. Each is stored with the `clusterId`. */
 export type BackupEvent =
   /** Retires another repository of the same kind. */
@@ -69,7 +78,7 @@ export type BackupEvent =
   | { type: 'BackupDeleted'; data: BackupPlace & { cause: 'unfinished' | 'expired' | 'requested' } }
   | { type: 'BackupPurged'; data: { backupId: string } }
   | { type: 'BackupDownloaded'; data: { backupId: string } }
-  | { type: 'RestoreStarted'; data: { backupId: string; targetId: string } }
+  | { type: 'RestoreStarted'; data: BackupClaim }
   | { type: 'BackupProblemFound'; data: { problem: string } }
   | { type: 'BackupProblemSolved'; data: object }
   | { type: 'RecoveryFileRevealed'; data: object }
@@ -91,8 +100,10 @@ export interface ClusterBackups {
   readonly toPurge: readonly BackupPlace[];
   /** Repositories whose newest attempt did not finish. */
   readonly unfinishedIn: readonly string[];
-  /** The newest clusters that were restored from these backups. */
-  readonly targetIds: readonly string[];
+  /** Of the newest restores; most have ended. */
+  readonly claims: readonly BackupClaim[];
+  /** Of the last backup that was taken, even if it was deleted since. */
+  readonly era?: number | undefined;
   readonly problem?: { readonly text: string; readonly since: string } | undefined;
   /** Whether a recovery file was shown that names every repository. */
   readonly isRevealed?: boolean;
@@ -101,8 +112,8 @@ export interface ClusterBackups {
   readonly isDestroyed?: true;
 }
 
-export const NO_BACKUPS: ClusterBackups = { repositories: [], backups: [], toPurge: [], unfinishedIn: [], targetIds: [] };
-const TARGETS_MAX = 100;
+export const NO_BACKUPS: ClusterBackups = { repositories: [], backups: [], toPurge: [], unfinishedIn: [], claims: [] };
+const CLAIMS_MAX = 100;
 
 export const evolveBackups = (state: ClusterBackups, { type, data }: BackupEvent, at: string): ClusterBackups => {
   switch (type) {
@@ -122,7 +133,7 @@ export const evolveBackups = (state: ClusterBackups, { type, data }: BackupEvent
     case 'BackupStarted':
       return { ...state, started: { backupId: data.backupId, repositoryId: data.repositoryId } };
     case 'BackupTaken':
-      return { ...state, started: undefined, backups: [...state.backups, data.backup], unfinishedIn: state.unfinishedIn.filter((id) => id !== data.backup.repositoryId) };
+      return { ...state, started: undefined, era: data.backup.era, backups: [...state.backups, data.backup], unfinishedIn: state.unfinishedIn.filter((id) => id !== data.backup.repositoryId) };
     case 'BackupVerified':
       return { ...state, backups: state.backups.map((backup) => (backup.id === data.backupId ? { ...backup, proof: data.proof } : backup)) };
     case 'BackupDeleted': {
@@ -133,7 +144,7 @@ export const evolveBackups = (state: ClusterBackups, { type, data }: BackupEvent
     case 'BackupPurged':
       return { ...state, toPurge: state.toPurge.filter(({ backupId }) => backupId !== data.backupId) };
     case 'RestoreStarted':
-      return { ...state, targetIds: [...state.targetIds, data.targetId].slice(-TARGETS_MAX) };
+      return { ...state, claims: [...state.claims, data].slice(-CLAIMS_MAX) };
     case 'BackupProblemFound':
       return { ...state, problem: { text: data.problem, since: at } };
     case 'BackupProblemSolved':
@@ -155,7 +166,7 @@ export const evolveBackups = (state: ClusterBackups, { type, data }: BackupEvent
 
 export const BACKUPS_STREAM_PREFIX = 'backups-';
 export const backupsStream = (clusterId: string): string => `${BACKUPS_STREAM_PREFIX}${clusterId}`;
-export const BACKUPS_FOLD: StateFold<ClusterBackups> = { name: 'backups', shape: 1, initial: NO_BACKUPS, evolve: (state, fact) => evolveBackups(state, fact as unknown as BackupEvent, fact.at) };
+export const BACKUPS_FOLD: StateFold<ClusterBackups> = { name: 'backups', shape: 2, initial: NO_BACKUPS, evolve: (state, fact) => evolveBackups(state, fact as unknown as BackupEvent, fact.at) };
 
 export const readBackups = async (store: Pick<EventStore, 'readState'>, clusterId: string): Promise<ClusterBackups> => (await store.readState(backupsStream(clusterId), BACKUPS_FOLD))?.state ?? NO_BACKUPS;
 

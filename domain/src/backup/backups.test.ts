@@ -18,6 +18,12 @@ const daily = (from: number, to: number, changes?: Partial<Backup>): Backup[] =>
 const having = (...backups: Backup[]): ClusterBackups => ({ ...domain.NO_BACKUPS, repositories: [LOCAL, S3], backups });
 const after = (state: ClusterBackups, ...events: readonly BackupEvent[]): ClusterBackups => events.reduce((before, event) => domain.BACKUPS_FOLD.evolve(before, { ...event, at: time(0) } as RecordedFact), state);
 
+it('after a swap, a full backup is due at once', () => {
+  const next = (state: ClusterBackups): unknown[] => [domain.isBackupDue(state, S3, day(0.5), 1), domain.parentFor(state, 's3', 1)?.id];
+  expect(next(having(backup(0)))).toEqual([true, undefined]);
+  expect(next(having(backup(0), backup(0.25, { era: 1 })))).toEqual([false, 'b0.25']);
+});
+
 describe('expiry', () => {
   const expired = (...backups: Backup[]): string[] => domain.expiredBackups(having(...backups)).map(({ id }) => id);
   const level = (supportLevel: 1 | 2 | 3): Partial<Backup> => ({ shape: { ...backup(0).shape, supportLevel } });
@@ -159,7 +165,7 @@ describe('facts of backups', () => {
     expect(after(taken, { type: 'BackupVerified', data: { backupId: 'b2', proof: proof('proven').proof as Proof } })).toEqual(having(backup(0), backup(2, proof('proven'))));
     expect(after(failed, { type: 'RepositoryPurged', data: place })).toMatchObject({ repositories: [LOCAL], backups: [], toPurge: [] });
     expect(after(failed, { type: 'BackupKeysDestroyed', data: {} })).toEqual({ ...domain.NO_BACKUPS, isDestroyed: true });
-    expect(after(failed, { type: 'RestoreStarted', data: { ...place, targetId: 'cl-2' } }).targetIds).toEqual(['cl-2']);
+    expect(after(failed, { type: 'RestoreStarted', data: { ...place, targetId: 'cl-2' } }).claims).toEqual([{ ...place, targetId: 'cl-2' }]);
   });
   it('are decided again after a conflict, but not for ever', async () => {
     const record = async (conflicts: number, events: BackupEvent[]): Promise<number> => {

@@ -63,6 +63,8 @@ export type ClusterLifeEvent =
   | { type: 'ClusterCompared'; data: { clusterId: string; differences: readonly ReplicaDifference[] } }
   /** Replicas were compared with the primary, and these were aligned. NodeRejoined says how. */
   | { type: 'ClusterResynced'; data: { clusterId: string; differences: readonly ReplicaDifference[] } }
+  /** The nodes aside are the cluster from now on, and these are set aside. Facts about nodes aside have `aside: true`. */
+  | { type: 'NodesSwapped'; data: { clusterId: string; era: number; replacedIds: readonly string[] } }
   /** A deployment was undone: nothing of it is left, and the name is free. */
   | { type: 'ClusterDiscarded'; data: { clusterId: string } }
   /** `left`: names of machines that could not be destroyed, since their computer is gone. Should it come back, they are stopped and removed there. */

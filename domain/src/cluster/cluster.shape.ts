@@ -112,6 +112,11 @@ export interface ChangeNote {
 /** Settings of servers, by the engine's own names; null is Holdfast's own value. */
 export type ServerParameters = Readonly<Record<string, string | null>>;
 
+/** Nodes that replicate among each other, with what holds for them alone. */
+export interface NodeSet extends Pick<ClusterShape, 'nodes' | 'mode' | 'unconfirmed' | 'hasSoleCopy'> {
+  readonly withFormerRules?: readonly string[];
+}
+
 /** What a cluster consists of. A plan is made from it, and its operation runs with exactly this state. */
 export interface ClusterShape extends ClusterSettings {
   /** `stopped`: its servers were stopped in good order, and keep their data. */
@@ -145,6 +150,10 @@ export interface ClusterShape extends ClusterSettings {
   readonly restricted?: true;
   /** In the order of their ordinals. */
   readonly nodes: readonly ClusterNode[];
+  /** The copy that a restore in place builds; after a swap, the nodes that it has replaced. */
+  readonly aside?: NodeSet;
+  /** When `nodes` and `aside` changed places, oldest first. */
+  readonly swaps?: readonly { readonly at: string; readonly replacedIds: readonly string[] }[];
   /** How many nodes were ever reserved: names are never used again. */
   readonly nodesEverReserved: number;
   readonly endpoint?: ClusterEndpoint;

@@ -3,6 +3,7 @@ import type { StateFold } from '../ports/event-store.js';
 import type { ClusterEvent, ClusterLifeEvent, ClusterNodeEvent, OperationBoundaryEvent } from './cluster.events.js';
 import type { ChangeNote, ClusterNode, ClusterSettings, ClusterShape } from './cluster.shape.js';
 import { loginOf } from './logins.js';
+import { exchangeNodes, withinAside } from './nodes-aside.js';
 
 export type OperationOutcome = 'running' | 'succeeded' | 'failed' | 'cancelled' | 'undone';
 
@@ -47,6 +48,9 @@ type Told<E extends ClusterEvent> = E & Partial<Pick<RecordedFact, 'at' | 'meta'
 export const evolveCluster = (cluster: Cluster, event: Told<ClusterEvent>): Cluster => {
   if (event.type === 'ClusterRequested') return requested(event.data);
   if (cluster.status === 'absent') return cluster;
+  const inner = withinAside(event);
+  if (inner !== undefined) return exchangeNodes(evolveCluster(exchangeNodes(cluster), inner) as ExistingCluster);
+  if (event.type === 'NodesSwapped') return { ...exchangeNodes(cluster), swaps: [...(cluster.swaps ?? []), { at: noteOf(event).at, replacedIds: event.data.replacedIds }] };
   if (isBoundary(event)) return evolveBoundary(cluster, event);
   if (isNodeEvent(event)) return evolveNode(cluster, event);
   return evolveLife(cluster, event);
@@ -124,7 +128,7 @@ const evolveLife = (cluster: ExistingCluster, event: Told<ClusterLifeEvent>): Ex
     }
     case 'ClusterDiscarded':
     case 'ClusterDeleted': {
-      const { endpoint: _, ...rest } = cluster;
+      const { endpoint: _, aside: __, ...rest } = cluster;
       return { ...rest, status: 'deleted', nodes: [] };
     }
     default:

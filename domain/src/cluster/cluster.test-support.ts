@@ -125,8 +125,17 @@ const keptFor = (kind: string, { mode = 'primary-replica' }: Partial<DeployClust
   return kind === 'inspect-node' ? [rejoined] : [rejoined, { type: 'InspectionStarted', data: { ...about, port: 5452 } }];
 };
 
+/** A restore in place has replaced every node. Sharded clusters have none. */
+const swappedFor = (kind: string, shape: Partial<DeployClusterInput>): ClusterEvent[] => {
+  if (!['revert-restore', 'accept-restore'].includes(kind) || shape.mode === 'sharded') return [];
+  const ordinals = upTo(shape.nodes ?? 3);
+  const built = ordinals.flatMap((ordinal) => [reservedIn(shape, ordinal), activatedIn(shape, ordinal)].map(({ type, data }) => ({ type, data: { ...data, ...node(ordinals.length + ordinal), aside: true } })));
+  const swapped = { type: 'NodesSwapped', at: '2027-01-02T00:00:00.000Z', data: { clusterId: CLUSTER_ID, era: 1, replacedIds: ordinals.map((ordinal) => node(ordinal).nodeId) } };
+  return [...built, swapped] as ClusterEvent[];
+};
+
 /** A serving cluster on which the operation can begin, about its second node where it is about one. */
-export const clusterFor = (kind: string, changes: Partial<DeployClusterInput> = {}): ClusterEvent[] => [...servingCluster(changes), ...keptFor(kind, changes), ...(BEFORE[kind] === undefined ? [] : [BEFORE[kind]])];
+export const clusterFor = (kind: string, changes: Partial<DeployClusterInput> = {}): ClusterEvent[] => [...servingCluster(changes), ...keptFor(kind, changes), ...swappedFor(kind, changes), ...(BEFORE[kind] === undefined ? [] : [BEFORE[kind]])];
 
 /** The folded state; throws where the history makes no cluster. */
 export const existing = (...history: ClusterEvent[]): ExistingCluster => {
@@ -142,4 +151,4 @@ export const newClusterInput = (kind: string, changes: Partial<DeployClusterInpu
 };
 
 /** The fields without which an operation has no plan. */
-export const requiredOf = (fields: object): object => ({ ...('allow' in fields && { allow: ['203.0.113.0/24'] }), ...('backup' in fields && { backup: 'b-1' }) });
+export const requiredOf = (fields: object): object => ({ ...('allow' in fields && { allow: ['203.0.113.0/24'] }), ...('backup' in fields && { backup: 'b-1' }), ...('at' in fields && { backupAt: '2027-01-01T03:00:00.000Z' }) });

@@ -1,5 +1,6 @@
 import { findTraits } from '../catalogue/engines.js';
 import type { Cluster } from './cluster.state.js';
+import { allNodesOf } from './nodes-aside.js';
 
 export const nodeIdFor = (clusterId: string, ordinal: number): string => `${clusterId}-n${ordinal}`;
 /** The cluster of a node's or an endpoint's machine. */
@@ -39,5 +40,5 @@ export const nextNodes = (
  */
 export const machineIdsOf = (cluster: Cluster): string[] => {
   if (cluster.status === 'absent' || (cluster.status === 'deleted' && cluster.busyWith === undefined)) return [];
-  return [...cluster.nodes.map((node) => node.id), endpointMachineId(cluster.id)];
+  return [...allNodesOf(cluster).map((node) => node.id), endpointMachineId(cluster.id)];
 };

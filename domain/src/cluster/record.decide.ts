@@ -3,6 +3,7 @@ import type { ClusterEvent } from './cluster.events.js';
 import type { ClusterNode, NodeRole } from './cluster.shape.js';
 import { findNode, isBackupWork, type Cluster, type ExistingCluster } from './cluster.state.js';
 import { loginOf } from './logins.js';
+import { aboutAside, eraOf, exchangeNodes, withinAside } from './nodes-aside.js';
 
 /**
  * Decides whether a running operation may record what it did. Only the holder of the lock may: a paused worker that wakes up
@@ -10,6 +11,11 @@ import { loginOf } from './logins.js';
  */
 export const decideRecord = (cluster: Cluster, operationId: string, event: ClusterEvent): Decision<ClusterEvent> => {
   if (cluster.status === 'absent') return refuse('not-found', 'unknown-cluster', 'There is no such cluster.');
+  const inner = withinAside(event);
+  if (inner !== undefined) {
+    const decision = decideRecord(exchangeNodes(cluster), operationId, inner);
+    return decision.accepted ? accept(...decision.events.map(aboutAside)) : decision;
+  }
   // All that work on backups records here is its own end.
   if ('kind' in event.data && isBackupWork(event.data.kind)) return cluster.backupWork?.operationId === operationId ? accept(event) : accept();
   if (isRecorded(cluster, event)) return accept();
@@ -70,6 +76,8 @@ const isRecorded = (cluster: ExistingCluster, event: ClusterEvent): boolean => {
         cluster.endpoint.leasedNodeId === event.data.leasedNodeId &&
         cluster.endpoint.readOnlyNodeIds.join() === event.data.readOnlyNodeIds.join()
       );
+    case 'NodesSwapped':
+      return eraOf(cluster) >= event.data.era;
     case 'EndpointClosed':
       return cluster.endpoint === undefined;
     case 'ParametersChanged':

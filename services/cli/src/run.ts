@@ -6,6 +6,10 @@ import { addLeaf, type Leaf, type Running } from './leaf.js';
 import { escapeLine, escapeLines, toSafeJson } from './output/format.js';
 import { CliFailure, EXIT, type ExitCode, type Problem } from './problem.js';
 
+/** `backups restore … --in-place` is an operation of its own, with other options. */
+const withoutAlias = (argv: readonly string[]): string[] =>
+  argv[0] === 'backups' && argv[1] === 'restore' && argv.includes('--in-place') ? argv.with(1, 'restore-in-place').filter((word) => word !== '--in-place') : [...argv];
+
 /**
  * Runs one command line and answers its exit code; never throws. With `--json` among the arguments standard output gets one
  * document, also for a failure.
@@ -24,7 +28,7 @@ export const run = async (argv: readonly string[], streams: Streams): Promise<Ex
     .showSuggestionAfterError(true);
   try {
     await addCommands(program, running, argv);
-    await program.parseAsync([...argv], { from: 'user' });
+    await program.parseAsync(withoutAlias(argv), { from: 'user' });
     return running.exitCode;
   } catch (thrown) {
     // A noun without a verb: its help is what was asked for.

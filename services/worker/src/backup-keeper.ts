@@ -1,5 +1,5 @@
 import { randomUUID } from 'node:crypto';
-import { BackupAccess, deterministicUuid, toApplicationFailure, type BackupPorts } from '@holdfast/activities';
+import { ArchivedLog, attachEra, BackupAccess, deterministicUuid, toApplicationFailure, type BackupPorts } from '@holdfast/activities';
 import {
   acceptanceFacts,
   BACKUPS_STREAM_PREFIX,
@@ -9,6 +9,7 @@ import {
   currentRepository,
   decideOperation,
   DELETION,
+  eraOf,
   isBackupDue,
   lastRunOf,
   operationIdOf,
@@ -121,7 +122,7 @@ export class BackupKeeper {
     ]);
 
     const archive = state.repositories.find(({ id }) => id === state.archiveId);
-    const until = restorableUntil[state.backups.findLast(({ repositoryId }) => repositoryId === archive?.id)?.id ?? ''];
+    const until = restorableUntil[state.backups.findLast(({ repositoryId, era = 0 }) => repositoryId === archive?.id && era === eraOf(cluster))?.id ?? ''];
     // Not compared with this computer's time: the nodes' clocks may differ from it.
     if (!archive || until !== this.reached.until || cluster.status !== 'running' || problems.has(subjectOf(archive))) this.reached = { until, atMs: performance.now() };
     if (until !== undefined && performance.now() - this.reached.atMs > STANDSTILL_MS_MAX) {
@@ -148,7 +149,7 @@ export class BackupKeeper {
     await driver.guard?.(node, credentials);
     if (isSettled) return;
     this.stopped.delete(nodeId);
-    if (archive !== undefined) return log.start(node, credentials, await (await this.access.open(archive)).attach(node.machine));
+    if (archive !== undefined) return log.start(node, credentials, await attachEra(await this.access.open(archive), node.machine, eraOf(cluster)));
     await log.stop(node, credentials);
     this.stopped.add(nodeId);
   }
@@ -162,17 +163,19 @@ export class BackupKeeper {
     const { log } = this.access.driver(cluster);
     if (log === undefined) return undefined;
     const backups = state.backups.filter(({ repositoryId }) => repositoryId === repository.id);
-    for (const { id, parts } of backups) restorableUntil[id] = log.restorableUntil(parts[0], archived);
+    const eras = new ArchivedLog(log, archived);
+    for (const backup of backups) restorableUntil[backup.id] = eras.restorableUntil(backup, cluster);
     await this.ports.backups.readings.write(cluster.id, { restorableUntil, ...((repository.id === state.archiveId || (state.isImported && (archived.length > 0 || repository === currentRepository(state)))) && { listedAt }) });
 
     // Manual backups stay for ever and are complete by themselves: they do not hold the log back.
-    const [oldest, ...others] = backups.filter(({ origin }) => origin === 'scheduled').map(({ parts }) => parts[0]);
-    const obsolete = oldest === undefined || cluster.status === 'deleted' ? [] : log.obsolete([oldest, ...others], archived);
-    if (obsolete.length > 0 && !(await this.access.isBeingRestored(await this.access.read()))) await opened.remove(obsolete);
+    const scheduled = backups.filter(({ origin }) => origin === 'scheduled');
+    const claimed = (await this.access.claimed(await this.access.read())).filter(({ repositoryId }) => repositoryId === repository.id);
+    const obsolete = scheduled.length === 0 || cluster.status === 'deleted' ? [] : eras.obsolete([...scheduled, ...claimed]);
+    if (obsolete.length > 0) await opened.remove(obsolete);
 
     const primary = primaryOf(cluster);
     if (repository.id !== state.archiveId || cluster.status !== 'running' || primary === undefined) return undefined;
-    return log.findProblem(await this.access.node(cluster, primary.id), await this.access.credentials(cluster), archived);
+    return log.findProblem(await this.access.node(cluster, primary.id), await this.access.credentials(cluster), eras.namesOf(eraOf(cluster)));
   }
 
   /** A problem becomes a fact when it has lasted, so that a switchover raises no alert. Its text may change without another fact. */
@@ -193,7 +196,7 @@ export class BackupKeeper {
     if (cluster.status !== 'running' || cluster.backupWork !== undefined) return;
     for (const [key, atMs] of this.begunAt) if (performance.now() - atMs >= RETRY_MS) this.begunAt.delete(key);
     // Read after the cluster: what the last operation has recorded is known.
-    const due = this.due(await this.access.read()).find(({ key }) => !this.begunAt.has(key));
+    const due = this.due(await this.access.read(), eraOf(cluster)).find(({ key }) => !this.begunAt.has(key));
     if (due === undefined) return;
     const { key, request, reason } = due;
     const context = { clusterId: cluster.id, generation: cluster.generation, offer: { engineVersions: [] } };
@@ -207,18 +210,23 @@ export class BackupKeeper {
     this.begunAt.set(key, performance.now());
   }
 
-  private due(state: ClusterBackups): { key: string; request: OperationRequest; reason: string }[] {
+  private due(state: ClusterBackups, era: number): { key: string; request: OperationRequest; reason: string }[] {
     const now = this.ports.clock.now();
     const backups = state.repositories.flatMap((repository) => {
       const { id, schedule, location } = repository;
       const hasGap = id === state.archiveId && this.reported?.includes(GAP) === true;
-      if (schedule === undefined || !(hasGap || isBackupDue(state, repository, now))) return [];
+      if (schedule === undefined || !(hasGap || isBackupDue(state, repository, now, era))) return [];
       // Snapshots are counted, so each has to stand alone.
       const input = { to: location.kind, scheduled: true, ...(location.kind !== 'local' && { incremental: true }) };
-      return [{ key: `${id} ${lastRunOf(schedule, now)}`, request: { kind: backUpCluster.name, input }, reason: hasGap ? 'The archived log has a gap.' : 'The schedule is due.' }];
+      return [{ key: `${id} ${era} ${lastRunOf(schedule, now)}`, request: { kind: backUpCluster.name, input }, reason: hasGap ? 'The archived log has a gap.' : 'The schedule is due.' }];
     });
     const unproven = backupToVerify(state, now);
     const proofs = unproven ? [{ key: unproven.id, request: { kind: verifyBackup.name, input: { backup: unproven.id } }, reason: 'Every backup is proven, and so is the log after it.' }] : [];
+    if (era > (state.era ?? 0) && currentRepository(state) !== undefined) {
+      // No backup holds the present data, so this comes first, and also without a schedule.
+      const first = backups.length > 0 ? backups : [{ key: `era ${era}`, request: { kind: backUpCluster.name, input: {} } }];
+      return [...first.map((backup) => ({ ...backup, reason: 'The data was replaced.' })), ...proofs];
+    }
     // Backups that take longer than their interval must not keep the newest from being proven.
     return unproven === state.backups.at(-1) ? [...proofs, ...backups] : [...backups, ...proofs];
   }
@@ -227,12 +235,12 @@ export class BackupKeeper {
 const GAP = 'Gap in the log';
 const subjectOf = ({ location }: Repository): string => `Repository ${location.kind} (${location.url})`;
 
-const problemsInFacts = ({ name }: ExistingCluster, state: ClusterBackups, now: Date): string[] =>
+const problemsInFacts = ({ name, swaps }: ExistingCluster, state: ClusterBackups, now: Date): string[] =>
   state.repositories.flatMap((repository) => {
     const { id, location, schedule, isRetired } = repository;
     const tried = state.backups.filter(({ repositoryId, proof }) => repositoryId === id && proof !== undefined).sort((one, other) => String(one.proof?.at).localeCompare(String(other.proof?.at))).at(-1);
     if (isRetired === true) return [];
-    if (isBackupDue(state, repository, now) && state.unfinishedIn.includes(id)) return [`The last backup to ${location.kind} did not finish. See ./holdfast operations list --cluster ${name}.`];
+    if (isBackupDue(state, repository, now, swaps?.length) && state.unfinishedIn.includes(id)) return [`The last backup to ${location.kind} did not finish. See ./holdfast operations list --cluster ${name}.`];
     const newest = state.backups.findLast(({ repositoryId, origin }) => repositoryId === id && origin === 'scheduled');
     if (schedule && newest && now.getTime() - Date.parse(newest.startedAt) > schedule.everyMs + 4 * newest.durationMs + LATE_MS) {
       return [`A backup to ${location.kind} is overdue; the last began at ${newest.startedAt}. See ./holdfast operations list --cluster ${name}.`];

@@ -242,7 +242,7 @@ class Run {
     const looking = setInterval(() => void look(), CANCEL_INTERVAL_MS);
     try {
       const result = await work({
-        ...activityTools(context.clusterId, (name, timeout, args) => this.call(name, msToNumber(timeout as Duration), [context, ...args], scopes.getStore() ?? scope.signal)),
+        ...activityTools(context.clusterId, (name, timeout, args, side) => this.call(name, msToNumber(timeout as Duration), [{ ...context, ...side }, ...args], scopes.getStore() ?? scope.signal)),
         each: async (items, each) => {
           const siblings = new AbortController();
           const running = scopes.run(AbortSignal.any([scopes.getStore() ?? scope.signal, siblings.signal]), () => items.map(each));

@@ -5,7 +5,7 @@ import { userInfo } from 'node:os';
 import { fileURLToPath } from 'node:url';
 import { presentable } from '@holdfast/activities';
 import {
-  CLUSTER_FOLD, CLUSTER_STREAM_PREFIX, clusterStream, CONTROL_PLANE_STREAM, ControlPlaneSuperseded, decideMaintenance, findNode, machineIdsOf, MAINTENANCE_MS_MAX, StaleFencingToken, watchedNodes,
+  allNodesOf, CLUSTER_FOLD, CLUSTER_STREAM_PREFIX, clusterStream, CONTROL_PLANE_STREAM, ControlPlaneSuperseded, decideMaintenance, findNode, machineIdsOf, MAINTENANCE_MS_MAX, StaleFencingToken, watchedNodes,
   type ClusterEvent, type ClusterNode, type ControlPlaneRecovered, type ExistingCluster, type Provider, type RecoveryDifference,
 } from '@holdfast/domain';
 import { readConfiguration } from '@holdfast/infra/configuration';
@@ -93,7 +93,7 @@ class Recovery {
     const provider = this.wiring.ports.drivers.providers[cluster.provider];
     if (provider === undefined || (cluster.workerHost ?? provider.workerHost) !== provider.workerHost) return this.note(about(cluster.provider), 'not-compared', 'Its machines are part of another computer.');
     const machineIds = machineIdsOf(cluster).filter((id) => findNode(cluster, id) !== undefined || cluster.endpoint !== undefined);
-    await Promise.all(machineIds.map((id) => this.askMachine(provider, id, about(findNode(cluster, id)?.name ?? 'endpoint'))));
+    await Promise.all(machineIds.map((id) => this.askMachine(provider, id, about(allNodesOf(cluster).find((node) => node.id === id)?.name ?? 'endpoint'))));
     await Promise.all(watchedNodes(cluster).map((node) => this.askServer(cluster, node, about(node.name))));
   }
 

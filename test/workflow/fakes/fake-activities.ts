@@ -1,4 +1,4 @@
-import type { ClusterEvent, OperationEvent } from '@holdfast/domain';
+import { aboutAside, type ClusterEvent, type OperationEvent } from '@holdfast/domain';
 import type { SignedAnswer, StepContext } from '@holdfast/workflows/contracts';
 import { BACKUP_TIMEOUTS, CLUSTER_TIMEOUTS, ENDPOINT_TIMEOUTS, ENGINE_TIMEOUTS, GROUP_TIMEOUTS, MACHINE_TIMEOUTS, SHARD_TIMEOUTS } from '../../../workflows/src/lib/timeouts.js';
 import { verifyFake, type FakeOperation } from './fake-world.js';
@@ -41,7 +41,7 @@ export const fakeActivities = (worldOf: (operationId: string) => FakeOperation):
     (name: string): Activity =>
     async (context, ...args) => {
       const answer = await worldOf(context.operationId).call(context, name, args);
-      if (name === 'recordFacts') worldOf(context.operationId).record(args[0] as unknown as ClusterEvent[]);
+      if (name === 'recordFacts') worldOf(context.operationId).record((args[0] as unknown as ClusterEvent[]).map((event) => (context.aside ? aboutAside(event) : event)));
       return answer ?? ANSWERS[name]?.(args);
     };
   return {

@@ -14,6 +14,8 @@ export interface StepContext {
   readonly fencingToken?: number;
   /** How often the operation's runner had changed when this run began; 0 when absent. Calls of an earlier epoch are refused. */
   readonly epoch?: number;
+  /** The call sees the cluster's nodes aside in place of those that serve, and its facts are about them. */
+  readonly aside?: true;
   /** The activity that is called. Workers refuse a call of another one with this context. */
   readonly activity?: string;
   /** The run of the workflow that calls. Workers refuse calls of another run, and name it in their answer. Absent where answers do not name it. */

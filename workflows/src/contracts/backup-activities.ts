@@ -28,9 +28,13 @@ export interface BackupActivities {
   retainBackups(context: StepContext, days: number, how?: 'host-is-gone'): Promise<{ notice?: string }>;
   /** Removes from the repositories what is no longer kept. */
   purgeBackups(context: StepContext): Promise<{ notice?: string }>;
-  /** Keeps the source from being purged while this cluster is deployed. An undeletion also takes over its credentials. */
+  /** Keeps the backup, those that it builds on, and the log after it until this operation ends. An undeletion also takes over its credentials. */
   claimBackup(context: StepContext, source: RestoreSource): Promise<void>;
   restoreNode(context: StepContext, nodeId: string, source: RestoreSource): Promise<void>;
+  /** Before a swap: gives the nodes whose machines answer the cluster's present parameters and passwords, and admits its pool. */
+  adoptSettings(context: StepContext): Promise<void>;
+  /** After a swap: archives the rest of the log, and ends archiving and leases. A broken node gives a notice, not a failure. */
+  endArchiving(context: StepContext): Promise<{ notice?: string }>;
   /** Configures the repositories and schedules of the source for this cluster, each with a folder of its own. */
   inheritRepositories(context: StepContext, source: RestoreSource): Promise<{ notice?: string }>;
 }

@@ -24,7 +24,7 @@ export const toolsFor = (context: StepContext, watch: StepWatch): StepTools => {
   // Activities of the cluster need no machine, so any worker will do, also when the one beside the machines is lost.
   const { taskQueue: _, ...anywhere } = watch;
   return {
-    ...activityTools(context.clusterId, (name, timeout, args) => callInRounds(name, timeout, context, args, name in CLUSTER_TIMEOUTS || name === 'retainBackups' ? anywhere : watch)),
+    ...activityTools(context.clusterId, (name, timeout, args, side) => callInRounds(name, timeout, { ...context, ...side }, args, name in CLUSTER_TIMEOUTS || name === 'retainBackups' ? anywhere : watch)),
     expectHostGone: () => expectNobodyAt(watch, context),
     each: inParallel,
     patched: watch.patched,

@@ -157,8 +157,7 @@ type FactOf<E> = E extends { type: infer T; data: infer D } ? { readonly type: T
 /** A fact of the operation's cluster. */
 export type ClusterFact = FactOf<ClusterEvent>;
 
-/** What `do` and `undo` act with. */
-export interface StepTools {
+export interface ActivityTools {
   readonly machines: InStep<MachineActivities>;
   readonly engine: InStep<EngineActivities>;
   readonly backups: InStep<BackupActivities>;
@@ -168,6 +167,12 @@ export interface StepTools {
   /** Records facts of the cluster, all or none. What is recorded already is skipped. */
   readonly record: (...facts: readonly ClusterFact[]) => Promise<void>;
   readonly destroySecrets: () => Promise<void>;
+}
+
+/** What `do` and `undo` act with. */
+export interface StepTools extends ActivityTools {
+  /** The same activities on the cluster's nodes aside. */
+  readonly aside: ActivityTools;
   /** Throws `host-answers` when a worker on the computer that has the cluster's machines takes up a call within 20 s. */
   readonly expectHostGone: () => Promise<void>;
   /** Does the work for all at once. When one fails, the others are cancelled and waited for before the failure is thrown. */

@@ -3,7 +3,7 @@ import type { BackupActivities } from '../contracts/backup-activities.js';
 import type { ClusterActivities } from '../contracts/journal-activities.js';
 import type { EndpointActivities, MachineActivities } from '../contracts/machine-activities.js';
 import type { EngineActivities, GroupActivities, ShardActivities } from '../contracts/engine-activities.js';
-import type { InStep, StepTools } from './operation.js';
+import type { ActivityTools, InStep, StepTools } from './operation.js';
 
 /**
  * Longest run of one attempt of each activity. A step's deadline bounds all attempts together; these bound one that hangs while its worker lives,
@@ -98,15 +98,21 @@ export const ENDPOINT_TIMEOUTS: TimeoutsOf<EndpointActivities> = {
 
 export const BACKUP_TIMEOUTS: TimeoutsOf<BackupActivities> = {
   ...{ takeBackup: '7d', verifyBackup: '7d', restoreNode: '7d', cleanUpBackup: '6h', deleteBackup: '6h', purgeBackups: '6h' },
+  ...{ adoptSettings: '5m', endArchiving: '5m' },
   ...{ checkRepository: '15m', flushLog: '5m', publishBackup: '6h', publishProof: '1m', expectUnneeded: '1m', retainBackups: '1m', claimBackup: '1m', inheritRepositories: '15m' },
 };
 
 export const CLUSTER_TIMEOUTS: TimeoutsOf<ClusterActivities> = { recordFacts: '30s', destroySecrets: '30s' };
 
 /** The tools of a step that are activities, each of them made by `call`. */
-export const activityTools = (clusterId: string, call: (name: string, timeout: string, args: unknown[]) => Promise<unknown>): Omit<StepTools, 'expectHostGone' | 'each' | 'patched'> => {
+export const activityTools = (clusterId: string, call: Call): ActivityTools & Pick<StepTools, 'aside'> => ({ ...toolsOn(clusterId, call, {}), aside: toolsOn(clusterId, call, { aside: true }) });
+
+/** @param side to be added to the call's context */
+type Call = (name: string, timeout: string, args: unknown[], side: { readonly aside?: true }) => Promise<unknown>;
+
+const toolsOn = (clusterId: string, call: Call, side: Parameters<Call>[3]): ActivityTools => {
   const bound = <A extends object>(timeouts: TimeoutsOf<A>): InStep<A> =>
-    Object.fromEntries(Object.entries<string>(timeouts).map(([name, timeout]) => [name, (...args: unknown[]) => call(name, timeout, args)])) as InStep<A>;
+    Object.fromEntries(Object.entries<string>(timeouts).map(([name, timeout]) => [name, (...args: unknown[]) => call(name, timeout, args, side)])) as InStep<A>;
   const { recordFacts, destroySecrets } = bound<ClusterActivities>(CLUSTER_TIMEOUTS);
   return {
     machines: bound<MachineActivities>(MACHINE_TIMEOUTS),

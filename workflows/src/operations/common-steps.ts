@@ -4,8 +4,8 @@ import type { RunbookGiven } from '../lib/operation.js';
 import { namesOf } from '../lib/plan-operation.js';
 
 /** A node that an operation makes: its names follow from the cluster, so the plan and the workflow agree on them. */
-export const newNodes = (cluster: ClusterShape, places: readonly { readonly role: NodeRole; readonly shard?: number }[], plan: string): ClusterNode[] =>
-  nextNodes(cluster, places.length).map(({ nodeId: id, ...named }, index) => ({ id, ...named, role: 'replica' as const, ...places[index], status: 'reserved' as const, plan, version: cluster.version }));
+export const newNodes = (cluster: ClusterShape, places: readonly { readonly role: NodeRole; readonly shard?: number; readonly plan?: string }[], plan: string): ClusterNode[] =>
+  nextNodes(cluster, places.length).map(({ nodeId: id, ...named }, index) => ({ id, ...named, role: 'replica' as const, ...places[index], status: 'reserved' as const, plan: places[index]?.plan ?? plan, version: cluster.version }));
 
 /** The first steps of every new node: a name, a machine, the programs. Undone, nothing of it is left; of a deployment not even the cluster. */
 export const makeNodes = ({ cluster, step }: Pick<RunbookGiven, 'cluster' | 'step'>, nodes: readonly ClusterNode[], { endpoint, source }: { readonly endpoint: boolean; readonly source?: RestoreSource | undefined }): void => {

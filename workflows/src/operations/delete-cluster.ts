@@ -1,4 +1,4 @@
-import { DELETED_DAYS, repositoryRefusal, type ClusterShape } from '@holdfast/domain';
+import { allNodesOf, DELETED_DAYS, repositoryRefusal, type ClusterShape } from '@holdfast/domain';
 import { operation, type InputOf, type RunbookGiven, type RunbookSummary } from '../lib/operation.js';
 import { conflict, invalid, namesOf } from '../lib/plan-operation.js';
 import { CLEAN_UP } from './back-up-cluster.js';
@@ -40,7 +40,8 @@ export const deleteCluster = operation({
   runbook: (given) => {
     if (given.input.hostIsGone === true) return forgetCluster(given);
     const { cluster, input, step, forwardStep } = given;
-    const { nodes, mode, name } = cluster;
+    const { mode, name } = cluster;
+    const nodes = allNodesOf(cluster);
     if (takesLastBackup(cluster, input)) {
       step('check-repository', { title: 'Check that the repository takes a backup.', deadline: '15m', do: ({ backups }) => backups.checkRepository(), noUndo: 'It changes nothing of the cluster.' });
     }
@@ -73,6 +74,7 @@ export const deleteCluster = operation({
       dataAtRisk: dataAtRisk(cluster, input),
       warnings: [
         input.noBackup === true ? `All data of ${name} is destroyed, and all its backups.` : `After ${DELETED_DAYS} days all backups of ${name} are destroyed, manual ones too.`,
+        ...(cluster.aside ? [`The data that a restore in place has set aside on ${namesOf(cluster.aside.nodes).join(', ')} is destroyed without a last backup.`] : []),
         ...(last && mode === 'sharded' ? ['Clients of a sharded cluster are not cut off before the last backup: stop them first.'] : []),
         ...(cluster.settingsChanged?.terminationProtection === undefined ? [] : [`Its termination protection was switched off${protectedBy(cluster)}.`]),
       ],
@@ -114,7 +116,8 @@ const protectedBy = ({ settingsChanged }: ClusterShape): string => {
 /** Ends a cluster whose computer is gone. What is left there is in the facts; should the computer come back, its own worker stops and removes it. */
 const forgetCluster = (given: RunbookGiven): RunbookSummary => {
   const { cluster, step, forwardStep } = given;
-  const { name, nodes, endpoint } = cluster;
+  const { name, endpoint } = cluster;
+  const nodes = allNodesOf(cluster);
   const left = [...namesOf(nodes), ...(endpoint === undefined ? [] : [`${name}-endpoint`])];
   step('check-host', {
     title: `Wait 20 s for a worker on the computer of ${name}: none may answer, nor have watched the cluster within 5 min.`,

@@ -113,6 +113,32 @@ const deployReplicated = (given: RunbookGiven<DeployClusterInput>): RunbookSumma
     do: ({ engine }) => engine.startPrimary(primary.id),
     undo: { title: 'Destroy the generated passwords; the server goes with its machine.', do: ({ destroySecrets }) => destroySecrets() },
   });
+  joinReplicas(given, nodes);
+  openEndpoint(given);
+  step('verify', {
+    title: 'Ask every server for its role and replication.',
+    nodes,
+    deadline: '5m',
+    do: ({ engine }) => engine.verifyReplication(primary.id, replicaIds),
+    noUndo: ONLY_READS,
+  });
+  publishCluster(given, nodes);
+  return {
+    ...NEW_CLUSTER,
+    nodesTouched: nodes,
+    makes: nodes,
+    makesEndpoint: true,
+    warnings: [
+      ...(input.nodes === 1 ? ['One node: when it is lost, the data is lost with it. Add a node to be safe.'] : []),
+      ...(input.replication === 'sync' && input.nodes === 2 ? ['Synchronous with one replica: while that replica is away, commits wait. Three nodes avoid this.'] : []),
+    ],
+  };
+};
+
+/** Makes the other new nodes replicas of the first, which runs. */
+export const joinReplicas = ({ cluster, step }: Pick<RunbookGiven, 'cluster' | 'step'>, nodes: readonly ClusterNode[]): void => {
+  const [primary, ...replicas] = nodes as [ClusterNode, ...ClusterNode[]];
+  const replicaIds = replicas.map(({ id }) => id);
   if (replicas.length > 0) {
     step('join-replicas', {
       title: `Copy the primary to ${namesOf(replicas).join(', ')} and let them follow it.`,
@@ -137,23 +163,4 @@ const deployReplicated = (given: RunbookGiven<DeployClusterInput>): RunbookSumma
       noUndo: GOES_WITH_THE_MACHINE,
     });
   }
-  openEndpoint(given);
-  step('verify', {
-    title: 'Ask every server for its role and replication.',
-    nodes,
-    deadline: '5m',
-    do: ({ engine }) => engine.verifyReplication(primary.id, replicaIds),
-    noUndo: ONLY_READS,
-  });
-  publishCluster(given, nodes);
-  return {
-    ...NEW_CLUSTER,
-    nodesTouched: nodes,
-    makes: nodes,
-    makesEndpoint: true,
-    warnings: [
-      ...(input.nodes === 1 ? ['One node: when it is lost, the data is lost with it. Add a node to be safe.'] : []),
-      ...(input.replication === 'sync' && input.nodes === 2 ? ['Synchronous with one replica: while that replica is away, commits wait. Three nodes avoid this.'] : []),
-    ],
-  };
 };

@@ -1,3 +1,4 @@
+import { acceptRestore } from './accept-restore.js';
 import { addNode } from './add-node.js';
 import { backUpCluster } from './back-up-cluster.js';
 import { configureCluster } from './configure-cluster.js';
@@ -16,10 +17,12 @@ import { removeNode } from './remove-node.js';
 import { renewCertificates } from './renew-certificates.js';
 import { repairCluster } from './repair-cluster.js';
 import { restoreBackup } from './restore-backup.js';
+import { restoreInPlace } from './restore-in-place.js';
 import { restrictAccess } from './restrict-access.js';
 import { resyncCluster } from './resync-cluster.js';
 import { replaceEndpoint } from './replace-endpoint.js';
 import { retireCredentials } from './retire-credentials.js';
+import { revertRestore } from './revert-restore.js';
 import { rotateCredentials } from './rotate-credentials.js';
 import { startCluster } from './start-cluster.js';
 import { stopCluster } from './stop-cluster.js';
@@ -50,6 +53,7 @@ export const OPERATIONS: readonly Operation[] = [
   ...[deployCluster, addNode, promoteNode, removeNode, drainNode, undrainNode, rebootNode, inspectNode, endInspection, resyncCluster],
   ...[enablePool, disablePool],
   ...[failOverCluster, repairCluster, replaceEndpoint, configureCluster, restrictAccess, renewCertificates, stopCluster, startCluster, deleteCluster],
+  ...[restoreInPlace, revertRestore, acceptRestore],
   ...[rotateCredentials, retireCredentials],
   ...[backUpCluster, verifyBackup, restoreBackup, deleteBackup, undeleteCluster],
 ];

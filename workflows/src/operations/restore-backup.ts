@@ -3,10 +3,14 @@ import { operation, type InputOf, type Operation, type Resolved } from '../lib/o
 import { invalid } from '../lib/plan-operation.js';
 import { deployCluster } from './deploy-cluster.js';
 
-const INPUT = {
-  name: { type: 'text', required: true, description: 'Name of the new cluster.', example: 'shop-restored' },
+export const RESTORE_POINT = {
   backup: { type: 'text', description: 'Id of the backup. With neither this nor a time, the newest data is restored.' },
   at: { type: 'text', option: '--at <time>', description: 'Restore every commit up to this time, and none after it.', example: '2026-11-21T12:00:01Z' },
+} as const;
+
+const INPUT = {
+  name: { type: 'text', required: true, description: 'Name of the new cluster.', example: 'shop-restored' },
+  ...RESTORE_POINT,
   nodes: { type: 'number', description: 'As many as the source had when absent.' },
   provider: { type: 'text', description: 'That of the source when absent.' },
   plan: { type: 'text', description: 'Machine size; that of the source when absent.' },
@@ -25,7 +29,7 @@ export const restoreBackup = operation<typeof INPUT, DeployClusterInput>({
   permission: 'backup.restore',
   furtherPermission: () => 'cluster.create',
   command: 'backups restore <cluster>',
-  examples: ['shop --name shop-copy', 'shop --name before-the-drop --at 2026-11-21T12:00:01Z --nodes 1', 'shop --name shop-copy --backup b-6f2b8f8e7a11'],
+  examples: ['shop --name shop-copy', 'shop --name before-the-drop --at 2026-11-21T12:00:01Z --nodes 1', 'shop --name shop-copy --backup b-6f2b8f8e7a11', 'shop --in-place --at 2026-11-21T12:00:01Z'],
   confirm: false,
   input: INPUT,
   withBackups: (input, subject) => deploymentFrom(subject, input),

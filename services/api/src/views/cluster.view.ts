@@ -1,5 +1,5 @@
 import {
-  CLUSTER_STATUS_WORDS, healthOfCluster, healthOfNode, maintenanceOf, NODE_CONDITIONS, NODE_ROLES, seedsOf, statusWord, type Caller, type ClusterNode,
+  asideServedUntil, CLUSTER_STATUS_WORDS, healthOfCluster, healthOfNode, maintenanceOf, NODE_CONDITIONS, NODE_ROLES, seedsOf, statusWord, type Caller, type ClusterNode,
   type ClusterReadings, type ExistingCluster,
 } from '@holdfast/domain';
 import { z } from 'zod';
@@ -84,6 +84,10 @@ export const clusterView = z
     alternativeNames: z.array(z.string()).meta({ description: 'DNS names and addresses that certificates bear besides those of the machines.' }),
     parameters: z.record(z.string(), z.string()).meta({ description: 'What people have set on every server, by the engine’s own names.' }),
     nodes: z.array(nodeView),
+    aside: z
+      .object({ nodes: z.array(z.string()), servedUntil: z.iso.datetime().optional() })
+      .optional()
+      .meta({ description: 'Names of the nodes that a restore in place builds, or, with `servedUntil`, has replaced and keeps until it is accepted.' }),
     endpoint: endpointView.optional().meta({ description: 'Absent in a sharded cluster: see seeds.' }),
     seeds: z.array(z.string()).optional().meta({ description: 'Only of a sharded cluster: `host:port` of each node that serves, primaries first. A client begins with any of them.' }),
     operation: z.object({ id: z.string(), kind: operationKind }).optional().meta({ description: 'The one that runs now.' }),
@@ -127,6 +131,7 @@ export const viewCluster = (history: ExistingHistory, seen?: ClusterReadings, no
     alternativeNames: [...(cluster.alternativeNames ?? [])],
     parameters: Object.fromEntries(Object.entries(cluster.parameters ?? {}).flatMap(([name, value]) => (value === null ? [] : [[name, value]]))),
     nodes: cluster.nodes.map((node) => viewNode(cluster, node, seen, now)),
+    ...(cluster.aside && { aside: { nodes: cluster.aside.nodes.map(({ name }) => name), servedUntil: asideServedUntil(cluster) } }),
     ...endpointOf(cluster),
     ...(cluster.mode === 'sharded' ? { seeds: seedsOf(cluster).map(({ host, port }) => `${host}:${port}`) } : {}),
     ...(cluster.busyWith === undefined ? {} : { operation: { id: cluster.busyWith.operationId, kind: cluster.busyWith.kind } }),

@@ -59,6 +59,12 @@ const maintenanceLines = (cluster: ClusterView, context: CliContext): string[] =
     maintenance === undefined ? [] : [`Maintenance   ${name} until ${showTime(maintenance.until, context.atTerminal)}${noteText(maintenance, context)}`],
   );
 
+const asideLines = ({ name, aside }: ClusterView): string[] => {
+  if (aside === undefined) return [];
+  const holds = aside.servedUntil === undefined ? 'the copy of a restore in place' : `the data of ${aside.servedUntil}; ./holdfast backups revert ${name} goes back to it, ./holdfast backups accept ${name} destroys it`;
+  return [`Set aside     ${aside.nodes.join(', ')}: ${holds}`];
+};
+
 /** Summary, endpoints, running operation, health with what to do, nodes. */
 export const renderCluster = (cluster: ClusterView, context: CliContext, at: string | undefined): string => {
   const { endpoint, operation, backups } = cluster;
@@ -73,6 +79,7 @@ export const renderCluster = (cluster: ClusterView, context: CliContext, at: str
     ...(cluster.autoFailover === undefined ? [] : [failoverLine(cluster, context)]),
     ...(backups === undefined ? [] : [`Backups       ${backups.summary}${backups.failingSince === undefined ? '' : `; FAILING since ${backups.failingSince}: ./holdfast backups show ${cluster.name}`}`]),
     ...maintenanceLines(cluster, context),
+    ...asideLines(cluster),
     ...cluster.nodes.flatMap(({ name, address, inspectionPort }) => (inspectionPort === undefined ? [] : [`Inspection    ${address}:${inspectionPort}, until ./holdfast nodes end-inspection ${name}`])),
     ...(cluster.alternativeNames.length === 0 ? [] : [`Names         ${cluster.alternativeNames.join(', ')}`]),
     ...(parameters.length === 0 ? [] : [`Parameters    ${parameters.map(([name, value]) => `${name}=${value}`).join(', ')}`]),

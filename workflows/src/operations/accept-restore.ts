@@ -1,0 +1,31 @@
+import { asideServedUntil } from '@holdfast/domain';
+import { operation } from '../lib/operation.js';
+import { conflict, namesOf } from '../lib/plan-operation.js';
+import { destroyNodes } from './common-steps.js';
+import { onNodesAside } from './restore-in-place.js';
+
+/** Destroys the nodes that a restore in place, or its reversal, has set aside. The nodes that serve are not touched. */
+export const acceptRestore = operation({
+  name: 'accept-restore',
+  summary: 'Keeps the data that is served now, and destroys the data that a restore in place or its reversal has replaced.',
+  route: 'POST /v1/clusters/{cluster}/restore-in-place/accept',
+  permission: 'restore.accept',
+  command: 'backups accept <cluster>',
+  examples: ['shop --plan-only', 'shop --confirm shop --wait'],
+  confirm: true,
+  input: {},
+  evenWhenStopped: true,
+  refuse: ({ cluster }) => (cluster.aside === undefined ? conflict('nothing-aside', `Cluster ${cluster.name} has no restore in place that waits to be accepted.`) : undefined),
+  runbook: (given) => {
+    const aside = onNodesAside(given);
+    const { nodes } = aside.cluster;
+    const until = asideServedUntil(given.cluster);
+    destroyNodes(aside, nodes, 'destroy-machines');
+    return {
+      nodesTouched: nodes,
+      destroys: nodes,
+      dataAtRisk: `All data on ${namesOf(nodes).join(', ')}, which ${until === undefined ? 'no client has used' : `was served until ${until}`}.`,
+      undo: 'None. Its backups stay until they expire.',
+    };
+  },
+});

@@ -1,0 +1,167 @@
+import { chooseRestorePoint, eraOf, exchangeNodes, replicasOf, timeOf, type ClusterNode, type ClusterShape, type Refusal } from '@holdfast/domain';
+import { NOBODY } from '../contracts/activity-context.js';
+import { operation, type RunbookGiven, type RunbookSummary, type StepTools } from '../lib/operation.js';
+import { conflict, namesOf } from '../lib/plan-operation.js';
+import { GOES_WITH_THE_MACHINE, makeNodes, newNodes, ONLY_READS } from './common-steps.js';
+import { joinReplicas } from './deploy-cluster.js';
+import { RESTORE_POINT } from './restore-backup.js';
+
+/**
+ * Builds a second set of nodes from a backup while the first serves, and swaps the two. Whatever fails before `swap-nodes` removes the new set and leaves the
+ * data as it was. The replaced nodes stay, stopped, for revert-restore and until accept-restore. See decision 0079.
+ */
+export const restoreInPlace = operation<typeof RESTORE_POINT, { readonly backup: string; readonly backupAt: string; readonly at?: string }>({
+  name: 'restore-in-place',
+  summary: 'Replaces the data of a cluster by a backup or a point in time, and keeps the former data until that is accepted.',
+  route: 'POST /v1/clusters/{cluster}/restore-in-place',
+  permission: 'restore.replace',
+  command: 'backups restore-in-place <cluster>',
+  examples: ['shop --at 2026-11-21T12:00:01Z --plan-only', 'shop --backup b-6f2b8f8e7a11 --confirm shop --wait'],
+  confirm: true,
+  input: RESTORE_POINT,
+  makesNodes: true,
+  withBackups: ({ at: asked, ...input }, subject) => {
+    const point = chooseRestorePoint(subject, { ...input, ...(asked !== undefined && { at: asked }) });
+    return 'refusal' in point ? point : { input: { ...input, ...point, backup: point.backup.id, backupAt: timeOf(point.backup) } };
+  },
+  refuse: ({ cluster }) => {
+    const { name, mode, aside } = cluster;
+    if (mode === 'sharded') return conflict('no-endpoint', `Clients of the sharded cluster ${name} connect to its nodes, so its addresses cannot be kept. Restore it as a new cluster, with --name.`);
+    return aside === undefined ? refuseSwap(cluster) : conflict('restore-not-accepted', `Cluster ${name} has a restore in place that is not accepted. When it has ended, run ./holdfast backups accept ${name}.`);
+  },
+  runbook: (given) => {
+    const { cluster, input: { backup: backupId, backupAt, at } } = given;
+    const models = writersFirst(cluster);
+    const nodes = newNodes(cluster, models.map(({ role, plan }) => ({ role, plan })), cluster.plan);
+    const aside = onNodesAside({ ...given, cluster: { ...cluster, aside: { nodes, mode: cluster.mode } } });
+
+    makeNodes(aside, nodes, { endpoint: false, source: { clusterId: cluster.id, backupId, backupAt, ...(at !== undefined && { at }) } });
+    startCopy(aside);
+    const summary = swapNodes(given);
+    return {
+      ...summary,
+      nodesTouched: nodes,
+      makes: nodes,
+      dataAtRisk: `Clients lose everything that was written after ${at ?? backupAt}, also during this restore. It stays on ${namesOf(models).join(', ')} until the restore is accepted.`,
+    };
+  },
+});
+
+type Given = Pick<RunbookGiven, 'cluster' | 'step' | 'forwardStep'>;
+
+/** Lets steps that were written for a cluster's nodes act on its nodes aside. */
+export const onNodesAside = ({ cluster, step, forwardStep }: Given): Given => {
+  const turned = <R>(work: (tools: StepTools) => R) => (tools: StepTools): R => work({ ...tools, ...tools.aside });
+  return {
+    cluster: exchangeNodes(cluster),
+    step: (name, listed) => step(name, listed.undo ? { ...listed, do: turned(listed.do), undo: { ...listed.undo, do: turned(listed.undo.do) } } : { ...listed, do: turned(listed.do) }),
+    forwardStep: (name, listed) => forwardStep(name, { ...listed, do: turned(listed.do) }),
+  };
+};
+
+const writersFirst = (cluster: ClusterShape): ClusterNode[] => [...cluster.nodes.filter(({ role }) => role !== 'replica'), ...replicasOf(cluster)];
+
+/** One after the other: replicas get all that their primary has, and so does the last member of a group. */
+export const stopServers = async ({ engine }: Pick<StepTools, 'engine'>, cluster: ClusterShape): Promise<void> => {
+  for (const { id } of writersFirst(cluster)) await engine.stopNode(id, 'unless-lost');
+};
+
+/** Starts the node that has the restored data, and lets the others copy it. */
+const startCopy = (given: Given): void => {
+  const { cluster, step } = given;
+  const { nodes, parameters } = cluster;
+  const ids = nodes.map(({ id }) => id);
+  const [firstId = '', ...otherIds] = ids;
+  const isGroup = cluster.mode === 'multi-primary';
+  step('start-copy', {
+    title: isGroup ? 'Begin a new group on the restored data, and let its other members join.' : 'Start a primary on the restored data. It gets no clients yet.',
+    nodes,
+    deadline: '1h',
+    do: async ({ engine, group }) => {
+      if (!isGroup) return engine.startPrimary(firstId);
+      await group.bootstrapGroup(firstId, ids);
+      for (const id of otherIds) await group.joinGroup(id, ids);
+    },
+    noUndo: GOES_WITH_THE_MACHINE,
+  });
+  if (!isGroup) joinReplicas(given, nodes);
+  if (parameters !== undefined) {
+    const configured = step('set-parameters', {
+      title: 'Set the parameters that the cluster has.',
+      nodes,
+      deadline: '5m',
+      do: async ({ engine, each }) => ({ needsRestart: (await each(ids, (id) => engine.configureNode(id, { parameters }))).some(({ restartNeeded }) => restartNeeded.length > 0) }),
+      noUndo: GOES_WITH_THE_MACHINE,
+    });
+    step('restart-copy', {
+      title: 'Restart the new nodes if a parameter needs it.',
+      nodes,
+      deadline: '30m',
+      do: async ({ engine, group }) => {
+        if (!configured.result.needsRestart) return;
+        await stopServers({ engine }, cluster);
+        if (isGroup) await group.startGroup(ids);
+        else for (const id of ids) await engine.startNode(id);
+      },
+      noUndo: GOES_WITH_THE_MACHINE,
+    });
+  }
+  step('verify', {
+    title: 'Ask every new server for its role and replication.',
+    nodes,
+    deadline: '5m',
+    do: ({ engine, group }) => (isGroup ? group.verifyGroup(ids) : engine.verifyReplication(firstId, otherIds)),
+    noUndo: ONLY_READS,
+  });
+};
+
+export const refuseSwap = ({ nodes }: ClusterShape): Refusal | undefined => {
+  const name = nodes.find(({ inspectionPort }) => inspectionPort !== undefined)?.name;
+  return name === undefined ? undefined : conflict('inspection-runs', `The read-only server on ${name} would go on running. First run ./holdfast nodes end-inspection ${name}`);
+};
+
+const SWAP_PAUSE_MS = 2_000;
+
+/** Leads clients to the nodes aside, which must be running, and stops the others. It needs nothing of the nodes that it replaces: they may be broken. */
+export const swapNodes = ({ cluster, step, forwardStep }: Given): Pick<RunbookSummary, 'writePauseMs' | 'undo'> & { readonly warnings: readonly string[] } => {
+  const { name, nodes, pool } = cluster;
+  const replaced = namesOf(nodes).join(', ');
+  step('adopt-settings', { title: 'Give these servers the present passwords and parameters of the cluster.', deadline: '5m', do: ({ aside }) => aside.backups.adoptSettings(), noUndo: 'They have no clients.' });
+  step('hold-writes', {
+    title: 'Let new connections to the read-write address wait.',
+    deadline: '30s',
+    writes: 'paused',
+    do: ({ endpoint }) => (pool === undefined ? endpoint.routeEndpoint({ writesTo: NOBODY }) : endpoint.holdPooledWrites()),
+    undo: { title: `Lead clients to ${replaced} again.`, do: ({ endpoint }) => endpoint.routeEndpoint({ unlessLost: true }) },
+  });
+
+  // Point of no return: this one fact tells the endpoint, the watcher and the backups which nodes are the cluster.
+  forwardStep('swap-nodes', {
+    title: `Set ${replaced} aside, and lead both addresses to the other nodes.`,
+    deadline: '1m',
+    writes: 'paused',
+    do: async ({ record, endpoint }) => {
+      await record({ type: 'NodesSwapped', era: eraOf(cluster) + 1, replacedIds: nodes.map(({ id }) => id) });
+      return endpoint.routeEndpoint({ unlessLost: true });
+    },
+  });
+  forwardStep('end-archiving', { title: 'Archive the rest of the log of the replaced nodes, if it is archived.', nodes, deadline: '5m', do: ({ aside }) => aside.backups.endArchiving(), skippable: true });
+  forwardStep('stop-replaced', {
+    title: `Stop ${replaced}. The data stays there.`,
+    nodes,
+    deadline: '10m',
+    do: async ({ aside }) => {
+      await stopServers(aside, cluster);
+      return { notice: `To go back: ./holdfast backups revert ${name}. To destroy the replaced data: ./holdfast backups accept ${name}.` };
+    },
+    skippable: true,
+  });
+  return {
+    writePauseMs: SWAP_PAUSE_MS,
+    warnings: [
+      'Connections are closed at the swap. Clients reconnect to the same addresses, with the passwords that Holdfast shows.',
+      'A full backup follows. Times between the swap and the end of that backup cannot be restored.',
+    ],
+    undo: `./holdfast backups revert ${name}, until ./holdfast backups accept ${name} is run.`,
+  };
+};
