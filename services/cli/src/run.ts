@@ -8,7 +8,7 @@ import { CliFailure, EXIT, type ExitCode, type Problem } from './problem.js';
 
 /** `backups restore … --in-place` is an operation of its own, with other options. */
 const withoutAlias = (argv: readonly string[]): string[] =>
-  argv[0] === 'backups' && argv[1] === 'restore' && argv.includes('--in-place') ? argv.with(1, 'restore-in-place').filter((word) => word !== '--in-place') : [...argv];
+  argv[0] === 'backups' && argv[1] === 'restore' && argv.includes('--in-place') ? argv.with(1, 'in-place').filter((word) => word !== '--in-place') : [...argv];
 
 /**
  * Runs one command line and answers its exit code; never throws. With `--json` among the arguments standard output gets one

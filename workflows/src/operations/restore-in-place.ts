@@ -15,7 +15,7 @@ export const restoreInPlace = operation<typeof RESTORE_POINT, { readonly backup:
   summary: 'Replaces the data of a cluster by a backup or a point in time, and keeps the former data until that is accepted.',
   route: 'POST /v1/clusters/{cluster}/restore-in-place',
   permission: 'restore.replace',
-  command: 'backups restore-in-place <cluster>',
+  command: 'backups in-place <cluster>',
   examples: ['shop --at 2026-11-21T12:00:01Z --plan-only', 'shop --backup b-6f2b8f8e7a11 --confirm shop --wait'],
   confirm: true,
   input: RESTORE_POINT,
