@@ -71,7 +71,7 @@ beforeAll(async () => {
   stack = await TestStack.start();
   wiring = wire(stack.configuration);
   await stack.deploy(NAME, { engine: ENGINE, version: undefined, supportLevel: 3, allow: ['127.0.0.0/8'], ...(GROUP ? { mode: 'multi-primary', nodes: 3 } : { nodes: 2, replication: 'sync' }) });
-  if (IS_POSTGRESQL) for (const line of [`enable-pool ${NAME}`, `configure ${NAME} --set max_connections=123`]) await run(stack, `clusters ${line} --wait`);
+  if (IS_POSTGRESQL) for (const line of [`enable-pool ${NAME}`, `configure ${NAME} --set max_connections=234`]) await run(stack, `clusters ${line} --wait`);
   first = await readCluster(stack, NAME);
   access = new BackupAccess(wiring.ports, first.id, { actor: 'test', correlationId: 'test' });
   await write(1);
@@ -132,7 +132,7 @@ describe(`a restore in place of ${CHOSEN}`, () => {
     expect(await access.claimed(await access.read())).toEqual([]);
     const cluster = await readCluster(stack, NAME);
     expect([eraOf(cluster), cluster.allowlist, cluster.aside?.nodes]).toEqual([1, ['127.0.0.0/8'], first.nodes]);
-    if (IS_POSTGRESQL) expect((await onNode(stack, cluster, servingPrimaryOf(cluster), (client) => client.query('show max_connections'))).rows).toEqual([{ max_connections: '123' }]);
+    if (IS_POSTGRESQL) expect((await onNode(stack, cluster, servingPrimaryOf(cluster), (client) => client.query('show max_connections'))).rows).toEqual([{ max_connections: '234' }]);
     for (const { address, port } of first.nodes) await expect(rowsAt(Object.assign(new URL(clientUrl(before)), { host: `${address}:${port}` }).href)).rejects.toThrow(/ECONNREFUSED|closed/);
     expect(await run(stack, `clusters show ${NAME}`)).toContain(`backups revert ${NAME}`);
   }, LIMIT_MS);
