@@ -30,10 +30,10 @@ export const restoreInPlace = operation<typeof RESTORE_POINT, { readonly backup:
     return aside === undefined ? refuseSwap(cluster) : conflict('restore-not-accepted', `Cluster ${name} has a restore in place that is not accepted. When it has ended, run ./holdfast backups accept ${name}.`);
   },
   runbook: (given) => {
-    const { cluster, input: { backup: backupId, backupAt, at } } = given;
+    const { cluster, input: { backup: backupId, backupAt, at }, step, forwardStep } = given;
     const models = writersFirst(cluster);
     const nodes = newNodes(cluster, models.map(({ role, plan }) => ({ role, plan })), cluster.plan);
-    const aside = onNodesAside({ ...given, cluster: { ...cluster, aside: { nodes, mode: cluster.mode } } });
+    const aside = onNodesAside({ step, forwardStep, cluster: { ...cluster, aside: { nodes, mode: cluster.mode } } });
 
     makeNodes(aside, nodes, { endpoint: false, source: { clusterId: cluster.id, backupId, backupAt, ...(at !== undefined && { at }) } });
     startCopy(aside);

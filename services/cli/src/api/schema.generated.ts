@@ -618,6 +618,57 @@ export interface paths {
         patch?: never;
         trace?: never;
     };
+    "/v1/clusters/{cluster}/restore-in-place": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        get?: never;
+        put?: never;
+        /** Replaces the data of a cluster by a backup or a point in time, and keeps the former data until that is accepted. */
+        post: operations["restoreinplace.request"];
+        delete?: never;
+        options?: never;
+        head?: never;
+        patch?: never;
+        trace?: never;
+    };
+    "/v1/clusters/{cluster}/restore-in-place/accept": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        get?: never;
+        put?: never;
+        /** Keeps the data that is served now, and destroys the data that a restore in place or its reversal has replaced. */
+        post: operations["acceptrestore.request"];
+        delete?: never;
+        options?: never;
+        head?: never;
+        patch?: never;
+        trace?: never;
+    };
+    "/v1/clusters/{cluster}/restore-in-place/revert": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        get?: never;
+        put?: never;
+        /** Goes back to the data that a restore in place has replaced, and keeps the present data until that is accepted. */
+        post: operations["revertrestore.request"];
+        delete?: never;
+        options?: never;
+        head?: never;
+        patch?: never;
+        trace?: never;
+    };
     "/v1/clusters/{cluster}/restores": {
         parameters: {
             query?: never;
@@ -1166,6 +1217,14 @@ export interface components {
             /** @description Of the fact; for `minPosition` of lists. */
             position: string;
         };
+        AcceptRestoreBody: {
+            /** @description The name of what it is about, typed. */
+            confirm: string;
+            /** @description The plan that was agreed to: 412 when it would differ now. */
+            planHash?: string;
+            /** @description Why; goes into the facts. */
+            reason?: string;
+        };
         AddNodeBody: {
             /**
              * @description Sharded cluster: one more shard, a primary with its replicas.
@@ -1349,6 +1408,12 @@ export interface components {
         Cluster: {
             /** @description DNS names and addresses that certificates bear besides those of the machines. */
             alternativeNames: string[];
+            /** @description Names of the nodes that a restore in place builds, or, with `servedUntil`, has replaced and keeps until it is accepted. */
+            aside?: {
+                nodes: string[];
+                /** Format: date-time */
+                servedUntil?: string;
+            };
             /** @description This and the two others about failover only of a cluster with one primary and replicas. */
             autoFailover?: boolean;
             /** @description Absent with `at`. */
@@ -1677,6 +1742,32 @@ export interface components {
             };
             /** @enum {string} */
             operation: "delete-cluster";
+        } | {
+            input?: {
+                /**
+                 * @description Restore every commit up to this time, and none after it.
+                 * @example 2026-11-21T12:00:01Z
+                 */
+                at?: string;
+                /** @description Id of the backup. With neither this nor a time, the newest data is restored. */
+                backup?: string;
+            };
+            /** @enum {string} */
+            operation: "restore-in-place";
+        } | {
+            input?: {
+                /**
+                 * @description Replicas and members whose machines do not answer are not waited for. What only they have is lost.
+                 * @enum {boolean}
+                 */
+                withoutSilent?: true;
+            };
+            /** @enum {string} */
+            operation: "revert-restore";
+        } | {
+            input?: Record<string, never>;
+            /** @enum {string} */
+            operation: "accept-restore";
         } | {
             input?: {
                 /**
@@ -2429,7 +2520,7 @@ export interface components {
             undone?: string[];
         };
         /** @enum {string} */
-        OperationKind: "deploy-cluster" | "add-node" | "promote-node" | "remove-node" | "drain-node" | "undrain-node" | "reboot-node" | "inspect-node" | "end-inspection" | "resync-cluster" | "enable-pool" | "disable-pool" | "fail-over-cluster" | "repair-cluster" | "replace-endpoint" | "configure-cluster" | "restrict-access" | "renew-certificates" | "stop-cluster" | "start-cluster" | "delete-cluster" | "rotate-credentials" | "retire-credentials" | "back-up-cluster" | "verify-backup" | "restore-backup" | "delete-backup" | "undelete-cluster";
+        OperationKind: "deploy-cluster" | "add-node" | "promote-node" | "remove-node" | "drain-node" | "undrain-node" | "reboot-node" | "inspect-node" | "end-inspection" | "resync-cluster" | "enable-pool" | "disable-pool" | "fail-over-cluster" | "repair-cluster" | "replace-endpoint" | "configure-cluster" | "restrict-access" | "renew-certificates" | "stop-cluster" | "start-cluster" | "delete-cluster" | "restore-in-place" | "revert-restore" | "accept-restore" | "rotate-credentials" | "retire-credentials" | "back-up-cluster" | "verify-backup" | "restore-backup" | "delete-backup" | "undelete-cluster";
         OperationList: {
             items: components["schemas"]["OperationRow"][];
             nextCursor?: string;
@@ -2741,6 +2832,21 @@ export interface components {
             /** @description Why; goes into the facts. */
             reason?: string;
         };
+        RestoreInPlaceBody: {
+            /**
+             * @description Restore every commit up to this time, and none after it.
+             * @example 2026-11-21T12:00:01Z
+             */
+            at?: string;
+            /** @description Id of the backup. With neither this nor a time, the newest data is restored. */
+            backup?: string;
+            /** @description The name of what it is about, typed. */
+            confirm: string;
+            /** @description The plan that was agreed to: 412 when it would differ now. */
+            planHash?: string;
+            /** @description Why; goes into the facts. */
+            reason?: string;
+        };
         RestrictAccessBody: {
             /**
              * @description All IPv4 and IPv6 addresses, and ranges such as 203.0.113.0/24, that may connect from now on. None: everybody.
@@ -2800,6 +2906,19 @@ export interface components {
             planHash?: string;
             /** @description Why; goes into the facts. */
             reason?: string;
+        };
+        RevertRestoreBody: {
+            /** @description The name of what it is about, typed. */
+            confirm: string;
+            /** @description The plan that was agreed to: 412 when it would differ now. */
+            planHash?: string;
+            /** @description Why; goes into the facts. */
+            reason?: string;
+            /**
+             * @description Replicas and members whose machines do not answer are not waited for. What only they have is lost.
+             * @enum {boolean}
+             */
+            withoutSilent?: true;
         };
         RotateCredentialsBody: {
             /**
@@ -2917,7 +3036,7 @@ export interface components {
             /** @description Facts name the actor `token:NAME`. A name is never used twice, also not after the token was revoked. */
             name: string;
             /** @description At most those of the token that creates it, which are also the default. */
-            permissions?: ("access.write" | "audit.read" | "backup.configure" | "backup.create" | "backup.delete" | "backup.destroy" | "backup.download" | "backup.import" | "backup.key" | "backup.read" | "backup.restore" | "backup.verify" | "catalogue.read" | "cluster.certify" | "cluster.configure" | "cluster.create" | "cluster.delete" | "cluster.fail-over" | "cluster.maintain" | "cluster.plan" | "cluster.read" | "cluster.repair" | "cluster.resync" | "cluster.start" | "cluster.stop" | "cluster.undelete" | "codec.decode" | "credentials.administrator" | "credentials.read" | "credentials.retire" | "credentials.rotate" | "endpoint.replace" | "host.read" | "host.write" | "machine.read" | "machine.write" | "metrics.read" | "node.add" | "node.drain" | "node.end-inspection" | "node.inspect" | "node.promote" | "node.reboot" | "node.remove" | "node.undrain" | "operation.answer" | "operation.override" | "operation.read" | "pool.disable" | "pool.enable" | "settings.protect" | "token.read" | "token.write")[];
+            permissions?: ("access.write" | "audit.read" | "backup.configure" | "backup.create" | "backup.delete" | "backup.destroy" | "backup.download" | "backup.import" | "backup.key" | "backup.read" | "backup.restore" | "backup.verify" | "catalogue.read" | "cluster.certify" | "cluster.configure" | "cluster.create" | "cluster.delete" | "cluster.fail-over" | "cluster.maintain" | "cluster.plan" | "cluster.read" | "cluster.repair" | "cluster.resync" | "cluster.start" | "cluster.stop" | "cluster.undelete" | "codec.decode" | "credentials.administrator" | "credentials.read" | "credentials.retire" | "credentials.rotate" | "endpoint.replace" | "host.read" | "host.write" | "machine.read" | "machine.write" | "metrics.read" | "node.add" | "node.drain" | "node.end-inspection" | "node.inspect" | "node.promote" | "node.reboot" | "node.remove" | "node.undrain" | "operation.answer" | "operation.override" | "operation.read" | "pool.disable" | "pool.enable" | "restore.accept" | "restore.replace" | "restore.revert" | "settings.protect" | "token.read" | "token.write")[];
             /** @description Why; goes into the facts. */
             reason?: string;
         };
@@ -4500,6 +4619,123 @@ export interface operations {
         };
         responses: {
             /** @description Makes a new machine for the read-write and the read-only address where the old one is lost. One that answers is kept. */
+            202: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/json": components["schemas"]["AcceptedOperation"];
+                };
+            };
+            /** @description A problem. */
+            default: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+        };
+    };
+    "restoreinplace.request": {
+        parameters: {
+            query?: never;
+            header?: {
+                /** @description Makes a repeat of this request answer the same. */
+                "Idempotency-Key"?: string;
+            };
+            path: {
+                /** @description Id or name. */
+                cluster: string;
+            };
+            cookie?: never;
+        };
+        requestBody: {
+            content: {
+                "application/json": components["schemas"]["RestoreInPlaceBody"];
+            };
+        };
+        responses: {
+            /** @description Replaces the data of a cluster by a backup or a point in time, and keeps the former data until that is accepted. */
+            202: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/json": components["schemas"]["AcceptedOperation"];
+                };
+            };
+            /** @description A problem. */
+            default: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+        };
+    };
+    "acceptrestore.request": {
+        parameters: {
+            query?: never;
+            header?: {
+                /** @description Makes a repeat of this request answer the same. */
+                "Idempotency-Key"?: string;
+            };
+            path: {
+                /** @description Id or name. */
+                cluster: string;
+            };
+            cookie?: never;
+        };
+        requestBody: {
+            content: {
+                "application/json": components["schemas"]["AcceptRestoreBody"];
+            };
+        };
+        responses: {
+            /** @description Keeps the data that is served now, and destroys the data that a restore in place or its reversal has replaced. */
+            202: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/json": components["schemas"]["AcceptedOperation"];
+                };
+            };
+            /** @description A problem. */
+            default: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+        };
+    };
+    "revertrestore.request": {
+        parameters: {
+            query?: never;
+            header?: {
+                /** @description Makes a repeat of this request answer the same. */
+                "Idempotency-Key"?: string;
+            };
+            path: {
+                /** @description Id or name. */
+                cluster: string;
+            };
+            cookie?: never;
+        };
+        requestBody: {
+            content: {
+                "application/json": components["schemas"]["RevertRestoreBody"];
+            };
+        };
+        responses: {
+            /** @description Goes back to the data that a restore in place has replaced, and keeps the present data until that is accepted. */
             202: {
                 headers: {
                     [name: string]: unknown;
