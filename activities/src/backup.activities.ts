@@ -45,12 +45,11 @@ import type { BackupActivities, BackupOrder, StepContext } from '@holdfast/workf
 import { Context } from '@temporalio/activity';
 import { ApplicationFailure } from '@temporalio/common';
 import type { WatchRecord } from './journal.activities.js';
-import { afterPromotion, BackupAccess, type BackupPorts } from './lib/backup-access.js';
+import { afterPromotion, attachEra, BackupAccess, type BackupPorts } from './lib/backup-access.js';
 import { CATCH_UP_MS_MAX, chooseNodes, expectSameSlots, outcomeOf, verifyOrReadBack, whileCaughtUp } from './lib/backup-checks.js';
 import { engineNode, hasServed, type ClusterAccess } from './lib/cluster-access.js';
 import { cancellationSignal, forAll } from './lib/poll.js';
 import { ConditionNotMet, Refused, toApplicationFailure } from './lib/failures.js';
-import { attachEra } from './lib/log-eras.js';
 import { engineFor } from './lib/registries.js';
 
 /** A backup that kept trying would hold up all others of its cluster. The schedule tries again later. */

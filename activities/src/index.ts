@@ -13,13 +13,12 @@ import type { BackupPorts } from './lib/backup-access.js';
 import { ClusterAccess } from './lib/cluster-access.js';
 import { ClusterLedger } from './lib/cluster-ledger.js';
 import { MachineActivitiesOnProviders } from './machine.activities.js';
-import { ConfigurationActivities, InspectionActivities, NodeActivities } from './node.activities.js';
+import { ConfigurationActivities, InspectionActivities, NodeActivities, SwapActivities } from './node.activities.js';
 import { PoolActivitiesOnDriver } from './pool.activities.js';
 import { RecoveryActivities } from './recovery.activities.js';
 import { ReplicationActivities } from './replication.activities.js';
 import { ResyncActivities } from './resync.activities.js';
 import { ShardActivitiesOnDriver } from './shard.activities.js';
-import { SwapActivities } from './swap.activities.js';
 import { SwitchoverActivities } from './switchover.activities.js';
 
 export type { SignatureCheck } from './journal.activities.js';
@@ -28,7 +27,6 @@ export { deterministicUuid, factId } from './lib/cluster-ledger.js';
 export type { Drivers, EngineDrivers, EngineRegistry, ProviderRegistry } from './lib/registries.js';
 export { presentable, toApplicationFailure } from './lib/failures.js';
 export * from './lib/backup-access.js';
-export * from './lib/log-eras.js';
 
 /** Every activity that workflows may call. */
 export type AllActivities = JournalActivities & BackupActivities & ClusterActivities & MachineActivities & EngineActivities & GroupActivities & ShardActivities & EndpointActivities;

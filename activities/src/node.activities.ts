@@ -1,14 +1,16 @@
 import {
-  allNodesOf, CommandFailed, loginOf, SoftwareNotAvailable, traitsOf, type Configured, type EngineCredentials, type EngineNode, type LoginWithOwnPassword,
+  allNodesOf, CLIENT_LOGINS, CommandFailed, loginOf, LOGINS, poolPasswordReference, primaryOf, readBackups, SoftwareNotAvailable, traitsOf,
+  type Configured, type EngineCredentials, type EngineNode, type EventStore, type LoginWithOwnPassword,
   type NodeSettings, type ReplicatedEngine, type ServerParameters,
 } from '@holdfast/domain';
-import type { EngineActivities, StepContext } from '@holdfast/workflows/contracts';
+import type { BackupActivities, EngineActivities, StepContext } from '@holdfast/workflows/contracts';
 import type { Certifier } from './certificate.activities.js';
-import { claimedNode, engineNode, hasServed, isGone, memberOf, type ClusterAccess, type OpenCluster } from './lib/cluster-access.js';
-import { ConditionNotMet, Refused, toApplicationFailure } from './lib/failures.js';
+import { CATCH_UP_MS_MAX } from './lib/backup-checks.js';
+import { acceptedLogins, claimedNode, engineNode, hasServed, isGone, memberOf, nodesInReach, type ClusterAccess, type OpenCluster } from './lib/cluster-access.js';
+import { ConditionNotMet, problemOf, Refused, toApplicationFailure } from './lib/failures.js';
 import { isLost } from './lib/lost-node.js';
-import { cancellationSignal } from './lib/poll.js';
-import { multiPrimaryFor, shardedFor } from './lib/registries.js';
+import { cancellationSignal, forAll } from './lib/poll.js';
+import { backupsFor, multiPrimaryFor, shardedFor } from './lib/registries.js';
 
 /** A stop in good order writes all that is in memory; meanwhile nobody waits for the node. */
 const STOP_TIMEOUT_MS = 120_000;
@@ -163,5 +165,49 @@ export class InspectionActivities implements Pick<EngineActivities, 'startInspec
   async endInspection(context: StepContext, nodeId: string): Promise<void> {
     const open = await this.clusters.open(context);
     if (!(await isGone(open.provider, nodeId))) await open.engine.endInspection?.(await engineNode(open, nodeId));
+  }
+}
+
+/** What the nodes aside need just before and just after a swap. */
+export class SwapActivities implements Pick<BackupActivities, 'adoptSettings' | 'endArchiving'> {
+  constructor(
+    private readonly clusters: ClusterAccess,
+    private readonly store: EventStore,
+  ) {}
+
+  async adoptSettings(context: StepContext): Promise<void> {
+    const { secrets } = this.clusters;
+    const open = await this.clusters.open(context);
+    const { cluster, engine } = open;
+    const credentials = await this.clusters.credentials(context);
+    const nodes = await nodesInReach(open, cluster.nodes.filter(({ status }) => status === 'active').map(({ id }) => id));
+    const writer = await claimedNode(open, (primaryOf(cluster) ?? memberOf(cluster, nodes[0]?.name ?? '')).id);
+    await forAll(nodes, (node) => adoptParameters(this.clusters, open, node, credentials));
+    for (const login of CLIENT_LOGINS.filter((kind) => credentials[kind] !== undefined)) {
+      const logins = await acceptedLogins(secrets, loginOf(cluster, login));
+      await forAll(engine.passwords.areReplicated ? [writer] : nodes, (node) => engine.passwords.set(node, LOGINS[login].user, logins, credentials));
+    }
+    if (cluster.pool !== undefined) await engine.admitPool?.(writer, await secrets.ensure(poolPasswordReference(cluster.id)), credentials);
+  }
+
+  async endArchiving(context: StepContext): Promise<{ notice?: string }> {
+    const open = await this.clusters.open(context);
+    const { cluster } = open;
+    const credentials = await this.clusters.credentials(context);
+    const log = (await readBackups(this.store, cluster.id)).archiveId === undefined ? undefined : backupsFor(this.clusters.drivers, cluster.engine, cluster.mode).log;
+    const problems = await forAll(cluster.nodes.filter(hasServed), ({ id, role }) =>
+      problemOf(async () => {
+        const node = await claimedNode(open, id);
+        // The endpoint grants its leases to the new primary, and without one this server would not answer.
+        await node.machine.leases?.waive();
+        try {
+          if (role === 'primary') await log?.flush(node, credentials, AbortSignal.any([cancellationSignal(), AbortSignal.timeout(CATCH_UP_MS_MAX)]));
+        } finally {
+          await log?.stop(node, credentials);
+        }
+      }),
+    );
+    const told = problems.filter((problem) => problem !== undefined).join(' ');
+    return told === '' ? {} : { notice: `${told} The last writes before the swap may be on the replaced nodes alone: see ./holdfast backups show ${cluster.name} before you accept.` };
   }
 }

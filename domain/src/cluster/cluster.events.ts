@@ -178,3 +178,12 @@ export const credentialsStream = (clusterId: string): string => `credentials-${c
 export const clusterStream = (clusterId: string): string => `cluster-${clusterId}`;
 export const CLUSTER_STREAM_PREFIX = 'cluster-';
 export const OPERATION_STREAM_PREFIX = 'operation-';
+
+/** Makes it a fact about the nodes aside. */
+export const aboutAside = (event: ClusterEvent): ClusterEvent => ({ ...event, data: { ...event.data, aside: true } }) as unknown as ClusterEvent;
+
+/** Returns the fact without that mark, or undefined if it has none. */
+export const withinAside = <E extends ClusterEvent>(event: E): E | undefined => {
+  const { aside, ...data } = event.data as { aside?: true };
+  return aside && { ...event, data };
+};

@@ -161,3 +161,19 @@ export interface ClusterShape extends ClusterSettings {
   /** Of a group that was stopped: the member that has everything. */
   readonly lastStoppedId?: string;
 }
+
+/** The cluster with its two sets of nodes exchanged. Without nodes aside, the result has no nodes. */
+export const exchangeNodes = <C extends ClusterShape & NodeSet>(cluster: C): C => {
+  const { nodes, mode, unconfirmed, hasSoleCopy, withFormerRules, aside = { nodes: [], mode }, ...shared } = cluster;
+  const serving = Object.fromEntries(Object.entries({ nodes, mode, unconfirmed, hasSoleCopy, withFormerRules }).filter(([, value]) => value !== undefined));
+  return { ...shared, ...aside, ...(nodes.length > 0 && { aside: serving }) } as unknown as C;
+};
+
+/** Both sets. */
+export const allNodesOf = ({ nodes, aside }: ClusterShape): readonly ClusterNode[] => [...nodes, ...(aside?.nodes ?? [])];
+
+/** Counts the swaps. The data of one era does not continue that of another, so each has its own backups and archived log. */
+export const eraOf = ({ swaps = [] }: ClusterShape): number => swaps.length;
+
+/** Undefined unless there are nodes aside that have had clients. */
+export const asideServedUntil = ({ aside, swaps = [] }: ClusterShape): string | undefined => swaps.findLast(({ replacedIds }) => aside?.nodes.some(({ id }) => replacedIds.includes(id)))?.at;

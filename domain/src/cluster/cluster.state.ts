@@ -1,9 +1,8 @@
 import type { RecordedFact } from '../kernel/fact.js';
 import type { StateFold } from '../ports/event-store.js';
-import type { ClusterEvent, ClusterLifeEvent, ClusterNodeEvent, OperationBoundaryEvent } from './cluster.events.js';
-import type { ChangeNote, ClusterNode, ClusterSettings, ClusterShape } from './cluster.shape.js';
+import { withinAside, type ClusterEvent, type ClusterLifeEvent, type ClusterNodeEvent, type OperationBoundaryEvent } from './cluster.events.js';
+import { exchangeNodes, type ChangeNote, type ClusterNode, type ClusterSettings, type ClusterShape } from './cluster.shape.js';
 import { loginOf } from './logins.js';
-import { exchangeNodes, withinAside } from './nodes-aside.js';
 
 export type OperationOutcome = 'running' | 'succeeded' | 'failed' | 'cancelled' | 'undone';
 

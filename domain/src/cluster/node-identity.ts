@@ -1,6 +1,6 @@
 import { findTraits } from '../catalogue/engines.js';
 import type { Cluster } from './cluster.state.js';
-import { allNodesOf } from './nodes-aside.js';
+import { allNodesOf } from './cluster.shape.js';
 
 export const nodeIdFor = (clusterId: string, ordinal: number): string => `${clusterId}-n${ordinal}`;
 /** The cluster of a node's or an endpoint's machine. */

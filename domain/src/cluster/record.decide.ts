@@ -1,9 +1,8 @@
 import { accept, refuse, type Decision } from '../kernel/decision.js';
-import type { ClusterEvent } from './cluster.events.js';
-import type { ClusterNode, NodeRole } from './cluster.shape.js';
+import { aboutAside, withinAside, type ClusterEvent } from './cluster.events.js';
+import { eraOf, exchangeNodes, type ClusterNode, type NodeRole } from './cluster.shape.js';
 import { findNode, isBackupWork, type Cluster, type ExistingCluster } from './cluster.state.js';
 import { loginOf } from './logins.js';
-import { aboutAside, eraOf, exchangeNodes, withinAside } from './nodes-aside.js';
 
 /**
  * Decides whether a running operation may record what it did. Only the holder of the lock may: a paused worker that wakes up
