@@ -59,7 +59,7 @@ const DAY_MS = 24 * 60 * 60_000;
 type Ports = BackupPorts & { readonly watches: WatchRecord };
 
 /** Backups are taken, proven, restored and deleted. */
-export class BackupActivitiesOnRepositories implements Omit<BackupActivities, 'adoptSettings' | 'endArchiving'> {
+export class BackupActivitiesOnRepositories implements Omit<BackupActivities, 'adoptSettings' | 'endArchiving' | 'stopReplaced'> {
   constructor(
     private readonly clusters: ClusterAccess,
     private readonly ports: Ports,

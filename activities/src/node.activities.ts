@@ -169,7 +169,7 @@ export class InspectionActivities implements Pick<EngineActivities, 'startInspec
 }
 
 /** What the nodes aside need just before and just after a swap. */
-export class SwapActivities implements Pick<BackupActivities, 'adoptSettings' | 'endArchiving'> {
+export class SwapActivities implements Pick<BackupActivities, 'adoptSettings' | 'endArchiving' | 'stopReplaced'> {
   constructor(
     private readonly clusters: ClusterAccess,
     private readonly store: EventStore,
@@ -200,14 +200,28 @@ export class SwapActivities implements Pick<BackupActivities, 'adoptSettings' | 
         const node = await claimedNode(open, id);
         // The endpoint grants its leases to the new primary, and without one this server would not answer.
         await node.machine.leases?.waive();
-        try {
-          if (role === 'primary') await log?.flush(node, credentials, AbortSignal.any([cancellationSignal(), AbortSignal.timeout(CATCH_UP_MS_MAX)]));
-        } finally {
-          await log?.stop(node, credentials);
-        }
+        // If this fails, the archiver stays and keeps the log, for a reversal.
+        if (role === 'primary') await log?.flush(node, credentials, AbortSignal.any([cancellationSignal(), AbortSignal.timeout(CATCH_UP_MS_MAX)]));
+        await log?.stop(node, credentials);
       }),
     );
     const told = problems.filter((problem) => problem !== undefined).join(' ');
     return told === '' ? {} : { notice: `${told} The last writes before the swap may be on the replaced nodes alone: see ./holdfast backups show ${cluster.name} before you accept.` };
+  }
+
+  async stopReplaced(context: StepContext, nodeIds: readonly string[]): Promise<{ notice: string }> {
+    const open = await this.clusters.open(context);
+    const { cluster, engine, provider } = open;
+    const credentials = await this.clusters.credentials(context);
+    const told: string[] = [];
+    for (const id of nodeIds) {
+      const problem = await problemOf(async () => {
+        if (await isGone(provider, id)) return;
+        const node = await engineNode(open, id);
+        await (cluster.mode === 'multi-primary' ? nodeDriver(this.clusters, open).stop(node, credentials, STOP_TIMEOUT_MS) : engine.stopCleanly(node, credentials, STOP_TIMEOUT_MS).catch(() => engine.halt(node)));
+      });
+      if (problem !== undefined) told.push(`${memberOf(cluster, id).name} was not stopped, and may serve clients that connect to it directly. ${problem}`);
+    }
+    return { notice: [...told, `To go back: ./holdfast backups revert ${cluster.name}. To destroy the replaced data: ./holdfast backups accept ${cluster.name}.`].join(' ') };
   }
 }

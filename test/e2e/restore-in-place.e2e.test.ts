@@ -166,7 +166,8 @@ describe(`a restore in place of ${CHOSEN}`, () => {
 
   it('destroys the nodes aside when it is accepted, and has no way back then', async () => {
     const replaced = (await readCluster(stack, NAME)).aside?.nodes ?? [];
-    await run(stack, `backups accept ${NAME} --confirm ${NAME} --wait`);
+    expect(await run(stack, `backups accept ${NAME} --plan-only`)).toContain('Backups have it up to');
+    await stack.succeeded(await stack.api.accepted('POST', `${ROUTE}/accept`, { confirm: NAME }));
     expect(await Promise.all(replaced.map(({ id }) => leftovers(stack, id)))).toEqual(first.nodes.map(() => ({ processes: [], directories: [] })));
     expect((await stack.api.post(`${ROUTE}/revert`, { confirm: NAME })).body).toMatchObject({ code: 'nothing-aside' });
     await expectServed([1, 2, 3, 4, 7, 8]);

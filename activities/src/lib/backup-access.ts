@@ -177,7 +177,7 @@ export const attachEra = async (repository: BackupRepository, machine: Machine, 
   if (era === 0) return attached;
   const program = `${attached.program}-era-${era}`;
   if (!(await machine.fileExists(program))) await machine.writeFile(program, programOf(era), { mode: 0o700 });
-  return Object.create(attached, { program: { value: program } }) as AttachedRepository;
+  return { program, put: attached.put.bind(attached), get: attached.get.bind(attached) };
 };
 
 /** A listing of `log/`, divided by era. */

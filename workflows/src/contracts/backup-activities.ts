@@ -35,6 +35,8 @@ export interface BackupActivities {
   adoptSettings(context: StepContext): Promise<void>;
   /** After a swap: archives the rest of the log, and ends archiving and leases. A broken node gives a notice, not a failure. */
   endArchiving(context: StepContext): Promise<{ notice?: string }>;
+  /** Stops them in this order. Those that cannot be stopped are named in the notice: trying on would hold up a failover of the nodes that serve. */
+  stopReplaced(context: StepContext, nodeIds: readonly string[]): Promise<{ notice: string }>;
   /** Configures the repositories and schedules of the source for this cluster, each with a folder of its own. */
   inheritRepositories(context: StepContext, source: RestoreSource): Promise<{ notice?: string }>;
 }

@@ -98,7 +98,7 @@ export const ENDPOINT_TIMEOUTS: TimeoutsOf<EndpointActivities> = {
 
 export const BACKUP_TIMEOUTS: TimeoutsOf<BackupActivities> = {
   ...{ takeBackup: '7d', verifyBackup: '7d', restoreNode: '7d', cleanUpBackup: '6h', deleteBackup: '6h', purgeBackups: '6h' },
-  ...{ adoptSettings: '5m', endArchiving: '5m' },
+  ...{ adoptSettings: '5m', endArchiving: '5m', stopReplaced: '1h' },
   ...{ checkRepository: '15m', flushLog: '5m', publishBackup: '6h', publishProof: '1m', expectUnneeded: '1m', retainBackups: '1m', claimBackup: '1m', inheritRepositories: '15m' },
 };
 

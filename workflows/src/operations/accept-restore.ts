@@ -1,11 +1,11 @@
-import { asideServedUntil } from '@holdfast/domain';
+import { asideServedUntil, eraOf, restorableRanges } from '@holdfast/domain';
 import { operation } from '../lib/operation.js';
 import { conflict, namesOf } from '../lib/plan-operation.js';
 import { destroyNodes } from './common-steps.js';
 import { onNodesAside } from './restore-in-place.js';
 
 /** Destroys the nodes that a restore in place, or its reversal, has set aside. The nodes that serve are not touched. */
-export const acceptRestore = operation({
+export const acceptRestore = operation<Record<never, never>, { readonly restorableUntil?: string; readonly isBackedUp?: boolean }>({
   name: 'accept-restore',
   summary: 'Keeps the data that is served now, and destroys the data that a restore in place or its reversal has replaced.',
   route: 'POST /v1/clusters/{cluster}/restore-in-place/accept',
@@ -15,16 +15,25 @@ export const acceptRestore = operation({
   confirm: true,
   input: {},
   evenWhenStopped: true,
+  withBackups: (input, subject) => {
+    const { cluster, backups } = subject;
+    const endOf = (wanted: number): string | undefined => restorableRanges({ ...subject, backups: { ...backups, backups: backups.backups.filter(({ era = 0 }) => era === wanted) } }).at(-1)?.to;
+    const restorableUntil = endOf(eraOf(cluster) - 1);
+    return { input: { ...input, isBackedUp: endOf(eraOf(cluster)) !== undefined, ...(restorableUntil !== undefined && { restorableUntil }) } };
+  },
   refuse: ({ cluster }) => (cluster.aside === undefined ? conflict('nothing-aside', `Cluster ${cluster.name} has no restore in place that waits to be accepted.`) : undefined),
   runbook: (given) => {
     const aside = onNodesAside(given);
     const { nodes } = aside.cluster;
     const until = asideServedUntil(given.cluster);
+    const { restorableUntil, isBackedUp } = given.input;
+    const backedUp = restorableUntil === undefined ? 'Its newest writes are in no backup' : `Backups have it up to ${restorableUntil}`;
     destroyNodes(aside, nodes, 'destroy-machines');
     return {
       nodesTouched: nodes,
       destroys: nodes,
-      dataAtRisk: `All data on ${namesOf(nodes).join(', ')}, which ${until === undefined ? 'no client has used' : `was served until ${until}`}.`,
+      dataAtRisk: `All data on ${namesOf(nodes).join(', ')}, which ${until === undefined ? 'no client has used' : `was served until ${until}. ${backedUp}`}.`,
+      warnings: isBackedUp === true ? [] : ['The data that is served now has no backup yet.'],
       undo: 'None. Its backups stay until they expire.',
     };
   },

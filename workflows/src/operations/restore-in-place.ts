@@ -42,6 +42,7 @@ export const restoreInPlace = operation<typeof RESTORE_POINT, { readonly backup:
       ...summary,
       nodesTouched: nodes,
       makes: nodes,
+      warnings: [...summary.warnings, 'While the copy is built, a lost primary cancels the restore, and a lost replica is not repaired.'],
       dataAtRisk: `Clients lose everything that was written after ${at ?? backupAt}, also during this restore. It stays on ${namesOf(models).join(', ')} until the restore is accepted.`,
     };
   },
@@ -150,12 +151,11 @@ export const swapNodes = ({ cluster, step, forwardStep }: Given): Pick<RunbookSu
     title: `Stop ${replaced}. The data stays there.`,
     nodes,
     deadline: '10m',
-    do: async ({ aside }) => {
-      await stopServers(aside, cluster);
-      return { notice: `To go back: ./holdfast backups revert ${name}. To destroy the replaced data: ./holdfast backups accept ${name}.` };
-    },
+    do: ({ aside }) => aside.backups.stopReplaced(writersFirst(cluster).map(({ id }) => id)),
     skippable: true,
   });
+  // The swap passes over an endpoint that is lost, since only a step that records nothing may be skipped.
+  forwardStep('confirm-routing', { title: 'Make sure that both addresses lead to the nodes that serve now.', deadline: '1m', do: ({ endpoint }) => endpoint.routeEndpoint(), skippable: true });
   return {
     writePauseMs: SWAP_PAUSE_MS,
     warnings: [
