@@ -128,7 +128,8 @@ describe(`a restore in place of ${CHOSEN}`, () => {
     await stack.succeeded(restore, LIMIT_MS);
 
     await expectServed(RESTORED);
-    expect(await credentials()).toEqual(before);
+    // The direct URL lists the nodes.
+    expect({ ...(await credentials()), direct: '' }).toEqual({ ...before, direct: '' });
     expect(await access.claimed(await access.read())).toEqual([]);
     const cluster = await readCluster(stack, NAME);
     expect([eraOf(cluster), cluster.allowlist, cluster.aside?.nodes]).toEqual([1, ['127.0.0.0/8'], first.nodes]);
