@@ -21,7 +21,10 @@ export const acceptRestore = operation<Record<never, never>, { readonly restorab
     const restorableUntil = endOf(eraOf(cluster) - 1);
     return { input: { ...input, isBackedUp: endOf(eraOf(cluster)) !== undefined, ...(restorableUntil !== undefined && { restorableUntil }) } };
   },
-  refuse: ({ cluster }) => (cluster.aside === undefined ? conflict('nothing-aside', `Cluster ${cluster.name} has no restore in place that waits to be accepted.`) : undefined),
+  refuse: ({ cluster }) => {
+    if (cluster.aside === undefined) return conflict('nothing-aside', `Cluster ${cluster.name} has no restore in place that waits to be accepted.`);
+    return cluster.terminationProtection ? conflict('termination-protected', `Cluster ${cluster.name} is protected from deletion, and so is the data that was set aside. Switch the protection off first.`) : undefined;
+  },
   runbook: (given) => {
     const aside = onNodesAside(given);
     const { nodes } = aside.cluster;

@@ -6,12 +6,13 @@ const SWAPPED = clusterFor('revert-restore');
 const plan = (kind: string, history: ClusterEvent[]) =>
   planOperation(existing(...history), { kind, input: { confirm: 'orders', backup: 'b-1', backupAt: '2027-01-01T03:00:00.000Z' } }, { clusterId: CLUSTER_ID, generation: 1, offer: { engineVersions: [] } });
 
-it.each([
+it.each<[string, string, ClusterEvent[]]>([
   ['restore-in-place', 'no-endpoint', servingCluster({ mode: 'sharded', nodes: 6 })],
   ['restore-in-place', 'restore-not-accepted', SWAPPED],
   ['restore-in-place', 'inspection-runs', clusterFor('end-inspection')],
   ['restore-in-place', 'cluster-stopped', clusterFor('start-cluster')],
   ['revert-restore', 'nothing-aside', SWAPPED.slice(0, -1)],
+  ['accept-restore', 'termination-protected', [...SWAPPED, { type: 'SettingsChanged', data: { clusterId: CLUSTER_ID, terminationProtection: true } }]],
   ['accept-restore', 'nothing-aside', servingCluster()],
 ])('%s is refused with %s', (kind, code, history) => expect(plan(kind, history)).toMatchObject({ refusal: { code } }));
 
