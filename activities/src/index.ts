@@ -13,7 +13,7 @@ import type { BackupPorts } from './lib/backup-access.js';
 import { ClusterAccess } from './lib/cluster-access.js';
 import { ClusterLedger } from './lib/cluster-ledger.js';
 import { MachineActivitiesOnProviders } from './machine.activities.js';
-import { ConfigurationActivities, InspectionActivities, NodeActivities } from './node.activities.js';
+import { ConfigurationActivities, InspectionActivities, NodeActivities, SwapActivities } from './node.activities.js';
 import { PoolActivitiesOnDriver } from './pool.activities.js';
 import { RecoveryActivities } from './recovery.activities.js';
 import { ReplicationActivities } from './replication.activities.js';
@@ -49,7 +49,8 @@ export const createActivities = (ports: ActivityPorts): AllActivities => {
     ...methodsOf<ClusterActivities>(new ClusterActivitiesOnLedger(ledger, secrets)),
     ...methodsOf<Omit<MachineActivities, keyof AccessActivities>>(new MachineActivitiesOnProviders(clusters)),
     ...methodsOf<Pick<MachineActivities, keyof AccessActivities>>(new AccessActivities(clusters)),
-    ...methodsOf<BackupActivities>(new BackupActivitiesOnRepositories(clusters, ports)),
+    ...methodsOf<Omit<BackupActivities, keyof SwapActivities>>(new BackupActivitiesOnRepositories(clusters, ports)),
+    ...methodsOf<Pick<BackupActivities, keyof SwapActivities>>(new SwapActivities(clusters, store)),
     ...methodsOf<GroupActivities>(new GroupActivitiesOnDriver(clusters)),
     ...methodsOf<ShardActivities>(new ShardActivitiesOnDriver(clusters)),
     ...methodsOf<Omit<EndpointActivities, keyof PoolActivities>>(new EndpointActivitiesOnDriver(clusters, certifier)),

@@ -3,17 +3,22 @@ import {
   accessTo,
   BACKUP,
   backupSecretPrefix,
+  chainOf,
   CLUSTER_FOLD,
   clusterStream,
   expiredBackups,
   objectLocksOf,
+  findBackup,
   objectPrefix,
   PROMOTIONS,
   readBackups,
   recordBackups,
   repositoryOf,
   retentionStep,
+  timeOf,
   traitsOf,
+  type AttachedRepository,
+  type Backup,
   type BackupEvent,
   type BackupReading,
   type BackupReadings,
@@ -21,12 +26,15 @@ import {
   type BackupRepository,
   type Clock,
   type ClusterBackups,
+  type ClusterShape,
   type EngineBackups,
   type EngineCredentials,
   type EngineNode,
   type EventStore,
   type ExistingCluster,
   type FactMetadata,
+  type Machine,
+  type LogArchiving,
   type Machine,
   type Repository,
   type Secrets,
@@ -106,21 +114,28 @@ export class BackupAccess {
     return ensureCredentials(this.ports.secrets, cluster.id, () => Promise.resolve(cluster), { logins: cluster.logins });
   }
 
-  /** Whether a cluster is being deployed from one of these backups. */
-  async isBeingRestored({ targetIds }: ClusterBackups): Promise<boolean> {
-    for (const id of targetIds) if ((await this.ports.store.readState(clusterStream(id), CLUSTER_FOLD))?.state.status === 'deploying') return true;
-    return false;
+  /** The backups that running restores read, with those that they build on. */
+  async claimed(state: ClusterBackups): Promise<Backup[]> {
+    const claimed: Backup[] = [];
+    for (const { backupId, targetId, operationId } of state.claims) {
+      const backup = findBackup(state, backupId);
+      const target = backup && (await this.ports.store.readState(clusterStream(targetId), CLUSTER_FOLD))?.state;
+      if (backup === undefined || target === undefined || target.status === 'absent') continue;
+      if (operationId === undefined ? target.status === 'deploying' : target.busyWith?.operationId === operationId) claimed.push(...chainOf(state, backup));
+    }
+    return claimed;
   }
 
-  /** Records which backups are no longer kept. A restore that has claimed one before postpones this; one that comes later is refused. */
+  /** Records which backups are no longer kept. One that a restore has claimed stays until that ends; a claim that comes later is refused. */
   async expire(): Promise<void> {
     const now = this.ports.clock.now();
     await this.record(async (state) => {
       const step = retentionStep(state, now);
       if (step === 'count') return [{ type: 'RetentionDayCounted', data: { countedAt: now.toISOString() } }];
       const expired = step === 'purge' ? state.backups : expiredBackups(state);
-      if (expired.length === 0 || state.isImported === true || (await this.isBeingRestored(state))) return [];
-      return expired.map(({ id, repositoryId }) => ({ type: 'BackupDeleted', data: { backupId: id, repositoryId, cause: 'expired' } }));
+      if (expired.length === 0 || state.isImported === true) return [];
+      const claimed = await this.claimed(state);
+      return expired.filter((backup) => !claimed.includes(backup)).map(({ id, repositoryId }) => ({ type: 'BackupDeleted', data: { backupId: id, repositoryId, cause: 'expired' } }));
     });
   }
 
@@ -190,3 +205,60 @@ export const afterPromotion = async (read: () => Promise<Pick<OpenCluster, 'clus
     await Context.current().sleep('1s');
   }
 };
+
+/** Each era of a cluster (see `eraOf`) has its own folder in the archived log. Drivers see one of them at a time, always as `log/`. */
+const ERA_FOLDER = /^log\/era-(\d+)\//;
+const folderOf = (era: number): string => (era === 0 ? 'log/' : `log/era-${era}/`);
+
+const programOf = (era: number): string => `#!/bin/bash
+# Written by Holdfast. Runs the repository's program with ${folderOf(era)} in place of log/.
+set -o pipefail
+command=("\${0%-era-*}" "$1" "${folderOf(era)}\${2#log/}" "\${@:3}")
+[ "$1" = list ] || exec "\${command[@]}"
+"\${command[@]}" | sed 's,^${folderOf(era)},log/,'
+`;
+
+/** As `attach`, with a program that reads and writes the log of this era. */
+export const attachEra = async (repository: BackupRepository, machine: Machine, era = 0): Promise<AttachedRepository> => {
+  const attached = await repository.attach(machine);
+  if (era === 0) return attached;
+  const program = `${attached.program}-era-${era}`;
+  if (!(await machine.fileExists(program))) await machine.writeFile(program, programOf(era), { mode: 0o700 });
+  return { program, put: attached.put.bind(attached), get: attached.get.bind(attached) };
+};
+
+/** A listing of `log/`, divided by era. */
+export class ArchivedLog {
+  private readonly eras = new Map<number, string[]>();
+
+  constructor(
+    private readonly log: Pick<LogArchiving, 'restorableUntil' | 'obsolete'>,
+    listed: readonly string[],
+  ) {
+    for (const name of listed) {
+      const era = Number(ERA_FOLDER.exec(name)?.[1] ?? 0);
+      const names = this.eras.get(era) ?? [];
+      names.push(name.replace(folderOf(era), 'log/'));
+      this.eras.set(era, names);
+    }
+  }
+
+  namesOf(era = 0): readonly string[] {
+    return this.eras.get(era) ?? [];
+  }
+
+  /** Replaced nodes archive until they are stopped, but their data is the cluster's only up to the swap. */
+  restorableUntil(backup: Backup, { swaps = [] }: Pick<ClusterShape, 'swaps'>): string {
+    const [until, swap] = [this.log.restorableUntil(backup.parts[0], this.namesOf(backup.era)), swaps[backup.era ?? 0]];
+    return swap === undefined ? until : new Date(Math.max(Date.parse(timeOf(backup)), Math.min(Date.parse(until), Date.parse(swap.at)))).toISOString();
+  }
+
+  /** The objects that none of these backups needs, nor any later one. */
+  obsolete(backups: readonly Backup[]): string[] {
+    return [...this.eras].flatMap(([era, names]) => {
+      const [oldest, ...others] = backups.filter((backup) => (backup.era ?? 0) === era).map(({ parts }) => parts[0]);
+      const isOver = backups.length > 0 && backups.every((backup) => (backup.era ?? 0) > era);
+      return (oldest ? this.log.obsolete([oldest, ...others], names) : isOver ? names : []).map((name) => name.replace('log/', folderOf(era)));
+    });
+  }
+}

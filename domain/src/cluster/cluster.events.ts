@@ -63,6 +63,8 @@ export type ClusterLifeEvent =
   | { type: 'ClusterCompared'; data: { clusterId: string; differences: readonly ReplicaDifference[] } }
   /** Replicas were compared with the primary, and these were aligned. NodeRejoined says how. */
   | { type: 'ClusterResynced'; data: { clusterId: string; differences: readonly ReplicaDifference[] } }
+  /** The nodes aside are the cluster from now on, and these are set aside. Facts about nodes aside have `aside: true`. */
+  | { type: 'NodesSwapped'; data: { clusterId: string; era: number; replacedIds: readonly string[] } }
   /** A deployment was undone: nothing of it is left, and the name is free. */
   | { type: 'ClusterDiscarded'; data: { clusterId: string } }
   /** `left`: names of machines that could not be destroyed, since their computer is gone. Should it come back, they are stopped and removed there. */
@@ -176,3 +178,12 @@ export const credentialsStream = (clusterId: string): string => `credentials-${c
 export const clusterStream = (clusterId: string): string => `cluster-${clusterId}`;
 export const CLUSTER_STREAM_PREFIX = 'cluster-';
 export const OPERATION_STREAM_PREFIX = 'operation-';
+
+/** Makes it a fact about the nodes aside. */
+export const aboutAside = (event: ClusterEvent): ClusterEvent => ({ ...event, data: { ...event.data, aside: true } }) as unknown as ClusterEvent;
+
+/** Returns the fact without that mark, or undefined if it has none. */
+export const withinAside = <E extends ClusterEvent>(event: E): E | undefined => {
+  const { aside, ...data } = event.data as { aside?: true };
+  return aside && { ...event, data };
+};

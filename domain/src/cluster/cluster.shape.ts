@@ -114,6 +114,11 @@ export interface ChangeNote {
 /** Settings of servers, by the engine's own names; null is Holdfast's own value. */
 export type ServerParameters = Readonly<Record<string, string | null>>;
 
+/** Nodes that replicate among each other, with what holds for them alone. */
+export interface NodeSet extends Pick<ClusterShape, 'nodes' | 'mode' | 'unconfirmed' | 'hasSoleCopy'> {
+  readonly withFormerRules?: readonly string[];
+}
+
 /** What a cluster consists of. A plan is made from it, and its operation runs with exactly this state. */
 export interface ClusterShape extends ClusterSettings {
   /** `stopped`: its servers were stopped in good order, and keep their data. */
@@ -147,6 +152,10 @@ export interface ClusterShape extends ClusterSettings {
   readonly restricted?: true;
   /** In the order of their ordinals. */
   readonly nodes: readonly ClusterNode[];
+  /** The copy that a restore in place builds; after a swap, the nodes that it has replaced. */
+  readonly aside?: NodeSet;
+  /** When `nodes` and `aside` changed places, oldest first. */
+  readonly swaps?: readonly { readonly at: string; readonly replacedIds: readonly string[] }[];
   /** How many nodes were ever reserved: names are never used again. */
   readonly nodesEverReserved: number;
   readonly endpoint?: ClusterEndpoint;
@@ -154,3 +163,19 @@ export interface ClusterShape extends ClusterSettings {
   /** Of a group that was stopped: the member that has everything. */
   readonly lastStoppedId?: string;
 }
+
+/** The cluster with its two sets of nodes exchanged. Without nodes aside, the result has no nodes. */
+export const exchangeNodes = <C extends ClusterShape & NodeSet>(cluster: C): C => {
+  const { nodes, mode, unconfirmed, hasSoleCopy, withFormerRules, aside = { nodes: [], mode }, ...shared } = cluster;
+  const serving = Object.fromEntries(Object.entries({ nodes, mode, unconfirmed, hasSoleCopy, withFormerRules }).filter(([, value]) => value !== undefined));
+  return { ...shared, ...aside, ...(nodes.length > 0 && { aside: serving }) } as unknown as C;
+};
+
+/** Both sets. */
+export const allNodesOf = ({ nodes, aside }: ClusterShape): readonly ClusterNode[] => [...nodes, ...(aside?.nodes ?? [])];
+
+/** Counts the swaps. The data of one era does not continue that of another, so each has its own backups and archived log. */
+export const eraOf = ({ swaps = [] }: ClusterShape): number => swaps.length;
+
+/** Undefined unless there are nodes aside that have had clients. */
+export const asideServedUntil = ({ aside, swaps = [] }: ClusterShape): string | undefined => swaps.findLast(({ replacedIds }) => aside?.nodes.some(({ id }) => replacedIds.includes(id)))?.at;
