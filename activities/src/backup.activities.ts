@@ -40,7 +40,7 @@ import {
   type ServerBackup,
   type TakenBackup,
 } from '@holdfast/domain';
-import type { BackupActivities, BackupOrder, StepContext } from '@holdfast/workflows/contracts';
+import type { BackupActivities, BackupInspectionActivities, BackupOrder, StepContext } from '@holdfast/workflows/contracts';
 import { Context } from '@temporalio/activity';
 import { ApplicationFailure } from '@temporalio/common';
 import type { WatchRecord } from './journal.activities.js';
@@ -55,10 +55,10 @@ import { engineFor } from './lib/registries.js';
 const ATTEMPTS_MAX = 3;
 const DAY_MS = 24 * 60 * 60_000;
 
-type Ports = BackupPorts & { readonly watches: WatchRecord };
+export type Ports = BackupPorts & { readonly watches: WatchRecord };
 
 /** Backups are taken, proven, restored and deleted. */
-export class BackupActivitiesOnRepositories implements BackupActivities {
+export class BackupActivitiesOnRepositories implements Omit<BackupActivities, keyof BackupInspectionActivities> {
   constructor(
     private readonly clusters: ClusterAccess,
     private readonly ports: Ports,
@@ -214,7 +214,7 @@ export class BackupActivitiesOnRepositories implements BackupActivities {
   }
 }
 
-const accessFor = (ports: Ports, { actor, reason, operationId, step, clusterId: own }: StepContext, clusterId = own): BackupAccess =>
+export const accessFor = (ports: Ports, { actor, reason, operationId, step, clusterId: own }: StepContext, clusterId = own): BackupAccess =>
   new BackupAccess(ports, clusterId, { actor, ...(reason !== undefined && { reason }), correlationId: operationId, step });
 
 const backupIdOf = ({ operationId }: StepContext): string => `b-${operationId.slice(-12)}`;
@@ -319,7 +319,7 @@ const addRepository = async (access: BackupAccess, cluster: ExistingCluster, set
   });
 };
 
-const restoreJob = async (access: BackupAccess, context: StepContext, node: EngineNode, backupId: string, part: number): Promise<Omit<RestoreJob, 'credentials'>> => {
+export const restoreJob = async (access: BackupAccess, context: StepContext, node: EngineNode, backupId: string, part: number): Promise<Omit<RestoreJob, 'credentials'>> => {
   const state = await access.read();
   const backup = backupOf(state, backupId);
   const chain = chainOf(state, backup).map(({ parts }) => parts[part]) as [ServerBackup, ...ServerBackup[]];
@@ -348,13 +348,13 @@ const expectUnneeded = async (access: BackupAccess, state: ClusterBackups, backu
   if (await access.isBeingRestored(state)) throw new Refused({ code: 'backup-needed', detail: 'A cluster is being restored from these backups. Try again when that has ended.' });
 };
 
-const cleanUpNodes = (access: BackupAccess, cluster: ExistingCluster): Promise<unknown> => onNodesInReach(access, cluster, (node) => access.driver(cluster).cleanUp(node));
+export const cleanUpNodes = (access: BackupAccess, cluster: ExistingCluster): Promise<unknown> => onNodesInReach(access, cluster, (node) => access.driver(cluster).cleanUp(node));
 
-const onNodesInReach = (access: BackupAccess, cluster: ExistingCluster, work: (node: EngineNode) => Promise<unknown>): Promise<unknown> =>
+export const onNodesInReach = (access: BackupAccess, cluster: ExistingCluster, work: (node: EngineNode) => Promise<unknown>): Promise<unknown> =>
   forAll(cluster.nodes.filter(hasServed), ({ id }) => tolerating(async () => work(await access.node(cluster, id))));
 
 /** Turns a failure into a notice, by default for work that the keeper or the next backup repeats. */
-const tolerating = async (work: () => Promise<unknown>, consequence = 'Holdfast tries again later.'): Promise<{ notice?: string }> => {
+export const tolerating = async (work: () => Promise<unknown>, consequence = 'Holdfast tries again later.'): Promise<{ notice?: string }> => {
   try {
     await work();
     return {};
@@ -365,7 +365,7 @@ const tolerating = async (work: () => Promise<unknown>, consequence = 'Holdfast 
   }
 };
 
-const givingUp = async <R>(work: () => Promise<R>, beforeGivingUp?: (failure: ApplicationFailure) => Promise<unknown>): Promise<R> => {
+export const givingUp = async <R>(work: () => Promise<R>, beforeGivingUp?: (failure: ApplicationFailure) => Promise<unknown>): Promise<R> => {
   try {
     return await work();
   } catch (error) {

@@ -1,6 +1,8 @@
-import { LOGINS, loginOf, rotationReference, type AcceptedLogins, type Clock, type ClusterNode, type EngineCredentials, type EngineNode, type LoginWithOwnPassword, type StoredLogin } from '@holdfast/domain';
+import { LOGINS, loginOf, rotationReference, type AcceptedLogins, type ClusterNode, type EngineCredentials, type EngineNode, type LoginWithOwnPassword, type StoredLogin } from '@holdfast/domain';
 import type { CredentialCalls, Rotation, StepContext } from '@holdfast/workflows/contracts';
 import { Context } from '@temporalio/activity';
+import { closeInspection } from './backup-inspection.activities.js';
+import { accessFor, tolerating, type Ports } from './backup.activities.js';
 import { acceptedLogins, claimedNode, hasServed, unknownPassword, type ClusterAccess, type OpenCluster } from './lib/cluster-access.js';
 import { ConditionNotMet, problemOf, Refused } from './lib/failures.js';
 import { disconnectPool } from './pool.activities.js';
@@ -13,7 +15,7 @@ const LOOK_INTERVAL_MS = 100;
 export class CredentialActivities implements CredentialCalls {
   constructor(
     private readonly clusters: ClusterAccess,
-    private readonly clock: Clock,
+    private readonly ports: Ports,
   ) {}
 
   async preflightRotation(context: StepContext, { login, graceMs }: Rotation): Promise<void> {
@@ -55,7 +57,7 @@ export class CredentialActivities implements CredentialCalls {
     const { ledger } = this.clusters;
     const before = loginOf(await ledger.held(context), login);
     const reference = await newSecret(this.clusters, context);
-    const formerValidUntil = (before.reference === reference ? before.formerValidUntil : undefined) ?? new Date(this.clock.now().getTime() + graceMs).toISOString();
+    const formerValidUntil = (before.reference === reference ? before.formerValidUntil : undefined) ?? new Date(this.ports.clock.now().getTime() + graceMs).toISOString();
     const former = graceMs === 0 ? {} : { former: { user: before.user, reference: before.reference } };
     await ledger.record(context, [{ type: 'CredentialsRotated', data: { clusterId: context.clusterId, login, user, reference, formerValidUntil, ...former } }]);
     return { formerValidUntil };
@@ -64,7 +66,7 @@ export class CredentialActivities implements CredentialCalls {
   async removeFormerPassword(context: StepContext, login: LoginWithOwnPassword): Promise<void> {
     const account = await openAccount(this.clusters, context, login);
     const problems = await enforce(account, await acceptedLogins(this.clusters.secrets, account.current));
-    problems.push(...(await endInspections(this.clusters, context, account.open)));
+    problems.push(...(await endInspections(this.clusters, this.ports, context, account.open)));
     if (problems.length > 0) throw new ConditionNotMet('password-not-retired', stillAccepted(account, problems), undefined, true);
   }
 
@@ -75,7 +77,7 @@ export class CredentialActivities implements CredentialCalls {
     const endSessions = (): Promise<string[]> => problemsOn(open, nodes, (node) => open.engine.passwords.endSessions(node, name, credentials));
     // Twice: an open session can block the change with a lock, or set a password of its own just after it.
     const round = async (): Promise<string[]> => [...(await endSessions()), ...(await enforce(account, logins))];
-    const problems = new Set([...(await round()), ...(await disconnectPool(this.clusters, open)), ...(await round()), ...(await endInspections(this.clusters, context, open))]);
+    const problems = new Set([...(await round()), ...(await disconnectPool(this.clusters, open)), ...(await round()), ...(await endInspections(this.clusters, this.ports, context, open))]);
     return problems.size === 0 ? {} : { notice: `${stillAccepted(account, [...problems])} Holdfast keeps trying to remove the password, but ends no more sessions.` };
   }
 
@@ -136,8 +138,8 @@ const enforce = async ({ open, name, nodes, writers, credentials }: Account, log
 };
 
 /** The server of an inspection is read-only, and keeps the passwords that it was started with. Returns what went wrong. */
-const endInspections = async ({ ledger }: ClusterAccess, context: StepContext, open: OpenCluster): Promise<string[]> => {
-  const problems: string[] = [];
+const endInspections = async ({ ledger }: ClusterAccess, ports: Ports, context: StepContext, open: OpenCluster): Promise<string[]> => {
+  const problems = Object.values(await tolerating(() => closeInspection(accessFor(ports, context), open.cluster), 'The inspection of a backup was not ended.'));
   for (const inspected of open.cluster.nodes.filter(({ inspectionPort }) => inspectionPort !== undefined)) {
     const failed = await problemsOn(open, [inspected], async (node) => open.engine.endInspection?.(node));
     if (failed.length === 0) await ledger.record(context, [{ type: 'InspectionEnded', data: { clusterId: context.clusterId, nodeId: inspected.id } }]);

@@ -1,5 +1,5 @@
 import {
-  checkPasswordReference, endpointMachineId, MachineUnreachable, portsOfNode, traitsOf, type Backend, type ClusterNode, type ExistingCluster,
+  backupInspectionPort, checkPasswordReference, endpointMachineId, MachineUnreachable, portsOfNode, traitsOf, type Backend, type ClusterNode, type ExistingCluster,
   type Machine, type MachineAddresses, type MemberCheck, type Routing,
 } from '@holdfast/domain';
 import { NOBODY, type EndpointActivities, type MachineActivities, type PoolActivities, type RoutingChange, type StepContext } from '@holdfast/workflows/contracts';
@@ -193,7 +193,9 @@ interface Place {
 const placesOf = ({ id, name, engine, mode, nodes, endpoint, pool }: ExistingCluster): Place[] => {
   const addressesOf = ({ address, addresses }: { address: string; addresses?: MachineAddresses }): Place['addresses'] => addresses ?? { peers: address, clients: address };
   const { inspectionPort } = traitsOf(engine);
-  const portsOf = (hasKept: boolean): number[] => [...portsOfNode(engine, mode), ...(hasKept && inspectionPort !== undefined ? [inspectionPort] : [])];
+  // Covered at all times: the inspection of a backup does not hold the cluster's lock, so it cannot change the rules.
+  const ofBackups = inspectionPort === undefined ? [] : [backupInspectionPort({ engine })];
+  const portsOf = (hasKept: boolean): number[] => [...portsOfNode(engine, mode), ...(hasKept && inspectionPort !== undefined ? [inspectionPort] : []), ...ofBackups];
   const ofNodes = nodes.flatMap(({ address, addresses, ...node }) =>
     address === undefined ? [] : [{ id: node.id, name: node.name, addresses: addressesOf({ address, ...(addresses === undefined ? {} : { addresses }) }), ports: portsOf(node.kept !== undefined), isEndpoint: false }],
   );

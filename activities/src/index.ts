@@ -1,8 +1,9 @@
 import type { CertificateIssuer } from '@holdfast/domain';
 import type {
-  BackupActivities, ClusterActivities, EndpointActivities, EngineActivities, GroupActivities, JournalActivities, MachineActivities, PoolActivities,
+  BackupActivities, BackupInspectionActivities, ClusterActivities, EndpointActivities, EngineActivities, GroupActivities, JournalActivities, MachineActivities, PoolActivities,
   ShardActivities,
 } from '@holdfast/workflows/contracts';
+import { BackupInspectionActivitiesOnDriver } from './backup-inspection.activities.js';
 import { BackupActivitiesOnRepositories } from './backup.activities.js';
 import { CertificateActivities, Certifier } from './certificate.activities.js';
 import { CredentialActivities } from './credential.activities.js';
@@ -48,7 +49,8 @@ export const createActivities = (ports: ActivityPorts): AllActivities => {
     ...methodsOf<ClusterActivities>(new ClusterActivitiesOnLedger(ledger, secrets)),
     ...methodsOf<Omit<MachineActivities, keyof AccessActivities>>(new MachineActivitiesOnProviders(clusters)),
     ...methodsOf<Pick<MachineActivities, keyof AccessActivities>>(new AccessActivities(clusters)),
-    ...methodsOf<BackupActivities>(new BackupActivitiesOnRepositories(clusters, ports)),
+    ...methodsOf<BackupInspectionActivities>(new BackupInspectionActivitiesOnDriver(clusters, ports)),
+    ...methodsOf<Omit<BackupActivities, keyof BackupInspectionActivities>>(new BackupActivitiesOnRepositories(clusters, ports)),
     ...methodsOf<GroupActivities>(new GroupActivitiesOnDriver(clusters)),
     ...methodsOf<ShardActivities>(new ShardActivitiesOnDriver(clusters)),
     ...methodsOf<Omit<EndpointActivities, keyof PoolActivities>>(new EndpointActivitiesOnDriver(clusters, certifier)),
@@ -57,7 +59,7 @@ export const createActivities = (ports: ActivityPorts): AllActivities => {
     ...methodsOf<Pick<EngineActivities, keyof NodeActivities>>(new NodeActivities(certifier)),
     ...methodsOf<Pick<EngineActivities, keyof CertificateActivities>>(new CertificateActivities(certifier)),
     ...methodsOf<Pick<EngineActivities, keyof ConfigurationActivities>>(new ConfigurationActivities(clusters)),
-    ...methodsOf<Pick<EngineActivities, keyof CredentialActivities>>(new CredentialActivities(clusters, clock)),
+    ...methodsOf<Pick<EngineActivities, keyof CredentialActivities>>(new CredentialActivities(clusters, ports)),
     ...methodsOf<Pick<EngineActivities, keyof ReplicationActivities>>(new ReplicationActivities(clusters)),
     ...methodsOf<Pick<EngineActivities, keyof RecoveryActivities>>(new RecoveryActivities(clusters, watches)),
     ...methodsOf<Pick<EngineActivities, keyof ResyncActivities>>(new ResyncActivities(clusters)),

@@ -43,9 +43,15 @@ describe('who may connect', () => {
     const scene = new Scene(store, keys);
     await withKeptData(scene);
     await scene.run(asked);
-    expect([1, 2].map((at) => scene.world.guardedPorts.get(scene.id(at)))).toEqual([[5432], [5432, 5452]]);
+    expect([1, 2].map((at) => scene.world.guardedPorts.get(scene.id(at)))).toEqual([[5432, 5453], [5432, 5452, 5453]]);
     await scene.write([{ type: 'AllowlistEnforced', data: { clusterId: scene.clusterId, missing: [scene.id(2)] } }]);
     expect(await scene.failureOf((a, c, id) => a.startInspection(c, id(2)))).toMatchObject({ type: 'cannot-inspect', nonRetryable: true });
+  });
+  it('keeps a backup from being inspected while the rules of an earlier version leave its port open', async () => {
+    const scene = new Scene(store, keys);
+    await serving(scene);
+    await scene.write([{ type: 'AllowlistChanged', data: { clusterId: scene.clusterId, allowlist: listed } }]);
+    expect(await scene.failureOf((a, c) => a.inspectBackup(c, { backup: 'b-1', at: '', forMs: 1 }))).toMatchObject({ type: 'cannot-inspect', message: expect.stringContaining('port 5453') });
   });
   it('is told to a node that was away once it is back', async () => {
     const scene = new Scene(store, keys);

@@ -160,6 +160,7 @@ const machineOf = (world: FakeWorld, id: string): Machine => {
       world.guardedPorts.set(id, ports);
       world.firewalls.set(id, allowed);
     },
+    guards: async (port) => world.guardedPorts.get(id)?.includes(port) === true,
     open: async () => void world.firewalls.delete(id),
     admitHoldfast: async () => undefined,
     sourcesTowards: async () => [machine.address.replace('127.1.', '127.2.')],

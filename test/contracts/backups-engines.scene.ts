@@ -1,9 +1,10 @@
 import { randomUUID } from 'node:crypto';
+import { tmpdir } from 'node:os';
 import type { BackupJob, EngineBackups, EngineCredentials, EngineNode, ReplicatedEngine, RestoreJob, ServerBackup } from '@holdfast/domain';
 import { folderRepository, type TestRepository } from '../support/repositories.js';
 import { credentialsOf, never } from './engine.harness.js';
 import { request } from './machine.harness.js';
-import { type LocalHarness, localHarness } from './machine.local-harness.js';
+import { type LocalHarness, localHarnessIn } from './machine.local-harness.js';
 import { installWithCertificate } from './node-identity.js';
 
 const { superuser, replication, application } = credentialsOf();
@@ -31,8 +32,8 @@ export class BackupScene {
     private readonly credentials: EngineCredentials,
   ) {}
 
-  async open(): Promise<void> {
-    [this.local, this.store] = await Promise.all([localHarness(), folderRepository()]);
+  async open(parent = tmpdir()): Promise<void> {
+    [this.local, this.store] = await Promise.all([localHarnessIn(parent), folderRepository()]);
   }
 
   async close(): Promise<void> {

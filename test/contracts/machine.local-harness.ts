@@ -15,8 +15,10 @@ export const toolsDirectory = process.env['HOLDFAST_TOOLS'] ?? join(repository, 
 /** Local machines in a directory of their own. */
 export type LocalHarness = ProviderHarness & Required<Pick<ProviderHarness, 'killSupervisor' | 'listen'>> & { readonly provider: LocalProvider };
 
-export const localHarness = async (): Promise<LocalHarness> => {
-  const rootDirectory = join(mkdtempSync(join(tmpdir(), 'holdfast-local-')), 'local');
+export const localHarness = (): Promise<LocalHarness> => localHarnessIn(tmpdir());
+
+export const localHarnessIn = async (parent: string): Promise<LocalHarness> => {
+  const rootDirectory = join(mkdtempSync(join(parent, 'holdfast-local-')), 'local');
   chmodSync(dirname(rootDirectory), 0o755);
   const runAs = unprivilegedUser();
   const options = { rootDirectory, toolsDirectory, ...(runAs ? { runAs } : {}) };

@@ -1,10 +1,10 @@
-import { capabilitiesOf, findEngine } from '../catalogue/engines.js';
+import { capabilitiesOf, findEngine, traitsOf } from '../catalogue/engines.js';
 import type { ClusterShape } from '../cluster/cluster.shape.js';
 import type { ExistingCluster } from '../cluster/cluster.state.js';
 import type { DeployClusterInput } from '../cluster/deployment.rules.js';
 import { accept, refuse, type Decision, type Refusal } from '../kernel/decision.js';
-import type { RepositoryKind } from '../ports/backups.js';
-import { chainOf, currentRepository, findBackup, repositoryOf, timeOf, type Backup, type BackupEvent, type BackupReading, type BackupSchedule, type ClusterBackups, type Repository } from './backups.state.js';
+import type { Moment, RepositoryKind } from '../ports/backups.js';
+import { chainOf, currentRepository, findBackup, repositoryOf, timeOf, type Backup, type BackupEvent, type BackupInspection, type BackupReading, type BackupSchedule, type ClusterBackups, type Repository } from './backups.state.js';
 
 const HOUR_MS = 3_600_000;
 const DAY_MS = 24 * HOUR_MS;
@@ -191,3 +191,50 @@ export const deploymentLike = ({ name, engine, replication, provider, region, pl
   ...(allowlist && { allowlist }),
   ...(alternativeNames && { alternativeNames }),
 });
+
+const STEP_MS_MAX = 366 * DAY_MS;
+
+export interface InspectionOrder {
+  readonly backup: string;
+  readonly at: string;
+  readonly forMs: number;
+}
+
+/** One above the port of a server on kept data, so that a node can have both. */
+export const backupInspectionPort = ({ engine }: Pick<ClusterShape, 'engine'>): number => Number(traitsOf(engine).inspectionPort) + 1;
+
+/** The inspection, unless its time is over or its machine is gone. */
+export const openInspection = ({ cluster, backups: { inspection }, now }: Omit<BackupSubject, 'reading'>): BackupInspection | undefined =>
+  inspection !== undefined && now.getTime() < Date.parse(inspection.until) && cluster.status !== 'deleted' && cluster.nodes.some(({ id }) => id === inspection.nodeId) ? inspection : undefined;
+
+export const inspectionRefusal = (cluster: ClusterShape): Refusal | undefined =>
+  hasPointInTime(cluster)
+    ? undefined
+    : refuse('conflict', 'not-supported', `${cluster.engine} in mode ${cluster.mode} has no point-in-time recovery, so its backups cannot be inspected. Restore one as a new cluster: ./holdfast backups restore ${cluster.name} --name NAME`).refusal;
+
+/** Turns a time, or a step from the time shown, into a backup and a time. */
+export const chooseInspection = (subject: BackupSubject, asked: Partial<InspectionOrder> & { readonly forwardMs?: number; readonly backMs?: number }): { readonly input: InspectionOrder } | { readonly refusal: Refusal } => {
+  const refusal = inspectionRefusal(subject.cluster);
+  if (refusal !== undefined) return { refusal };
+  const open = openInspection(subject);
+  const { backup, forMs = open?.forMs ?? HOUR_MS, forwardMs = 0, backMs = 0 } = asked;
+  if ([asked.at, asked.forwardMs, asked.backMs].filter((given) => given !== undefined).length !== 1) return refuse('invalid', 'invalid-time', 'Give exactly one of --at, --forward and --back.');
+  if (forMs > DAY_MS || forwardMs + backMs > STEP_MS_MAX) return refuse('invalid', 'invalid-duration', 'An inspection lasts at most 24 hours after its last step, and a step is at most a year.');
+  const at = asked.at ?? (open && new Date(Date.parse(open.at) + forwardMs - backMs).toISOString());
+  if (at === undefined) return refuse('conflict', 'no-inspection', `No backup of ${subject.cluster.name} is being inspected. Begin with --at.`);
+  // The backup that is on the node already is preferred to a newer one.
+  const same = open && chooseRestorePoint(subject, { at, backup: backup ?? open.backupId });
+  const point = same !== undefined && 'backup' in same ? same : chooseRestorePoint(subject, { at, ...(backup !== undefined && { backup }) });
+  return 'refusal' in point ? point : { input: { backup: point.backup.id, at: point.at ?? timeOf(point.backup), forMs } };
+};
+
+/** The `count` moments that are nearest to a time, oldest first. */
+export const nearestMoments = <M extends Moment>(moments: readonly M[], time: string, count: number): M[] => {
+  const distance = ({ at }: Moment): number => Math.abs(Date.parse(at) - Date.parse(time));
+  return moments.toSorted((one, other) => distance(one) - distance(other)).slice(0, count).sort((one, other) => one.at.localeCompare(other.at));
+};
+
+/** The last time at which it had not happened yet. */
+export const justBefore = ({ at }: Moment): string => new Date(Date.parse(at) - 1).toISOString();
+
+export const restoreCommandFor = ({ name }: Pick<ClusterShape, 'name'>, { at, backupId }: BackupInspection): string => `./holdfast backups restore ${name} --backup ${backupId} --at ${at} --name NEW_NAME`;

@@ -1,6 +1,6 @@
 import type { DeployClusterInput } from '../cluster/deployment.rules.js';
 import type { FactMetadata } from '../kernel/fact.js';
-import type { RepositoryAccess, RepositoryKind, RepositoryLocation, RepositoryLogin, ServerBackup } from '../ports/backups.js';
+import type { RepositoryAccess, RepositoryKind, RepositoryLocation, RepositoryLogin, ServerBackup, ShownCopy } from '../ports/backups.js';
 import { VersionConflict, type EventStore, type StateFold } from '../ports/event-store.js';
 import type { Secrets } from '../ports/secrets.js';
 
@@ -46,6 +46,16 @@ export interface Backup extends TakenBackup {
   readonly proof?: Proof;
 }
 
+/** A read-only copy of the cluster as it was at `at`. The node's machine removes it at `until`. */
+export interface BackupInspection extends ShownCopy {
+  readonly backupId: string;
+  readonly at: string;
+  readonly nodeId: string;
+  readonly port: number;
+  readonly forMs: number;
+  readonly until: string;
+}
+
 interface BackupPlace {
   readonly backupId: string;
   readonly repositoryId: string;
@@ -70,6 +80,9 @@ export type BackupEvent =
   | { type: 'BackupPurged'; data: { backupId: string } }
   | { type: 'BackupDownloaded'; data: { backupId: string } }
   | { type: 'RestoreStarted'; data: { backupId: string; targetId: string } }
+  /** Also for each move to another time. */
+  | { type: 'BackupInspected'; data: { inspection: BackupInspection } }
+  | { type: 'BackupInspectionEnded'; data: object }
   | { type: 'BackupProblemFound'; data: { problem: string } }
   | { type: 'BackupProblemSolved'; data: object }
   | { type: 'RecoveryFileRevealed'; data: object }
@@ -96,6 +109,7 @@ export interface ClusterBackups {
   readonly problem?: { readonly text: string; readonly since: string } | undefined;
   /** Whether a recovery file was shown that names every repository. */
   readonly isRevealed?: boolean;
+  readonly inspection?: BackupInspection | undefined;
   readonly isImported?: true;
   readonly retention?: { readonly since: string; readonly until: string; readonly isHostGone: boolean; readonly daysLeft: number; readonly countedAt?: string };
   readonly isDestroyed?: true;
@@ -134,6 +148,10 @@ export const evolveBackups = (state: ClusterBackups, { type, data }: BackupEvent
       return { ...state, toPurge: state.toPurge.filter(({ backupId }) => backupId !== data.backupId) };
     case 'RestoreStarted':
       return { ...state, targetIds: [...state.targetIds, data.targetId].slice(-TARGETS_MAX) };
+    case 'BackupInspected':
+      return { ...state, inspection: data.inspection };
+    case 'BackupInspectionEnded':
+      return { ...state, inspection: undefined };
     case 'BackupProblemFound':
       return { ...state, problem: { text: data.problem, since: at } };
     case 'BackupProblemSolved':

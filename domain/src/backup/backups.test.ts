@@ -200,3 +200,34 @@ it('the support level changes once a month', () => {
 });
 
 it('a failure of a repository has a code', () => expect(new domain.RepositoryFailed('repository-full', 'Full.')).toMatchObject({ name: 'RepositoryFailed', code: 'repository-full' }));
+
+describe('an inspection', () => {
+  const inspection: domain.BackupInspection = { backupId: 'b1', at: time(1.5), nodeId: String(cluster.nodes[1]?.id), port: 5453, forMs: 5, until: time(10), source: 'repository', moments: [], searched: '' };
+  const backups = after(having(...daily(0, 2)), { type: 'BackupInspected', data: { inspection } });
+  const open: BackupSubject = { cluster, backups, reading: { restorableUntil: { b1: time(3), b2: time(3) } }, now: day(9) };
+  const ended = { backups: after(backups, { type: 'BackupInspectionEnded', data: {} }) };
+
+  it.each([
+    [{ at: time(2.5) }, ended, { backup: 'b2', at: time(2.5), forMs: 3_600_000 }],
+    [{ at: time(2.5), backup: 'b1', forMs: 7 }, ended, { backup: 'b1', at: time(2.5), forMs: 7 }],
+    [{ forwardMs: DAY_MS }, {}, { backup: 'b1', at: time(2.5), forMs: 5 }],
+    [{ backMs: 1.5 * DAY_MS }, {}, { backup: 'b0', at: time(0), forMs: 5 }],
+  ])('keeps its backup while that reaches the time: %j', (asked, changes, input) => expect(domain.chooseInspection({ ...open, ...changes }, asked)).toEqual({ input }));
+
+  it.each([
+    ['invalid-time', {}, {}],
+    ['invalid-time', { at: time(1), backMs: 1 }, {}],
+    ['invalid-duration', { backMs: 1, forMs: 2 * DAY_MS }, {}],
+    ['invalid-duration', { backMs: 1e17 }, {}],
+    ['time-not-restorable', { backMs: DAY_MS }, {}],
+    ['no-inspection', { backMs: 1 }, { now: day(10) }],
+    ['no-inspection', { backMs: 1 }, { cluster: { ...cluster, nodes: [] } }],
+    ['not-supported', { at: time(1) }, { cluster: { ...cluster, engine: 'valkey', version: '9' } }],
+  ])('is refused with %s: %j', (code, asked, changes) => expect(domain.chooseInspection({ ...open, ...changes }, asked)).toMatchObject({ refusal: { code } }));
+
+  it('names its port, the nearest moments, and the restore', () => {
+    expect(domain.backupInspectionPort(cluster)).toBe(5453);
+    expect(domain.nearestMoments([9, 3, 1].map((number) => ({ at: time(number), what: '' })), time(4), 2).map(domain.justBefore)).toEqual(['2027-01-02T02:59:59.999Z', '2027-01-04T02:59:59.999Z']);
+    expect(domain.restoreCommandFor(cluster, inspection)).toContain(`restore orders --backup b1 --at ${time(1.5)}`);
+  });
+});

@@ -162,7 +162,7 @@ const OUTCOMES = {
 const OPERATIONS_MAX = 20;
 
 /** Whether the operation takes the lock of the backups instead of the cluster's. */
-export const isBackupWork = (kind: string): boolean => [BACKUP, 'verify-backup', 'delete-backup'].includes(kind);
+export const isBackupWork = (kind: string): boolean => [BACKUP, 'verify-backup', 'delete-backup', 'inspect-backup', 'end-backup-inspection'].includes(kind);
 
 const evolveBoundary = (cluster: ExistingCluster, event: OperationBoundaryEvent): ExistingCluster => {
   if (isBackupWork(event.data.kind)) {

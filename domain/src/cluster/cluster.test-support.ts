@@ -142,4 +142,4 @@ export const newClusterInput = (kind: string, changes: Partial<DeployClusterInpu
 };
 
 /** The fields without which an operation has no plan. */
-export const requiredOf = (fields: object): object => ({ ...('allow' in fields && { allow: ['203.0.113.0/24'] }), ...('backup' in fields && { backup: 'b-1' }) });
+export const requiredOf = (fields: object): object => ({ ...('allow' in fields && { allow: ['203.0.113.0/24'] }), ...('backup' in fields && { backup: 'b-1' }), ...('forwardMs' in fields && { at: '2027-01-01T04:00:00.000Z', forMs: 3_600_000 }) });

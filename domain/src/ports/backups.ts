@@ -158,6 +158,36 @@ export interface EngineBackups {
   whyIncomplete?(shards: readonly ServerBackup[]): string | undefined;
   /** Absent where the engine has no point-in-time recovery. */
   readonly log?: LogArchiving;
+  /** Present where `log` is. */
+  readonly inspection?: BackupInspector;
+}
+
+/** Something that happened, and that a person may want to restore to just before. Names tables, but quotes no rows or statements. */
+export interface Moment {
+  readonly at: string;
+  readonly what: string;
+}
+
+export interface InspectionJob extends RestoreJob {
+  readonly at: string;
+  readonly port: number;
+  /** So long after `show` has returned, the machine stops the server and removes the copy. */
+  readonly forMs: number;
+}
+
+export interface ShownCopy {
+  /** Where replay began: at the backup from the repository, at a copy-on-write clone of it, or at the time shown before. */
+  readonly source: 'repository' | 'clone' | 'previous';
+  readonly moments: readonly Moment[];
+  /** Which part of the log was searched for them, or why none was, as a sentence. */
+  readonly searched: string;
+}
+
+/** A read-only server on a backup that was rolled forward to a time, beside the node's own. `take`, `verify` and `cleanUp` leave it alone, but must not run during `show`. */
+export interface BackupInspector {
+  /** Starts it, or moves it to another time, which ends its sessions. It admits only the application, the administrator and Holdfast, with the job's passwords. */
+  show(job: InspectionJob): Promise<ShownCopy>;
+  end(node: EngineNode): Promise<void>;
 }
 
 /** Continuous archiving of WAL or binary logs, into objects under `log/`. */

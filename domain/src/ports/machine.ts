@@ -221,6 +221,8 @@ export interface Firewall {
    * worked on it for Holdfast. At once and as a whole, and before servers start after a reboot. Connections of others are ended.
    */
   restrict(ports: readonly number[], allowed: readonly string[]): Promise<void>;
+  /** Whether the rules cover this port. */
+  guards(port: number): Promise<boolean>;
   /** Lets everybody connect: nothing of the rules is left. */
   open(): Promise<void>;
   /** Lets the computer where this process runs connect, whatever the rules. */

@@ -22,6 +22,17 @@ const SWEPT_COPY = `${INSPECTION}/swept`;
 const SWEEPER = 'kept-data';
 const SWEEPER_SCRIPT = 'sweep-kept-data.sh';
 
+/** Defines the shell function `nearly_full` for the disk of a folder. */
+export const nearlyFull = (folder: string): string => `nearly_full() {
+  df -P -k ${folder} | {
+    read -r _
+    read -r _ total _ free _
+    enough=$((total * ${FREE_PERCENT_MIN} / 100))
+    [ "$enough" -le ${FREE_BYTES_ENOUGH / 1024} ] || enough=${FREE_BYTES_ENOUGH / 1024}
+    [ "$free" -lt "$enough" ]
+  }
+}`;
+
 /**
  * Removes what is older than its days, and the oldest while the disk is nearly full. It runs on the machine itself, so former data is
  * removed although nobody changes the cluster, and while Holdfast is away. The copy of an inspection goes before any original.
@@ -29,15 +40,7 @@ const SWEEPER_SCRIPT = 'sweep-kept-data.sh';
 export const sweeperScript = `#!/bin/sh
 # Written by Holdfast. sh ${SWEEPER_SCRIPT}: keeps the folder "${KEPT}" beside this script small.
 cd "$(dirname "$0")" || exit 1
-nearly_full() {
-  df -P -k ${KEPT} | {
-    read -r _
-    read -r _ total _ free _
-    enough=$((total * ${FREE_PERCENT_MIN} / 100))
-    [ "$enough" -le ${FREE_BYTES_ENOUGH / 1024} ] || enough=${FREE_BYTES_ENOUGH / 1024}
-    [ "$free" -lt "$enough" ]
-  }
-}
+${nearlyFull(KEPT)}
 remove_copy() {
   echo "removes because the disk is nearly full: ${INSPECTED_DATA}"
   # Renamed so that its server cannot start again. The server is ended because open files keep their space.
@@ -123,6 +126,23 @@ export const copyToKept = async (machine: Machine, kept: KeptData, paths: readon
 
 const absolute = (machine: Machine, path: string): string => `${machine.dataDirectory.replace(/\/+$/, '')}/${path}`;
 
+const TRY_CLONE = `folder=$(mktemp -d .clone-XXXXXX) || exit
+head -c 8192 /dev/urandom > "$folder/file" && cp --reflink=always "$folder/file" "$folder/clone"
+status=$?
+rm -r "$folder"
+exit $status`;
+
+/** Reports whether copies in the machine's data directory share their blocks. It is tried, since that depends on versions and options of the file system. */
+export const canClone = async (machine: Machine): Promise<boolean> => (await machine.exec({ argv: ['sh', '-c', TRY_CLONE], timeoutMs: TOOL_TIMEOUT_MS })).exitCode === 0;
+
+/** A read-only server beside the node's own. */
+export interface SecondServer extends Omit<Inspection, 'kept'> {
+  /** Holds its data directory, `data`. Also the name of its service. */
+  readonly folder: string;
+  /** A program that runs the server, and stops it at SIGTERM. */
+  readonly launcher?: ServiceSpec['argv'];
+}
+
 /** Room for what both servers write after the copy, before the sweeper removes it. */
 const MARGIN_RATIO = 0.25;
 const START_TIMEOUT_MS = 5 * 60_000;
@@ -139,23 +159,26 @@ class CannotInspect extends EngineNodeError {
  *
  * @param directory name of the data directory within the kept folder
  */
-export const copyForInspection = async ({ node, kept, signal }: Inspection, directory: string): Promise<void> => {
+export const copyForInspection = async (inspection: Inspection, directory: string): Promise<SecondServer> => {
+  const { node, kept, signal } = inspection;
   const { machine, name } = node;
   const source = `${kept.path}/${directory}`;
   const limits = { timeoutMs: COPY_TIMEOUT_MS, signal };
   await endInspection(node);
   if (!(await machine.fileExists(source))) throw new CannotInspect(name, `${kept.path} was removed. Data is kept until ${kept.keptUntil}, or until the disk is nearly full.`);
   const bytes = Number.parseInt((await machine.run({ argv: ['du', '-s', '-B1', '--', source], ...limits })).stdout, 10);
-  if (!(await hasRoomBesideKept(machine, bytes * (1 + MARGIN_RATIO)))) throw new CannotInspect(name, `a copy of ${bytes} bytes would nearly fill its disk. Free disk space, or copy ${source} to another machine.`);
+  const copies = (await canClone(machine)) ? 0 : 1;
+  if (!(await hasRoomBesideKept(machine, bytes * (copies + MARGIN_RATIO)))) throw new CannotInspect(name, `a copy of ${bytes} bytes would nearly fill its disk. Free disk space, or copy ${source} to another machine.`);
   await restartSweeper(machine);
   await machine.run({ argv: ['mkdir', '-m', '700', INSPECTION], ...limits });
   await machine.run({ argv: ['cp', '-a', '--reflink=auto', '--', source, INSPECTED_DATA], ...limits });
+  return { ...inspection, folder: INSPECTION };
 };
 
 /** Starts the server, and returns when it says that it is read-only. */
-export const serveInspection = async ({ node: { machine, name }, port, signal }: Inspection, service: Omit<ServiceSpec, 'name'>, isReadOnly: () => Promise<boolean>): Promise<void> => {
-  await machine.ensureService({ name: INSPECTION, ...service });
-  const failure = async (what: string): Promise<Error> => new CannotInspect(name, `the server on port ${port} ${what}.`, await machine.serviceLog(INSPECTION, LOG_TAIL_LINES));
+export const serveInspection = async ({ node: { machine, name }, port, signal, folder, launcher }: SecondServer, service: Omit<ServiceSpec, 'name'>, isReadOnly: () => Promise<boolean>): Promise<void> => {
+  await machine.ensureService({ name: folder, ...service, ...(launcher && { argv: [...launcher, ...service.argv], stopSignal: 'SIGTERM' }) });
+  const failure = async (what: string): Promise<Error> => new CannotInspect(name, `the server on port ${port} ${what}.`, await machine.serviceLog(folder, LOG_TAIL_LINES));
   const look = (): Promise<boolean | undefined> =>
     isReadOnly().catch((error: unknown) => {
       if (error instanceof NodeNotAnswering) return undefined;
@@ -164,14 +187,18 @@ export const serveInspection = async ({ node: { machine, name }, port, signal }:
   if (!(await waitFor(look, { timeoutMs: START_TIMEOUT_MS, intervalMs: START_POLL_MS, signal, onTimeout: () => failure('did not start') }))) throw await failure('is not read-only');
 };
 
-export const endInspection = async ({ machine }: EngineNode): Promise<void> => {
-  if ((await machine.serviceStatus(INSPECTION)).state !== 'absent') await machine.stopService(INSPECTION, { timeoutMs: STOP_TIMEOUT_MS, killAfterTimeout: true });
-  await machine.removeService(INSPECTION);
-  await machine.removePath(INSPECTION);
+export const stopInspection = async ({ machine }: EngineNode, folder: string): Promise<void> => {
+  if ((await machine.serviceStatus(folder)).state !== 'absent') await machine.stopService(folder, { timeoutMs: STOP_TIMEOUT_MS, killAfterTimeout: true });
+  await machine.removeService(folder);
+};
+
+export const endInspection = async (node: EngineNode, folder = INSPECTION): Promise<void> => {
+  await stopInspection(node, folder);
+  await node.machine.removePath(folder);
 };
 
 /** Who may log in. The copy has the accounts of the past, which may have been dropped or given new passwords since. */
-export const inspectorsOf = ({ credentials: { superuser, application, administrator } }: Inspection): readonly { readonly user: string; readonly password: string }[] => [
+export const inspectorsOf = ({ credentials: { superuser, application, administrator } }: SecondServer): readonly { readonly user: string; readonly password: string }[] => [
   superuser,
   application,
   ...(administrator === undefined ? [] : [{ user: administrator.username, password: administrator.password }]),

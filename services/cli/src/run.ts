@@ -24,7 +24,7 @@ export const run = async (argv: readonly string[], streams: Streams): Promise<Ex
     .showSuggestionAfterError(true);
   try {
     await addCommands(program, running, argv);
-    await program.parseAsync([...argv], { from: 'user' });
+    await program.parseAsync(withoutAlias(argv), { from: 'user' });
     return running.exitCode;
   } catch (thrown) {
     // A noun without a verb: its help is what was asked for.
@@ -38,6 +38,10 @@ export const run = async (argv: readonly string[], streams: Streams): Promise<Ex
     return failure.exitCode;
   }
 };
+
+/** `backups restore … --inspect` is another way to write `backups inspect …`. */
+const withoutAlias = (argv: readonly string[]): string[] =>
+  argv[0] === 'backups' && argv[1] === 'restore' && argv.includes('--inspect') ? argv.with(1, 'inspect').filter((word) => word !== '--inspect') : [...argv];
 
 const versionOf = (repository: string): string => (JSON.parse(readFileSync(join(repository, 'package.json'), 'utf8')) as { version: string }).version;
 

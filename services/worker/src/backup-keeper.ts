@@ -21,7 +21,7 @@ import {
 import { digestOf } from '@holdfast/infra/digest';
 import { whileLocked, type PostgresEventStore } from '@holdfast/infra/event-store-postgres';
 import { presentEpoch } from '@holdfast/infra/providers';
-import { backUpCluster, planOperation, verifyBackup } from '@holdfast/workflows/operations';
+import { backUpCluster, endBackupInspection, planOperation, verifyBackup } from '@holdfast/workflows/operations';
 import type { Logger } from 'pino';
 import { repeat } from './repeat.js';
 
@@ -219,8 +219,10 @@ export class BackupKeeper {
     });
     const unproven = backupToVerify(state, now);
     const proofs = unproven ? [{ key: unproven.id, request: { kind: verifyBackup.name, input: { backup: unproven.id } }, reason: 'Every backup is proven, and so is the log after it.' }] : [];
+    const { until } = state.inspection ?? {};
+    const ends = until !== undefined && Date.parse(until) <= now.getTime() ? [{ key: until, request: { kind: endBackupInspection.name, input: {} }, reason: 'The time of the inspection is over.' }] : [];
     // Backups that take longer than their interval must not keep the newest from being proven.
-    return unproven === state.backups.at(-1) ? [...proofs, ...backups] : [...backups, ...proofs];
+    return unproven === state.backups.at(-1) ? [...proofs, ...backups, ...ends] : [...backups, ...proofs, ...ends];
   }
 }
 

@@ -1,4 +1,4 @@
-import type { Backup, Proof, RepositoryKind, RestoreSource, TakenBackup } from '@holdfast/domain';
+import type { Backup, InspectionOrder, Proof, RepositoryKind, RestoreSource, TakenBackup } from '@holdfast/domain';
 import type { StepContext } from './activity-context.js';
 
 export interface BackupOrder {
@@ -8,7 +8,15 @@ export interface BackupOrder {
   readonly incremental?: true;
 }
 
-export interface BackupActivities {
+export interface BackupInspectionActivities {
+  /** Starts the read-only copy or moves it to another time, and records that. */
+  inspectBackup(context: StepContext, order: InspectionOrder): Promise<void>;
+  describeBackupInspection(context: StepContext): Promise<{ notice: string }>;
+  /** Removes copies from all nodes, and records the end. When the node of an open inspection does not answer, records nothing, and throws unless `where-possible`. */
+  endBackupInspection(context: StepContext, how?: 'where-possible'): Promise<void>;
+}
+
+export interface BackupActivities extends BackupInspectionActivities {
   /** Throws unless the safest repository can be written to. */
   checkRepository(context: StepContext): Promise<void>;
   /** Says so, and does not fail, when the rest of the log cannot be archived. */

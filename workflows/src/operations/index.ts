@@ -7,8 +7,10 @@ import { deployCluster } from './deploy-cluster.js';
 import { disablePool } from './disable-pool.js';
 import { drainNode } from './drain-node.js';
 import { enablePool } from './enable-pool.js';
+import { endBackupInspection } from './end-backup-inspection.js';
 import { endInspection } from './end-inspection.js';
 import { failOverCluster } from './fail-over-cluster.js';
+import { inspectBackup } from './inspect-backup.js';
 import { inspectNode } from './inspect-node.js';
 import { promoteNode } from './promote-node.js';
 import { rebootNode } from './reboot-node.js';
@@ -36,6 +38,7 @@ export { endOf, fencingTokenOf, interruptedReason, isUndoing } from '../lib/run-
 export { activityTools } from '../lib/timeouts.js';
 export { backUpCluster } from './back-up-cluster.js';
 export { verifyBackup } from './verify-backup.js';
+export { endBackupInspection } from './end-backup-inspection.js';
 export { failOverCluster } from './fail-over-cluster.js';
 export { renewCertificates } from './renew-certificates.js';
 export { repairCluster } from './repair-cluster.js';
@@ -50,6 +53,7 @@ export const OPERATIONS: readonly Operation[] = [
   ...[deployCluster, addNode, promoteNode, removeNode, drainNode, undrainNode, rebootNode, inspectNode, endInspection, resyncCluster],
   ...[enablePool, disablePool],
   ...[failOverCluster, repairCluster, replaceEndpoint, configureCluster, restrictAccess, renewCertificates, stopCluster, startCluster, deleteCluster],
+  ...[inspectBackup, endBackupInspection],
   ...[rotateCredentials, retireCredentials],
   ...[backUpCluster, verifyBackup, restoreBackup, deleteBackup, undeleteCluster],
 ];

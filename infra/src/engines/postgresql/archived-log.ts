@@ -31,7 +31,7 @@ export interface Replay {
   readonly untilMs: number;
   readonly timeline: number;
   /** Without a gap, from the one in which the backup ends. */
-  readonly segments: readonly ArchivedFile[];
+  readonly segments: readonly (ArchivedFile & Pick<Entry, 'timeMs'>)[];
   readonly histories: readonly ArchivedFile[];
   /** The objects from whose names `untilMs` is known, each with the time up to which it says that `segments` are complete. */
   readonly witnesses: readonly Pick<Entry, 'name' | 'timeMs'>[];

@@ -7,6 +7,7 @@ import { unlessAborted } from '../../engine-support/waiting.js';
 import { type BackupDetails, detailsOf } from './archived-log.js';
 import { logArchiving } from './archiving.js';
 import { conninfoOf } from './configuration.js';
+import { inspectorOfBackups } from './inspection.js';
 import { LAYOUT, majorOf } from './layout.js';
 import { historyFileOf, parseTimelineHistory } from './log-position.js';
 import { upstreamSettings } from './replica.js';
@@ -40,6 +41,7 @@ export const postgresqlBackups = (server: Server): EngineBackups => ({
   },
   guard: (node, { superuser }) => withSession(node, superuser, async (session) => void (await stopStuckSummarizer(node, session))),
   log: logArchiving(server),
+  inspection: inspectorOfBackups(server),
 });
 
 /**

@@ -1,23 +1,22 @@
 import {
-  CLIENT_LOGINS, type Configured, type CopyProgress, type Divergence, type EngineBackups, type EngineCredentials, type EngineNode, type Inspection,
+  type Configured, type CopyProgress, type Divergence, type EngineBackups, type EngineCredentials, type EngineNode, type Inspection,
   type LocalTable, type LogPosition, type NodeHealth, type NodeProbe, type NodeSettings, type OwnHealth, type Rejoined, type ReplicatedEngine,
   type RowComparison, type ServerAddress, type ServerIdentity, type SyncPolicy,
 } from '@holdfast/domain';
-import { COPY_TIMEOUT_MS, copyForInspection, endInspection, INSPECTED_DATA, INSPECTION, inspectorsOf, serveInspection } from '../../engine-support/kept-data.js';
+import { copyForInspection, endInspection } from '../../engine-support/kept-data.js';
 import { postgresqlBackups } from './backups.js';
 import { certify, configure, setSyncPolicy } from './settings.js';
 import { compareRows } from './compare-rows.js';
 import { cloneFrom, COPY_STALL_TIMEOUT_MS } from './copy.js';
 import { health, probe, releaseReplica, reserveReplica, tablesLostBySwitchover } from './streaming.js';
-import { FLAVOURS, LAYOUT, pathOn, type PostgresqlFlavour } from './layout.js';
+import { serveReadOnly } from './inspection.js';
+import { FLAVOURS, LAYOUT, type PostgresqlFlavour } from './layout.js';
 import { admitPool, dismissPool, PASSWORDS } from './passwords.js';
 import { startAsPrimary } from './primary.js';
 import { condemnData, findDivergence, rejoinAsReplica, requireRoomForCopy } from './rejoin.js';
 import { followUpstream, waitUntilCaughtUp } from './replica.js';
-import { defaultClientNetworks, isInRecovery, Server, type ClientNetworks } from './server.js';
-import { quoteIdentifier, quoteLiteral, withSession } from './sql.js';
+import { defaultClientNetworks, Server, type ClientNetworks } from './server.js';
 import { hasMore, prepareSwitchover, promote, stopCleanly, waitForPosition } from './switchover.js';
-import { clientUserOf, scramVerifier, userOf } from './users.js';
 
 type OnProgress = (progress: CopyProgress) => void;
 
@@ -132,8 +131,9 @@ export class PostgresqlEngine implements ReplicatedEngine {
     return hasMore(replica, other, credentials);
   }
 
-  startInspection(inspection: Inspection): Promise<{ readonly statements?: string }> {
-    return startInspection(this.server, inspection);
+  async startInspection(inspection: Inspection): Promise<{ readonly statements?: string }> {
+    await serveReadOnly(this.server, await copyForInspection(inspection, LAYOUT.data));
+    return {};
   }
 
   endInspection(node: EngineNode): Promise<void> {
@@ -176,44 +176,3 @@ export class PostgresqlEngine implements ReplicatedEngine {
     return rejoinAsReplica({ server: this.server, node, upstream, credentials, signal, onProgress });
   }
 }
-
-const HBA = `${INSPECTION}/pg_hba.conf`;
-/** Given as arguments, which override the node's configuration and what ALTER SYSTEM left in the copy. */
-const ISOLATED = ['primary_conninfo=', 'primary_slot_name=', 'restore_command=', 'synchronous_standby_names=', 'archive_mode=off', 'shared_buffers=32MB'];
-
-/** For data from before the first rotation of credentials. One line, as single-user mode reads it. */
-const createAlternate = ({ user, account }: { readonly user: string; readonly account: string }): string =>
-  `do $$ begin create role ${quoteIdentifier(user)} in role ${quoteIdentifier(account)}; alter role ${quoteIdentifier(user)} set role = ${quoteLiteral(account)}; exception when duplicate_object or undefined_object then null; end $$\n`;
-
-/** Runs the copy as a standby without an upstream: unlike `default_transaction_read_only`, no session can turn that off. */
-const startInspection = async (server: Server, inspection: Inspection): Promise<object> => {
-  const { node, port, credentials, signal } = inspection;
-  const { machine } = node;
-  await copyForInspection(inspection, LAYOUT.data);
-  for (const file of ['postmaster.pid', 'standby.signal']) await machine.removePath(`${INSPECTED_DATA}/${file}`);
-  const alternates = CLIENT_LOGINS.flatMap((login) => {
-    const [account, client] = [userOf(credentials, login), clientUserOf(credentials, login)];
-    return account && client && account.user !== client.user ? [{ ...client, account: account.user }] : [];
-  });
-  const logins = [...inspectorsOf(inspection), ...alternates];
-  const users = logins.map(({ user }) => quoteIdentifier(user)).join(',');
-  const rules = server.clientNetworks(node).map((network) => `${node.onlyEncrypted === true && !network.startsWith('127.') ? 'hostssl' : 'host'} all ${users} ${network} scram-sha-256\n`);
-  await machine.writeFile(HBA, rules.join(''), { mode: 0o600 });
-
-  const postgres = await server.program(node, 'postgres');
-  const options = (...more: string[]): string[] => [
-    ...['-D', pathOn(node, INSPECTED_DATA)],
-    ...[`config_file=${pathOn(node, LAYOUT.config)}`, `hba_file=${pathOn(node, HBA)}`, ...ISOLATED, ...more].flatMap((setting) => ['-c', setting]),
-  ];
-  // Single-user mode recovers from a crash and sets the passwords while no client can connect. A role may be younger than the data.
-  await machine.run({
-    argv: [postgres, '--single', ...options('exit_on_error=on', 'search_path=pg_catalog,pg_temp', 'default_transaction_read_only=off', 'log_statement=none', 'log_min_duration_statement=-1', 'log_min_error_statement=panic'), 'template1'],
-    stdin: alternates.map(createAlternate).join('') + logins.map(({ user, password }) => `update pg_catalog.pg_authid set rolpassword = ${quoteLiteral(scramVerifier(password))}, rolvaliduntil = null, rolcanlogin = true where rolname = ${quoteLiteral(user)}\n`).join(''),
-    timeoutMs: COPY_TIMEOUT_MS,
-    signal,
-  });
-  await machine.writeFile(`${INSPECTED_DATA}/standby.signal`, '');
-  const argv = [postgres, ...options(`listen_addresses=${machine.address}`, `port=${port}`, 'wal_retrieve_retry_interval=1h')] as const;
-  await serveInspection(inspection, { argv, stopSignal: 'SIGINT' }, () => withSession({ ...node, port }, credentials.superuser, isInRecovery));
-  return {};
-};

@@ -16,7 +16,7 @@ const MIB = 1024 ** 2;
 const SANDBOX_MEMORY_BYTES = 256 * MIB;
 const REPLAYED_LOG_BYTES = 512 * MIB;
 /** The source's limit may have been raised after the backup. */
-const PREPARED_TRANSACTIONS_MIN = 200;
+export const PREPARED_TRANSACTIONS_MIN = 200;
 
 /** The restore_command. To the server, 1 means that the log ends here, so a file that cannot be fetched must give more than 125. */
 const FETCH_SCRIPT = `
@@ -75,7 +75,7 @@ const lastOf = ({ chain }: RestoreJob): ServerBackup => chain.at(-1) ?? chain[0]
 const archiveOf = ({ objects }: ServerBackup): StoredObject => objects[0] as StoredObject;
 const archivedBytes = ({ chain }: RestoreJob): number => chain.reduce((sum, backup) => sum + archiveOf(backup).bytes, 0);
 
-const roomForPrepared = (job: RestoreJob, count: number): Record<string, string> => {
+export const roomForPrepared = (job: RestoreJob, count: number): Record<string, string> => {
   const { preparedTransactions, locksPerTransaction } = detailsOf(lastOf(job));
   return { max_prepared_transactions: String(Math.max(Number(preparedTransactions), count)), max_locks_per_transaction: locksPerTransaction };
 };
@@ -88,8 +88,7 @@ const withRestored = <T>(server: Server, job: RestoreJob, purpose: 'restore' | '
       const sandbox = new Sandbox(server, watched, folder, { ...roomForPrepared(job, PREPARED_TRANSACTIONS_MIN), fsync: purpose === 'restore' ? 'on' : 'off' });
       const replay = at === undefined ? undefined : await prepareReplay(sandbox, watched, at);
       await unpack(sandbox, watched);
-      if (at !== undefined && replay?.segments.length) await recoverTo(sandbox, watched, replay, at);
-      else await recover(sandbox, { restore_command: 'false', recovery_target_timeline: detailsOf(lastOf(job)).timeline });
+      await recoverUnpacked(sandbox, watched, replay);
       return work(sandbox);
     };
     const diskBytes = archivedBytes(job) + (chain.length > 1 ? lastOf(job).dataBytes : 0) + (at === undefined ? 0 : REPLAYED_LOG_BYTES);
@@ -99,7 +98,7 @@ const withRestored = <T>(server: Server, job: RestoreJob, purpose: 'restore' | '
     return run(job);
   });
 
-const refuseIfImpossible = (job: RestoreJob): void => {
+export const refuseIfImpossible = (job: RestoreJob): void => {
   const { node, chain } = job;
   const { major } = detailsOf(lastOf(job));
   if (Number(major) !== majorOf(node.engineVersion)) throw new BackupRefused(node.name, `it has PostgreSQL ${majorOf(node.engineVersion)}, and the backup can only be restored with ${major}.`);
@@ -107,7 +106,7 @@ const refuseIfImpossible = (job: RestoreJob): void => {
 };
 
 /** Chooses the archived files that the server may fetch. */
-const prepareReplay = async (sandbox: Sandbox, job: RestoreJob, at: string): Promise<Replay> => {
+export const prepareReplay = async (sandbox: Sandbox, job: RestoreJob, at: string): Promise<Replay> => {
   const { machine, name } = job.node;
   const [backup, atMs] = [lastOf(job), Date.parse(at)];
   const replay = planReplay(backup, await listArchived(job, sandbox.folder), atMs);
@@ -121,7 +120,7 @@ const prepareReplay = async (sandbox: Sandbox, job: RestoreJob, at: string): Pro
   return replay;
 };
 
-const unpack = async (sandbox: Sandbox, job: RestoreJob): Promise<void> => {
+export const unpack = async (sandbox: Sandbox, job: RestoreJob): Promise<void> => {
   const { chain, repository, signal, onProgress } = job;
   const parts: string[] = [];
   let before = 0;
@@ -145,24 +144,38 @@ const recover = async (sandbox: Sandbox, settings: Record<string, string>): Prom
   if (!(await sandbox.recover(settings))) throw await sandbox.failure('its recovery failed.');
 };
 
-const recoverTo = async (sandbox: Sandbox, job: RestoreJob, { timeline, segments }: Replay, at: string): Promise<void> => {
-  const archive = { restore_command: 'sh ../fetch.sh %f %p', recovery_target_timeline: String(timeline), recovery_target_action: 'promote' };
+const fromArchive = ({ timeline }: Replay): Record<string, string> => ({ restore_command: 'sh ../fetch.sh %f %p', recovery_target_timeline: String(timeline), recovery_target_action: 'promote' });
+
+/** Replays every commit up to the time. When the archive has no later one, the server ends without having reached its target. */
+export const replayTo = async (sandbox: Sandbox, replay: Replay, at: string, action: 'promote' | 'shutdown'): Promise<{ isReached: boolean; lastCommit: string | undefined }> => {
+  await sandbox.shell(': > fetched');
   // The server does not know the abbreviation Z yet when it reads this.
-  const isReached = await sandbox.recover({ ...archive, recovery_target_time: at.replace(/Z$/i, '+00') });
+  const isPromoted = await sandbox.recover({ ...fromArchive(replay), recovery_target_action: action, recovery_target_time: at.replace(/Z$/i, '+00') });
   const log = await sandbox.log();
+  const isReached = isPromoted || log.includes('shutdown at recovery target');
   if (!isReached) {
     // The server knows that it has reached a time only from a later commit. Here the archive's names say that none is missing.
     if (!log.includes('recovery ended before configured recovery target was reached')) throw await sandbox.failure('its recovery failed.');
-    const last = segments.at(-1)?.file ?? '';
+    const last = replay.segments.at(-1)?.file ?? '';
     if (!(await sandbox.shell('tail fetched')).includes(last)) throw await sandbox.failure(`the archived WAL cannot be replayed as far as ${last}.`);
-    await recover(sandbox, archive);
   }
+  return { isReached, lastCommit: /last completed transaction was at log time (.+)/.exec(log)?.[1] };
+};
+
+/** Ends recovery at the job's time, or at the end of the backup. The server then takes writes. @param isResumed whether some of the log was replayed before */
+export const recoverUnpacked = async (sandbox: Sandbox, job: RestoreJob, replay: Replay | undefined, isResumed = false): Promise<void> => {
+  if (job.at === undefined || !replay?.segments.length) return recover(sandbox, { restore_command: 'false', recovery_target_timeline: detailsOf(lastOf(job)).timeline });
+  const archive = fromArchive(replay);
+  const { isReached, lastCommit } = await replayTo(sandbox, replay, job.at, 'promote');
+  if (!isReached) await recover(sandbox, archive);
   // Replay goes on until the next commit. If that is of DROP DATABASE, the files are gone before it.
   if ((await sandbox.session.query('select from pg_database where datconnlimit = -2')).length === 0) return;
   await sandbox.stop();
   await sandbox.shell('rm -rf data');
   await unpack(sandbox, job);
-  await recover(sandbox, { ...archive, ...(await targetAfter(sandbox, archive, /last completed transaction was at log time (.+)/.exec(log)?.[1])) });
+  // The last commit may have been replayed before.
+  if (isResumed && lastCommit === undefined) return recoverUnpacked(sandbox, job, replay);
+  await recover(sandbox, { ...archive, ...(await targetAfter(sandbox, archive, lastCommit)) });
 };
 
 /** A target directly after the transaction that ended at this time. The server names the transaction when it stops before it. */

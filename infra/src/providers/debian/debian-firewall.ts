@@ -26,6 +26,10 @@ export class DebianFirewall implements Firewall {
     await this.change('restrict', RESTRICT, argv, input);
   }
 
+  async guards(port: number): Promise<boolean> {
+    return (await capture(this.runner, { argv: ['grep', '-q', `tcp dport .* ${port}[ ,]`, RULES], as: 'root', isShort: true, timeoutMs: ASK_MS })).exitCode === 0;
+  }
+
   async open(): Promise<void> {
     await this.change('open', OPEN);
   }

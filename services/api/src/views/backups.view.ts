@@ -1,4 +1,4 @@
-import { hasPointInTime, nextRunsOf, REPOSITORY_KINDS, repositoryOf, restorableRanges, RETENTION, scheduleInWords, timeOf, type Backup, type BackupSubject, type Repository } from '@holdfast/domain';
+import { findNode, hasPointInTime, justBefore, nextRunsOf, openInspection, REPOSITORY_KINDS, repositoryOf, restorableRanges, restoreCommandFor, RETENTION, scheduleInWords, timeOf, type Backup, type BackupSubject, type Repository } from '@holdfast/domain';
 import { z } from 'zod';
 
 export const repositoryKind = z.enum(REPOSITORY_KINDS);
@@ -25,6 +25,17 @@ const repositoryView = z.object({
   schedule: z.object({ words: z.string(), keeps: z.string(), next: z.array(z.iso.datetime()) }).optional(),
 });
 
+const inspectionView = z.object({
+  at: z.iso.datetime().meta({ description: 'The time that the read-only copy shows.' }),
+  until: z.iso.datetime().meta({ description: 'When it is removed.' }),
+  node: z.string(),
+  host: z.string(),
+  port: z.int(),
+  moments: z.array(z.object({ at: z.iso.datetime(), before: z.iso.datetime(), what: z.string() })).meta({ description: 'From the log and the facts, oldest first. At `before` it had not happened yet.' }),
+  searched: z.string().meta({ description: 'Which part of the log was searched, as a sentence.' }),
+  restoreCommand: z.string(),
+});
+
 export const backupsView = z
   .object({
     cluster: z.object({ id: z.string(), name: z.string() }),
@@ -35,6 +46,7 @@ export const backupsView = z
     needsRecoveryFile: z.boolean(),
     keptUntil: z.iso.datetime().optional().meta({ description: 'Of a deleted cluster.' }),
     operationId: z.string().optional().meta({ description: 'The backup, proof or deletion of a backup that runs now.' }),
+    inspection: inspectionView.optional(),
     repositories: z.array(repositoryView),
     items: z.array(backupView).meta({ description: 'Newest first.' }),
   })
@@ -52,9 +64,19 @@ export const viewBackups = (subject: BackupSubject): BackupsView => {
     needsRecoveryFile: backups.repositories.length > 0 && backups.isRevealed !== true,
     ...(backups.retention && { keptUntil: backups.retention.until }),
     ...(cluster.backupWork && { operationId: cluster.backupWork.operationId }),
+    ...viewInspection(subject),
     repositories: backups.repositories.map((repository) => viewRepository(subject, repository, now)),
     items: backups.backups.map((backup) => viewBackup(subject, backup)).reverse(),
   };
+};
+
+const viewInspection = (subject: BackupSubject): Pick<BackupsView, 'inspection'> => {
+  const open = openInspection(subject);
+  if (open === undefined) return {};
+  const { at, until, port, searched } = open;
+  const { name: node = '', address: host = '' } = findNode(subject.cluster, open.nodeId) ?? {};
+  const moments = open.moments.map((moment) => ({ ...moment, before: justBefore(moment) }));
+  return { inspection: { at, until, node, host, port, moments, searched, restoreCommand: restoreCommandFor(subject.cluster, open) } };
 };
 
 const summaryOf = (subject: BackupSubject, now: Date): string => {

@@ -15,9 +15,11 @@ const REPOSITORY_TIMEOUT_MS = 15 * 60_000;
 const SSH_KEY = new Option('--ssh-key <file>', 'ssh://: a private key without a passphrase; the nodes get a copy');
 const REASON = new Option('--reason <text>', 'why; it goes into the facts');
 
-export const addBackupCommands = (program: Command, running: Running, verb?: string): Promise<void> => {
+export const addBackupCommands = async (program: Command, running: Running, verb?: string): Promise<void> => {
   const summary = 'Backups: configure, schedule, create, list, verify, restore, download';
-  return addWithOperations(program.command('backups').summary(summary).description(`${summary}.`), running, verb, [show, list, configure, schedule, forget, recoveryFile, download, importBackups]);
+  const noun = program.command('backups').summary(summary).description(`${summary}.`);
+  await addWithOperations(noun, running, verb, [show, list, configure, schedule, forget, recoveryFile, download, importBackups]);
+  noun.commands.find((command) => command.name() === 'restore')?.addHelpText('after', '\nWith --inspect, a read-only copy is started instead: see ./holdfast backups inspect --help.');
 };
 
 const COLUMNS: readonly Column<Backups['items'][number]>[] = [
@@ -167,10 +169,24 @@ const print = (context: CliContext, view: Backups): void => {
       `Repository    ${kind}, ${url}${isRetired ? ', no longer written to' : ''}${archivesLog ? ', with the log for any point in time' : ''}`,
       runs && `              ${runs.words}, keeps ${runs.keeps}; next: ${runs.next.map((time) => time.slice(0, 16).replace('T', ' ')).join(', ')}`,
     ]),
+    ...inspectionLines(view),
     view.needsRecoveryFile && `To do         ./holdfast backups recovery-file ${cluster.name} ${cluster.name}.recovery.json   (without it the backups are lost with this installation)`,
   ];
   context.document(view);
   context.print(lines.map((line) => (line ? `${escapeLine(line)}\n` : '')).join(''));
+};
+
+const inspectionLines = ({ cluster, inspection }: Backups): string[] => {
+  if (inspection === undefined) return [];
+  const { at, node, host, port, until, searched, moments, restoreCommand } = inspection;
+  return [
+    `Inspection    of ${at}, on ${node} (${host}:${port}) until ${until}`,
+    `  connect     ./holdfast psql ${cluster.name} --inspection backup`,
+    `  restore     ${restoreCommand}`,
+    `  step        ./holdfast backups inspect ${cluster.name} --forward 10s, --back 10s, or --at TIME`,
+    ...moments.map(({ before, what }) => `              --at ${before}  just before ${what}`),
+    `              ${searched}`,
+  ];
 };
 
 const malformed = (detail: string): CliFailure => new CliFailure(EXIT.refused, { title: 'The command is malformed', code: 'malformed-command', detail });

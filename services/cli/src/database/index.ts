@@ -78,10 +78,15 @@ const fits = async (program: string, engine: string, version: string, purpose: P
 
 type Target = Whose & { readonly inspection?: string };
 
-const targetOptions = (): Option[] => [...whoseOptions(), new Option('--inspection <node>', 'the read-only server that ./holdfast nodes inspect has started on this node')];
+const targetOptions = (): Option[] => [...whoseOptions(), new Option('--inspection <node>', 'the read-only server that ./holdfast nodes inspect has started on this node; "backup" for that of ./holdfast backups inspect')];
 
 const inspectionAddress = async (context: CliContext, cluster: string, node: string): Promise<{ host: string; port: number }> => {
   const api = new HoldfastApi(context);
+  if (node === 'backup') {
+    const { inspection } = await api.answer(api.http.GET('/v1/clusters/{cluster}/backups', { params: { path: { cluster } } }));
+    if (inspection !== undefined) return { host: inspection.host, port: inspection.port };
+    throw new CliFailure(EXIT.refused, { title: 'No inspection', code: 'no-inspection', detail: `No backup of ${cluster} is being inspected.` }, `./holdfast backups inspect ${cluster} --at TIME --wait`);
+  }
   const { nodes } = await api.answer(api.http.GET('/v1/clusters/{cluster}', { params: { path: { cluster } } }));
   const { address: host, inspectionPort: port } = nodes.find(({ id, name }) => id === node || name === node) ?? {};
   if (host !== undefined && port !== undefined) return { host, port };

@@ -102,6 +102,12 @@ export const planReplay = (backup: ServerBackup, names: readonly string[], atMs:
 /** The segment by whose name `planReplay` knows that the log reaches this time. It may be empty, and so in no step. */
 export const witnessesOf = (backup: ServerBackup, names: readonly string[], atMs: number): string[] => followAll(backup, names, atMs).flatMap(({ witness }) => witness ?? []).slice(0, 1);
 
+/** The timeline that `planReplay` follows to this time, and all of its segments after the backup. */
+export const timelineAt = (backup: ServerBackup, names: readonly string[], atMs: number): { timeline: number; segments: Segment[] } => {
+  const { timeline } = parseArchive(witnessesOf(backup, names, atMs)).segments[0] ?? placeOf(backup);
+  return { timeline, segments: follow(parseArchive(names), backup, timeline, Infinity).steps.map(({ segment }) => segment) };
+};
+
 /** Promotions are kept, and so is the last segment, where an archiver resumes. */
 export const obsolete = (backups: readonly ServerBackup[], names: readonly string[]): string[] => {
   const archive = parseArchive(names);

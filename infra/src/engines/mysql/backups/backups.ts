@@ -1,13 +1,14 @@
-import type { BackupJob, EngineBackups, EngineNode, LogArchiving, RestoreJob, ServerBackup } from '@holdfast/domain';
+import type { BackupInspector, BackupJob, EngineBackups, EngineNode, LogArchiving, RestoreJob, ServerBackup } from '@holdfast/domain';
 import { escape } from 'mysql2';
-import { backupFor, BackupRefused, inWorkspace, restoreOnce, runFor, stopSandbox, timeOn, withinRoom, WORKSPACE_DATA } from '../../../engine-support/backup-workspace.js';
+import { backupFor, BackupRefused, inWorkspace, restoreOnce, runFor, stopSandbox, timeOn, withinRoom } from '../../../engine-support/backup-workspace.js';
 import { isOnLoopback } from '../../../engine-support/connection-checks.js';
 import { releaseAllReplicas } from '../accounts.js';
 import { bufferPoolBytes, loginsOf, type Server } from '../server.js';
 import { LAYOUT, SERVICE } from '../layout.js';
 import { alterEvent, eventsWhere } from '../primary.js';
 import { BinlogArchiving } from './archiver.js';
-import { Sandbox } from './sandbox.js';
+import { inspectorOfBackups } from '../inspection.js';
+import { REMOVE_NOTES, Sandbox } from './sandbox.js';
 import { cleanUp, takeBackup } from './take.js';
 
 const MIB = 1024 ** 2;
@@ -15,12 +16,11 @@ const VERIFY_BUFFER_BYTES = 64 * MIB;
 const VERIFY_MEMORY_BYTES = 320 * MIB;
 /** Galera makes them again. They name the source's group, and the addresses that may join it. */
 const GALERA_TABLES = ['wsrep_allowlist', 'wsrep_cluster', 'wsrep_cluster_members', 'wsrep_streaming_log'];
-/** Only files: a database may have such a name, too. */
-const REMOVE_NOTES = `cd ${WORKSPACE_DATA} && for file in xtrabackup_* mariadb_backup_* backup-my.cnf binlog.* relay* *master.info grastate.dat; do [ ! -f "$file" ] || rm "$file" || exit; done`;
 
 /** Full physical backups of MariaDB and MySQL. Only a cluster with one primary archives its binary log. */
 export class MysqlBackups implements EngineBackups {
   readonly log?: LogArchiving;
+  readonly inspection?: BackupInspector;
   private readonly engine: string;
 
   constructor(
@@ -28,7 +28,9 @@ export class MysqlBackups implements EngineBackups {
     private readonly mode: 'primary-replica' | 'multi-primary',
   ) {
     this.engine = `${mode === 'multi-primary' ? `${mode} ` : ''}${server.dialect.software}`;
-    if (mode === 'primary-replica') this.log = new BinlogArchiving(server);
+    if (mode !== 'primary-replica') return;
+    this.log = new BinlogArchiving(server);
+    this.inspection = inspectorOfBackups(server);
   }
 
   take(job: BackupJob & { readonly prefix: string }): Promise<ServerBackup> {

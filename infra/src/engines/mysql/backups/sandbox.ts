@@ -14,6 +14,8 @@ const ACCOUNTS = `${WORKSPACE}/accounts.sql`;
 const SEGMENT = `${WORKSPACE}/segment`;
 /** The only folder in which statements may read and write files. */
 const FILES = `${WORKSPACE}/files`;
+/** Only files: a database may have such a name, too. */
+export const REMOVE_NOTES = `cd ${WORKSPACE_DATA} && for file in xtrabackup_* mariadb_backup_* backup-my.cnf binlog.* relay* *master.info grastate.dat; do [ ! -f "$file" ] || rm "$file" || exit; done`;
 const DAMAGE = /page corruption|corrupt(?:ed)? (?:database )?page|checksum mismatch in (?:data)?file/i;
 
 const OWN_SETTINGS: Readonly<Record<Dialect['software'], readonly Setting[]>> = {
@@ -102,6 +104,11 @@ export class Sandbox implements Session {
     await this.start(bufferBytes);
     if (steps.length === 0) return 0;
     const first = await this.position();
+    return (await this.rollForward(steps, first)) - first;
+  }
+
+  /** Replays the log after a position up to the job's time, and returns the position reached. */
+  async rollForward(steps: readonly ReplayStep[], first: number): Promise<number> {
     const holes = countHoles(await this.gtids());
     let position = first;
     for (const step of steps.filter(({ until }) => until > first)) {
@@ -110,7 +117,7 @@ export class Sandbox implements Session {
     }
     // A new hole is a transaction that was skipped because the backup has one that is not in the log.
     if (this.dialect.software === 'mysql' && ((await this.position()) !== position || countHoles(await this.gtids()) > holes)) throw this.mismatch('the archived log');
-    return position - first;
+    return position;
   }
 
   /** Reads every table and index, and returns the number of tables. */
@@ -139,17 +146,17 @@ export class Sandbox implements Session {
     return runFor(this.job, ['sh', '-c', `sql() { "$client" --defaults-file=${CONFIG} --batch --binary-mode --comments "$@"; }\n${script}`, 'sh', ...args], { env, stdin });
   }
 
-  private async plan(): Promise<readonly ReplayStep[]> {
+  async plan(listed?: readonly string[]): Promise<readonly ReplayStep[]> {
     const { node, at, chain: [backup] } = this.job;
     if (at === undefined) return [];
-    const names = await listArchived(this.job, WORKSPACE);
+    const names = listed ?? (await listArchived(this.job, WORKSPACE));
     const steps = planReplay(backup, names, Date.parse(at));
     if (steps === undefined) throw new BackupRefused(node.name, `this backup cannot be restored to ${at}. Choose a time from ${backup.consistentAt} to ${restorableUntil(backup, names)}.`);
     if (Date.parse(at) > Date.parse(backup.consistentAt)) await requireWitness(this.job, pathOn(node, WORKSPACE), witnessesOf(backup, names, Date.parse(at)));
     return steps;
   }
 
-  private async unpack(): Promise<void> {
+  async unpack(): Promise<void> {
     const { server, job } = this;
     const data = pathOn(job.node, WORKSPACE_DATA);
     if (this.dialect.software === 'mysql') return unpack(job, ['tar', '-xf', '-', '-C', data]);
@@ -160,7 +167,7 @@ export class Sandbox implements Session {
     });
   }
 
-  private async start(bufferBytes: number): Promise<void> {
+  async start(bufferBytes: number): Promise<void> {
     const { dialect, job, job: { node, credentials } } = this;
     const server = lines([
       ['datadir', pathOn(node, WORKSPACE_DATA)],
@@ -196,13 +203,17 @@ export class Sandbox implements Session {
     }
   }
 
+  decoder(): Promise<string> {
+    return this.server.program(this.job.node, this.dialect.software === 'mysql' ? 'mysqlbinlog' : 'mariadb-binlog');
+  }
+
   private async gtids(): Promise<string> {
     const [row] = await this.query(`SELECT ${this.dialect.position} AS position`);
     return row?.['position'] ?? '';
   }
 
   /** MariaDB's data holds only what it has replicated; mariadb-backup notes the rest in a file, whose name depends on its version. */
-  private async position(): Promise<number> {
+  async position(): Promise<number> {
     const noted = this.dialect.software === 'mariadb' ? positionIn(await runFor(this.job, ['sh', '-c', `cat ${WORKSPACE_DATA}/*backup_binlog_info`])) : '';
     return Math.max(countTransactions(await this.gtids()), countTransactions(noted));
   }
@@ -218,7 +229,7 @@ export class Sandbox implements Session {
     const [start, stop, reached = position, isLate, masked] = range.split(' ').map(Number);
     if (segment.from > position || (isLate !== 1 && reached !== until)) throw this.mismatch(segment.name);
     if (reached > position) {
-      const decoder = await this.server.program(node, this.dialect.software === 'mysql' ? 'mysqlbinlog' : 'mariadb-binlog');
+      const decoder = await this.decoder();
       // A masked event no longer has its checksum.
       const decode = masked === 0 ? [decoder, '--no-defaults', '--verify-binlog-checksum'] : ['perl', '-e', UNMASK, mask, randomBytes(4).toString('hex'), decoder, '--no-defaults'];
       await this.shell(REPLAY, '', [...decode, `--start-position=${start}`, `--stop-position=${stop}`, SEGMENT]).catch(this.explain(`${segment.name} could not be replayed`));

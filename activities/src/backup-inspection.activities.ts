@@ -1,0 +1,112 @@
+import {
+  backupInspectionPort, CLIENT_LOGINS, CLUSTER_FOLD, clusterStream, isBackupWork, justBefore, loginOf, makesCluster, nearestMoments, openInspection, restoreCommandFor,
+  type BackupInspector, type ClusterNode, type EngineNode, type ExistingCluster, type InspectionOrder, type Moment, type OperationAcceptedData, type ShownCopy,
+} from '@holdfast/domain';
+import type { BackupInspectionActivities, StepContext } from '@holdfast/workflows/contracts';
+import { Context } from '@temporalio/activity';
+import { accessFor, cleanUpNodes, givingUp, onNodesInReach, restoreJob, tolerating, type Ports } from './backup.activities.js';
+import type { BackupAccess } from './lib/backup-access.js';
+import { chooseNodes } from './lib/backup-checks.js';
+import type { ClusterAccess } from './lib/cluster-access.js';
+import { ConditionNotMet } from './lib/failures.js';
+
+const FACTS_WITHIN_MS = 60 * 60_000;
+const FACTS_MAX = 1_000;
+const OPERATIONS_MAX = 5;
+const MOMENTS_IN_NOTICE = 3;
+
+const SOURCES: Readonly<Record<ShownCopy['source'], string>> = {
+  repository: 'restored from the repository',
+  clone: 'rolled forward from a clone on the node',
+  previous: 'rolled forward from the time shown before',
+};
+
+/** The read-only copy with which a person finds the time to restore. A cluster has at most one. */
+export class BackupInspectionActivitiesOnDriver implements BackupInspectionActivities {
+  constructor(
+    private readonly clusters: ClusterAccess,
+    private readonly ports: Ports,
+  ) {}
+
+  async inspectBackup(context: StepContext, { backup: backupId, at, forMs }: InspectionOrder): Promise<void> {
+    const { cluster } = await this.clusters.openProvider(context);
+    const access = accessFor(this.ports, context);
+    await givingUp(async () => {
+      const { id: nodeId } = await chooseNode(this.ports, cluster, (await access.read()).inspection?.nodeId);
+      const [node, port] = [await access.node(cluster, nodeId), backupInspectionPort(cluster)];
+      await expectGuarded(cluster, nodeId, node, port);
+      const inspector = inspectorOf(access, cluster);
+      await onNodesInReach(access, cluster, async (other) => other.name !== node.name && inspector.end(other));
+      const shown = await inspector.show({ ...(await restoreJob(access, context, node, backupId, 0)), credentials: await access.credentials(cluster), at, port, forMs });
+      const until = new Date(this.ports.clock.now().getTime() + forMs).toISOString();
+      const moments = nearestMoments([...shown.moments, ...(await operationsAround(this.ports, cluster, at))], at, Infinity);
+      await this.clusters.ledger.held(context);
+      await access.record(() => [{ type: 'BackupInspected', data: { inspection: { ...shown, moments, backupId, at, nodeId, port, forMs, until } } }]);
+      // Read after the fact: a later rotation finds the inspection, and ends it.
+      const after = await this.clusters.ledger.held(context);
+      if (CLIENT_LOGINS.some((login) => loginOf(cluster, login).reference !== loginOf(after, login).reference)) {
+        throw new ConditionNotMet('password-changed', 'A password was rotated while the copy was made. Try again.', node.name, false);
+      }
+    });
+  }
+
+  async describeBackupInspection(context: StepContext): Promise<{ notice: string }> {
+    const cluster = await this.clusters.ledger.held(context);
+    const { inspection } = await accessFor(this.ports, context).read();
+    if (inspection === undefined) return { notice: `No backup of ${cluster.name} is being inspected.` };
+    const { at, source, until, moments } = inspection;
+    const sentences = [
+      `The copy shows ${at} (${SOURCES[source]}), and is removed at ${until}.`,
+      ...nearestMoments(moments, at, MOMENTS_IN_NOTICE).map((moment) => `Just before ${moment.what}: --at ${justBefore(moment)}.`),
+      `All suggested times: ./holdfast backups show ${cluster.name}.`,
+      `To connect: ./holdfast psql ${cluster.name} --inspection backup.`,
+      `To restore this time: ${restoreCommandFor(cluster, inspection)}`,
+    ];
+    return { notice: sentences.join(' ') };
+  }
+
+  async endBackupInspection(context: StepContext, how?: 'where-possible'): Promise<void> {
+    const { cluster } = await this.clusters.openProvider(context);
+    const access = accessFor(this.ports, context);
+    await cleanUpNodes(access, cluster);
+    await onNodesInReach(access, cluster, (node) => inspectorOf(access, cluster).end(node));
+    const close = (): Promise<void> => closeInspection(access, cluster);
+    await (how === undefined ? givingUp(close) : tolerating(close));
+  }
+}
+
+/** Ends the recorded inspection, if there is one. Once its time is over its node need not answer, since the machine no longer starts the server. */
+export const closeInspection = async (access: BackupAccess, cluster: ExistingCluster): Promise<void> => {
+  await access.record(async (backups) => {
+    const open = openInspection({ cluster, backups, now: access.ports.clock.now() });
+    if (open !== undefined) await inspectorOf(access, cluster).end(await access.node(cluster, open.nodeId));
+    return backups.inspection === undefined ? [] : [{ type: 'BackupInspectionEnded', data: {} }];
+  });
+};
+
+/** Plans refuse the engines that have none. */
+const inspectorOf = (access: BackupAccess, cluster: ExistingCluster): BackupInspector => access.driver(cluster).inspection as BackupInspector;
+
+/** The first attempt stays on the node that has the copy. Later ones choose again, since that node may be lost. */
+const chooseNode = async (ports: Ports, cluster: ExistingCluster, formerId: string | undefined): Promise<ClusterNode> => {
+  const former = cluster.nodes.find(({ id, status }) => id === formerId && status === 'active');
+  return former !== undefined && Context.current().info.attempt === 1 ? former : ((await chooseNodes(ports, cluster, 'sandbox'))[0] as ClusterNode);
+};
+
+/** Rules that an earlier version wrote do not cover the port. */
+const expectGuarded = async (cluster: ExistingCluster, nodeId: string, { machine, name }: EngineNode, port: number): Promise<void> => {
+  if (cluster.allowlist === undefined || (cluster.withFormerRules?.includes(nodeId) !== true && (await machine.firewall?.guards(port)) !== false)) return;
+  throw new ConditionNotMet('cannot-inspect', `The allowlist is not enforced on port ${port} of ${name}. Give the same list again with ./holdfast access allow ${cluster.name}, then try again.`, name, true);
+};
+
+/** Operations, such as failovers, that began within an hour of the time. */
+const operationsAround = async ({ store }: Ports, { id }: ExistingCluster, time: string): Promise<Moment[]> => {
+  const before = await store.readState(clusterStream(id), CLUSTER_FOLD, { at: new Date(Date.parse(time) - FACTS_WITHIN_MS) });
+  const facts = await store.readStream(clusterStream(id), { ...(before && { fromVersion: before.last.version + 1 }), limit: FACTS_MAX });
+  const accepted = facts.filter(({ type, at }) => type === 'OperationAccepted' && Date.parse(at) <= Date.parse(time) + FACTS_WITHIN_MS);
+  const moments = accepted.flatMap(({ at, data }) => {
+    const { kind } = data as OperationAcceptedData;
+    return isBackupWork(kind) || makesCluster(kind) ? [] : [{ at: new Date(at).toISOString(), what: `operation ${kind}` }];
+  });
+  return nearestMoments(moments, time, OPERATIONS_MAX);
+};

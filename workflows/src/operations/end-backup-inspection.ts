@@ -1,0 +1,26 @@
+import { inspectionRefusal, restoreCommandFor } from '@holdfast/domain';
+import { operation } from '../lib/operation.js';
+
+/** Removes what `inspect-backup` has made, also where no fact names it. Holdfast begins this by itself when an inspection's time is over. */
+export const endBackupInspection = operation<Record<never, never>, { readonly restoreCommand?: string }>({
+  name: 'end-backup-inspection',
+  summary: 'Removes the read-only copy, and prints the command that restores the time it showed last.',
+  route: 'POST /v1/clusters/{cluster}/backups/end-inspection',
+  permission: 'backup.end-inspection',
+  command: 'backups end-inspection <cluster>',
+  examples: ['shop --wait'],
+  confirm: false,
+  input: {},
+  evenWhenStopped: true,
+  withBackups: (_, { cluster, backups: { inspection } }) => ({ input: { ...(inspection && { restoreCommand: restoreCommandFor(cluster, inspection) }) } }),
+  refuse: ({ cluster }) => inspectionRefusal(cluster),
+  runbook: ({ input: { restoreCommand }, step, forwardStep }) => {
+    step('remove-copy', { title: 'Remove the read-only server and its copy of the data.', deadline: '10m', do: ({ backups }) => backups.endBackupInspection(), noUndo: 'It removes only a copy.' });
+    forwardStep('report', {
+      title: 'Say how to restore the time that was shown last.',
+      deadline: '1m',
+      do: async ({ backups }) => (restoreCommand === undefined ? backups.describeBackupInspection() : { notice: `To restore the time that was shown last: ${restoreCommand}` }),
+    });
+    return { nodesTouched: [], whenLate: 'undo', dataAtRisk: 'Nothing: the backups stay.', undo: 'Inspect that time again.' };
+  },
+});

@@ -1,0 +1,44 @@
+import { backupInspectionPort, chooseInspection, inspectionRefusal, type InspectionOrder } from '@holdfast/domain';
+import { operation } from '../lib/operation.js';
+import { enforcementOf } from './restrict-access.js';
+
+const INPUT = {
+  at: { type: 'text', option: '--at <time>', description: 'Show every commit up to this time, and none after it.', example: '2026-11-21T12:00:01Z' },
+  forwardMs: { type: 'duration', description: 'Step forward from the time that is shown.' },
+  backMs: { type: 'duration', description: 'Step back from the time that is shown.' },
+  backup: { type: 'text', description: 'Id of the backup to start from; chosen by the time when absent.' },
+  forMs: { type: 'duration', description: 'How long the copy stays after its last step: one hour by default, at most 24.' },
+} as const;
+
+/**
+ * Shows the data of an earlier time on a read-only server beside a node's own, or moves that server to another time. The operation ends when the server
+ * answers, so no lock is held while somebody looks. When it fails or is cancelled, the inspection ends.
+ */
+export const inspectBackup = operation<typeof INPUT, InspectionOrder>({
+  name: 'inspect-backup',
+  summary: 'Starts a read-only copy at a point in time, or steps it forward or back, to find the time to restore.',
+  route: 'POST /v1/clusters/{cluster}/backups/inspect',
+  permission: 'backup.inspect',
+  furtherPermission: () => 'credentials.read',
+  command: 'backups inspect <cluster>',
+  examples: ['shop --at 2026-11-21T12:00:01Z --wait', 'shop --forward 30s --wait', 'shop --back 5m --for 4h --wait'],
+  confirm: false,
+  input: INPUT,
+  withBackups: (input, subject) => chooseInspection(subject, input),
+  refuse: ({ cluster }) => inspectionRefusal(cluster),
+  runbook: ({ cluster, input: { backup, at, forMs }, step, forwardStep }) => {
+    step('start-copy', {
+      title: `Roll ${backup} forward to ${at} on a replica's machine where there is one, and serve it read-only on port ${backupInspectionPort(cluster)}.`,
+      deadline: '12h',
+      do: ({ backups }) => backups.inspectBackup({ backup, at, forMs }),
+      undo: { title: 'Remove the server and the copy.', do: ({ backups }) => backups.endBackupInspection('where-possible') },
+    });
+    forwardStep('report', { title: 'Say how to connect, and how to restore this time.', deadline: '1m', do: ({ backups }) => backups.describeBackupInspection() });
+    return {
+      nodesTouched: [],
+      dataAtRisk: 'Nothing: the server runs on a copy.',
+      warnings: ['The node needs room for two more copies of the data, or for one if its file system can clone files.', 'Each step disconnects the sessions on the copy.', ...(cluster.restricted === true ? enforcementOf(cluster) : [])],
+      undo: 'End the inspection.',
+    };
+  },
+});
