@@ -14,7 +14,7 @@ export const TIERS = ['first', 'usual', 'further', 'last'];
 const CHOICES = {
   'chaos/failover-faults': { setting: 'HOLDFAST_TEST_FAULTS', usual: ['servers'], further: ['machines', 'worker'] },
   'contract/backups-postgresql': { setting: 'HOLDFAST_TEST_BACKUPS', usual: ['postgresql-18'], further: ['postgresql-15', 'timescaledb-17'] },
-  'contract/backup-inspection': { setting: 'HOLDFAST_TEST_INSPECTION', usual: ['postgresql-18-btrfs', 'mariadb-10.11-ext4'], further: ['postgresql-15-ext4', 'timescaledb-17-xfs', 'mysql-9.7-btrfs'] },
+  'contract/backup-inspection': { setting: 'HOLDFAST_TEST_INSPECTION', usual: ['postgresql-18-btrfs', 'mariadb-10.11-ext4'], further: ['postgresql-16-ext4', 'timescaledb-17-xfs', 'mysql-9.7-btrfs'] },
   'contract/engine-postgresql': { setting: 'HOLDFAST_TEST_POSTGRESQL', first: ['18'], usual: ['15'], further: ['17', '16', '14'] },
   'contract/engine-timescaledb': { setting: 'HOLDFAST_TEST_POSTGRESQL', usual: ['17'], further: ['all'] },
   'contract/engine-redis': { setting: 'HOLDFAST_TEST_REDIS', first: ['valkey-9'], usual: ['redis-7'], further: ['valkey-8', 'redis-8'] },

@@ -62,7 +62,7 @@ it('starts although its worker is killed, encrypts, and ends with a revoked pass
   await stack.startPart('worker');
   await stack.succeeded(operation);
   expect(await onCopy(isPostgresql ? 'select version from pg_stat_ssl where pid = pg_backend_pid()' : "show status like 'Ssl_version'")).toContain('TLS');
-  await run(stack, 'credentials rotate looked --grace 0 --confirm looked --wait');
+  await run(stack, 'credentials rotate looked --grace 0 --wait');
   await expectEnded();
 });
 

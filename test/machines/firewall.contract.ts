@@ -61,6 +61,7 @@ export const firewallContract = (name: string, make: () => Promise<FirewallHarne
       await eventually('the connection of the stranger is ended', leaving.ended);
       expect(await served()).toEqual([true, false]);
       expect(await isServed(stranger, OTHER_PORT)).toBe(true);
+      expect([await firewall.guards(PORT), await firewall.guards(OTHER_PORT)]).toEqual([true, false]);
       await delay(200);
       expect(staying.ended()).toBe(false);
       await firewall.restrict([PORT], [`${stranger.address}/32`]);
