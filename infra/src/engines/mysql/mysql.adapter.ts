@@ -11,6 +11,7 @@ import { configure, Server } from './server.js';
 import { requireRoom } from './data-directory.js';
 import type { Dialect } from './dialect.js';
 import { startInspection } from './inspection.js';
+import { LAYOUT } from './layout.js';
 import { cloneFrom, condemnReplica, dropLog, findDivergence, followUpstream, hasMore, rejoinAsReplica, setConfirming, waitUntilCaughtUp } from './replica.js';
 import { withSession } from './session.js';
 import { health, killConnection, listConnections, probe } from './state.js';
