@@ -1,5 +1,5 @@
 import {
-  backupInspectionPort, CLIENT_LOGINS, CLUSTER_FOLD, clusterStream, isBackupWork, justBefore, loginOf, makesCluster, nearestMoments, openInspection, restoreCommandFor,
+  backupInspectionPort, CLUSTER_FOLD, clusterStream, isBackupWork, justBefore, makesCluster, nearestMoments, openInspection, restoreCommandFor,
   type BackupInspector, type ClusterNode, type EngineNode, type ExistingCluster, type InspectionOrder, type Moment, type OperationAcceptedData, type ShownCopy,
 } from '@holdfast/domain';
 import type { BackupInspectionActivities, StepContext } from '@holdfast/workflows/contracts';
@@ -8,11 +8,12 @@ import { accessFor, cleanUpNodes, givingUp, onNodesInReach, restoreJob, tolerati
 import type { BackupAccess } from './lib/backup-access.js';
 import { chooseNodes } from './lib/backup-checks.js';
 import type { ClusterAccess } from './lib/cluster-access.js';
-import { ConditionNotMet } from './lib/failures.js';
+import { ConditionNotMet, presentable } from './lib/failures.js';
 
 const FACTS_WITHIN_MS = 60 * 60_000;
 const FACTS_MAX = 1_000;
 const OPERATIONS_MAX = 5;
+const TEXT_LENGTH_MAX = 400;
 const MOMENTS_IN_NOTICE = 3;
 
 const SOURCES: Readonly<Record<ShownCopy['source'], string>> = {
@@ -35,17 +36,17 @@ export class BackupInspectionActivitiesOnDriver implements BackupInspectionActiv
       const { id: nodeId } = await chooseNode(this.ports, cluster, (await access.read()).inspection?.nodeId);
       const [node, port] = [await access.node(cluster, nodeId), backupInspectionPort(cluster)];
       await expectGuarded(cluster, nodeId, node, port);
-      const inspector = inspectorOf(access, cluster);
+      const [inspector, credentials] = [inspectorOf(access, cluster), await access.credentials(cluster)];
       await onNodesInReach(access, cluster, async (other) => other.name !== node.name && inspector.end(other));
-      const shown = await inspector.show({ ...(await restoreJob(access, context, node, backupId, 0)), credentials: await access.credentials(cluster), at, port, forMs });
+      const shown = await inspector.show({ ...(await restoreJob(access, context, node, backupId, 0)), credentials, at, port, forMs });
       const until = new Date(this.ports.clock.now().getTime() + forMs).toISOString();
-      const moments = nearestMoments([...shown.moments, ...(await operationsAround(this.ports, cluster, at))], at, Infinity);
+      const moments = nearestMoments([...shown.moments.map((moment) => ({ at: new Date(moment.at).toISOString(), what: forFact(moment.what) })), ...(await operationsAround(this.ports, cluster, at))], at, Infinity);
       await this.clusters.ledger.held(context);
-      await access.record(() => [{ type: 'BackupInspected', data: { inspection: { ...shown, moments, backupId, at, nodeId, port, forMs, until } } }]);
+      await access.record(() => [{ type: 'BackupInspected', data: { inspection: { source: shown.source, searched: forFact(shown.searched), moments, backupId, at, nodeId, port, forMs, until } } }]);
       // Read after the fact: a later rotation finds the inspection, and ends it.
-      const after = await this.clusters.ledger.held(context);
-      if (CLIENT_LOGINS.some((login) => loginOf(cluster, login).reference !== loginOf(after, login).reference)) {
-        throw new ConditionNotMet('password-changed', 'A password was rotated while the copy was made. Try again.', node.name, false);
+      const after = await access.credentials(await this.clusters.ledger.held(context));
+      if (after.application.password !== credentials.application.password || after.administrator?.password !== credentials.administrator?.password) {
+        throw new ConditionNotMet('password-changed', 'A password was changed while the copy was made, or Holdfast has lost it. Try again, or rotate it with --grace 0.', node.name, false);
       }
     });
   }
@@ -84,13 +85,17 @@ export const closeInspection = async (access: BackupAccess, cluster: ExistingClu
   });
 };
 
+const forFact = (fromNode: string): string => presentable(fromNode).slice(0, TEXT_LENGTH_MAX);
+
 /** Plans refuse the engines that have none. */
 const inspectorOf = (access: BackupAccess, cluster: ExistingCluster): BackupInspector => access.driver(cluster).inspection as BackupInspector;
 
-/** The first attempt stays on the node that has the copy. Later ones choose again, since that node may be lost. */
+/** The first attempt stays on the replica that has the copy. Later ones choose again, since that node may be lost. */
 const chooseNode = async (ports: Ports, cluster: ExistingCluster, formerId: string | undefined): Promise<ClusterNode> => {
-  const former = cluster.nodes.find(({ id, status }) => id === formerId && status === 'active');
-  return former !== undefined && Context.current().info.attempt === 1 ? former : ((await chooseNodes(ports, cluster, 'sandbox'))[0] as ClusterNode);
+  const former = cluster.nodes.find(({ id, status, role }) => id === formerId && status === 'active' && role !== 'primary');
+  // Backups and proofs take the last replica, and need its disk.
+  const reversed = { ...cluster, nodes: cluster.nodes.toReversed() };
+  return former !== undefined && Context.current().info.attempt === 1 ? former : ((await chooseNodes(ports, reversed, 'sandbox'))[0] as ClusterNode);
 };
 
 /** Rules that an earlier version wrote do not cover the port. */

@@ -3,6 +3,8 @@ import {
   type NodeSettings, type ReplicatedEngine, type ServerParameters,
 } from '@holdfast/domain';
 import type { EngineActivities, StepContext } from '@holdfast/workflows/contracts';
+import { closeInspection } from './backup-inspection.activities.js';
+import { accessFor, type Ports } from './backup.activities.js';
 import type { Certifier } from './certificate.activities.js';
 import { claimedNode, engineNode, hasServed, isGone, memberOf, type ClusterAccess, type OpenCluster } from './lib/cluster-access.js';
 import { ConditionNotMet, Refused, toApplicationFailure } from './lib/failures.js';
@@ -94,7 +96,10 @@ const nodeDriver = ({ drivers }: ClusterAccess, { cluster, engine }: OpenCluster
 
 /** What servers are set to, and who may use them. */
 export class ConfigurationActivities implements Pick<EngineActivities, 'configureNode' | 'activatePasswords' | 'restoreParameters'> {
-  constructor(private readonly clusters: ClusterAccess) {}
+  constructor(
+    private readonly clusters: ClusterAccess,
+    private readonly ports: Ports,
+  ) {}
 
   async configureNode(context: StepContext, nodeId: string, settings: NodeSettings): Promise<Configured> {
     return configure(this.clusters, context, nodeId, settings);
@@ -103,6 +108,8 @@ export class ConfigurationActivities implements Pick<EngineActivities, 'configur
   async activatePasswords(context: StepContext, logins: readonly LoginWithOwnPassword[]): Promise<void> {
     const cluster = await this.clusters.ledger.held(context);
     for (const login of logins) await this.clusters.secrets.activateNext(loginOf(cluster, login).reference);
+    // Its server would go on accepting the former password.
+    await closeInspection(accessFor(this.ports, context), cluster);
   }
 
   /** One at a time: a name that the node refuses was never set, and has nothing to be taken back. */

@@ -225,6 +225,8 @@ describe('an inspection', () => {
     ['not-supported', { at: time(1) }, { cluster: { ...cluster, engine: 'valkey', version: '9' } }],
   ])('is refused with %s: %j', (code, asked, changes) => expect(domain.chooseInspection({ ...open, ...changes }, asked)).toMatchObject({ refusal: { code } }));
 
+  it('keeps its backup from expiring', () => expect(domain.expiredBackups({ ...having(...daily(0, 10)), inspection }).map(({ id }) => id)).toEqual(['b0', 'b2']));
+
   it('names its port, the nearest moments, and the restore', () => {
     expect(domain.backupInspectionPort(cluster)).toBe(5453);
     expect(domain.nearestMoments([9, 3, 1].map((number) => ({ at: time(number), what: '' })), time(4), 2).map(domain.justBefore)).toEqual(['2027-01-02T02:59:59.999Z', '2027-01-04T02:59:59.999Z']);

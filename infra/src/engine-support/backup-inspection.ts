@@ -1,9 +1,8 @@
 // The inspection of a backup, as far as it is the same for all engines. See decisions 0080 and 0081.
 import { type BackupInspector, CommandFailed, type InspectionJob, type Moment, nearestMoments, type ShownCopy } from '@holdfast/domain';
 import { EXEC_AS_SANDBOX, runFor, withinRoom } from './backup-workspace.js';
-import { canClone, endInspection, nearlyFull, readIfThere, type SecondServer, stopInspection } from './kept-data.js';
+import { BACKUP_INSPECTION as FOLDER, canClone, endInspection, nearlyFull, readIfThere, restartSweeper, type SecondServer, stopInspection } from './kept-data.js';
 
-const FOLDER = 'backup-inspection';
 /** The backup as it was unpacked. Kept only where files can be cloned. */
 const UNPACKED = `${FOLDER}/unpacked`;
 /** Changed by replay alone, so that replay can go on. */
@@ -95,6 +94,7 @@ interface Search {
 }
 
 interface Note {
+  /** Its objects, and the boot in which it was unpacked. */
   readonly backup: string;
   readonly branch: string;
   readonly at: string;
@@ -112,7 +112,7 @@ const show = async <P extends Plan>(steps: InspectionSteps<P>, job: InspectionJo
   const { node, at } = job;
   const plan = await steps.plan(job);
   await stopInspection(node, FOLDER);
-  const backup = JSON.stringify(job.chain.map(({ objects }) => objects));
+  const backup = JSON.stringify([job.chain.map(({ objects }) => objects), await runFor(job, ['cat', BOOT_ID])]);
   const noted = JSON.parse((await readIfThere(node.machine, NOTE)) ?? '{}') as Note;
   await node.machine.removePath(NOTE);
   const before = noted.backup === backup ? noted : undefined;
@@ -120,6 +120,7 @@ const show = async <P extends Plan>(steps: InspectionSteps<P>, job: InspectionJo
   const sameBranch = before?.branch === plan.branch ? before : undefined;
   const previous = sameBranch && Date.parse(sameBranch.at) <= Date.parse(at) ? sameBranch : undefined;
   const source = previous ? 'previous' : before && (await node.machine.fileExists(UNPACKED)) ? 'clone' : 'repository';
+  if (before === undefined) await restartSweeper(node.machine);
   if (source === 'repository') await runFor(job, ['sh', '-c', `rm -rf ${FOLDER} && mkdir -m 700 ${FOLDER}`]);
 
   const search = await searchLog(steps, job, plan.segments, sameBranch?.search);
@@ -177,7 +178,10 @@ const searchLog = async <P extends Plan>(steps: InspectionSteps<P>, job: Inspect
   }
 };
 
+/** The name of a table must not read as part of the advice around it. */
+const quoteIfOdd = (name: string): string => (/^[\w.]+$/.test(name) ? name : JSON.stringify(name));
+
 const momentOf = ({ at, what, objects }: Finding, known: Note['names'] | undefined): Moment => {
-  const names = [...new Set(known ? objects.flatMap((object) => known[object] ?? []) : objects)].sort();
+  const names = [...new Set(known ? objects.flatMap((object) => known[object] ?? []) : objects)].sort().map(quoteIfOdd);
   return { at, what: names.length === 0 ? what : `${what} (${names.slice(0, NAMES_MAX).join(', ')}${names.length > NAMES_MAX ? ', …' : ''})` };
 };

@@ -19,6 +19,11 @@ export const INSPECTION = 'inspection';
 export const INSPECTED_DATA = `${INSPECTION}/data`;
 const SWEPT_COPY = `${INSPECTION}/swept`;
 
+/** The same for the inspection of a backup. Its server ends when the folder is removed. */
+export const BACKUP_INSPECTION = 'backup-inspection';
+/** Twice its longest lifetime. Only a step that was cut off leaves its folder for so long. */
+const ABANDONED_MINUTES = 48 * 60;
+
 const SWEEPER = 'kept-data';
 const SWEEPER_SCRIPT = 'sweep-kept-data.sh';
 
@@ -51,10 +56,15 @@ remove_copy() {
   rm -rf ${INSPECTED_DATA} ${SWEPT_COPY}
 }
 while :; do
+  find . -maxdepth 1 -name ${BACKUP_INSPECTION} -mmin +${ABANDONED_MINUTES} -exec rm -rf {} +
   if [ -d ${KEPT} ]; then
     find ${KEPT} -mindepth 1 -maxdepth 1 -mmin +${KEPT_DAYS * 24 * 60} -exec echo "removes after ${KEPT_DAYS} days:" {} \\; -exec rm -rf {} +
     for oldest in ${KEPT}/*; do
       [ -e "$oldest" ] && nearly_full || break
+      if [ -d ${BACKUP_INSPECTION} ]; then
+        rm -rf ${BACKUP_INSPECTION}
+        break
+      fi
       if [ -d ${INSPECTED_DATA} ] || [ -d ${SWEPT_COPY} ]; then
         remove_copy
         break # The file system may report the freed space only later.
@@ -92,7 +102,7 @@ export const planToKeep = async (machine: Machine, contents: KeptData['contents'
 };
 
 /** A sweeper that an earlier version started still runs its old script. */
-const restartSweeper = async (machine: Machine): Promise<void> => {
+export const restartSweeper = async (machine: Machine): Promise<void> => {
   await machine.removeService(SWEEPER);
   await ensureSweeper(machine);
 };

@@ -222,7 +222,7 @@ export class BackupKeeper {
     const { until } = state.inspection ?? {};
     const ends = until !== undefined && Date.parse(until) <= now.getTime() ? [{ key: until, request: { kind: endBackupInspection.name, input: {} }, reason: 'The time of the inspection is over.' }] : [];
     // Backups that take longer than their interval must not keep the newest from being proven.
-    return unproven === state.backups.at(-1) ? [...proofs, ...backups, ...ends] : [...backups, ...proofs, ...ends];
+    return unproven === state.backups.at(-1) ? [...ends, ...proofs, ...backups] : [...ends, ...backups, ...proofs];
   }
 }
 
