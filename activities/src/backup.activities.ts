@@ -38,7 +38,7 @@ import {
   type ServerBackup,
   type TakenBackup,
 } from '@holdfast/domain';
-import type { BackupActivities, BackupOrder, StepContext } from '@holdfast/workflows/contracts';
+import type { BackupActivities, BackupInspectionActivities, BackupOrder, StepContext } from '@holdfast/workflows/contracts';
 import { Context } from '@temporalio/activity';
 import type { WatchRecord } from './journal.activities.js';
 import { afterPromotion, attachEra, BackupAccess, type BackupPorts } from './lib/backup-access.js';
@@ -53,10 +53,10 @@ import { engineFor } from './lib/registries.js';
 
 const DAY_MS = 24 * 60 * 60_000;
 
-type Ports = BackupPorts & { readonly watches: WatchRecord };
+export type Ports = BackupPorts & { readonly watches: WatchRecord };
 
 /** Backups are taken, proven, restored and deleted. */
-export class BackupActivitiesOnRepositories implements Omit<BackupActivities, 'adoptSettings' | 'endArchiving' | 'stopReplaced'> {
+export class BackupActivitiesOnRepositories implements Omit<BackupActivities, keyof BackupInspectionActivities | 'adoptSettings' | 'endArchiving' | 'stopReplaced'> {
   constructor(
     private readonly clusters: ClusterAccess,
     private readonly ports: Ports,
@@ -219,7 +219,7 @@ export class BackupActivitiesOnRepositories implements Omit<BackupActivities, 'a
   }
 }
 
-const accessFor = (ports: Ports, { actor, reason, operationId, step, clusterId: own }: StepContext, clusterId = own): BackupAccess =>
+export const accessFor = (ports: Ports, { actor, reason, operationId, step, clusterId: own }: StepContext, clusterId = own): BackupAccess =>
   new BackupAccess(ports, clusterId, { actor, ...(reason !== undefined && { reason }), correlationId: operationId, step });
 
 const backupIdOf = ({ operationId }: StepContext): string => `b-${operationId.slice(-12)}`;
@@ -327,7 +327,7 @@ const addRepository = async (access: BackupAccess, cluster: ExistingCluster, set
   });
 };
 
-const restoreJob = async (access: BackupAccess, context: StepContext, node: EngineNode, backupId: string, part: number): Promise<Omit<RestoreJob, 'credentials'>> => {
+export const restoreJob = async (access: BackupAccess, context: StepContext, node: EngineNode, backupId: string, part: number): Promise<Omit<RestoreJob, 'credentials'>> => {
   const state = await access.read();
   const backup = backupOf(state, backupId);
   // An object that an intruder has just hidden must not count as missing.
@@ -364,9 +364,9 @@ const purge = async (access: BackupAccess): Promise<{ notice?: string }> => {
   return lockedUntil === undefined ? failure : { notice: `The bucket locks objects until ${lockedUntil}. Holdfast removes them then.` };
 };
 
-const cleanUpNodes = (access: BackupAccess, cluster: ExistingCluster): Promise<unknown> => onNodesInReach(access, cluster, (node) => access.driver(cluster).cleanUp(node));
+export const cleanUpNodes = (access: BackupAccess, cluster: ExistingCluster): Promise<unknown> => onNodesInReach(access, cluster, (node) => access.driver(cluster).cleanUp(node));
 
-const onNodesInReach = (access: BackupAccess, cluster: ExistingCluster, work: (node: EngineNode) => Promise<unknown>): Promise<unknown> =>
+export const onNodesInReach = (access: BackupAccess, cluster: ExistingCluster, work: (node: EngineNode) => Promise<unknown>): Promise<unknown> =>
   forAll(cluster.nodes.filter(hasServed), ({ id }) => tolerating(async () => work(await access.node(cluster, id))));
 
 /** What clients have, and an undeletion gives back: names among the backups' secrets, with the cluster's references. */

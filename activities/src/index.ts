@@ -1,8 +1,9 @@
 import type { CertificateIssuer } from '@holdfast/domain';
 import type {
-  BackupActivities, ClusterActivities, EndpointActivities, EngineActivities, GroupActivities, JournalActivities, MachineActivities, PoolActivities,
+  BackupActivities, BackupInspectionActivities, ClusterActivities, EndpointActivities, EngineActivities, GroupActivities, JournalActivities, MachineActivities, PoolActivities,
   ShardActivities,
 } from '@holdfast/workflows/contracts';
+import { BackupInspectionActivitiesOnDriver } from './backup-inspection.activities.js';
 import { BackupActivitiesOnRepositories } from './backup.activities.js';
 import { CertificateActivities, Certifier } from './certificate.activities.js';
 import { CredentialActivities } from './credential.activities.js';
@@ -49,7 +50,8 @@ export const createActivities = (ports: ActivityPorts): AllActivities => {
     ...methodsOf<ClusterActivities>(new ClusterActivitiesOnLedger(ledger, secrets)),
     ...methodsOf<Omit<MachineActivities, keyof AccessActivities>>(new MachineActivitiesOnProviders(clusters)),
     ...methodsOf<Pick<MachineActivities, keyof AccessActivities>>(new AccessActivities(clusters)),
-    ...methodsOf<Omit<BackupActivities, keyof SwapActivities>>(new BackupActivitiesOnRepositories(clusters, ports)),
+    ...methodsOf<BackupInspectionActivities>(new BackupInspectionActivitiesOnDriver(clusters, ports)),
+    ...methodsOf<Omit<BackupActivities, keyof BackupInspectionActivities | keyof SwapActivities>>(new BackupActivitiesOnRepositories(clusters, ports)),
     ...methodsOf<Pick<BackupActivities, keyof SwapActivities>>(new SwapActivities(clusters, store)),
     ...methodsOf<GroupActivities>(new GroupActivitiesOnDriver(clusters)),
     ...methodsOf<ShardActivities>(new ShardActivitiesOnDriver(clusters)),
@@ -58,8 +60,8 @@ export const createActivities = (ports: ActivityPorts): AllActivities => {
     ...methodsOf<Pick<EngineActivities, keyof InspectionActivities>>(new InspectionActivities(clusters)),
     ...methodsOf<Pick<EngineActivities, keyof NodeActivities>>(new NodeActivities(certifier)),
     ...methodsOf<Pick<EngineActivities, keyof CertificateActivities>>(new CertificateActivities(certifier)),
-    ...methodsOf<Pick<EngineActivities, keyof ConfigurationActivities>>(new ConfigurationActivities(clusters)),
-    ...methodsOf<Pick<EngineActivities, keyof CredentialActivities>>(new CredentialActivities(clusters, clock)),
+    ...methodsOf<Pick<EngineActivities, keyof ConfigurationActivities>>(new ConfigurationActivities(clusters, ports)),
+    ...methodsOf<Pick<EngineActivities, keyof CredentialActivities>>(new CredentialActivities(clusters, ports)),
     ...methodsOf<Pick<EngineActivities, keyof ReplicationActivities>>(new ReplicationActivities(clusters)),
     ...methodsOf<Pick<EngineActivities, keyof RecoveryActivities>>(new RecoveryActivities(clusters, watches)),
     ...methodsOf<Pick<EngineActivities, keyof ResyncActivities>>(new ResyncActivities(clusters)),

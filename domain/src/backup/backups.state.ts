@@ -1,6 +1,6 @@
 import type { DeployClusterInput } from '../cluster/deployment.rules.js';
 import type { FactMetadata } from '../kernel/fact.js';
-import type { RepositoryAccess, RepositoryKind, RepositoryLocation, RepositoryLogin, ServerBackup } from '../ports/backups.js';
+import type { RepositoryAccess, RepositoryKind, RepositoryLocation, RepositoryLogin, ServerBackup, ShownCopy } from '../ports/backups.js';
 import { VersionConflict, type EventStore, type StateFold } from '../ports/event-store.js';
 import type { Secrets } from '../ports/secrets.js';
 
@@ -48,6 +48,16 @@ export interface Backup extends TakenBackup {
   readonly proof?: Proof;
 }
 
+/** A read-only copy of the cluster as it was at `at`. The node's machine removes it at `until`. */
+export interface BackupInspection extends ShownCopy {
+  readonly backupId: string;
+  readonly at: string;
+  readonly nodeId: string;
+  readonly port: number;
+  readonly forMs: number;
+  readonly until: string;
+}
+
 interface BackupPlace {
   readonly backupId: string;
   readonly repositoryId: string;
@@ -81,6 +91,9 @@ export type BackupEvent =
   | { type: 'RestoreStarted'; data: BackupClaim }
   /** Somebody with the bucket's login had deleted or replaced locked objects. */
   | { type: 'BackupObjectsRecovered'; data: { repositoryId: string; count: number } }
+  /** Also for each move to another time. */
+  | { type: 'BackupInspected'; data: { inspection: BackupInspection } }
+  | { type: 'BackupInspectionEnded'; data: object }
   | { type: 'BackupProblemFound'; data: { problem: string } }
   | { type: 'BackupProblemSolved'; data: object }
   | { type: 'RecoveryFileRevealed'; data: object }
@@ -111,6 +124,7 @@ export interface ClusterBackups {
   readonly attackedAt?: string | undefined;
   /** Whether a recovery file was shown that names every repository. */
   readonly isRevealed?: boolean;
+  readonly inspection?: BackupInspection | undefined;
   readonly isImported?: true;
   readonly retention?: { readonly since: string; readonly until: string; readonly isHostGone: boolean; readonly daysLeft: number; readonly countedAt?: string };
   readonly isDestroyed?: true;
@@ -152,6 +166,10 @@ export const evolveBackups = (state: ClusterBackups, { type, data }: BackupEvent
       return { ...state, claims: [...state.claims, data].slice(-CLAIMS_MAX) };
     case 'BackupObjectsRecovered':
       return { ...state, attackedAt: at };
+    case 'BackupInspected':
+      return { ...state, inspection: data.inspection };
+    case 'BackupInspectionEnded':
+      return { ...state, inspection: undefined };
     case 'BackupProblemFound':
       return { ...state, problem: { text: data.problem, since: at } };
     case 'BackupProblemSolved':

@@ -43,6 +43,10 @@ export const run = async (argv: readonly string[], streams: Streams): Promise<Ex
   }
 };
 
+/** `backups restore … --inspect` is another way to write `backups inspect …`. */
+const withoutAlias = (argv: readonly string[]): string[] =>
+  argv[0] === 'backups' && argv[1] === 'restore' && argv.includes('--inspect') ? argv.with(1, 'inspect').filter((word) => word !== '--inspect') : [...argv];
+
 const versionOf = (repository: string): string => (JSON.parse(readFileSync(join(repository, 'package.json'), 'utf8')) as { version: string }).version;
 
 /** Help and version are no failures; everything else that commander throws is a malformed command. */

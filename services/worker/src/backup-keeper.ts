@@ -23,7 +23,7 @@ import {
 import { digestOf } from '@holdfast/infra/digest';
 import { whileLocked, type PostgresEventStore } from '@holdfast/infra/event-store-postgres';
 import { presentEpoch } from '@holdfast/infra/providers';
-import { backUpCluster, planOperation, verifyBackup } from '@holdfast/workflows/operations';
+import { backUpCluster, endBackupInspection, planOperation, verifyBackup } from '@holdfast/workflows/operations';
 import type { Logger } from 'pino';
 import { repeat } from './repeat.js';
 
@@ -264,8 +264,10 @@ export class BackupKeeper {
       const first = backups.length > 0 ? backups : [{ key: `era ${era}`, request: { kind: backUpCluster.name, input: {} } }];
       return [...first.map((backup) => ({ ...backup, reason: 'The data was replaced.' })), ...proofs];
     }
+    const { until } = state.inspection ?? {};
+    const ends = until !== undefined && Date.parse(until) <= now.getTime() ? [{ key: until, request: { kind: endBackupInspection.name, input: {} }, reason: 'The time of the inspection is over.' }] : [];
     // Backups that take longer than their interval must not keep the newest from being proven.
-    return unproven === state.backups.at(-1) ? [...proofs, ...backups] : [...backups, ...proofs];
+    return unproven === state.backups.at(-1) ? [...ends, ...proofs, ...backups] : [...ends, ...backups, ...proofs];
   }
 }
 
