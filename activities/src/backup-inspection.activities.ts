@@ -4,9 +4,9 @@ import {
 } from '@holdfast/domain';
 import type { BackupInspectionActivities, StepContext } from '@holdfast/workflows/contracts';
 import { Context } from '@temporalio/activity';
-import { accessFor, cleanUpNodes, givingUp, onNodesInReach, restoreJob, tolerating, type Ports } from './backup.activities.js';
+import { accessFor, cleanUpNodes, onNodesInReach, restoreJob, type Ports } from './backup.activities.js';
 import type { BackupAccess } from './lib/backup-access.js';
-import { chooseNodes } from './lib/backup-checks.js';
+import { chooseNodes, givingUp, tolerating } from './lib/backup-checks.js';
 import type { ClusterAccess } from './lib/cluster-access.js';
 import { ConditionNotMet, presentable } from './lib/failures.js';
 

@@ -2,7 +2,8 @@ import { LOGINS, loginOf, rotationReference, type AcceptedLogins, type ClusterNo
 import type { CredentialCalls, Rotation, StepContext } from '@holdfast/workflows/contracts';
 import { Context } from '@temporalio/activity';
 import { closeInspection } from './backup-inspection.activities.js';
-import { accessFor, tolerating, type Ports } from './backup.activities.js';
+import { accessFor, type Ports } from './backup.activities.js';
+import { tolerating } from './lib/backup-checks.js';
 import { acceptedLogins, claimedNode, hasServed, unknownPassword, type ClusterAccess, type OpenCluster } from './lib/cluster-access.js';
 import { ConditionNotMet, problemOf, Refused } from './lib/failures.js';
 import { disconnectPool } from './pool.activities.js';

@@ -226,6 +226,8 @@ export class SwapActivities implements Pick<BackupActivities, 'adoptSettings' | 
         if (await isGone(provider, id)) return;
         const node = await engineNode(open, id);
         await (cluster.mode === 'multi-primary' ? nodeDriver(this.clusters, open).stop(node, credentials, STOP_TIMEOUT_MS) : engine.stopCleanly(node, credentials, STOP_TIMEOUT_MS).catch(() => engine.halt(node)));
+        // Otherwise it would go on accepting passwords that are revoked later.
+        await backupsFor(this.clusters.drivers, cluster.engine, cluster.mode).inspection?.end(node);
       });
       if (problem !== undefined) told.push(`${memberOf(cluster, id).name} was not stopped, and may serve clients that connect to it directly. ${problem}`);
     }

@@ -3,7 +3,6 @@ import { setTimeout as delay } from 'node:timers/promises';
 import { afterAll, beforeAll, describe, expect, it } from '@jest/globals';
 import { secretReference } from '@holdfast/domain';
 import { startWriter } from '../../services/cli/src/demo/write-gap.js';
-import { eventually } from '../support/api-client.js';
 import { clientUrl } from '../support/client-url.js';
 import { localProviderOf } from '../chaos/crashes.js';
 import { eventually } from '../support/api-client.js';

@@ -33,7 +33,6 @@ import {
   type EventStore,
   type ExistingCluster,
   type FactMetadata,
-  type Machine,
   type LogArchiving,
   type Machine,
   type Repository,

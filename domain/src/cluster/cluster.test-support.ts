@@ -151,4 +151,4 @@ export const newClusterInput = (kind: string, changes: Partial<DeployClusterInpu
 };
 
 /** The fields without which an operation has no plan. */
-export const requiredOf = (fields: object): object => ({ ...('allow' in fields && { allow: ['203.0.113.0/24'] }), ...('backup' in fields && { backup: 'b-1' }), ...('forwardMs' in fields && { at: '2027-01-01T04:00:00.000Z', forMs: 3_600_000 }), ...('backupAt' in fields && { backupAt: '2027-01-01T03:00:00.000Z' }) });
+export const requiredOf = (fields: object): object => ({ ...('allow' in fields && { allow: ['203.0.113.0/24'] }), ...('backup' in fields && { backup: 'b-1' }), ...('forwardMs' in fields && { at: '2027-01-01T04:00:00.000Z', forMs: 3_600_000 }), ...('at' in fields && !('forwardMs' in fields) && { backupAt: '2027-01-01T03:00:00.000Z' }) });

@@ -6,10 +6,6 @@ import { addLeaf, type Leaf, type Running } from './leaf.js';
 import { escapeLine, escapeLines, toSafeJson } from './output/format.js';
 import { CliFailure, EXIT, type ExitCode, type Problem } from './problem.js';
 
-/** `backups restore … --in-place` is an operation of its own, with other options. */
-const withoutAlias = (argv: readonly string[]): string[] =>
-  argv[0] === 'backups' && argv[1] === 'restore' && argv.includes('--in-place') ? argv.with(1, 'in-place').filter((word) => word !== '--in-place') : [...argv];
-
 /**
  * Runs one command line and answers its exit code; never throws. With `--json` among the arguments standard output gets one
  * document, also for a failure.
@@ -43,9 +39,11 @@ export const run = async (argv: readonly string[], streams: Streams): Promise<Ex
   }
 };
 
-/** `backups restore … --inspect` is another way to write `backups inspect …`. */
-const withoutAlias = (argv: readonly string[]): string[] =>
-  argv[0] === 'backups' && argv[1] === 'restore' && argv.includes('--inspect') ? argv.with(1, 'inspect').filter((word) => word !== '--inspect') : [...argv];
+/** `backups restore … --inspect` and `… --in-place` are operations of their own, with other options. */
+const withoutAlias = (argv: readonly string[]): string[] => {
+  const verb = argv[0] === 'backups' && argv[1] === 'restore' ? ['inspect', 'in-place'].find((each) => argv.includes(`--${each}`)) : undefined;
+  return verb === undefined ? [...argv] : argv.with(1, verb).filter((word) => word !== `--${verb}`);
+};
 
 const versionOf = (repository: string): string => (JSON.parse(readFileSync(join(repository, 'package.json'), 'utf8')) as { version: string }).version;
 
