@@ -6,7 +6,6 @@ import { PostgresEventStore } from '@holdfast/infra/event-store-postgres';
 import { AnswerSigner } from '@holdfast/infra/temporal';
 import { BackupKeeper } from '../../services/worker/src/backup-keeper.js';
 import { startEventStoreServer, type EventStoreServer } from '../support/event-store-server.js';
-import { holdsSoon } from '../support/holds-soon.js';
 import { accessOf, backedUp, BUCKET, withBucket } from './activities.backup-stages.js';
 import { Scene, THIRD } from './activities.harness.js';
 import { clusterOf, end } from './activities.stages.js';
@@ -126,7 +125,8 @@ describe('the keeper reports within two minutes', () => {
     for (let count = 0; count < 3; count += 1) await tickAfter(LOOK_MS);
     expect(await problem()).toContain('does not answer');
     release();
-    await holdsSoon(async () => expect(await problem()).toBeUndefined());
+    await Promise.all(looks);
+    expect([await live(MINUTE_MS), await problem()]).toEqual([[], undefined]);
   });
 
   it('a stopped archiver, but not one that is back at the next look', async () => {
