@@ -277,6 +277,40 @@ export interface paths {
         patch?: never;
         trace?: never;
     };
+    "/v1/clusters/{cluster}/backups/end-inspection": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        get?: never;
+        put?: never;
+        /** Removes the read-only copy, and prints the command that restores the time it showed last. */
+        post: operations["endbackupinspection.request"];
+        delete?: never;
+        options?: never;
+        head?: never;
+        patch?: never;
+        trace?: never;
+    };
+    "/v1/clusters/{cluster}/backups/inspect": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        get?: never;
+        put?: never;
+        /** Starts a read-only copy at a point in time, or steps it forward or back, to find the time to restore. */
+        post: operations["inspectbackup.request"];
+        delete?: never;
+        options?: never;
+        head?: never;
+        patch?: never;
+        trace?: never;
+    };
     "/v1/clusters/{cluster}/backups/verify": {
         parameters: {
             query?: never;
@@ -1350,6 +1384,32 @@ export interface components {
             };
             /** @description Whether the engine, in this mode, can be restored to times between its backups. */
             hasPointInTime: boolean;
+            inspection?: {
+                /**
+                 * Format: date-time
+                 * @description The time that the read-only copy shows.
+                 */
+                at: string;
+                host: string;
+                /** @description From the log and the facts, oldest first. At `before` it had not happened yet. */
+                moments: {
+                    /** Format: date-time */
+                    at: string;
+                    /** Format: date-time */
+                    before: string;
+                    what: string;
+                }[];
+                node: string;
+                port: number;
+                restoreCommand: string;
+                /** @description Which part of the log was searched, as a sentence. */
+                searched: string;
+                /**
+                 * Format: date-time
+                 * @description When it is removed.
+                 */
+                until: string;
+            };
             /** @description Newest first. */
             items: components["schemas"]["Backup"][];
             /**
@@ -1779,6 +1839,28 @@ export interface components {
         } | {
             input?: {
                 /**
+                 * @description Show every commit up to this time, and none after it.
+                 * @example 2026-11-21T12:00:01Z
+                 */
+                at?: string;
+                /** @description Step back from the time that is shown. */
+                backMs?: number;
+                /** @description Id of the backup to start from; chosen by the time when absent. */
+                backup?: string;
+                /** @description How long the copy stays after its last step: one hour by default, at most 24. */
+                forMs?: number;
+                /** @description Step forward from the time that is shown. */
+                forwardMs?: number;
+            };
+            /** @enum {string} */
+            operation: "inspect-backup";
+        } | {
+            input?: Record<string, never>;
+            /** @enum {string} */
+            operation: "end-backup-inspection";
+        } | {
+            input?: {
+                /**
                  * @description How long the old password stays valid. Default: 24 hours; at most 30 days. 0, for a leak, also ends the login’s sessions.
                  * @example 3600000
                  */
@@ -2104,6 +2186,12 @@ export interface components {
             /** @description Why; goes into the facts. */
             reason?: string;
         };
+        EndBackupInspectionBody: {
+            /** @description The plan that was agreed to: 412 when it would differ now. */
+            planHash?: string;
+            /** @description Why; goes into the facts. */
+            reason?: string;
+        };
         EndInspectionBody: {
             /** @description The plan that was agreed to: 412 when it would differ now. */
             planHash?: string;
@@ -2397,6 +2485,25 @@ export interface components {
                 };
             }[];
         };
+        InspectBackupBody: {
+            /**
+             * @description Show every commit up to this time, and none after it.
+             * @example 2026-11-21T12:00:01Z
+             */
+            at?: string;
+            /** @description Step back from the time that is shown. */
+            backMs?: number;
+            /** @description Id of the backup to start from; chosen by the time when absent. */
+            backup?: string;
+            /** @description How long the copy stays after its last step: one hour by default, at most 24. */
+            forMs?: number;
+            /** @description Step forward from the time that is shown. */
+            forwardMs?: number;
+            /** @description The plan that was agreed to: 412 when it would differ now. */
+            planHash?: string;
+            /** @description Why; goes into the facts. */
+            reason?: string;
+        };
         InspectNodeBody: {
             /** @description The plan that was agreed to: 412 when it would differ now. */
             planHash?: string;
@@ -2528,7 +2635,7 @@ export interface components {
             undone?: string[];
         };
         /** @enum {string} */
-        OperationKind: "deploy-cluster" | "add-node" | "promote-node" | "remove-node" | "drain-node" | "undrain-node" | "reboot-node" | "inspect-node" | "end-inspection" | "resync-cluster" | "enable-pool" | "disable-pool" | "fail-over-cluster" | "repair-cluster" | "replace-endpoint" | "configure-cluster" | "restrict-access" | "renew-certificates" | "stop-cluster" | "start-cluster" | "delete-cluster" | "restore-in-place" | "revert-restore" | "accept-restore" | "rotate-credentials" | "retire-credentials" | "back-up-cluster" | "verify-backup" | "restore-backup" | "delete-backup" | "undelete-cluster";
+        OperationKind: "deploy-cluster" | "add-node" | "promote-node" | "remove-node" | "drain-node" | "undrain-node" | "reboot-node" | "inspect-node" | "end-inspection" | "resync-cluster" | "enable-pool" | "disable-pool" | "fail-over-cluster" | "repair-cluster" | "replace-endpoint" | "configure-cluster" | "restrict-access" | "renew-certificates" | "stop-cluster" | "start-cluster" | "delete-cluster" | "restore-in-place" | "revert-restore" | "accept-restore" | "inspect-backup" | "end-backup-inspection" | "rotate-credentials" | "retire-credentials" | "back-up-cluster" | "verify-backup" | "restore-backup" | "delete-backup" | "undelete-cluster";
         OperationList: {
             items: components["schemas"]["OperationRow"][];
             nextCursor?: string;
@@ -3046,7 +3153,7 @@ export interface components {
             /** @description Facts name the actor `token:NAME`. A name is never used twice, also not after the token was revoked. */
             name: string;
             /** @description At most those of the token that creates it, which are also the default. */
-            permissions?: ("access.write" | "audit.read" | "backup.configure" | "backup.create" | "backup.delete" | "backup.destroy" | "backup.download" | "backup.import" | "backup.key" | "backup.read" | "backup.restore" | "backup.verify" | "catalogue.read" | "cluster.certify" | "cluster.configure" | "cluster.create" | "cluster.delete" | "cluster.fail-over" | "cluster.maintain" | "cluster.plan" | "cluster.read" | "cluster.repair" | "cluster.resync" | "cluster.start" | "cluster.stop" | "cluster.undelete" | "codec.decode" | "credentials.administrator" | "credentials.read" | "credentials.retire" | "credentials.rotate" | "endpoint.replace" | "host.read" | "host.write" | "machine.read" | "machine.write" | "metrics.read" | "node.add" | "node.drain" | "node.end-inspection" | "node.inspect" | "node.promote" | "node.reboot" | "node.remove" | "node.undrain" | "operation.answer" | "operation.override" | "operation.read" | "pool.disable" | "pool.enable" | "restore.accept" | "restore.replace" | "restore.revert" | "settings.protect" | "token.read" | "token.write")[];
+            permissions?: ("access.write" | "audit.read" | "backup.configure" | "backup.create" | "backup.delete" | "backup.destroy" | "backup.download" | "backup.end-inspection" | "backup.import" | "backup.inspect" | "backup.key" | "backup.read" | "backup.restore" | "backup.verify" | "catalogue.read" | "cluster.certify" | "cluster.configure" | "cluster.create" | "cluster.delete" | "cluster.fail-over" | "cluster.maintain" | "cluster.plan" | "cluster.read" | "cluster.repair" | "cluster.resync" | "cluster.start" | "cluster.stop" | "cluster.undelete" | "codec.decode" | "credentials.administrator" | "credentials.read" | "credentials.retire" | "credentials.rotate" | "endpoint.replace" | "host.read" | "host.write" | "machine.read" | "machine.write" | "metrics.read" | "node.add" | "node.drain" | "node.end-inspection" | "node.inspect" | "node.promote" | "node.reboot" | "node.remove" | "node.undrain" | "operation.answer" | "operation.override" | "operation.read" | "pool.disable" | "pool.enable" | "restore.accept" | "restore.replace" | "restore.revert" | "settings.protect" | "token.read" | "token.write")[];
             /** @description Why; goes into the facts. */
             reason?: string;
         };
@@ -3824,6 +3931,84 @@ export interface operations {
                 };
                 content: {
                     "application/json": components["schemas"]["BackupDownload"];
+                };
+            };
+            /** @description A problem. */
+            default: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+        };
+    };
+    "endbackupinspection.request": {
+        parameters: {
+            query?: never;
+            header?: {
+                /** @description Makes a repeat of this request answer the same. */
+                "Idempotency-Key"?: string;
+            };
+            path: {
+                /** @description Id or name. */
+                cluster: string;
+            };
+            cookie?: never;
+        };
+        requestBody?: {
+            content: {
+                "application/json": components["schemas"]["EndBackupInspectionBody"];
+            };
+        };
+        responses: {
+            /** @description Removes the read-only copy, and prints the command that restores the time it showed last. */
+            202: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/json": components["schemas"]["AcceptedOperation"];
+                };
+            };
+            /** @description A problem. */
+            default: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+        };
+    };
+    "inspectbackup.request": {
+        parameters: {
+            query?: never;
+            header?: {
+                /** @description Makes a repeat of this request answer the same. */
+                "Idempotency-Key"?: string;
+            };
+            path: {
+                /** @description Id or name. */
+                cluster: string;
+            };
+            cookie?: never;
+        };
+        requestBody?: {
+            content: {
+                "application/json": components["schemas"]["InspectBackupBody"];
+            };
+        };
+        responses: {
+            /** @description Starts a read-only copy at a point in time, or steps it forward or back, to find the time to restore. */
+            202: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/json": components["schemas"]["AcceptedOperation"];
                 };
             };
             /** @description A problem. */
