@@ -11,6 +11,7 @@ import type { ClusterAccess } from './lib/cluster-access.js';
 import { ConditionNotMet, presentable } from './lib/failures.js';
 
 const FACTS_WITHIN_MS = 60 * 60_000;
+const REPEAT_WITHIN_MS = 30_000;
 const FACTS_MAX = 1_000;
 const OPERATIONS_MAX = 5;
 const TEXT_LENGTH_MAX = 400;
@@ -32,6 +33,7 @@ export class BackupInspectionActivitiesOnDriver implements BackupInspectionActiv
   async inspectBackup(context: StepContext, { backup: backupId, at, forMs }: InspectionOrder): Promise<void> {
     const { cluster } = await this.clusters.openProvider(context);
     const access = accessFor(this.ports, context);
+    await access.beginAttempt(context);
     await givingUp(async () => {
       const { id: nodeId } = await chooseNode(this.ports, cluster, (await access.read()).inspection?.nodeId);
       const [node, port] = [await access.node(cluster, nodeId), backupInspectionPort(cluster)];
@@ -42,7 +44,12 @@ export class BackupInspectionActivitiesOnDriver implements BackupInspectionActiv
       const until = new Date(this.ports.clock.now().getTime() + forMs).toISOString();
       const moments = nearestMoments([...shown.moments.map((moment) => ({ at: new Date(moment.at).toISOString(), what: forFact(moment.what) })), ...(await operationsAround(this.ports, cluster, at))], at, Infinity);
       await this.clusters.ledger.held(context);
-      await access.record(() => [{ type: 'BackupInspected', data: { inspection: { source: shown.source, searched: forFact(shown.searched), moments, backupId, at, nodeId, port, forMs, until } } }]);
+      const inspection = { source: shown.source, searched: forFact(shown.searched), moments, backupId, at, nodeId, port, forMs, until };
+      // A repeated attempt records nothing new. The machine then keeps the copy a little longer than the fact says.
+      await access.record(({ inspection: known }) => {
+        const isRecorded = known?.at === at && known.backupId === backupId && known.nodeId === nodeId && known.forMs === forMs && Date.parse(until) - Date.parse(known.until) < REPEAT_WITHIN_MS;
+        return isRecorded ? [] : [{ type: 'BackupInspected', data: { inspection } }];
+      });
       // Read after the fact: a later rotation finds the inspection, and ends it.
       const after = await access.credentials(await this.clusters.ledger.held(context));
       if (after.application.password !== credentials.application.password || after.administrator?.password !== credentials.administrator?.password) {
@@ -69,6 +76,7 @@ export class BackupInspectionActivitiesOnDriver implements BackupInspectionActiv
   async endBackupInspection(context: StepContext, how?: 'where-possible'): Promise<void> {
     const { cluster } = await this.clusters.openProvider(context);
     const access = accessFor(this.ports, context);
+    await access.beginAttempt(context);
     await cleanUpNodes(access, cluster);
     await onNodesInReach(access, cluster, (node) => inspectorOf(access, cluster).end(node));
     const close = (): Promise<void> => closeInspection(access, cluster);

@@ -56,7 +56,7 @@ const DAY_MS = 24 * 60 * 60_000;
 export type Ports = BackupPorts & { readonly watches: WatchRecord };
 
 /** Backups are taken, proven, restored and deleted. */
-export class BackupActivitiesOnRepositories implements Omit<BackupActivities, keyof BackupInspectionActivities | 'adoptSettings' | 'endArchiving' | 'stopReplaced'> {
+export class BackupActivitiesOnRepositories implements Omit<BackupActivities, keyof BackupInspectionActivities | 'adoptSettings' | 'endArchiving' | 'stopReplaced' | 'expectUnrouted'> {
   constructor(
     private readonly clusters: ClusterAccess,
     private readonly ports: Ports,

@@ -1,9 +1,10 @@
 import {
-  allNodesOf, CLIENT_LOGINS, CommandFailed, loginOf, LOGINS, poolPasswordReference, primaryOf, readBackups, SoftwareNotAvailable, traitsOf,
+  allNodesOf, CLIENT_LOGINS, CommandFailed, endpointMachineId, loginOf, LOGINS, poolPasswordReference, portsOfNode, primaryOf, readBackups, SoftwareNotAvailable, traitsOf,
   type Configured, type EngineCredentials, type EngineNode, type EventStore, type LoginWithOwnPassword,
   type NodeSettings, type ReplicatedEngine, type ServerParameters,
 } from '@holdfast/domain';
 import type { BackupActivities, EngineActivities, StepContext } from '@holdfast/workflows/contracts';
+import { Context } from '@temporalio/activity';
 import { closeInspection } from './backup-inspection.activities.js';
 import { accessFor, type Ports } from './backup.activities.js';
 import type { Certifier } from './certificate.activities.js';
@@ -14,6 +15,8 @@ import { isLost } from './lib/lost-node.js';
 import { cancellationSignal, forAll } from './lib/poll.js';
 import { backupsFor, multiPrimaryFor, shardedFor } from './lib/registries.js';
 
+/** Pause before a failed flush of the log is tried once more. */
+const FLUSH_AGAIN_MS = 5_000;
 /** A stop in good order writes all that is in memory; meanwhile nobody waits for the node. */
 const STOP_TIMEOUT_MS = 120_000;
 
@@ -176,7 +179,7 @@ export class InspectionActivities implements Pick<EngineActivities, 'startInspec
 }
 
 /** What the nodes aside need just before and just after a swap. */
-export class SwapActivities implements Pick<BackupActivities, 'adoptSettings' | 'endArchiving' | 'stopReplaced'> {
+export class SwapActivities implements Pick<BackupActivities, 'adoptSettings' | 'endArchiving' | 'stopReplaced' | 'expectUnrouted'> {
   constructor(
     private readonly clusters: ClusterAccess,
     private readonly store: EventStore,
@@ -205,15 +208,28 @@ export class SwapActivities implements Pick<BackupActivities, 'adoptSettings' | 
     const problems = await forAll(cluster.nodes.filter(hasServed), ({ id, role }) =>
       problemOf(async () => {
         const node = await claimedNode(open, id);
+        // Clients that connect directly must not commit here any more. A reversal applies the allowlist again.
+        await node.machine.firewall?.restrict(portsOfNode(cluster.engine, cluster.mode), cluster.nodes.flatMap(({ address, addresses }) => addresses?.peers ?? address ?? []));
         // The endpoint grants its leases to the new primary, and without one this server would not answer.
         await node.machine.leases?.waive();
         // If this fails, the archiver stays and keeps the log, for a reversal.
-        if (role === 'primary') await log?.flush(node, credentials, AbortSignal.any([cancellationSignal(), AbortSignal.timeout(CATCH_UP_MS_MAX)]));
+        const signal = AbortSignal.any([cancellationSignal(), AbortSignal.timeout(CATCH_UP_MS_MAX)]);
+        const flush = async (): Promise<void> => log?.flush(node, credentials, signal);
+        if (role === 'primary') await flush().catch(() => Context.current().sleep(FLUSH_AGAIN_MS).then(flush));
         await log?.stop(node, credentials);
       }),
     );
     const told = problems.filter((problem) => problem !== undefined).join(' ');
     return told === '' ? {} : { notice: `${told} The last writes before the swap may be on the replaced nodes alone: see ./holdfast backups show ${cluster.name} before you accept.` };
+  }
+
+  async expectUnrouted(context: StepContext): Promise<void> {
+    const { cluster, provider, fencing } = await this.clusters.open(context);
+    const { readWrite, readOnly } = (await this.clusters.drivers.endpoint.inspect(await provider.get(endpointMachineId(cluster.id), fencing))).routing;
+    const routed = cluster.aside?.nodes.find(({ name }) => [readWrite, ...readOnly].some((backend) => backend?.name === name));
+    if (routed === undefined) return;
+    const sentence = `The endpoint routes clients to ${routed.name}, which the facts list as set aside, as after a recovery of the control plane. Nothing was destroyed. See docs/disaster-recovery.md.`;
+    throw new ConditionNotMet('nodes-aside-serve', sentence, routed.name, true);
   }
 
   async stopReplaced(context: StepContext, nodeIds: readonly string[]): Promise<{ notice: string }> {

@@ -146,6 +146,8 @@ export class RecoveryActivities implements Recovery {
       const sentence = `${other} takes writes, and the facts say that ${node.name} is the primary, as after a restore of the event store. Nothing was changed. To record that ${other} is the primary: ./holdfast clusters fail-over ${open.cluster.name}.`;
       throw new ConditionNotMet('another-primary', sentence, other, true);
     }
+    // A replaced primary that was unreachable at the swap still requires leases, and gets none.
+    if (context.aside === true) await node.machine.leases?.waive();
     if (open.engine.reopenPrimary === undefined) {
       await open.engine.unfence(node, credentials);
     } else {

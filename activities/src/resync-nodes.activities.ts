@@ -35,6 +35,12 @@ export class NodeResyncActivities implements Resync {
       if (divergence !== undefined) (fault === undefined ? serving : broken).push({ ...divergence, problem, nodeId: member.id });
       sentences.push(`${node.name}: ${problem}.${depth === 'rows' ? notCompared(rows) : ''}`);
     }
+    // A group compares all members to find its majority. One that differs must not become a donor, although it was not asked about.
+    for (const [name, { different }] of mode.verdicts?.() ?? []) {
+      if (different.length === 0 || nodes.some((node) => node.name === name)) continue;
+      await this.clusters.ledger.record(context, verdictOn(context, memberOf(mode.open.cluster, name), true));
+      sentences.push(`${name} differs from the majority: resync it, too.`);
+    }
     // Broken nodes come first, so that they serve when it is the turn of the others.
     return { differences: [...broken, ...serving], notice: sentences.join(' ') };
   }
@@ -99,6 +105,8 @@ const expectInReach = async (open: OpenCluster, members: readonly ClusterNode[])
 
 /** What differs between a group and shards. */
 interface Mode {
+  /** What `compareRows` has found about all members of a group, by name. */
+  verdicts?(): ReadonlyMap<string, RowComparison> | undefined;
   readonly open: OpenCluster;
   readonly credentials: EngineCredentials;
   readonly driver: Pick<ShardedEngine, 'stop' | 'discardData'>;
@@ -173,6 +181,7 @@ const inGroup = (group: OpenGroup): Mode => {
       throw new ConditionNotMet('quorum-lost', `No other member takes writes, so ${member.name} is not aligned. Repair the cluster first.`, member.name, true);
     },
     compareRows: async ({ name }) => (verdicts ??= await compareWithMajority(group, await serving())).get(name),
+    verdicts: () => verdicts,
     expectSpare: async (member) => {
       // Joining rewrites the lists of members, which would shut a silent one out.
       await expectInReach(open, nodes);

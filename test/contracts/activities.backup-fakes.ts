@@ -32,6 +32,13 @@ export class FakeBackups {
     restore: async ({ node, chain }) => void (this.nodes[node.name] = { restored: chain[0].objects[0]?.name }),
     cleanUp: ({ machine }) => machine.removePath('work folder'),
     admitClients: async ({ name }, _, admitsClients) => void (this.nodes[name] = { admitsClients }),
+    inspection: {
+      show: async ({ node, at }) => {
+        this.nodes[node.name] = { restored: at };
+        return { source: 'repository', searched: '', moments: [] };
+      },
+      end: async ({ name }) => void (this.nodes[name] = {}),
+    },
     log: {
       start: ({ name }) => this.world.enter(`archive on ${name}`),
       stop: async () => undefined,

@@ -31,6 +31,8 @@ export const backedUp = (scene: Scene): Promise<void> => serving(scene).then(() 
 const restoring = (scene: Scene): Promise<void> => installed(scene).then(() => configure(scene, sourceOf(scene.context()).clusterId, 'b-1'));
 const taken = (scene: Scene): Promise<void> => withBucket(scene).then(() => scene.run(async (a, c) => void (await a.takeBackup(c, { origin: 'manual' }))));
 const givenUp = (scene: Scene): Promise<void> => backedUp(scene).then(() => scene.run(async (a, c) => void (await a.retainBackups(c, 0))));
+const inspect: Call = (a, c) => a.inspectBackup(c, { backup: 'b-1', at: AT, forMs: 60_000 });
+const inspected = (scene: Scene): Promise<void> => backedUp(scene).then(async () => void (await scene.run(inspect)));
 
 /** Rows of the table in activities.test.ts. */
 export const BACKUP_ACTIVITIES: readonly (readonly [keyof AllActivities, (scene: Scene) => Promise<void>, Call, readonly string[]])[] = [
@@ -48,6 +50,13 @@ export const BACKUP_ACTIVITIES: readonly (readonly [keyof AllActivities, (scene:
   ['deleteBackup', backedUp, (a, c) => a.deleteBackup(c, 'b-1'), ['BackupDeleted', 'BackupPurged']],
   ['retainBackups', backedUp, (a, c) => a.retainBackups(c, 15), ['BackupsRetained']],
   ['purgeBackups', givenUp, (a, c) => a.purgeBackups(c), ['BackupDeleted', 'RepositoryPurged', 'BackupKeysDestroyed']],
+  ['inspectBackup', backedUp, inspect, ['BackupInspected']],
+  ['describeBackupInspection', inspected, (a, c) => a.describeBackupInspection(c), []],
+  ['endBackupInspection', inspected, (a, c) => a.endBackupInspection(c), ['BackupInspectionEnded']],
+  ['adoptSettings', serving, (a, c) => a.adoptSettings(c), []],
+  ['endArchiving', withBucket, (a, c) => a.endArchiving(c), []],
+  ['stopReplaced', inspected, (a, c, id) => a.stopReplaced(c, [id(1), id(2), id(3)]), []],
+  ['expectUnrouted', serving, (a, c) => a.expectUnrouted(c), []],
   ['claimBackup', restoring, (a, c) => a.claimBackup(c, sourceOf(c)), ['RestoreStarted']],
   ['restoreNode', restoring, (a, c, id) => a.restoreNode(c, id(1), sourceOf(c)), []],
   ['inheritRepositories', restoring, (a, c) => a.inheritRepositories(c, sourceOf(c)), ['RepositoryConfigured', 'LogArchiveChosen']],

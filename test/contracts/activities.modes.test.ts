@@ -202,10 +202,10 @@ describe('a resync', () => {
     group.world.server(THIRD.name).state = 'stopped';
     expect(await group.failureOf((a, c, id) => a.fenceNode(c, id(1), true, true))).toMatchObject({ type: 'quorum-at-risk', nonRetryable: true });
   });
-  it('lets no majority overrule a member when one of that majority was found wrong before', async () => {
+  it.each([[[1, 2, 3]], [[1]]])('lets no majority overrule a member when one of that majority was found wrong before (members asked about: %j)', async (asked) => {
     const group = new Scene(store, keys);
     await group.servingAs('multi-primary');
-    const compare: Ask = (a, c, id) => a.compareNodes(c, [id(1), id(2), id(3)], 'rows');
+    const compare: Ask = (a, c, id) => a.compareNodes(c, asked.map((ordinal) => id(ordinal)), 'rows');
     group.world.server(THIRD.name).wrongTables = ['t'];
     await group.run(compare);
     group.world.server(SECOND.name).wrongTables = ['t'];

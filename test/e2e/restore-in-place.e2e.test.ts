@@ -1,10 +1,11 @@
 import { setTimeout as delay } from 'node:timers/promises';
 import { afterAll, beforeAll, describe, expect, it } from '@jest/globals';
 import { BackupAccess } from '@holdfast/activities';
-import { eraOf, servingPrimaryOf, type ExistingCluster } from '@holdfast/domain';
+import { endpointMachineId, eraOf, servingPrimaryOf, type ClusterNode, type ExistingCluster } from '@holdfast/domain';
 import type { RowConnection } from '../../services/cli/src/demo/write-gap.js';
 import { BackupKeeper } from '../../services/worker/src/backup-keeper.js';
 import { wire } from '../../services/worker/src/wiring.js';
+import { localProviderOf } from '../chaos/crashes.js';
 import { backupsOf, provenBackups, run } from '../support/backups.js';
 import { clientUrl } from '../support/client-url.js';
 import { holdsSoon } from '../support/holds-soon.js';
@@ -129,7 +130,7 @@ describe(`a restore in place of ${CHOSEN}`, () => {
 
     await expectServed(RESTORED);
     // The direct URL lists the nodes.
-    expect({ ...(await credentials()), direct: '' }).toEqual({ ...before, direct: '' });
+    expect({ ...((await credentials()) as object), direct: '' }).toEqual({ ...(before as object), direct: '' });
     expect(await access.claimed(await access.read())).toEqual([]);
     const cluster = await readCluster(stack, NAME);
     expect([eraOf(cluster), cluster.allowlist, cluster.aside?.nodes]).toEqual([1, ['127.0.0.0/8'], first.nodes]);
@@ -163,6 +164,18 @@ describe(`a restore in place of ${CHOSEN}`, () => {
     await expectFullBackup(2);
     times.push(await write(7));
     await write(8);
+  }, LIMIT_MS);
+
+  it('is not accepted while the endpoint routes to a node that the facts call replaced', async () => {
+    const { id, aside } = await readCluster(stack, NAME);
+    const [{ name, address: host = '', port = 0 }] = aside?.nodes as [ClusterNode];
+    const [{ endpoint }, machine] = [wiring.ports.drivers, await localProviderOf(stack).get(endpointMachineId(id))];
+    const { routing } = await endpoint.inspect(machine);
+    await endpoint.route(machine, { ...routing, readWrite: { name, host, port } });
+    const accept = await stack.api.accepted('POST', `${ROUTE}/accept`, { confirm: NAME });
+    expect(await stack.ended(accept, LIMIT_MS)).toBe('failed');
+    expect(JSON.stringify((await stack.api.get(`/operations/${accept}`)).body)).toContain('nodes-aside-serve');
+    await endpoint.route(machine, routing);
   }, LIMIT_MS);
 
   it('destroys the nodes aside when it is accepted, and has no way back then', async () => {

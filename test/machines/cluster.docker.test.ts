@@ -14,6 +14,9 @@ import { clusterIsAsFactsSay, writeTo } from '../support/mode-truth.js';
 import { rowsOnNodes } from '../support/rows-on-nodes.js';
 import { TestStack } from '../support/test-stack.js';
 import { readCluster, serversSayWhatFactsSay, stopWriters, writeThroughEndpoint } from '../support/truth.js';
+import { provenBackups } from '../support/backups.js';
+import { askerOf } from '../support/servers/index.js';
+import { clientUrl } from '../support/client-url.js';
 import { provesBackupInBucket } from './backup-in-bucket.js';
 import { putClockAhead } from './clock-ahead.js';
 import { atDocker, NOTHING } from './docker-truth.js';
@@ -223,11 +226,20 @@ describe.each(chosen.map((life) => [life.engine, life.version, life.shape?.mode 
   if (life.shape === undefined) ofPrimaryWithReplicas(life, name);
   else ofEquals({ engine, version, shape: life.shape }, name);
 
-  it('is backed up to a bucket, and proves the backup', async () => {
+  it('is backed up to a bucket and proves the backup; a primary with replicas is restored in place and reverted', async () => {
     const address = String((await readCluster(stack, name)).nodes[0]?.address);
     const docker = new Docker({ socketPath: daemon.socketPath });
     const container = (await docker.listContainers()).find(({ NetworkSettings }) => Object.values(NetworkSettings.Networks).some(({ IPAddress }) => IPAddress === address));
-    await provesBackupInBucket(stack, name, { address, pid: (await docker.getContainer(String(container?.Id)).inspect()).State.Pid });
+    await provesBackupInBucket(stack, name, { address, pid: (await docker.getContainer(String(container?.Id)).inspect()).State.Pid }, async (backup) => {
+      if (life.shape !== undefined) return;
+      const route = `/clusters/${name}/restore-in-place`;
+      for (const [index, [path, body]] of ([[route, { backup }], [`${route}/revert`, {}]] as const).entries()) {
+        await operation('POST', path, { confirm: name, ...body }, DEPLOY_MS);
+        await provenBackups(stack, name, index + 2);
+        const writer = await askerOf(engine).connect(clientUrl((await stack.api.get(`/clusters/${name}/credentials`)).body), TABLE);
+        await writer.write(await writer.prepare()).finally(() => writer.close());
+      }
+    });
   }, DEPLOY_MS);
 
   it('is deleted, and leaves no container, no volume and no network', async () => {

@@ -110,9 +110,11 @@ export const parentFor = (state: ClusterBackups, repositoryId: string, era = 0):
  * schedule at most. The newest proven backup of each kind stays, and so does whatever a kept backup builds on.
  */
 export const expiredBackups = (state: ClusterBackups): readonly Backup[] => {
+  // The backup after a restore in place comes out of turn, and must not push out the one that was restored.
+  const outOfTurn = new Set(state.backups.filter((backup) => backup.era && state.backups.find(({ era, repositoryId }) => era === backup.era && repositoryId === backup.repositoryId) === backup));
   const kept = state.backups.filter((backup, index) => {
     const { location, isRetired, schedule = DEFAULT_SCHEDULE } = repositoryOf(state, backup);
-    const later = state.backups.slice(index + 1).filter((other) => other.origin === 'scheduled' && repositoryOf(state, other).location.kind === location.kind && other.proof?.outcome !== 'damaged');
+    const later = state.backups.slice(index + 1).filter((other) => other.origin === 'scheduled' && !outOfTurn.has(other) && repositoryOf(state, other).location.kind === location.kind && other.proof?.outcome !== 'damaged');
     if (backup.id === state.inspection?.backupId) return true;
     if (backup.origin !== 'scheduled' || (backup.proof?.outcome === 'proven' && later.every(({ proof }) => proof?.outcome !== 'proven'))) return true;
     const { days, snapshots } = RETENTION[backup.shape.supportLevel];

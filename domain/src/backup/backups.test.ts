@@ -43,6 +43,10 @@ describe('expiry', () => {
     expect(expired(...snapshots(0, 1, 1.001, 1.002))).toEqual([]);
     expect(domain.expiredBackups({ ...having(...snapshots(0, 1, 2, 3)), repositories: [{ ...LOCAL, isRetired: true }] })).toEqual([]);
   });
+  it('does not count the backup that follows a restore in place', () => {
+    const snapshots = [0, 1, 1].map((era, number) => backup(number, { era, repositoryId: 'local' }));
+    expect([expired(...snapshots.slice(0, 2)), expired(...snapshots)]).toEqual([[], ['b0', 'b1']]);
+  });
   it('does not count damaged backups', () => expect(expired(backup(0), ...daily(1, 20, proof('damaged')))).toEqual([]));
 
   it('purges a deleted cluster after 15 days, each of them counted', () => {

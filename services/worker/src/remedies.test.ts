@@ -200,6 +200,10 @@ describe('an operation that keeps a replica from taking over', () => {
   it('is left alone past its point of no return', () => {
     expect(answerThatMakesWay(at('mend-replicas', { pointOfNoReturnPassed: true }), plan, 'pg-1')).toBeUndefined();
   });
+  it.each([['destroy-machines', 'skip'], ['mend-replicas', undefined]])('stuck in %s past its point of no return is answered with %s', (step, verb) => {
+    const journal = at(step, { pointOfNoReturnPassed: true, ...stuckWith('retry', 'skip') });
+    expect(answerThatMakesWay({ ...journal, ...(journal.stuck && { stuck: { ...journal.stuck, step } }) }, plan, 'pg-1')?.verb).toBe(verb);
+  });
   it('leaves as it is what cannot be undone, where a person might say so', () => {
     expect(answerThatMakesWay(at('mend-replicas', { undoing: true }), plan, 'pg-1')).toBeUndefined();
     expect(answerThatMakesWay(at('mend-replicas', { undoing: true, ...stuckWith('retry') }), plan, 'pg-1')).toBeUndefined();

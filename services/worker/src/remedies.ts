@@ -307,9 +307,12 @@ const makeWay = async (store: EventStore, send: (signed: SignedAnswer) => Promis
   return verb;
 };
 
-/** Undefined past the point of no return, and while the operation itself may have stopped the primary: a step that works on nothing else gets its deadline. */
+/** Steps past the point of no return whose work the reaper or the urgent operation makes up for. */
+const DISPENSABLE_STEPS = ['destroy-machine', 'destroy-machines', 'confirm-routing'];
+
+/** Returns undefined if the operation has to go on. A step that works only on the primary may have stopped it, and gets its deadline. */
 export const answerThatMakesWay = ({ pointOfNoReturnPassed, undoing, stuck, steps }: OperationJournal, plan: OperationPlan, primary: string): { verb: OperatorVerb; step: string } | undefined => {
-  if (pointOfNoReturnPassed) return undefined;
+  if (pointOfNoReturnPassed) return stuck?.answers.includes('skip') === true && DISPENSABLE_STEPS.includes(stuck.step) ? { verb: 'skip', step: stuck.step } : undefined;
   // What cannot be undone without the primary, and may be left as it is, is left.
   if (undoing) return stuck?.answers.includes('skip') === true ? { verb: 'skip', step: stuck.step } : undefined;
   const step = steps.at(-1)?.name ?? plan.steps[0]?.name ?? '';

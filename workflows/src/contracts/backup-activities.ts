@@ -47,6 +47,8 @@ export interface BackupActivities extends BackupInspectionActivities {
   endArchiving(context: StepContext): Promise<{ notice?: string }>;
   /** Stops them in this order. Those that cannot be stopped are named in the notice: trying on would hold up a failover of the nodes that serve. */
   stopReplaced(context: StepContext, nodeIds: readonly string[]): Promise<{ notice: string }>;
+  /** Fails if the running endpoint routes to a node that the facts list as set aside. */
+  expectUnrouted(context: StepContext): Promise<void>;
   /** Configures the repositories and schedules of the source for this cluster, each with a folder of its own. */
   inheritRepositories(context: StepContext, source: RestoreSource): Promise<{ notice?: string }>;
 }

@@ -1,7 +1,7 @@
 import { asideServedUntil, eraOf, restorableRanges } from '@holdfast/domain';
 import { operation } from '../lib/operation.js';
 import { conflict, namesOf } from '../lib/plan-operation.js';
-import { destroyNodes } from './common-steps.js';
+import { destroyNodes, ONLY_READS } from './common-steps.js';
 import { onNodesAside } from './restore-in-place.js';
 
 /** Destroys the nodes that a restore in place, or its reversal, has set aside. The nodes that serve are not touched. */
@@ -31,6 +31,7 @@ export const acceptRestore = operation<Record<never, never>, { readonly restorab
     const until = asideServedUntil(given.cluster);
     const { restorableUntil, isBackedUp } = given.input;
     const backedUp = restorableUntil === undefined ? 'Its newest writes are in no backup' : `Backups have it up to ${restorableUntil}`;
+    given.step('preflight', { title: 'Check that the endpoint routes no client to the nodes aside.', nodes, deadline: '1m', do: ({ backups }) => backups.expectUnrouted(), noUndo: ONLY_READS });
     destroyNodes(aside, nodes, 'destroy-machines');
     return {
       nodesTouched: nodes,

@@ -42,7 +42,7 @@ export const restoreInPlace = operation<typeof RESTORE_POINT, { readonly backup:
       ...summary,
       nodesTouched: nodes,
       makes: nodes,
-      warnings: [...summary.warnings, 'While the copy is built, a lost primary cancels the restore, and a lost replica is not repaired.'],
+      warnings: [...summary.warnings, `While the copy is built, ${cluster.mode === 'multi-primary' ? 'a group that goes down is not repaired until you cancel the restore' : 'a lost primary cancels the restore, and a lost replica is not repaired'}.`],
       dataAtRisk: `Clients lose everything that was written after ${at ?? backupAt}, also during this restore. It stays on ${namesOf(models).join(', ')} until the restore is accepted.`,
     };
   },
