@@ -1,4 +1,4 @@
-import { randomUUID } from 'node:crypto';
+import { createHmac, randomUUID } from 'node:crypto';
 import {
   authorityReference,
   backupKeyReference,
@@ -313,10 +313,11 @@ const addRepository = async (access: BackupAccess, cluster: ExistingCluster, set
   const { secrets, backups } = access.ports;
   await access.record(async (state) => {
     if (currentRepository(state, settings.location.kind) !== undefined) return [];
-    const repository = { ...settings, id: newRepositoryId(cluster.id, randomUUID()) };
+    const key = await secrets.ensure(backupKeyReference(cluster.id), () => backups.repositories.generateKey());
+    // The same in each attempt, so that none leaves a folder or a login behind.
+    const repository = { ...settings, id: newRepositoryId(cluster.id, createHmac('sha256', key).update(`${access.meta.correlationId} ${settings.location.kind}`).digest('hex')) };
     const decision = decideRepository(cluster, state, repository);
     if (!decision.accepted) throw new Refused(decision.refusal);
-    await secrets.ensure(backupKeyReference(cluster.id), () => backups.repositories.generateKey());
     await secrets.put(repositoryLoginReference(cluster.id, repository.id), login);
     await (await access.open(repository)).check();
     return decision.events;

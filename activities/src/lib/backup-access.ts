@@ -58,7 +58,7 @@ export class BackupAccess {
   constructor(
     readonly ports: BackupPorts,
     readonly clusterId: string,
-    private readonly meta: FactMetadata,
+    readonly meta: FactMetadata,
   ) {}
 
   read(): Promise<ClusterBackups> {
