@@ -10,6 +10,7 @@ import { outcomeOf } from '../../activities/src/lib/backup-checks.js';
 import { toApplicationFailure } from '../../activities/src/lib/failures.js';
 import { BackupScene } from './backups-engines.scene.js';
 import { MYSQL_CREDENTIALS } from './engine-mysql.harness.js';
+import { ask } from './engine-postgresql.context.js';
 import { POSTGRESQL_CREDENTIALS } from './engine-postgresql.harness.js';
 import { REDIS_CREDENTIALS } from './engine-redis.harness.js';
 import { request } from './machine.harness.js';
@@ -36,6 +37,8 @@ describe.each([
     await installWithCertificate(engine, node);
     await engine.startAsPrimary(node, credentials);
     backup = await scene.take(node);
+    // That has ended a WAL segment. Without the next one, any write on a full disk would stop the server.
+    if (name === 'postgresql') await ask(node, 'checkpoint');
   });
   afterAll(async () => {
     await engine.halt(node);
