@@ -1,5 +1,5 @@
-// Runs every scripts/generate-*.mjs and compares what it writes with what stands here: generated files (`*.generated.*`, folders
-// `generated/`) are committed, and must be what their sources say now. Differing files are put back as they were.
+// Runs every scripts/generate-*.mjs and compares its output with the working tree: generated files (`*.generated.*`, folders
+// `generated/`) are committed, and must match their sources. Files that differ are restored.
 import { execFileSync, spawnSync } from 'node:child_process';
 import { existsSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';

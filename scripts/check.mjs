@@ -1,5 +1,5 @@
 // `npm run check`: everything about the code that needs no server. Runs every part, also after one has failed, and ends non-zero
-// when one did. `npm run check -- types lint` runs only those parts; `--report FILE` writes what came out as JSON.
+// when one did. `npm run check -- types lint` runs only those parts; `--report FILE` writes the results as JSON.
 import { mkdirSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { nodeProgram, root, runLimited, seconds } from './lib/run-limited.mjs';
@@ -75,7 +75,7 @@ const report = async (part) => {
   if (!result.ok) console.log(tail(result.output).map((line) => `       | ${line}`).join('\n'));
 };
 const waiting = PARTS.filter(({ name }) => argv.length === 0 || argv.includes(name));
-// Others read what it compiles. They run two at a time: most of them use one core.
+// `types` runs first, because other parts read its output. The rest run two at a time: most use one core.
 if (waiting[0]?.name === 'types') await report(waiting.shift());
 const lane = async () => {
   for (let part = waiting.shift(); part !== undefined; part = waiting.shift()) await report(part);
@@ -83,5 +83,5 @@ const lane = async () => {
 await Promise.all([lane(), lane()]);
 if (reportFile !== undefined) writeFileSync(reportFile, JSON.stringify(results.map(({ output, ...result }) => ({ ...result, tail: tail(output) }))));
 const failed = results.filter((result) => !result.ok).map((result) => result.name);
-console.log(failed.length === 0 ? `All ${results.length} parts are well.` : `Failed: ${failed.join(', ')}. Whole output: tmp/check/.`);
+console.log(failed.length === 0 ? `All ${results.length} parts passed.` : `Failed: ${failed.join(', ')}. Whole output: tmp/check/.`);
 process.exit(failed.length === 0 ? 0 : 1);

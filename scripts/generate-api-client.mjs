@@ -1,5 +1,5 @@
-// Writes what others read of the API: its OpenAPI description, and from that the command line's types. `npm run check` runs it and
-// compares. With --check it writes nothing and ends with 1 when a file is not what would be written now; with --built it trusts dist.
+// Writes the API's OpenAPI description, and from that the command line's types. `npm run check` runs it and
+// compares. With --check it writes nothing and exits with 1 if a file is out of date; with --built it uses dist without rebuilding.
 import { spawnSync } from 'node:child_process';
 import { existsSync, mkdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
@@ -14,7 +14,7 @@ if (!process.argv.includes('--built')) {
 
 const { describeApi } = await import(pathToFileURL(join(root, 'services/api/dist/index.js')).href);
 
-/** Members in the order of their names, so that a moved line in the source changes nothing here. */
+/** Sorts object keys, so that reordering the source does not change the output. */
 const sorted = (value) => {
   if (Array.isArray(value)) return value.map(sorted);
   if (value === null || typeof value !== 'object') return value;

@@ -1,4 +1,4 @@
-// `./holdfast test`: what everybody who changes something should run. `./holdfast test --all`: everything. The last line is always
+// `./holdfast test`: the suites to run after every change. `./holdfast test --all`: everything. The last line is always
 // `N passed, N failed`. Whole output of each suite: tmp/test/. See test/README.md.
 import { mkdirSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
@@ -27,13 +27,13 @@ const HELP = `./holdfast test [NAME …] [options]
 
 const MINUTE = 60_000;
 const LANES = Number(process.env.HOLDFAST_TEST_LANES ?? 2);
-/** A suite may take so many times what is expected, and at least so long: machines are busy, and whoever hangs still ends. */
+/** A suite's timeout is this multiple of its expected duration, and at least LIMIT_MS_MIN: enough for a busy machine, while a hung suite still ends. */
 const LIMIT_FACTOR = 5;
 const LIMIT_MS_MIN = 15 * MINUTE;
-/** Whoever chooses cells by hand may choose all of them. */
+/** HOLDFAST_CHAOS may select every cell, so allow a whole day. */
 const LIMIT_MS = process.env.HOLDFAST_CHAOS === undefined ? 0 : 24 * 60 * MINUTE;
 const MARGIN = 1.25;
-/** What still runs so long after the time of --within is ended. */
+/** Suites that are still running this long after the --within deadline are stopped. */
 const OVERTIME_MS = 7 * MINUTE;
 const ALIVE_MS = 2 * MINUTE;
 const INSTALL_TRIES = 3;
@@ -62,7 +62,7 @@ const readArguments = () => {
   }
 };
 
-/** Those that were asked for. A name without --all stands for its suites without the further engines, versions and cells. */
+/** Returns the requested suites. A name without --all stands for its suites without the further engines, versions and cells. */
 const choose = (suites, { names, all }) => {
   const isNamed = (suite, name) => [suite.part, suite.name].includes(name) || suite.name.startsWith(`${name} `);
   const unknown = names.filter((name) => !suites.some((suite) => isNamed(suite, name)));
@@ -71,7 +71,7 @@ const choose = (suites, { names, all }) => {
   return suites.filter((suite) => names.some((name) => isNamed(suite, name) && (all || suite.name === name || ['first', 'usual'].includes(suite.tier))));
 };
 
-/** From the plans of operations; needs sources that compile. */
+/** Derives the chaos cells from the plans of operations. The sources must compile. */
 const listCells = async () => {
   const argv = [node, '--conditions=holdfast-source', '--import', 'tsx', 'test/chaos/list-groups.ts'];
   const lines = [];
@@ -80,7 +80,7 @@ const listCells = async () => {
   return cellSuites(lines.filter((line) => line.startsWith('{')).map((line) => JSON.parse(line)));
 };
 
-/** Compiles what the installer needs, then installs the programs that tests use. Answers the environment that leads to them. */
+/** Compiles what the installer needs, then installs the programs that tests use. Returns the environment variables that locate them. */
 const installTools = async () => {
   const built = await runLimited([node, 'scripts/build.mjs', 'infra'], { timeoutMs: 5 * MINUTE, logFile: join(logs, 'build.log') });
   if (built.exitCode !== 0) throw new Error(`infra could not be compiled:\n${built.output}`);
@@ -132,7 +132,7 @@ const runSuite = async (suite, env, stop) => {
   return { suite, durationMs: ended.durationMs, stopped: ended.stopped, ...counts, notes: [...counts.notes, ...notes] };
 };
 
-/** What ended with an exception of the runner, not of a test. */
+/** The result of a suite for which the runner itself threw. */
 const failureOf = (suite, problem) => ({ suite, passed: 0, failed: 1, skipped: 0, durationMs: 0, stopped: false, notes: [problem.stack ?? String(problem)] });
 
 const main = async () => {
@@ -172,7 +172,7 @@ const main = async () => {
     running.set(suite.name, performance.now());
     const result = await runSuite(suite, env, stopping.signal).catch((problem) => failureOf(suite, problem));
     running.delete(suite.name);
-    // Those of the first tier must have been run.
+    // An interrupted suite of the first tier counts as failed.
     if (result.stopped && suite.tier === 'first') result.failed ||= 1;
     say(lineOf(result, since()));
     return result;

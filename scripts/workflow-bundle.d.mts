@@ -1,12 +1,12 @@
 export interface BundleSource {
   /** An entry file other than the product's own. */
   readonly workflowsPath?: string;
-  /** Another module that exports `failureConverter` than the product's, which encrypts messages. */
+  /** A module that exports `failureConverter`. Without one, Temporal's default converter is used, which does not encrypt messages. */
   readonly failureConverterPath?: string;
 }
 
-/** The workflows' code for Temporal's sandbox, bundled from the sources. Throws when it imports what would make a replay differ. */
+/** The workflows' code for Temporal's sandbox, bundled from the sources. Throws when it imports a nondeterministic module. */
 export const bundleWorkflows: (options?: BundleSource) => Promise<string>;
 
-/** Writes it to a file, whole or not at all; answers its length in characters. */
+/** Writes the bundle atomically and returns its length in characters. */
 export const writeWorkflowBundle: (file: string, options?: BundleSource) => Promise<number>;

@@ -1,5 +1,5 @@
 // Bundles the workflows for Temporal's sandbox. Fails when one of them, or the domain below them, imports what would make a
-// replay differ: node's own modules, and whatever stands on them. Imports nothing of the project, so that anybody may use it.
+// replay differ: Node's built-in modules and anything that depends on them. Imports no project code, so any package can use it.
 import { mkdirSync, renameSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { fileURLToPath } from 'node:url';
@@ -9,7 +9,7 @@ const root = dirname(dirname(fileURLToPath(import.meta.url)));
 
 export const ENCRYPTING_CONVERTER = join(root, 'infra/src/temporal/failure-converter.ts');
 
-/** Only what went wrong is worth reading. */
+/** Logs only warnings and errors. */
 const quiet = {
   log: () => undefined,
   trace: () => undefined,
@@ -20,7 +20,7 @@ const quiet = {
 };
 
 /**
- * Bundles from the sources, so that no build is needed first. The sandbox makes failures of its own; where payloads are encrypted, their
+ * Bundles from the sources, so that no build is needed first. The sandbox creates failures itself; if payloads are encrypted, their
  * messages must be, too: by `ENCRYPTING_CONVERTER`.
  * @param {{ workflowsPath?: string, failureConverterPath?: string }} [options] other modules than the product's own
  * @returns {Promise<string>} the code
@@ -38,7 +38,7 @@ export const bundleWorkflows = async ({
   return code;
 };
 
-/** Writes it to a file, whole or not at all, since others may be reading. */
+/** Writes the bundle atomically, since other processes may be reading the file. */
 export const writeWorkflowBundle = async (file, options) => {
   const code = await bundleWorkflows(options);
   mkdirSync(dirname(file), { recursive: true });

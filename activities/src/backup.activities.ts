@@ -55,7 +55,7 @@ const DAY_MS = 24 * 60 * 60_000;
 
 export type Ports = BackupPorts & { readonly watches: WatchRecord };
 
-/** Backups are taken, proven, restored and deleted. */
+/** Takes, verifies, restores and deletes backups. */
 export class BackupActivitiesOnRepositories implements Omit<BackupActivities, keyof BackupInspectionActivities | 'adoptSettings' | 'endArchiving' | 'stopReplaced' | 'expectUnrouted'> {
   constructor(
     private readonly clusters: ClusterAccess,
@@ -89,7 +89,7 @@ export class BackupActivitiesOnRepositories implements Omit<BackupActivities, ke
   }
 
   async takeBackup(context: StepContext, order: BackupOrder): Promise<Backup> {
-    // With the whole log, the backup before the last one holds the same data.
+    // With the complete log archived, the previous backup can restore the same data as the last one.
     if (order.origin === 'last') await this.flushLog(context);
     return givingUp(() => take(this.clusters, this.ports, context, order));
   }
@@ -205,7 +205,7 @@ export class BackupActivitiesOnRepositories implements Omit<BackupActivities, ke
     await (await source.open(repositoryOf(state, backupOf(state, backupId)))).detach(node.machine);
   }
 
-  /** Clients are served already: a repository that is away must not keep the cluster locked. */
+  /** Failures become notices: the cluster already serves clients, and an unreachable repository must not keep it locked. */
   async inheritRepositories(context: StepContext, { clusterId }: RestoreSource): Promise<{ notice?: string }> {
     const cluster = await this.clusters.ledger.held(context);
     const access = accessFor(this.ports, context);
@@ -248,11 +248,11 @@ const take = async (clusters: ClusterAccess, ports: Ports, context: StepContext,
 
   expectSameSlots(cluster, cluster);
   await cleanUpNodes(access, cluster);
-  // The log must be archived from the backup's beginning. A node that is away is reported by the keeper.
+  // The log must be archived from the start of the backup. The backup keeper reports unreachable nodes.
   if (state.archiveId === target.id) await onNodesInReach(access, cluster, async (node) => driver.log?.start(node, credentials, await attachEra(repository, node.machine, era)));
   const sources = await chooseNodes(ports, cluster, isLast || Context.current().info.attempt >= ATTEMPTS_MAX ? 'primary' : 'replica');
   const progress = progressOf(access, context, state.backups.at(-1)?.parts.reduce((sum, { dataBytes }) => sum + dataBytes, 0));
-  // Each attempt has its own objects: one that is late cannot overwrite those that were recorded.
+  // Each attempt writes its own objects, so that a stale attempt cannot overwrite the recorded ones.
   const attempt = randomUUID().slice(0, 8);
   const jobs = await forAll([...sources.entries()], async ([index, { id: nodeId, role }]): Promise<RestoreJob> => {
     const node = await access.node(cluster, nodeId);
@@ -312,7 +312,7 @@ const ensureRepository = async (access: BackupAccess, cluster: ExistingCluster, 
   return currentRepository(await access.read(), to) as Repository;
 };
 
-/** Does nothing when the cluster has one of the kind. */
+/** Does nothing if the cluster already has a repository of this kind. */
 const addRepository = async (access: BackupAccess, cluster: ExistingCluster, settings: Omit<Repository, 'id'>, login: string): Promise<void> => {
   const { secrets, backups } = access.ports;
   await access.record(async (state) => {
@@ -370,7 +370,7 @@ export const cleanUpNodes = (access: BackupAccess, cluster: ExistingCluster): Pr
 export const onNodesInReach = (access: BackupAccess, cluster: ExistingCluster, work: (node: EngineNode) => Promise<unknown>): Promise<unknown> =>
   forAll(cluster.nodes.filter(hasServed), ({ id }) => tolerating(async () => work(await access.node(cluster, id))));
 
-/** What clients have, and an undeletion gives back: names among the backups' secrets, with the cluster's references. */
+/** The client secrets that an undeletion restores, as pairs of the name among the backup secrets and the cluster's reference. */
 const clientSecrets = (cluster: ExistingCluster): (readonly [string, string])[] => [['authority', authorityReference(cluster.id)], ...CLIENT_LOGINS.map((login) => [login, loginOf(cluster, login).reference] as const)];
 
 /** Not every cluster has an authority or an administrator, and imported backups have none of these secrets. */

@@ -32,7 +32,7 @@ export class CertificateActivities implements Pick<EngineActivities, 'certifyNod
     try {
       return await this.certifier.certify(open, nodeId, { refuseClear, credentials: await clusters.credentials(context) });
     } catch (error) {
-      // One machine that is away must not keep the others from a new certificate. A first one is for all, since they check each other from then on.
+      // An unreachable machine must not block renewal on the others. First certificates must reach all nodes, since they verify each other afterwards.
       if (error instanceof MachineUnreachable && memberOf(open.cluster, nodeId).certificate !== undefined) return null;
       throw error;
     }
@@ -57,13 +57,13 @@ export class Certifier {
     private readonly clock: Clock,
   ) {}
 
-  /** Gives the node a new key and certificate; null where its server cannot encrypt. */
+  /** Gives the node a new key and certificate. Returns null if its server has no TLS support. */
   async certify(open: OpenCluster, nodeId: string, { refuseClear, credentials }: Certifying): Promise<NodeCertificate | null> {
     const { cluster } = open;
     const member = memberOf(cluster, nodeId);
     const certify = certifierOf(this.clusters, open);
     if (certify === undefined) return null;
-    // Who came in clear until now may go on, unless somebody has said otherwise.
+    // Unencrypted connections that were allowed stay allowed, unless `refuseClear` is set.
     const onlyEncrypted = refuseClear || member.certificate?.onlyEncrypted === true;
     const { identity, certificate } = await this.issue(cluster, member.name, certificateNames(cluster, member), onlyEncrypted);
     return (await certify(await claimedNode(open, nodeId), identity, credentials)) ? certificate : null;
@@ -85,7 +85,7 @@ export class Certifier {
     };
   }
 
-  /** Made when the cluster's first node needs it. */
+  /** Returns the cluster's certificate authority, creating it on first use. */
   private async authorityOf(cluster: ExistingCluster): Promise<Identity> {
     const known = await findAuthority(this.clusters.secrets, cluster);
     if (known !== undefined) return known;
@@ -100,7 +100,7 @@ export class Certifier {
 
 type Certify = (node: EngineNode, identity: ServerIdentity, credentials?: EngineCredentials) => Promise<boolean>;
 
-/** Undefined where no server of the engine can encrypt in this mode. */
+/** Returns undefined if the engine has no TLS support in this mode. */
 const certifierOf = ({ drivers }: ClusterAccess, { cluster, engine }: OpenCluster): Certify | undefined => {
   const driver = cluster.mode === 'sharded' ? shardedFor(drivers, cluster.engine) : cluster.mode === 'multi-primary' ? multiPrimaryFor(drivers, cluster.engine) : engine;
   return driver.certify?.bind(driver);

@@ -8,11 +8,11 @@ import { acceptedLogins, claimedNode, hasServed, unknownPassword, type ClusterAc
 import { ConditionNotMet, problemOf, Refused } from './lib/failures.js';
 import { disconnectPool } from './pool.activities.js';
 
-/** So long a replica may take to apply a password. Short, since a failover may be waiting for the cluster's lock. */
+/** Time allowed for a replica to apply a password. Short, since a failover may be waiting for the cluster's lock. */
 const APPLIED_MS = 10_000;
 const LOOK_INTERVAL_MS = 100;
 
-/** The rotation of clients' passwords. Servers are always told all logins that they shall accept, so every call can be repeated. */
+/** Rotates client passwords. Servers always get the complete set of valid logins, so every call is idempotent. */
 export class CredentialActivities implements CredentialCalls {
   constructor(
     private readonly clusters: ClusterAccess,
@@ -26,7 +26,7 @@ export class CredentialActivities implements CredentialCalls {
     if (login === 'administrator' && credentials.administrator === undefined) {
       throw new Refused({ code: 'no-administrator', detail: `Cluster ${cluster.name} has no administrator yet. To make one, run ./holdfast clusters configure ${cluster.name}.` });
     }
-    // Without a grace period only an answer is needed, and the present password may be lost.
+    // Without a grace period, a server only needs to respond. The current password may be lost.
     const logins: AcceptedLogins = graceMs === 0 ? [{ user: current.user, password: unknownPassword() }] : await acceptedLogins(this.clusters.secrets, current);
     const asked = graceMs === 0 ? account.writers : account.nodes;
     const changedOn: string[] = [];
@@ -114,7 +114,7 @@ const newSecret = async ({ secrets }: ClusterAccess, { clusterId, operationId }:
   return reference;
 };
 
-/** Makes these the account's only logins wherever it can. Returns what went wrong; nothing when every server has them, so that no failover can lose them. */
+/** Makes these the account's only logins on as many servers as possible. Returns the problems; none means that every server has them, so no failover loses them. */
 const enforce = async ({ open, name, nodes, writers, credentials }: Account, logins: AcceptedLogins): Promise<string[]> => {
   const { passwords } = open.engine;
   const set = (node: EngineNode): Promise<void> => passwords.set(node, name, logins, credentials);
@@ -129,7 +129,7 @@ const enforce = async ({ open, name, nodes, writers, credentials }: Account, log
     }
   };
   const problems: string[] = [];
-  // Of a group, the first member that can.
+  // In a group, use the first member that succeeds.
   for (const writer of writers) {
     const failed = await problemsOn(open, [writer], set);
     if (failed.length === 0) return problemsOn(open, nodes, waitUntilApplied);

@@ -40,7 +40,7 @@ export class EndpointActivitiesOnDriver implements Omit<EndpointActivities, keyo
   async routeEndpoint(context: StepContext, change: RoutingChange | RoutingOrder = {}): Promise<Told> {
     const open = await this.clusters.open(context);
     if ('unlessLost' in change && (await isEndpointLost(open))) return undefined;
-    // Workflows of versions before 0.2 say where everything leads.
+    // Workflows from before version 0.2 pass the complete routing.
     const order = 'readOnlyNodeIds' in change ? change : orderFor(open, change);
     await this.clusters.drivers.endpoint.route(await endpointMachine(open), routingOf(open, order, await checkOf(this.clusters, open)));
     return recordRouting(this.clusters, context, open, order, 'writesTo' in change ? 'later' : 'as-needed');
@@ -67,7 +67,7 @@ export class EndpointActivitiesOnDriver implements Omit<EndpointActivities, keyo
   async drainNode(context: StepContext, nodeId: string, graceMs: number): Promise<{ notice?: string }> {
     const open = await this.clusters.open(context);
     const { endpoint } = this.clusters.drivers;
-    // It gets no clients, and can take over all the same.
+    // A drained replica gets no clients but is still a failover candidate.
     const order = { ...orderFor(open, { without: [nodeId] }), hasSuccessor: orderFor(open, {}).hasSuccessor };
     const [machine, backend] = [await endpointMachine(open), backendOf(open, nodeId)];
     await endpoint.route(machine, routingOf(open, order, await checkOf(this.clusters, open)), { leaving: backend });
@@ -90,7 +90,7 @@ export class EndpointActivitiesOnDriver implements Omit<EndpointActivities, keyo
 const DRAIN_LOOK_EVERY_MS = 500;
 type Told = Awaited<ReturnType<EndpointActivities['routeEndpoint']>>;
 
-/** Where the two addresses lead, by node id. */
+/** The backends of the two addresses, by node id. */
 interface RoutingOrder {
   /** Absent: new connections wait. */
   readonly readWriteNodeId?: string;
@@ -100,8 +100,8 @@ interface RoutingOrder {
 }
 
 /**
- * The only place that decides where clients are led: writes to the primary, or to the first member of a group, so that two transactions seldom
- * meet the same row on two members; reads to all others. Only nodes that serve by the facts get clients, and drained ones only as the primary.
+ * The only place that decides routing. Writes go to the primary, or to the first member of a group to avoid write conflicts between
+ * members. Reads go to all other nodes. Only nodes recorded as active get clients; a drained node gets them only if it is the primary.
  */
 const orderFor = ({ cluster }: OpenCluster, { writesTo, without = [] }: RoutingChange): RoutingOrder & { readonly hasSuccessor: boolean } => {
   const serving = cluster.nodes.filter(({ id, status }) => status === 'active' && !without.includes(id));
@@ -113,8 +113,8 @@ const orderFor = ({ cluster }: OpenCluster, { writesTo, without = [] }: RoutingC
 };
 
 /**
- * Also whether the primary serves during leases alone. They are needed while a replica could take over, so that it is never shut out for nothing; in the middle
- * of an operation that is left for later. While writes wait, the facts still say where they went.
+ * Records the routing and whether the primary needs a lease. A lease is required only if a replica could take over, so that the primary is never fenced
+ * needlessly. `later` defers leases in the middle of an operation. While writes are paused, the facts keep the previous routing.
  */
 const recordRouting = async (
   { ledger }: ClusterAccess,
@@ -128,14 +128,14 @@ const recordRouting = async (
   const { isLeased, notice } = leases === 'as-needed' ? await grantLeases(open, readWriteNodeId, isNeeded) : { isLeased: false };
   const data = { clusterId: context.clusterId, readWriteNodeId, readOnlyNodeIds: [...readOnlyNodeIds], ...(isLeased ? { leasedNodeId: readWriteNodeId } : {}) };
   await ledger.record(context, [{ type: 'EndpointRouted', data }]);
-  // After the fact: a failover must not count on a lease that is not needed.
+  // Waive only after recording, so that a failover never relies on a lease that is not enforced.
   if (!isLeased && leases !== 'later') await waiveLease(open, readWriteNodeId);
   return notice === undefined ? undefined : { notice };
 };
 
 const endpointMachine = ({ cluster, provider, fencing }: OpenCluster): Promise<Machine> => provider.get(endpointMachineId(cluster.id), fencing);
 
-/** How the endpoint asks the cluster's servers, with the password that it needs for that. */
+/** Returns the endpoint's health check, with its password. */
 const checkOf = async ({ secrets }: ClusterAccess, { cluster }: OpenCluster): Promise<MemberCheck | undefined> => {
   const check = traitsOf(cluster.engine).memberChecks?.[cluster.mode];
   if (check?.protocol === 'postgresql') return { ...check, password: await secrets.ensure(checkPasswordReference(cluster.id)) };
@@ -150,7 +150,7 @@ const routingOf = (open: OpenCluster, { readWriteNodeId, readOnlyNodeIds }: Rout
   ...(check === undefined ? {} : { check }),
 });
 
-/** From the facts alone: a route must not wait for a node. */
+/** Uses only the facts: routing must not wait for a node. */
 const backendOf = ({ cluster }: OpenCluster, nodeId: string): Backend => {
   const { name, address, port } = memberOf(cluster, nodeId);
   if (address === undefined) throw new ConditionNotMet('node-not-provisioned', `${name} has no machine yet.`, name, true);
@@ -170,23 +170,23 @@ export class AccessActivities implements Pick<MachineActivities, 'enforceAllowli
       const hasPool = isEndpoint && open.cluster.pool !== undefined;
       if (isEndpoint) await this.clusters.drivers.endpoint.admit(machine, hasPool ? withPool(machine, clients) : clients);
       if (hasPool) await this.clusters.drivers.pool.admit(machine, clients);
-      // The cluster's own machines are no clients of its endpoint.
+      // The cluster's own machines need no access to the endpoint.
       await (clients.length === 0 ? machine.firewall?.open() : machine.firewall?.restrict(ports, isEndpoint ? clients : [...clients, ...peers]));
     });
     await this.clusters.ledger.record(context, [{ type: 'AllowlistEnforced', data: { clusterId: context.clusterId, missing: silent.map(({ id }) => id) } }]);
     if (silent.length === 0) return {};
-    return { notice: `${silent.map(({ name }) => name).join(', ')} did not answer, and has former rules about who may connect. Once it answers, a repair begins by itself.` };
+    return { notice: `${silent.map(({ name }) => name).join(', ')} did not answer, and still has the old allowlist. Once it answers, a repair begins by itself.` };
   }
 }
 
-/** A machine of the cluster, and what connects to it. */
+/** A machine of the cluster, with its addresses and ports. */
 interface Place {
   readonly id: string;
   readonly name: string;
   readonly addresses: Pick<MachineAddresses, 'peers' | 'clients'>;
   readonly ports: readonly number[];
   readonly isEndpoint: boolean;
-  /** From where it connects to the others, where it was asked. */
+  /** Source addresses of its connections to the other machines, if known. */
   readonly sources?: readonly string[];
 }
 
@@ -203,7 +203,7 @@ const placesOf = ({ id, name, engine, mode, nodes, endpoint, pool }: ExistingClu
   return [...ofNodes, { id: endpointMachineId(id), name: `${name}-endpoint`, addresses: addressesOf(endpoint), ports: [endpoint.readWritePort, endpoint.readOnlyPort, ...(pool ? [pool.port] : [])], isEndpoint: true }];
 };
 
-/** Throws MachineUnreachable where the endpoint, or none of the nodes answers: then nothing is enforced. */
+/** Throws MachineUnreachable, so that nothing is enforced, if the endpoint or all nodes are unreachable. */
 const lookFor = async ({ cluster, provider, fencing }: OpenCluster): Promise<{ found: (Place & { readonly machine: Machine })[]; silent: Place[] }> => {
   const places = placesOf(cluster);
   const addresses = places.map((place) => place.addresses.peers);

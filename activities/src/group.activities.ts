@@ -7,10 +7,10 @@ import { cancellationSignal, forAll, untilContent } from './lib/poll.js';
 import { ConditionNotMet } from './lib/failures.js';
 import { engineNode, engineNodes, hasServed, isGone, memberOf, nodesInReach, type ClusterAccess } from './lib/cluster-access.js';
 
-/** A goodbye writes all that is in memory; meanwhile nobody waits for the member. */
+/** A clean shutdown flushes memory to disk. No client waits for the member meanwhile. */
 const LEAVE_TIMEOUT_MS = 120_000;
 
-/** Who belongs to the group in which every node takes writes. */
+/** Manages the membership of a multi-primary group. */
 export class GroupActivitiesOnDriver implements GroupActivities {
   constructor(private readonly clusters: ClusterAccess) {}
 
@@ -35,7 +35,7 @@ export class GroupActivitiesOnDriver implements GroupActivities {
     await forAll(running, async (id) => driver.rememberMembers(await engineNode(open, id), members, credentials));
   }
 
-  /** Also of a node that never joined to its end: what it began of joining is ended. */
+  /** Also aborts an unfinished join. */
   async leaveGroup(context: StepContext, nodeId: string): Promise<void> {
     const { driver, open, credentials } = await groupOf(this.clusters, context);
     if (await isGone(open.provider, nodeId)) return;
@@ -79,7 +79,7 @@ export class GroupActivitiesOnDriver implements GroupActivities {
     await rememberAmong(await groupOf(this.clusters, context), stayingIds);
   }
 
-  /** Those that never served have nothing to start. */
+  /** Skips members that have never served. */
   async startGroup(context: StepContext, memberIds: readonly string[], withoutSilent = false): Promise<void> {
     const { driver, open, credentials } = await groupOf(this.clusters, context);
     const served = memberIds.filter((id) => hasServed(memberOf(open.cluster, id)));
@@ -94,7 +94,7 @@ export class GroupActivitiesOnDriver implements GroupActivities {
 
 type Serving = Extract<MemberHealth, { reachable: true }>;
 
-/** Asks all of them until each takes writes and none has something to complain about. */
+/** Polls the members until each is writable and passes `complaintOf`. */
 const watchMembers = async (
   clusters: ClusterAccess,
   context: StepContext,

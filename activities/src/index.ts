@@ -70,7 +70,7 @@ export const createActivities = (ports: ActivityPorts): AllActivities => {
   };
 };
 
-/** A class's methods, bound: Temporal registers what is enumerable, which methods are not. All of them become activities, so these classes have no private ones. */
+/** Returns an instance's methods, bound, since Temporal registers only enumerable properties. Every method becomes an activity, so none may be private. */
 const methodsOf = <A extends object>(instance: A): A => {
   const prototype = Object.getPrototypeOf(instance) as Record<string, unknown>;
   const names = Object.getOwnPropertyNames(prototype).filter((name) => name !== 'constructor');

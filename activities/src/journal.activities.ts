@@ -8,24 +8,24 @@ import { ClusterLedger, factId } from './lib/cluster-ledger.js';
 import { Refused } from './lib/failures.js';
 import type { Drivers } from './lib/registries.js';
 
-/** Knows the API's signature. */
+/** Verifies the API's signatures. */
 export interface SignatureCheck {
-  /** Whether the API signed exactly this answer. Throws while it cannot know. */
+  /** Reports whether the API signed exactly this answer. Throws if the signature cannot be checked. */
   isSigned(signed: SignedAnswer): boolean;
 }
 
-/** Knows which clusters are watched; see the worker's watcher. */
+/** Reads the state stored by the worker's watcher. */
 export interface WatchRecord {
   /** Milliseconds since a worker last watched the cluster's nodes; undefined where none ever did. */
   watchedMsAgo(clusterId: string): Promise<number | undefined>;
-  /** What the watcher saw of the cluster's nodes last. */
+  /** Returns the watcher's latest readings of the cluster's nodes. */
   kept(clusterId: string): Promise<readonly NodeReading[]>;
 }
 
 type JournalEntries = Parameters<JournalActivities['appendJournal']>[1];
 type EndEvent = Parameters<JournalActivities['endOperation']>[1];
 
-/** Writes what happens to an operation, and checks the answers that people give it. */
+/** Writes an operation's journal and verifies operator answers. */
 export class JournalActivitiesOnStore implements JournalActivities {
   private readonly ledger: ClusterLedger;
 
@@ -43,10 +43,10 @@ export class JournalActivitiesOnStore implements JournalActivities {
     if (entries.length === 0) return;
     const stored = await this.ledger.journalOf(context);
     refuseLateUndo(stored, entries);
-    // Some may be stored, by a run that was lost before it knew.
+    // An interrupted run may already have stored some entries.
     const missing = entries.map(({ key, event }) => journalFact(context, key, event)).filter((fact) => !stored.some(({ id }) => id === fact.id));
     try {
-      // At the version that was read: no run writes after the runner has changed.
+      // Append at the version that was read, so that no run can write after the runner has changed.
       if (missing.length > 0) await this.store.append(operationStream(context.operationId), stored.at(-1)?.version ?? 'no-stream', missing);
     } catch (error) {
       if (!(error instanceof VersionConflict)) throw error;
@@ -87,7 +87,7 @@ export class JournalActivitiesOnStore implements JournalActivities {
   }
 }
 
-/** Whether a part of Holdfast has recorded that it gives this answer. What people have answered cannot be sent again so. */
+/** Reports whether a system actor has journalled this answer. A user's answer cannot be replayed this way. */
 const isRecorded = async (store: EventStore, { operationId, nonce, verb, step, actor }: OperatorAnswer): Promise<boolean> => {
   const id = factId(operationId, 'journal', answerKey(nonce));
   const recorded = (await store.readStream(operationStream(operationId))).find((fact) => fact.id === id)?.data as Partial<OperatorAnswer> | undefined;
@@ -109,7 +109,7 @@ const journalFact = ({ operationId, actor, reason, step }: StepContext, key: str
   },
 });
 
-/** A workflow that Temporal restored from an earlier state does not know how far it had come. */
+/** A workflow that Temporal restored from an earlier state may not know that it passed the point of no return. */
 const refuseLateUndo = (stored: readonly RecordedFact[], entries: JournalEntries): void => {
   if (!entries.some(({ event }) => event.type === 'UndoStarted')) return;
   if (![...(stored as unknown as OperationEvent[]), ...entries.map(({ event }) => event)].reduce(evolveJournal, EMPTY_JOURNAL).pointOfNoReturnPassed) return;
@@ -124,7 +124,7 @@ export class ClusterActivitiesOnLedger implements ClusterActivities {
 
   async recordFacts(context: StepContext, events: readonly ClusterEvent[]): Promise<void> {
     await this.ledger.record(context, events);
-    // The authority for certificates is made before the step that destroys the others when it is undone.
+    // The certificate authority is created before the step whose undo destroys the secrets, so it may still exist.
     if (events.some(({ type }) => type === 'ClusterDiscarded')) await this.secrets.destroy(secretPrefix(context.clusterId));
   }
 

@@ -8,11 +8,11 @@ import { isLost } from './lib/lost-node.js';
 const ENDPOINT_SIZE = DEFAULT_PLAN;
 /** A virtual machine restarts within this time; making another one takes longer. */
 const RESTART_MS = 20_000;
-/** A server may need minutes. Another one has another address, which people have to tell their clients: it is worth the wait. */
+/** A physical server may take minutes to restart. Waiting is better than a replacement, whose new address would have to be given to all clients. */
 const HOST_RESTART_MS = 5 * 60_000;
 const LOOK_EVERY_MS = 500;
 
-/** Machines come and go by the node's id, so a repeated creation answers the machine that is there. */
+/** Creates and destroys machines by node id, so a repeated creation returns the existing machine. */
 export class MachineActivitiesOnProviders implements Omit<MachineActivities, 'enforceAllowlist'> {
   constructor(private readonly clusters: ClusterAccess) {}
 
@@ -42,7 +42,7 @@ export class MachineActivitiesOnProviders implements Omit<MachineActivities, 'en
     try {
       await open.provider.reboot(id);
     } catch (error) {
-      // The provider has waited for it; to go on would only keep the cluster locked.
+      // The provider has already waited for the machine. More retries would only keep the cluster locked.
       if (!(await isLost(open, id))) throw error;
       return { notice: `The machine of ${name} does not answer, so its server is not started. When it answers again, repair the cluster; where it is gone for good, remove the node.` };
     }
@@ -77,7 +77,7 @@ const recordEndpoint = async ({ ledger }: ClusterAccess, context: StepContext, {
 };
 
 const endpointInReach = async ({ cluster, provider }: OpenCluster): Promise<Machine | undefined> => {
-  // A provider that says how many it has left takes another host.
+  // A provider with `supply` has a fixed set of hosts, so the replacement would be a different host.
   const patienceMs = provider.supply === undefined ? RESTART_MS : HOST_RESTART_MS;
   for (const deadline = performance.now() + patienceMs; performance.now() < deadline; ) {
     try {
@@ -99,5 +99,5 @@ const whereabouts = ({ address, addresses }: Machine, { workerHost }: Provider):
   ...(workerHost === undefined ? {} : { workerHost }),
 });
 
-/** A machine that no fact calls provisioned may hold the database of a cluster that the facts have forgotten: only the operation that ordered it removes it. */
+/** A machine not recorded as provisioned may hold a database that the facts do not know. Only the operation that created it may remove it. */
 const takenBack = ({ operationId }: StepContext, isProvisioned: boolean): { orderedBy?: string } => (isProvisioned ? {} : { orderedBy: operationId });

@@ -17,10 +17,10 @@ import { backupsFor, multiPrimaryFor, shardedFor } from './lib/registries.js';
 
 /** Pause before a failed flush of the log is tried once more. */
 const FLUSH_AGAIN_MS = 5_000;
-/** A stop in good order writes all that is in memory; meanwhile nobody waits for the node. */
+/** A clean shutdown flushes memory to disk. No client waits for the node meanwhile. */
 const STOP_TIMEOUT_MS = 120_000;
 
-/** One server: installed, started, stopped. */
+/** Installs, starts and stops a single server. */
 export class NodeActivities implements Pick<EngineActivities, 'installEngine' | 'startPrimary' | 'stopNode' | 'startNode'> {
   private readonly clusters: ClusterAccess;
 
@@ -33,10 +33,10 @@ export class NodeActivities implements Pick<EngineActivities, 'installEngine' | 
     const node = await engineNode(open, nodeId);
     await nodeDriver(this.clusters, open).install(node);
     await node.machine.leases?.install().catch((error: unknown) => {
-      // The cluster works without leases, and is told so once this node needs them.
+      // The cluster works without leases. The user gets a notice when this node would need one.
       if (!(error instanceof CommandFailed) && !(error instanceof SoftwareNotAvailable)) throw error;
     });
-    // An earlier try may have given it one. In a cluster of a version before 0.2, the others could not check it yet: they get theirs together.
+    // Skip the certificate if an earlier attempt issued one, or if other nodes have none (before version 0.2) and could not verify it.
     const others = allNodesOf(open.cluster).filter(hasServed);
     const areCertified = memberOf(open.cluster, nodeId).certificate === undefined && others.every(({ certificate }) => certificate !== undefined);
     const certificate = areCertified ? await this.certifier.certify(open, nodeId, { refuseClear: others.every((other) => other.certificate?.onlyEncrypted === true) }) : null;
@@ -50,7 +50,7 @@ export class NodeActivities implements Pick<EngineActivities, 'installEngine' | 
     await this.clusters.ledger.record(context, [{ type: 'PrimaryStarted', data: { clusterId: context.clusterId, nodeId } }]);
   }
 
-  /** A node that never served has nothing to stop, and one whose machine is gone neither. */
+  /** Does nothing if the node has never served or its machine is gone. */
   async stopNode(context: StepContext, nodeId: string, how?: 'unless-lost'): Promise<void> {
     const open = await this.clusters.open(context);
     if (!hasServed(memberOf(open.cluster, nodeId)) || (await isGone(open.provider, nodeId))) return;
@@ -88,7 +88,7 @@ const nodeDriver = ({ drivers }: ClusterAccess, { cluster, engine }: OpenCluster
       return {
         install: (node) => group.install(node),
         stop: (...stop) => group.stop(...stop),
-        // A member alone could begin a second group.
+        // A member that starts alone could bootstrap a second group.
         start: () => Promise.reject(new Refused({ code: 'started-as-group', detail: 'The members of a group are started together.' })),
       };
     }
@@ -99,7 +99,7 @@ const nodeDriver = ({ drivers }: ClusterAccess, { cluster, engine }: OpenCluster
   }
 };
 
-/** What servers are set to, and who may use them. */
+/** Manages server parameters and users. */
 export class ConfigurationActivities implements Pick<EngineActivities, 'configureNode' | 'activatePasswords' | 'restoreParameters'> {
   constructor(
     private readonly clusters: ClusterAccess,
@@ -117,7 +117,7 @@ export class ConfigurationActivities implements Pick<EngineActivities, 'configur
     await closeInspection(accessFor(this.ports, context), cluster);
   }
 
-  /** One at a time: a name that the node refuses was never set, and has nothing to be taken back. */
+  /** Restores one parameter at a time: a name that the node refuses was never set, and can be skipped. */
   async restoreParameters(context: StepContext, nodeId: string, former: ServerParameters): Promise<void> {
     for (const [name, value] of Object.entries(former)) {
       try {
@@ -136,7 +136,7 @@ const configure = async (clusters: ClusterAccess, context: StepContext, nodeId: 
   return driverOf(clusters, open).configure(node, { ...settings, parameters: { ...open.cluster.parameters, ...settings.parameters } }, credentials);
 };
 
-/** The former password may be what somebody else knows: who gets a new one gets the next, which is the same for each node. */
+/** A reset uses the secret's next value, since the current password may have leaked. The next value is the same for every node. */
 const withNextPasswords = async (clusters: ClusterAccess, context: StepContext, { cluster }: OpenCluster, logins: readonly LoginWithOwnPassword[] = []): Promise<EngineCredentials> => {
   const current = await clusters.credentials(context, { makesAdministrator: true });
   const next = async <T extends object>(login: LoginWithOwnPassword, known: T): Promise<T> =>
@@ -145,7 +145,7 @@ const withNextPasswords = async (clusters: ClusterAccess, context: StepContext, 
   return { ...current, application: await next('application', application), ...(administrator === undefined ? {} : { administrator: await next('administrator', administrator) }) };
 };
 
-/** For a node that joined or came back: what people have set meanwhile is no data, so replication does not bring it. */
+/** Applies the cluster's parameters to a node that joined or rejoined. Parameters are not replicated. */
 export const adoptParameters = async (clusters: ClusterAccess, open: OpenCluster, node: EngineNode, credentials: EngineCredentials): Promise<void> => {
   const { parameters } = open.cluster;
   if (parameters !== undefined) await driverOf(clusters, open).configure(node, { parameters }, credentials);

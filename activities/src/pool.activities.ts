@@ -9,7 +9,7 @@ import { problemOf } from './lib/failures.js';
 /** Half of what an attempt to open the endpoint may take. */
 const INSTALL_MS = 60_000;
 
-/** The pooled address. Once the facts have it, it is opened and closed with the endpoint. */
+/** Manages the pooled address. Once recorded, the pool is opened and closed with the endpoint. */
 export class PoolActivitiesOnDriver implements PoolActivities {
   private readonly clusters: ClusterAccess;
 
@@ -99,7 +99,7 @@ export const disconnectPool = async ({ drivers }: ClusterAccess, open: OpenClust
 export const withPool = ({ address }: Machine, clients: readonly string[]): readonly string[] =>
   clients.length === 0 ? clients : [...new Set([...clients, address.startsWith('127.') ? '127.0.0.1' : address])];
 
-/** What the person who asked for a switchover is told. */
+/** Notices for the result of a switchover. */
 export const PAUSE_NOTICES: Readonly<Record<PoolPause, { readonly notice: string } | undefined>> = {
   idle: undefined,
   'timed-out': { notice: `Transactions of pooled clients were still running after ${POOL_DRAIN_SECONDS} s. Those that had not ended when the primary stopped were rolled back.` },

@@ -12,13 +12,13 @@ import { cancellationSignal, onEach, showProgress } from './lib/poll.js';
 import { ConditionNotMet, presentable } from './lib/failures.js';
 import { claimedNode, engineNode, isGone, memberOf, nodesInReach, type OpenCluster, type ClusterAccess } from './lib/cluster-access.js';
 
-/** A replica with a busy disk answers by then, and may have more than all others. */
+/** Time to wait for a slow replica, which may be the most advanced one. */
 const SLOW_ANSWER_MS = 15_000;
 const SLOW_ANSWER_INTERVAL_MS = 500;
-/** A replica that follows another primary now connects within its retry interval, 5 s in PostgreSQL's default; this is 20 s. */
+/** 20 s in total. A repointed replica connects within its retry interval, by default 5 s in PostgreSQL. */
 const FOLLOWING_LOOKS = 100;
 const FOLLOWING_INTERVAL_MS = 200;
-/** Clients wait meanwhile. A promotion that needs the backup's locks waits for them by itself. */
+/** Short, because clients are waiting. A promotion that needs the backup's locks waits for them anyway. */
 const BACKUP_END_MS = 200;
 
 type Recovery = Pick<
@@ -26,7 +26,7 @@ type Recovery = Pick<
   'preflightFailover' | 'findSuccessors' | 'haltPrimary' | 'unhaltPrimary' | 'promoteSuccessor' | 'attachFollowers' | 'confirmByFollowers' | 'startPrimaryAgain' | 'mendReplicas'
 >;
 
-/** After a loss: another primary where the first is gone, and nodes that serve again. */
+/** Activities of failovers and repairs. */
 export class RecoveryActivities implements Recovery {
   constructor(
     private readonly clusters: ClusterAccess,
@@ -48,7 +48,7 @@ export class RecoveryActivities implements Recovery {
     const open = await this.clusters.open(context);
     const ended = endServer(open, nodeId, allowed, await this.clusters.credentials(context));
     if (!isLeased(open, nodeId)) return { findings: { fencing: await ended } };
-    // Whichever is first: the machine may be silent, and then it serves nobody once its lease is over.
+    // Race the shutdown against lease expiry: an unreachable primary cannot serve once its lease has expired.
     const outlasted = outlastLease(open, nodeId).then((): FencingMethod => 'lease-expired');
     const onMachine = ended.catch((error: unknown) => {
       if (error instanceof MachineUnreachable) return outlasted;
@@ -77,7 +77,7 @@ export class RecoveryActivities implements Recovery {
     const open = await this.clusters.open(context);
     const credentials = await this.clusters.credentials(context);
     const { name, returning } = memberOf(open.cluster, successorId);
-    // A machine that is only silent is waited for: it may have been promoted, and its answer was lost.
+    // Keep retrying on a machine that is only unreachable: the promotion may have succeeded and its response been lost.
     if ((await nodesInReach(open, [successorId])).length === 0 && (await isGone(open.provider, successorId))) {
       const sentence = `The machine of ${name}, the chosen replica, is gone, and the others may lack acknowledged writes. A new failover checks that, and says whether a loss must be accepted: ./holdfast clusters fail-over ${open.cluster.name}`;
       throw new ConditionNotMet(SUCCESSOR_GONE, sentence, name, true);
@@ -122,13 +122,13 @@ export class RecoveryActivities implements Recovery {
       for (let look = 1; ; look += 1) {
         const health = await open.engine.health(primary, credentials);
         if (!health.reachable) throw new ConditionNotMet('primary-not-answering', health.problem, primary.name, false);
-        // Commits would wait until one that was away has received all that it missed.
+        // Exclude replicas that are catching up: commits would wait until they finish.
         const following = health.replicas.filter(({ streaming, catchingUp }) => streaming && catchingUp !== true).map(({ name }) => name);
         if (following.length === 0 && !isAlone && look < FOLLOWING_LOOKS) {
           await Context.current().sleep(FOLLOWING_INTERVAL_MS);
           continue;
         }
-        // Of all, also those who are away: any of them that follows again counts at once.
+        // List all nodes, including offline ones, so that each can confirm as soon as it streams again.
         const among = following.length === 0 ? [] : open.cluster.nodes.map(({ name }) => name);
         await setPrimaryPolicy(this.clusters, context, open, primary, syncPolicyOf(open.cluster, among));
         return { confirming: following };
@@ -155,7 +155,7 @@ export class RecoveryActivities implements Recovery {
       await open.engine.reopenPrimary(node, replicas, credentials, { signal: cancellationSignal(), withoutSilent });
     }
     if (replicasOf(open.cluster).length === 0) await freeDisks(open, credentials);
-    // Left by a switchover that could not be undone.
+    // A switchover that could not be undone left the primary fenced.
     if (memberOf(open.cluster, nodeId).status === 'fenced') await this.clusters.ledger.record(context, [{ type: 'NodeUnfenced', data: { clusterId: context.clusterId, nodeId } }]);
     return {};
   }
@@ -167,17 +167,17 @@ export class RecoveryActivities implements Recovery {
     await whilePrimaryLives(open, primaryId, credentials, () => onEach(inReach, async (node) => {
       const member = memberOf(open.cluster, node.name);
       if (node.machine.leases !== undefined) {
-        // It may have come back as the primary that it was, and serves nobody as long as it needs a lease.
+        // A fenced node may have restarted as a primary, blocked only by its missing lease. Stop it before waiving the lease.
         if (member.status === 'fenced') await open.engine.halt(node);
         await node.machine.leases.waive();
       }
       await announceReturn(this.clusters, context, open, member.id, primary);
-      // One that streams may follow another than this primary; the driver looks.
+      // Also for a streaming replica, which may follow the wrong upstream. The driver checks.
       const rejoined = await open.engine.rejoinAsReplica(node, primary, credentials, cancellationSignal(), showProgress());
       await adoptParameters(this.clusters, open, node, credentials);
-      // It rests until a promotion; a replica that was away may have an older one.
+      // The policy takes effect at a promotion. A replica that was offline may have an outdated one.
       if (open.cluster.replication === 'sync') await open.engine.setSyncPolicy(node, syncPolicyOf(open.cluster, open.cluster.nodes.map(({ name }) => name)), credentials);
-      // An undo may not have reached it.
+      // An undo may have failed to re-enable confirmations on this replica.
       if (open.cluster.replication === 'sync' && member.status === 'active') await open.engine.setConfirming?.(node, true, credentials);
       if (rejoined.way === 'as-is' && member.status === 'active' && member.differs !== 'writes') return;
       await this.clusters.ledger.record(context, [{ type: 'NodeRejoined', data: { clusterId: context.clusterId, nodeId: member.id, upstreamId: primaryId, ...rejoined } }]);
@@ -187,7 +187,7 @@ export class RecoveryActivities implements Recovery {
   }
 }
 
-/** They serve readers, and a failover chooses among them. */
+/** Starts the replicas without the primary, so that they serve reads and a failover can choose one. */
 const startReplicas = async (open: OpenCluster, primaryId: string, replicaIds: readonly string[], credentials: EngineCredentials): Promise<{ notice: string }> => {
   const { name } = memberOf(open.cluster, primaryId);
   const replicas = await nodesInReach(open, replicaIds);
@@ -196,7 +196,7 @@ const startReplicas = async (open: OpenCluster, primaryId: string, replicaIds: r
   return { notice: `The machine of ${name}, the primary, does not answer. Its replicas run, and one has to take over: ./holdfast clusters fail-over ${open.cluster.name}` };
 };
 
-/** One whose machine does not answer may need the log when it comes back: then all is kept. */
+/** Purges log on nearly full disks. Keeps all log if any node is unreachable, since that node may need it later. */
 const freeDisks = async (open: OpenCluster, credentials: EngineCredentials): Promise<void> => {
   const { engine, cluster } = open;
   if (engine.dropLog === undefined) return;
@@ -207,7 +207,7 @@ const freeDisks = async (open: OpenCluster, credentials: EngineCredentials): Pro
       if (judgeDisk(node, await node.machine.metrics()) !== undefined) await engine.dropLog(node, nodes.filter((other) => other !== node), credentials);
     }
   } catch (error) {
-    // The servers are repaired all the same; the disk is judged again by the watcher, and by the next repair.
+    // The repair continues. The watcher and the next repair check the disk again.
     Context.current().log.warn('Log that all nodes have could not be removed.', { err: error });
   }
 };
@@ -216,7 +216,7 @@ const endServer = async (open: OpenCluster, nodeId: string, allowed: FailoverAll
   if (await isGone(open.provider, nodeId)) return 'machine-gone';
   const [inReach] = allowed.primaryIsOff ? await nodesInReach(open, [nodeId]) : [await engineNode(open, nodeId)];
   if (inReach === undefined) return 'declared-off';
-  // It may have gone on since it was looked at: a machine was paused, a disk was slow.
+  // The primary may have recovered since the preflight check, as after a paused machine or a slow disk.
   if (await serves(open, inReach, allowed, credentials)) throw primaryServes(inReach.name);
   await open.engine.halt(inReach);
   return 'server-stopped';
@@ -258,11 +258,11 @@ const isAnswering = (seen: { readonly node: EngineNode; readonly health: NodeHea
 export const answeringOf = async (...look: Parameters<typeof lookAt>): Promise<Answering[]> => (await lookAt(...look)).filter(isAnswering);
 
 interface Search {
-  /** Who is to be succeeded. */
+  /** The primary to replace. */
   readonly primaryId: string;
   readonly replicaIds: readonly string[];
   readonly allowed: FailoverAllowances;
-  /** Whether one that answers will do, or each that may answer late has to be heard. */
+  /** Whether one eligible replica is enough, or slow replicas must be waited for. */
   readonly enough: 'one' | 'all';
 }
 
@@ -283,7 +283,7 @@ const returningOf = async (open: OpenCluster, { dataLoss }: FailoverAllowances, 
   return [...ids];
 };
 
-/** Throws where no replica is fit, or where the last commits may be on none of them. */
+/** Throws if no replica is eligible, or if all eligible replicas may lack the last commits. */
 const successorsOf = async (open: OpenCluster, readings: readonly NodeReading[], { primaryId, replicaIds: activeIds, allowed, enough }: Search, credentials: EngineCredentials): Promise<Successors> => {
   const behind = allowed.dataLoss ? [] : replicasBehind(open.cluster, readings).filter((id) => activeIds.includes(id));
   const differs = ({ node }: Answering): boolean => memberOf(open.cluster, node.name).differs !== undefined;
@@ -329,7 +329,7 @@ const chooseSuccessor = async (open: OpenCluster, readings: readonly NodeReading
   return { successor, candidates: candidates.map((found) => (found.verdict === 'answers' ? { ...found, verdict: found.nodeId === successor.machine.id ? 'most-advanced' : 'not-ahead' } : found)) };
 };
 
-/** The owner of a synchronous cluster expects no loss. While no replica confirmed commits, the watcher's limit therefore applies to people, too. */
+/** Users of a synchronous cluster expect no loss. If no replica was confirming commits, the watcher's loss limit also applies to manual failovers. */
 const unconfirmedLoss = ({ cluster }: OpenCluster, readings: readonly NodeReading[], fit: readonly Answering[], { dataLoss }: FailoverAllowances): ConditionNotMet | undefined => {
   if (dataLoss || cluster.replication !== 'sync' || fit.some(({ health }) => health.role === 'primary')) return undefined;
   const primary = primaryOf(cluster);
@@ -352,17 +352,17 @@ interface Found {
 const whyNoSuccessor = ({ cluster }: OpenCluster, primaryId: string, { answering, fit, silent }: Found, { dataLoss }: FailoverAllowances): ConditionNotMet | undefined => {
   const { name } = memberOf(cluster, primaryId);
   const nobody = silent.length === 0 ? 'No node is a replica with complete data' : `None of ${silent.join(', ')} answers`;
-  if (answering === 0) return new ConditionNotMet('no-replica-answers', `${nobody}: there is nobody to take over from ${name}.`, name, true);
+  if (answering === 0) return new ConditionNotMet('no-replica-answers', `${nobody}: no replica can take over from ${name}.`, name, true);
   if (fit === 0) {
     const sentence = `Every replica that answers had stopped to follow before ${name} was lost, had not finished rejoining, or a resync has found that it differs. Bring ${[name, ...silent].join(' or ')} back, or accept the loss (--allow-data-loss).`;
     return new ConditionNotMet('data-at-risk', sentence, name, true);
   }
-  // Each commit was confirmed by so many of them: with fewer silent ones, one that answers has it.
+  // Each commit is on SYNC_REPLICAS_REQUIRED replicas. If fewer than that are unreachable, a reachable replica has it.
   if (!confirmsCommits(cluster) || silent.length < SYNC_REPLICAS_REQUIRED || dataLoss) return undefined;
   return new ConditionNotMet('data-at-risk', `The last commits may be only on ${silent.join(' or ')}, which cannot be asked. Bring it back, or accept the loss (--allow-data-loss).`, silent[0], true);
 };
 
-/** The one that is the primary already, else the one that has what the others lack. */
+/** Returns the replica that is already promoted, else the one with the most log. */
 const mostAdvanced = async ({ engine }: OpenCluster, answering: readonly Answering[], credentials: EngineCredentials): Promise<EngineNode> => {
   const promoted = answering.find(({ health }) => health.role === 'primary');
   if (promoted !== undefined) return promoted.node;
@@ -371,7 +371,7 @@ const mostAdvanced = async ({ engine }: OpenCluster, answering: readonly Answeri
   return best;
 };
 
-/** Throws `primary-starts` where it may soon serve with commits that no replica has. */
+/** Throws `primary-starts` if the primary is starting and may have commits that no replica has. */
 const serves = async (open: OpenCluster, primary: EngineNode, { dataLoss }: FailoverAllowances, credentials: EngineCredentials): Promise<boolean> => {
   const health = await open.engine.health(primary, credentials);
   if (health.reachable) return health.role === 'primary';

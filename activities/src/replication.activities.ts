@@ -6,9 +6,9 @@ import { isLost, whilePrimaryLives } from './lib/lost-node.js';
 import { ConditionNotMet } from './lib/failures.js';
 import { claimedNode, engineNode, engineNodes, isGone, memberOf, type ClusterAccess, type OpenCluster } from './lib/cluster-access.js';
 
-/** A replica that lost its upstream comes back within its retry interval, 5 s in PostgreSQL's default; this is six of them. */
+/** Six times the default reconnect interval of a PostgreSQL replica (5 s). */
 const VERIFY_LIMITS = { timeoutMs: 30_000, intervalMs: 250 };
-/** Nothing has been changed yet: whoever asked is told at once. */
+/** Fails fast, since nothing has been changed yet. */
 const CHECK_LIMITS = { timeoutMs: 5_000, intervalMs: 250 };
 
 type Replication = Pick<
@@ -16,7 +16,7 @@ type Replication = Pick<
   'reserveReplicas' | 'releaseReplicas' | 'cloneReplica' | 'startReplica' | 'applySyncPolicy' | 'verifyReplication' | 'repointReplicas' | 'rejoinAsReplica'
 >;
 
-/** Who follows whom, and what commits wait for. */
+/** Manages the replication topology and the synchronous commit policy. */
 export class ReplicationActivities implements Replication {
   constructor(private readonly clusters: ClusterAccess) {}
 
@@ -66,7 +66,7 @@ export class ReplicationActivities implements Replication {
       try {
         await open.engine.setSyncPolicy(await claimedNode(open, id), policy, credentials);
       } catch (error) {
-        // On a replica the rule rests; one that is lost gets it from the repair that brings it back.
+        // The policy has no effect on a replica. A lost replica gets it from the repair that rejoins it.
         if (!(await isLost(open, id, credentials))) throw error;
       }
     });
@@ -76,7 +76,7 @@ export class ReplicationActivities implements Replication {
     const open = await this.clusters.open(context);
     const credentials = await this.clusters.credentials(context);
     const verify = async (): Promise<void> => {
-      // One that is fenced could not be made a replica, and waits for a repair.
+      // A fenced node has failed to rejoin and is waiting for a repair.
       const expected = replicaIds.filter((id) => memberOf(open.cluster, id).status !== 'fenced');
       const [primary, replicas] = await Promise.all([engineNode(open, primaryId), engineNodes(open, expected)]);
       const required = syncPolicyOf(open.cluster, [primary.name, ...replicas.map((node) => node.name)]).required;
@@ -107,7 +107,7 @@ export class ReplicationActivities implements Replication {
     try {
       await whilePrimaryLives(open, upstreamId, credentials, async () => {
         const [node, upstream] = await Promise.all([claimedNode(open, nodeId), engineNode(open, upstreamId)]);
-        // It was the primary, was stopped in good order, and needs no lease as a replica.
+        // The former primary was fenced cleanly, and needs no lease as a replica.
         await node.machine.leases?.waive();
         await announceReturn(this.clusters, context, open, nodeId, upstream);
         const rejoined = await open.engine.rejoinAsReplica(node, upstream, credentials, cancellationSignal(), showProgress());
@@ -116,7 +116,7 @@ export class ReplicationActivities implements Replication {
       });
       return {};
     } catch (error) {
-      // Its server may be stopped or broken; only a machine that does not answer leaves nothing to be done.
+      // Retry if only the server is stopped or broken. Give up if the machine is unreachable.
       if (!(await isLost(open, nodeId))) throw error;
       return { notice: `The machine of ${memberOf(open.cluster, nodeId).name} does not answer, so it does not follow. When it answers again, a repair makes it a replica; where it is gone for good, remove it.` };
     }
@@ -135,7 +135,7 @@ export const announceReturn = async (clusters: ClusterAccess, context: StepConte
   await clusters.ledger.record(context, [{ type: 'NodeReturning', data: { clusterId: context.clusterId, nodeId, ...(isNew && { isNew }) } }]);
 };
 
-/** Sets what commits wait for. Recorded is what is certain: that no replica confirms them before it is so, and that one does after it is so. */
+/** Sets the primary's sync policy. Disabling is recorded before the change and enabling after it, so the facts never overstate durability. */
 export const setPrimaryPolicy = async (clusters: ClusterAccess, context: StepContext, open: OpenCluster, primary: EngineNode, policy: SyncPolicy): Promise<void> => {
   const { clusterId } = context;
   const { required } = policy;
@@ -148,8 +148,8 @@ export const setPrimaryPolicy = async (clusters: ClusterAccess, context: StepCon
 };
 
 /**
- * Gives back what an upstream keeps for replicas. One whose machine is gone keeps nothing; an active one that cannot be asked may keep log until its disk is
- * full, so that is an error.
+ * Releases the log that an upstream retains for replicas. Does nothing if its machine is gone. Throws if an active upstream is unreachable,
+ * since it could retain log until its disk is full.
  */
 export const releaseReplicas = async (clusters: ClusterAccess, context: StepContext, upstreamId: string, replicaIds: readonly string[]): Promise<void> => {
   const open = await clusters.open(context);
@@ -172,7 +172,7 @@ interface Problem {
   readonly node: string;
 }
 
-/** The first thing that is not as it must be. */
+/** Returns the first replication problem, if any. */
 const problemAmong = (primary: Seen, replicas: readonly Seen[], syncRequired: number): Problem | undefined => {
   const { name, health } = primary;
   const about = (sentence: string, node = name): Problem => ({ sentence, node });

@@ -9,7 +9,7 @@ import { releaseReplicas, setPrimaryPolicy } from './replication.activities.js';
 import { starts } from './switchover.activities.js';
 
 const LISTED_MAX = 5;
-/** An undo that waits for a lagging replica holds up a failover. The new node stays instead. */
+/** Waiting longer for a lagging replica would delay a failover. After this time the undo keeps the new node instead. */
 const HAND_OVER_MS_MAX = 15_000;
 
 type Resync = Pick<EngineActivities, 'compareReplicas' | 'prepareWithdrawal' | 'withdrawReplica' | 'handOverCommits' | 'dismissNewReplica' | 'awaitReplica' | 'settleReplicas'>;
@@ -34,7 +34,7 @@ export class ResyncActivities implements Resync {
         if (divergence !== undefined) differences.push({ ...divergence, problem, nodeId: memberOf(open.cluster, node.name).id });
         sentences.push(`${node.name}: ${problem}.${skipped.length === 0 ? '' : ` Not compared: ${listed(skipped)}.`}`);
       }
-      // Broken replicas come first, so that they serve when it is the turn of those that still do.
+      // Align broken replicas first, so that they serve again before a working replica is withdrawn.
       const following = (await followersOf(source)).map(({ machine }) => machine.id);
       differences.sort((one, other) => Number(following.includes(one.nodeId)) - Number(following.includes(other.nodeId)));
       if (depth !== 'copy' && differences.length > 0) {
@@ -64,7 +64,7 @@ export class ResyncActivities implements Resync {
       const { open, primary, credentials } = source;
       const node = await claimedNode(open, nodeId);
       if (confirmsCommits(open.cluster) && open.engine.setConfirming !== undefined) {
-        // A restart discards what it has confirmed and not applied, so it runs until another replica has that.
+        // A restart discards log that was confirmed but not applied, so keep this replica running until another one has that log.
         if ((await open.engine.health(node, credentials)).reachable) await open.engine.setConfirming(node, false, credentials);
         await awaitOtherReplica(source, node);
       }
@@ -118,11 +118,11 @@ export class ResyncActivities implements Resync {
     await onEach(nodes, async (node) => {
       const { status, returning } = memberOf(open.cluster, node.name);
       if (status === 'active') {
-        // One that does not start stays active: a failover must know that it may have commits.
+        // A replica that fails to start stays active: a failover must know that it may have commits.
         if (!(await open.engine.health(node, credentials)).reachable) await starts(open, node, credentials);
         else await open.engine.setConfirming?.(node, true, credentials);
       } else if (returning !== true || !(await open.engine.hasCompleteData(node))) {
-        // It must not begin to confirm commits. One that may have begun keeps running, so that a failover can ask it.
+        // Stop the replica before it can confirm commits. If it may already have confirmed some, it keeps running so that a failover can check it.
         await open.engine.halt(node);
       } else {
         await resumeConfirming(open, node.machine.id, credentials);

@@ -8,13 +8,13 @@ import { ConditionNotMet } from './lib/failures.js';
 import { shardedFor } from './lib/registries.js';
 import { claimedNode, engineNode, engineNodes, isGone, memberOf, nodesInReach, type OpenCluster, type ClusterAccess } from './lib/cluster-access.js';
 
-/** News spread by gossip within some seconds; `cluster-node-timeout` is 15 s by default, and this is twice that. */
+/** Twice the default `cluster-node-timeout` of 15 s. Gossip spreads changes within seconds. */
 const VERIFY_LIMITS = { timeoutMs: 30_000, intervalMs: 250 };
 
-/** A takeover pauses clients: one that does not end in time is taken back. */
+/** A takeover pauses clients, so it is rolled back after this time. */
 const TAKE_OVER_TIMEOUT_MS = 20_000;
 
-/** Which node serves which slots. */
+/** Manages shards and their slots. */
 export class ShardActivitiesOnDriver implements ShardActivities {
   constructor(private readonly clusters: ClusterAccess) {}
 
@@ -45,8 +45,8 @@ export class ShardActivitiesOnDriver implements ShardActivities {
   }
 
   /**
-   * What has no machine, or is empty and part of no move, has nothing to give: a new shard that never came to the cluster, and one
-   * that was drained by a call whose fact could not be written.
+   * Moves nothing if the machine is gone, or if the node is empty and has no open slots. That covers a new shard that never joined,
+   * and one that an earlier attempt drained without recording it.
    */
   async drainShard(context: StepContext, primaryId: string, otherPrimaryIds: readonly string[]): Promise<void> {
     const { driver, open, credentials } = await shardsOf(this.clusters, context);
@@ -64,14 +64,14 @@ export class ShardActivitiesOnDriver implements ShardActivities {
     await recordSlots(this.clusters, context, primaryIds);
   }
 
-  /** One after the other, replicas of a node before it where they stand before it: a node is asked for its own id. Others that are lost are not told. */
+  /** Forgets the nodes one at a time in the given order, asking each for its cluster node id. Unreachable nodes of `otherIds` are skipped. */
   async forgetNodes(context: StepContext, nodeIds: readonly string[], otherIds: readonly string[], how?: 'even-if-silent'): Promise<void> {
     const { driver, open, credentials } = await shardsOf(this.clusters, context);
     const others = await nodesInReach(open, otherIds);
     const lost = await Promise.all(nodeIds.map(async (id) => (how === undefined ? isGone(open.provider, id) : (await nodesInReach(open, [id])).length === 0)));
     for (const nodeId of nodeIds.filter((_, index) => lost[index] === false)) await driver.forgetNode(await engineNode(open, nodeId), others, credentials);
     if (!lost.includes(true)) return;
-    // Also of those that do not answer now, and may come back.
+    // Also keep unreachable nodes, which may come back.
     const kept = otherIds.map((id) => memberOf(open.cluster, id)).map(({ address, port }) => `${address}:${port}`);
     await driver.forgetLostNodes(others, kept, credentials);
   }
@@ -101,12 +101,12 @@ export class ShardActivitiesOnDriver implements ShardActivities {
       const health = await driver.shardHealth(primary, credentials);
       return health.reachable && health.role === 'primary';
     });
-    // Operations of earlier versions name none.
+    // Operations of earlier versions pass no replicas.
     if (replicaIds.length === 0) return;
     const seen = await Promise.all((await successorsAmong({ driver, open, credentials }, replicaIds)).map(async (node) => ({ name: node.name, health: await driver.shardHealth(node, credentials) })));
     const answering = seen.flatMap(({ name, health }) => (health.reachable ? [{ name, health }] : []));
     const { name } = memberOf(open.cluster, primaryId);
-    if (answering.length === 0) throw new ConditionNotMet('no-replica-answers', `No replica of the shard answers: there is nobody to take over from ${name}.`, name, true);
+    if (answering.length === 0) throw new ConditionNotMet('no-replica-answers', `No replica of the shard answers: no node can take over from ${name}.`, name, true);
     const follower = answering.some(({ health }) => health.role === 'primary') ? undefined : answering.find(({ health }) => health.streaming);
     if (follower !== undefined) throw new ConditionNotMet('primary-connected', `${follower.name} is still connected to ${name}, which hangs or comes back.`, name, false);
   }
@@ -137,7 +137,7 @@ const successorsAmong = async ({ driver, open, credentials }: OpenShards, replic
   return nodes.filter((_, index) => counts[index]);
 };
 
-/** As the servers say themselves. Of a shard that its replica took over meanwhile, the slots of the shard. */
+/** Records the slot counts that the servers report. A primary that was demoted meanwhile reports its shard's count. */
 const recordSlots = async (clusters: ClusterAccess, context: StepContext, primaryIds: readonly string[]): Promise<void> => {
   const { driver, open, credentials } = await shardsOf(clusters, context);
   const slots = await Promise.all(
@@ -152,7 +152,7 @@ const recordSlots = async (clusters: ClusterAccess, context: StepContext, primar
 
 type ServingShardNode = Extract<ShardNodeHealth, { reachable: true }>;
 
-/** The first thing that is not as it must be. */
+/** Returns the first problem of this layout, if any. */
 const complaintOf = (shards: readonly Shard[], seen: ReadonlyMap<string, ShardNodeHealth>): ConditionNotMet | undefined => {
   for (const { primary, replicas } of shards) {
     for (const node of [primary, ...replicas]) {
@@ -165,7 +165,7 @@ const complaintOf = (shards: readonly Shard[], seen: ReadonlyMap<string, ShardNo
   return undefined;
 };
 
-/** The servers let a replica take over by themselves when its primary does not answer for some seconds; the facts do not know of it. */
+/** Detects an unrecorded failover: the servers promote a replica by themselves when its primary is unresponsive for some seconds. */
 const takenOver = (seen: ServingShardNode, replicas: readonly EngineNode[]): string | undefined => {
   const successor = seen.role === 'replica' ? replicas.find((node) => [node.name, `${node.machine.address}:${node.port}`].includes(seen.primaryName ?? '')) : undefined;
   return successor && `is a replica now: ${successor.name} took its shard over by itself. Promote ${successor.name}, and it is recorded`;
@@ -187,16 +187,16 @@ const shardOf = async (open: OpenCluster, { primaryId, replicaIds }: ShardOrder)
   replicas: await engineNodes(open, replicaIds),
 });
 
-/** How far it is goes with the sign of life, where Temporal's web UI shows it. */
+/** Reports progress in heartbeats, which Temporal's web UI shows. */
 const moveOptions = (): MoveOptions => {
   const { heartbeat } = Context.current();
   return { signal: cancellationSignal(), onProgress: (progress) => heartbeat(progress) };
 };
 
-/** What is not as it must be of a primary, or of a replica of `primary`. */
+/** Returns what is wrong with a replica of `primary`, or with a primary if `primary` is undefined. */
 const problemOf = (seen: ServingShardNode, primary: EngineNode | undefined): string | undefined => {
   if (!seen.clusterOk) return 'does not see every slot served';
-  if (seen.slotsInMotion > 0) return `has ${seen.slotsInMotion} slots whose move was broken off`;
+  if (seen.slotsInMotion > 0) return `has ${seen.slotsInMotion} slots whose move was interrupted`;
   if (primary === undefined) return seen.role === 'primary' && seen.slotCount > 0 ? undefined : `is ${seen.role}; it must be a primary with slots`;
   if (seen.role !== 'replica') return `is ${seen.role}; it must be a replica of ${primary.name}`;
   const known = [primary.name, `${primary.machine.address}:${primary.port}`];

@@ -9,21 +9,21 @@ import { isLost, whilePrimaryLives } from './lib/lost-node.js';
 import { claimedNode, engineNode, isGone, memberOf, nodesInReach, type OpenCluster, type ClusterAccess } from './lib/cluster-access.js';
 import { releaseReplicas } from './replication.activities.js';
 
-/** A lag or a broken connection that is gone by then was none. */
+/** Lag or a broken connection that clears within this time is ignored. */
 const PREFLIGHT_LIMITS = { timeoutMs: 3_000, intervalMs: 200 };
-/** A primary writes log at once. Own rule: a twentieth of the disk, and 256 MiB (16 log segments of PostgreSQL's default size) is always enough. */
+/** A new primary needs free space for its log: 5% of the disk or 256 MiB (16 default WAL segments), whichever is less. The limits are Holdfast's own. */
 const FREE_DISK_SHARE_MIN = 0.05;
 const FREE_DISK_BYTES_ENOUGH = 256 * 1024 * 1024;
 /** Half of the step's deadline, so that the driver has the other half to let the primary serve again. */
 const FENCE_TIMEOUT_MS = 15_000;
-/** The whole log is on its way when the primary stops. */
+/** Short, because the primary has sent all its log by the time it is fenced. */
 const CATCH_UP_TIMEOUT_MS = 10_000;
-/** Nobody uses the candidate: what is left after this is ended by the driver. */
+/** No client is connected to the candidate yet, so the driver can terminate its sessions after this time. */
 const RETREAT_STOP_TIMEOUT_MS = 20_000;
-/** A promotion that was asked for shows within milliseconds; one that does not show for a second was not asked for. */
+/** A requested promotion is visible within milliseconds. If the role is unchanged after a second, none was requested. */
 const PROMOTION_SHOWS_LOOKS = 5;
 const PROMOTION_SHOWS_INTERVAL_MS = 200;
-/** Clients still write meanwhile. */
+/** Can be long, because writes are not paused yet. */
 const BACKUP_END_MS = 30_000;
 
 type Switchover = Pick<
@@ -31,11 +31,11 @@ type Switchover = Pick<
   'preflightPromotion' | 'prepareSwitchover' | 'fencePrimary' | 'unfencePrimary' | 'waitForLogPosition' | 'promote' | 'retreatFromPromotion' | 'restoreCandidate'
 >;
 
-/** Another node becomes the primary, and the way back from each point. */
+/** The steps of a switchover, and their undos. */
 export class SwitchoverActivities implements Switchover {
   constructor(private readonly clusters: ClusterAccess) {}
 
-  /** What is still so after three seconds is final: the operation is refused instead of waiting for a better time. */
+  /** Fails without retries if a problem with the candidate persists for three seconds. */
   async preflightPromotion(context: StepContext, candidateId: string, primaryId: string, allowed?: { readonly dataLoss: boolean }): Promise<void> {
     const open = await this.clusters.open(context);
     const credentials = await this.clusters.credentials(context);
@@ -54,13 +54,13 @@ export class SwitchoverActivities implements Switchover {
     await interruptBackup(this.clusters.drivers, open, othersOf(open, primaryId).map(({ id }) => id), BACKUP_END_MS);
     await whilePrimaryLives(open, primaryId, credentials, async () => {
       const [candidate, primary] = await Promise.all([engineNode(open, candidateId), engineNode(open, primaryId)]);
-      // From the facts alone: their machines may not answer.
+      // Use the recorded addresses, since the other replicas' machines may be unreachable.
       const others = othersOf(open, candidateId).flatMap(({ name, address }) => (address === undefined ? [] : [{ ...candidate, name, machine: { address } }]));
       await open.engine.prepareSwitchover(primary, candidate, credentials, others);
     });
   }
 
-  /** Fencing that took too long is not tried again: each try is a pause for clients, and the driver has let it serve again. */
+  /** A fencing timeout is not retried: each attempt pauses clients, and the driver has already unfenced the primary. */
   async fencePrimary(context: StepContext, nodeId: string, candidateId?: string): Promise<{ logPosition: string }> {
     const open = await this.clusters.open(context);
     const credentials = await this.clusters.credentials(context);
@@ -71,7 +71,7 @@ export class SwitchoverActivities implements Switchover {
     return { logPosition };
   }
 
-  /** One that cannot serve again stays fenced: a replica takes over, or a repair starts it. */
+  /** A primary that cannot serve again stays fenced until a failover or a repair. */
   async unfencePrimary(context: StepContext, nodeId: string): Promise<void> {
     const open = await this.clusters.open(context);
     const credentials = await this.clusters.credentials(context);
@@ -84,7 +84,7 @@ export class SwitchoverActivities implements Switchover {
       if (!isFenced) await record('NodeFenced');
       return;
     }
-    // Undone before the fencing was recorded: there is nothing to take back in the facts.
+    // If the fencing was never recorded, no fact is needed to undo it.
     if (isFenced) await record('NodeUnfenced');
   }
 
@@ -99,8 +99,8 @@ export class SwitchoverActivities implements Switchover {
   }
 
   /**
-   * A candidate that does not answer is stopped too: it may be about to become a primary. One that answers as a replica is looked
-   * at for a second, since a promotion that was asked for just before may not show yet. One whose machine is silent is set aside.
+   * Also stops an unresponsive candidate, which may be about to become a primary. A candidate that reports itself as a replica is polled
+   * for a second, since a recent promotion may not be visible yet. A candidate on an unreachable machine is taken out of service.
    */
   async retreatFromPromotion(context: StepContext, candidateId: string): Promise<void> {
     const open = await this.clusters.open(context);
@@ -119,7 +119,7 @@ export class SwitchoverActivities implements Switchover {
     try {
       const [candidate, primary] = await Promise.all([claimedNode(open, candidateId), engineNode(open, primaryId)]);
       const rejoined = await open.engine.rejoinAsReplica(candidate, primary, credentials, cancellationSignal(), showProgress());
-      // Following as before is no news; data that was rewound or copied anew is.
+      // Record a fact only if the data was rewound or copied again.
       if (rejoined.way !== 'as-is') {
         await this.clusters.ledger.record(context, [{ type: 'NodeRejoined', data: { clusterId: context.clusterId, nodeId: candidateId, upstreamId: primaryId, ...rejoined } }]);
       }
@@ -135,7 +135,7 @@ export class SwitchoverActivities implements Switchover {
 const letServe = async (open: OpenCluster, nodeId: string, credentials: EngineCredentials): Promise<void> => {
   const node = await claimedNode(open, nodeId);
   const health = await open.engine.health(node, credentials);
-  // It died while it was fenced (Valkey, Redis).
+  // The primary crashed while it was fenced (Valkey, Redis).
   if (health.reachable && health.isClosed === true) await open.engine.reopenPrimary?.(node, await replicasInReach(open, nodeId), credentials, { signal: cancellationSignal(), withoutSilent: true });
   await open.engine.unfence(node, credentials);
 };
@@ -150,8 +150,8 @@ const stopIfPromoted = async (open: OpenCluster, candidateId: string, credential
 };
 
 /**
- * The candidate of a switchover whose old primary is lost, too. Where that has not served since it was fenced, the candidate has all that was acknowledged, and
- * runs on for a failover, promoted or not. Else it lacks what was written since, if it had been promoted and was stopped.
+ * Handles the candidate when the old primary is lost during an undo. If the primary has not served since it was fenced, the candidate has every acknowledged
+ * write and runs for a failover, promoted or not. Otherwise a candidate that was promoted and then stopped lacks the later writes.
  */
 const keepAsSuccessor = async (clusters: ClusterAccess, context: StepContext, open: OpenCluster, { candidateId, primaryId }: { candidateId: string; primaryId: string }, credentials: EngineCredentials): Promise<void> => {
   const candidate = await claimedNode(open, candidateId);
@@ -160,7 +160,7 @@ const keepAsSuccessor = async (clusters: ClusterAccess, context: StepContext, op
   if (isBehind || !(await starts(open, candidate, credentials))) await setAside(clusters, context, open, candidateId, 'stopped');
 };
 
-/** False where its data are not whole: the primary was lost while they were copied or rewound. */
+/** Starts the node. Returns false if it cannot start, as when the loss of the primary interrupted a copy or rewind. */
 export const starts = async ({ engine }: OpenCluster, node: EngineNode, credentials: EngineCredentials): Promise<boolean> => {
   try {
     await engine.start(node, credentials);
@@ -171,7 +171,7 @@ export const starts = async ({ engine }: OpenCluster, node: EngineNode, credenti
   }
 };
 
-/** Keeps a failover from choosing a replica that may have been promoted before the primary went on; a repair brings it back. The last replica is better than none. */
+/** Takes a replica out of service until a repair, since it may have been promoted before the primary resumed. The last replica is kept. */
 const setAside = async (clusters: ClusterAccess, context: StepContext, open: OpenCluster, nodeId: string, server: 'silent' | 'stopped'): Promise<void> => {
   if (othersOf(open, nodeId).length === 0) return;
   const mayConfirm = server === 'silent' && open.cluster.replication === 'sync';

@@ -1,4 +1,4 @@
-// What came of a suite: how many tests passed and failed, and in a few lines why.
+// The result of a suite: how many tests passed and failed, and in a few lines why.
 import { existsSync, readFileSync } from 'node:fs';
 
 const FAILURES_SHOWN = 20;
@@ -8,7 +8,7 @@ const readReport = (file) => (existsSync(file) ? JSON.parse(readFileSync(file, '
 
 /**
  * Counts of a run of jest. A file that could not be run counts as one failed test, and so does a run that ended badly although every
- * test passed (a crash, an open handle, the time limit). A run that the caller stopped has failed only where a file had failed before.
+ * test passed (a crash, an open handle, the time limit). A run that the caller stopped has failed only if a file had failed before.
  */
 export const countJest = (reportFile, { exitCode, timedOut, stopped, limitMs, output }) => {
   const results = readReport(reportFile);

@@ -1,24 +1,24 @@
-// A folder for temporary files of one suite, and what is done about processes and mounts that the suite leaves there.
+// A temporary directory for one suite, and cleanup of the processes and mounts that the suite leaves there.
 import { spawnSync } from 'node:child_process';
 import { chmodSync, mkdtempSync, readdirSync, readFileSync, readlinkSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
 
-/** What is about to end by itself may do so. */
+/** Time for processes that are already exiting. */
 const GRACE_MS = 3_000;
 /** dockerd stops its containers first. */
 const DOCKER_MS = 40_000;
 const OTHERS_MS = 5_000;
 
-/** Short, since sockets lie below it and a socket's path has at most 107 bytes; open to all, since servers run as other users. */
+/** The path is short, because socket paths below it are limited to 107 bytes. It is world-writable, because servers run as other users. */
 export const makeOwnFolder = () => {
   const folder = mkdtempSync(join(tmpdir(), 'h-'));
   chmodSync(folder, 0o1777);
   return folder;
 };
 
-/** Ends every process that works below the folder or names it, unmounts what is mounted there, and removes it. Answers the names of the processes, and what could not be removed. */
+/** Kills processes whose working directory or arguments are in the folder, then unmounts and removes it. Returns their names and anything that could not be removed. */
 export const removeOwnFolder = async (folder) => {
   await gone(processesAt(folder), GRACE_MS);
   const found = processesAt(folder);
@@ -58,7 +58,7 @@ const processesAt = (folder) =>
     .map((pid) => ({ pid: Number(pid), name: read(() => readFileSync(`/proc/${pid}/comm`, 'utf8')).trim() }))
     .filter(({ pid }) => [() => readFileSync(`/proc/${pid}/cmdline`, 'utf8'), () => readlinkSync(`/proc/${pid}/cwd`)].some((look) => read(look).includes(folder)) && lives({ pid }));
 
-/** One that has ended and waits to be collected lives no more. */
+/** Zombies do not count as alive. */
 const lives = ({ pid }) => /^\d+ \(.*\) [^ZX]/s.test(read(() => readFileSync(`/proc/${pid}/stat`, 'utf8')));
 
 /** Empty when the process has ended meanwhile. */

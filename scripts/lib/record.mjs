@@ -1,4 +1,4 @@
-// What earlier runs found out: how long suites take, and which passed with the very files that are here now.
+// Results of earlier runs: how long suites take, and which passed on the current working tree.
 import { existsSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { root } from './run-limited.mjs';
@@ -22,7 +22,7 @@ export const openRecord = (folder) => {
     tree: tree ?? '',
     /** The counts of a suite that has passed with these files. */
     passedBefore: ({ name }) => passed[name],
-    /** As measured here, else as committed, else a guess. */
+    /** Adds the expected duration: the local measurement, otherwise the committed one, otherwise a guess. */
     expect: (suite) => {
       const known = measured[suite.name] ?? committed[suite.name];
       return { ...suite, isMeasured: known !== undefined, expectedMs: known === undefined ? (suite.expectedMs ?? GUESSES_MS[suite.part] ?? 120_000) : known * 1000 };
@@ -31,7 +31,7 @@ export const openRecord = (folder) => {
       measured[suite.name] = Math.ceil(durationMs / 1000);
       write(measuredFile, measured);
       passed[suite.name] = { passed: count, skipped };
-      // Somebody may have changed a file while it ran.
+      // A file may have changed while the suite ran.
       if (tree !== undefined && treeId([COMMITTED]) === tree) write(passedFile, { tree, suites: passed });
     },
     /** For other machines. */

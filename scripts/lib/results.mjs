@@ -1,18 +1,18 @@
-// Keeps what came of each suite, and has failed ones run again where that is wanted.
+// Collects the result of each suite, and reruns failed suites on request.
 
-/** Nothing in them depends on servers or on how busy the machine is. */
+/** These parts do not depend on servers or on machine load. */
 const NEVER_REPEATED = ['check', 'unit'];
 
-/** Of a group of cells of test/chaos in which one failed: the suite of that cell. */
+/** Narrows a group of chaos cells to the failed cell, if exactly one failed. */
 const whatFailed = ({ suite, failedTitles = [] }) =>
   suite.env.HOLDFAST_CHAOS !== undefined && failedTitles.length === 1 && failedTitles[0].split('/').length > 4 ? { ...suite, env: { HOLDFAST_CHAOS: failedTitles[0] } } : suite;
 
 /**
  * @param {{ run: (suite: object) => Promise<object>, remember: (result: object) => void, repeatsFailed: boolean, lanes: number }} options
- *   `run` answers a suite's counts; `remember` is told of those that passed. With `repeatsFailed` a suite that failed is run once more in
+ *   `run` returns a suite's counts; `remember` is called for suites that passed. With `repeatsFailed` a suite that failed is run once more in
  *   all `lanes`, and counts as passed when it passes then.
  * @returns {{ results: Map<string, object>, unstable: object[], runAndKeep: (suite: object) => Promise<object | undefined> }}
- *   `runAndKeep` answers the suite that is to be run again; `unstable` are those that passed only then
+ *   `runAndKeep` returns the suite to rerun; `unstable` lists the suites that passed only on the rerun
  */
 export const collectResults = ({ run, remember, repeatsFailed, lanes }) => {
   const results = new Map();

@@ -9,7 +9,7 @@ export const root = dirname(dirname(dirname(fileURLToPath(import.meta.url))));
 const KILL_GRACE_MS = 10_000;
 const OUTPUT_BYTES_MAX = 64 * 1024;
 
-/** The Node that came with the packages, where it is there: tools need a newer one than the machine may have. */
+/** Prefers the Node binary in node_modules: tools need a newer one than the machine may have. */
 export const nodeProgram = () => {
   const own = join(root, 'node_modules/node/bin/node');
   return existsSync(own) ? own : process.execPath;

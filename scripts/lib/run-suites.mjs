@@ -1,10 +1,10 @@
-// Runs suites beside each other, as far as lanes, what only one may use, and the time that is left allow.
+// Runs suites in parallel, limited by lanes, exclusive resources and the remaining time.
 
 
 /**
  * Starts the first suite of the list that fits, each time another has ended. One that needs more lanes than are free holds back those
- * after it; one that waits for what another uses does not. Of the first tier every suite is started; of the others only those that are
- * expected to end before `deadline`, by a measured duration: guesses were wrong by a factor of five. What `run` answers is run next, before all others.
+ * after it; one that waits for an exclusive resource does not. Of the first tier every suite is started; of the others only those that are
+ * expected to end before `deadline`, by a measured duration: guesses were wrong by a factor of five. A suite that `run` returns is run next, before all others.
  * @param {import('./suites.mjs').Suite[]} suites in the order in which they are to be run, each with `expectedMs`
  * @param {{ lanes: number, deadline: number, run: (suite: object) => Promise<object | undefined>, now?: () => number, stop?: AbortSignal }} options
  *   `deadline` and `now` as performance.now()

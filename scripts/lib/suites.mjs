@@ -6,7 +6,7 @@ import { root } from './run-limited.mjs';
 
 /**
  * `first`: what `./holdfast test` runs. `usual`: every other test file once. `further`: the same files with other engines, versions and
- * cells. `last`: what takes its servers from Debian's unstable suite, where they are others one day.
+ * cells. `last`: suites that take their servers from Debian unstable, whose versions can change at any time.
  */
 export const TIERS = ['first', 'usual', 'further', 'last'];
 
@@ -47,7 +47,7 @@ const CHOICES = {
 
 /** What else `./holdfast test` runs: check and unit tests, the API, workflows, the event store, and three fixed kills. */
 const FIRST = ['check', 'unit', 'workflow', 'contract/api', 'contract/event-store-postgres', 'chaos/kill-matrix'];
-/** A file is a suite; contracts other than those of engines whose names begin alike, such as `api.…`, are one. */
+/** Each file is a suite, except that contract files with the same prefix, such as `api.…`, form one. Engine contracts stay separate. */
 const FOLDERS = {
   contract: ['test/contracts', /^(engine-.+|[^.]+)(?:\..*)?\.test\.ts$/],
   machines: ['test/machines', /^(.+)\.test\.ts$/],
@@ -59,10 +59,10 @@ export const PARTS = ['check', 'unit', 'workflow', ...Object.keys(FOLDERS)];
 
 /**
  * @typedef {{ name: string, part: string, tier: string, files: string[], env: Record<string, string>, lanes: number, uses: string[], expectedMs?: number }} Suite
- * `lanes`: how many of the runner's it takes. `uses`: what only one suite at a time may use.
+ * `lanes`: how many of the runner's parallel slots the suite occupies. `uses`: resources that it needs exclusively.
  */
 
-/** @returns {Suite[]} those whose names stand in the files; the cells of test/chaos are added by the caller, see cellSuites */
+/** @returns {Suite[]} the suites derived from file names; the cells of test/chaos are added by the caller, see cellSuites */
 export const fileSuites = (env = process.env) => [
   suite('check', { lanes: 2 }),
   // `check` runs the tidy test.
@@ -94,7 +94,7 @@ const suite = (name, { choice, ...changes } = {}) => {
   };
 };
 
-/** One for each value of the file's setting; one that is set already is the user's choice. */
+/** Returns one variant per value of the file's setting, or a single variant if the user has set it. */
 const chosen = (name, env) => {
   const choices = CHOICES[name];
   if (choices === undefined || env[choices.setting] !== undefined) return [{}];
@@ -115,7 +115,7 @@ export const cellSuites = (groups, msPerCell = 35_000) =>
 const wordsOf = (text) => new Set(text.toLowerCase().split(/[/. ]+/).flatMap((part) => [part, ...part.split('-')]).filter((word) => /[a-z]/.test(word)));
 
 /**
- * How much of what was changed each suite is about: it shares words such as `valkey`, `ssh` or `promote-node` with the paths. Words of
+ * Scores each suite's relevance to the changed paths by the words they share, such as `valkey`, `ssh` or `promote-node`. Words common to
  * many suites count little. A suite whose own file was changed comes first.
  * @returns {Map<Suite, number>}
  */
@@ -130,8 +130,8 @@ export const touchOf = (suites, paths) => {
 };
 
 /**
- * The order in which everything is run: tier by tier, in each what the change touches first. What it touches alike is mixed by `seed`, so
- * that other commits begin with others. Of the further ones each file has its turn before one has its second.
+ * Orders suites by tier, then by relevance to the change. Ties are shuffled by `seed`, so that different commits start with
+ * different suites. In the later tiers, every file runs once before any file runs a second time.
  */
 export const inOrder = (suites, { paths = [], seed = '' } = {}) => {
   const touch = touchOf(suites, paths);
@@ -139,7 +139,7 @@ export const inOrder = (suites, { paths = [], seed = '' } = {}) => {
   const compare = (one, other) => touch.get(other) - touch.get(one) || (mixed.get(one) < mixed.get(other) ? -1 : 1);
   return TIERS.flatMap((tier) => {
     const sorted = suites.filter((each) => each.tier === tier).sort(compare);
-    // All of them are run: what needs every lane begins, and what takes long does not come last.
+    // The whole tier always runs, so start with the suites that need the most lanes, then the longest.
     if (tier === 'first') return sorted.sort((one, other) => other.lanes - one.lanes || other.expectedMs - one.expectedMs);
     if (tier === 'usual') return sorted;
     const turns = new Map();

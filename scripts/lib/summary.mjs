@@ -35,7 +35,7 @@ export const summaryOf = ({ results, notStarted, unstable, sinceMs }) => {
     ...(results.length > SLOWEST ? ['', 'Slowest suites:', ...slowest.map(({ suite, durationMs }) => `${clock(durationMs).padStart(6)}  ${suite.name}`)] : []),
     ...(endedEarly.length > 0 ? ['', `Ended before they were done, because the time was over: ${names(endedEarly)}.`] : []),
     ...(notStarted.length > 0 ? ['', `Not run, because no time was left or their duration is unknown: ${plural(notStarted.length, 'suite')} (${names(notStarted)}). ./holdfast test --all goes on with them.`] : []),
-    ...(unstable.length > 0 ? ['', `Unstable: failed at first and passed when run again by itself: ${names(unstable)}. Why stands above.`] : []),
+    ...(unstable.length > 0 ? ['', `Unstable: failed at first and passed when run again by itself: ${names(unstable)}. See the failures above.`] : []),
     '',
     `Took ${clock(sinceMs)}. Whole output: tmp/test/.`,
     countsOf(sumOf(results)),

@@ -1,4 +1,4 @@
-// What git says of the files that are tested: their identity, and what was changed lately.
+// Uses git to identify the tree under test and its recent changes.
 import { spawnSync } from 'node:child_process';
 import { copyFileSync, existsSync, mkdirSync, mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
@@ -15,15 +15,15 @@ const git = (folder, argv, env = {}) => {
 };
 
 /**
- * The id that git gives to the files as they are now, committed or not: the same in every clone of the same commit, whenever it was
- * made, and another one after each change. Files that git ignores, and `except`, do not count. Undefined where there is no git.
+ * Returns the git tree id of the current files, committed or not: the same in every clone of the same commit, whenever it was
+ * made, and another one after each change. Files that git ignores, and `except`, do not count. Returns undefined without git.
  */
 export const treeId = (except = [], folder = root) => {
   const [index, objects] = ['index', 'objects'].map((name) => git(folder, ['rev-parse', '--git-path', name]));
   if (index === undefined || objects === undefined) return undefined;
   const scratch = mkdtempSync(join(tmpdir(), 'holdfast-tree-'));
   try {
-    // An index and a folder for objects of its own: the repository stays as it is.
+    // Use a temporary index and object directory, so that the repository is not modified.
     const env = { GIT_INDEX_FILE: join(scratch, 'index'), GIT_OBJECT_DIRECTORY: join(scratch, 'objects'), GIT_ALTERNATE_OBJECT_DIRECTORIES: resolve(folder, objects) };
     mkdirSync(env.GIT_OBJECT_DIRECTORY);
     if (existsSync(resolve(folder, index))) copyFileSync(resolve(folder, index), env.GIT_INDEX_FILE);
@@ -36,8 +36,8 @@ export const treeId = (except = [], folder = root) => {
 };
 
 /**
- * Paths that the change touches: what is not committed, and what was committed since the branch left the one that the clone came with,
- * or, on that branch itself, in the last hours before its newest commit. Empty where git cannot tell, as in a clone of one commit.
+ * Returns the paths that have uncommitted changes, or were changed by commits since the branch diverged from origin/HEAD
+ * or, on that branch itself, in the last hours before its newest commit. A clone of one commit yields only uncommitted paths.
  */
 export const changedPaths = (folder = root) => {
   const base = baseOf(folder);
@@ -53,6 +53,6 @@ const baseOf = (folder) => {
   const newest = Number(git(folder, ['show', '-s', '--format=%ct', 'HEAD']));
   if (!(newest > 0)) return undefined;
   const before = git(folder, ['rev-list', '--first-parent', '--max-count=1', `--before=${newest - CHANGE_HOURS * 3600}`, 'HEAD']);
-  // All are younger: the oldest that is here. In a clone of one commit that is the commit itself, and nothing has changed.
+  // If every commit is more recent, use the oldest available. In a clone of one commit that is the commit itself, and nothing has changed.
   return before || git(folder, ['rev-list', '--first-parent', '--max-parents=0', 'HEAD'])?.split('\n').at(-1);
 };

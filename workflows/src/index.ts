@@ -7,9 +7,9 @@ import { operationNamed } from './operations/index.js';
 // eslint-disable-next-line no-restricted-exports -- Temporal looks for this name
 export default async (input: OperationWorkflowInput | undefined): Promise<string> => {
   const { workflowType, runId, originalExecutionRunId } = workflowInfo();
-  // The input is signed, but not the type; and a start without any payload reaches no signature.
+  // The input is signed but the workflow type is not, and a start without a payload bypasses the signature check.
   if (input?.kind !== workflowType) throw ApplicationFailure.nonRetryable(`No ${workflowType} was accepted under this id. Operations are started by Holdfast alone.`, 'foreign-start');
-  // A reset copies answers of another run. This error is no failure of the workflow: the reconciler ends the run, and starts the operation again from its journal.
+  // A reset copies results from another run. This error fails only the workflow task: the reconciler ends the run and resumes the operation from its journal.
   if (runId !== originalExecutionRunId) throw new Error('Somebody has reset this workflow in Temporal.');
   return runOperation(operationNamed(workflowType), input);
 };

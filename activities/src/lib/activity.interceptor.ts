@@ -4,21 +4,20 @@ import { asyncLocalStorage, type Context } from '@temporalio/activity';
 import { ApplicationFailure, CancelledFailure } from '@temporalio/common';
 import { toApplicationFailure } from './failures.js';
 
-/** A workflow gives an activity up without a sign of life for five times this. */
+/** The workflow's heartbeat timeout is five times this. */
 const HEARTBEAT_INTERVAL_MS = 2_000;
 
 interface Execute {
   readonly args: unknown[];
 }
 
-/** Structurally the SDK's inbound interceptor; the worker's package is no business of activities. */
+/** Matches the SDK's inbound interceptor type, which is in the worker package that activities may not import. */
 export interface ActivityInterceptors {
   readonly inbound: { execute<I extends Execute>(input: I, next: (input: I) => Promise<unknown>): Promise<unknown> };
 }
 
 /**
- * Around every activity: signs of life while it runs, its operation and step in the log, and errors as failures that the journal
- * can tell.
+ * Wraps every activity: sends heartbeats, adds the operation and step to log entries, and converts errors to failures for the journal.
  */
 export const activityInterceptors = (context: Context): ActivityInterceptors => ({
   inbound: {
@@ -48,7 +47,7 @@ export const outsideTemporal = (activity: (...args: unknown[]) => Promise<unknow
   return asyncLocalStorage.run(context, () => activityInterceptors(context).inbound.execute({ args }, () => activity(...args)));
 };
 
-/** Whatever breaks once it was told to stop, breaks because of that. */
+/** Any error after a cancellation is reported as that cancellation. */
 const cancelled = (signal: AbortSignal, error: unknown): unknown => (signal.reason instanceof CancelledFailure ? signal.reason : error);
 
 interface Subject {
@@ -72,8 +71,8 @@ const subjectOf = ([context, nodeId]: readonly unknown[]): Subject => {
 const elapsed = (began: number): number => Math.round(performance.now() - began);
 
 /**
- * Runs an activity only when a workflow of Holdfast has called just this one, in this run. What is signed are payloads, so a call without any, and one with
- * the arguments of another activity or run, are refused here. The answer names the run, so that the workflow takes nothing else for an answer.
+ * Runs an activity only if a Holdfast workflow called this activity in this run. Only payloads are signed, so this refuses calls without a payload
+ * and calls that replay the arguments of another activity or run. The result names the run, so that no other payload can pass as a result.
  */
 export const ownCallsOnly = ({ info }: Context): ActivityInterceptors => ({
   inbound: {

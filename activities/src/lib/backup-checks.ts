@@ -14,7 +14,7 @@ export const CATCH_UP_MS_MAX = 60_000;
 /** A backup that kept trying would hold up all others of its cluster. The schedule tries again later. */
 export const ATTEMPTS_MAX = 3;
 
-/** One node for each shard, or one in all. In a group, the member that gets the writes stands for the primary. */
+/** Chooses one node per shard, or one for an unsharded cluster. In a group, the member that gets the writes counts as the primary. */
 export const chooseNodes = async ({ watches }: { readonly watches: WatchRecord }, cluster: ExistingCluster, wanted: 'primary' | 'replica' | 'sandbox'): Promise<ClusterNode[]> => {
   const readings = await watches.kept(cluster.id);
   // A sandbox needs only the machine, and replication is broken everywhere when the primary is lost.

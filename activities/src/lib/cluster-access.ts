@@ -15,13 +15,13 @@ export interface OpenCluster {
   readonly cluster: ExistingCluster;
   readonly engine: ReplicatedEngine;
   readonly provider: Provider;
-  /** Of the attempt that acts: its machines refuse commands of earlier ones. */
+  /** The current attempt's token. Machines that have seen it refuse commands of earlier attempts. */
   readonly fencing: FencingOptions;
-  /** By which nodes with a certificate are known. */
+  /** CA certificate for verifying the nodes. */
   readonly authority: string | undefined;
 }
 
-/** What activities of nodes share: from ids to nodes with machines, and the passwords that go with them. */
+/** Gives activities a cluster's state, drivers and credentials. */
 export class ClusterAccess {
   /** What `open` has read for a call, so that `credentials` does not read the stream again while writes are paused. */
   private readonly opened = new WeakMap<StepContext, ExistingCluster>();
@@ -54,7 +54,7 @@ export class ClusterAccess {
   }
 }
 
-/** Key and certificate of a cluster that has certificates; undefined for another. They live in this process's memory for one call. */
+/** Returns the cluster's CA key and certificate, or undefined if no node has a certificate. Not cached. */
 export const findAuthority = async (secrets: Secrets, cluster: ExistingCluster): Promise<Identity | undefined> => {
   if (cluster.nodes.every(({ certificate }) => certificate === undefined)) return undefined;
   const reference = authorityReference(cluster.id);
@@ -78,7 +78,7 @@ export const memberOf = (cluster: ExistingCluster, nodeId: string): ClusterNode 
 export const engineNode = async ({ cluster, provider, fencing, authority }: OpenCluster, nodeId: string): Promise<EngineNode> => {
   const member = memberOf(cluster, nodeId);
   const machine = await provider.get(nodeId, fencing);
-  // The list was perhaps enforced by a worker on another computer.
+  // A worker on another computer may have applied the allowlist, which then lacks this computer.
   if (cluster.allowlist !== undefined) await machine.firewall?.admitHoldfast();
   const { certificate } = member;
   return {
@@ -92,8 +92,8 @@ export const engineNode = async ({ cluster, provider, fencing, authority }: Open
 };
 
 /**
- * For a change of role over the database's own protocol: the machine learns of this attempt first, and refuses what earlier ones still do.
- * Throws StaleFencingToken when a later one was there.
+ * Returns the node after recording this attempt's fencing token on its machine, which fences earlier attempts. Use it before changing
+ * a role over the database protocol. Throws StaleFencingToken if the machine has seen a later attempt.
  */
 export const claimedNode = async (open: OpenCluster, nodeId: string): Promise<EngineNode> => {
   const node = await engineNode(open, nodeId);
@@ -101,12 +101,12 @@ export const claimedNode = async (open: OpenCluster, nodeId: string): Promise<En
   return node;
 };
 
-/** Whether a server ran on it once, so that there is something to stop or to start. */
+/** Reports whether the node's server has ever served, and so can be stopped or started. */
 export const hasServed = ({ status }: ClusterNode): boolean => status === 'active' || status === 'fenced';
 
 export const engineNodes = (open: OpenCluster, nodeIds: readonly string[]): Promise<EngineNode[]> => Promise.all(nodeIds.map((id) => engineNode(open, id)));
 
-/** Those whose machines answer. */
+/** Returns the nodes whose machines are reachable. */
 export const nodesInReach = async (open: OpenCluster, nodeIds: readonly string[]): Promise<EngineNode[]> => {
   const found = await Promise.all(
     nodeIds.map(async (id) => {
@@ -123,7 +123,7 @@ export const nodesInReach = async (open: OpenCluster, nodeIds: readonly string[]
   return found.flat();
 };
 
-/** Whether there is no machine of this id; one in quarantine is out of use. Throws what it throws when it cannot be asked. */
+/** Reports whether the machine does not exist or is quarantined. Throws if the provider cannot list its machines. */
 export const isGone = async (provider: Provider, machineId: string): Promise<boolean> => !(await provider.list()).some((machine) => machine.machineId === machineId && machine.state === 'present');
 
 /** Throws Refused with `unknown-plan` for a size that is no longer in the catalogue. */
@@ -135,20 +135,20 @@ export const sizeOf = (planId: string): { cpuCount: number; memoryBytes: number;
 };
 
 export interface CredentialsOptions {
-  /** Set by who makes an administrator on the servers: clusters of versions before 0.2 run without one. */
+  /** Generates the administrator's password if it is missing, as in clusters from before version 0.2. */
   readonly makesAdministrator?: boolean;
-  /** Those that were rotated. */
+  /** Logins that were rotated. */
   readonly logins?: ClientLogins | undefined;
 }
 
 /**
- * The passwords of a cluster's users, created while the cluster is deployed. They live in this process's memory for one call.
- * Throws ConditionNotMet for a cluster that runs and lacks Holdfast's own passwords: its servers have them, and new ones would lock
- * everybody out. Those of clients may be missing: restored facts can name one that a later rotation has destroyed, and no failover needs it.
+ * Returns the passwords of a cluster's users, generating them during deployment. They are not cached.
+ * Throws ConditionNotMet if a deployed cluster lacks Holdfast's own passwords, since its servers would refuse new ones.
+ * Client passwords may be missing: restored facts can name one that a later rotation destroyed, and a failover does not need them.
  */
 export const ensureCredentials = async (secrets: Secrets, clusterId: string, readCluster: () => Promise<Cluster>, { makesAdministrator = false, logins = {} }: CredentialsOptions = {}): Promise<EngineCredentials> => {
   const referenceOf = (login: LoginKind): string => (logins as Partial<Record<LoginKind, ClientLogin>>)[login]?.reference ?? secretReference(clusterId, login);
-  /** Undefined where there is none and the cluster runs. */
+  /** Returns undefined if the password is missing and the cluster is already deployed. */
   const findPassword = async (login: LoginKind): Promise<string | undefined> => {
     const reference = referenceOf(login);
     const password = await findSecret(secrets, reference);
@@ -161,7 +161,7 @@ export const ensureCredentials = async (secrets: Secrets, clusterId: string, rea
     return password;
   };
   const [superuser, replication, application = unknownPassword(), known] = await Promise.all([passwordOf('superuser'), passwordOf('replication'), findPassword('application'), findPassword('administrator')]);
-  // Another one locks nobody out.
+  // A new health check password is safe to generate: it locks no client out.
   const checkPassword = await secrets.ensure(checkPasswordReference(clusterId));
   const lost = logins.administrator && unknownPassword();
   const administrator = known ?? lost ?? (makesAdministrator ? await secrets.ensure(secretReference(clusterId, 'administrator')) : undefined);
@@ -203,7 +203,7 @@ export const acceptedLogins = async (secrets: Secrets, login: ClientLogin, whenM
   return login.former === undefined ? [await read(login)] : [await read(login), await read(login.former)];
 };
 
-/** Not final: the step goes on once the secrets are there again. */
+/** Retryable: the step continues once the secrets are restored. */
 const secretMissing = (cluster: Cluster, reference: string): ConditionNotMet =>
   new ConditionNotMet(
     'password-missing',

@@ -6,7 +6,7 @@ import {
 import type { StepContext } from '@holdfast/workflows/contracts';
 import { Refused } from './failures.js';
 
-/** A cluster's stream is quiet: only its lock's holder and a change of settings write. More conflicts in a row mean trouble. */
+/** A cluster's stream has few writers, so more consecutive conflicts than this indicate a problem. */
 const ATTEMPTS_MAX = 5;
 
 type ClusterFact = RecordedFact<ClusterEvent>;
@@ -37,16 +37,16 @@ export class ClusterLedger {
   }
 
   /**
-   * Appends what is not recorded yet, all or nothing. Throws Refused, and VersionConflict when the stream would not stand still.
+   * Atomically appends the events that are not recorded yet. Throws Refused, or VersionConflict after repeated conflicts.
    *
-   * What this step has said last about the same subject is not said twice, so a repeated call writes nothing; what was undone
+   * An event equal to this step's last fact about the same subject is skipped, so a repeated call writes nothing; what was undone
    * and done again is a new fact.
    */
   async record(context: StepContext, events: readonly ClusterEvent[]): Promise<void> {
     for (let attempt = 1; ; attempt += 1) {
       const stream = clusterStream(context.clusterId);
       const [known, bounds] = await Promise.all([this.store.readState(stream, CLUSTER_FOLD), this.store.readOperationBounds(context.operationId), this.journalOf(context)]);
-      // After the state: what is recorded in between is a conflict, and not overlooked.
+      // Read after the state, so that a fact appended in between causes a conflict instead of being missed.
       const facts = await this.factsBetween(stream, bounds);
       const fresh = newFacts(context, known?.state ?? ABSENT_CLUSTER, facts, context.aside ? events.map(aboutAside) : events);
       if (fresh.length === 0) return;
@@ -115,10 +115,10 @@ export const deterministicUuid = (namespace: string, name: string): string => {
   return [hex.slice(0, 8), hex.slice(8, 12), hex.slice(12, 16), hex.slice(16, 20), hex.slice(20)].join('-');
 };
 
-/** Id of a fact of an operation. Parts are joined so that no choice of texts makes two names meet. */
+/** Returns a deterministic fact id. The parts are JSON-encoded, so different parts never give the same name. */
 export const factId = (...parts: readonly (string | number)[]): string => deterministicUuid(FACT_NAMESPACE, JSON.stringify(parts));
 
-/** Whether two plain JSON values say the same, whatever the order of members: the store does not keep that order. */
+/** Compares JSON values, ignoring key order, which the store does not preserve. */
 export const sameJson = (a: unknown, b: unknown): boolean => {
   if (a === b) return true;
   if (typeof a !== 'object' || typeof b !== 'object' || a === null || b === null || Array.isArray(a) !== Array.isArray(b)) return false;

@@ -18,7 +18,7 @@ import type { FailureDetail } from '@holdfast/workflows/contracts';
 import { Context } from '@temporalio/activity';
 import { ApplicationFailure } from '@temporalio/common';
 
-/** The domain refuses: trying again cannot help. `failures.ts` makes the failure of it. */
+/** A refusal by the domain. `toApplicationFailure` makes it non-retryable. */
 export class Refused extends Error {
   override readonly name = 'Refused';
   readonly code: string;
@@ -29,7 +29,7 @@ export class Refused extends Error {
   }
 }
 
-/** An activity found that a condition of its step is not met; whether it may come to be is said by `final`. */
+/** A precondition of a step is not met. The activity is retried unless `final` is set. */
 export class ConditionNotMet extends Error {
   override readonly name = 'ConditionNotMet';
   constructor(
@@ -44,30 +44,29 @@ export class ConditionNotMet extends Error {
 }
 
 interface Verdict {
-  /** Stable; people look it up. */
+  /** A stable code that users can look up. */
   readonly code: string;
   /** True: trying again cannot help. Else it is tried until the step's deadline. */
   readonly final: boolean;
   readonly detail?: FailureDetail;
 }
 
-/** Errors of an engine's driver name the node and give its log's end. */
+/** An engine driver's error, with the node's name and the tail of its log. */
 interface EngineError extends Error {
   readonly nodeName: string;
   readonly logTail: readonly string[];
 }
 
 /**
- * The only way of an error from an activity to Temporal: code, sentence, where, and the last lines that were printed.
+ * Converts an activity's error to a Temporal failure with code, message, node and output tail. Every error passes through here.
  *
- * Final are what the domain or a server refuses, a full disk (it does not empty itself, and more tries fill logs), a program that the
- * machine's sources do not have, and a machine that somebody has removed. All else may pass: a machine, a server or the store that is away comes back, and a port is
- * given free.
+ * Non-retryable: refusals by the domain or a server, a full disk (retries would only fill logs), unavailable software, and a machine that
+ * no longer exists. Other errors may be temporary: a machine, a server or the store can come back, and a port can be released.
  */
 export const toApplicationFailure = (error: unknown, nodeId?: string): ApplicationFailure => {
   if (error instanceof ApplicationFailure) return error;
   const { code, final, detail } = verdictOf(error);
-  // Node.js names a temporary file there, which helps nobody.
+  // The ENOSPC message of Node.js names a temporary file, which does not help the user.
   const message = presentable(error instanceof Error ? error.message : String(error)).replace(/^ENOSPC: no space left on device, .*/, 'No space is left on the disk.');
   // An activity may be about several nodes, and the message names the one that has the problem.
   const node = /\bcl-[0-9a-f]+-n\d+\b/.exec(message)?.[0] ?? nodeId;
@@ -82,7 +81,7 @@ export const toApplicationFailure = (error: unknown, nodeId?: string): Applicati
 };
 
 const verdictOf = (error: unknown): Verdict => {
-  // First: the store's own full disk is no fault of a node, and waits for somebody.
+  // Checked first: a full disk in the event store is not a node's fault, and is retried until it is fixed.
   if (error instanceof EventStoreUnavailable) return { code: 'event-store-unavailable', final: false };
   if (error instanceof VersionConflict) return { code: 'cluster-in-motion', final: false };
   if (error instanceof DuplicateFact) return { code: 'duplicate-fact', final: true };
@@ -103,13 +102,13 @@ const verdictOf = (error: unknown): Verdict => {
   return { code, final: REFUSED_BY_ADAPTERS.includes(code), detail: detailOf(error) };
 };
 
-/** Conditions of adapters that do not pass by themselves. */
+/** Adapter errors that retries cannot fix. */
 const REFUSED_BY_ADAPTERS: readonly string[] = ['parameter-refused', 'pool-port-taken', 'cannot-inspect', 'backup-refused', 'backup-damaged', 'no-room-for-backup'];
 
 /** Adapters name their errors after the condition, in two words or more, such as `ServerDidNotStart`; `TypeError` is no condition. */
 const CONDITION_NAME = /^(?:[A-Z][a-z]*){2,}(?<!Error)$/;
 
-/** `ServerDidNotStart` → `server-did-not-start`: activities know no adapter, so they go by its name. */
+/** `ServerDidNotStart` → `server-did-not-start`. Activities cannot import adapters, so the code is derived from the error's name. */
 const codeOfName = (error: unknown): string => {
   const name = error instanceof Error ? error.name : '';
   return CONDITION_NAME.test(name) ? name.replace(/(?<=.)(?=[A-Z])/g, '-').toLowerCase() : 'unexpected-error';
@@ -126,7 +125,7 @@ const detailOf = (error: unknown): FailureDetail => {
 
 const tail = (output: string): FailureDetail => (output === '' ? {} : { outputTail: presentable(output) });
 
-/** The system's text for ENOSPC, in every program that prints errors of the C library; apt's, which reckons before it writes. */
+/** The C library's message for ENOSPC, and the message of apt's free space check. */
 const DISK_FULL_TEXTS = ['No space left on device', "You don't have enough free space in "];
 /** The system's, and PostgreSQL's (53100). */
 const DISK_FULL_CODES: readonly unknown[] = ['ENOSPC', '53100'];
@@ -137,7 +136,7 @@ const isDiskFull = (error: unknown): boolean => {
   return ('code' in error && DISK_FULL_CODES.includes(error.code)) || texts.some((text) => DISK_FULL_TEXTS.some((told) => text.includes(told))) || isDiskFull(error.cause);
 };
 
-/** The stack says where it came from; its message, which may say more than is fit to be shown, is told in the failure's own. */
+/** Keeps only the error's name and stack. Its message may contain secrets; the failure carries a sanitized copy. */
 const causeOf = (error: Error): Error => {
   const cause = new Error(error.name);
   cause.name = error.name;
@@ -156,18 +155,18 @@ export const problemOf = async (work: () => Promise<unknown>): Promise<string | 
   }
 };
 
-/** What is shown of an output: the end, where the reason stands. */
+/** Only the end of an output is shown, since the error is usually there. */
 const TAIL_CHARACTERS_MAX = 4_000;
 const HIDDEN = '***';
 
-/** Where passwords stand in texts of servers and clients: connection URLs, key=value pairs, SQL, and stored verifiers. */
+/** Patterns of passwords in server and client output: connection URLs, key=value pairs, SQL, and stored verifiers. */
 const SECRETS: readonly (readonly [RegExp, string])[] = [
   [/(\b[a-z][a-z0-9+.-]*:\/\/[^\s:/@]*):[^\s@/]+@/gi, `$1:${HIDDEN}@`],
   [/(password|passwd|pwd|secret|token)(\s*[=:]\s*|\s+(?=['"]))('(?:[^'\\]|\\.|'')*'|"(?:[^"\\]|\\.)*"|[^\s,;'"]+)/gi, `$1$2${HIDDEN}`],
   [/SCRAM-SHA-256\$\S+/g, HIDDEN],
 ];
 
-/** Control characters, escape sequences included: the text ends in terminals and pages. Line ends and tabs stay. */
+/** Control characters and escape sequences, which are unsafe in terminals and web pages. Newlines and tabs are kept. */
 // eslint-disable-next-line no-control-regex -- they are what is looked for
 const CONTROL = /\u001b\[[0-9;?]*[ -/]*[@-~]|[\u0000-\u0008\u000b-\u001f\u007f-\u009f]/g;
 
@@ -186,9 +185,9 @@ const STATEMENTS: readonly RegExp[] = [
 /** A query that MySQL or MariaDB was busy with when it crashed. */
 const CRASHED_QUERY = /^Query \((?:0x)?[0-9a-f]+\): [^]*?(?=^Connection ID|(?![^]))/gim;
 
-/** An entry of PostgreSQL as Holdfast configures it. After the process stands `user@database` where it is a client's. */
+/** A PostgreSQL log entry with Holdfast's log_line_prefix. For a client session, `user@database` follows the process id. */
 const POSTGRESQL_ENTRY = /^\d{4}-\d\d-\d\d \d\d:\d\d:\d\d\.\d+ \S+ \[\d+\] (.*)/;
-/** What the server says of itself, and why it sent a client away. Other errors quote values. */
+/** Server messages and fatal errors, which are safe to show. Other errors may quote client data. */
 const POSTGRESQL_OWN = /^(?:(?:LOG|HINT)|(?:\S+@\S+ )?(?:FATAL|PANIC)): /;
 
 const isOfClients = (line: string): boolean => {
@@ -197,8 +196,8 @@ const isOfClients = (line: string): boolean => {
 };
 
 /**
- * A text of a server or a command as it may stand in facts, histories and logs. Secrets are kept out of outputs to begin with
- * (they go by standard input and files); this is the second net, and it may hide too much.
+ * Sanitizes server or command output for facts, histories and logs. Secrets are passed by standard input and files, so they
+ * should not appear in output. This is a second safeguard, and it may hide too much.
  */
 export const presentable = (text: string): string => {
   const lines = text.replace(CONTROL, '').replace(CRASHED_QUERY, '').split('\n');

@@ -3,7 +3,7 @@ import { Context } from '@temporalio/activity';
 import { engineNode, isGone, memberOf, nodesInReach, type OpenCluster } from './cluster-access.js';
 import { ConditionNotMet } from './failures.js';
 
-/** A machine that answers does so at once; one that does not goes on with its lease. */
+/** A reachable machine responds within this time. An unreachable one keeps requiring its lease. */
 const ANSWER_MS = 1_000;
 
 export const isLeased = ({ cluster }: OpenCluster, nodeId: string): boolean => cluster.endpoint?.leasedNodeId === nodeId;
@@ -11,8 +11,8 @@ export const isLeased = ({ cluster }: OpenCluster, nodeId: string): boolean => c
 const endpointMachine = ({ cluster, provider, fencing }: OpenCluster): Promise<Machine> => provider.get(endpointMachineId(cluster.id), fencing);
 
 /**
- * Lets the node have leases, and where they are `required` serve during leases alone, so that a replica can take over without its machine. Answers whether it
- * does; where it should and cannot, the notice says why: this is called past points of no return, and clusters work without leases. Where none are required the program that grants them runs all the same: by its answers watchers know that the endpoint's machine lives.
+ * Grants leases to the primary and, if `required`, enforces them, so that a failover need not reach its machine. Failure to enforce them gives only a notice:
+ * this runs past points of no return, and clusters work without leases. The lease server always runs, since watchers use it to check the endpoint's machine.
  */
 export const grantLeases = async (open: OpenCluster, primaryId: string, required: boolean): Promise<{ readonly isLeased: boolean; readonly notice?: string }> => {
   const endpoint = await endpointMachine(open);
@@ -29,11 +29,11 @@ export const grantLeases = async (open: OpenCluster, primaryId: string, required
     if (error instanceof MachineUnreachable) return { isLeased: isLeased(open, primaryId) };
     const { name } = memberOf(open.cluster, primaryId);
     const why = error instanceof Error ? error.message : String(error);
-    return { isLeased: false, notice: `${name} serves without leases: if its machine falls silent, a person has to say that it is off. ${why} Mend that, then repair the cluster.` };
+    return { isLeased: false, notice: `${name} serves without leases: if its machine falls silent, a person has to say that it is off. ${why} Fix that, then repair the cluster.` };
   }
 };
 
-/** The primary needs no lease any more. One whose machine does not answer soon goes on with its own; a later operation tries again. */
+/** Lets the primary serve without a lease. An unreachable machine keeps requiring one, and a later operation retries. */
 export const waiveLease = async (open: OpenCluster, primaryId: string): Promise<void> => {
   const waived = engineNode(open, primaryId).then(({ machine }) => machine.leases?.waive());
   const unlessUnreachable = waived.catch((error: unknown) => {
@@ -42,15 +42,15 @@ export const waiveLease = async (open: OpenCluster, primaryId: string): Promise<
   await Promise.race([unlessUnreachable, Context.current().sleep(ANSWER_MS)]);
 };
 
-/** The primary gets leases again: a failover that had taken them from it is undone. */
+/** Grants leases to the primary again when a failover is undone. */
 export const grantAgain = async (open: OpenCluster, primaryId: string): Promise<void> => {
   if (isLeased(open, primaryId)) await (await endpointMachine(open)).leases?.grant(primaryId);
 };
 
-/** Whether the primary has stopped to ask for leases. While it asks, clients reach it, whoever else does not. */
+/** Reports whether the primary has stopped renewing its lease. While it renews, clients can reach it even if this worker cannot. */
 const isQuiet = async (open: OpenCluster): Promise<boolean> => ((await (await endpointMachine(open)).leases?.grantedMsAgo()) ?? 0) >= LEASE_QUIET_MS;
 
-/** Answers when the primary serves nobody for certain, whatever its machine does. */
+/** Stops granting leases, and returns when the primary's last lease has certainly expired. */
 export const outlastLease = async (open: OpenCluster, primaryId: string): Promise<void> => {
   try {
     const remainingMs = await (await endpointMachine(open)).leases?.end(LEASE_QUIET_MS);
@@ -64,13 +64,13 @@ export const outlastLease = async (open: OpenCluster, primaryId: string): Promis
 
 const stillLeased = (open: OpenCluster, primaryId: string): ConditionNotMet => {
   const { name } = memberOf(open.cluster, primaryId);
-  return new ConditionNotMet('machine-unreachable', `The machine of ${name} cannot be reached from here, and still reaches the endpoint's: clients may write. Look at the network between here and ${name}.`, name, true);
+  return new ConditionNotMet('machine-unreachable', `The machine of ${name} cannot be reached from here, and still reaches the endpoint's: clients may write. Check the network between here and ${name}.`, name, true);
 };
 
-/** Throws while the primary serves, and where its machine neither answers nor is known to be off. */
+/** Throws if the primary still serves, or if its machine is unreachable and not known to be off. */
 export const expectSilent = async (open: OpenCluster, primaryId: string, isOff: boolean, serves: (primary: EngineNode) => Promise<boolean>): Promise<void> => {
   const { name } = memberOf(open.cluster, primaryId);
-  // It serves nobody without leases, or will not in a moment.
+  // The primary's lease has expired or is about to, and it cannot serve without one.
   if (isLeased(open, primaryId) && (await isQuiet(open))) return;
   const [primary] = await nodesInReach(open, [primaryId]);
   if (primary === undefined) {

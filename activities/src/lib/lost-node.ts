@@ -3,13 +3,13 @@ import { Context } from '@temporalio/activity';
 import { isGone, memberOf, nodesInReach, type OpenCluster } from './cluster-access.js';
 import { ConditionNotMet } from './failures.js';
 
-/** A failover gives a server that hangs as much time: see `neededFailover`. */
+/** The same time that a failover allows a hung server: see `neededFailover`. */
 const SILENT_MS = 10_000;
 const LOOK_INTERVAL_MS = 500;
 
 /**
- * Whether a node is lost, as far as it can be told from here: its machine is gone or stays silent, or no server answers there that is not just starting.
- * @param credentials absent where its server is stopped: then only its machine is asked
+ * Reports whether a node appears lost: its machine is gone or stays unreachable, or its server does not respond and is neither starting nor full.
+ * @param credentials omit for a stopped server, to check only the machine
  */
 export const isLost = async (open: OpenCluster, nodeId: string, credentials?: EngineCredentials): Promise<boolean> => {
   const deadline = performance.now() + SILENT_MS;
@@ -30,7 +30,7 @@ export const expectMachineSilent = async (open: OpenCluster, nodeId: string): Pr
   throw new ConditionNotMet('machine-answers', `The machine of ${node.name} answers, so the node is not replaced. If its server does not serve: ./holdfast clusters resync ${open.cluster.name}`, node.name, true);
 };
 
-/** Whether the endpoint's machine is gone or stays silent. */
+/** Reports whether the endpoint's machine is gone or stays unreachable. */
 export const isEndpointLost = async ({ cluster, provider, fencing }: OpenCluster): Promise<boolean> => {
   const id = endpointMachineId(cluster.id);
   if (await isGone(provider, id)) return true;
@@ -46,8 +46,8 @@ export const isEndpointLost = async ({ cluster, provider, fencing }: OpenCluster
 };
 
 /**
- * Does work that needs the primary. Where the work fails, the primary is lost, and a replica could take over, trying again would only keep the cluster
- * locked: the failure is final then, with the code `primary-lost`.
+ * Runs work that needs the primary. If the work fails, the primary is lost and a replica could take over, throws the non-retryable
+ * `primary-lost`: retries would only keep the cluster locked.
  */
 export const whilePrimaryLives = async <R>(open: OpenCluster, primaryId: string, credentials: EngineCredentials, work: () => Promise<R>): Promise<R> => {
   try {

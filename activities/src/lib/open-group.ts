@@ -6,7 +6,7 @@ import { cancellationSignal, onEach, untilContent } from './poll.js';
 import { ConditionNotMet } from './failures.js';
 import { multiPrimaryFor } from './registries.js';
 
-/** Members see a change of the group within their failure detectors' periods, 5 s in the defaults of Galera and Group Replication; this is six of them. */
+/** Six times the default failure detection period of Galera and Group Replication (5 s). */
 export const VERIFY_LIMITS = { timeoutMs: 30_000, intervalMs: 250 };
 
 /** A cluster whose nodes all take writes, with the driver of its group. */
@@ -21,7 +21,7 @@ export const groupOf = async (clusters: ClusterAccess, context: StepContext): Pr
   const open = await clusters.open(context);
   const [driver, credentials] = [multiPrimaryFor(clusters.drivers, open.cluster.engine), await clusters.credentials(context)];
   if (open.cluster.status !== 'deploying') return { open, driver, credentials };
-  // Servers take a UUID.
+  // The group name must be a UUID.
   return { open, driver, credentials: { ...credentials, groupIdentity: factId('group', await clusters.secrets.ensure(groupIdentityReference(context.clusterId))) } };
 };
 
@@ -31,7 +31,7 @@ interface Seen {
   readonly health: MemberHealth;
 }
 
-/** Also of a member whose machine is gone, or does not answer. */
+/** Reports a member whose machine is gone or unreachable as unreachable, instead of throwing. */
 const look = async ({ open, driver, credentials }: OpenGroup, id: string): Promise<Seen> => {
   const { name } = memberOf(open.cluster, id);
   let node: EngineNode | undefined;
@@ -45,8 +45,8 @@ const look = async ({ open, driver, credentials }: OpenGroup, id: string): Promi
 };
 
 /**
- * From here, a machine that is gone and one that is out of reach look the same. So the group is asked: while its majority serves and
- * does not count the member, that one can have acknowledged nothing that they lack.
+ * The worker cannot tell a dead machine from a network partition, so it asks the group. If a serving majority no longer lists the member,
+ * the member cannot have acknowledged any write that the majority lacks.
  */
 export const expectLost = (group: OpenGroup, lostId: string, stayingIds: readonly string[]): Promise<void> =>
   untilContent(async () => {
@@ -68,7 +68,7 @@ const complaintOf = (lost: Seen, staying: readonly Seen[]): ConditionNotMet | un
   return counting && complaint('member-still-in-group', `${counting.name} still counts ${lost.name} in the group: it may be serving where only we do not reach it.`, lost.name);
 };
 
-/** Those who serve learn who the group is: all that have a machine, also one that is away for now and comes back. */
+/** Updates the member list on the serving members. The list includes every node that has a machine, even if its server is down. */
 export const rememberAmong = async (group: OpenGroup, stayingIds: readonly string[]): Promise<void> => {
   const seen = await Promise.all(stayingIds.map((id) => look(group, id)));
   const nodes = seen.flatMap(({ node }) => node ?? []);

@@ -3,8 +3,8 @@ import { CancelledFailure, Context } from '@temporalio/activity';
 import { toApplicationFailure } from './failures.js';
 
 /**
- * The signal that tells this activity to stop. Its reason is WorkerStopping unless the step itself was told to stop: another worker goes on then,
- * and copies run on for it.
+ * Returns the activity's cancellation signal. Unless the step itself was cancelled, its reason is WorkerStopping, so that copies
+ * keep running for the worker that takes over.
  */
 export const cancellationSignal = (): AbortSignal => {
   const told = Context.current().cancellationSignal;
@@ -18,14 +18,14 @@ export const cancellationSignal = (): AbortSignal => {
   return own.signal;
 };
 
-/** How far a copy is goes with the sign of life, where Temporal's web UI shows it. */
+/** Reports copy progress in heartbeats, which Temporal's web UI shows. */
 export const showProgress = (): ((progress: CopyProgress) => void) => {
   const { heartbeat } = Context.current();
   return (progress) => heartbeat(progress);
 };
 
 /**
- * Looks until there is nothing to complain about; throws the last complaint at the limit. A cancellation of the activity ends it.
+ * Polls until `look` returns no error. Throws the last error on timeout. Ends if the activity is cancelled.
  */
 export const untilContent = async (look: () => Promise<Error | undefined>, limits: { readonly timeoutMs: number; readonly intervalMs: number }): Promise<void> => {
   const deadline = performance.now() + limits.timeoutMs;
@@ -45,7 +45,7 @@ export const forAll = async <T, R>(items: readonly T[], work: (item: T) => Promi
   return ends.flatMap((end) => (end.status === 'fulfilled' ? [end.value] : []));
 };
 
-/** As `forAll`. A failure names the node that it happened on; else it would name the one that the activity was called for. */
+/** Like `forAll`, but attributes a failure to the node on which it happened instead of the activity's target node. */
 export const onEach = (nodes: readonly EngineNode[], work: (node: EngineNode) => Promise<unknown>): Promise<unknown> =>
   forAll(nodes, async (node) => {
     try {

@@ -5,7 +5,7 @@ interface WithBackups {
   readonly backups?: EngineBackups;
 }
 
-/** The drivers of one engine, by how its nodes share the work. */
+/** The drivers of one engine, by cluster mode. */
 export interface EngineDrivers {
   readonly replicated: ReplicatedEngine & WithBackups;
   /** Absent where the engine has no such mode. */

@@ -9,7 +9,7 @@ import { chainOf, currentRepository, findBackup, MANIFEST, repositoryOf, timeOf,
 const HOUR_MS = 3_600_000;
 const DAY_MS = 24 * HOUR_MS;
 
-/** What a support level keeps of scheduled backups: days of remote ones, and a number of local ones (snapshots). */
+/** Retention of scheduled backups by support level: days for remote backups, a count for local ones (snapshots). */
 export const RETENTION = { 1: { days: 7, snapshots: 0 }, 2: { days: 14, snapshots: 2 }, 3: { days: 30, snapshots: 4 } } as const;
 /** How long the backups of a deleted cluster are kept. */
 export const DELETED_DAYS = 15;
@@ -52,10 +52,10 @@ export const decideRepository = (cluster: ClusterShape, state: ClusterBackups, r
   return archive?.id === state.archiveId ? accept(configured) : accept<BackupEvent>(configured, { type: 'LogArchiveChosen', data: { ...(archive && { repositoryId: archive.id }) } });
 };
 
-/** Gives up a repository that is lost. The backups that a deletion retains cannot be given up before their time. */
+/** Forgets a lost repository. Refused while the backups of a deleted cluster are still retained. */
 export const decideForget = (state: ClusterBackups, repositoryId: string, now: Date): Decision<BackupEvent> => {
   const repository = state.repositories.find(({ id }) => id === repositoryId);
-  if (repository === undefined) return refuse('not-found', 'unknown-repository', `There is no repository ${repositoryId}. Its id ends the address that ./holdfast backups show prints.`);
+  if (repository === undefined) return refuse('not-found', 'unknown-repository', `There is no repository ${repositoryId}. The id is the last part of the address that ./holdfast backups show prints.`);
   if (state.retention !== undefined && retentionStep(state, now) !== 'purge') return refuse('conflict', 'backup-retained', `Its backups are retained until ${state.retention.until}.`);
   const isScheduled = state.retention === undefined && repository.isRetired !== true && repository.schedule !== undefined;
   if (isScheduled || state.started?.repositoryId === repositoryId) return refuse('conflict', 'repository-in-use', 'Backups still go there. Configure another repository of its kind, or end its schedule.');
@@ -81,7 +81,7 @@ export const isBackupDue = (state: ClusterBackups, { id, schedule, isRetired }: 
   const run = lastRunOf(schedule, now);
   // Equal and not later: a backup from a time when the clock was ahead must not stop the schedule.
   const taken = state.backups.filter((backup) => backup.repositoryId === id && (backup.era ?? 0) === era && backup.origin === 'scheduled' && lastRunOf(schedule, new Date(backup.startedAt)) === run);
-  // A damaged backup is replaced once: where the node's own data is corrupt, replacements would fill the repository.
+  // Replace a damaged backup only once: if the node's data is corrupt, replacements would fill the repository.
   return !taken.some((backup) => isSound(state, backup)) && taken.length < 2;
 };
 
@@ -182,7 +182,7 @@ export const chooseBackup = ({ cluster, backups }: Pick<BackupSubject, 'cluster'
 
 const LISTING_AGE_MS_MAX = 3 * 60_000;
 
-/** Nodes go on archiving while no worker looks. */
+/** Nodes keep archiving while no worker runs, so the listing of the log can be out of date. */
 const isListingStale = ({ cluster, backups, reading, now }: BackupSubject): boolean => {
   const hasLog = backups.archiveId !== undefined || (backups.isImported === true && hasPointInTime(cluster));
   const { listedAt = '' } = reading;
@@ -191,7 +191,7 @@ const isListingStale = ({ cluster, backups, reading, now }: BackupSubject): bool
 
 const TIME_PATTERN = /^\d{4}-\d\d-\d\d[T ]\d\d:\d\d:\d\d(?:\.\d+)?(?:Z|[+-]\d\d:\d\d)$/;
 
-/** The backup to start from, and the time to replay the log to where that is needed. With neither an id nor a time: the newest data there is. */
+/** Returns the backup to restore and, if needed, the recovery target time. Without an id or a time, chooses the newest data. */
 export const chooseRestorePoint = (subject: BackupSubject, asked: { readonly backup?: string; readonly at?: string }): { readonly backup: Backup; readonly at?: string } | { readonly refusal: Refusal } => {
   const named = chooseBackup(subject, asked.backup);
   if ('refusal' in named || (asked.at === undefined && (asked.backup !== undefined || named.backup.origin === 'last'))) return named;

@@ -15,7 +15,7 @@ export interface Repository {
   readonly id: string;
   readonly location: RepositoryLocation;
   readonly schedule?: BackupSchedule;
-  /** Another one of its kind gets the new backups. */
+  /** New backups go to another repository of the same kind. */
   readonly isRetired?: true;
 }
 
@@ -77,7 +77,7 @@ export type BackupEvent =
   | { type: 'BackupScheduleChanged'; data: { repository: Repository } }
   /** A listing has shown that nothing is left there. */
   | { type: 'RepositoryPurged'; data: { repositoryId: string } }
-  /** Somebody has given it up. What lies there was not touched. */
+  /** A user gave up the repository. Its objects were not touched. */
   | { type: 'RepositoryForgotten'; data: { repositoryId: string } }
   /** Without a repository, archiving is off. */
   | { type: 'LogArchiveChosen'; data: { repositoryId?: string } }
@@ -97,9 +97,9 @@ export type BackupEvent =
   | { type: 'BackupProblemFound'; data: { problem: string } }
   | { type: 'BackupProblemSolved'; data: object }
   | { type: 'RecoveryFileRevealed'; data: object }
-  /** They belong to another installation, and are only read. */
+  /** The backups belong to another installation and are read-only. */
   | { type: 'BackupsImported'; data: object }
-  /** The cluster was deleted. Everything is purged once the time has come and as many days were counted. */
+  /** The cluster was deleted. Its backups are purged once `until` has passed and `days` days have been counted. */
   | { type: 'BackupsRetained'; data: { until: string; days: number; isHostGone?: true } }
   | { type: 'RetentionDayCounted'; data: { countedAt: string } }
   | { type: 'BackupKeysDestroyed'; data: object };
@@ -197,7 +197,7 @@ export const readBackups = async (store: Pick<EventStore, 'readState'>, clusterI
 
 const ATTEMPTS_MAX = 8;
 
-/** Appends what `decide` makes of the newest state, and asks it again when somebody else was faster. Returns the state after it. */
+/** Appends the events that `decide` returns for the current state, and retries on a version conflict. Returns the new state. */
 export const recordBackups = async (
   store: Pick<EventStore, 'readState' | 'append'>,
   { clusterId, meta, newId }: { readonly clusterId: string; readonly meta: FactMetadata; readonly newId: () => string },
@@ -225,7 +225,7 @@ export const REPOSITORY_KINDS = ['s3', 'borg', 'local'] as const satisfies reado
 export const currentRepository = ({ repositories }: ClusterBackups, kind?: RepositoryKind): Repository | undefined =>
   (kind === undefined ? REPOSITORY_KINDS : [kind]).flatMap((wanted) => repositories.filter(({ location, isRetired }) => location.kind === wanted && isRetired !== true))[0];
 
-/** A backup's repository is there as long as the backup. */
+/** Always finds one: a repository stays in the state as long as its backups do. */
 export const repositoryOf = ({ repositories }: ClusterBackups, { repositoryId }: Pick<Backup, 'repositoryId'>): Repository => repositories.find(({ id }) => id === repositoryId) as Repository;
 
 export const findBackup = ({ backups }: ClusterBackups, backupId: string | undefined): Backup | undefined => backups.find(({ id }) => id === backupId);
@@ -256,7 +256,7 @@ export const accessTo = async (secrets: Pick<Secrets, 'get'>, clusterId: string,
   key: await secrets.get(backupKeyReference(clusterId)),
 });
 
-/** What changes too often to be a fact. */
+/** Backup status that changes too often to be recorded as facts. */
 export interface BackupReading {
   /** How far the archived log rolls each backup forward, by its id. */
   readonly restorableUntil?: Readonly<Record<string, string>>;

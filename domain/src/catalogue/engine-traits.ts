@@ -9,9 +9,9 @@ export interface CatalogueEngine {
   readonly versions: readonly [string, ...string[]];
   /** Of every version that `exceptions` does not list. */
   readonly capabilities: EngineCapabilities;
-  /** By version: where it differs. */
+  /** Capabilities that differ, by version. */
   readonly exceptions?: Readonly<Record<string, Partial<EngineCapabilities>>>;
-  /** Absent where no driver knows it. */
+  /** Absent if no driver supports the engine. */
   readonly traits?: EngineTraits;
   /** Why it cannot be deployed; absent when it can. */
   readonly notDeployable?: string;
@@ -32,7 +32,7 @@ export interface EngineCapabilities {
   readonly replication: Readonly<Record<Replication, Standing>>;
   /** What `sync` promises with this engine, as a sentence; absent where it has none. */
   readonly syncPromise?: string;
-  /** By mode: connections of clients, of replication and of Holdfast itself are encrypted, and servers prove who they are. */
+  /** By mode: whether client, replication and Holdfast's own connections use TLS with server authentication. */
   readonly encryption: Readonly<Record<ClusterMode, Standing>>;
   /** Shards are added and removed while clients write. */
   readonly sharding: Standing;
@@ -46,7 +46,7 @@ export interface EngineCapabilities {
   readonly pool: Standing;
 }
 
-/** Most engines differ in few points from one that has nothing but one node. */
+/** Baseline capabilities, in which nothing works. Engines override what they support. */
 export const NOTHING_BUILT: EngineCapabilities = {
   modes: { single: 'not-built', 'primary-replica': 'not-built', 'multi-primary': 'not-in-engine', sharded: 'not-in-engine' },
   replication: { async: 'not-built', sync: 'not-in-engine' },
@@ -66,19 +66,19 @@ export const working = <Key extends string>(row: Readonly<Record<Key, Standing>>
 export interface EngineTraits {
   /** Engines of one family share a driver. */
   readonly family: EngineFamily;
-  /** Begins the names of its nodes: `pg-3f9a1c`. */
+  /** Prefix of node names: `pg-3f9a1c`. */
   readonly shortName: string;
   /** The port its servers listen on. */
   readonly serverPort: number;
-  /** Where they let Holdfast in when clients have taken all connections. Whoever has a password gets in there, so it is guarded as the other. */
+  /** Port that Holdfast uses when clients have taken all connections. Any user with a password can connect, so it is firewalled like the server port. */
   readonly adminPort?: number;
   /** Port of the read-only server on a node's kept data. Absent where the engine has no such server. */
   readonly inspectionPort?: number;
-  /** By mode: ports on which its nodes speak to each other, besides the server's. */
+  /** By mode: ports for traffic between nodes, besides the server port. */
   readonly peerPorts?: Readonly<Partial<Record<ClusterMode, readonly number[]>>>;
-  /** By mode: how an endpoint asks a server whether clients may be led to it; absent where it is enough that it listens. */
+  /** By mode: the endpoint's health check. Absent if a TCP check is enough. */
   readonly memberChecks?: Readonly<Partial<Record<ClusterMode, MemberCheck>>>;
-  /** Where clients knock. An endpoint's address is its own, so every cluster of the engine has the same ports. */
+  /** Ports that clients connect to. Each endpoint has its own address, so all clusters of an engine use the same ports. */
   readonly endpointPorts: { readonly readWrite: number; readonly readOnly: number };
   /** Scheme of connection URLs, as the family's client programs and libraries read them. */
   readonly urlScheme: 'postgresql' | 'mysql' | 'redis';
@@ -95,11 +95,11 @@ export interface EngineTraits {
    * primary is, so these can only be raised.
    */
   readonly onlyRaised?: Readonly<Record<string, number>>;
-  /** Servers keep their log for days, for replicas that are away; where a disk is nearly full, a repair removes what every node has. */
+  /** Servers keep their log for days, for offline replicas. When a disk is nearly full, a repair purges the log that all nodes have applied. */
   readonly keepsLogForDays?: true;
   /** How long a group takes no writes while a member joins or leaves; 0 when absent. */
   readonly groupChangePauseMs?: number;
-  /** A server that was started without a certificate takes one only when it is started again. */
+  /** A server that started without a certificate needs a restart to load one. */
   readonly firstCertificateRestarts?: true;
 }
 

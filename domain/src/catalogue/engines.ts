@@ -69,7 +69,7 @@ const MYSQL_TRAITS: EngineTraits = {
   keepsLogForDays: true,
 };
 
-/** The group's own protocol, transfers of what a member lacks, and of everything (https://mariadb.com/kb/en/configuring-mariadb-galera-cluster/#network-ports). */
+/** Group communication, incremental and full state transfer (https://mariadb.com/kb/en/configuring-mariadb-galera-cluster/#network-ports). */
 const GALERA_PORTS = [4567, 4568, 4444];
 
 /** The group's own protocol (https://dev.mysql.com/doc/mysql-port-reference/en/mysql-ports-reference-tables.html). */
@@ -86,7 +86,7 @@ const MYSQL_CAPABILITIES: EngineCapabilities = {
   pool: 'not-built',
 };
 
-/** Group Replication was shown on 9.7 alone. */
+/** Group Replication is tested only on 9.7. */
 const WITHOUT_GROUPS: Partial<EngineCapabilities> = { modes: { ...MYSQL_CAPABILITIES.modes, 'multi-primary': 'not-built' }, encryption: { ...MYSQL_CAPABILITIES.encryption, 'multi-primary': 'not-built' } };
 
 const MYSQL_FAMILY: readonly CatalogueEngine[] = [
@@ -94,7 +94,7 @@ const MYSQL_FAMILY: readonly CatalogueEngine[] = [
     id: 'mysql',
     title: 'MySQL',
     description: 'A widely used relational database.',
-    // The driver's contract runs on 9.7. The others can be asked for where the machines' own sources have them, which Debian's have not.
+    // The contract tests run on 9.7. The other versions need a package source that has them; Debian does not.
     versions: ['9.7', '8.4', '8.0'],
     capabilities: MYSQL_CAPABILITIES,
     exceptions: { '8.4': WITHOUT_GROUPS, '8.0': WITHOUT_GROUPS },
@@ -104,7 +104,7 @@ const MYSQL_FAMILY: readonly CatalogueEngine[] = [
     id: 'mariadb',
     title: 'MariaDB',
     description: 'The open-source relational database.',
-    // Debian 12's, which the driver's contract runs on.
+    // The version in Debian 12, on which the contract tests run.
     versions: ['10.11'],
     capabilities: MYSQL_CAPABILITIES,
     traits: { ...MYSQL_TRAITS, shortName: 'ma', groupChangePauseMs: 2_000, firstCertificateRestarts: true, peerPorts: { 'multi-primary': GALERA_PORTS }, memberChecks: { ...checksOfReplicas(MARIADB_REPLICA_CHECK), 'multi-primary': GALERA_CHECK } },
@@ -115,7 +115,7 @@ const REDIS_TRAITS: EngineTraits = {
   family: 'redis',
   shortName: 'rd',
   serverPort: 6379,
-  // The cluster bus: the server's port and 10000, unless cluster-port says otherwise (redis.conf).
+  // The cluster bus: the server port plus 10000, unless cluster-port is set (redis.conf).
   peerPorts: { sharded: [16379] },
   memberChecks: checksOfReplicas(REDIS_CHECK),
   endpointPorts: { readWrite: 6379, readOnly: 6380 },
@@ -208,17 +208,16 @@ const OTHER_ENGINES: readonly CatalogueEngine[] = [
   },
 ];
 
-/** Every engine of the product, with what works marked honestly. */
+/** All engines of the catalogue, including those that cannot be deployed. */
 export const ENGINES: readonly CatalogueEngine[] = [...POSTGRESQL_FAMILY, ...MYSQL_FAMILY, ...REDIS_FAMILY, ...OTHER_ENGINES];
 
 export const findEngine = (id: string): CatalogueEngine | undefined => ENGINES.find((engine) => engine.id === id);
 
-/** Those that a cluster can have now. */
 export const deployableEngines = (): readonly CatalogueEngine[] => ENGINES.filter((engine) => engine.notDeployable === undefined);
 
 export const defaultVersionOf = (engine: CatalogueEngine): string => engine.versions[0];
 
-/** The engine's row of the table, for one version. */
+/** Returns the capabilities of one version of the engine. */
 export const capabilitiesOf = (engine: CatalogueEngine, version: string): EngineCapabilities => ({
   ...engine.capabilities,
   ...(engine.exceptions?.[version] ?? {}),
@@ -230,20 +229,20 @@ export const workingReplication = (engine: CatalogueEngine, version: string): Re
 
 export const findTraits = (engine: string): EngineTraits | undefined => findEngine(engine)?.traits;
 
-/** Traits of an engine that a cluster has; one without them is a bug, since the catalogue let it be deployed. */
+/** Returns the traits of a deployed engine. Throws if there are none, which is a bug in the catalogue. */
 export const traitsOf = (engine: string): EngineTraits => {
   const traits = findTraits(engine);
   if (traits === undefined) throw new Error(`Nothing is known of engine ${engine}.`);
   return traits;
 };
 
-/** Ports of a node: they must be free on its machine, and whoever may not reach it reaches none of them. */
+/** Returns a node's ports. All must be free on its machine, and the firewall protects all of them. */
 export const portsOfNode = (engine: string, mode: ClusterMode): readonly number[] => {
   const { serverPort, adminPort, peerPorts } = traitsOf(engine);
   return [serverPort, ...(adminPort === undefined ? [] : [adminPort]), ...(peerPorts?.[mode] ?? [])];
 };
 
-/** Ports that some machine of a cluster needs. Clients of shards know the nodes; all other modes have an endpoint. */
+/** Returns the ports used by any machine of a cluster. Every mode but `sharded` has an endpoint. */
 export const portsOfCluster = (engine: string, mode: ClusterMode): readonly number[] => {
   const { readWrite, readOnly } = traitsOf(engine).endpointPorts;
   return mode === 'sharded' ? portsOfNode(engine, mode) : [...portsOfNode(engine, mode), readWrite, readOnly];

@@ -1,13 +1,13 @@
 import type { MemberCheck, MysqlCheck, PostgresqlCheck, RedisCheck } from '../ports/endpoint.js';
 
-/** It has no password and may do nothing but ask whether its server takes writes; its connections at one time are bounded. */
+/** The health check account. It may only query the server's state, and has a connection limit. */
 const ACCOUNT = 'holdfast_check';
 const YES = 'holdfast-yes';
 const NO = 'holdfast-no';
 
 /**
- * Asked of a member of Group Replication: whether it is a full one, of a majority, and takes writes. A server that starts listens
- * for half a minute before it is (https://dev.mysql.com/doc/refman/9.7/en/performance-schema-replication-group-members-table.html).
+ * Checks that a Group Replication member is online, in the majority and writable. A starting server listens for half a minute
+ * before that is true (https://dev.mysql.com/doc/refman/9.7/en/performance-schema-replication-group-members-table.html).
  */
 export const GROUP_REPLICATION_CHECK: MysqlCheck = {
   protocol: 'mysql',
@@ -20,8 +20,8 @@ export const GROUP_REPLICATION_CHECK: MysqlCheck = {
 };
 
 /**
- * Asked of a member of Galera: whether it is in sync, or gives its state to another (2), in the part that has the majority. Otherwise it
- * refuses the question as any other (https://galeracluster.com/library/documentation/node-states.html).
+ * Checks that a Galera member is synced (4) or a donor (2), and in the primary component. Otherwise the member
+ * rejects this query like any other (https://galeracluster.com/library/documentation/node-states.html).
  */
 export const GALERA_CHECK: MysqlCheck = {
   protocol: 'mysql',
@@ -34,14 +34,14 @@ export const GALERA_CHECK: MysqlCheck = {
 };
 
 /**
- * Asked of a server with one writable primary: whether it is a replica that is connected and applies what it gets (the columns for both stand side by
- * side), or none at all. The account needs the right to see that: `REPLICATION CLIENT` in MySQL, `SLAVE MONITOR` in MariaDB.
+ * Checks that a server is either not a replica, or a replica whose I/O and SQL threads both run (the two columns are adjacent).
+ * The account needs the privilege `REPLICATION CLIENT` in MySQL, `SLAVE MONITOR` in MariaDB.
  */
 const REPLICA_QUESTION = { protocol: 'mysql', account: ACCOUNT, question: 'SHOW REPLICA STATUS', yes: '\x03Yes\x03Yes', orNoRow: true } as const;
 export const MYSQL_REPLICA_CHECK: MysqlCheck = { ...REPLICA_QUESTION, plugin: 'caching_sha2_password' };
 export const MARIADB_REPLICA_CHECK: MysqlCheck = { ...REPLICA_QUESTION, plugin: 'mysql_native_password' };
 
-/** Asked of a server of PostgreSQL: whether it is a primary, or a replica that is connected to one. Every account may see that. */
+/** Checks that a PostgreSQL server is a primary or a connected replica. Needs no privilege. */
 export const POSTGRESQL_CHECK: PostgresqlCheck = {
   protocol: 'postgresql',
   account: ACCOUNT,
@@ -50,7 +50,7 @@ export const POSTGRESQL_CHECK: PostgresqlCheck = {
   yes: YES,
 };
 
-/** Asked of a server of Valkey or Redis: the same. */
+/** Checks that a Valkey or Redis server is a primary or a connected replica. */
 export const REDIS_CHECK: RedisCheck = { protocol: 'redis', account: ACCOUNT };
 
 /** By mode, for clusters with one writable primary. A single node may get replicas later, and its endpoint is not opened again for them. */

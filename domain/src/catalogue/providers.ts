@@ -5,7 +5,7 @@ export interface CatalogueProvider {
   /** Price of each plan in millionths of a US dollar per hour; a plan that is not listed costs nothing. */
   readonly pricePerHourMicroUsd: Readonly<Record<string, number>>;
   readonly notDeployable?: string;
-  /** Its machines share the network of one computer, and cannot shut their ports. */
+  /** The machines share one computer's network and have no firewall of their own. */
   readonly withoutFirewall?: true;
 }
 

@@ -1,8 +1,8 @@
 import type { EngineFamily } from './engine-traits.js';
 
 /**
- * PostgreSQL: what Holdfast's own promises and sessions depend on (with `synchronous_commit=off`, commits are lost that were acknowledged), how it
- * reads the server's log, and where its servers listen and lie. The driver refuses more, by the groups of the server's own list.
+ * PostgreSQL parameters that users may not set. Holdfast's guarantees, sessions and log parsing depend on them (`synchronous_commit=off` loses
+ * acknowledged commits), or they set addresses and file locations. The driver also refuses whole categories of parameters.
  */
 const POSTGRESQL_CLOSED: readonly string[] = [
   ...['fsync', 'full_page_writes', 'lc_messages', 'log_line_prefix', 'log_min_messages', 'pg_stat_statements.max', 'session_replication_role', 'synchronous_commit', 'wal_level', 'wal_log_hints'],
@@ -11,7 +11,7 @@ const POSTGRESQL_CLOSED: readonly string[] = [
   ...['unix_socket_directories', 'wal_keep_size', 'wal_receiver_timeout', 'wal_sender_timeout'],
 ];
 
-/** MySQL and MariaDB: variables that change how a server works for its clients, and neither replication, who gets in, what is durable, nor how statements are read. */
+/** MySQL and MariaDB variables that users may set. None affects replication, authentication, durability or SQL parsing. */
 export const MYSQL_OPEN: readonly string[] = [
   ...['character_set_server', 'collation_server', 'connect_timeout', 'group_concat_max_len', 'innodb_adaptive_hash_index', 'innodb_io_capacity', 'innodb_io_capacity_max'],
   ...['innodb_lock_wait_timeout', 'innodb_print_all_deadlocks', 'interactive_timeout', 'join_buffer_size', 'lock_wait_timeout', 'log_queries_not_using_indexes', 'long_query_time'],
@@ -20,8 +20,8 @@ export const MYSQL_OPEN: readonly string[] = [
 ];
 
 /**
- * Valkey and Redis: settings that change how a server works for its clients, and neither replication, nor durability, nor who gets in, nor where
- * files lie. All can be changed while it runs: https://valkey.io/topics/valkey.conf/
+ * Valkey and Redis settings that users may set. None affects replication, durability, authentication or file locations.
+ * All can be changed at run time: https://valkey.io/topics/valkey.conf/
  */
 const REDIS_OPEN: readonly string[] = [
   ...['maxmemory-policy', 'maxmemory-samples', 'maxmemory-clients', 'maxclients', 'timeout', 'notify-keyspace-events', 'tracking-table-max-keys', 'busy-reply-threshold'],
@@ -31,7 +31,7 @@ const REDIS_OPEN: readonly string[] = [
   ...['set-max-listpack-value', 'zset-max-listpack-entries', 'zset-max-listpack-value', 'stream-node-max-bytes', 'stream-node-max-entries'],
 ];
 
-/** Why people may not set a parameter, as far as that is certain without asking a server. Anybody may go back to Holdfast's value, which is `null`. */
+/** Returns why a parameter cannot be set, as far as is known without a server. In PostgreSQL, resetting to the default (`null`) is always allowed. */
 export const whyParameterIsClosed = (family: EngineFamily, name: string, value: string | null): string | undefined => {
   if (family === 'postgresql') return value !== null && POSTGRESQL_CLOSED.includes(name) ? `${name} is Holdfast's own and cannot be changed.` : undefined;
   const open = family === 'mysql' ? MYSQL_OPEN : REDIS_OPEN;

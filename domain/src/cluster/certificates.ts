@@ -16,13 +16,13 @@ export const identityIn = (pem: string): Identity => {
   return { key: pem.slice(0, at), certificate: pem.slice(at) };
 };
 
-/** A client that trusts the authority goes on trusting the cluster for so long. */
+/** Lifetime of a cluster's certificate authority. */
 export const AUTHORITY_DAYS = 3650;
 export const CERTIFICATE_DAYS = 90;
 
-/** Renewed at two thirds of its life, so that Holdfast can be away for a month. */
+/** Certificates are renewed at two thirds of their lifetime, so that Holdfast can be down for a month. */
 const RENEWED_AT = 2 / 3;
-/** A certificate that is still not renewed then is told to people. */
+/** Users are warned if a certificate is not renewed by this share of its lifetime. */
 const WARNED_AT = 5 / 6;
 
 interface Reached {
@@ -32,7 +32,7 @@ interface Reached {
 
 const addressesOf = ({ address, addresses }: Reached = {}): string[] => [...(address === undefined ? [] : [address]), ...Object.values<string>({ ...addresses })];
 
-/** Clients verify the server behind the endpoint, which passes connections through: so every node bears the endpoint's addresses, too. */
+/** The endpoint passes TLS through to the servers, so each node's certificate also lists the endpoint's addresses. */
 export const certificateNames = ({ endpoint, alternativeNames = [] }: Pick<ClusterShape, 'endpoint' | 'alternativeNames'>, node: Partial<ClusterNode> = {}): string[] => [
   ...new Set([...addressesOf(node), ...addressesOf(endpoint), ...alternativeNames]),
 ];
@@ -43,7 +43,7 @@ export const allEncrypt = ({ nodes }: Pick<ClusterShape, 'nodes'>): boolean =>
 
 const ALTERNATIVE_NAMES_MAX = 20;
 
-/** What is wrong with names that certificates shall bear; undefined where nothing is. */
+/** Validates subject alternative names. Returns undefined if they are valid. */
 export const alternativeNamesFault = (names: readonly string[]): Fault | undefined => {
   const fault = (detail: string): Fault => ({ field: 'alternativeNames', code: 'invalid-alternative-names', detail });
   const wrong = names.find((name) => !HOST_ADDRESS.test(name));
@@ -53,14 +53,14 @@ export const alternativeNamesFault = (names: readonly string[]): Fault | undefin
 
 const lifePassed = ({ issuedAt, expiresAt }: NodeCertificate, now: Date): number => (now.getTime() - Date.parse(issuedAt)) / (Date.parse(expiresAt) - Date.parse(issuedAt));
 
-/** Whether a certificate is old, or lacks an address by which clients come now. Nodes that have none, of versions before 0.2, get one when a person asks for it. */
+/** Reports whether a certificate is due for renewal or lacks a current address. Nodes without one (before version 0.2) get one only on request. */
 export const needsCertificates = (cluster: ClusterShape, now: Date): boolean =>
   [...cluster.nodes, cluster.pool ?? {}].some((node: Partial<ClusterNode>) => {
     const { certificate } = node;
     return certificate !== undefined && (lifePassed(certificate, now) >= RENEWED_AT || certificateNames(cluster, node).some((name) => !certificate.names.includes(name)));
   });
 
-/** A sentence about a certificate that should have been renewed long ago; empty where there is none. */
+/** Returns a warning if the node's certificate is overdue for renewal, else an empty string. */
 export const certificateWarning = ({ name: cluster }: Pick<ClusterShape, 'name'>, { name, certificate }: ClusterNode, now: Date): string => {
   if (certificate === undefined || lifePassed(certificate, now) < WARNED_AT) return '';
   const { expiresAt } = certificate;

@@ -15,7 +15,7 @@ export type ClusterLifeEvent =
       data: {
         clusterId: string;
         name: string;
-        /** Counts the clusters that have borne this name, from 1. */
+        /** Counts the clusters that have had this name, from 1. */
         generation: number;
         engine: string;
         version: string;
@@ -35,24 +35,24 @@ export type ClusterLifeEvent =
     }
   | { type: 'ClusterDeployed'; data: { clusterId: string } }
   | { type: 'SettingsChanged'; data: { clusterId: string } & Partial<ClusterSettings> }
-  /** Until then the watcher leaves it alone. `subjectId`: the cluster, or one of its nodes. */
+  /** The watcher takes no action on the subject before `until`. `subjectId`: the cluster or one of its nodes. */
   | { type: 'MaintenanceBegan'; data: { clusterId: string; subjectId: string; until: string } }
-  /** Before its time. */
+  /** Maintenance was ended early. */
   | { type: 'MaintenanceEnded'; data: { clusterId: string; subjectId: string } }
-  /** `lastNodeId`: of a group, the member that stopped last and so has everything. */
+  /** `lastNodeId`: the group member that stopped last, and so has all transactions. */
   | { type: 'ClusterStopped'; data: { clusterId: string; lastNodeId?: string } }
   | { type: 'ClusterStarted'; data: { clusterId: string } }
-  /** What every node is set to from now on; null: to Holdfast's own value again. Names that are missing stay as they were. */
+  /** New parameter values for all nodes; null restores Holdfast's default. Other parameters are unchanged. */
   | { type: 'ParametersChanged'; data: { clusterId: string; parameters: ServerParameters } }
   /** Clients are given this login from now on. */
   | { type: 'CredentialsRotated'; data: { clusterId: string; login: LoginWithOwnPassword } & ClientLogin }
   /** Every server refuses the login's former passwords. */
   | { type: 'CredentialsRetired'; data: { clusterId: string; login: LoginWithOwnPassword } }
-  /** How many replicas confirm each commit of a synchronous cluster. 0: no replica followed its primary, so commits are on that alone. */
+  /** How many replicas confirm each commit of a synchronous cluster. 0: no replica was streaming, so commits are only on the primary. */
   | { type: 'SyncPolicyChanged'; data: { clusterId: string; required: number } }
   /** Who may connect from now on: addresses and ranges in canonical form. Empty: everybody. */
   | { type: 'AllowlistChanged'; data: { clusterId: string; allowlist: readonly string[] } }
-  /** Every machine has the rules that follow from the list, but for these nodes, which did not answer. */
+  /** The allowlist is applied on every machine except the `missing` nodes, which were unreachable. */
   | { type: 'AllowlistEnforced'; data: { clusterId: string; missing: readonly string[] } }
   /** Also when the pool gets a new certificate. */
   | { type: 'PoolOpened'; data: { clusterId: string } & ClusterPool }
@@ -67,16 +67,16 @@ export type ClusterLifeEvent =
   | { type: 'NodesSwapped'; data: { clusterId: string; era: number; replacedIds: readonly string[] } }
   /** A deployment was undone: nothing of it is left, and the name is free. */
   | { type: 'ClusterDiscarded'; data: { clusterId: string } }
-  /** `left`: names of machines that could not be destroyed, since their computer is gone. Should it come back, they are stopped and removed there. */
+  /** `left`: machines that could not be destroyed because their computer is gone. If it comes back, they are stopped and removed. */
   | { type: 'ClusterDeleted'; data: { clusterId: string; left?: readonly string[] } };
 
 export type ClusterNodeEvent =
   | { type: 'NodeReserved'; data: NodeData & { name: string; ordinal: number; role: NodeRole; plan: string; version?: string; shard?: number } }
-  /** A reservation was undone, with everything that stood on it. */
+  /** A node's reservation was undone, with everything created for it. */
   | { type: 'NodeReleased'; data: NodeData }
   | { type: 'NodeProvisioned'; data: NodeData & ProvisionedMachine & { port: number } }
   | { type: 'NodeConfigured'; data: NodeData }
-  /** Its server shows this certificate from now on, and whoever connects asks for it. */
+  /** The node's server presents this certificate from now on, and connections to it verify the certificate. */
   | { type: 'NodeCertified'; data: NodeData & NodeCertificate }
   | { type: 'PrimaryStarted'; data: NodeData }
   | { type: 'ReplicaJoined'; data: NodeData & { upstreamId: string } }
@@ -87,7 +87,7 @@ export type ClusterNodeEvent =
   /** How many slots each shard's primary serves now; no other serves any. */
   | { type: 'SlotsSpread'; data: { clusterId: string; slots: readonly { nodeId: string; count: number }[] } }
   | { type: 'NodeAdded'; data: NodeData }
-  /** The primary was stopped, so that another can take over. The end of its log is known where it stopped in good order. */
+  /** The primary was fenced so that another node can take over. `logPosition` is known only after a clean fence. */
   | { type: 'NodeFenced'; data: NodeData & { logPosition?: string } }
   /** A fenced primary serves again: the switchover was undone. */
   | { type: 'NodeUnfenced'; data: NodeData }
@@ -96,11 +96,11 @@ export type ClusterNodeEvent =
   /** A resync has found that a replica differs, or that it no longer does. */
   | { type: 'NodeCompared'; data: NodeData & Pick<ClusterNode, 'differs'> }
   | { type: 'NodePromoted'; data: NodeData & { demotedId: string } & Pick<ClusterShape, 'hasSoleCopy'> }
-  /** `kept`: where the data lies that only this node had. */
+  /** `kept`: the location of data that only this node had. */
   | { type: 'NodeRejoined'; data: NodeData & { upstreamId: string; way: 'as-is' | 'rewind' | 'clone'; kept?: KeptData } }
-  /** No client is led to it any more. */
+  /** Clients are no longer routed to the node. */
   | { type: 'NodeDrained'; data: NodeData }
-  /** It was put back: clients are led to it again. */
+  /** Clients are routed to the node again. */
   | { type: 'NodeUndrained'; data: NodeData }
   | { type: 'NodeRebooted'; data: NodeData }
   /** A read-only server runs on a copy of the node's kept data. */
@@ -108,18 +108,18 @@ export type ClusterNodeEvent =
   | { type: 'InspectionEnded'; data: NodeData }
   | { type: 'NodeRemoved'; data: NodeData }
   | { type: 'EndpointProvisioned'; data: ProvisionedMachine & { clusterId: string; machineId: string; readWritePort: number; readOnlyPort: number } }
-  /** `leasedNodeId`: the primary, where its server's answers leave its machine only during a lease from the endpoint's. See `MachineLeases`. */
+  /** `leasedNodeId`: the primary, if it can serve only while it holds a lease from the endpoint's machine. See `MachineLeases`. */
   | { type: 'EndpointRouted'; data: { clusterId: string; readWriteNodeId: string; readOnlyNodeIds: readonly string[]; leasedNodeId?: string } }
   | { type: 'EndpointClosed'; data: { clusterId: string } };
 
 export type OperationBoundaryEvent =
   | { type: 'OperationAccepted'; data: OperationAcceptedData }
   | { type: 'OperationSucceeded'; data: OperationEndData }
-  /** A step failed for good; what had been done was undone. */
+  /** A step failed permanently, and the operation was undone. */
   | { type: 'OperationFailed'; data: OperationEndData & { step: string; problem: StepProblem; undone: readonly string[] } }
-  /** Somebody cancelled it; what had been done was undone. */
+  /** The operation was cancelled and undone. */
   | { type: 'OperationCancelled'; data: OperationEndData & { step: string; undone: readonly string[] } }
-  /** It was stopped by an answer to a stuck step, or from outside; what had been done was undone. */
+  /** The operation was aborted at a stuck step or stopped from outside, and was undone. */
   | { type: 'OperationUndone'; data: OperationEndData & { step: string; cause: string; undone: readonly string[] } };
 
 export interface ReplicaDifference extends Divergence {
@@ -134,14 +134,14 @@ interface NodeData {
 interface ProvisionedMachine {
   /** Where clients reach it. */
   address: string;
-  /** Only where they are not all the same. */
+  /** Present only if the addresses differ. */
   addresses?: MachineAddresses;
-  /** Only where it is part of a computer whose own workers alone reach it. See `Provider.workerHost`. */
+  /** Present if only workers on this computer can reach the machine. See `Provider.workerHost`. */
   workerHost?: string;
 }
 
 interface OperationEndData {
-  /** A watcher brought it to its end. Temporal is told when it is back. */
+  /** A watcher finished the operation. Temporal is informed when it is reachable again. */
   withoutTemporal?: true;
   clusterId: string;
   operationId: string;
@@ -165,12 +165,12 @@ export interface OperationAcceptedData {
 }
 
 /**
- * Somebody saw a cluster's password. In stream `credentials-{id}`: such facts are many and change nothing about the cluster. Before 2027 they
- * stood in the cluster's own stream, where they are ignored.
+ * A cluster's password was shown to a user. Stored in `credentials-{id}`, since these facts are frequent and do not change the cluster.
+ * Earlier versions stored them in the cluster's stream, where they are ignored.
  */
 export interface CredentialsRevealed {
   type: 'CredentialsRevealed';
-  /** Whose password; the application's where it is missing, as before version 0.2. */
+  /** `login` is absent before version 0.2, and then means the application. */
   data: { clusterId: string; login?: LoginWithOwnPassword };
 }
 

@@ -13,13 +13,13 @@ export const NODE_ROLES = ['primary', 'replica', 'member', 'shard-primary', 'sha
 /** `reserved` → `provisioned` → `configured` → `active`; a primary is `fenced` while another takes over. */
 export type NodeStatus = 'reserved' | 'provisioned' | 'configured' | 'active' | 'fenced';
 
-/** The certificate that a node's server shows, as its fact tells. Times are RFC 3339 UTC. */
+/** The recorded certificate of a node's server. Times are RFC 3339 UTC. */
 export interface NodeCertificate {
   readonly issuedAt: string;
   readonly expiresAt: string;
-  /** By which clients reach the server: its own addresses, those of the endpoint, and the cluster's alternative names. */
+  /** Subject alternative names: the node's addresses, the endpoint's addresses and the cluster's alternative names. */
   readonly names: readonly string[];
-  /** Connections in clear are refused, but those that do not leave the server's computer. */
+  /** Unencrypted connections are refused, except from the server's own computer. */
   readonly onlyEncrypted: boolean;
 }
 
@@ -42,21 +42,21 @@ export interface ClusterNode {
   readonly role: NodeRole;
   readonly status: NodeStatus;
   readonly plan: string;
-  /** Of the engine there; absent where it is the cluster's. While a cluster is upgraded its nodes have different ones. */
+  /** The node's engine version, if it differs from the cluster's, as during an upgrade. */
   readonly version?: string;
   /** Number of its shard, from 1; only in a sharded cluster. */
   readonly shard?: number;
-  /** How many slots it served when they were last spread; only of a shard's primary. */
+  /** Shard primaries only: the number of slots after the last rebalancing. */
   readonly slots?: number;
   readonly address?: string;
-  /** Absent where all are `address`. */
+  /** Absent if all addresses equal `address`. */
   readonly addresses?: MachineAddresses;
   readonly port?: number;
-  /** Clients are led to others until it is put back. */
+  /** Clients are routed to other nodes until this one is undrained. */
   readonly drained?: true;
   /** It is fenced or has not joined yet, but its server may be confirming commits: a failover has to ask it. */
   readonly returning?: true;
-  /** What a resync has found and not aligned yet: `data` that must be copied again, or a server that takes `writes`. A failover passes over it. */
+  /** Divergence that a resync found and has not fixed: `data` must be copied again, or the server accepts `writes`. A failover skips this node. */
   readonly differs?: 'data' | 'writes';
   /** The data that was last moved aside on its machine. It may have been removed since. */
   readonly kept?: KeptData;
@@ -69,38 +69,38 @@ export interface ClusterNode {
 export interface ClusterEndpoint {
   readonly machineId: string;
   readonly address: string;
-  /** Absent where all are `address`. */
+  /** Absent if all addresses equal `address`. */
   readonly addresses?: MachineAddresses;
   readonly readWritePort: number;
   readonly readOnlyPort: number;
   readonly readWriteNodeId?: string;
   readonly readOnlyNodeIds: readonly string[];
-  /** The node that serves only during a lease, so that a replica can take over although its machine is silent. Absent: none does. */
+  /** The node that needs a lease to serve, if any. The lease allows a failover while the node's machine is unreachable. */
   readonly leasedNodeId?: string;
 }
 
 /** The pooled read-write address, on the endpoint's machine. */
 export interface ClusterPool {
   readonly port: number;
-  /** Absent where the servers do not encrypt. The pool shows a newer one after its endpoint was opened again. */
+  /** Absent if the servers do not use TLS. After the endpoint is reopened, the pool presents a newer certificate than this. */
   readonly certificate?: NodeCertificate;
 }
 
-/** What people decide about a cluster without an operation. What is about failover only of a cluster with one primary and replicas; groups and shards fail over by themselves. */
+/** Settings that change without an operation. The failover settings apply only to primary-replica clusters; groups and shards fail over by themselves. */
 export interface ClusterSettings {
   /** Decides how long scheduled backups are kept. */
   readonly supportLevel: 1 | 2 | 3;
   /** Refuses every deletion. */
   readonly terminationProtection: boolean;
-  /** Replaces a lost primary without asking anybody. */
+  /** Replaces a lost primary automatically. */
   readonly autoFailover: boolean;
-  /** So much of the log of an asynchronous cluster may be lost by a failover that nobody was asked for. */
+  /** The most log that an automatic failover of an asynchronous cluster may lose. */
   readonly maxLossBytes: number;
-  /** After so many failovers within an hour a person is asked. */
+  /** After this many failovers within an hour, the next one must be started manually. */
   readonly failoversPerHour: number;
   /** Groups and shards: a node is replaced when it has not answered for so long; 0: never. Read it with `replaceAfterMsOf`. */
   readonly replaceAfterMs?: number;
-  /** DNS names and addresses by which clients come, besides those of its machines. Certificates bear them; when they change, the watcher renews these. */
+  /** Additional DNS names and addresses for the certificates. When they change, the watcher renews the certificates. */
   readonly alternativeNames?: readonly string[];
 }
 
@@ -111,7 +111,7 @@ export interface ChangeNote {
   readonly reason?: string;
 }
 
-/** Settings of servers, by the engine's own names; null is Holdfast's own value. */
+/** Server parameters, by the engine's names. Null means Holdfast's default. */
 export type ServerParameters = Readonly<Record<string, string | null>>;
 
 /** Nodes that replicate among each other, with what holds for them alone. */
@@ -121,34 +121,34 @@ export interface NodeSet extends Pick<ClusterShape, 'nodes' | 'mode' | 'unconfir
 
 /** What a cluster consists of. A plan is made from it, and its operation runs with exactly this state. */
 export interface ClusterShape extends ClusterSettings {
-  /** `stopped`: its servers were stopped in good order, and keep their data. */
+  /** `stopped`: the servers were shut down cleanly and keep their data. */
   readonly status: 'deploying' | 'running' | 'stopped' | 'deleted';
   readonly id: string;
   readonly name: string;
-  /** Counts the clusters that have borne this name, from 1. */
+  /** Counts the clusters that have had this name, from 1. */
   readonly generation: number;
   readonly engine: string;
   readonly version: string;
   readonly mode: ClusterMode;
   readonly replication: Replication;
   readonly provider: string;
-  /** The computer that its machines are part of, where only workers on that computer reach them. See `Provider.workerHost`. */
+  /** The computer that hosts the machines, if only its workers can reach them. See `Provider.workerHost`. */
   readonly workerHost?: string;
   readonly region: string;
   readonly plan: string;
   /** Replicas that a new shard gets; only of a sharded cluster. */
   readonly replicasPerShard?: number;
-  /** Of a synchronous cluster whose commits wait for no replica, since none followed its primary: they are on that alone. */
+  /** Synchronous replication is suspended because no replica was streaming. Commits are only on the primary. */
   readonly unconfirmed?: true;
-  /** Of a synchronous cluster after a failover, until a replica has caught up: commits of the former primary may be on the new one alone. */
+  /** Set after a failover of a synchronous cluster until a replica catches up: the old primary's commits may be only on the new primary. */
   readonly hasSoleCopy?: true;
-  /** What people have set on every node. Null where it was taken back: a node that was away then may still have it. */
+  /** Parameters set by users. A reset is kept as null, since a node that was offline may still have the old value. */
   readonly parameters?: ServerParameters;
-  /** Those that were rotated; read them with `loginOf`. */
+  /** Logins that were rotated. Read them with `loginOf`. */
   readonly logins?: ClientLogins;
-  /** Of the settings that somebody has changed. */
+  /** The last change of each setting. */
   readonly settingsChanged?: Readonly<Partial<Record<keyof ClusterSettings, ChangeNote>>>;
-  /** Its machines have rules about who may connect, or had some and were away when they were taken back. The list itself is long, and stays out of plans. */
+  /** An allowlist applies, or a node that was offline still has an old one. The list itself is too long to include in plans. */
   readonly restricted?: true;
   /** In the order of their ordinals. */
   readonly nodes: readonly ClusterNode[];
@@ -160,7 +160,7 @@ export interface ClusterShape extends ClusterSettings {
   readonly nodesEverReserved: number;
   readonly endpoint?: ClusterEndpoint;
   readonly pool?: ClusterPool;
-  /** Of a group that was stopped: the member that has everything. */
+  /** In a stopped group: the member that has all transactions. */
   readonly lastStoppedId?: string;
 }
 

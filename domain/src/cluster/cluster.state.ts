@@ -23,15 +23,15 @@ export interface ExistingCluster extends ClusterShape {
   readonly operations: Readonly<Record<string, OperationRecord>>;
   /** Who may connect: addresses and ranges in canonical form; absent: everybody. */
   readonly allowlist?: readonly string[];
-  /** Ids of nodes that did not answer when they were to learn who may connect: they have former rules. */
+  /** Ids of nodes that were unreachable when the allowlist changed, and still have the old rules. */
   readonly withFormerRules?: readonly string[];
   /** The newest operation when automatic failover was switched on again: failovers up to it no longer count. */
   readonly autoFailoverSince?: string;
-  /** Of the cluster and its nodes, by id; some may be over. See `maintenanceOf`. */
+  /** Maintenance windows by cluster or node id, including expired ones. See `maintenanceOf`. */
   readonly maintenance?: Readonly<Record<string, Maintenance>>;
 }
 
-/** The watcher leaves something alone until then. */
+/** A period in which the watcher takes no action on a cluster or node. */
 export interface Maintenance extends ChangeNote {
   readonly until: string;
 }
@@ -40,7 +40,7 @@ export type Cluster = { readonly status: 'absent' } | ExistingCluster;
 
 export const ABSENT_CLUSTER: Cluster = { status: 'absent' };
 
-/** A fact, or an event that is about to become one: then nobody has it yet. */
+/** A recorded fact, or an event that is not recorded yet and so has no time or metadata. */
 type Told<E extends ClusterEvent> = E & Partial<Pick<RecordedFact, 'at' | 'meta'>>;
 
 /** Folds one fact into the state. Unknown types (of a newer version) change nothing. */
@@ -88,7 +88,7 @@ const evolveLife = (cluster: ExistingCluster, event: Told<ClusterLifeEvent>): Ex
       return { ...cluster, status: 'running' };
     case 'SettingsChanged': {
       const { clusterId: _, ...settings } = event.data;
-      // There is one at least: that which has made the cluster.
+      // There is at least one operation: the one that created the cluster.
       const newest = Object.keys(cluster.operations).at(-1) as string;
       const notes = Object.fromEntries(Object.keys(settings).map((name) => [name, noteOf(event)]));
       return { ...cluster, ...settings, settingsChanged: { ...cluster.settingsChanged, ...notes }, ...(settings.autoFailover === true ? { autoFailoverSince: newest } : {}) };
@@ -150,7 +150,7 @@ const evolveLogins = (cluster: ExistingCluster, event: ClusterLifeEvent): Existi
   }
 };
 
-/** Of the others that are there still: a state must not grow with the nodes that a cluster has had. */
+/** Also drops the entries of removed nodes, so that the state does not keep growing. */
 const maintenanceWithout = ({ id, nodes, maintenance = {} }: ExistingCluster, subjectId: string): Record<string, Maintenance> =>
   Object.fromEntries(Object.entries(maintenance).filter(([subject]) => subject !== subjectId && (subject === id || nodes.some((node) => node.id === subject))));
 
@@ -181,7 +181,7 @@ const evolveBoundary = (cluster: ExistingCluster, event: OperationBoundaryEvent)
   const { operationId } = event.data;
   const ended = cluster.operations[operationId];
   const after = ended === undefined ? cluster : { ...cluster, operations: { ...cluster.operations, [operationId]: { ...ended, outcome: OUTCOMES[event.type] } } };
-  // Only the holder's end frees the lock.
+  // Only the operation that holds the lock releases it.
   if (cluster.busyWith?.operationId !== operationId) return after;
   const { busyWith: _, ...free } = after;
   return free;
@@ -235,7 +235,6 @@ const evolveNode = (cluster: ExistingCluster, event: ClusterNodeEvent): Existing
       return patchNode(cluster, event.data.nodeId, { inspectionPort: event.data.port });
     case 'InspectionEnded':
       return patchNode(cluster, event.data.nodeId, {}, 'inspectionPort');
-    // As it was before.
     case 'NodeRebooted':
       return cluster;
     default:
@@ -295,12 +294,12 @@ const spread = (cluster: ExistingCluster, slots: readonly { nodeId: string; coun
 
 const promoted = (cluster: ExistingCluster, { nodeId, demotedId }: { nodeId: string; demotedId: string }): ExistingCluster => {
   const sharded = cluster.mode === 'sharded';
-  // Clients are led to a primary, whatever it was, and its data counts as right.
+  // A primary is never drained, and its data is authoritative.
   const demoted = patchNode(handSlots(patchNode(cluster, nodeId, {}, 'drained', 'differs'), demotedId, nodeId), demotedId, { role: sharded ? 'shard-replica' : 'replica' });
   return patchNode(demoted, nodeId, { role: sharded ? 'shard-primary' : 'primary' });
 };
 
-/** A takeover moves no slot to another shard. */
+/** Transfers the slot count to the new primary of the same shard. */
 const handSlots = (cluster: ExistingCluster, from: string, to: string): ExistingCluster =>
   spread(cluster, cluster.nodes.flatMap(({ id, slots }) => (slots === undefined ? [] : [{ nodeId: id === from ? to : id, count: slots }])));
 
@@ -311,7 +310,7 @@ const withMode = (cluster: ExistingCluster): ExistingCluster =>
 type NamedNodes = Pick<ClusterShape, 'name' | 'nodes'>;
 
 export const primaryOf = (cluster: NamedNodes): ClusterNode | undefined => cluster.nodes.find((node) => node.role === 'primary');
-/** The primary of a cluster that serves; a running cluster without one is a bug, and no plan may be made around it. */
+/** Returns the primary of a running cluster. Throws if there is none, which is a bug. */
 export const servingPrimaryOf = (cluster: NamedNodes): ClusterNode => {
   const primary = primaryOf(cluster);
   if (primary === undefined) throw new Error(`Cluster ${cluster.name} has no primary.`);
@@ -321,7 +320,7 @@ export const replicasOf = (cluster: NamedNodes): readonly ClusterNode[] => clust
 /** The primaries of all shards, in the order of the shards. */
 export const shardPrimariesOf = (cluster: NamedNodes): readonly ClusterNode[] =>
   cluster.nodes.filter((node) => node.role === 'shard-primary').sort((one, other) => Number(one.shard) - Number(other.shard));
-/** Where clients of a sharded cluster begin: every node that serves, primaries first, in the order of the shards. Any of them leads to all. */
+/** Returns the seed addresses of a sharded cluster: all serving nodes, primaries first in shard order. Clients discover the other nodes from any seed. */
 export const seedsOf = (cluster: NamedNodes): { readonly host: string; readonly port: number }[] =>
   [...shardPrimariesOf(cluster), ...cluster.nodes.filter((node) => node.role === 'shard-replica')].flatMap(({ status, drained, address, port }) =>
     status === 'active' && drained !== true && address !== undefined && port !== undefined ? [{ host: address, port }] : [],
@@ -331,7 +330,7 @@ export const seedsOf = (cluster: NamedNodes): { readonly host: string; readonly 
 export const findNode = (cluster: NamedNodes, idOrName: string): ClusterNode | undefined =>
   cluster.nodes.find((node) => node.id === idOrName || node.name === idOrName);
 
-/** The state as people read it. */
+/** The status shown to users. */
 export const CLUSTER_STATUS_WORDS = ['deploying', 'running', 'changing', 'failing-over', 'stopping', 'stopped', 'starting', 'deleting', 'deleted'] as const;
 export type ClusterStatusWord = (typeof CLUSTER_STATUS_WORDS)[number];
 

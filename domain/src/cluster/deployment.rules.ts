@@ -6,13 +6,13 @@ import type { MachineSupply } from '../ports/provider.js';
 import { alternativeNamesFault } from './certificates.js';
 import type { ServerParameters } from './cluster.shape.js';
 
-/** A new cluster, with everything said that may be left out of a request. */
+/** A request for a new cluster, with all defaults filled in. */
 export interface DeployClusterInput {
   readonly name: string;
   readonly engine: string;
   readonly version: string;
   readonly mode: ClusterMode;
-  /** All of them; of a sharded cluster shards × (1 + replicasPerShard). */
+  /** Total node count. In a sharded cluster: shards × (1 + replicasPerShard). */
   readonly nodes: number;
   /** Only of a sharded cluster: at least 3. */
   readonly shards?: number;
@@ -26,7 +26,7 @@ export interface DeployClusterInput {
   /** Who may connect, in canonical form; absent: everybody. */
   readonly allowlist?: readonly string[];
   readonly allowLockout?: true;
-  /** Names that certificates bear besides the machines' addresses. */
+  /** Names for the certificates, besides the machines' addresses. */
   readonly alternativeNames?: readonly string[];
   /** Absent: the cluster begins empty. */
   readonly source?: RestoreSource;
@@ -49,22 +49,22 @@ export const CLUSTER_NAME_PATTERN = /^[a-z](?:[a-z0-9-]{1,61}[a-z0-9])$/;
 export const CLUSTER_NAME_RULE = '3 to 63 lower-case letters, digits and hyphens, beginning with a letter and not ending with a hyphen';
 
 export const NODES_MIN = 1;
-/** PostgreSQL keeps a walsender and a slot a replica; beyond this cascading would be wanted. */
+/** PostgreSQL needs a WAL sender and a slot per replica. More nodes would call for cascading replication. */
 export const NODES_MAX = 16;
 
-/** Two members cannot tell which of them is alone: the group stops when they lose each other. */
+/** With two members, neither has a quorum after a partition, so the group stops. */
 export const MEMBERS_MIN = 3;
-/** Cluster mode elects by a majority of primaries, and its makers' tools form no cluster of fewer (`valkey-cli --cluster create`). */
+/** Elections need a majority of primaries, and `valkey-cli --cluster create` also requires three. */
 export const SHARDS_MIN = 3;
 
-/** What a provider's machines can get now: asked of the provider before the decision. */
+/** What a provider can supply now. Fetched before the decision. */
 export interface Offer {
   readonly engineVersions: readonly string[];
   /** Absent: as many machines as are wanted. */
   readonly machines?: MachineSupply;
 }
 
-/** Everything that is wrong with a deployment, all at once. */
+/** Returns all validation errors of a deployment. */
 export const deploymentFaults = (input: DeployClusterInput, offer: Offer): Fault[] => [
   ...nameFaults(input.name),
   ...engineFaults(input, offer),
@@ -94,7 +94,7 @@ const versionFaults = (engine: CatalogueEngine, version: string, offer: Offer): 
   if (!engine.versions.includes(version)) {
     return [fault('version', 'unknown-version', `${engine.title} has no version ${version}. Known: ${engine.versions.join(', ')}.`)];
   }
-  // Where no machine is free, none says what it can get: that more are needed is told, once all else is right.
+  // Without a free machine, the available versions are unknown. The lack of machines is reported after validation.
   if (offer.machines?.free !== 0 && !offer.engineVersions.includes(version)) {
     const offered = engine.versions.filter((known) => offer.engineVersions.includes(known));
     return [fault('version', 'version-not-available', `${engine.title} ${version} cannot be had on these machines. Available: ${offered.join(', ') || 'none'}.`)];
@@ -114,7 +114,7 @@ const modeFaults = (engine: CatalogueEngine, input: DeployClusterInput): Fault[]
   }
 };
 
-/** Why the engine cannot keep what the request asks of a commit. */
+/** Checks that the engine supports the requested replication. */
 export const replicationFaults = (engine: CatalogueEngine, input: DeployClusterInput): Fault[] => {
   const works = `What works: ${workingReplication(engine, input.version).join(', ') || 'none'}.`;
   switch (capabilitiesOf(engine, input.version).replication[input.replication]) {
@@ -137,7 +137,7 @@ const sizeFaults = (input: DeployClusterInput): Fault[] => {
     faults.push(fault('nodes', 'invalid-node-count', 'Mode primary-replica has at least 2 nodes. For 1 node choose single.'));
   } else if (input.mode === 'multi-primary' && input.nodes < MEMBERS_MIN) {
     faults.push(
-      fault('nodes', 'too-few-members', `Mode multi-primary has at least ${MEMBERS_MIN} members, not ${input.nodes}: fewer cannot tell which of them still serves when they lose each other.`),
+      fault('nodes', 'too-few-members', `Mode multi-primary has at least ${MEMBERS_MIN} members, not ${input.nodes}: a smaller group has no quorum after a network partition.`),
     );
   }
   return [...faults, ...shardFaults(input), ...syncFaults(input)];
@@ -191,7 +191,7 @@ export const planFaults = (field: string, plan: string): Fault[] =>
 /** Machines that an operation makes. */
 export interface MachineDemand {
   readonly nodes: number;
-  /** Whether one for the endpoint is made with them. */
+  /** Whether the endpoint needs a machine too. */
   readonly endpoint: boolean;
 }
 

@@ -9,16 +9,16 @@ export const LOGINS = {
 
 export type LoginKind = keyof typeof LOGINS;
 
-/** Random text that a group of members is named after. No password: whoever knows it gets in nowhere. */
+/** Random text from which a group's name is derived. It grants no access. */
 export const groupIdentityReference = (clusterId: string): string => `${secretPrefix(clusterId)}group-identity`;
 
 /** The password by which a pool looks up users. */
 export const poolPasswordReference = (clusterId: string): string => `${secretPrefix(clusterId)}pool`;
 
-/** The password by which endpoints ask servers. */
+/** The password of the endpoint's health check. */
 export const checkPasswordReference = (clusterId: string): string => `${secretPrefix(clusterId)}check`;
 
-/** Reference of a login's password; may stand in facts, histories and logs. */
+/** Returns the reference of a login's password. References may appear in facts, histories and logs. */
 export const secretReference = (clusterId: string, login: LoginKind): string => `${secretPrefix(clusterId)}${login}`;
 
 /** What all secrets of a cluster begin with. */
@@ -34,7 +34,7 @@ export interface StoredLogin {
   readonly reference: string;
 }
 
-/** What clients are given, and what is left of the last rotation. */
+/** The current login of clients, and the previous one during a grace period. */
 export interface ClientLogin extends StoredLogin {
   /** What clients were given before. Absent once it is retired, and after a rotation without a grace period. */
   readonly former?: StoredLogin;
@@ -54,7 +54,7 @@ export const loginOf = ({ id, logins }: WithLogins, login: LoginWithOwnPassword)
 /** Each rotation has a secret of its own, so that one fact switches user name and password together. */
 export const rotationReference = (clusterId: string, operationId: string): string => `${secretPrefix(clusterId)}rotation/${operationId}/password`;
 
-/** A role of PostgreSQL has one password, so rotations alternate between the role and this one, which acts as it. */
+/** A PostgreSQL role has only one password, so rotations alternate between the role and this second role, which acts as the first. */
 export const alternateUser = (user: string): string => `${user}_alt`;
 
 /** The logins whose grace period is over, and whose former password a server may still accept. */

@@ -9,7 +9,7 @@ export const endpointMachineId = (clusterId: string): string => `${clusterId}-en
 
 /**
  * Name such as `pg-3f9a1c`, derived from the node's id, so that a plan can name a node before it exists.
- * The digest is 32-bit FNV-1a (RFC draft-eastlake-fnv), cut to six hex digits; it only has to spread, not to hide.
+ * The digest is 32-bit FNV-1a (RFC draft-eastlake-fnv), cut to six hex digits. It need not be cryptographic.
  */
 export const nodeNameFor = (engine: string, nodeId: string): string => {
   let hash = 0x811c9dc5;
@@ -17,7 +17,7 @@ export const nodeNameFor = (engine: string, nodeId: string): string => {
   return `${findTraits(engine)?.shortName ?? engine}-${(hash >>> 8).toString(16).padStart(6, '0')}`;
 };
 
-/** The next ordinals whose names do not meet a name that the cluster already uses. */
+/** Returns the next nodes, skipping ordinals whose names collide with existing ones. */
 export const nextNodes = (
   cluster: { readonly id: string; readonly engine: string; readonly nodesEverReserved: number; readonly nodes: readonly { readonly name: string }[] },
   count: number,
@@ -35,8 +35,8 @@ export const nextNodes = (
 };
 
 /**
- * Ids of every machine that may be there, for all who ask: a node's from before it is made until it is destroyed, since it is in the
- * facts for that long; the endpoint's while the cluster exists, or an operation still works on it.
+ * Returns the ids of all machines that the cluster may have. A node's id is included from its reservation until its machine is destroyed;
+ * the endpoint's id while the cluster exists or an operation still runs on it.
  */
 export const machineIdsOf = (cluster: Cluster): string[] => {
   if (cluster.status === 'absent' || (cluster.status === 'deleted' && cluster.busyWith === undefined)) return [];

@@ -18,14 +18,14 @@ export interface OperationContext {
   /** Generation of the name, for a deployment. */
   readonly generation: number;
   readonly offer: Offer;
-  /** Who asks, where the address is known that clients there have at the cluster. */
+  /** Present if the address from which the caller would connect to the cluster is known. */
   readonly caller?: Caller;
 }
 
-/** Whoever asks for an operation, as the cluster would see them connect. */
+/** The requester of an operation, with the source address that the cluster would see. */
 export interface Caller {
   readonly address: string;
-  /** Whether one of these addresses and ranges holds it. */
+  /** Reports whether the address is in one of these networks. */
   isIn(networks: readonly string[]): boolean;
 }
 
@@ -34,15 +34,15 @@ export const DEPLOYMENT = 'deploy-cluster';
 /** Whether the operation makes its cluster; its input is then a DeployClusterInput. */
 export const makesCluster = (kind: string): boolean => [DEPLOYMENT, 'restore-backup', 'undelete-cluster'].includes(kind);
 
-/** Of an operation: `promote-node.shop.9b0e6f2b8f8e7a11`. @param uuid random, or made from the request so that a repeat gets the same */
+/** Returns an id such as `promote-node.shop.9b0e6f2b8f8e7a11`. @param uuid random, or derived from the request so that a retry gets the same id */
 export const operationIdOf = (kind: string, clusterName: string, uuid: string): string => `${kind}.${clusterName}.${uuid.replaceAll('-', '').slice(-16)}`;
 
 /** Namespace of the ids of facts that accept an operation, drawn once at random and never changed: stored ids are made from it. */
 const ACCEPTANCE_NAMESPACE = '0e8d3f52-9c63-4d0a-8d6f-5a9b2c7e4f10';
 
 /**
- * The decision as facts for the cluster's stream. Their ids follow from the operation's, so the store itself refuses to accept one operation twice, be it in
- * two streams.
+ * Turns the decision into facts for the cluster's stream. Their ids are derived from the operation id, so the store refuses to accept
+ * an operation twice, even in different streams.
  * @param uuidFrom version 5 of RFC 9562
  */
 export const acceptanceFacts = (
@@ -85,7 +85,7 @@ const holderAgainst = ({ busyWith, backupWork }: ExistingCluster, kind: string):
   return isBackupWork(kind) ? backupWork : busyWith;
 };
 
-/** The cluster as its plan is made from it: as it is now, or the new one without nodes. Throws when there is none. */
+/** Returns the state to plan from: the current cluster, or a new one without nodes. Throws if the cluster does not exist. */
 export const clusterToPlan = (cluster: Cluster, { kind, input }: OperationRequest, context: OperationContext): ClusterShape => {
   const existing = makesCluster(kind) ? evolveCluster(ABSENT_CLUSTER, clusterRequested(input as DeployClusterInput, context)) : cluster;
   if (existing.status === 'absent') throw new Error('There is no cluster to plan for.');
@@ -111,12 +111,12 @@ export const clusterRequested = (input: DeployClusterInput, context: Pick<Operat
   return { type: 'ClusterRequested', data: { ...rest, clusterId: context.clusterId, generation: context.generation } };
 };
 
-/** As many as a security group of the large clouds or more; a longer list would slow down every plan and every look at the cluster. */
+/** At least the size of a security group in the large clouds. A longer list would slow down every plan and every read of the cluster. */
 export const ALLOWLIST_ENTRIES_MAX = 10_000;
 
 const EVERYBODY: Readonly<Record<string, string>> = { '0.0.0.0/0': 'IPv4', '::/0': 'IPv6' };
 
-/** Whom a list lets in, and whom it locks out, that nobody may have meant. An empty one lets everybody in, and says so. */
+/** Finds likely mistakes in an allowlist: a range that matches every address, or a list that locks out the caller. An empty list is explicitly open. */
 export const allowlistFaults = (allow: readonly string[], { allowLockout }: { readonly allowLockout?: true }, caller: Caller | undefined): Fault[] => [
   ...allow.flatMap(everybodyFault),
   ...(allowLockout === true || allow.length === 0 || caller === undefined || caller.isIn(allow) ? [] : [lockoutFault(caller)]),
@@ -132,5 +132,5 @@ const everybodyFault = (network: string): Fault[] => {
 const lockoutFault = ({ address }: Caller): Fault => ({
   field: 'allow',
   code: 'locks-you-out',
-  detail: `You would connect from ${address}, which the list does not hold. Add it, or agree to be locked out with allowLockout (--allow-lockout).`,
+  detail: `You would connect from ${address}, which is not in the list. Add it, or agree to be locked out with allowLockout (--allow-lockout).`,
 });

@@ -15,7 +15,7 @@ export const decideRecord = (cluster: Cluster, operationId: string, event: Clust
     const decision = decideRecord(exchangeNodes(cluster), operationId, inner);
     return decision.accepted ? accept(...decision.events.map(aboutAside)) : decision;
   }
-  // All that work on backups records here is its own end.
+  // A backup operation records only its end in this stream.
   if ('kind' in event.data && isBackupWork(event.data.kind)) return cluster.backupWork?.operationId === operationId ? accept(event) : accept();
   if (isRecorded(cluster, event)) return accept();
   if (cluster.busyWith?.operationId !== operationId) {
@@ -32,7 +32,7 @@ export const decideRecord = (cluster: Cluster, operationId: string, event: Clust
   return accept(event);
 };
 
-/** The last line of defence behind the plans: whatever a workflow claims, the facts never say that two nodes are primary. */
+/** Final safety check, independent of plans and workflows: the facts never record two primaries. */
 const makesSecondPrimary = (cluster: ExistingCluster, event: ClusterEvent): boolean => {
   if (event.type === 'NodeReserved') return isPrimaryRole(event.data.role) && primaryBeside(cluster, event.data.shard) !== undefined;
   if (event.type !== 'NodePromoted') return false;
@@ -42,7 +42,7 @@ const makesSecondPrimary = (cluster: ExistingCluster, event: ClusterEvent): bool
 
 const isPrimaryRole = (role: NodeRole): boolean => role === 'primary' || role === 'shard-primary';
 
-/** The primary of the shard, or of the cluster where it has none. */
+/** Returns the primary of the shard, or of the cluster if it is not sharded. */
 const primaryBeside = (cluster: ExistingCluster, shard: number | undefined): ClusterNode | undefined =>
   cluster.nodes.find((node) => isPrimaryRole(node.role) && node.shard === shard);
 

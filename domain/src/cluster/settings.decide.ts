@@ -4,10 +4,10 @@ import type { ClusterEvent } from './cluster.events.js';
 import type { ClusterSettings } from './cluster.shape.js';
 import { findNode, type Cluster, type ExistingCluster, type Maintenance } from './cluster.state.js';
 
-/** What is left out stays as it is. */
+/** Omitted settings are unchanged. */
 export type SettingsChange = { readonly [K in keyof ClusterSettings]?: ClusterSettings[K] | undefined };
 
-/** The state of a cluster knows its newest operations only, and counts the failovers among them. */
+/** Limited because failovers are counted among the recent operations that the cluster's state keeps. */
 export const FAILOVERS_PER_HOUR_MAX = 10;
 
 /** The default: longer than a machine takes to restart. */
@@ -42,17 +42,17 @@ export const decideSettings = (cluster: Cluster, settings: SettingsChange, now?:
   return Object.keys(changes).length === 0 ? accept() : accept<ClusterEvent>({ type: 'SettingsChanged', data: { clusterId: cluster.id, ...changes } });
 };
 
-/** Who needs longer says so again: what nobody watches over must not be forgotten. */
+/** Longer maintenance must be renewed, so that a cluster is not left without automatic recovery by mistake. */
 export const MAINTENANCE_MS_MAX = 7 * 24 * 60 * 60_000;
 
 export interface MaintenanceOrder {
   /** Id or name of a node; absent: the whole cluster. */
   readonly node?: string | undefined;
-  /** From now; 0 ends it. */
+  /** Duration from now. 0 ends maintenance. */
   readonly forMs: number;
 }
 
-/** The watcher leaves a cluster or a node alone for a while. Takes no lock: nothing is done to a server. */
+/** Starts or ends maintenance of a cluster or node. Takes no lock, since no server is changed. */
 export const decideMaintenance = (cluster: Cluster, { node: idOrName, forMs }: MaintenanceOrder, now: Date): Decision<ClusterEvent> => {
   if (cluster.status === 'absent') return refuse('not-found', 'unknown-cluster', 'There is no such cluster.');
   if (cluster.status === 'deleted') return refuse('conflict', 'cluster-deleted', `Cluster ${cluster.name} is deleted.`);
@@ -63,7 +63,7 @@ export const decideMaintenance = (cluster: Cluster, { node: idOrName, forMs }: M
   return maintenanceOf(cluster, subjectId, now) === undefined ? accept() : accept<ClusterEvent>({ type: 'MaintenanceEnded', data: about });
 };
 
-/** Of the cluster or of one node, by id; undefined once it is over. */
+/** Returns the active maintenance window of the cluster or node with this id, if any. */
 export const maintenanceOf = ({ maintenance }: ExistingCluster, subjectId: string, now: Date): Maintenance | undefined => {
   const found = maintenance?.[subjectId];
   return found !== undefined && Date.parse(found.until) > now.getTime() ? found : undefined;

@@ -11,8 +11,8 @@ export const SYNC_REPLICAS_REQUIRED = 1;
 export const confirmsCommits = ({ replication, unconfirmed }: Pick<ExistingCluster, 'replication' | 'unconfirmed'>): boolean => replication === 'sync' && unconfirmed !== true;
 
 /**
- * The rule is the same text on every node, the primary's own name included: a server ignores it while it is a replica and
- * itself while it is the primary, so it is in force in the very moment of a promotion.
+ * The policy is identical on every node and includes the primary's name. A replica ignores the policy and a primary ignores
+ * its own name, so the policy takes effect at the moment of promotion.
  */
 export const syncPolicyOf = (cluster: Pick<ExistingCluster, 'replication'>, nodeNames: readonly string[]): SyncPolicy =>
   cluster.replication === 'sync' && nodeNames.length > 1

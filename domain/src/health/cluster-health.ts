@@ -11,7 +11,7 @@ export interface ClusterHealth {
   /** What was seen, the cause first; absent for a healthy cluster. */
   readonly evidence?: string;
   readonly since?: string;
-  /** What Holdfast does about it, and the command for where that does not help; absent for a healthy cluster. */
+  /** What Holdfast does automatically, and the command to run if that fails. Absent for a healthy cluster. */
   readonly advice?: string;
 }
 
@@ -19,7 +19,7 @@ interface Fault extends NodeReading {
   readonly node: ClusterNode;
 }
 
-/** Undefined for a cluster of which no node ought to serve. @param now for its maintenance, which ends by itself; without it nothing is said of that */
+/** Returns undefined if no node is expected to serve. @param now needed to mention active maintenance in the advice */
 export const healthOfCluster = (cluster: ExistingCluster, readings: ClusterReadings, now?: Date): ClusterHealth | undefined => {
   if (cluster.status === 'stopped') return undefined;
   const found = cluster.nodes.flatMap((node) => healthOfNode(node, readings) ?? []);
@@ -33,12 +33,12 @@ export const healthOfCluster = (cluster: ExistingCluster, readings: ClusterReadi
     return { state: 'degraded', ...told([...faults, ...(endpoint === undefined ? [] : [endpoint])], worst && (WITHOUT[worst.node.role] || whyCommitsWait(cluster, faults))), advice };
   }
   const unknown = found.filter(({ condition }) => condition === 'unknown');
-  if (unknown.length > 0) return { state: 'unknown', ...told(unknown), advice: readings.lostAt === undefined ? 'It is looked at each second. If this lasts: ./holdfast logs worker' : 'Start the worker: ./holdfast up' };
+  if (unknown.length > 0) return { state: 'unknown', ...told(unknown), advice: readings.lostAt === undefined ? 'Nodes are checked every second. If this lasts: ./holdfast logs worker' : 'Start the worker: ./holdfast up' };
   const warnings = [...found.flatMap(({ evidence }) => evidence ?? []), ...whyUnconfirmed(cluster), ...whyDiffering(cluster)];
   return warnings.length === 0 ? { state: 'healthy' } : { state: 'degraded', evidence: warnings.join(' ') };
 };
 
-/** A cluster of one node has nobody who could confirm, and its owner knows. */
+/** No warning for a single node: it has no replica by its owner's choice. */
 const whyUnconfirmed = ({ replication, unconfirmed, nodes }: ExistingCluster): string[] =>
   replication === 'sync' && unconfirmed === true && nodes.length > 1 ? ['No replica confirms commits: they are on the primary alone until one follows it, and would be lost with it.'] : [];
 
@@ -56,7 +56,7 @@ const whyDiffering = ({ name, nodes, busyWith }: ExistingCluster): string[] =>
     return isReplaceable(node) && node.status === 'fenced' && busyWith === undefined ? [`${node.name} was left out of service by a resync. ${align}`] : [];
   });
 
-/** What clients cannot do without such a node. */
+/** The effect on clients when a node of each role is down. */
 const WITHOUT: Readonly<Record<NodeRole, string>> = { primary: 'Clients cannot write.', 'shard-primary': 'Clients cannot write to every shard.', replica: '', 'shard-replica': '', member: '' };
 const isPrimary = ({ node }: Fault): boolean => WITHOUT[node.role] !== '';
 
@@ -65,7 +65,7 @@ const told = (found: readonly NodeHealthNow[], first = ''): Pick<ClusterHealth, 
   return { evidence: [first, ...found.map(({ evidence }) => evidence)].filter(Boolean).join(' '), ...(since === undefined ? {} : { since }) };
 };
 
-/** What is wrong, primaries first. Left out is what follows from the loss of a primary: its replicas get no changes, and the other shards do not serve without it. */
+/** Returns the faults, primaries first. Omits the consequences of a lost primary: broken replication on its replicas, and other shards that stop serving. */
 const faultsOf = (cluster: ExistingCluster, readings: readonly NodeReading[]): readonly Fault[] => {
   const all = watchedNodes(cluster).flatMap((node) => readings.filter(({ nodeId, condition }) => nodeId === node.id && condition !== 'healthy' && condition !== 'unknown').map((reading) => ({ ...reading, node })));
   const lost = all.filter(isPrimary);
@@ -90,14 +90,14 @@ const adviceFor = (cluster: ExistingCluster, fault: Fault, readings: readonly No
   const resting = restOf(cluster, node.id, now);
   if (resting !== undefined) return `${resting}: to bring it back now, run ./holdfast clusters repair ${name}`;
   const last = Object.values(operations).at(-1);
-  // A repair succeeds without the nodes whose machines do not answer; who looks after a failover that did so sees a new fault.
+  // A repair can succeed while nodes stay unreachable. After a successful failover, any fault is a new one.
   const begins = (kind: string, first: string): string => (last?.kind === kind && (kind === REPAIR || last.outcome !== 'succeeded') ? `The last ${kind} has ended as ${last.outcome}: ./holdfast operations show ${last.id}. It is tried again by itself.` : first);
   if (isPrimary(fault) && condition === 'unreachable') {
     return `${begins(FAILOVER, 'A replica takes over by itself within seconds.')} If none takes over: ./holdfast clusters fail-over ${name}${node.shard === undefined ? '' : ` --shard ${node.shard}`}`;
   }
   const repair = `./holdfast clusters ${isReplaceable(node) && node.status === 'fenced' ? 'resync' : 'repair'} ${name}`;
   const comes = needsRepair(cluster, readings, IN_THE_END);
-  const first = comes ? `${begins(REPAIR, 'A repair begins by itself within a minute.')} To begin one now: ${repair}` : `${PATIENCE[condition] ?? 'To mend it:'} ${repair}`;
+  const first = comes ? `${begins(REPAIR, 'A repair begins by itself within a minute.')} To begin one now: ${repair}` : `${PATIENCE[condition] ?? 'To repair it:'} ${repair}`;
   return condition === 'unreachable' ? `${first}. If its machine is gone for good: ${howToReplace(cluster, node, readings)}` : first;
 };
 
@@ -109,16 +109,16 @@ const howToReplace = (cluster: ExistingCluster, node: ClusterNode, readings: rea
 
 const PATIENCE: Readonly<Partial<Record<NodeCondition, string>>> = {
   unreachable: 'Its machine starts a server again that has died. If it stays away:',
-  'not-serving': 'It may be starting, or wait for a free connection. If this lasts:',
+  'not-serving': 'It may be starting, or have no free connection. If this lasts:',
 };
 
-/** Why nothing begins by itself for a node, as the beginning of a sentence; undefined where neither it nor its cluster is in maintenance. */
+/** Returns the start of a sentence about the maintenance of the node or its cluster, or undefined if there is none. */
 const restOf = (cluster: ExistingCluster, nodeId: string, now?: Date): string | undefined => {
   const found = now && (maintenanceOf(cluster, cluster.id, now) ?? maintenanceOf(cluster, nodeId, now));
   return found && `It is in maintenance until ${found.until} (${found.by}${found.reason === undefined ? '' : `: ${found.reason}`})`;
 };
 
-/** What is known of the endpoint's machine, where that does not answer. */
+/** Returns the reading of the endpoint's machine if that machine is unreachable. */
 export const lostEndpoint = ({ endpoint }: ExistingCluster, readings: readonly NodeReading[]): NodeReading | undefined =>
   readings.find(({ nodeId, condition }) => nodeId === endpoint?.machineId && condition === 'unreachable');
 
@@ -127,17 +127,17 @@ const adviceForEndpoint = ({ name, busyWith }: ExistingCluster): string =>
     ? `It gets another machine by itself within a minute. To begin now: ./holdfast clusters replace-endpoint ${name}`
     : `${busyWith.kind} runs. What can be undone is cancelled soon, so that the endpoint gets another machine. To follow it: ./holdfast operations watch ${busyWith.operationId}`;
 
-/** Members find each other again, and take one that was killed back, within this time. */
+/** Time for a group to reconnect, and to readmit a killed member, by itself. */
 const GROUP_DOWN_MS = 15_000;
-/** Until then a replica may connect again by itself, and a person may be about to remove a node that was lost. */
+/** Delay before a repair: the replica may reconnect, or a user may be about to remove the lost node. */
 const FENCED_MS = 60_000;
 
-/** Where a replica answers, a failover is faster. */
+/** Delay before a fenced primary is repaired. If a replica is reachable, a failover starts first. */
 const LEFT_FENCED_MS = 15_000;
 
 /**
- * What shall be repaired now, without asking anybody. Nodes in maintenance are left as they are, and so is a group with such a member, since it is
- * started as a whole.
+ * Returns the automatic repair that is due, if any. Skips nodes in maintenance, and any group with such a member,
+ * since a group is started as a whole.
  */
 export const neededRepair = (cluster: ExistingCluster, readings: readonly NodeReading[], now: Date): { readonly leaveOut?: readonly string[] } | undefined => {
   const resting = cluster.nodes.filter(({ id }) => maintenanceOf(cluster, id, now) !== undefined).map(({ id }) => id);
@@ -147,9 +147,9 @@ export const neededRepair = (cluster: ExistingCluster, readings: readonly NodeRe
 };
 
 /**
- * Whether the cluster can only come back by an operation: its primary is closed, or was left fenced by a switchover that could not be undone; a group is
- * down as a whole; or a former primary, or a replica that gets no changes or takes writes, stands idle beside the primary. Or whether an operation can better
- * what serves: a node is back that does not know yet who may connect, a replica follows and no commit waits for it, or log of days takes the last of a disk.
+ * Reports whether a repair is needed to restore service: the primary is closed, or was left fenced by a failed switchover; a whole group is down;
+ * or a replica is fenced, does not replicate or accepts writes. Also true if a repair would improve a serving cluster: a node is back with an old
+ * allowlist, synchronous replication can resume, or retained log is filling a disk.
  */
 export const needsRepair = ({ engine, mode, nodes, unconfirmed, hasSoleCopy, withFormerRules }: ExistingCluster, readings: readonly NodeReading[], now: Date): boolean => {
   const isFaulty = ({ condition, since }: NodeReading, lastedMs: number): boolean => condition !== 'healthy' && condition !== 'unknown' && now.getTime() - Date.parse(since) >= lastedMs;
@@ -166,7 +166,7 @@ export const needsRepair = ({ engine, mode, nodes, unconfirmed, hasSoleCopy, wit
   if (seen.condition === 'closed') return true;
   if (seen.condition !== 'healthy') return primary?.status === 'fenced' && (seen.isDown === true || seen.condition === 'wrong-role') && isFaulty(seen, LEFT_FENCED_MS);
   if (traitsOf(engine).keepsLogForDays === true && readings.some(({ isDiskShort }) => isDiskShort === true)) return true;
-  // Without its primary the repair would only wait, and keep a person from failing over.
+  // Replicas are repaired only while the primary is healthy. Otherwise the repair would wait and block a failover.
   return nodes.some((node) => {
     const reading = node.role === 'replica' ? readingOf(node) : undefined;
     if (reading === undefined) return false;
@@ -197,21 +197,21 @@ export const neededReplacement = (cluster: ExistingCluster, readings: readonly N
   return isAllowed && lost[0] !== undefined ? { replace: lost[0].name } : undefined;
 };
 
-/** A server that died is started again by its machine, and serves again within this time unless more is wrong with it. systemd waits for a second before. */
+/** Time for a crashed server to be restarted by its machine and serve again. systemd waits one second before a restart. */
 const RESTART_MS = 1_000;
 const RESTART_BY_SYSTEMD_MS = 3_000;
-/** One that does not answer at all may have been paused, or its disk is slow: it goes on with all that it has. */
+/** An unresponsive server may only be paused or have a slow disk, and can resume without data loss. */
 const HANGING_MS = 10_000;
-/** Replicas of a primary that has died notice it within some seconds of the watcher. */
+/** Replicas and the watcher notice a dead primary within this time of each other. */
 const TOGETHER_MS = 3_000;
-/** Whether a replica got no changes before its primary was lost: then it lacks what was written since. */
+/** Reports whether replication broke before the primary was lost. If so, the replica lacks the later writes. */
 const stoppedBefore = (replica: NodeReading, primary: NodeReading): boolean => Date.parse(replica.since) < Date.parse(primary.since) - TOGETHER_MS;
-/** The nodes of a sharded cluster give one up after 5 s, and choose a successor where most primaries are left. */
+/** A sharded cluster marks a node as failed after 5 s, and elects a successor if a majority of primaries remains. */
 const ELECTION_MS = 8_000;
 
 /**
- * What shall be failed over now, without asking anybody: the cluster, or one shard. In a shard that has a successor already, this records it.
- * Another operation may hold the cluster.
+ * Returns the automatic failover that is due, of the cluster or one shard. If the shard has already elected a successor, the failover records it.
+ * Does not check whether another operation holds the lock.
  */
 export const neededFailover = (cluster: ExistingCluster, readings: readonly NodeReading[], now: Date): { readonly shard?: number } | undefined => {
   const lasted = ({ since }: NodeReading): number => now.getTime() - Date.parse(since);
@@ -229,7 +229,7 @@ export const neededFailover = (cluster: ExistingCluster, readings: readonly Node
 
 const patienceMs = ({ provider }: ExistingCluster, { isDown, isQuiet }: NodeReading): number => {
   if (isDown === true) return provider === 'local' ? RESTART_MS : RESTART_BY_SYSTEMD_MS;
-  // Without a lease it serves nobody, and nobody on its machine can help.
+  // A primary that stopped renewing its lease cannot serve clients, so there is no reason to wait.
   return isQuiet === true ? 0 : HANGING_MS;
 };
 
@@ -241,7 +241,7 @@ export const failoverTrigger = (cluster: ExistingCluster, readings: readonly Nod
   return { rule: silent.isDown === true ? 'server-down' : silent.isQuiet === true ? 'machine-silent' : 'no-answer', afterMs: patienceMs(cluster, silent), readings };
 };
 
-/** Why a person is needed for a primary that does not answer, and what they can do. Undefined where there is no such primary, or a replica takes over by itself. */
+/** Explains why no failover starts for an unreachable primary, and what to do. Returns undefined if the primary is reachable or nothing blocks a failover. */
 export const whyNoFailover = (cluster: ExistingCluster, readings: readonly NodeReading[], now?: Date): string | undefined => {
   const silent = silentPrimary(cluster, readings);
   if (silent === undefined) return undefined;
@@ -257,7 +257,7 @@ export const whyNoFailover = (cluster: ExistingCluster, readings: readonly NodeR
   if (answering.length === 0) return `${conditions.length === 0 ? 'It has no replica' : 'No replica answers'} that could take over. To start what can be started, run ./holdfast clusters repair ${cluster.name}.`;
   const sound = answering.filter(({ nodeId }) => cluster.nodes.some(({ id, differs }) => id === nodeId && differs === undefined));
   if (sound.length === 0) return `A resync has found that every replica that answers differs. Bring the primary back, or accept that loss: ./holdfast clusters fail-over ${cluster.name} --allow-data-loss.`;
-  // That it gets no changes from a dead primary is no fault of its own; one that got none before lacks what was written since.
+  // Broken replication is expected once the primary is dead. A replica that stopped earlier lacks the later writes.
   if (sound.every((reading) => reading.condition === 'replication-broken' && stoppedBefore(reading, silent))) {
     return `Every replica that answers had stopped to follow before, and lacks what was written since. Bring the primary back, or accept that loss: ./holdfast clusters fail-over ${cluster.name} --allow-data-loss.`;
   }
@@ -265,14 +265,14 @@ export const whyNoFailover = (cluster: ExistingCluster, readings: readonly NodeR
   const resting = restOf(cluster, silent.nodeId, now);
   if (resting !== undefined) return `${resting}: ${byHand}`;
   if (!cluster.autoFailover) return `Automatic failover is off: ${byHand}`;
-  // What is not known does not keep a replica from taking over.
+  // An unknown loss (NaN) does not exceed `maxLossBytes`.
   const lossBytes = Math.min(...sound.map((reading) => Number(silent.logBytes) - Number(reading.logBytes)));
   const tooMuch = whyLossNeedsConsent(cluster, lossBytes);
   if (tooMuch !== undefined) return tooMuch;
   return lostEndpoint(cluster, readings) === undefined ? undefined : 'No replica can take over before the endpoint has another machine.';
 };
 
-/** Why a person must accept what a failover loses; undefined where nobody has to. @param lossBytes what the best replica lacks; NaN where that is unknown */
+/** Returns why the data loss of a failover needs consent, or undefined. @param lossBytes what the best replica lacks; NaN if unknown */
 export const whyLossNeedsConsent = (cluster: ExistingCluster, lossBytes: number): string | undefined => {
   const isSync = cluster.replication === 'sync';
   const advice = `Bring the primary back, or accept that loss: ./holdfast clusters fail-over ${cluster.name}${isSync ? ' --allow-data-loss' : ''}.`;
@@ -282,7 +282,7 @@ export const whyLossNeedsConsent = (cluster: ExistingCluster, lossBytes: number)
   return lossBytes > cluster.maxLossBytes ? `Every replica that answers lacks at least ${lossBytes} bytes of what the primary had written, and ${cluster.maxLossBytes} may be lost without asking. ${advice}` : undefined;
 };
 
-/** The watcher cancels it where that is safe: see `answerThatMakesWay` in the worker. */
+/** Describes the operation that blocks a failover. The watcher cancels it if that is safe: see `answerThatMakesWay` in the worker. */
 const whatHoldsFailover = (cluster: ExistingCluster, readings: readonly NodeReading[]): string | undefined => {
   const { busyWith } = cluster;
   if (busyWith === undefined || silentPrimary(cluster, readings) === undefined) return undefined;
@@ -291,7 +291,7 @@ const whatHoldsFailover = (cluster: ExistingCluster, readings: readonly NodeRead
   return `${kind} is cancelled, and a replica takes over. Past its point of no return, or where a person began it after the loss, it has to end first: ./holdfast operations show ${operationId}`;
 };
 
-/** Ids of the replicas that got no changes before the primary was lost. While nothing is known of its loss, of all that get none. */
+/** Returns the ids of replicas whose replication broke before the primary was lost. If the primary is not known to be lost, returns all broken replicas. */
 export const replicasBehind = ({ nodes }: Pick<ExistingCluster, 'nodes'>, readings: readonly NodeReading[]): readonly string[] => {
   const seen = readings.find(({ nodeId }) => nodes.some(({ id, role }) => id === nodeId && role === 'primary'));
   return readings.filter((reading) => reading.condition === 'replication-broken' && (seen === undefined || seen.condition === 'healthy' || stoppedBefore(reading, seen))).map(({ nodeId }) => nodeId);

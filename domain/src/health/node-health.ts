@@ -10,7 +10,7 @@ export type { NodeCondition, NodeFinding, NodeReading };
 
 export const NODE_CONDITIONS = ['healthy', 'closed', 'replication-broken', 'wrong-role', 'not-serving', 'unreachable', 'unknown'] as const satisfies readonly NodeCondition[];
 
-/** What changes about the health of nodes, in stream `health-{clusterId}`: the cluster's own stream is its lock, and a fact there would have commands refused. */
+/** Changes of node health, in stream `health-{clusterId}`. In the cluster's stream, which is the lock, they would cause version conflicts for commands. */
 export type HealthEvent =
   | { type: 'NodeUnhealthy'; data: { clusterId: string; nodeId: string; name: string; condition: NodeCondition; evidence: string; since: string } }
   /** It has been healthy for a while again. */
@@ -22,7 +22,7 @@ export const HEALTHY: NodeFinding = { condition: 'healthy', evidence: '' };
 
 /** Applying this much takes a server between some seconds and minutes; a failover waits for it. */
 const LAG_BYTES_MAX = 128 * 1024 * 1024;
-/** Less than both: then a day's writes, or one large sort, may fill the disk. */
+/** A disk is nearly full below both limits: a day's writes or one large sort could fill it. */
 const FREE_DISK_SHARE_MIN = 0.1;
 const FREE_DISK_BYTES_ENOUGH = 5 * 1024 ** 3;
 
@@ -64,12 +64,12 @@ export const judgeShardNode = ({ name, role }: ClusterNode, seen: ShardNodeHealt
   if (seen.role === 'replica' && !seen.streaming) {
     return { condition: 'replication-broken', evidence: `${name}: its replication is broken: it gets no changes from the primary of its shard.` };
   }
-  if (!seen.clusterOk) return { condition: 'not-serving', evidence: `${name}: some slots of the cluster are served by nobody.` };
+  if (!seen.clusterOk) return { condition: 'not-serving', evidence: `${name}: some slots of the cluster are not served by any node.` };
   if (role === 'shard-primary' && seen.role === 'replica') return { ...HEALTHY, isDemoted: true };
   return seen.role === 'empty' ? { condition: 'not-serving', evidence: `${name}: it belongs to no shard.` } : HEALTHY;
 };
 
-/** A node that an operation still makes is not judged. */
+/** Excludes nodes that are still being created. */
 const oughtToServe = ({ status, address }: ClusterNode): boolean => (status === 'active' || status === 'fenced') && address !== undefined;
 
 export const watchedNodes = (cluster: ExistingCluster): readonly ClusterNode[] => (cluster.status === 'stopped' ? [] : cluster.nodes.filter(oughtToServe));
@@ -79,10 +79,10 @@ export type RunningOperation = Pick<OperationAcceptedData, 'input' | 'plan'>;
 
 /** An operation stops, promotes and redirects servers within seconds; what lasts longer is a fault. */
 export const EXPECTED_MS_MAX = 30_000;
-/** The node that an operation is about, and all nodes of a cluster that is stopped, may be away as long as a server's machine takes to restart. */
+/** Downtime allowed for the target node of an operation, and for all nodes of a stopping cluster. Long enough for a reboot. */
 export const AWAY_MS_MAX = 30 * 60_000;
 
-/** Whether the running operation explains what is wrong with the node for so long. */
+/** Reports whether the running operation explains a fault of this duration. */
 export const isExpected = (cluster: ExistingCluster, { id, name, role, status }: ClusterNode, { input, plan }: RunningOperation, lastedMs: number): boolean => {
   const word = statusWord(cluster);
   if (word === 'deleting' || status === 'fenced') return true;
@@ -91,7 +91,7 @@ export const isExpected = (cluster: ExistingCluster, { id, name, role, status }:
   return mayPause && plan.nodesTouched.includes(name) && lastedMs <= EXPECTED_MS_MAX;
 };
 
-/** All that the watchers say of a cluster. `lostAt`: until when it was watched, where nobody watches it any more. */
+/** The watcher's readings of a cluster. `lostAt`: when watching ended, if no worker watches the cluster now. */
 export interface ClusterReadings {
   readonly nodes: readonly NodeReading[];
   readonly lostAt?: string;

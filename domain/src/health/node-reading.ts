@@ -1,30 +1,30 @@
 /**
- * What the watcher says of a node.
- * `closed`: a primary that was not stopped cleanly, and serves nobody until its data is compared with that of its replicas.
- * `replication-broken`: a replica that answers and receives or applies no changes. `wrong-role`: it takes writes and should not, or the
- * reverse. `not-serving`: it answers, and is starting, is full, or is not let serve by its group or cluster. `unknown`: the watcher cannot tell.
+ * A node's condition as the watcher found it.
+ * `closed`: a primary that was not stopped cleanly, and refuses clients until its data is compared with its replicas.
+ * `replication-broken`: a reachable replica that receives or applies no changes. `wrong-role`: a writable replica or a read-only primary.
+ * `not-serving`: reachable, but starting, out of connections, or blocked by its group or cluster. `unknown`: the watcher cannot tell.
  */
 export type NodeCondition = 'healthy' | 'closed' | 'replication-broken' | 'wrong-role' | 'not-serving' | 'unreachable' | 'unknown';
 
 export interface NodeFinding {
   readonly condition: NodeCondition;
-  /** A sentence that begins with the node's name. Of a healthy node, what will soon keep clients out; mostly empty. */
+  /** A sentence that begins with the node's name. For a healthy node: a warning, or empty. */
   readonly evidence: string;
-  /** Of an unreachable one: its machine answers, and no server listens there. */
+  /** Unreachable nodes only: the machine responds, but no server is listening. */
   readonly isDown?: boolean;
-  /** How much log it had when it was last asked. Absent for a healthy one, and where the engine does not count bytes (MySQL, MariaDB). */
+  /** Last known log position. Absent for a healthy node, and if the engine does not count bytes (MySQL, MariaDB). */
   readonly logBytes?: number;
-  /** Of an unreachable primary that serves only during leases: it has stopped to ask for them, so its machine is silent for the endpoint's, too. */
+  /** The unreachable primary has stopped renewing its lease, so the endpoint's machine has lost contact with it too. */
   readonly isQuiet?: boolean;
-  /** Of a healthy one: its disk is nearly full. */
+  /** Healthy nodes only: the disk is nearly full. */
   readonly isDiskShort?: boolean;
   /** Of a shard's primary by the facts: the servers have made it a replica. */
   readonly isDemoted?: boolean;
 }
 
-/** A finding that was made on several looks in a row. */
+/** A finding confirmed by several consecutive checks. */
 export interface NodeReading extends NodeFinding {
-  /** Or that of the endpoint's machine. */
+  /** The id of a node or of the endpoint's machine. */
   readonly nodeId: string;
   /** When it was found first, RFC 3339 UTC. */
   readonly since: string;

@@ -1,20 +1,20 @@
-/** What was found on a server; a figure is absent where the look did not get so far. */
+/** Measurements of a host. A value is absent if the check ended before reaching it. */
 export interface HostMeasures {
   /** `ID` and `VERSION_ID` of os-release(5): `debian`, `12`. */
   readonly system?: string;
   readonly systemVersion?: string;
   /** Whether commands can be run as root without a password: as root itself, or by `sudo -n`. */
   readonly becomesRoot?: boolean;
-  /** Bytes that are free where machines' data lie. */
+  /** Free space on the data file system. */
   readonly diskFreeBytes?: number;
-  /** Its clock minus ours in milliseconds, and how far that may be wrong: half the time of the question. */
+  /** The host's clock minus the local clock, and the uncertainty: half the round-trip time. */
   readonly clockOffsetMs?: number;
   readonly clockUncertaintyMs?: number;
   readonly cpuCount?: number;
   readonly memoryBytes?: number;
   /** The machine whose marker it carries. */
   readonly marker?: { readonly machineId: string; readonly clusterId: string; readonly owner: string };
-  /** Services of systemd can be had: it is process 1. */
+  /** Whether process 1 is systemd. */
   readonly hasSystemd?: boolean;
 }
 
@@ -53,7 +53,7 @@ export interface ExpectedMachine {
   readonly owner: string;
 }
 
-/** Everything that keeps a server that answers from being used. `expected` is the machine, of this installation, that its marker may name. */
+/** Returns all problems that make a reachable host unusable. `expected` is the machine of this installation that the host's marker may name. */
 export const judgeHost = (measured: HostMeasures, expected?: ExpectedMachine): readonly HostProblem[] => [
   ...judgeSystem(measured),
   ...judgeRoot(measured),
@@ -80,7 +80,7 @@ const judgeDisk = ({ diskFreeBytes }: HostMeasures): HostProblem[] =>
     : [{ code: 'host-disk-too-small', detail: `${gib(diskFreeBytes ?? 0)} GiB are free under /var/lib; at least ${gib(HOST_DISK_FREE_BYTES_MIN)} GiB are needed.` }];
 
 const judgeClock = ({ clockOffsetMs = 0, clockUncertaintyMs = 0 }: HostMeasures): HostProblem[] => {
-  // What the question's own time may explain is not held against it.
+  // Allow for the uncertainty of the measurement.
   if (Math.abs(clockOffsetMs) - clockUncertaintyMs <= HOST_CLOCK_OFFSET_MS_MAX) return [];
   const measured = `${seconds(Math.abs(clockOffsetMs))} s ${clockOffsetMs > 0 ? 'ahead' : 'behind'} (measured within ${seconds(clockUncertaintyMs)} s)`;
   return [{ code: 'host-clock-off', detail: `Its clock is ${measured}; at most ${HOST_CLOCK_OFFSET_MS_MAX / 1000} s are allowed. Run a time service on it, such as systemd-timesyncd.` }];

@@ -6,13 +6,13 @@ export interface HostAddress {
   readonly address: string;
   readonly port: number;
   readonly user: string;
-  /** Where its private key lies in the Secrets; another at each registration, so that one that is refused replaces nobody's key. */
+  /** Reference of the private key. Unique per registration, so that a refused registration cannot overwrite an existing key. */
   readonly keyReference: string;
 }
 
 /** A name of RFC 1123 or an IP address; the adapter's library resolves it. */
 export const HOST_ADDRESS = /^(?!-)[A-Za-z0-9.:-]{1,253}$/;
-/** useradd(8)'s names. */
+/** User names as in useradd(8). */
 const USER = /^[a-z_][a-z0-9_-]{0,31}$/;
 const PORT_MAX = 65_535;
 
@@ -28,7 +28,7 @@ export const decideRegisterHost = (host: Host, { address, port, user, keyReferen
 };
 
 /**
- * The server has shown this key. The first is pinned; another is refused, unless a person has agreed to exactly that one.
+ * Pins the first host key that the server presents. A different key is refused unless a user has accepted exactly that key.
  * @param agreed the fingerprint that a person has read on the server itself
  */
 export const decidePinHostKey = (host: Host, fingerprint: string, agreed?: string): Decision<HostEvent, HostRefusalCode> => {
@@ -42,14 +42,13 @@ export const decidePinHostKey = (host: Host, fingerprint: string, agreed?: strin
   return accept<HostEvent>({ type: 'HostKeyPinned', data: { hostId: host.id, fingerprint, replaced: host.fingerprint } });
 };
 
-/** Says both keys and what to do. */
 export const hostKeyChanged = (hostId: string, pinned: string, shown: string): string =>
   `Host ${hostId} shows the key ${shown}, and ${pinned} was pinned: it was installed anew, or somebody stands between. Nothing was sent to it. ` +
   `Read its key on the server itself (ssh-keygen -lf /etc/ssh/ssh_host_ed25519_key.pub), and if it is that one: holdfast hosts check ${hostId} --accept-key ${shown}.`;
 
 /**
- * What was found; `owner` is this installation. A host that was given away while somebody else looked at it carries the marker of
- * the machine that it serves now: that is no problem, which would still be told when the host is free again.
+ * Records a host check; `owner` is this installation. A host that was assigned during the check carries the marker of its new machine.
+ * That is not recorded as a problem, because the problem would remain after the host is freed.
  */
 export const decideRecordCheck = (host: Host, { problems, measured }: HostCheck, owner: string): Decision<HostEvent, HostRefusalCode> => {
   if (host.status !== 'registered') return unknownHost();
@@ -70,15 +69,15 @@ export const decideAssignHost = (host: Host, assignment: HostAssignment): Decisi
   return accept<HostEvent>({ type: 'HostAssigned', data: { hostId: host.id, ...assignment } });
 };
 
-/** Nothing to do where it does not serve that machine. */
+/** Does nothing if the host is not assigned to this machine. */
 export const decideFreeHost = (host: Host, machineId: string): Decision<HostEvent, HostRefusalCode> => {
   if (host.status !== 'registered' || host.assignment?.machineId !== machineId) return accept();
   return accept<HostEvent>({ type: 'HostFreed', data: { hostId: host.id, machineId } });
 };
 
 /**
- * @param isLost a person says that the server is gone for good: what is on it is given up
- * @param isWanted whether its cluster knows the machine that it serves
+ * @param isLost a user declares the server permanently lost, and abandons its data
+ * @param isWanted whether the host's machine still belongs to its cluster
  */
 export const decideRemoveHost = (host: Host, { isLost, isWanted }: { readonly isLost: boolean; readonly isWanted: boolean }): Decision<HostEvent, HostRefusalCode> => {
   if (host.status !== 'registered') return unknownHost();

@@ -1,12 +1,12 @@
 import type { HostMeasures, HostProblem } from './host-check.rules.js';
 
-/** Everything that happens to one server that somebody brought, in stream `host-{id}`. The stream is also the lock of its assignment. */
+/** Events of one user-provided server, in stream `host-{id}`. The stream is also the lock for assigning the host. */
 export type HostEvent =
-  /** Its private key lies under `keyReference` in the Secrets; neither the key nor anything made from it is in a fact. */
+  /** The private key is stored in Secrets under `keyReference`. No fact contains the key or anything derived from it. */
   | { type: 'HostRegistered'; data: { hostId: string; address: string; port: number; user: string; keyReference: string } }
-  /** The key that the server showed, as `SHA256:…`; from now on it must show this one. `replaced` is the one before, if a person let it change. */
+  /** The host key (`SHA256:…`) that the server must present from now on. `replaced`: the previous key, if a user accepted a change. */
   | { type: 'HostKeyPinned'; data: { hostId: string; fingerprint: string; replaced?: string } }
-  /** It was looked at; it can be used when there are no problems. */
+  /** The host is usable if `problems` is empty. */
   | { type: 'HostChecked'; data: { hostId: string; problems: readonly HostProblem[]; measured: HostMeasures } }
   /** It serves one machine from now on, until HostFreed. */
   | { type: 'HostAssigned'; data: HostAssignment & { hostId: string } }
@@ -33,10 +33,10 @@ export const hostStream = (hostId: string): string => `${HOST_STREAM_PREFIX}${ho
  */
 export const hostIdOf = (address: string, port: number): string => `${address.toLowerCase().replaceAll(':', '_')}-${port}`;
 
-/** What begins the references of its secrets. Ends in a slash: secrets are destroyed by prefix, and an id may begin another. */
+/** Prefix of the host's secrets. Ends in a slash because secrets are destroyed by prefix, and one id may be a prefix of another. */
 export const hostSecretsPrefix = (hostId: string): string => `host/${hostId}/`;
 
-/** The last look at it. */
+/** The result of the latest check of a host. */
 export interface HostCheck {
   readonly problems: readonly HostProblem[];
   readonly measured: HostMeasures;
@@ -51,7 +51,7 @@ export interface RegisteredHost {
   readonly keyReference: string;
   /** The host key that it must show; absent until it was reached for the first time. */
   readonly fingerprint?: string;
-  /** Absent until it was looked at. */
+  /** Absent until the first check. */
   readonly check?: HostCheck;
   /** The machine it serves. */
   readonly assignment?: HostAssignment;
@@ -94,7 +94,7 @@ export const foldHost = (events: Iterable<HostEvent>): Host => {
   return host;
 };
 
-/** The state as people read it. */
+/** The status shown to users. */
 export type HostStatusWord = 'unchecked' | 'refused' | 'free' | 'in-use';
 
 export const hostStatusWord = (host: RegisteredHost): HostStatusWord => {

@@ -26,7 +26,7 @@ export interface UnknownMachine {
   readonly createdAt: string;
 }
 
-/** `absent`: no provider ever had an unknown machine of this id. */
+/** `absent`: no unknown machine with this id was ever found. */
 export type MachineRecord = { readonly status: 'absent' } | (UnknownMachine & { readonly status: 'unknown' | 'kept' | 'released' });
 
 export const MACHINE_STREAM_PREFIX = 'machine-';
@@ -56,8 +56,8 @@ export const decideAnswerMachine = (machineId: string, record: MachineRecord, an
 };
 
 /**
- * Whose a machine is. `in-use`: a cluster has it, or an operation is making or removing it. `released`: facts have named it and given it up, or a
- * person has. `unknown`: no fact names it. `kept`: it is unknown, and a person has decided that it stays.
+ * Ownership of a machine. `in-use`: it belongs to a cluster, or an operation is creating or removing it. `released`: its cluster or a user
+ * has released it. `unknown`: no fact names it. `kept`: unknown, and a user has decided to keep it.
  */
 export type MachineStanding = 'in-use' | 'released' | 'unknown' | 'kept';
 
@@ -83,8 +83,8 @@ const machineNamedBy = ({ type, data }: ClusterEvent): string | undefined =>
   type === 'NodeReserved' ? data.nodeId : type === 'ClusterRequested' ? endpointMachineId(data.clusterId) : undefined;
 
 /**
- * Ids are given again after the event store was restored from a backup, since they count the nodes that facts know. So the machine must be of the
- * operation that reserved the node; one that does not tell its operation must not be older than the reservation.
+ * Node ids are sequential, so they are reused after the event store is restored from a backup. The machine must therefore come from the operation
+ * that reserved the node. A machine without an operation label must not be older than the reservation.
  */
 const isOrderedIn = ({ operationId, createdAt }: MachineListing, { at, meta }: RecordedFact): boolean =>
   operationId === undefined ? Date.parse(createdAt) >= Date.parse(at) - CLOCK_DIFFERENCE_MS : operationId === meta.correlationId;

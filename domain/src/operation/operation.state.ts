@@ -9,7 +9,7 @@ export interface PlannedStep {
   readonly nodes: readonly string[];
   /** Past this the step is late: see `whenOverdue`. */
   readonly deadlineMs: number;
-  /** `ask`: it goes on, and a person is told. `undo`: it is stopped and everything is undone, since waiting would harm clients. */
+  /** `ask`: the step continues and an operator is notified. `undo`: the operation is undone, since waiting would harm clients. */
   readonly whenOverdue: 'ask' | 'undo';
   readonly undo: PlannedUndo;
   /** True from the first step that can only go forward. */
@@ -18,7 +18,7 @@ export interface PlannedStep {
   readonly writes: 'possible' | 'paused' | 'none';
 }
 
-/** What will be done, told before it is done. The workflow runs exactly these steps. */
+/** The steps of an operation, computed in advance. The workflow runs exactly these steps. */
 export interface OperationPlan {
   readonly kind: string;
   readonly steps: readonly PlannedStep[];
@@ -31,7 +31,7 @@ export interface OperationPlan {
   /** In millionths of a US dollar. */
   readonly costChange: { readonly perHourMicroUsd: number; readonly perMonthMicroUsd: number };
   readonly warnings: readonly string[];
-  /** How the whole is undone once it is done. */
+  /** How to reverse the completed operation. */
   readonly undo: string;
 }
 
@@ -49,7 +49,7 @@ export type OperatorVerb = 'cancel' | 'retry' | 'skip' | 'abort';
 
 export type Runner = 'watcher' | 'temporal';
 
-/** The journal of one operation, in stream `operation-{id}`. Its beginning and end stand in the cluster's stream: there they are the lock. */
+/** The journal of one operation, in stream `operation-{id}`. Its start and end are in the cluster's stream, where they take and release the lock. */
 export type OperationEvent =
   | { type: 'StepStarted'; data: StepData & { attempt: number } }
   | { type: 'StepCompleted'; data: StepData & { durationMs: number; result?: unknown } }
@@ -61,11 +61,11 @@ export type OperationEvent =
   | { type: 'PointOfNoReturnPassed'; data: StepData }
   | { type: 'OperationStuck'; data: StepData & { undoing: boolean; problem: StepProblem; answers: readonly OperatorVerb[] } }
   | { type: 'OperatorAnswered'; data: StepData & { verb: OperatorVerb; actor: string; reason?: string } }
-  /** `direction`: decided before its workflow was ended, and kept to whatever happens until it is started again. Absent where somebody else ended it. */
+  /** `direction`: decided before Holdfast terminated the workflow, and binding for the next run. Absent if the workflow was ended from outside. */
   | { type: 'OperationInterrupted'; data: { operationId: string; clusterId: string; by: string; detail: string; direction?: 'forward' } }
-  /** Machines had seen tokens that are higher than the clock gives; the operation holds the lock, and goes on above `above`. */
+  /** A machine had seen a higher token than the clock yields. The operation holds the lock, so it continues with tokens higher than `above`. */
   | { type: 'FencingTokenRaised'; data: StepData & { above: number } }
-  /** A watcher runs the operation from here, since Temporal is unreachable, or Temporal gets it back. Whoever ran it before is refused. */
+  /** A watcher takes over the operation while Temporal is unreachable, or returns it to Temporal. The previous runner is refused from now on. */
   | { type: 'RunnerChanged'; data: { operationId: string; clusterId: string; runner: Runner; cause: string } }
   /** The first fact of a run that continues an interrupted operation. */
   | { type: 'OperationResumed'; data: { operationId: string; clusterId: string; direction: 'forward' | 'undo'; cause: string } };
@@ -140,7 +140,7 @@ export const evolveJournal = (journal: OperationJournal, event: OperationEvent):
     case 'FencingTokenRaised':
       return journal;
     default:
-      // A fact of a newer version says nothing that is known here.
+      // Ignore facts of a newer version.
       event satisfies never;
       return journal;
   }
@@ -148,7 +148,7 @@ export const evolveJournal = (journal: OperationJournal, event: OperationEvent):
 
 const withoutStuck = ({ stuck: _, ...journal }: OperationJournal): OperationJournal => journal;
 
-/** A new attempt keeps the problem of the one before: it is what people want to know of a step that does not get on. */
+/** A new attempt keeps the previous attempt's problem, so that users can see why the step makes no progress. */
 const withStep = (journal: OperationJournal, name: string, attempt: number): OperationJournal => {
   const problem = journal.steps.find((step) => step.name === name)?.problem;
   const step: StepState = { name, status: 'running', attempt, ...(problem === undefined ? {} : { problem }) };
@@ -160,7 +160,7 @@ const endStep = (journal: OperationJournal, name: string, end: Omit<StepState, '
   steps: journal.steps.map((step) => {
     if (step.name !== name) return step;
     const { problem, ...before } = step;
-    // Why it was undone or skipped stays known.
+    // Keep the reason why the step was undone or skipped.
     return { ...before, ...(end.status !== 'completed' && problem !== undefined ? { problem } : {}), ...end };
   }),
 });

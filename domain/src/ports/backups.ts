@@ -44,7 +44,7 @@ export interface BackupRepositories {
  * Every object is compressed and encrypted before it leaves its machine, and appears whole or not at all. Methods throw RepositoryFailed.
  */
 export interface BackupRepository {
-  /** Creates the cluster's place if needed, then writes, reads and removes a test object. With `mustExist` no place is created: a missing one may only be unmounted. */
+  /** Creates the cluster's folder if needed, then writes, reads and removes a test object. `mustExist` creates no folder: a missing one may only be unmounted. */
   check(options?: { readonly mustExist?: boolean }): Promise<void>;
   /** Names that begin with the prefix, sorted. Throws, and never returns an empty list, when the repository cannot be reached. */
   list(prefix: string): Promise<readonly string[]>;
@@ -92,13 +92,13 @@ export interface StoredObject {
   /** Before compression. */
   readonly bytes: number;
   readonly storedBytes: number;
-  /** Opaque; `get` refuses an object that has another. */
+  /** Opaque. `get` refuses an object whose checksum differs. */
   readonly checksum: string;
 }
 
 export interface TransferOptions {
   readonly signal: AbortSignal;
-  /** Called every few seconds while bytes move. A transfer has no time limit, but fails when it stands still for long. */
+  /** Called every few seconds during progress. A transfer has no time limit, but fails if it stalls. */
   readonly onProgress?: (progress: CopyProgress) => void;
 }
 
@@ -180,7 +180,7 @@ export interface EngineBackups {
   guard?(node: EngineNode, credentials: EngineCredentials): Promise<void>;
   /** For shards, which have no endpoint to close: disconnects clients and refuses their logins, or admits them again. A restart admits them too. */
   admitClients?(node: EngineNode, credentials: EngineCredentials, areAdmitted: boolean): Promise<void>;
-  /** Why the backups of all shards together are no backup of the cluster, as a sentence: slots have moved between them. */
+  /** Returns why the shards' backups do not form a complete backup (slots moved between them), or undefined. */
   whyIncomplete?(shards: readonly ServerBackup[]): string | undefined;
   /** Absent where the engine has no point-in-time recovery. */
   readonly log?: LogArchiving;
@@ -230,6 +230,6 @@ export interface LogArchiving {
   findProblem(primary: EngineNode, credentials: EngineCredentials, archived: readonly string[]): Promise<string | undefined>;
   /** The latest time to which the backup can be rolled forward without a gap; its `consistentAt` when there is no such log. */
   restorableUntil(backup: ServerBackup, archived: readonly string[]): string;
-  /** Those of the names that none of the backups needs, nor any later one. */
+  /** Returns the archived names that neither these backups nor later ones need. */
   obsolete(backups: readonly [ServerBackup, ...ServerBackup[]], archived: readonly string[]): readonly string[];
 }

@@ -10,36 +10,36 @@ export interface Backend {
 }
 
 /**
- * A question that tells whether clients may be led to a server: asked each second by the endpoint itself, so also while Holdfast is away.
- * The server's driver makes the account. A server that cannot be asked, since it is full or does not know the account, is treated as one
- * that is only known to listen: a check must not take away what works.
+ * A health check that decides whether clients are routed to a server. The endpoint runs it every second, even while Holdfast is down.
+ * The engine driver creates the account. If the check cannot log in (no free connection, unknown account), a listening server
+ * counts as healthy: the check must not take a working server out of service.
  */
 export type MemberCheck = SqlCheck | RedisCheck;
 
 interface Check {
-  /** It may do nothing but ask. Programs that check say the same words each time, and so log in without a password where servers take none in clear. */
+  /** May only run the check. Checks send fixed bytes, so the account has no password unless the server accepts cleartext passwords. */
   readonly account: string;
 }
 
 interface Question extends Check {
-  /** A statement that answers one row with one value. */
+  /** A query that returns one row with one value. */
   readonly question: string;
-  /** The value that says yes; in no other answer, nor in the names of its columns. */
+  /** The value that means healthy. It must not occur in any other result or in a column name. */
   readonly yes: string;
 }
 
 export interface MysqlCheck extends Question {
   readonly protocol: 'mysql';
-  /** How the server recognises the account. With neither is anything asked of one that has no password. */
+  /** Authentication plugin. Neither one sends a further challenge to an account without a password. */
   readonly plugin: 'caching_sha2_password' | 'mysql_native_password';
-  /** An answer without a row says yes, too. */
+  /** An empty result also means healthy. */
   readonly orNoRow?: true;
 }
 
 export interface PostgresqlCheck extends Question {
   readonly protocol: 'postgresql';
   readonly database: string;
-  /** The cluster's own; see `EngineCredentials`. Absent in what is known of every cluster. */
+  /** Set per cluster (see `EngineCredentials`); absent in the catalogue. */
   readonly password?: string;
 }
 
@@ -48,23 +48,23 @@ export type SqlCheck = MysqlCheck | PostgresqlCheck;
 /** Valkey and Redis: whether it is a primary, or a replica with a link to one (ROLE). */
 export interface RedisCheck extends Check {
   readonly protocol: 'redis';
-  /** The servers take encrypted connections only. Others are asked in clear: nothing of a check is secret. */
+  /** The servers require TLS. Otherwise the check is unencrypted, since it contains no secret. */
   readonly encrypted?: true;
 }
 
 /**
- * Where the two addresses lead. Readers are led to the read-write backend while `readOnly` is empty or, with a `check`, while it says no of all
- * of them; and to replicas that are behind while the read-write backend does not answer either.
+ * The backends of the two addresses. Readers go to the read-write backend while `readOnly` is empty or all its backends fail the `check`.
+ * If the read-write backend is down too, readers go to stale replicas.
  */
 export interface Routing {
-  /** Absent: new connections wait for a short time and are then refused; those that are there stay until their server ends them. */
+  /** If absent, new connections wait briefly and are then refused. Existing connections stay until their server closes them. */
   readonly readWrite?: Backend;
   readonly readOnly: readonly Backend[];
-  /** All of them take writes: while the read-write backend does not answer, writers are led to the first of the others that does. */
+  /** All backends are writable: while the read-write backend is down, writers go to the first healthy one of the others. */
   readonly allTakeWrites?: true;
   /**
-   * How a server is asked that is checked; absent: whether it listens. It holds from the endpoint's opening: one that was opened
-   * without it goes on as it was, since its servers may not know the account.
+   * The health check; a TCP check if absent. Fixed when the endpoint is opened: an endpoint opened without a check
+   * does not get one later, since its servers may lack the account.
    */
   readonly check?: MemberCheck;
 }
@@ -74,20 +74,20 @@ export interface Routing {
  * Every call may be repeated, and each sets the whole state.
  */
 export interface EndpointDriver {
-  /** Installs its program. `open` does the same where it is missing. */
+  /** Installs the proxy. `open` also does so if needed. */
   install(machine: Machine): Promise<void>;
-  /** Installs and starts it on the machine; answers once it accepts connections. */
+  /** Installs and starts the proxy. Returns when it accepts connections. */
   open(machine: Machine, ports: { readWrite: number; readOnly: number }, routing: Routing): Promise<void>;
   /**
-   * Changes where new connections go, at once and also after a restart. Existing connections to servers that are still in use stay. Those of readers to
-   * `leaving`, which the routing no longer has, stay until the next call.
+   * Changes the routing of new connections, immediately and persistently. Existing connections to servers that are still in use stay open.
+   * Read-only connections to `leaving`, which is no longer in the routing, stay open until the next call.
    */
   route(machine: Machine, routing: Routing, options?: { readonly leaving?: Backend }): Promise<void>;
   /** How many connections clients have to this server. */
   connectionsTo(machine: Machine, server: Backend): Promise<number>;
   /**
-   * Lets only clients with these addresses in, in canonical form; none given: everybody. Holds until it is called again, also before `open` and
-   * after a restart. Ends the connections of others, and leaves the rest alone.
+   * Allows only clients with these addresses (canonical form); an empty list allows all. May be called before `open`, and persists
+   * across restarts. Closes only the connections of clients that are no longer allowed.
    */
   admit(machine: Machine, clients: readonly string[]): Promise<void>;
   /** Stops accepting and ends the connections. */
@@ -111,7 +111,7 @@ export interface PoolSettings {
   readonly readWritePort: number;
   /** Of `POOL_LOOKUP.user`. */
   readonly password: string;
-  /** What it shows to clients, and the authority by which it knows the servers. Absent where the servers do not encrypt. */
+  /** The pool's certificate, and the authority with which it verifies servers. Absent if the servers do not use TLS. */
   readonly identity?: Identity & { readonly authority: string };
   /** As for `admit`. */
   readonly clients: readonly string[];
@@ -123,11 +123,11 @@ export type PoolPause = 'idle' | 'timed-out' | 'not-running';
 /** The pooled address: a program on the endpoint's machine that lends each transaction a connection to the primary. Every call may be repeated. */
 export interface PoolDriver {
   install(machine: Machine): Promise<void>;
-  /** Starts it, or gives the running one these settings while its clients stay connected. */
+  /** Starts the pool, or reconfigures a running pool without disconnecting clients. */
   open(machine: Machine, settings: PoolSettings): Promise<void>;
   /** Throws unless it reaches the primary and can look up users there. */
   verify(machine: Machine): Promise<void>;
-  /** Lets only clients with these addresses in; none given: everybody. Without a firewall, it ends all connections if one of them is no longer allowed. */
+  /** Allows only clients with these addresses; an empty list allows all. Without a firewall, closes all connections if any is no longer allowed. */
   admit(machine: Machine, clients: readonly string[]): Promise<void>;
   /**
    * Lets new transactions wait, waits for running ones for POOL_DRAIN_SECONDS, closes the connections to the primary, calls `work`, and resumes.

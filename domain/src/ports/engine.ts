@@ -3,15 +3,15 @@ import type { LoginWithOwnPassword } from '../cluster/logins.js';
 import type { Identity } from './secrets.js';
 import type { Machine } from './machine.js';
 
-/** Where a node's server listens: enough to ask it. */
+/** What is needed to connect to a node's server. */
 export interface ServerAddress {
   readonly machine: Pick<Machine, 'address'>;
   /** The node's name, used as its replication name. */
   readonly name: string;
   readonly port: number;
   /**
-   * Certificate of the cluster's authority, PEM. Who connects sends nothing before the server has shown a certificate that it has signed, for the
-   * address asked. Absent where the server has none: then it is spoken to in clear.
+   * The cluster's CA certificate, PEM. The server's certificate and address are verified against it before anything is sent.
+   * Absent if the server has no certificate; connections are then unencrypted.
    */
   readonly authority?: string;
 }
@@ -19,7 +19,7 @@ export interface ServerAddress {
 /** One node as an engine driver sees it. */
 export interface EngineNode extends ServerAddress {
   readonly machine: Machine;
-  /** The server refuses connections in clear, but those that do not leave its computer. */
+  /** The server refuses unencrypted connections, except from its own computer. */
   readonly onlyEncrypted?: boolean;
   readonly engineVersion: string;
   readonly memoryBytes: number;
@@ -31,7 +31,7 @@ export interface SyncPolicy {
   readonly among: readonly string[];
 }
 
-/** What a server shows, and by whom it knows others. */
+/** A server's key and certificate, and the authority with which it verifies peers. */
 export interface ServerIdentity extends Identity {
   /** Certificate of the authority that has signed it, PEM. */
   readonly authority: string;
@@ -43,15 +43,15 @@ export interface ServerIdentity extends Identity {
 export interface EngineCredentials {
   readonly superuser: { readonly user: string; readonly password: string };
   readonly replication: { readonly user: string; readonly password: string };
-  /** Its password belongs to its user: drivers set it when they make the user, and later only when `configure` is told to. */
+  /** The user may change this password. Drivers set it when they create the user, and later only if `configure` is told to. */
   readonly application: { readonly user: string; readonly password: string; readonly database: string };
-  /** Who manages databases and users, but neither the server nor replication. Absent where there shall be none. */
+  /** Manages databases and users, but not the server or replication. If absent, no such user is created. */
   readonly administrator?: { readonly username: string; readonly password: string };
   /** Of the accounts whose credentials were rotated. */
   readonly rotated?: Readonly<Partial<Record<LoginWithOwnPassword, AcceptedLogins>>>;
-  /** By which endpoints ask a server of PostgreSQL whether it serves; absent where nobody asks. */
+  /** Password of the endpoint's health check on PostgreSQL. Absent if there is no such check. */
   readonly checkPassword?: string;
-  /** Random text that a new group of members is named after; absent where the driver shall choose. A group keeps the name that it began with. */
+  /** Random text from which a new group's name is derived. If absent, the driver chooses. An existing group keeps its name. */
   readonly groupIdentity?: string;
 }
 
@@ -60,14 +60,14 @@ export interface PasswordLogin {
   readonly password: string;
 }
 
-/** How clients get into one account: the current login, and during a grace period the former one. */
+/** The valid logins of an account: the current one and, during a grace period, the previous one. */
 export type AcceptedLogins = readonly [current: PasswordLogin] | readonly [current: PasswordLogin, former: PasswordLogin];
 
 /** Passwords of clients' accounts on a running server, in any mode. `account` is the name that the account was created with. */
 export interface ClientPasswords {
   /** Whether replication carries passwords: then they are set on one node that takes writes, else on every node. */
   readonly areReplicated: boolean;
-  /** Makes these the only logins of the account, also after a restart. One that was valid and stays so is never refused in between. Sessions stay. */
+  /** Persistently makes these the account's only logins. A login that stays valid works throughout the change. Open sessions are kept. */
   set(node: EngineNode, account: string, logins: AcceptedLogins, credentials: EngineCredentials): Promise<void>;
   /** Whether the server has all of these logins, and whether it has others for the account. */
   compare(node: EngineNode, account: string, logins: AcceptedLogins, credentials: EngineCredentials): Promise<{ readonly hasAll: boolean; readonly hasOthers: boolean }>;
@@ -75,10 +75,10 @@ export interface ClientPasswords {
   endSessions(node: EngineNode, account: string, credentials: EngineCredentials): Promise<void>;
 }
 
-/** What is wanted of a node apart from its role. What is not named stays as it is. */
+/** Desired settings of a node, apart from its role. Omitted settings are unchanged. */
 export interface NodeSettings {
   readonly parameters?: ServerParameters;
-  /** Whose passwords are set to those in the credentials, whatever they are. */
+  /** Logins whose passwords are reset to those in the credentials. */
   readonly resetPasswords?: readonly LoginWithOwnPassword[];
 }
 
@@ -86,11 +86,11 @@ export interface NodeSettings {
 export interface Configured {
   /** Parameters whose new values are in force only after a restart. */
   readonly restartNeeded: readonly string[];
-  /** Users who have given themselves another password: the one in the credentials does not let them in. */
+  /** Users who changed their own password, so that the stored one no longer works. */
   readonly changedPasswords: readonly LoginWithOwnPassword[];
 }
 
-/** A user of the databases that people make, beside the application's. */
+/** An additional database user, besides the application's. */
 export interface DatabaseUser {
   readonly name: string;
   readonly password: string;
@@ -117,15 +117,15 @@ export type NodeHealth =
       /** A sentence that begins with the node's name. */
       readonly problem: string;
       /**
-       * `starting`: there is a server, or its machine says so, and it lets nobody in yet: after a crash it may have what no replica has. `full`: it serves, and has no
-       * free connection. `down`: no program listens. Absent where nobody answers: it may hang, or the network may be broken.
+       * `starting`: the server runs but accepts no connections yet; after a crash it may have data that no replica has. `full`: no free connection.
+       * `down`: nothing is listening. Absent if there is no response: the server may hang, or the network may be down.
        */
       readonly because?: 'starting' | 'full' | 'down';
     }
   | {
       readonly reachable: true;
       readonly role: 'primary' | 'replica';
-      /** On a primary that was not stopped cleanly: it serves nobody until `reopenPrimary`, and calls itself a replica that does not stream. */
+      /** A primary that was not stopped cleanly. It refuses clients until `reopenPrimary`, and reports itself as a replica that is not streaming. */
       readonly isClosed?: true;
       readonly position: LogPosition;
       /** On a replica: connected to its upstream and receiving. */
@@ -134,7 +134,7 @@ export type NodeHealth =
       readonly replayLagBytes: number;
       /** How much log it has, applied or not, in bytes from the beginning of its history. Absent where the engine does not count them. */
       readonly logBytes?: number;
-      /** On a primary: those who stream from it. */
+      /** On a primary: the connected replicas. */
       readonly replicas: readonly ReplicaView[];
       readonly serverVersion: string;
     };
@@ -146,23 +146,22 @@ export interface LocalTable {
   readonly bytes: number;
 }
 
-/** What a node says of itself, without its replicas: cheap enough to be asked each second. */
+/** A node's health without its replicas. Cheap enough to query every second. */
 export type OwnHealth = Extract<NodeHealth, { reachable: false }> | Omit<Extract<NodeHealth, { reachable: true }>, 'replicas'>;
 
-/** Asks one server again and again, over a connection that stays open between the questions. */
+/** Checks one server repeatedly over a persistent connection. */
 export interface NodeProbe<Health> {
   /**
-   * One question at a time. A server that does not answer within PROBE_TIMEOUT_MS is not reachable. Throws when the server answers and
-   * refuses to be asked. The next question opens a new connection after either.
+   * Runs one check; calls must not overlap. A server that does not respond within PROBE_TIMEOUT_MS is unreachable. Throws if the server
+   * rejects the check. In both cases the next check opens a new connection.
    */
   look(): Promise<Health>;
   close(): void;
 }
 
-/** Each of the two or three statements of a question, and opening the connection, may take this long. */
+/** Timeout for connecting, and for each of the two or three statements of a check. */
 export const PROBE_TIMEOUT_MS = 800;
 
-/** How far a copy is. */
 export interface CopyProgress {
   readonly doneBytes: number;
   /** An estimate; absent until there is one. */
@@ -170,8 +169,8 @@ export interface CopyProgress {
 }
 
 /**
- * Reason to abort a signal with when this worker stops and the operation does not: the call ends at once, and a copy that it waits for
- * runs on. The next call finds that copy and waits for it. With any other reason nothing is left running.
+ * Abort reason for a worker shutdown during an operation. The call ends immediately, but a copy in progress keeps running, and the
+ * next call waits for that copy. Any other abort reason also stops the copy.
  */
 export class WorkerStopping extends Error {
   override readonly name = 'WorkerStopping';
@@ -192,7 +191,7 @@ export interface Inspection {
 /** How a former primary became a replica: see `ReplicatedEngine.rejoinAsReplica`. */
 export interface Rejoined {
   readonly way: 'as-is' | 'rewind' | 'clone';
-  /** Absent when nothing of the node's own was given up. */
+  /** Absent if no data of the node was discarded. */
   readonly kept?: KeptData;
 }
 
@@ -213,7 +212,7 @@ export interface RowComparison {
 
 export interface ReopenOptions {
   readonly signal: AbortSignal;
-  /** Replicas that do not answer are not waited for: what only they have is lost. A decision of an operation or a person. */
+  /** Do not wait for unreachable replicas; data that only they have is lost. Decided by an operation or a user. */
   readonly withoutSilent: boolean;
 }
 
@@ -224,53 +223,53 @@ export interface Reopened {
   readonly source?: string;
   /** Replicas that did not answer and were not waited for. */
   readonly silent: readonly string[];
-  /** What only this node had, where it took over a replica's data. */
+  /** Data that only this node had, if it adopted a replica's data. */
   readonly kept?: KeptData;
 }
 
 /**
- * The driver of one engine family with one writable primary, on any machine. It knows no provider. Every method may be
- * repeated after it was killed in the middle, and answers the same.
+ * The driver of an engine family with one writable primary. Independent of the provider. Every method is idempotent,
+ * even after an interrupted call.
  */
 export interface ReplicatedEngine {
   readonly passwords: ClientPasswords;
-  /** Programs on the machine, in the right version. */
+  /** Installs the engine in the node's version. */
   install(node: EngineNode): Promise<void>;
   /**
-   * Has the server show this certificate to whoever connects from now on, also while it runs: without a restart, and connections that are open
-   * stay. Answers false, and does nothing, where the server was built without TLS. Absent where no server of the engine has it.
+   * Installs the certificate for new connections, without a restart and without closing open connections. Returns false and does
+   * nothing if the server was built without TLS. Absent if the engine has no TLS support.
    *
    * @param credentials absent before the server's first start
    */
   certify?(node: EngineNode, identity: ServerIdentity, credentials?: EngineCredentials): Promise<boolean>;
-  /** Data directory, configuration, server, users; answers when it accepts writes. */
+  /** Creates the data directory, configuration and users, and starts the server. Returns when it accepts writes. */
   startAsPrimary(node: EngineNode, credentials: EngineCredentials): Promise<void>;
-  /** Room for the replica on its upstream (PostgreSQL: a physical slot), so that the log it needs is kept. */
+  /** Makes the upstream retain the log that the replica needs (PostgreSQL: a physical replication slot). */
   reserveReplica(upstream: EngineNode, replicaName: string, credentials: EngineCredentials): Promise<void>;
-  /** Gives that room back. */
+  /** Undoes `reserveReplica`. */
   releaseReplica(upstream: EngineNode, replicaName: string, credentials: EngineCredentials): Promise<void>;
   /**
-   * Full copy of the upstream's data into an empty node. Goes on with a copy that another worker has begun where the engine can; else
-   * a half copy is thrown away. `onProgress` is called every few seconds while the copy gets further, and not while it stands still.
+   * Copies all of the upstream's data to an empty node. Resumes another worker's copy if the engine can; otherwise discards
+   * the partial copy. `onProgress` is called every few seconds, but not while the copy is stalled.
    */
   cloneFrom(node: EngineNode, upstream: EngineNode, credentials: EngineCredentials, signal: AbortSignal, onProgress?: (progress: CopyProgress) => void): Promise<void>;
   /** Starts a node that holds a copy as a replica of `upstream`, or points a running replica to it. */
   followUpstream(node: EngineNode, upstream: EngineNode, credentials: EngineCredentials): Promise<void>;
-  /** Answers when the replica streams and has replayed what the upstream had at the call. */
+  /** Returns when the replica is streaming and has replayed all that the upstream had at the time of the call. */
   waitUntilCaughtUp(node: EngineNode, upstream: EngineNode, credentials: EngineCredentials, signal: AbortSignal): Promise<void>;
   setSyncPolicy(node: EngineNode, policy: SyncPolicy, credentials: EngineCredentials): Promise<void>;
   health(node: EngineNode, credentials: EngineCredentials): Promise<NodeHealth>;
   /**
-   * Brings a running node to what is wanted: its parameters, and its users with their rights, on a primary alone where replicas get them by
-   * replication. Without a restart. Throws `ParameterRefused` before it changes a parameter that is not open to users, and for a value that the
-   * server does not take.
+   * Applies parameters, users and privileges to a running node, without a restart. If users are replicated, they are changed only on
+   * the primary. Throws `ParameterRefused`, before changing it, for a parameter that users may not set, and for a value that the
+   * server rejects.
    */
   configure(node: EngineNode, settings: NodeSettings, credentials: EngineCredentials): Promise<Configured>;
-  /** For watching a node. Opens no connection yet. `onBroken` is called when its connection breaks between two questions: the server may have died. */
+  /** Creates a probe without connecting. `onBroken` is called if the connection breaks between checks, which may mean that the server died. */
   probe(node: ServerAddress, superuser: EngineCredentials['superuser'], onBroken?: () => void): NodeProbe<OwnHealth>;
   /**
-   * These two only where the administrator cannot do it on the server: Valkey and Redis let who may make one user give every right to all. On
-   * every node of the cluster, and for those that join later. They refuse what replication and Holdfast need.
+   * Only for Valkey and Redis, where the administrator may not manage users: that privilege would allow granting any other. Both methods
+   * apply to all nodes, including those that join later, and refuse the users that replication and Holdfast need.
    */
   setUser?(nodes: readonly EngineNode[], user: DatabaseUser, credentials: EngineCredentials): Promise<void>;
   removeUser?(nodes: readonly EngineNode[], name: string, credentials: EngineCredentials): Promise<void>;
@@ -283,34 +282,34 @@ export interface ReplicatedEngine {
   /** Lets a pool log in with this password and look up users; see `POOL_LOOKUP`. Absent where the engine has no pool. */
   admitPool?(primary: EngineNode, password: string, credentials: EngineCredentials): Promise<void>;
   dismissPool?(primary: EngineNode, credentials: EngineCredentials): Promise<void>;
-  /** Makes the write pause short (PostgreSQL: checkpoint) on the old and the coming primary, and on those of the other replicas that answer. */
+  /** Shortens the write pause (PostgreSQL: a checkpoint). Runs on the primary, the candidate and the other reachable replicas. */
   prepareSwitchover(primary: EngineNode, candidate: EngineNode, credentials: EngineCredentials, others?: readonly ServerAddress[]): Promise<void>;
   /**
-   * Keeps a primary from accepting writes, also over its restart, until `unfence`, and ends what could still write; all its log is
-   * handed to connected replicas. PostgreSQL: a clean stop. Answers the last position. Throws when that takes longer than allowed,
-   * and the primary then still serves.
+   * Stops a primary from accepting writes until `unfence`, even across restarts, and ends sessions that could still write. All its log is
+   * sent to connected replicas. PostgreSQL: a clean shutdown. Returns the last log position. Throws on timeout,
+   * in which case the primary still serves.
    */
   fence(node: EngineNode, credentials: EngineCredentials, timeoutMs: number): Promise<LogPosition>;
-  /** Lets a fenced primary serve again; answers when it accepts writes. */
+  /** Lets a fenced primary serve again. Returns when it accepts writes. */
   unfence(node: EngineNode, credentials: EngineCredentials): Promise<void>;
-  /** Answers when the replica has received and replayed everything up to the position; throws at the limit. */
+  /** Returns when the replica has replayed up to the position. Throws on timeout. */
   waitForPosition(node: EngineNode, position: LogPosition, credentials: EngineCredentials, timeoutMs: number): Promise<void>;
-  /** Clean stop. Throws when it does not stop in time, and it then still serves. */
+  /** Shuts the server down cleanly. Throws on timeout, in which case the server still serves. */
   stopCleanly(node: EngineNode, credentials: EngineCredentials, timeoutMs: number): Promise<void>;
   /**
-   * Whether a replica has received log that another one lacks, applied or not. For choosing the successor of a primary that is gone. Where each has
-   * something that the other lacks, true only for the one whose log comes from the newer primary: a failover has given up the rest of the older one's.
+   * Reports whether `replica` has received log, applied or not, that `other` lacks. Used to choose a failover candidate. If the two have diverged,
+   * true only for the one whose log comes from the newer primary: a failover has discarded the rest of the older primary's log.
    */
   hasMore(replica: EngineNode, other: EngineNode, credentials: EngineCredentials): Promise<boolean>;
-  /** Ends the server for certain, by force where it does not end in good order. It stays stopped over a restart of its machine. */
+  /** Stops the server, by force if a clean shutdown fails. It stays stopped after a reboot. */
   halt(node: EngineNode): Promise<void>;
-  /** Starts a stopped node in the role its files say. */
+  /** Starts a stopped node in its configured role. */
   start(node: EngineNode, credentials: EngineCredentials): Promise<void>;
   /**
-   * Only where an engine can lose writes that its replicas have (Valkey, Redis). After an unclean stop (power cut, crash) a primary with replicas
-   * starts closed: it serves no client and feeds no replica. This compares it with its replicas, lets it take over what they have more, and
-   * opens it. Opens a fenced one too, so it is only for the holder of the cluster's lock. Nothing to do when it is open. Throws while a replica
-   * is silent, unless `withoutSilent`, and when one was promoted meanwhile.
+   * Only for engines whose primary can lose writes that its replicas have (Valkey, Redis). After a crash or power cut, a primary with replicas
+   * starts closed: it refuses clients and replicas. This method compares it with its replicas, adopts newer data from them, and opens it.
+   * It also opens a fenced primary, so the caller must hold the cluster's lock. Does nothing if the primary is open. Throws if a replica
+   * is unreachable (unless `withoutSilent`) or has been promoted.
    */
   reopenPrimary?(node: EngineNode, replicas: readonly EngineNode[], credentials: EngineCredentials, options: ReopenOptions): Promise<Reopened>;
   /** Only where servers keep their log for days (MySQL, MariaDB): removes from the node the log that each of the others has applied. */
@@ -334,11 +333,11 @@ export interface ReplicatedEngine {
   condemnData(node: EngineNode, primary: EngineNode, credentials: EngineCredentials): Promise<void>;
   /** False from `condemnData` until the new copy is complete, and during any other copy or rewind. A server may answer meanwhile. */
   hasCompleteData(node: EngineNode): Promise<boolean>;
-  /** Makes a replica the primary; answers when it accepts writes. Nothing to do when it is one. */
+  /** Promotes a replica and returns when it accepts writes. Does nothing if it is already a primary. */
   promote(node: EngineNode, credentials: EngineCredentials): Promise<void>;
   /**
-   * Makes a former primary (fenced or stopped) a replica of `upstream`: as it is where its log is a prefix of the
-   * upstream's, else by rewind, else by a new copy. Answers which way, and where data lies now that only this node had.
+   * Makes a former primary (fenced or stopped) a replica of `upstream`: unchanged if its log is a prefix of the upstream's,
+   * else by rewind, else by a new copy. Returns the method used, and the location of any data that only this node had.
    */
   rejoinAsReplica(
     node: EngineNode,

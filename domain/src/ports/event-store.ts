@@ -18,7 +18,7 @@ export interface ReadAllOptions {
   readonly limit: number;
   /** Only these fact types; all when absent. */
   readonly types?: readonly string[];
-  /** Only streams whose name starts so; all when absent. */
+  /** Only streams with this name prefix; all when absent. */
   readonly streamPrefix?: string;
 }
 
@@ -38,7 +38,7 @@ export interface FactPage {
 /** How the facts of a stream become a state. */
 export interface StateFold<S> {
   readonly name: string;
-  /** Raise it when the state gets another shape, or a fact another meaning: states that were kept under a lower number are then thrown away. */
+  /** Increment when the state's structure or a fact's meaning changes. Stored states with a lower number are discarded. */
   readonly shape: number;
   readonly initial: S;
   evolve(state: S, fact: RecordedFact): S;
@@ -54,7 +54,7 @@ export interface StreamState<S> {
 }
 
 /**
- * The truth: append-only streams of facts with one global order.
+ * The source of truth: append-only streams of facts with one global order.
  *
  * Every adapter passes `test/contracts/event-store.contract.ts`.
  */
@@ -68,13 +68,13 @@ export interface EventStore {
   /** Facts of one stream in order, upcast to the newest schema; empty for a stream that does not exist. */
   readStream(stream: string, options?: { fromVersion?: number; limit?: number }): Promise<RecordedFact[]>;
   /**
-   * The state that the facts of a stream make, now or at an instant; undefined when there were none. As fast for a hundred thousand facts
-   * as for ten: the store keeps states, and folds only what came after them. A kept state whose last fact is not in the stream is not used.
+   * Returns the state of a stream, now or at a given time; undefined if it had no facts. The cost does not grow with the stream: the store keeps
+   * snapshots and folds only later facts. A snapshot whose last fact is not in the stream is ignored.
    */
   readState<S>(stream: string, fold: StateFold<S>, options?: { at?: Date }): Promise<StreamState<S> | undefined>;
   /** The fact that accepted an operation, and the one that ended it, whichever cluster's stream they are in; empty for an unknown operation. */
   readOperationBounds(operationId: string): Promise<RecordedFact[]>;
-  /** Names of the streams that begin so, sorted. */
+  /** Returns the sorted names of the streams with this prefix. */
   listStreams(prefix: string): Promise<string[]>;
   /** Facts of all streams in the global order. Never skips a fact that becomes visible later. Throws PositionLost. */
   readAll(options: ReadAllOptions): Promise<FactPage>;
@@ -106,7 +106,7 @@ export class DuplicateFact extends Error {
   }
 }
 
-/** The store has no fact as new as the position: it was set back to an earlier state. Whoever follows it begins anew; new facts may get positions before this one. */
+/** The position is ahead of the store, which was restored to an earlier state. Subscribers must start over, since new facts may get earlier positions. */
 export class PositionLost extends Error {
   override readonly name = 'PositionLost';
   constructor(position: Position) {

@@ -1,7 +1,7 @@
 import type { KeptData } from '../cluster/cluster.shape.js';
 import type { Configured, EngineCredentials, EngineNode, LogPosition, NodeProbe, NodeSettings, RowComparison, ServerAddress, ServerIdentity } from './engine.js';
 
-/** What a member says of itself and of the group as it sees it. */
+/** A member's own state and its view of the group. */
 export type MemberHealth =
   | { readonly reachable: false; readonly problem: string }
   | {
@@ -9,8 +9,8 @@ export type MemberHealth =
       /** Takes writes now: in sync with the group, and the group has a quorum. */
       readonly writable: boolean;
       /**
-       * `synced`: a full member. `joining`: it gets state. `donor`: it gives state (and still takes writes where the engine can).
-       * `no-quorum`: cut off from the majority, so it refuses writes. `outside`: it runs and is in no group. `error`: it gave up.
+       * `synced`: a full member. `joining`: receiving a state transfer. `donor`: sending one (still writable if the engine allows).
+       * `no-quorum`: cut off from the majority, so it refuses writes. `outside`: running, but in no group. `error`: failed.
        */
       readonly state: 'synced' | 'joining' | 'donor' | 'no-quorum' | 'outside' | 'error';
       /** The engine's own word for the state, for people. */
@@ -25,52 +25,52 @@ export type MemberHealth =
       readonly serverVersion: string;
     };
 
-/** How a group came back that had been stopped as a whole. */
+/** The result of starting a fully stopped group. */
 export interface GroupStart {
-  /** Name of the member that had the most and began the group. */
+  /** The most advanced member, which bootstrapped the group. */
   readonly startedFrom: string;
   readonly position: LogPosition;
-  /** Names of members whose machines did not answer: they are not in the group yet. Absent where all are. */
+  /** Members that have not joined because their machines were unreachable. Absent if all joined. */
   readonly missing?: readonly string[];
 }
 
 export interface GroupStartOptions {
   /**
-   * Names of members that a person has given up for good. The group is started without them, from the one that has the most of the others, and
-   * what only they had is lost. One that comes back later is not let in with what it has.
+   * Members that a user has declared permanently lost. The group starts from the most advanced remaining member, and data that
+   * only they had is lost. A lost member that comes back cannot rejoin with its old data.
    */
   readonly lost?: readonly string[];
 }
 
 /**
- * The driver of an engine whose nodes are all writable members of one group: Galera, Group Replication. It knows no provider.
- * Every method may be repeated after it was killed in the middle, and answers the same. Errors of nodes are thrown as the
+ * The driver of an engine whose nodes are all writable members of one group: Galera, Group Replication. Independent of the provider.
+ * Every method is idempotent, even after an interrupted call. Errors of nodes are thrown as the
  * adapters' errors with `nodeName` and `logTail`, as in ReplicatedEngine.
  *
- * `members` is always the whole group as it shall be, the node itself included, in one order, also where some have not joined
- * yet: a member that starts alone later must find any of them.
+ * `members` is always the complete desired group in a fixed order, including the node itself and members that have not joined
+ * yet: a member that restarts later must be able to contact any of them.
  */
 export interface MultiPrimaryEngine {
-  /** Programs on the machine, in the right version. */
+  /** Installs the engine in the node's version. */
   install(node: EngineNode): Promise<void>;
   /** As `ReplicatedEngine.certify`. */
   certify?(node: EngineNode, identity: ServerIdentity, credentials?: EngineCredentials): Promise<boolean>;
   /**
-   * Data directory, configuration, users; the first member of a new group. Answers when it accepts writes. Nothing to do where the
-   * node is in a group already, of any size: it never begins a second group beside one of `members` that runs.
+   * Initializes the first member of a new group: data directory, configuration, users. Returns when it accepts writes. Does nothing
+   * if the node is already in a group. Never starts a second group while one of `members` runs in a group.
    */
   bootstrapGroup(node: EngineNode, members: readonly EngineNode[], credentials: EngineCredentials): Promise<void>;
   /**
-   * The node becomes a member by state transfer from one that is in sync; answers when it is in sync and takes writes. An empty
-   * node gets everything; one that left or was stopped gets what it lacks. A half transfer of an earlier try is thrown away.
+   * Joins the node by state transfer from a synced member. Returns when the node is synced and writable. An empty node gets
+   * a full transfer; a former member gets what it lacks. A partial transfer from an earlier attempt is discarded.
    * One at a time: a donor serves one joiner.
    */
   joinGroup(node: EngineNode, members: readonly EngineNode[], credentials: EngineCredentials, signal: AbortSignal): Promise<void>;
   /** Writes the list of members into the configuration of this member, and into the running server, without restarting it. */
   rememberMembers(node: EngineNode, members: readonly EngineNode[], credentials: EngineCredentials): Promise<void>;
   /**
-   * The node says goodbye, so that the group counts one less instead of missing one, and its server stops. Nothing to do where it
-   * is stopped. Throws when that takes longer than allowed.
+   * Leaves the group cleanly, so that the group shrinks instead of counting a failed member, and stops the server.
+   * Does nothing if the server is stopped. Throws on timeout.
    */
   leaveGroup(node: EngineNode, credentials: EngineCredentials, timeoutMs: number): Promise<void>;
   /** Compares the tables of two members that take writes, while clients write to any member. Takes no lock. */
@@ -82,25 +82,25 @@ export interface MultiPrimaryEngine {
   configure(node: EngineNode, settings: NodeSettings, credentials: EngineCredentials): Promise<Configured>;
   /** For watching a member. Opens no connection yet. */
   probe(node: ServerAddress, superuser: EngineCredentials['superuser']): NodeProbe<MemberHealth>;
-  /** Clean stop of the server; like leaveGroup to the group. Throws when it does not stop in time. */
+  /** Shuts the server down cleanly, which affects the group like `leaveGroup`. Throws on timeout. */
   stop(node: EngineNode, credentials: EngineCredentials, timeoutMs: number): Promise<void>;
   /**
-   * Makes the group whole, whatever its members do now. Where a group with a quorum runs, it only joins who is missing. Where none does, all were
-   * stopped or killed: it stops every server, begins with the member that has the most, and joins the others one after the other. Answers
-   * when all are in sync. May be called at any time, again and again.
+   * Brings all members into the group, from any state. If a group with a quorum is running, only joins the missing members. Otherwise
+   * stops every server, bootstraps from the most advanced member, and joins the others one at a time. Returns
+   * when all are synced. Safe to call at any time.
    *
-   * Throws, and changes nothing, where no group runs and a member that is not in `options.lost` cannot be asked: it may have more than the others.
+   * Throws, and changes nothing, if no group is running and a member outside `options.lost` is unreachable: it may be the most advanced.
    */
   startGroup(members: readonly EngineNode[], credentials: EngineCredentials, signal: AbortSignal, options?: GroupStartOptions): Promise<GroupStart>;
 }
 
-/** One shard as it shall be: who takes its writes, and who copies them. */
+/** The desired layout of one shard. */
 export interface Shard {
   readonly primary: EngineNode;
   readonly replicas: readonly EngineNode[];
 }
 
-/** What a node says of itself and of the cluster as it sees it. */
+/** A node's own state and its view of the cluster. */
 export type ShardNodeHealth =
   | { readonly reachable: false; readonly problem: string }
   | {
@@ -111,9 +111,9 @@ export type ShardNodeHealth =
       readonly clusterOk: boolean;
       /** Slots that this node serves; of a replica, those of its primary. */
       readonly slotCount: number;
-      /** Slots that are on their way to or from this node: a move was broken off. */
+      /** Slots that are being imported or migrated, as after an interrupted move. */
       readonly slotsInMotion: number;
-      /** On a replica: the node that it copies, by its name or, where the engine knows no names, as `host:port`. */
+      /** On a replica: its primary's name, or `host:port` if the engine has no node names. */
       readonly primaryName?: string;
       /** On a replica: its link is up and its first copy is done. */
       readonly streaming: boolean;
@@ -127,51 +127,50 @@ export type ShardNodeHealth =
       readonly serverVersion: string;
     };
 
-/** How far a move of slots is. */
 export interface SlotProgress {
   readonly slotsMoved: number;
   readonly slotsToMove: number;
 }
 
-/** How a long move is watched and ended: after the signal it stops between two slots and throws the signal's reason. */
+/** When the signal is aborted, the move stops between two slots and throws the signal's reason. */
 export interface MoveOptions {
   readonly signal: AbortSignal;
-  /** Called now and then, at least each few seconds while it moves. */
+  /** Called at least every few seconds while slots move. */
   readonly onProgress: (progress: SlotProgress) => void;
 }
 
 /**
- * The driver of an engine that spreads its data over shards by slots: Valkey and Redis in cluster mode. It knows no provider.
- * Every method may be repeated after it was killed in the middle, and answers the same: a slot that was left open by an earlier
- * try is closed first, and what is moved already is not moved again.
+ * The driver of an engine that shards its data by slots: Valkey and Redis in cluster mode. Independent of the provider.
+ * Every method is idempotent, even after an interrupted call: a slot that an earlier attempt left open
+ * is closed first, and no slot is moved twice.
  */
 export interface ShardedEngine {
-  /** Programs on the machine, in the right version. */
+  /** Installs the engine in the node's version. */
   install(node: EngineNode): Promise<void>;
   /** As `ReplicatedEngine.certify`. */
   certify?(node: EngineNode, identity: ServerIdentity, credentials?: EngineCredentials): Promise<boolean>;
   /**
-   * Configuration, users and server in cluster mode; it has no slot and knows nobody. Answers when it answers. Keeps what it has on a
-   * repeated call. For as long as it lives, while it is a primary it takes writes only with `required` replicas that have confirmed
-   * lately; 0 is asynchronous.
+   * Configures and starts a server in cluster mode, with users but no slots or peers. Returns when it responds. A repeated call keeps
+   * its data. Whenever the node is a primary, it accepts writes only if `required` replicas have acknowledged
+   * recently; 0 is asynchronous.
    */
   startEmpty(node: EngineNode, required: number, credentials: EngineCredentials): Promise<void>;
   /**
-   * Empty nodes become one cluster: they meet, the slots are spread evenly over the primaries in their order, replicas are attached.
-   * Answers when every node says that all slots are served and every replica streams.
+   * Forms a cluster from empty nodes: connects them, spreads the slots evenly over the primaries in order, and attaches the replicas.
+   * Returns when every node reports all slots as served and every replica is streaming.
    */
   formCluster(shards: readonly Shard[], credentials: EngineCredentials, signal: AbortSignal): Promise<void>;
   /**
-   * An empty node meets `primary`, and with it the cluster, and copies it; answers when it streams. Also points a replica of another
-   * shard to it. `primary` may be empty and alone as yet.
+   * Makes an empty node, or a replica of another shard, a replica of `primary`. Returns when it is streaming.
+   * `primary` may still be empty and outside the cluster.
    */
   attachReplica(node: EngineNode, primary: EngineNode, credentials: EngineCredentials, signal: AbortSignal): Promise<void>;
   /**
-   * An empty node meets the cluster of `primaries` and takes its even share of slots from them while clients write. Answers when all
-   * primaries hold their even share, to one slot. Its replicas are attached by attachReplica, before: so that no slot is ever alone.
+   * Adds an empty node to the cluster of `primaries` and moves an even share of slots to it, online. Returns when the primaries are
+   * balanced to within one slot. Call `attachReplica` first, so that no slot is ever without a replica.
    */
   addShard(primary: EngineNode, primaries: readonly EngineNode[], credentials: EngineCredentials, options: MoveOptions): Promise<void>;
-  /** All slots of a shard go to the `others`, evenly, while clients write. Answers when it serves none. */
+  /** Moves all slots of a shard evenly to the `others`, online. Returns when the shard has none. */
   drainShard(primary: EngineNode, others: readonly EngineNode[], credentials: EngineCredentials, options: MoveOptions): Promise<void>;
   /**
    * Every node of `others` forgets the node, and the node itself is reset, so that gossip does not bring it back. Refused by an
@@ -180,7 +179,7 @@ export interface ShardedEngine {
   forgetNode(node: EngineNode, others: readonly EngineNode[], credentials: EngineCredentials): Promise<void>;
   /** The members forget every node that they count as failed and that is at none of the addresses (`host:port`): its machine is gone. */
   forgetLostNodes(members: readonly EngineNode[], addresses: readonly string[], credentials: EngineCredentials): Promise<void>;
-  /** Where `primaries` do not hold their even share, slots move until they do: the way back of a broken addShard or drainShard. */
+  /** Rebalances the slots over `primaries`. Undoes an interrupted `addShard` or `drainShard`. */
   spreadEvenly(primaries: readonly EngineNode[], credentials: EngineCredentials, options: MoveOptions): Promise<void>;
   /** As `ReplicatedEngine.compareRows`. */
   compareRows(node: EngineNode, primary: EngineNode, credentials: EngineCredentials, signal: AbortSignal): Promise<RowComparison>;
@@ -195,20 +194,19 @@ export interface ShardedEngine {
   /** For watching a node. Opens no connection yet. */
   probe(node: ServerAddress, superuser: EngineCredentials['superuser']): NodeProbe<ShardNodeHealth>;
   /**
-   * A replica takes its shard over while the primary lives (CLUSTER FAILOVER): the primary pauses its clients until the replica has all
-   * its log. Answers when the replica is the primary of the shard and the former primary streams from it. Nothing to do where it
-   * is so. Throws at the limit, and the former primary then still serves.
+   * Switches a shard over to a replica (CLUSTER FAILOVER): the primary pauses its clients until the replica has caught up.
+   * Returns when the replica is the primary and the former primary streams from it. Does nothing if that is already true.
+   * Throws on timeout, in which case the former primary still serves.
    */
   failOverWithinShard(replica: EngineNode, primary: EngineNode, credentials: EngineCredentials, timeoutMs: number): Promise<void>;
   /**
-   * A replica takes its shard over from a primary that is gone, without asking the other shards (CLUSTER FAILOVER TAKEOVER): the one of
-   * `replicas` that answers and has what the others lack (see `hasMore` of `ReplicatedEngine`), or the one that the servers chose by themselves.
-   * Answers its name when it serves the slots.
-   * Changes nothing where `lost` serves them again, and answers that one's name. `lost` is undefined where its machine cannot be reached.
+   * Replaces a shard's lost primary without an election (CLUSTER FAILOVER TAKEOVER). The successor is the most advanced reachable replica
+   * (see `ReplicatedEngine.hasMore`), or the one that the servers have already elected. Returns its name once it serves the slots.
+   * If `lost` serves the slots again, changes nothing and returns its name. `lost` is undefined if its machine is unreachable.
    */
   replaceLostPrimary(lost: EngineNode | undefined, replicas: readonly EngineNode[], credentials: EngineCredentials): Promise<string>;
   /** Clean stop. Throws when it does not stop in time. */
   stop(node: EngineNode, credentials: EngineCredentials, timeoutMs: number): Promise<void>;
-  /** Starts a stopped node as what it was; answers when it answers. */
+  /** Starts a stopped node in its previous role. Returns when it responds. */
   start(node: EngineNode, credentials: EngineCredentials): Promise<void>;
 }

@@ -28,7 +28,7 @@ export interface ServiceSpec {
   readonly name: string;
   readonly argv: readonly [string, ...string[]];
   readonly env?: Readonly<Record<string, string>>;
-  /** Signal that asks it to stop in good order. */
+  /** Signal for a clean shutdown. */
   readonly stopSignal: 'SIGTERM' | 'SIGINT' | 'SIGQUIT' | 'SIGUSR1';
   /** Signal that makes it read its configuration again. */
   readonly reloadSignal?: 'SIGHUP' | 'SIGUSR2';
@@ -49,7 +49,7 @@ export interface MachineMetrics {
   readonly loadAverage1m: number;
 }
 
-/** Where one machine is reached. They are the same on most machines; a cloud server often has another one for each. */
+/** The addresses of a machine. Usually identical, but they often differ on a cloud server. */
 export interface MachineAddresses {
   /** Its servers listen here: an address of the machine's own. */
   readonly bind: string;
@@ -59,11 +59,11 @@ export interface MachineAddresses {
   readonly clients: string;
 }
 
-/** Of a machine that is reached in one way by everybody. */
+/** For a machine with a single address. */
 export const sameAddresses = (address: string): MachineAddresses => ({ bind: address, peers: address, clients: address });
 
 /**
- * A place where commands run and files lie, with an address. All paths are absolute on the machine, or relative to
+ * A machine that runs commands, stores files and has an address. All paths are absolute on the machine, or relative to
  * `dataDirectory`. Every `ensure…`, `stop…` and `remove…` may be repeated.
  *
  * Fencing: a machine keeps the highest fencing token that it has seen, on its disk. With a handle that carries a token (see
@@ -94,8 +94,8 @@ export interface Machine {
   writeFile(path: string, content: string | Uint8Array, options?: { mode?: number }): Promise<void>;
   readFile(path: string): Promise<string>;
   /**
-   * Writes a file of any size from a stream, in constant memory: whole or not at all, and on the disk when it answers. A source
-   * that fails, or `signal`, ends it and leaves the file as it was. The folder must exist.
+   * Writes a file of any size from a stream, in constant memory. The write is atomic, and durable on return. If the source
+   * fails or `signal` is aborted, the file is unchanged. The folder must exist.
    */
   upload(path: string, source: AsyncIterable<Uint8Array>, options?: { mode?: number; signal?: AbortSignal }): Promise<void>;
   /** A file of any size as a stream, in constant memory; ended when its reader stops. Rejects with the code ENOENT when it is not there. */
@@ -104,7 +104,7 @@ export interface Machine {
   removePath(path: string): Promise<void>;
 
   /**
-   * Makes a program set available, e.g. ('postgresql', '18'), and answers the directory that holds its programs.
+   * Installs software, e.g. ('postgresql', '18'), and returns the directory of its programs.
    * Throws SoftwareNotAvailable when the machine's sources do not have it.
    */
   ensureSoftware(software: string, version: string): Promise<{ binDirectory: string }>;
@@ -124,18 +124,18 @@ export interface Machine {
   serviceLog(name: string, lines: number): Promise<string[]>;
 
   /**
-   * Sends a text to a Unix socket on the machine, closes that direction, and answers what came until the other side closed.
-   * The path may be longer than a socket's address can be. Rejects with the code ENOENT or ECONNREFUSED where nobody listens.
+   * Sends text to a Unix socket on the machine, half-closes it, and returns everything received until the peer closes.
+   * The path may exceed the length limit of socket addresses. Rejects with ENOENT or ECONNREFUSED if nothing is listening.
    */
   exchange(socketPath: string, text: string, timeoutMs: number): Promise<string>;
 
   metrics(): Promise<MachineMetrics>;
 
-  /** Absent where the machine shares its network with others, and cannot shut its ports. */
+  /** Absent if the machine shares its network with others and cannot filter its ports. */
   readonly firewall?: Firewall;
 }
 
-/** A command ended with another code than 0, or was killed at its time limit. Secrets never stand in argv, so it can be shown. */
+/** A command exited with a non-zero code or was killed. `argv` never contains secrets, so it is safe to show. */
 export class CommandFailed extends Error {
   override readonly name = 'CommandFailed';
   constructor(
@@ -156,7 +156,7 @@ export class StaleFencingToken extends Error {
   constructor(
     readonly machineId: string,
     readonly fencingToken: number,
-    /** The one that the machine has seen. */
+    /** The highest token that the machine has seen. */
     readonly highestToken: number,
   ) {
     super(`Machine ${machineId} refuses fencing token ${fencingToken}: it has seen ${highestToken}, so a newer operation has taken over. Trying again cannot help.`);
@@ -187,7 +187,7 @@ export class SoftwareNotAvailable extends Error {
 export interface UnreachableOptions extends ErrorOptions {
   /** What was to be run, or was running. */
   readonly command?: string;
-  /** A stable code where there is a better one than `machine-unreachable`: waiting alone does not help then. */
+  /** A more specific code than `machine-unreachable`, for errors that waiting does not fix. */
   readonly code?: string;
 }
 
@@ -203,7 +203,7 @@ export class MachineUnreachable extends Error {
   }
 }
 
-/** There is no such machine, and none will come by itself: asked of who would know, who did answer. */
+/** The provider has confirmed that the machine does not exist. Retrying cannot help. */
 export class MachineGone extends MachineUnreachable {
   override readonly name = 'MachineGone';
   constructor(message: string) {
@@ -212,61 +212,61 @@ export class MachineGone extends MachineUnreachable {
 }
 
 /**
- * Who may connect to the TCP ports of a machine's servers. Its rules stand beside those of the machine's owner and of other programs, and change
- * nothing about them. Every call may be repeated.
+ * Controls access to the TCP ports of a machine's servers. Leaves the rules of the machine's owner and of other programs
+ * unchanged. Every call is idempotent.
  */
 export interface Firewall {
   /**
-   * Lets only these addresses and ranges, in canonical form, connect to these ports; besides them the machine itself, and every computer that has
-   * worked on it for Holdfast. At once and as a whole, and before servers start after a reboot. Connections of others are ended.
+   * Restricts these ports to these addresses and ranges (canonical form), the machine itself, and every computer from which Holdfast has managed it.
+   * The rules apply atomically, and are restored before servers start after a reboot. Other connections are closed.
    */
   restrict(ports: readonly number[], allowed: readonly string[]): Promise<void>;
   /** Whether the rules cover this port. */
   guards(port: number): Promise<boolean>;
-  /** Lets everybody connect: nothing of the rules is left. */
+  /** Removes Holdfast's rules, so that any address can connect. */
   open(): Promise<void>;
   /** Lets the computer where this process runs connect, whatever the rules. */
   admitHoldfast(): Promise<void>;
-  /** The addresses from which the machine connects to these: it may have several. */
+  /** Returns the source addresses that the machine uses to reach these addresses. */
   sourcesTowards(addresses: readonly string[]): Promise<readonly string[]>;
 }
 
 /**
- * Leases keep a primary whose machine is silent from serving clients beside its successor. The endpoint's machine grants them to one node at a time.
- * The packet filter of that node's machine lets its server's answers out only during a lease, and ends the lease by itself. Holdfast has no part in
- * granting them, so databases do not notice when it is away. See decision 0054.
+ * Leases prevent an unreachable primary from serving clients alongside its successor. The endpoint's machine grants them to one node at a time.
+ * That node's packet filter passes the server's replies only during a lease, and expires the lease by itself. The control plane is not involved in
+ * renewals, so its downtime does not affect the databases. See decision 0054.
  */
 export interface MachineLeases {
-  /** On the endpoint's machine: from now on this node gets leases, and no other. Answers the key to ask with. On the disk when it answers. */
+  /** On the endpoint's machine: grants leases only to this node from now on. Returns the key for lease requests. Durable on return. */
   grant(nodeId: string): Promise<string>;
   /** On the endpoint's machine: milliseconds since a lease was granted last. */
   grantedMsAgo(): Promise<number>;
   /**
-   * On the endpoint's machine: nobody gets another lease. Answers in how many milliseconds the last one is surely over. Throws LeaseHeld, and changes nothing,
-   * where one was granted within the last `quietMs`.
+   * On the endpoint's machine: stops granting leases. Returns the milliseconds until the last lease has certainly expired. Throws LeaseHeld,
+   * and changes nothing, if a lease was granted within the last `quietMs`.
    */
   end(quietMs: number): Promise<number>;
 
-  /** On a node's machine: the programs that `require` needs. May take minutes. */
+  /** On a node's machine: installs the programs that `require` needs. May take minutes. */
   install(): Promise<void>;
   /**
-   * On the primary's machine, within seconds: answers of the server at `ports` need a lease from now on, also after a reboot. Clients notice nothing. Throws
-   * LeaseNotGranted where none is had; then `waive` must be called.
+   * On the primary's machine: requires a lease for replies from `ports`, also after a reboot. Takes seconds and does not disturb clients. Throws
+   * LeaseNotGranted if no lease is obtained; the caller must then call `waive`.
    */
   require(key: string, endpointAddress: string, ports: readonly number[]): Promise<void>;
-  /** On any machine: answers need no lease. */
+  /** On any machine: stops requiring a lease. */
   waive(): Promise<void>;
 }
 
-/** While a primary has its lease, it asks for the next one after half a second. Without a question for so long, it is silent, or cut off from the endpoint. */
+/** A primary renews its lease every half second. After this long without a renewal, it is down or cut off from the endpoint. */
 export const LEASE_QUIET_MS = 1_500;
 
-/** The endpoint's machine does not answer the node's questions, or says no. */
+/** The endpoint's machine refused the lease request or did not respond. */
 export class LeaseNotGranted extends Error {
   override readonly name = 'LeaseNotGranted';
 }
 
-/** The primary asks for leases, and gets them: it is not lost. */
+/** The primary still renews its lease, so it is not lost. */
 export class LeaseHeld extends Error {
   override readonly name = 'LeaseHeld';
 }

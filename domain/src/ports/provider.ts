@@ -9,8 +9,8 @@ export interface MachineRequest {
   readonly machineId: string;
   readonly clusterId: string;
   /**
-   * The operation that orders it. A machine that another operation has ordered under this id is never given: it holds a database that the
-   * facts have forgotten, as after a restore of the event store.
+   * The requesting operation. A machine that another operation created under this id is never reused: it holds a database that
+   * no fact records, as after a restore of the event store.
    */
   readonly operationId?: string;
   /** The name people see. */
@@ -25,7 +25,7 @@ export interface MachineRequest {
 export interface MachineListing {
   readonly machineId: string;
   readonly clusterId: string;
-  /** The operation that ordered it, where the machine tells. */
+  /** The operation that created the machine, if known. */
   readonly operationId?: string;
   readonly name: string;
   readonly address: string;
@@ -34,15 +34,14 @@ export interface MachineListing {
   readonly quarantinedAt?: string;
 }
 
-/** What a provider can still give that makes no machines and only has some. */
+/** The capacity of a provider with a fixed set of machines. */
 export interface MachineSupply {
-  /** So many can be had now. */
   readonly free: number;
-  /** So many serve a node or an endpoint. */
+  /** Machines that serve a node or an endpoint. */
   readonly inUse: number;
-  /** Those that serve nobody and cannot be used, each with the reason in a sentence or more. */
+  /** Unassigned machines that cannot be used, each with the reason. */
   readonly unusable: readonly { readonly id: string; readonly reason: string }[];
-  /** How more are had, as a sentence. */
+  /** A sentence that says how to add machines. */
   readonly remedy: string;
 }
 
@@ -75,34 +74,34 @@ export interface RecoveryDifference {
 export interface Provider {
   readonly name: string;
   /**
-   * The computer that its machines are part of, where only workers on that computer reach them. Absent where any worker does. All machines of a
+   * The computer that hosts the machines, if only its workers can reach them. Absent if any worker can. All machines of a
    * cluster are on one such computer, and activities for them run on that computer's task queue.
    */
   readonly workerHost?: string;
-  /** Creates the machine, or answers the one that has this id. A call killed half-way is completed by the next. Throws MachineExists. */
+  /** Creates the machine, or returns the existing one with this id. The next call completes an interrupted one. Throws MachineExists. */
   create(request: MachineRequest): Promise<Machine>;
   /**
-   * The machine with this id; throws MachineUnreachable when there is none, MachineGone where that is sure. With a fencing token,
-   * the answered handle may only change the machine while no newer token has been used there.
+   * Returns the machine. Throws MachineUnreachable if it is not found, or MachineGone if it certainly does not exist. With a fencing token,
+   * the handle can change the machine only until a newer token is used there.
    */
   get(machineId: string, options?: FencingOptions): Promise<Machine>;
   /**
-   * Stops everything on it and removes it with its data. Nothing to do when it does not exist, or when `orderedBy` is given and another
-   * operation has ordered it: an undo takes back only what its own operation has made. `isLost`: it does not answer, and another one is to be made under this
-   * id. What cannot be removed is left.
+   * Stops the machine and removes it with its data. Does nothing if it does not exist, or if an operation other than `orderedBy` created it:
+   * an undo removes only what its own operation created. `isLost`: the machine is unreachable and will be replaced under the same
+   * id, so whatever cannot be removed is left behind.
    */
   destroy(machineId: string, options?: { readonly orderedBy?: string; readonly isLost?: true }): Promise<void>;
   /** Restarts it: services that were not stopped on purpose run again afterwards. */
   reboot(machineId: string): Promise<void>;
-  /** Everything that carries our labels, also what was created half-way. */
+  /** Lists all machines with this installation's labels, including partly created ones. */
   list(): Promise<MachineListing[]>;
   /** Stops a machine that no fact knows, keeps its data and marks it with the time. */
   quarantine(machineId: string): Promise<void>;
   /** Versions of a software that its machines can get, newest first. */
   softwareVersions(software: string): Promise<string[]>;
   /**
-   * What it can give now to a node or an endpoint that needs these ports; looked at and not remembered, and changes nothing. Absent:
-   * it makes as many as are wanted.
+   * Returns the current capacity for nodes or endpoints that need these ports. Uncached and read-only.
+   * Absent if the provider can create any number of machines.
    */
   supply?(ports: readonly number[]): Promise<MachineSupply>;
 }
@@ -118,7 +117,7 @@ export class MachineExists extends Error {
   }
 }
 
-/** Throws MachineExists unless the machine was ordered by the operation that asks; one of a version before 0.2 does not say by whom it was. */
+/** Throws MachineExists if another operation created the machine. Machines from before version 0.2 have no operation label and pass. */
 export const requireOrderedBy = (machineId: string, orderedBy: string | undefined, operationId: string | undefined): void => {
   if (isOfAnother(orderedBy, operationId)) throw new MachineExists(machineId);
 };
@@ -127,7 +126,7 @@ export const requireOrderedBy = (machineId: string, orderedBy: string | undefine
 export const isOfAnother = (orderedBy: string | undefined, operationId: string | undefined): boolean =>
   orderedBy !== undefined && operationId !== undefined && orderedBy !== operationId;
 
-/** The machine is part of another computer than this worker's: here it is neither found nor known to be gone. Workers on that computer can do it. */
+/** The machine is on another computer, so this worker cannot reach it or tell whether it exists. A worker on that computer can. */
 export class WrongWorkerHost extends Error {
   override readonly name = 'WrongWorkerHost';
   constructor(provider: string, wanted: string, actual: string) {
@@ -135,13 +134,13 @@ export class WrongWorkerHost extends Error {
   }
 }
 
-/** @param workerHost where the cluster's machines are, as facts tell. Throws WrongWorkerHost. */
+/** Throws WrongWorkerHost if this worker is on another computer. @param workerHost the recorded host of the cluster's machines */
 export const requireWorkerHost = (provider: Pick<Provider, 'name' | 'workerHost'>, workerHost: string | undefined): void => {
   if (workerHost === undefined || provider.workerHost === undefined || provider.workerHost === workerHost) return;
   throw new WrongWorkerHost(provider.name, workerHost, provider.workerHost);
 };
 
-/** A port that the machine needs is taken by somebody else. */
+/** A port that the machine needs is already in use. */
 export class PortTaken extends Error {
   override readonly name = 'PortTaken';
   constructor(
@@ -155,7 +154,7 @@ export class PortTaken extends Error {
 }
 
 /**
- * The servers that were brought, as facts tell. Every change is decided on the host's own stream, so that two workers never give one
+ * The user-provided servers, read from facts. Every change is decided on the host's own stream, so that two workers never give one
  * host to two machines. Changes throw HostRefused when the rules forbid them, and may be repeated.
  */
 export interface HostRegistry {
@@ -167,7 +166,7 @@ export interface HostRegistry {
   privateKey(host: RegisteredHost): Promise<string>;
   /** What this installation writes on hosts to tell its machines from those of another. */
   owner(): Promise<string>;
-  /** Accepts the key that the host shows, or throws HostRefused `host-key-changed`; another than before only when a person has `agreed` to it. */
+  /** Pins the host key. Throws HostRefused `host-key-changed` if it differs from the pinned key, unless a user has `agreed` to it. */
   pinKey(hostId: string, fingerprint: string, agreed?: string): Promise<void>;
   recordCheck(hostId: string, check: HostCheck): Promise<void>;
   assign(hostId: string, assignment: HostAssignment): Promise<void>;

@@ -1,6 +1,6 @@
 /**
- * Secrets at rest, encrypted. A reference such as `cluster/<id>/superuser` may stand in facts, histories and logs;
- * the value never.
+ * Secrets, encrypted at rest. A reference such as `cluster/<id>/superuser` may appear in facts, histories and logs;
+ * the value must not.
  *
  * A secret has a current value and, while it is being replaced, a next one: servers learn the next one first, and clients are
  * given it when all servers accept it.
@@ -8,7 +8,7 @@
 export interface Secrets {
   /** Returns the secret; creates it when there is none, by `make` or from a cryptographic source. Safe under concurrent callers. */
   ensure(reference: string, make?: () => Promise<string>): Promise<string>;
-  /** Stores a secret that somebody has brought; it replaces the current value and discards a next one. */
+  /** Stores the given secret. Replaces the current value and discards any next value. */
   put(reference: string, value: string): Promise<void>;
   /** The current value. Throws SecretNotFound. */
   get(reference: string): Promise<string>;
@@ -16,7 +16,7 @@ export interface Secrets {
   prepareNext(reference: string): Promise<string>;
   /** Makes the next value the current one. Does nothing when there is none, so that it can be repeated. */
   activateNext(reference: string): Promise<void>;
-  /** Removes all secrets whose reference starts so. */
+  /** Removes all secrets whose reference has this prefix. */
   destroy(referencePrefix: string): Promise<void>;
 }
 
@@ -34,7 +34,7 @@ export interface Identity {
 }
 
 export interface CertificateRequest {
-  /** Who it is for, as people read it. */
+  /** Human-readable subject name. */
   readonly name: string;
   /** IP addresses and DNS names by which clients reach the server. */
   readonly addresses: readonly string[];
@@ -44,7 +44,7 @@ export interface CertificateRequest {
 
 /** Makes X.509 certificates. Keeps nothing. */
 export interface CertificateIssuer {
-  /** An authority of its own, which signs certificates of servers and nothing else. */
+  /** Creates a certificate authority that signs only server certificates. */
   makeAuthority(request: Omit<CertificateRequest, 'addresses'>): Promise<Identity>;
   /** A new key for a server or client, with a certificate that the authority has signed. */
   issue(authority: Identity, request: CertificateRequest): Promise<Identity>;

@@ -4,10 +4,10 @@ import type { Pool, PoolClient, QueryResult, QueryResultRow } from 'pg';
 import { v4 } from 'uuid';
 import { ADDRESS_UNREACHABLE_CODES, HOST_UNREACHABLE_CODES } from '../networks/index.js';
 
-/** Who a valid token speaks for. */
+/** The identity behind a valid token. */
 export interface AuthenticatedToken {
   readonly id: string;
-  /** Stands in every fact that the token leads to: `token:NAME`. */
+  /** Recorded in every fact that the token causes: `token:NAME`. */
   readonly actor: string;
   /** The permissions it is limited to; absent: all. */
   readonly permissions?: readonly string[];
@@ -24,7 +24,7 @@ export interface TokenListing extends AuthenticatedToken {
 }
 
 export interface NewToken {
-  /** Belongs to this token for ever: facts name the actor `token:NAME`. */
+  /** Never reused, because facts name the actor `token:NAME`. */
   readonly name: string;
   readonly permissions?: readonly string[];
   readonly expiresAt?: Date;
@@ -32,7 +32,7 @@ export interface NewToken {
 
 /** Recognises a repeated request, so that it creates nothing and gets the same answer. */
 export interface RepeatableRequest {
-  /** The same for both, and for no other request. */
+  /** The idempotency key: identical for a request and its repeats, and otherwise unique. */
   readonly key: string;
   /** Digest of what was asked for. */
   readonly contentHash: string;
@@ -54,7 +54,7 @@ const TOKEN_PATTERN = /^hf_pat_([0-9a-f]{16})_([A-Za-z0-9_-]{43})$/;
 const ID_BYTES = 8;
 /** 256 bits cannot be guessed, so a fast hash is enough to store. */
 const SECRET_BYTES = 32;
-/** For so long a repeated request gets the same secret again. */
+/** How long a repeated request returns the same secret. */
 const REPEATABLE_MINUTES = 10;
 /** Any fixed number: processes that start at once create the table one after the other. */
 const SCHEMA_LOCK = 0x68666163;
@@ -91,12 +91,12 @@ const FORGET_SALTS = `update access.api_tokens set repeat_salt = null where repe
 
 /**
  * API tokens in the event store's PostgreSQL; of each secret only the SHA-256 is stored. That a token was created or revoked is a fact,
- * committed together with the change. All methods throw EventStoreUnavailable while the database is away.
+ * committed together with the change. All methods throw EventStoreUnavailable while the database is down.
  */
 export class ApiTokens {
   constructor(private readonly database: TokenDatabase) {}
 
-  /** Creates the table where there is none. The event store must have its tables already. */
+  /** Creates the table if it does not exist. The event store must have its tables already. */
   async migrate(): Promise<void> {
     await this.database
       .transaction(async (client) => {
@@ -106,7 +106,7 @@ export class ApiTokens {
       .catch(rethrow);
   }
 
-  /** The token itself is in this answer only. */
+  /** Returns the token, which is not stored. */
   async create({ name, permissions, expiresAt }: NewToken, meta: FactMetadata, request?: RepeatableRequest): Promise<TokenCreation> {
     const id = request === undefined ? randomBytes(ID_BYTES).toString('hex') : sha256(request.key).subarray(0, ID_BYTES).toString('hex');
     const salt = randomBytes(SECRET_BYTES);
@@ -128,7 +128,7 @@ export class ApiTokens {
     return isNew ? { id, token: `hf_pat_${id}_${secret}` } : this.repeated(id, request);
   }
 
-  /** The first answer to a request that came before. */
+  /** Returns the original result of a repeated request. */
   private async repeated(id: string, request: RepeatableRequest | undefined): Promise<TokenCreation> {
     const { rows } = await this.query<{ content_hash: string | null; repeat_salt: Buffer | null }>('select content_hash, repeat_salt from access.api_tokens where id = $1', [id]);
     const [first] = rows;
@@ -137,7 +137,7 @@ export class ApiTokens {
     return first.repeat_salt === null ? { refused: 'shown-once' } : { id, token: `hf_pat_${id}_${secretOf(request, first.repeat_salt)}` };
   }
 
-  /** From this moment every process refuses the token. Revoking again changes nothing. Answers false when there is no such token. */
+  /** Takes effect immediately in every process. Idempotent. Returns false if there is no such token. */
   async revoke(id: string, meta: FactMetadata): Promise<boolean> {
     return this.database
       .transaction(async (client, appendFacts) => {
@@ -153,8 +153,8 @@ export class ApiTokens {
   }
 
   /**
-   * Undefined for a text that is not a token, and for an unknown, expired or revoked token. Asks the database each time, which takes a fraction
-   * of a millisecond: an answer that is remembered would let a revoked token in.
+   * Returns undefined for a malformed, unknown, expired or revoked token. Queries the database each time, which takes a fraction
+   * of a millisecond: a cache would accept revoked tokens.
    */
   async authenticate(token: string): Promise<AuthenticatedToken | undefined> {
     const [, id, secret] = TOKEN_PATTERN.exec(token) ?? [];
@@ -230,13 +230,13 @@ const rethrow = (error: unknown): never => {
 /** SQLSTATE classes of a server that cannot serve now: 08 connection, 53 resources, 57P operator's shutdown, 58 system. */
 const UNAVAILABLE_STATES = /^(?:08|53|57P|58)/;
 const UNAVAILABLE_CODES = new Set([...ADDRESS_UNREACHABLE_CODES, ...HOST_UNREACHABLE_CODES, 'ENOENT']);
-/** What `pg` says without any code. */
+/** Messages of `pg` errors that have no code. */
 const UNAVAILABLE_SENTENCES = /Connection terminated|timeout exceeded|Query read timeout|Client has encountered a connection error/i;
 
-/** Whether the database is away, so that the same call may go through later. Looks at the shape: errors may come from another realm. */
+/** Reports whether the database is unavailable, so that a retry may succeed. Avoids instanceof: errors may come from another realm. */
 export const isDatabaseUnavailable = (error: unknown): boolean => {
   if (typeof error !== 'object' || error === null) return false;
-  // Each address of a host that was tried.
+  // An AggregateError has one error for each address that was tried.
   if ('errors' in error && Array.isArray(error.errors) && error.errors.some(isDatabaseUnavailable)) return true;
   const code = 'code' in error && typeof error.code === 'string' ? error.code : '';
   const message = 'message' in error && typeof error.message === 'string' ? error.message : '';

@@ -6,7 +6,7 @@ import type { CertificateIssuer, CertificateRequest, Identity } from '@holdfast/
 import * as x509 from '@peculiar/x509';
 
 const KEYS = { name: 'ECDSA', namedCurve: 'P-256', hash: 'SHA-256' } as const;
-/** Clocks of machines differ: a certificate must not be refused because it is of the future there. */
+/** Certificates are backdated, so that they are already valid on a machine whose clock is behind. */
 const CLOCK_SKEW_MS = 60 * 60_000;
 
 const { subtle } = webcrypto;

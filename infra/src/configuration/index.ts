@@ -5,7 +5,7 @@ import { dirname, isAbsolute, join, resolve } from 'node:path';
 
 export * from './key-file.js';
 
-/** Where everything is, for every process of Holdfast; read from the environment, see docs/configuration.md. */
+/** The configuration of every Holdfast process, read from the environment; see docs/configuration.md. */
 export interface Configuration {
   /** State of this installation: machines, keys, logs. Absolute. */
   readonly home: string;
@@ -76,7 +76,7 @@ export const readConfiguration = (env: NodeJS.ProcessEnv, repository: string): C
     temporal: {
       address: env['TEMPORAL_ADDRESS'] ?? `127.0.0.1:${port('HOLDFAST_TEMPORAL_PORT', env, DEFAULT_PORTS.temporal)}`,
       namespace: env['TEMPORAL_NAMESPACE'] ?? 'default',
-      // Our own Temporal is on this machine, for those who may read the key anyway.
+      // The embedded Temporal is local, and its users can read the key anyway.
       encrypt: yesOrNo('HOLDFAST_ENCRYPT_PAYLOADS', env, env['TEMPORAL_ADDRESS'] !== undefined),
       ...temporalUi(env),
     },
@@ -111,7 +111,7 @@ const embeddedStoreUrl = (home: string, storePort: number): string => {
 
 const temporalUi = (env: NodeJS.ProcessEnv): { ui?: string } => {
   const named = env['HOLDFAST_TEMPORAL_UI_URL'];
-  if (named !== undefined && !URL.canParse(named)) throw new ConfigurationError(`HOLDFAST_TEMPORAL_UI_URL is ${JSON.stringify(named)}; say an address such as https://temporal.example.org.`);
+  if (named !== undefined && !URL.canParse(named)) throw new ConfigurationError(`HOLDFAST_TEMPORAL_UI_URL is ${JSON.stringify(named)}; use an address such as https://temporal.example.org.`);
   if (named !== undefined) return { ui: named.replace(/\/+$/, '') };
   return env['TEMPORAL_ADDRESS'] === undefined ? { ui: `http://127.0.0.1:${port('HOLDFAST_TEMPORAL_UI_PORT', env, DEFAULT_PORTS.temporalUi)}` } : {};
 };
@@ -154,15 +154,15 @@ export const port = (name: string, env: NodeJS.ProcessEnv, fallback: number): nu
   return value;
 };
 
-/** Where state and programs lie when nothing is set. */
+/** Default locations of state and programs. */
 export interface DefaultPlaces {
   readonly home: string;
   readonly tools: string;
-  /** Why they do not lie in the checkout, as a sentence to print; absent when they do. */
+  /** A message that explains why they are outside the checkout; absent if they are inside. */
   readonly moved?: string;
 }
 
-/** What the decision looks at; given by tests, else asked from the system. */
+/** The system information that `resolveHome` uses; replaced in tests. */
 export interface PlaceProbe {
   readonly isRoot: boolean;
   /** Permission bits of a folder. */
@@ -176,13 +176,13 @@ const OTHERS_MAY_ENTER = 0o001;
 
 const SYSTEM: PlaceProbe = {
   isRoot: process.getuid?.() === 0,
-  // What does not exist yet will be made for everybody to enter.
+  // A missing folder will be created with access for all users.
   mode: (folder) => (existsSync(folder) ? statSync(folder).mode : OTHERS_MAY_ENTER),
 };
 
 /**
- * `.holdfast` of the checkout; but started by root, servers run as an unprivileged user, who must be able to enter every folder
- * on the way. Where that is not so, a folder of this checkout under /var/lib/holdfast. This is the only place that decides it.
+ * Chooses the default home: `.holdfast` in the checkout. Under root, servers run as an unprivileged user, who must be able to enter every
+ * parent folder; if that user cannot, the home is a folder for this checkout under /var/lib/holdfast.
  */
 export const resolveHome = (repository: string, probe: PlaceProbe = SYSTEM): DefaultPlaces => {
   const inside = join(repository, '.holdfast');

@@ -18,9 +18,8 @@ export const loadOrCreateKeyFile = (path: string): Buffer => {
 };
 
 /**
- * The file's content; where there is no file, it is created with what `create` returns. Of several processes that start at once one
- * creates it, and all read the same. The file is on the disk before it is used: what is encrypted with a key that a power cut has
- * taken away is lost.
+ * Returns the file's content, creating it with `create` if it is missing. Concurrent processes all read the same content.
+ * The file is synced to disk before use: losing a key in a power failure would lose everything encrypted with it.
  */
 export const loadOrCreateFile = (path: string, mode: number, create: () => string | Buffer): Buffer => {
   if (!existsSync(path)) createWhole(path, mode, create());
@@ -54,7 +53,7 @@ const writeSynced = (path: string, mode: number, content: string | Buffer): void
   }
 };
 
-/** Without it a power cut may take the file's name away, though not its content. */
+/** Makes the directory entry durable; syncing the file covers only its content. */
 const syncFolder = (path: string): void => {
   const folder = openSync(path, 'r');
   try {

@@ -94,7 +94,7 @@ export const whileChecking = async <Job extends BackupJob, T>(job: Job, check: (
     for (;;) {
       await sleep(WATCH_INTERVAL_MS, undefined, { signal: over.signal });
       await check().catch((error: unknown) => {
-        // If that lasts, the work fails by itself.
+        // If the machine stays unreachable, the work itself fails.
         if (!(error instanceof MachineUnreachable)) throw error;
       });
     }
@@ -134,7 +134,7 @@ export const requireWitness = async ({ node, repository, signal, at }: RestoreJo
   throw new LogNotConfirmed(node.name, `no readable object confirms that the archived log reaches ${at}. Check the repository, or choose an earlier time.`, failures);
 };
 
-/** May pass: the repository was away, or a newer object has just replaced the listed one. */
+/** May be transient: the repository was unreachable, or a newer object has just replaced the listed one. */
 class LogNotConfirmed extends EngineNodeError {
   override readonly name = 'LogNotConfirmed';
 }

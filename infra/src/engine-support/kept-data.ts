@@ -4,7 +4,7 @@ import { LONGEST_MS, runWhileWriting, waitFor } from './waiting.js';
 
 /** Folder in a machine's data directory; each entry is one piece of former data, named after the time when it was moved there. */
 const KEPT = 'kept';
-/** A copy that is being made. The sweeper does not look at hidden entries for space, only for age. */
+/** A copy in progress. The sweeper removes hidden entries only when they expire, not to free space. */
 const UNFINISHED = `${KEPT}/.unfinished`;
 const KEPT_DAYS = 7;
 /** Former data may not take the last part of a disk: when less than this is free, the oldest is removed. */
@@ -39,8 +39,8 @@ export const nearlyFull = (folder: string): string => `nearly_full() {
 }`;
 
 /**
- * Removes what is older than its days, and the oldest while the disk is nearly full. It runs on the machine itself, so former data is
- * removed although nobody changes the cluster, and while Holdfast is away. The copy of an inspection goes before any original.
+ * Removes expired data, and the oldest data while the disk is nearly full. Runs on the machine, so it also works while Holdfast is down.
+ * An inspection's copy is removed before any original.
  */
 export const sweeperScript = `#!/bin/sh
 # Written by Holdfast. sh ${SWEEPER_SCRIPT}: keeps the folder "${KEPT}" beside this script small.
@@ -85,15 +85,14 @@ export const hasRoomBesideKept = async (machine: Machine, bytes: number): Promis
   return metrics.diskFreeBytes >= freeBytesBesideKept(metrics, bytes);
 };
 
-/** What `path` takes on the disk. */
 export const sizeOnDisk = async (machine: Machine, path: string, signal?: AbortSignal): Promise<number> => {
   const { stdout } = await machine.run({ argv: ['du', '-s', '-B1', '--', absolute(machine, path)], timeoutMs: COPY_TIMEOUT_MS, ...(signal ? { signal } : {}) });
   return Number.parseInt(stdout, 10);
 };
 
 /**
- * Says where former data will lie and until when, and has it removed then. To be written down before the data is moved, so that a
- * call that is repeated after a kill knows it too.
+ * Chooses the path and expiry of kept data, and starts the sweeper. Record the result before moving the data, so that a retry after a
+ * crash can find it.
  */
 export const planToKeep = async (machine: Machine, contents: KeptData['contents'], now = new Date()): Promise<KeptData> => {
   await ensureSweeper(machine);
@@ -112,7 +111,7 @@ const ensureSweeper = async (machine: Machine): Promise<void> => {
   await machine.ensureService({ name: SWEEPER, argv: ['/bin/sh', absolute(machine, SWEEPER_SCRIPT)], stopSignal: 'SIGTERM' });
 };
 
-/** Renames, which costs nothing and is whole or not done for each path. */
+/** Moves by renaming, which is cheap and atomic for each path. */
 export const moveToKept = async (machine: Machine, kept: KeptData, paths: readonly string[]): Promise<void> => {
   await machine.run({ argv: ['mkdir', '-p', kept.path], timeoutMs: TOOL_TIMEOUT_MS });
   // In several calls: an argument list has a limit, and a log may have thousands of files.
@@ -122,7 +121,7 @@ export const moveToKept = async (machine: Machine, kept: KeptData, paths: readon
   }
 };
 
-/** Copies, and answers when the copy is on the disk. File systems that share blocks between copies do so. */
+/** Returns when the copy is on disk. Uses reflinks if the file system supports them. */
 export const copyToKept = async (machine: Machine, kept: KeptData, paths: readonly string[], signal: AbortSignal): Promise<void> => {
   await machine.removePath(UNFINISHED);
   await machine.run({ argv: ['mkdir', '-p', absolute(machine, UNFINISHED)], timeoutMs: TOOL_TIMEOUT_MS });
@@ -207,14 +206,14 @@ export const endInspection = async (node: EngineNode, folder = INSPECTION): Prom
   await node.machine.removePath(folder);
 };
 
-/** Who may log in. The copy has the accounts of the past, which may have been dropped or given new passwords since. */
+/** The accounts that may log in. The copy has old accounts, which may since have been dropped or given new passwords. */
 export const inspectorsOf = ({ credentials: { superuser, application, administrator } }: SecondServer): readonly { readonly user: string; readonly password: string }[] => [
   superuser,
   application,
   ...(administrator === undefined ? [] : [{ user: administrator.username, password: administrator.password }]),
 ];
 
-/** The file's text, or undefined where there is none. One question to the machine, not two. */
+/** Returns the file's text, or undefined if it does not exist. Takes one round trip. */
 export const readIfThere = async (machine: Machine, path: string): Promise<string | undefined> => {
   try {
     return await machine.readFile(path);

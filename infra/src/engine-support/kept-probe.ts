@@ -22,7 +22,7 @@ interface Unreachable {
 }
 
 export interface KeptProbeOptions {
-  /** Called at once when the connection breaks while nothing is asked: the server may have died. */
+  /** Called as soon as the idle connection breaks: the server may have died. */
   readonly onBroken?: (() => void) | undefined;
   /** Codes with which a running server refuses a connection. */
   readonly refusals?: Readonly<Record<string, Refusal>>;
@@ -34,10 +34,10 @@ export const unreachable = ({ message, code }: NodeNotAnswering, refusals: Reado
   return { reachable: false, problem: message, ...(because === undefined ? {} : { because }) };
 };
 
-/** A probe whose connection stays open: each question is asked inside the work of one `withSession`, which lasts until it breaks or is closed. */
+/** A probe with a persistent connection. All checks run inside one `withSession` call, which lasts until the connection breaks or is closed. */
 export class KeptProbe<Session, Health> implements NodeProbe<Health | Unreachable> {
   private question: Question<Health> | undefined;
-  /** Set while a connection waits for the next question. */
+  /** Set while the connection waits for the next check. */
   private next: (() => void) | undefined;
   private closed = false;
 

@@ -1,6 +1,6 @@
 import type { SyncPolicy } from '@holdfast/domain';
 
-/** Lines of a server's log that go with an error: enough to see why, little enough for a screen. */
+/** Number of server log lines to include in an error. */
 export const LOG_TAIL_LINES = 12;
 
 /** What is wrong with a node, with the last lines its server printed. Carries no secrets: passwords never reach a server's log. */
@@ -14,7 +14,7 @@ export abstract class EngineNodeError extends Error {
   }
 }
 
-/** Thrown when a node cannot be asked: nobody listens, it does not let anyone in yet, or the connection broke. May pass by itself. */
+/** Thrown when the server is not listening, does not accept connections yet, or the connection broke. May be transient. */
 export class NodeNotAnswering extends EngineNodeError {
   override readonly name = 'NodeNotAnswering';
   constructor(
@@ -45,7 +45,7 @@ export class WrongNodeState extends EngineNodeError {
   override readonly name = 'WrongNodeState';
 }
 
-/** Thrown when a replica does not get where it should: not streaming, or no progress. */
+/** Thrown when a replica is not streaming or makes no progress. */
 export class ReplicaNotReady extends EngineNodeError {
   override readonly name = 'ReplicaNotReady';
 }
@@ -55,7 +55,7 @@ export class PromotionTimedOut extends EngineNodeError {
   override readonly name = 'PromotionTimedOut';
 }
 
-/** Thrown when the server did not take over a setting within the limit. */
+/** Thrown when the server did not apply a setting in time. */
 export class SettingNotInForce extends EngineNodeError {
   override readonly name = 'SettingNotInForce';
 }
@@ -77,7 +77,7 @@ export class NotEnoughDisk extends EngineNodeError {
   }
 }
 
-/** Thrown before anything is removed where a new copy would take the place of rows that may be nowhere else. */
+/** Thrown, before anything is removed, if a new copy would replace rows that may exist nowhere else. */
 export class NoRoomForFormerData extends EngineNodeError {
   override readonly name = 'NoRoomForFormerData';
   readonly code = 'ENOSPC';

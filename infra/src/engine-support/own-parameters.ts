@@ -2,16 +2,16 @@ import { whyParameterIsClosed, type EngineFamily, type EngineNode, type ServerPa
 import { ParameterRefused } from './node-errors.js';
 import { readIfThere } from './kept-data.js';
 
-/** How one kind of server is told its parameters. */
+/** Reads and sets the parameters of one kind of server. */
 export interface ParameterStore {
   /** The file that the server reads at its start, below the machine's data directory. */
   readonly path: string;
   readonly family: EngineFamily;
-  /** The file's text for these. */
+  /** Returns the contents of the file. */
   readonly render: (parameters: readonly (readonly [name: string, value: string])[]) => string;
-  /** What the running server has. */
+  /** Returns the running server's value. */
   readonly read: (name: string) => Promise<string>;
-  /** Tells the running server, which refuses what it does not take. */
+  /** Sets the value on the running server. Throws if the server rejects it. */
   readonly tell: (name: string, value: string) => Promise<void>;
   /** Whether an error says that the server did not answer, and not that it refuses the value. */
   readonly isConnectionProblem: (error: unknown) => boolean;
@@ -19,18 +19,18 @@ export interface ParameterStore {
 
 interface OwnParameter {
   readonly value?: string;
-  /** What the server had without it: Holdfast's value, or its own. */
+  /** The value before the user's change: Holdfast's, or the server's default. */
   readonly before: string;
-  /** The server was about to be told another value: nobody knows what it has. */
+  /** A change was started but not confirmed, so the server's value is unknown. */
   readonly unsure?: true;
 }
 
 const MARK = '# holdfast ';
 
 /**
- * Changes parameters of a running server, and the file from which it has them after a restart. What is so already is not told again.
+ * Changes parameters on a running server and in its configuration file. Skips values that are already set.
  *
- * @throws ParameterRefused before anything is changed for a name that is not open to users, and for a value that the server does not take
+ * @throws ParameterRefused for a name that users may not set (before anything is changed), and for a value that the server rejects
  */
 export const changeParameters = async (node: EngineNode, changes: ServerParameters, store: ParameterStore): Promise<void> => {
   const { family, read, tell, isConnectionProblem } = store;
@@ -39,7 +39,7 @@ export const changeParameters = async (node: EngineNode, changes: ServerParamete
   const known = await ownParametersOf(node, store.path);
   const wanted = Object.entries(changes).filter(([name, value]) => known.get(name)?.unsure === true || (known.get(name)?.value ?? null) !== value);
   if (wanted.length === 0) return;
-  // Noted first: a call after a kill would take a new value for the one before.
+  // Save the original values first: a retry after a crash would mistake the new values for them.
   for (const [name] of wanted) known.set(name, { ...(known.get(name) ?? { before: await read(name) }), unsure: true });
   await save(node, known, store);
   for (const [name, value] of wanted) {
@@ -55,7 +55,7 @@ export const changeParameters = async (node: EngineNode, changes: ServerParamete
   await save(node, known, store);
 };
 
-/** What people have set on the node, for another that is to be like it. */
+/** Returns the parameters that users have set on the node, for copying to another node. */
 export const peoplesParametersOf = async (node: EngineNode, path: string): Promise<ServerParameters> =>
   Object.fromEntries([...(await ownParametersOf(node, path))].map(([name, { value }]) => [name, value ?? null]));
 

@@ -3,7 +3,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import type { Command, CommandResult, Machine } from '@holdfast/domain';
 import { CommandFailed } from '@holdfast/domain';
 
-/** How often a wait looks again. Short, because every wait of a switchover is a write pause; one query costs well under 1 ms. */
+/** Short, because writes are paused during every wait of a switchover. One query takes well under 1 ms. */
 export const POLL_INTERVAL_MS = 5;
 
 /** Work whose time grows with the data is given up when it has shown no progress for this long. See decision 0067. */
@@ -15,16 +15,16 @@ export interface WaitOptions {
   readonly timeoutMs: number;
   readonly intervalMs?: number;
   readonly signal?: AbortSignal;
-  /** Asked at the limit. If the work has made progress, the limit begins again. */
+  /** Called at the timeout. If the work has made progress, the timeout starts again. */
   readonly hasProgressed?: () => Promise<boolean> | boolean;
-  /** The error for the limit; may look at the node first. */
+  /** Creates the timeout error; may inspect the node first. */
   readonly onTimeout: () => Promise<Error> | Error;
 }
 
 /**
- * Calls `look` until it answers something else than undefined, and answers that.
+ * Polls `look` and returns its first result other than undefined.
  *
- * @throws what `onTimeout` gives at the limit, the signal's reason when it is aborted, and whatever `look` throws.
+ * @throws the error from `onTimeout`, the signal's reason when it is aborted, or any error from `look`.
  */
 export const waitFor = async <T>(look: () => Promise<T | undefined>, options: WaitOptions): Promise<T> => {
   let deadline = performance.now() + options.timeoutMs;

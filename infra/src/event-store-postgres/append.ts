@@ -5,12 +5,12 @@ import { positionOf, type PlaceRow } from './read.js';
 
 const ANY_VERSION = -2;
 const NO_STREAM = -1;
-/** Of n appends that expect no version and meet on one stream, one is through at each attempt. */
+/** When appends without an expected version conflict on a stream, one succeeds in each round. */
 const ANY_ATTEMPTS_MAX = 100;
 
 /**
- * One statement, prepared once, and no function: what a plain INSERT costs, and the look at the stream's head. No row comes back when
- * the stream is not at the expected version; a head that moves meanwhile is a violation of `stream_version`.
+ * One prepared statement, which costs an INSERT plus a lookup of the stream's head. Returns no row if the stream is not at the expected
+ * version. A concurrent append causes a violation of `stream_version`.
  */
 const appending = (place: string, values: string): string => `
   with head as (select coalesce(max(version), -1) as version from event_store.events where stream = $1)
@@ -50,7 +50,7 @@ export const append = async (pool: Pool, stream: string, expected: ExpectedVersi
     if (rows.length > 0) return { ...lastOf(rows), deduplicated: false };
     const first = await findRepeat(pool, stream, ids);
     if (first !== undefined) return first;
-    // Without an expectation only the race for the next version was lost.
+    // With no expected version, a conflict is only a lost race and can be retried.
     if (expected !== 'any' || attempt === ANY_ATTEMPTS_MAX) throw new VersionConflict(stream, expected);
   }
 };
@@ -75,7 +75,7 @@ const statementFor = (stream: string, expected: ExpectedVersion, facts: readonly
   return { ...APPEND_MANY, values: [...place, ...[0, 1, 2, 3, 4].map((column) => columns.map((fact) => fact[column]))] };
 };
 
-/** No rows when it is refused: the head stood elsewhere, or another append was first with its version or these facts. */
+/** Returns no rows if the stream is at another version, or if another append already wrote this version or these facts. */
 const insert = async (pool: Pool, statement: QueryConfig): Promise<AppendedRow[]> => {
   try {
     return await query<AppendedRow>(pool, statement);
@@ -85,7 +85,7 @@ const insert = async (pool: Pool, statement: QueryConfig): Promise<AppendedRow[]
   }
 };
 
-/** A repeat is told by its ids, whatever version it expects: its first call has moved the version itself. */
+/** Detects a repeated append by its fact IDs. Ignores the expected version, which the first call has advanced. */
 const findRepeat = async (pool: Pool, stream: string, ids: readonly string[]): Promise<AppendResult | undefined> => {
   const rows = await query<AppendedRow & { stream: string }>(pool, { ...FIND, values: [ids] });
   if (rows.length === 0) return undefined;
@@ -101,14 +101,14 @@ const lastOf = (rows: readonly AppendedRow[]): { version: number; position: Posi
 
 const NUL = '\u0000';
 const HALF_PAIR = /[\ud800-\udbff](?![\udc00-\udfff])|(?<![\ud800-\udbff])[\udc00-\udfff]/g;
-/** U+FFFD, which Unicode has for what could not be told. */
+/** The Unicode replacement character. */
 const REPLACEMENT = '\ufffd';
-/** How JSON writes them; that a fact speaks of such an escape only costs the second look. */
+/** Matches JSON escapes of U+0000 and surrogates. A false positive only costs a second pass. */
 const MAYBE = /\\u(0000|d[89a-f])/;
 
 /**
- * JSON that a jsonb takes. It holds neither U+0000 nor half of a surrogate pair, as in the output of a machine that was cut somewhere;
- * they become U+FFFD, since a fact that can never be stored would be worse.
+ * Returns JSON that jsonb accepts. Replaces U+0000 and lone surrogates, which can occur in truncated command output, with U+FFFD:
+ * otherwise the fact could never be stored.
  */
 export const toJsonb = (value: object): string => {
   const json = JSON.stringify(value);
@@ -118,16 +118,16 @@ export const toJsonb = (value: object): string => {
 const replace = (_key: string, value: unknown): unknown =>
   typeof value === 'string' ? value.replaceAll(NUL, REPLACEMENT).replace(HALF_PAIR, REPLACEMENT) : value;
 
-/** A transaction that can still write facts. Until it ends nobody reads newer ones: lists, events and the watcher stand still. */
+/** An open transaction that may write facts. Newer facts are not read until it ends, which stalls lists, events and the watcher. */
 export interface OpenWriter {
-  /** Who it is, as a part of a sentence. */
+  /** A description of the transaction, for use in a message. */
   readonly what: string;
   readonly since: Date;
   /** The statement that ends it. */
   readonly end: string;
 }
 
-/** Sessions of other users do not tell since when, unless the user may read all statistics; then the time of their connection counts. */
+/** The transaction start of other users is visible only with pg_read_all_stats; the query falls back to the connection time. */
 const OLDEST = `
   select what, since, ending from (
     select format('session %s of user %s (%s%s)', pid, usename, coalesce(nullif(application_name, ''), 'no name'), ', ' || host(client_addr)) as what,
@@ -138,7 +138,7 @@ const OLDEST = `
     from pg_prepared_xacts where database = current_database()) as open
   where since < now() - $1 * interval '1 ms' order by since limit 1`;
 
-/** The oldest that is open for so long. */
+/** Returns the oldest writer that has been open for at least `openMsMin`. */
 export const findOpenWriter = async (pool: Pool, openMsMin: number): Promise<OpenWriter | undefined> => {
   const { rows } = await pool.query<{ what: string; since: Date; ending: string }>(OLDEST, [openMsMin]);
   const [row] = rows;

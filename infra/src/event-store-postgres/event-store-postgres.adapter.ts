@@ -129,7 +129,7 @@ export class PostgresEventStore implements EventStore {
     await this.pool.end();
   }
 
-  /** One page, however often the server goes away meanwhile; nothing when the signal ends it. */
+  /** Reads one page, retrying while the server is unavailable. Returns undefined when the signal is aborted. */
   private async readPatiently(options: ReadAllOptions, isChecked: boolean, signal: AbortSignal): Promise<FactPage | undefined> {
     while (!signal.aborted) {
       try {
@@ -152,14 +152,14 @@ export class PostgresEventStore implements EventStore {
 }
 
 export const CHANNEL = 'holdfast_facts';
-/** A NOTIFY takes one lock for the whole database at commit; one for many appends keeps appends apart. */
+/** NOTIFY takes a global lock at commit, so one is sent for many appends to avoid serializing them. */
 const NOTIFY_EVERY_MS = 10;
 /** A NOTIFY is a transaction of its own, and a hint is not worth waiting for the disk: that would cost as much as an append. */
 const NOTIFY = `select set_config('synchronous_commit', 'off', true), pg_notify('${CHANNEL}', '')`;
-/** How late a hint that got lost is made up for. */
+/** Polling interval, in case a notification is lost. */
 const POLL_MS = 200;
 
-/** Tells subscribers that there is something new: a hint, sent after the commit; at once, and then at most one in a few milliseconds. */
+/** Notifies subscribers after a commit: immediately, then at most once per NOTIFY_EVERY_MS. */
 class Announcer {
   private pause: NodeJS.Timeout | undefined;
   private waiting = false;
@@ -169,7 +169,7 @@ class Announcer {
   announce(): void {
     this.waiting = this.pause !== undefined;
     if (this.waiting) return;
-    // Lost hints cost POLL_MS at most: subscribers ask anyway.
+    // A lost notification delays subscribers by at most POLL_MS.
     this.pool.query(NOTIFY).catch(() => undefined);
     this.pause = setTimeout(() => {
       this.pause = undefined;
@@ -183,7 +183,7 @@ class Announcer {
   }
 }
 
-/** Waits for a hint or for POLL_MS. Loses its connection silently and gets another. */
+/** Waits for a notification or for POLL_MS. Reconnects silently. */
 class WakeUp {
   private client: PoolClient | undefined;
   private woken = false;

@@ -24,13 +24,12 @@ export const createPool = (url: string, maxConnections = 16, queryTimeoutMs?: nu
     ...(queryTimeoutMs === undefined ? {} : { query_timeout: queryTimeoutMs }),
   });
   pool.on('error', () => undefined);
-  // A connection that is lost between two queries of a transaction says so by an event, which would end the process if nobody
-  // listened; the next query throws.
+  // A connection lost between queries emits an error event, which would crash the process without a listener. The next query throws.
   pool.on('connect', (client) => client.on('error', () => undefined));
   return pool;
 };
 
-/** As `pool.query`, but a violation of uniqueness, which is an answer like any other here, does not cost the connection. */
+/** Like `pool.query`, but keeps the connection after a unique violation, which is an expected result here. */
 export const query = async <Row extends QueryResultRow>(pool: Pool, config: QueryConfig): Promise<Row[]> => {
   const client = await pool.connect();
   let broken = false;
@@ -46,7 +45,7 @@ export const query = async <Row extends QueryResultRow>(pool: Pool, config: Quer
 
 export const UNIQUE_VIOLATION = '23505';
 
-/** SQLSTATE classes and codes that say "not now", see appendix A of PostgreSQL's manual. */
+/** SQLSTATE classes and codes of transient errors; see appendix A of the PostgreSQL manual. */
 const UNAVAILABLE = /^(08|57014|57P0[1-5]|53|25006|25P0[234])/;
 /** Wrong password, user refused, no such database. */
 const REFUSED = new Set(['28P01', '28000', '3D000']);
@@ -78,8 +77,8 @@ export const toPortError = (error: unknown): unknown => {
 };
 
 /**
- * The server ends the session of a holder that has not been heard of for this long, and with it the lock. TCP alone notices a lost
- * host after up to two hours, and never behind a proxy that is still there.
+ * The server terminates a lock holder's session after this long idle, which releases the lock. TCP alone takes up to two hours to detect
+ * a lost host, and never does behind a proxy.
  */
 const SILENCE_MS_MAX = 5_000;
 /** A holder that cannot reach the server gives up after the sum of both, before another can have the lock. */
@@ -87,7 +86,7 @@ const PULSE_INTERVAL_MS = 1_000;
 const PULSE_TIMEOUT_MS = 2_000;
 
 /**
- * Runs `work` while this process holds an advisory lock of the database. Answers false at once when another process holds it.
+ * Runs `work` while this process holds an advisory lock. Returns false immediately if another process holds it.
  * `work` must end when its signal is aborted: the connection was lost, and another process may have the lock soon.
  */
 export const whileLocked = async (pool: Pool, lock: number, work: (lost: AbortSignal) => Promise<void>): Promise<boolean> => {

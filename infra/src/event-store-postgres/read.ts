@@ -1,7 +1,7 @@
 import { POSITION_START, PositionLost, type FactPage, type Position, type ReadAllOptions, type RecordedFact, type StateFold, type StreamState } from '@holdfast/domain';
 import type { Pool } from 'pg';
 
-/** What is read of a fact. `tx` is given as text: the driver knows no xid8. */
+/** `tx` is cast to text, because the driver does not support xid8. */
 const COLUMNS = 'global_position, tx::text as tx, stream, version, event_id, type, schema_version, data, meta, at';
 
 export interface PlaceRow {
@@ -58,8 +58,8 @@ const decodePosition = (position: Position): { tx: bigint; row: bigint } => {
 };
 
 /**
- * Before the oldest open transaction that may write facts: whatever commits later stands after these. The server counts transactions of all its databases
- * together, so one is left out that is known to be of another database. Once in a query: a second look could find another place.
+ * The read horizon: the oldest open transaction that may write facts. Later commits cannot sort before it. Transaction IDs are server-wide, so those known to
+ * belong to other databases are ignored. Materialized, because a second evaluation could give another value.
  */
 const SETTLED = `
   settled as materialized (
@@ -78,7 +78,7 @@ const READ_ALL = {
   text: `with ${SETTLED} select ${COLUMNS} from event_store.events where ${AFTER} order by events.tx, events.global_position limit $3`,
 };
 
-/** Answers the head of the same moment too, in every row: up to there nothing was wanted but what came. */
+/** Every row also has the head from the same snapshot, so that the reader can skip past facts that did not match. */
 const READ_FILTERED = {
   name: 'read-all-filtered',
   text: `
@@ -92,7 +92,7 @@ const READ_FILTERED = {
     from head left join found on true order by found.tx, found.global_position`,
 };
 
-/** The head alone has no fact beside it. */
+/** If no fact matches, the single row has only the head. */
 type FilteredRow = { head_tx: string; head_position: string } & (FactRow | { [K in keyof FactRow]: null });
 
 export const readAll = async (pool: Pool, upcasters: Upcasters, { after, limit, types, streamPrefix }: ReadAllOptions): Promise<FactPage> => {
@@ -115,10 +115,10 @@ export const readHead = async (pool: Pool): Promise<Position | undefined> => {
   return lastPosition(rows);
 };
 
-/** Settled or not. */
+/** The newest fact, even if it is beyond the read horizon. */
 const NEWEST = { name: 'newest', text: 'select tx::text as tx, global_position from event_store.events order by events.tx desc, events.global_position desc limit 1' };
 
-/** Throws PositionLost when every fact stands before the position. */
+/** Throws PositionLost if the position is beyond the newest fact. */
 export const expectReached = async (pool: Pool, position: Position): Promise<void> => {
   const newest = lastPosition((await pool.query<PlaceRow>(NEWEST)).rows) ?? POSITION_START;
   if (newest < position) throw new PositionLost(position);
@@ -162,9 +162,9 @@ export const listStreams = async (pool: Pool, prefix: string): Promise<string[]>
   return rows.map(({ stream }) => stream);
 };
 
-/** After each so many facts of a stream its state is stored: nobody folds more than these, also for an instant long ago. */
+/** A stream's state is stored at this interval, which bounds the facts to fold for any point in time. */
 export const FACTS_PER_STATE = 250;
-/** States that this process remembers, those asked for last; each takes a few kilobytes. */
+/** Size of the in-process LRU cache of states; each takes a few kilobytes. */
 const REMEMBERED_MAX = 2_000;
 
 /** What is asked for: the state of a stream, now or at an instant. */
@@ -176,7 +176,7 @@ interface Wanted<S> {
 
 type ReadStream = (stream: string, options: { fromVersion: number; limit: number }) => Promise<RecordedFact[]>;
 
-/** States of streams, folded from where they were folded to before. Only the facts count: a state whose last fact is not in the stream is thrown away. */
+/** Folds streams incrementally from cached or stored states. A state whose last fact is not in the stream is discarded. */
 export class StreamStates {
   private readonly remembered = new Map<string, StreamState<unknown>>();
 
@@ -199,11 +199,11 @@ export class StreamStates {
   private async goOn<S>(wanted: Wanted<S>, known: StreamState<S> | undefined): Promise<StreamState<S> | undefined> {
     let state = known;
     for (let page = 1; ; page += 1) {
-      // The last fact that is known is read again: after a restore of the store another may stand in its place.
+      // Reread the last known fact: after a restore of the store, another fact may have its version.
       const facts = await this.readStream(wanted.stream, { fromVersion: state?.last.version ?? 0, limit: FACTS_PER_STATE });
       if (state !== undefined && facts.shift()?.id !== state.last.id) return undefined;
       const isEnd = facts.length < FACTS_PER_STATE - 1;
-      // Only where more than a page is to be folded can a stored state save something.
+      // A stored state helps only if more than one page remains.
       const stored = page === 1 && !isEnd ? await this.newestStored(wanted) : undefined;
       if (stored !== undefined && stored.last.version > (facts.at(-1)?.version ?? 0)) {
         state = stored;
@@ -219,7 +219,7 @@ export class StreamStates {
   }
 
   private remember(key: string, state: StreamState<unknown> | undefined): void {
-    // Set anew, so that the first of the map is the one that was asked for longest ago.
+    // Delete and reinsert, so that the map's first entry is the least recently used.
     this.remembered.delete(key);
     if (state !== undefined) this.remembered.set(key, state);
     const [oldest] = this.remembered.keys();

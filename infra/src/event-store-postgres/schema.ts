@@ -2,7 +2,7 @@ import { EventStoreUnavailable } from '@holdfast/domain';
 import type { Pool, PoolClient } from 'pg';
 import { IS_OPERATION_BOUND } from './read.js';
 
-/** Any fixed number: who migrates holds this advisory lock. */
+/** An arbitrary key for the advisory lock that serializes migrations. */
 const MIGRATION_LOCK = 7_400_001;
 
 /**
@@ -96,8 +96,8 @@ export const migrate = async (pool: Pool): Promise<void> => {
 };
 
 /**
- * A dump carries the transaction numbers of the server it was taken from. Read in a server that has not come so far, its facts would be
- * invisible without a word, and new ones would stand before them.
+ * A dump contains the transaction IDs of its source server. On a server with lower IDs, its facts would be silently invisible,
+ * and new facts would sort before them.
  */
 const refuseOtherServersOrder = async (client: PoolClient): Promise<void> => {
   const { rows } = await client.query<{ newest: string; here: string; epoch: string }>(

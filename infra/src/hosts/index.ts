@@ -13,7 +13,7 @@ const OWNER_REFERENCE = 'installation/hosts-owner';
 export class EventStoreHostRegistry implements HostRegistry {
   private readonly ledger: HostLedger;
 
-  /** @param meta who acts, written into the facts of what is done through this */
+  /** @param meta the actor, recorded in every fact that this registry appends */
   constructor(
     store: EventStore,
     private readonly secrets: Secrets,
@@ -84,7 +84,7 @@ export class HostLedger {
     return (await this.store.listStreams(HOST_STREAM_PREFIX)).map((stream) => stream.slice(HOST_STREAM_PREFIX.length));
   }
 
-  /** Decides on the newest state, and again when somebody else was faster. Throws HostRefused. */
+  /** Decides on the latest state, and retries after a version conflict. Throws HostRefused. */
   async change(hostId: string, decide: (host: Host) => Decision<HostEvent, HostRefusalCode>, meta: FactMetadata): Promise<HostHistory> {
     for (let attempt = 1; ; attempt += 1) {
       const { host, version } = await this.load(hostId);

@@ -14,7 +14,7 @@ interface Network {
   readonly bits: number;
 }
 
-/** IP addresses and ranges in one form each, sorted; without those that another of them holds. What is none of them is told by its place, with a sentence. */
+/** Normalizes and sorts IP addresses and ranges, dropping those contained in another. Reports invalid entries by index, with a message. */
 export const canonicalNetworks = (texts: readonly string[]): { readonly networks: readonly string[]; readonly faults: readonly { readonly at: number; readonly code: string; readonly detail: string }[] } => {
   const faults: { at: number; code: string; detail: string }[] = [];
   const read = texts.flatMap((text, at) => {
@@ -24,7 +24,7 @@ export const canonicalNetworks = (texts: readonly string[]): { readonly networks
     return [];
   });
   const kept: Network[] = [];
-  // Two ranges are apart, or one holds the other: then the larger comes first.
+  // Two ranges are disjoint or nested, and the enclosing one sorts first.
   for (const network of read.sort(inOrder)) {
     const last = kept.at(-1);
     if (last === undefined || !holds(last, network)) kept.push(network);
@@ -47,7 +47,7 @@ const readNetwork = (text: string): Network | { readonly code: string; readonly 
   return { code: 'host-bits-set', detail: `${text} is an address in a range, and not the range itself: that is ${first.toString()}/${network.bits}.` };
 };
 
-/** IPv4 addresses that are written as IPv6 (RFC 4291, 2.5.5.2): packets carry the former. */
+/** Converts IPv4-mapped IPv6 addresses (RFC 4291, 2.5.5.2) to IPv4, as they appear in packets. */
 const networkOf = (address: ipaddr.IPv4 | ipaddr.IPv6, bits: number): Network =>
   address instanceof ipaddr.IPv6 && address.isIPv4MappedAddress() && bits >= 96 ? networkOf(address.toIPv4Address(), bits - 96) : { address, bytes: Uint8Array.from(address.toByteArray()), bits };
 
@@ -73,7 +73,7 @@ export const inNetworks = (networks: readonly string[]): ((address: string) => b
 
 const familyOf = (address: string): 'ipv4' | 'ipv6' => (isIP(address) === 6 ? 'ipv6' : 'ipv4');
 
-/** The address from which this computer connects to another; undefined where there is no way to it. Sends nothing. */
+/** Returns this computer's source address for a destination; undefined if there is no route. Sends nothing. */
 export const sourceTowards = async (address: string): Promise<string | undefined> => {
   const socket = createSocket(familyOf(address) === 'ipv6' ? 'udp6' : 'udp4');
   try {

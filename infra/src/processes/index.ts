@@ -1,6 +1,6 @@
 import { readdirSync, readFileSync, readlinkSync } from 'node:fs';
 
-/** A process, told apart from a later one that was given the same number. */
+/** Identifies a process even if its PID is reused. */
 export interface ProcessIdentity {
   readonly pid: number;
   /** Clock ticks after the boot at which it was started. */
@@ -10,10 +10,10 @@ export interface ProcessIdentity {
 }
 
 export interface ProcessTable {
-  /** Undefined when there is no such process, or it has ended and waits to be collected. */
+  /** Returns undefined if the process does not exist or is a zombie. */
   readonly identifyProcess: (pid: number) => ProcessIdentity | undefined;
   readonly isAlive: (identity: ProcessIdentity) => boolean;
-  /** Sends the signal only while the number still means this process; false when it is gone. */
+  /** Sends the signal only if the PID still belongs to this process. Returns false if the process is gone. */
   readonly signalProcess: (identity: ProcessIdentity, signal: NodeJS.Signals) => boolean;
 }
 

@@ -17,13 +17,13 @@ export interface ReaperOptions {
 const AGE_MIN_MS = 30 * 60_000;
 const GRACE_MS = 72 * 60 * 60_000;
 
-/** What one look found and did. Each machine is in at most one list. */
+/** The result of one reaper pass. Each machine is in at most one list. */
 export interface ReaperReport {
   /** Released; stopped and set aside now. */
   readonly quarantined: readonly MachineListing[];
   /** Released; removed with their data now. */
   readonly removed: readonly MachineListing[];
-  /** Released and in quarantine, to be removed when their time has come. */
+  /** Released and in quarantine, to be removed after the grace period. */
   readonly waiting: readonly MachineListing[];
   /** No fact names them. They are never touched: a person decides. */
   readonly unknown: readonly MachineListing[];
@@ -76,7 +76,7 @@ const hasWaited = ({ quarantinedAt }: MachineListing, now: number, graceMs: numb
 /** By machine id, from the event store. */
 export const readStandings = async (store: EventStore, machines: readonly MachineListing[]): Promise<Map<string, MachineStanding>> => {
   const standings = new Map<string, MachineStanding>();
-  // A machine that is half made may not tell its cluster yet.
+  // An incomplete machine may have no cluster label yet.
   const clusterIdOf = ({ machineId, clusterId }: MachineListing): string => (clusterId === '' ? clusterIdOfMachine(machineId) : clusterId);
   for (const clusterId of new Set(machines.map(clusterIdOf))) {
     const ofCluster = await store.readStream(clusterStream(clusterId));

@@ -8,7 +8,7 @@ const SCHEMA = `
   create table if not exists backups.readings (cluster_id text primary key, reading jsonb not null);`;
 const UNDEFINED_TABLE = '42P01';
 
-/** What workers have last found out about each cluster's backups. Nothing is lost with this table: they look again. */
+/** The latest observed state of each cluster's backups. Workers refill this table if it is lost. */
 export class PostgresBackupReadings implements BackupReadings {
   constructor(private readonly pool: Pool) {}
 

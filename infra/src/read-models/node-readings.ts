@@ -32,8 +32,8 @@ const toReading = (row: ReadingRow & { node_id: string }): KeptReading => ({
 });
 
 /**
- * What the watchers of nodes have seen last, and which worker watches which cluster. Not made from facts: it is lost with the table, and
- * seen again a second later. The tables are made by the event store's migrations; times are those of its server.
+ * The latest node readings, and which worker watches which cluster. Not derived from facts: if the data is lost, the watchers restore it within
+ * a second. The event store's migrations create the tables; timestamps come from its server.
  */
 export class NodeReadings {
   private readonly lanes: Promise<unknown>[] = [];
@@ -42,9 +42,9 @@ export class NodeReadings {
   constructor(private readonly pool: Pool) {}
 
   /**
-   * Renews the worker's leases and takes free ones, up to its share among all workers that do the same; gives back what is more. Answers
-   * the clusters that it watches for LEASE_MS from the beginning of the call.
-   * @param onlyFromHere those that no worker on another computer reaches: they are taken beside the share
+   * Renews the worker's leases, acquires free ones up to its fair share, and releases any excess. Returns the clusters that it watches
+   * for LEASE_MS from the start of the call.
+   * @param onlyFromHere clusters reachable only from this computer; they do not count towards the share
    */
   async lease(worker: string, clusterIds: readonly string[], onlyFromHere: readonly string[] = []): Promise<ReadonlySet<string>> {
     await this.pool.query(
@@ -75,7 +75,7 @@ export class NodeReadings {
     return new Set(held);
   }
 
-  /** Gives back all leases: the worker ends. */
+  /** Releases all leases at worker shutdown. */
   async release(worker: string): Promise<void> {
     await this.pool.query('delete from node_health.watchers where worker = $1 or until < now()', [worker]);
     await this.giveBack(worker, []);
@@ -85,7 +85,7 @@ export class NodeReadings {
     await this.pool.query('update node_health.leases set until = now() where worker = $1 and until > now() and cluster_id <> all($2)', [worker, butFor]);
   }
 
-  /** Stores readings of a cluster and removes those of its former nodes. Does nothing, and answers false, when the worker no longer has the lease. */
+  /** Stores a cluster's readings and removes those of its former nodes. Does nothing and returns false if the worker has lost the lease. */
   async save(worker: string, clusterId: string, readings: readonly KeptReading[]): Promise<boolean> {
     const { rows } = await this.inTurn<{ held: boolean }>({
       name: 'save-readings',
@@ -122,7 +122,7 @@ export class NodeReadings {
     return result;
   }
 
-  /** What is known of these clusters; nothing of one that was never watched. */
+  /** Returns the readings of these clusters, omitting any that was never watched. */
   async of(clusterIds: readonly string[]): Promise<ReadonlyMap<string, ClusterReadings>> {
     const { rows } = await this.pool.query<ReadingRow & { lost_at: Date | null }>({
       name: 'readings-of-clusters',
@@ -139,13 +139,13 @@ export class NodeReadings {
     return byCluster;
   }
 
-  /** Milliseconds since a worker's lease of the cluster ended, 0 while one has it; undefined where none ever had. */
+  /** Milliseconds since the cluster's lease expired; 0 while a worker holds it, undefined if none ever did. */
   async watchedMsAgo(clusterId: string): Promise<number | undefined> {
     const { rows } = await this.pool.query<{ ms: number }>('select greatest(0, extract(epoch from now() - until) * 1000)::float8 as ms from node_health.leases where cluster_id = $1', [clusterId]);
     return rows[0]?.ms;
   }
 
-  /** Of a cluster that was deleted. */
+  /** Removes the readings and the lease of a deleted cluster. */
   async forget(clusterId: string): Promise<void> {
     await this.pool.query('with gone as (delete from node_health.readings where cluster_id = $1) delete from node_health.leases where cluster_id = $1', [clusterId]);
   }

@@ -17,7 +17,7 @@ export interface ClusterRow {
   id: string;
   name: string;
   status: ClusterStatusWord;
-  /** Absent where no node ought to serve. */
+  /** Absent if no node is expected to be serving. */
   health?: ClusterHealth['state'];
   engine: string;
   version: string;
@@ -90,7 +90,7 @@ export class PostgresReadModels {
     return (await this.readings.of([clusterId])).get(clusterId) ?? NEVER_WATCHED;
   }
 
-  /** How far the named one has come, or the one that is furthest behind. */
+  /** Returns the checkpoint of the given read model, or of the one furthest behind. */
   async position(model?: ReadModelName): Promise<Position> {
     const { rows } = await this.pool.query<{ position: string }>(`select coalesce(min(position collate "C"), '') as position from ${LIVE_SCHEMA}.checkpoints where $1::text is null or name = $1`, [model ?? null]);
     return rows[0]?.position ?? '';
@@ -154,7 +154,7 @@ export class PostgresReadModels {
     );
   }
 
-  /** By the node's id or name; the newest where a name was given twice. */
+  /** Finds the cluster by a node's id or name; the newest if the name was reused. */
   async clusterOfNode(idOrName: string): Promise<string | undefined> {
     const { rows } = await this.pool.query<{ cluster_id: string }>(
       `select cluster_id from ${LIVE_SCHEMA}.nodes where id = $1 or name = $1 order by reserved_at desc limit 1`,
@@ -223,7 +223,7 @@ const decodeCursor = (cursor: string, columns: number): readonly string[] => {
   return key as string[];
 };
 
-/** Cuts one row too many off, which tells that there is a next page. */
+/** Drops the extra row whose presence indicates a next page. */
 const pageOf = <Row>(rows: readonly Row[], limit: number, keyOf: (row: Row) => readonly string[]): { items: Row[]; nextCursor?: string } => {
   const items = rows.slice(0, limit);
   const last = items.at(-1);
@@ -236,7 +236,7 @@ export const LIVE_SCHEMA = 'read_models';
 export const READ_MODEL_NAMES = ['clusters', 'nodes', 'operations', 'audit'] as const;
 export type ReadModelName = (typeof READ_MODEL_NAMES)[number];
 
-/** Counts the shapes that these tables have had, and the meanings of their columns. Tables of another one are made anew from the facts. */
+/** Increment when the tables or the meaning of a column change. Tables of another version are rebuilt from the facts. */
 export const READ_MODELS_VERSION = 2;
 
 /** The lock under which processes that start at the same time make the tables. Any fixed number. */
@@ -271,7 +271,7 @@ export const createTables = (schema: string): string => `
   insert into ${schema}.checkpoints (name, position) values ${READ_MODEL_NAMES.map((name) => `('${name}', '')`).join(', ')};
 `;
 
-/** Makes the live tables where there are none; may be called by many processes at once. */
+/** Creates the live tables if they do not exist. Safe to call from several processes at once. */
 export const migrateReadModels = async (pool: Pool): Promise<void> => {
   const client = await pool.connect();
   try {

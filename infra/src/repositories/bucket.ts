@@ -8,7 +8,7 @@ import { DEFAULT_REGION, failure, usesPathStyle, type Place } from './place.js';
 
 const SIGNED_SECONDS = 3600;
 
-/** Lends a cluster's part of a bucket to `use`, and turns its errors into RepositoryFailed. */
+/** Calls `use` with the cluster's part of a bucket, and converts its errors to RepositoryFailed. */
 export const withBucket = async <T>(place: Place, known: KnownLocks, doing: string, limitMs: number, use: (bucket: Bucket) => Promise<T>): Promise<T> => {
   const { location, login: { accessKeyId = '', secretAccessKey = '' } } = place;
   const checksums = location.checksums === false ? 'WHEN_REQUIRED' : 'WHEN_SUPPORTED';

@@ -1,6 +1,6 @@
 import type { RepositoryKind } from '@holdfast/domain';
 
-/** Lies beside the clusters' folders. Tells a repository from which a cluster was purged from a mount point with nothing mounted. */
+/** A file beside the clusters' folders. Distinguishes a purged repository from an empty mount point. */
 export const MARKER = '.holdfast-repository';
 
 /**

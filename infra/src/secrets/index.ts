@@ -157,10 +157,10 @@ export interface SealedSecret {
   readonly ciphertext: Buffer;
 }
 
-/** The first hex digits of the key's hash: tells keys apart without telling them. */
+/** A prefix of the key's hash, which identifies the key without revealing it. */
 const keyIdOf = (key: Buffer): string => createHash('sha256').update(key).digest('hex').slice(0, 16);
 
-/** Reference and version are bound in: a record moved to another reference, or given out as another version, cannot be opened. */
+/** The reference and version are authenticated, so a record cannot be decrypted under another reference or version. */
 const seal = (installationKey: Buffer, reference: string, version: number, value: string): SealedSecret => {
   const key = randomBytes(KEY_BYTES);
   return {
@@ -171,7 +171,7 @@ const seal = (installationKey: Buffer, reference: string, version: number, value
   };
 };
 
-/** Throws when the key is another, or anything was changed. */
+/** Throws if the key is wrong or the record was modified. */
 export const open = (installationKey: Buffer, reference: string, { keyId, version, wrappedKey, ciphertext }: SealedSecret): string => {
   if (keyId !== keyIdOf(installationKey)) throw new Error(`The secret ${reference} was sealed with key ${keyId}, not with ${keyIdOf(installationKey)}.`);
   try {

@@ -3,11 +3,11 @@ import { readFileSync } from 'node:fs';
 import { canonicalJson } from '../digest/index.js';
 import { loadOrCreateFile } from '../configuration/index.js';
 
-/** Where the two halves lie. */
+/** Paths of the key pair. */
 export interface SigningKeyFiles {
-  /** The private half, PEM (PKCS #8); the API's alone. */
+  /** The private key, PEM (PKCS #8); only the API reads it. */
   readonly answerSigning: string;
-  /** The public half, PEM (SPKI); for workers. */
+  /** The public key, PEM (SPKI); for workers. */
   readonly answerVerifying: string;
 }
 
@@ -27,7 +27,7 @@ export class AnswerSigner {
   }
 }
 
-/** The API's signer. Creates both key files where there are none; they are whole or not there. */
+/** Returns the API's signer. Creates missing key files atomically. */
 export const loadOrCreateSigningKeys = (files: SigningKeyFiles): AnswerSigner => {
   const pem = loadOrCreateFile(files.answerSigning, 0o600, () => generateKeyPairSync('ed25519').privateKey.export({ type: 'pkcs8', format: 'pem' }).toString());
   const privateKey = createPrivateKey(pem);
@@ -39,13 +39,13 @@ export const loadOrCreateSigningKeys = (files: SigningKeyFiles): AnswerSigner =>
 export const verifySignedAnswer = (signed: Signed<object>, publicKey: KeyObject): boolean =>
   verify(null, canonicalBytes(signed.answer), publicKey, Buffer.from(signed.signature, 'base64url'));
 
-/** The workers' side: the public half, read when it is first needed, since the API may create it later than the worker starts. */
+/** Verifies answers in workers. Loads the public key lazily, because the API may create it after the worker starts. */
 export class AnswerVerifier {
   private publicKey: KeyObject | undefined;
 
   constructor(private readonly publicKeyFile: string) {}
 
-  /** Throws what reading the file throws, as long as there is none. */
+  /** Throws the file system's error while the public key file is missing. */
   isSigned(signed: Signed<object>): boolean {
     this.publicKey ??= createPublicKey(readFileSync(this.publicKeyFile));
     return verifySignedAnswer(signed, this.publicKey);

@@ -11,31 +11,31 @@ export interface TemporalPlace {
 }
 
 const CONNECT_TIMEOUT_MS = 3_000;
-/** gRPC's own pauses grow to two minutes, for which a Temporal that is back would count as away. */
+/** gRPC's default backoff grows to two minutes, during which a recovered Temporal would still appear to be down. */
 const RECONNECT_MS_MAX = 2_000;
 /** Longer than any answer of a healthy server; callers try again themselves. */
 export const CALL_TIMEOUT_MS = 5_000;
 
-/** A client that connects with its first call, so that a process starts while Temporal is away. End it with `client.connection.close()`. */
+/** Connects lazily, so that a process can start while Temporal is down. Close it with `client.connection.close()`. */
 export const connectTemporal = ({ address, namespace, dataConverter }: TemporalPlace): Client =>
   new Client({ connection: Connection.lazy({ address, connectTimeout: CONNECT_TIMEOUT_MS, channelArgs: { 'grpc.max_reconnect_backoff_ms': RECONNECT_MS_MAX } }), namespace, dataConverter });
 
-/** Runs calls to Temporal that fail or answer within `CALL_TIMEOUT_MS`; left alone, the client tries an unreachable server for minutes. */
+/** Limits the calls to `CALL_TIMEOUT_MS`. By default the client retries an unreachable server for minutes. */
 export const withinCallTimeout = <R>(client: Client, calls: () => Promise<R>): Promise<R> => client.withDeadline(Date.now() + CALL_TIMEOUT_MS, calls);
 
-/** A start without a choice about repeats: that is `startOnce`'s and `startAgain`'s own. */
+/** Start options without the workflow ID policies, which the functions below set. */
 export type StartOrder = { readonly workflowType: string } & Omit<WorkflowStartOptions, 'workflowIdReusePolicy' | 'workflowIdConflictPolicy'>;
 
 /**
- * Starts a workflow unless its id was ever used. Answers whether it did. Throws what the client throws while Temporal is away:
+ * Starts a workflow unless its id was ever used, and reports whether it did. Throws the client's error while Temporal is unreachable:
  * the start may then have happened, and a repeat is harmless.
  */
 export const startOnce = (client: Client, order: StartOrder): Promise<boolean> => start(client, order, 'REJECT_DUPLICATE');
 
-/** Starts a workflow unless one of its id runs: for one whose earlier run was ended from outside. */
+/** Starts a workflow unless one with its id is running. Used after an earlier run was terminated externally. */
 export const startAgain = (client: Client, order: StartOrder): Promise<boolean> => start(client, order, 'ALLOW_DUPLICATE');
 
-/** Starts a workflow, and terminates one of its id that runs. */
+/** Starts a workflow, terminating any running one with the same id. */
 export const startInstead = (client: Client, order: StartOrder): Promise<boolean> => start(client, order, 'ALLOW_DUPLICATE', 'TERMINATE_EXISTING');
 
 const start = async (client: Client, { workflowType, ...options }: StartOrder, reuse: 'REJECT_DUPLICATE' | 'ALLOW_DUPLICATE', conflict: 'FAIL' | 'TERMINATE_EXISTING' = 'FAIL'): Promise<boolean> => {

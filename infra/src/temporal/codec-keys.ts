@@ -10,7 +10,6 @@ export interface CodecKeys {
   readonly byId: ReadonlyMap<string, Buffer>;
 }
 
-/** The file of payload keys does not say what it should. */
 export class CodecKeyFileMalformed extends Error {
   override readonly name = 'CodecKeyFileMalformed';
 }
@@ -48,14 +47,14 @@ export const parseCodecKeys = (text: string, path = 'the key file'): CodecKeys =
 
 const LOCK = 7_400_005;
 
-/** This process lacks the key with which the others sign: it would take what they send for a stranger's, and end operations that are well. */
+/** Thrown if this process lacks the current signing key. It would reject other processes' payloads and fail healthy operations. */
 export class PayloadKeyMissing extends Error {
   override readonly name = 'PayloadKeyMissing';
 }
 
 /**
- * Compares the file of payload keys with the id of the key that came into use last, which stands beside the facts, and makes the id of this process's own known.
- * To be called before anything is sent through Temporal. Throws PayloadKeyMissing. Older keys may be gone from the file.
+ * Checks that the key file has the newest key registered in the database, and registers this process's current key. Older keys may be absent.
+ * Call before sending anything through Temporal. Throws PayloadKeyMissing.
  */
 export const checkPayloadKeys = async (pool: Pool, file: string): Promise<void> => {
   const { currentId, byId } = loadOrCreateCodecKeys(file);

@@ -4,13 +4,13 @@ import { ApplicationFailure, type DataConverter, type Payload, type PayloadCodec
 import proto from '@temporalio/proto';
 import { loadOrCreateCodecKeys, type CodecKeys } from './codec-keys.js';
 
-/** Of the compiled module, or of its source in tests. The workflows' bundle must be built with it too. */
+/** Path of the compiled module, or of its source in tests. The workflow bundle must be built with it too. */
 export const FAILURE_CONVERTER_PATH = fileURLToPath(new URL(`failure-converter${import.meta.url.endsWith('.ts') ? '.ts' : '.js'}`, import.meta.url));
 
 /**
- * What every client and worker of Holdfast must be given. Creates the key file where there is none. Payloads are always signed; what was encrypted is
- * read in either case.
- * @param encrypt whether whoever reads Temporal's database or web UI without the key sees ciphertext
+ * Returns the data converter that every client and worker must use. Creates the key file if it is missing. Payloads are always signed,
+ * and encrypted payloads can always be read.
+ * @param encrypt whether new payloads are encrypted in Temporal's database and web UI
  */
 export const createDataConverter = (codecKeyFile: string, encrypt = true): DataConverter => {
   const keys = loadOrCreateCodecKeys(codecKeyFile);
@@ -25,7 +25,7 @@ const { Payload: PayloadMessage } = proto.temporal.api.common.v1;
 /** Marks a payload as ours in its `encoding`. */
 export const ENCRYPTED_ENCODING = 'binary/encrypted';
 const ENCRYPTION_KEY_ID = 'encryption-key-id';
-/** The workflow that the payload belongs to, where Temporal's SDK told it; in clear, since workflow ids are in clear anyway. */
+/** The payload's workflow ID, if Temporal's SDK provides it. Unencrypted, as workflow IDs always are. */
 const OWNER = 'encryption-owner';
 
 const CIPHER = 'aes-256-gcm';
@@ -35,8 +35,8 @@ const TAG_BYTES = 16;
 
 /**
  * Encrypts what Temporal stores: inputs, results, failures, summaries. Key id and owner are authenticated, so neither a changed
- * payload nor one that was moved from another workflow is read. What is not encrypted passes through on decoding: whether it may be
- * trusted is said by its signature (data-converter.ts), so that encryption can be switched on and off while operations run.
+ * payload nor one that was moved from another workflow is read. Unencrypted payloads pass through on decoding, and SigningCodec
+ * verifies them, so encryption can be switched on and off while operations run.
  */
 export class EncryptionCodec implements PayloadCodec {
   constructor(private readonly keys: CodecKeys) {}
@@ -100,7 +100,7 @@ const text = (payload: Payload, name: string): string | undefined => {
   return value == null ? undefined : new TextDecoder().decode(value);
 };
 
-/** A payload was not made by this installation, was changed, or belongs elsewhere. A failure, since Temporal's history tells the type of no other error. */
+/** Thrown for a foreign, modified or misplaced payload. An ApplicationFailure, because Temporal's history records the type of no other error. */
 export class PayloadRefused extends ApplicationFailure {
   constructor(sentence: string, cause?: Error) {
     super(sentence, PayloadRefused.name, false, undefined, cause);
@@ -114,8 +114,8 @@ const SIGNATURE = 'signature';
 const PURPOSE = 'holdfast-payload-signature-1';
 
 /**
- * Signs payloads, and refuses those that no process of this installation has made: whoever reaches Temporal's port can send any. A signature holds for one
- * list of payloads (all arguments of a call), and for the workflow and the activity that Temporal's SDK tells, so that none can be used elsewhere.
+ * Signs payloads, and rejects those not signed by this installation: any client that reaches Temporal's port can send payloads. A signature covers
+ * all arguments of a call, plus the workflow and activity that Temporal's SDK provides, so a payload cannot be replayed elsewhere.
  * A call without payloads reaches no codec: activities and workflows refuse it themselves.
  */
 export class SigningCodec implements PayloadCodec {
@@ -181,7 +181,7 @@ export interface JsonPayload {
 export class CodecEndpoint {
   constructor(private readonly codec: PayloadCodec) {}
 
-  /** Throws PayloadRefused for one that was changed; what is not encrypted passes as it is. */
+  /** Throws PayloadRefused for a modified payload. Unencrypted payloads pass through. */
   async decode(payloads: readonly JsonPayload[]): Promise<JsonPayload[]> {
     return (await this.codec.decode(payloads.map(fromJson))).map(toJson);
   }

@@ -29,7 +29,7 @@ export const installPackage = async (name: string, report: Report): Promise<void
   }
 };
 
-/** As root: what a package's service unit does by itself is not wanted; where there is no systemd there is nothing to do. */
+/** As root: stops and disables a package's service. Does nothing without systemd. */
 export const keepServiceOff = async (unit: string): Promise<void> => {
   if (existsSync('/run/systemd/system')) await runProgram(['systemctl', 'disable', '--now', unit], { timeoutMs: 30_000 });
 };
@@ -37,7 +37,7 @@ export const keepServiceOff = async (unit: string): Promise<void> => {
 /**
  * Without root: unpacks a package, and all it needs beyond what every Debian system has, into a folder. What else happens to be
  * installed here does not count: it may be removed later. Uses the machine's own sources with lists and cache of its own under
- * `scratch`. Answers the names of the packages.
+ * `scratch`. Returns the names of the packages.
  */
 export const unpackPackage = (name: string, folder: string, scratch: string, report: Report): Promise<readonly string[]> => unpackPackages([name], folder, scratch, report);
 
@@ -45,7 +45,7 @@ export const unpackPackage = (name: string, folder: string, scratch: string, rep
 export const unpackPackages = async (names: readonly string[], folder: string, scratch: string, report: Report): Promise<readonly string[]> =>
   unpack(names, { folder, scratch, report, status: baseSystem(await readFile(DPKG_STATUS, 'utf8')) });
 
-/** As `unpackPackages`, and nothing that they need: whoever asks for a few files of a package knows what those need. */
+/** Like `unpackPackages`, but without dependencies. */
 export const unpackWithoutNeeds = (names: readonly string[], folder: string, scratch: string, report: Report): Promise<readonly string[]> =>
   unpack(names, { folder, scratch, report, status: '', withoutNeeds: true });
 
@@ -73,7 +73,7 @@ const unpack = async (names: readonly string[], unpacking: Unpacking): Promise<r
   const options = await ownLists(unpacking);
   const debs = await mkdtemp(join(scratch, 'debs-'));
   await runWithRetries(['apt-get', ...options, 'update', '-q'], { timeoutMs: UPDATE_MS }, report);
-  // The package itself is unpacked even where the system has it: whoever asks did not find what it holds.
+  // Unpack the named packages even if they are installed: the caller did not find their programs.
   const packages = [...new Set([...names, ...(unpacking.withoutNeeds === true ? [] : await needsOf(names, options, report))])];
   await runWithRetries(['apt-get', ...options, 'download', '-q', ...packages], { timeoutMs: INSTALL_MS, cwd: debs }, report);
   for (const deb of await readdir(debs)) {
@@ -85,7 +85,7 @@ const unpack = async (names: readonly string[], unpacking: Unpacking): Promise<r
 const needsOf = async (names: readonly string[], options: readonly string[], report: Report): Promise<readonly string[]> =>
   installedBySimulation(await runWithRetries(['apt-get', ...options, '-s', '--no-install-recommends', 'install', ...names], { timeoutMs: 60_000 }, report));
 
-/** Options for apt with lists and cache of its own, made ready under `scratch`. What else its configuration says holds. */
+/** Returns apt options for private lists and a private cache under `scratch`. The rest of apt's configuration still applies. */
 const ownLists = async ({ scratch, status, source }: Unpacking): Promise<string[]> => {
   for (const path of ['state/lists/partial', 'cache/archives/partial', 'no-parts']) await mkdir(join(scratch, path), { recursive: true });
   await writeFile(join(scratch, 'status'), status);
@@ -104,7 +104,7 @@ const ownLists = async ({ scratch, status, source }: Unpacking): Promise<string[
       : {
           'Dir::Etc::sourcelist': join(scratch, 'sources.list'),
           'Dir::Etc::sourceparts': join(scratch, 'no-parts'),
-          // Pins speak of this computer's own packages.
+          // Ignore pins, which are meant for this computer's own packages.
           'Dir::Etc::preferences': '/dev/null',
           'Dir::Etc::preferencesparts': join(scratch, 'no-parts'),
         }),
@@ -151,7 +151,7 @@ const fieldOf = (stanza: string, field: string): readonly string[] => {
 const ASK_MS = 20_000;
 const FORMAT = '$(ORIGIN)|$(LABEL)|$(REPO_URI)|$(SIGNED_BY)';
 
-/** Whether this computer runs Debian, and not a system that is made from it: those have packages and mirrors of their own. */
+/** Reports whether this computer runs Debian itself. Derivatives have their own packages and mirrors. */
 export const isDebian = async (): Promise<boolean> => {
   try {
     return /^ID=debian$/m.test(await readFile('/etc/os-release', 'utf8'));
@@ -161,8 +161,8 @@ export const isDebian = async (): Promise<boolean> => {
 };
 
 /**
- * A line for sources.list: another suite of the mirror that this computer's own Debian packages come from, so that no other host is
- * asked than the one its owner chose. Throws ToolInstallFailed where its sources name none.
+ * Returns a sources.list line for another suite on this computer's Debian mirror, so that no other host is contacted.
+ * Throws ToolInstallFailed if no mirror is configured.
  */
 export const debianSuite = async (suite: string): Promise<string> => {
   const { text } = await runProgram(['apt-get', 'indextargets', '--format', FORMAT, 'Created-By: Packages'], { timeoutMs: ASK_MS, env: { LC_ALL: 'C' } });

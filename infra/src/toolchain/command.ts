@@ -3,7 +3,7 @@ import { accessSync, constants } from 'node:fs';
 import { delimiter, join } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
 
-/** Told to the person who waits: one line for each thing done. */
+/** Reports progress to the user, one line per action. */
 export type Report = (line: string) => void;
 
 /** A program needed for an installation failed, or is missing. The message says what to run by hand. */
@@ -75,7 +75,7 @@ const tail = (text: string): string =>
     .map((line) => `  ${line}`)
     .join('\n');
 
-/** Debian keeps servers where the PATH of people does not look. */
+/** Debian installs servers in folders that are not on an ordinary user's PATH. */
 const SYSTEM_PROGRAM_FOLDERS = ['/usr/local/sbin', '/usr/sbin', '/sbin'];
 
 /** Absolute path of a program, from PATH and the system's folders for servers. */

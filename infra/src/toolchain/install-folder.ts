@@ -6,11 +6,10 @@ import { runWithRetries } from './command.js';
 const CHMOD_MS = 60_000;
 
 /**
- * Makes a folder of programs that exists only when it is whole: filled beside, tried, then renamed. Of processes that do this at
- * the same time one wins, and the others use what it made. Nothing to do when `program` is there; a folder without it (left by
- * something else) is replaced. Everybody may read what is made, since servers run as other users.
- * @param program path within the folder that tells that it is whole
- * @param fill puts everything into `made`, which lies as deep as `folder`, and tries it; `scratch` is removed afterwards
+ * Installs a folder of programs atomically: fills a temporary folder, tests it, then renames it. If processes race, the first result is used.
+ * Does nothing if `program` exists, and replaces a folder without it. The result is world-readable, because servers run as other users.
+ * @param program path within the folder whose presence shows that it is complete
+ * @param fill fills and tests `made`, which is at the same depth as `folder`; `scratch` is removed afterwards
  */
 export const installFolder = async (folder: string, program: string, fill: (made: string, scratch: string) => Promise<void>): Promise<void> => {
   if (existsSync(join(folder, program))) return;
@@ -32,14 +31,14 @@ const moveInPlace = async (made: string, folder: string, program: string, aside:
     if (existsSync(folder) && !existsSync(join(folder, program))) await rename(folder, aside);
     await rename(made, folder);
   } catch (problem) {
-    // Another process was faster; its programs were tried too.
+    // Another process was faster, and has tested its programs too.
     if (!existsSync(join(folder, program))) throw problem;
   }
 };
 
 /**
  * Writes `bin/NAME` into a folder of unpacked packages: it starts the program with the libraries that were unpacked with it,
- * wherever the folder is moved to. Answers its path.
+ * wherever the folder is moved to. Returns its path.
  * @param program path of the program within the folder
  * @param options text after the caller's own arguments; `$root` is the folder
  */
@@ -64,8 +63,8 @@ export const writeStarterWithLoader = async (folder: string, name: string, progr
 };
 
 /**
- * As `writeStarterWithLoader`, for programs that find their other files and each other from where they lie: the program has been
- * moved to the folder `programs` beside its own, the starter stands in its place, and the program is told that place as its name.
+ * Like `writeStarterWithLoader`, for programs that locate their files by their own path. The program must have been moved to the sibling
+ * folder `programs`. The wrapper takes its place, and passes the original path as argv[0].
  * @param place path within the folder, such as `usr/lib/postgresql/17/bin/postgres`
  */
 export const writeStarterInPlace = async (folder: string, place: string): Promise<void> => {

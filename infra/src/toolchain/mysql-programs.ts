@@ -17,9 +17,9 @@ const MYSQL_PACKAGES: readonly (readonly [string, string])[] = [
   ['mysql-server-core-8.0', 'mysql-client-core-8.0'],
   ['mysql-community-server-core', 'mysql-community-client-core'],
 ];
-/** No release of Debian has MySQL; the suite that the next one is made from has. What it holds is looked at once it is unpacked. */
+/** Debian has MySQL only in unstable. The version is verified after unpacking. */
 const UNSTABLE = { suite: 'sid', version: '9.7' } as const;
-/** Where Ubuntu's package keeps the server from files outside of its own folders: it could not use a node's. */
+/** Ubuntu's AppArmor profile confines the server to the package's folders, so it could not use a node's. */
 const CONFINEMENT = { program: '/usr/sbin/mysqld', profile: '/etc/apparmor.d/usr.sbin.mysqld' } as const;
 const ASK_MS = 20_000;
 
@@ -40,7 +40,7 @@ export const offeredMysql: ListOffered = async (tools) => {
   ];
 };
 
-/** Server and client lie in folders of their own on Debian's systems; whoever uses them wants one. Started by their own paths: a server finds its files by that. */
+/** Collects the system's server and client in one folder. They are started by their original paths, from which the server locates its files. */
 const systemMysql = async (folderOf: (version: string) => string): Promise<OfferedSoftware | undefined> => {
   const [server, client] = [findProgram('mysqld'), findProgram('mysql')];
   if (server === undefined || client === undefined || (server === CONFINEMENT.program && existsSync(CONFINEMENT.profile))) return undefined;
@@ -86,7 +86,7 @@ const unpackUnstable = (folder: string, report: Report): Promise<void> =>
     await finish(made, UNSTABLE.version, writeStarterWithLoader);
   });
 
-/** Starters for what is needed of it, and a look at what it is: the suite moves on. */
+/** Writes the wrapper scripts and verifies the version, which may have changed in the suite. */
 const finish = async (made: string, version: string, write: typeof writeStarter): Promise<void> => {
   const server = await write(made, 'mysqld', 'usr/sbin/mysqld', `--basedir="$root/usr" ${await ownFiles(made)}`);
   for (const client of ['mysql', 'mysqldump', 'mysqlbinlog']) await write(made, client, `usr/bin/${client}`);
@@ -104,14 +104,14 @@ const ownFiles = async (made: string): Promise<string> => {
   return `--lc-messages-dir="${share}" --character-sets-dir="${share}/charsets" --plugin-dir="$root/usr/lib/mysql/plugin"`;
 };
 
-/** What Debian's release has; packages of this computer's own sources, whichever release that is. */
+/** Taken from this computer's own package sources, whatever the release. */
 const SERVER_PACKAGE = 'mariadb-server-core';
 const MARIADB_PACKAGES = [SERVER_PACKAGE, 'mariadb-client-core', 'mariadb-backup', 'galera-4'];
 /** What the scripts of a state transfer run besides (https://mariadb.com/kb/en/mariadb-backup-sst-method/), where a small system lacks it. */
 const TRANSFER_PACKAGES = ['socat', 'lsof', 'procps'];
-/** It holds those scripts; what else it holds or needs is for a server of the whole system. */
+/** Needed only for the state transfer scripts; its other files and dependencies are for a system-wide server. */
 const SCRIPTS_PACKAGE = 'mariadb-server';
-/** The last that is made of a whole folder. Folders without it were made before groups were known. */
+/** Created last, so it marks a complete folder. Folders without it predate Galera support. */
 const LAST_MADE = join('bin', 'libgalera_smm.so');
 /** Program and where its package has it. */
 const PROGRAMS: readonly (readonly [string, string])[] = [

@@ -7,16 +7,16 @@ export interface InstalledSoftware {
   readonly binDirectory: string;
 }
 
-/** One that can be had on this computer. */
+/** Software that is installed on this computer or can be fetched. */
 export interface OfferedSoftware extends InstalledSoftware {
-  /** Brings the programs to `binDirectory` where they are not there yet; absent for those that the computer has. May be repeated. */
+  /** Fetches the programs to `binDirectory` if necessary. Idempotent. Absent for the system's own programs. */
   readonly fetch?: (report: Report) => Promise<unknown>;
 }
 
-/** What can be had of one software: the computer's own programs before those that are fetched. The order of versions does not matter. */
+/** Lists the available versions, with the system's own programs before those to be fetched. The order of versions does not matter. */
 export type ListOffered = (tools: string) => Promise<readonly OfferedSoftware[]>;
 
-/** Asked of a program at most once. */
+/** Cached versions, by program. */
 const versions = new Map<string, string>();
 
 /** The first match in what a program says of itself: `postgres (PostgreSQL) 15.18`, `HAProxy version 2.6.12-1`. */
@@ -37,15 +37,15 @@ export const compareVersions = (one: string, other: string): number => {
   return at === undefined ? 0 : (a[at] ?? 0) - (b[at] ?? 0);
 };
 
-/** What apt's answers follow from: sources, pins, lists and installed packages. A file that is edited changes nothing before the lists do. */
+/** Files that determine apt's output: sources, pins, lists and installed packages. An edited source has no effect until the lists are updated. */
 const STATE_PATHS = ['/etc/apt/sources.list', '/etc/apt/sources.list.d', '/etc/apt/preferences', '/etc/apt/preferences.d', '/var/lib/apt/lists', '/var/lib/dpkg/status'];
 const ASK_MS = 20_000;
 
 const known = new Map<string, { readonly state: string; readonly output: Promise<Output> }>();
 
 /**
- * What `apt-cache policy` tells of packages. That takes half a second of a processor and is asked for every node, so it is asked
- * again only when something has changed from which the answer follows. What ended badly, or not in time, is told and not remembered.
+ * Returns the output of `apt-cache policy`. It costs half a second of CPU time and is needed for every node, so it is cached until one of
+ * `statePaths` changes. The output of a failed or timed-out run is returned but not cached.
  */
 export const aptPolicy = async (names: readonly string[], statePaths: readonly string[] = STATE_PATHS): Promise<string> => {
   const key = names.join(' ');
@@ -57,7 +57,7 @@ export const aptPolicy = async (names: readonly string[], statePaths: readonly s
   return (await output).text;
 };
 
-/** Empty where there is none. */
+/** Returns an empty string if the path does not exist. */
 const changedAt = async (path: string): Promise<string> => {
   try {
     return String((await stat(path)).mtimeMs);

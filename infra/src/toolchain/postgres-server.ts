@@ -15,7 +15,7 @@ export interface EmbeddedPostgresOptions {
   readonly host: string;
   readonly port: number;
   readonly database: string;
-  /** Needed when we are root, whom PostgreSQL refuses. */
+  /** Required under root, because PostgreSQL refuses to run as root. */
   readonly runAs?: RunAs;
   readonly logFile: string;
 }
@@ -45,7 +45,7 @@ export class EmbeddedPostgres {
     return `postgresql://${USER}:${readFileSync(this.passwordFile, 'utf8').trim()}@${host}:${port}/${database}`;
   }
 
-  /** Initialises it where that was not done, and answers when it accepts connections. Returns the pid. */
+  /** Runs initdb if necessary and starts the server. Returns its PID when it accepts connections. */
   async start(): Promise<number> {
     await this.initialise();
     const deadline = Date.now() + READY_TIMEOUT_MS;
@@ -58,7 +58,7 @@ export class EmbeddedPostgres {
       const pid = running ?? this.launch();
       const problem = await this.untilReady(pid, deadline);
       if (problem === undefined) return pid;
-      // One that was found may have been about to end, and one that was started may have met a last child of a killed one.
+      // Retry: an existing server may have been shutting down, or a child of a killed server may have blocked the start.
       if (alive(pid) || launches === LAUNCHES_MAX) throw new Error(`The event store's server did not start (${problem}). See ${this.options.logFile}.`);
       await delay(RELAUNCH_DELAY_MS);
     }
@@ -85,18 +85,18 @@ export class EmbeddedPostgres {
   /** Pid of the server that runs on this data directory. */
   pid(): number | undefined {
     const pid = pidIn(join(this.data, PID_FILE));
-    // A killed server leaves its file, and its pid may be somebody else's by now.
+    // A killed server leaves its PID file, and the PID may have been reused.
     return Number.isInteger(pid) && hasArgument(pid, this.data) && alive(pid) ? pid : undefined;
   }
 
-  /** What a killed server leaves: children that hold its memory, and a file with a pid that may be somebody else's by now. */
+  /** Cleans up after a killed server: children that hold its shared memory, and a PID file whose PID may have been reused. */
   private async clearAway(): Promise<void> {
-    // Children work in the data directory; unlike the postmaster, they do not name it.
+    // Children have the data directory as their working directory, but only the postmaster has it as an argument.
     const orphans = processesIn(this.data).filter((pid) => !hasArgument(pid, this.data));
     for (const orphan of orphans) send('SIGKILL', orphan);
     await Promise.all(orphans.map((orphan) => gone(orphan, KILLED_TIMEOUT_MS)));
     const file = join(this.data, PID_FILE);
-    // PostgreSQL takes any process of its user for the server, and even a killed one that its parent has not looked after yet.
+    // PostgreSQL assumes that any process of its user with that PID is a running server, even a zombie.
     if (this.pid() === undefined && existsSync(`/proc/${pidIn(file)}`)) rmSync(file, { force: true });
   }
 
@@ -148,7 +148,7 @@ export class EmbeddedPostgres {
     }
   }
 
-  /** What kept it from being ready until it ended or the time was up; nothing when it is. */
+  /** Returns undefined when the server is ready, or the last error if it exits or the deadline passes. */
   private async untilReady(pid: number, deadline: number): Promise<string | undefined> {
     for (;;) {
       const problem = await this.ensureDatabase();
@@ -157,7 +157,7 @@ export class EmbeddedPostgres {
     }
   }
 
-  /** What keeps us from the database, which is made when it is missing. */
+  /** Creates the database if it is missing. Returns the error message if that fails. */
   private async ensureDatabase(): Promise<string | undefined> {
     const url = new URL(this.url);
     url.pathname = '/postgres';
@@ -180,7 +180,7 @@ export class EmbeddedPostgres {
   }
 }
 
-/** NaN when there is no such file: a server that stops in good order takes its own away. */
+/** Returns NaN if the file does not exist, as after a clean shutdown. */
 const pidIn = (file: string): number => {
   try {
     return Number(readFileSync(file, 'utf8').split('\n')[0]);
@@ -189,13 +189,13 @@ const pidIn = (file: string): number => {
   }
 };
 
-/** What programs need; nothing else of our environment is a server's business. */
+/** Passes on only the environment variables that the programs need. */
 const environment = (): NodeJS.ProcessEnv => {
   const { PATH, LD_LIBRARY_PATH, TZ } = process.env;
   return { PATH, LD_LIBRARY_PATH, TZ, LC_ALL: 'C' };
 };
 
-/** Whether it runs: one that was killed and waits for its parent does not. */
+/** Reports whether the process is running. A zombie is not. */
 const alive = (pid: number): boolean => {
   try {
     process.kill(pid, 0);
@@ -242,14 +242,14 @@ export const SYSTEM_USER = 'holdfast';
 
 const TIMEOUT_MS = 20_000;
 
-/** Uid and gid of the unprivileged user, who is made when there is none; undefined unless we are root: then servers run as ourselves. */
+/** Returns the unprivileged user's IDs, creating the user if necessary. Undefined if not root: servers then run as the current user. */
 export const unprivilegedUser = (name: string = SYSTEM_USER): RunAs | undefined => {
   if (process.getuid?.() !== 0) return undefined;
   return lookUp(name) ?? create(name);
 };
 
 const lookUp = (name: string): RunAs | undefined => {
-  // Most often it is a user of this computer alone; `id` also knows those of a directory, and takes two processes.
+  // Try /etc/passwd first. `id` also finds users of a directory service, but costs two processes.
   const [, , uid, gid] = readFileSync('/etc/passwd', 'utf8').split('\n').find((line) => line.startsWith(`${name}:`))?.split(':') ?? [];
   if (uid !== undefined && gid !== undefined) return { uid: Number(uid), gid: Number(gid) };
   try {

@@ -93,7 +93,7 @@ export interface PinnedWheel {
 }
 
 const INSTALL_MS = 300_000;
-/** That a wheel names an interpreter must not keep another one from fetching it: it holds programs, not Python. */
+/** Explicit tags let any Python version fetch these wheels, which contain programs rather than Python code. */
 const TAGS = ['manylinux_2_34_x86_64', 'manylinux_2_28_x86_64', 'manylinux_2_27_x86_64', 'manylinux_2_17_x86_64', 'manylinux2014_x86_64'];
 
 /** Fetches it into a folder, checked by hash, without what it depends on. Throws ToolInstallFailed after three tries. */

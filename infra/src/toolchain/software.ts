@@ -65,12 +65,12 @@ const SOFTWARE: Readonly<Record<string, ListOffered>> = {
   valkey: offeredRedisFamily('valkey'),
 };
 
-/** Callers at the same time share one fetch. */
+/** Concurrent callers share one fetch. */
 const fetching = new Map<string, Promise<unknown>>();
 
 /**
- * The programs of a software in that version (`any`: the newest there is), fetched when this computer has not got them. What the
- * system has goes before what is fetched. Throws SoftwareNotAvailable, which lists what there is, and ToolInstallFailed.
+ * Returns the programs of that version (`any`: the newest), fetching them if necessary. Prefers the system's own programs.
+ * Throws SoftwareNotAvailable, which lists the available versions, and ToolInstallFailed.
  */
 export const findSoftware = async (software: string, version: string, tools: string, report: Report = () => undefined): Promise<InstalledSoftware> => {
   const offered = await listOffered(software, tools);

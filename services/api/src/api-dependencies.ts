@@ -13,7 +13,7 @@ import type { OperationRow } from './views/operation.view.js';
 /** Access to hosts and their keys, for the routes of hosts. */
 export interface HostGateway {
   readonly secrets: Pick<Secrets, 'put' | 'destroy'>;
-  /** Looks at the host over SSH and records what was found, with the key pinned or compared. Throws HostRefused. */
+  /** Checks the host over SSH and records what was found, with the key pinned or compared. Throws HostRefused. */
   readonly check: (host: RegisteredHost, meta: FactMetadata, agreedKey?: string) => Promise<HostCheck>;
 }
 
@@ -34,7 +34,7 @@ export interface ApiDependencies {
   /** Origins whose pages may call the codec: Temporal's web UI. */
   readonly codecOrigins: readonly string[];
   readonly logger: Logger;
-  /** Requests in a minute; the usual ones when absent. */
+  /** Requests per minute; defaults to RATE_LIMITS. */
   readonly rateLimits?: RateLimits;
 }
 
@@ -61,15 +61,15 @@ export interface PageRequest {
 
 /** Tables made from facts, for lists and searches. Decisions read the facts. */
 export interface ReadModels {
-  /** How far the named one has come, or the one that is furthest behind. */
+  /** Returns the position of the given read model, by default of the one that is furthest behind. */
   position(model?: ReadModelName): Promise<Position>;
-  /** What the watchers say of a cluster's nodes. */
+  /** Returns the watcher's latest readings of a cluster's nodes. */
   readingsOf(clusterId: string): Promise<ClusterReadings>;
   clusters(filter: PageRequest & { readonly status?: string; readonly deleted: boolean }): Promise<Page<ClusterRow>>;
   operations(filter: PageRequest & { readonly cluster?: string; readonly state?: string; readonly stuck?: boolean }): Promise<Page<OperationRow>>;
   audit(filter: PageRequest & { readonly cluster?: string; readonly actor?: string; readonly since?: Date; readonly types?: readonly string[]; /** Beginnings of the names of streams that are left out. */ readonly hiddenStreams: readonly string[] }): Promise<Page<FactView>>;
-  /** Id of the cluster to which the node belongs, by the node's id or name; the newest where a name was given twice. */
+  /** Id of the cluster to which the node belongs, by the node's id or name; the newest if a name was used twice. */
   clusterOfNode(idOrName: string): Promise<string | undefined>;
-  /** Those that have stopped at a fact that they cannot apply. */
+  /** Returns the read models that have stopped at a fact that they cannot apply. */
   failed(): Promise<readonly { readonly name: string; readonly problem: string }[]>;
 }

@@ -34,8 +34,8 @@ import { TokensModule } from './tokens/tokens.module.js';
 const BODY_LIMIT_BYTES = 1024 * 1024;
 
 /**
- * The API, ready to listen or to be asked by `inject`. Throws when a route is served that names no permission.
- * @param more controllers beside the API's own; tests show with them that an unlisted route is refused
+ * Creates the API, ready for `listen` or `inject`. Throws if a served route has no permission.
+ * @param more additional controllers, used to test that an unlisted route is refused
  */
 export const createApi = async (dependencies: ApiDependencies, more: readonly Type[] = []): Promise<NestFastifyApplication> => {
   const adapter = new FastifyAdapter({
@@ -71,10 +71,10 @@ export const createApi = async (dependencies: ApiDependencies, more: readonly Ty
   return app;
 };
 
-/** As JSON.stringify writes U+0000 and halves of a character, which PostgreSQL's text type cannot store. */
+/** Matches the JSON escapes of U+0000 and unpaired surrogates, which PostgreSQL's text type cannot store. */
 const UNSTORABLE = /(?<!\\)(?:\\\\)*\\u(?:0000|d[89a-f])/;
 
-/** Refuses bodies that no fact could hold. */
+/** Rejects bodies that cannot be stored in a fact. */
 const parseStorableJson = (server: FastifyInstance): void => {
   const parse = server.getDefaultJsonParser('error', 'error');
   server.removeContentTypeParser('application/json');
@@ -82,7 +82,7 @@ const parseStorableJson = (server: FastifyInstance): void => {
     parse(request, String(body), (error, value: unknown) => {
       const isStorable = error !== null || !String(body).includes('\\u') || !UNSTORABLE.test(JSON.stringify(value));
       if (isStorable) done(error, value);
-      else done(malformed([{ field: '', code: 'wrong-format', detail: 'The body holds U+0000 or half a character, which no field takes.' }]));
+      else done(malformed([{ field: '', code: 'wrong-format', detail: 'The body holds U+0000 or an unpaired surrogate, which is not allowed.' }]));
     }),
   );
 };
@@ -99,7 +99,7 @@ const collectRoutes = (server: FastifyInstance): Set<string> => {
 const addHooks = async (app: NestFastifyApplication, server: FastifyInstance, dependencies: ApiDependencies): Promise<void> => {
   server.addHook('onRequest', async (request, reply) => {
     void reply.header(CORRELATION_HEADER, request.id);
-    if (/%00/.test(request.url)) throw malformed([{ field: '', code: 'wrong-format', detail: 'The address holds the character %00, which no name and no value has.' }]);
+    if (/%00/.test(request.url)) throw malformed([{ field: '', code: 'wrong-format', detail: 'The address holds the character %00, which is not allowed.' }]);
   });
   await app.register(helmet, {
     contentSecurityPolicy: { directives: { defaultSrc: ["'self'"], styleSrc: ["'self'", "'unsafe-inline'"], imgSrc: ["'self'", 'data:'], upgradeInsecureRequests: null } },
@@ -139,7 +139,7 @@ const serveDocument = (app: NestFastifyApplication, server: FastifyInstance): vo
 /** One module for each feature. */
 @Module({})
 class ApiModule {
-  /** @param more controllers beside the API's own; tests show with them that an unlisted route is refused */
+  /** @param more additional controllers, used to test that an unlisted route is refused */
   static with(dependencies: ApiDependencies, more: readonly Type[] = []): DynamicModule {
     return {
       module: ApiModule,
@@ -250,7 +250,7 @@ const convert = (schema: z.ZodType, io: 'input' | 'output'): { schema: Record<st
   return { schema: { $ref: `#/components/schemas/${id}` }, components: components as Record<string, never> };
 };
 
-/** Removes redundant limits, and lets answers get more fields later. */
+/** Removes redundant limits, and allows additional fields in responses. */
 const simplify = (schema: Record<string, unknown>, io: 'input' | 'output'): void => {
   if (schema['format'] !== undefined) delete schema['pattern'];
   if (schema['maximum'] === Number.MAX_SAFE_INTEGER) delete schema['maximum'];

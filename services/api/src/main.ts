@@ -87,7 +87,7 @@ async function makeTables({ tokens }: ApiDependencies, log: Logger, signal: Abor
       return;
     } catch (error) {
       if (error instanceof PayloadKeyMissing) {
-        // Other keys are only read by another process.
+        // Keys are read only at startup, so retrying cannot help.
         log.fatal(error.message);
         process.exit(1);
       }

@@ -38,12 +38,12 @@ export class CliContext {
     return readConfiguration(this.env, REPOSITORY);
   }
 
-  /** Address in Temporal's web UI: of an operation, or of the list of those that wait for a person. Undefined where the UI's own address is not known. */
+  /** Returns the URL of an operation in Temporal's web UI, by default of the list of stuck operations. Returns undefined if the UI's address is unknown. */
   async temporalPage(operation?: string): Promise<string | undefined> {
     const { ui, namespace } = this.configuration().temporal;
     // The API is on another computer, and so is its Temporal.
     if (ui === undefined || (this.env['HOLDFAST_API_URL'] !== undefined && this.env['HOLDFAST_TEMPORAL_UI_URL'] === undefined)) return undefined;
-    // Loaded here alone: most commands print no such address.
+    // Loaded lazily: most commands print no such address.
     const { SEARCH_ATTRIBUTES, workflowIdOf } = await import('@holdfast/workflows/operations');
     const page = operation === undefined ? `?query=${encodeURIComponent(`${SEARCH_ATTRIBUTES.stuck}=true`)}` : `/${encodeURIComponent(workflowIdOf(operation))}`;
     return `${ui}/namespaces/${namespace}/workflows${page}`;
@@ -90,7 +90,7 @@ export class CliContext {
     return this.colorful() ? `\u001b[${SGR[color]}m${text}\u001b[0m` : text;
   }
 
-  /** NO_COLOR and FORCE_COLOR as no-color.org and force-color.org say, and FORCE_COLOR=0 as in Node.js; the options come first; JSON never has colour. */
+  /** NO_COLOR and FORCE_COLOR as no-color.org and force-color.org say, and FORCE_COLOR=0 as in Node.js; the options take precedence; JSON never has colour. */
   private colorful(): boolean {
     if (this.options.json === true) return false;
     if (this.options.color !== undefined) return this.options.color;
@@ -102,5 +102,5 @@ export class CliContext {
 /** Select Graphic Rendition, ECMA-48. */
 const SGR = { red: 31, green: 32, yellow: 33, dim: 2, bold: 1 } as const;
 
-/** Folder of the checkout; sources and build lie equally deep in it. */
+/** The root of the checkout. Source and compiled files are at the same depth. */
 export const REPOSITORY = fileURLToPath(new URL('../../../', import.meta.url)).replace(/\/$/, '');

@@ -5,7 +5,7 @@ import { CliFailure, EXIT } from './problem.js';
 import { examplesText, type Running } from './leaf.js';
 import { REPOSITORY } from './context.js';
 
-/** The table of variables is written once, for readers of the documentation too. */
+/** Reads the table of variables from the documentation, so that it is maintained in one place. */
 const variables = (): string => {
   const rows = readFileSync(join(REPOSITORY, 'docs/configuration.md'), 'utf8')
     .split('\n')

@@ -11,7 +11,7 @@ export interface Leaf<Options> {
   readonly examples: readonly string[];
   /** Options besides the common ones. */
   readonly options?: readonly Option[];
-  /** Answers the exit code; nothing means 0. */
+  /** Returns the exit code; undefined means 0. */
   run(context: CliContext, args: readonly string[], options: Options & CommonOptions): Promise<ExitCode | void>;
 }
 
@@ -24,7 +24,7 @@ export interface Running {
 const COMMON_OPTIONS = (): Option[] => [
   new Option('--json', 'print one JSON document on standard output and nothing else'),
   new Option('--no-headers', 'leave the header out of tables'),
-  new Option('--color', 'colour even where no person seems to look'),
+  new Option('--color', 'use colour even if the output is not a terminal'),
   new Option('--no-color', 'no colour'),
   new Option('--yes', 'answer yes to questions, except those that ask for a name'),
 ];

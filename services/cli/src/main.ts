@@ -4,7 +4,7 @@ import { fileURLToPath } from 'node:url';
 /** An open connection must not keep the process running for longer. */
 const LINGER_MS = 2_000;
 
-// Node keeps what it compiled for the next command; versions before 22.1 cannot. Everything else is loaded after this.
+// Caches compiled code for the next command (Node 22.1 or later). Everything else is loaded after this.
 (module as Partial<typeof module>).enableCompileCache?.(fileURLToPath(new URL('../../../node_modules/.cache/holdfast', import.meta.url)));
 const { run } = await import('./run.js');
 

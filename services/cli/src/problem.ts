@@ -1,7 +1,7 @@
-/** What the command line ends with. */
+/** Exit codes of the CLI. */
 export const EXIT = {
   ok: 0,
-  /** The operation failed or was undone, or something of this machine did not work. */
+  /** The operation failed or was undone, or a local error occurred. */
   failed: 1,
   /** Refused or malformed. */
   refused: 2,
@@ -14,7 +14,7 @@ export const EXIT = {
 
 export type ExitCode = (typeof EXIT)[keyof typeof EXIT];
 
-/** application/problem+json, as the API answers it and as `--json` prints it. */
+/** application/problem+json, as the API returns it and as `--json` prints it. */
 export interface Problem {
   readonly type?: string;
   readonly title: string;

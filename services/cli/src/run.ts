@@ -7,7 +7,7 @@ import { escapeLine, escapeLines, toSafeJson } from './output/format.js';
 import { CliFailure, EXIT, type ExitCode, type Problem } from './problem.js';
 
 /**
- * Runs one command line and answers its exit code; never throws. With `--json` among the arguments standard output gets one
+ * Runs one command line and returns its exit code; never throws. With `--json` among the arguments standard output gets one
  * document, also for a failure.
  */
 export const run = async (argv: readonly string[], streams: Streams): Promise<ExitCode> => {
@@ -17,7 +17,7 @@ export const run = async (argv: readonly string[], streams: Streams): Promise<Ex
   const program = new Command('holdfast')
     .description('Holdfast deploys and operates database clusters: durable operations, explained facts.')
     .version(versionOf(REPOSITORY), '--version')
-    // `clusters deploy --version 18` means the engine's.
+    // In `clusters deploy --version 18`, the option belongs to the subcommand.
     .enablePositionalOptions()
     .exitOverride()
     .configureOutput({ writeOut: (text) => streams.out.write(text), writeErr: (text) => complaints.push(text) })
@@ -27,7 +27,7 @@ export const run = async (argv: readonly string[], streams: Streams): Promise<Ex
     await program.parseAsync(withoutAlias(argv), { from: 'user' });
     return running.exitCode;
   } catch (thrown) {
-    // A noun without a verb: its help is what was asked for.
+    // A command group without a subcommand prints its help.
     if (thrown instanceof CommanderError && thrown.code === 'commander.help') {
       streams.out.write(complaints.join(''));
       return EXIT.ok;
@@ -47,7 +47,7 @@ const withoutAlias = (argv: readonly string[]): string[] => {
 
 const versionOf = (repository: string): string => (JSON.parse(readFileSync(join(repository, 'package.json'), 'utf8')) as { version: string }).version;
 
-/** Help and version are no failures; everything else that commander throws is a malformed command. */
+/** Help and version are not failures; everything else that commander throws is a malformed command. */
 const fromCommander = (error: CommanderError, complaints: readonly string[]): CliFailure | undefined => {
   if (error.exitCode === 0) return undefined;
   const detail = complaints.join('').replace(/^error: /, '').trim();
@@ -95,16 +95,16 @@ const GROUPS: readonly { readonly words: readonly string[]; readonly load: () =>
 
 /**
  * Adds the group that the command line names, since loading all of them takes longer than most commands run. Adds all for the help, and for a
- * word that none has, so that the refusal can suggest one.
+ * command that is unknown, so that the error can suggest one.
  */
 const addCommands = async (program: Command, running: Running, argv: readonly string[]): Promise<void> => {
   const named = GROUPS.filter(({ words }) => words.includes(argv[0] ?? '') && argv[0] !== 'help');
   const groups = await Promise.all((named.length > 0 ? named : GROUPS).map(({ load }) => load()));
-  // The help has all, in their order.
+  // Add the groups in order, which determines their order in the help.
   for (const add of groups) await add(program, running, named.length > 0 ? argv[1] : undefined);
 };
 
-/** Errors that say themselves what to do, by their name: their classes lie in modules that most commands need not load. */
+/** Errors whose messages say what to do. They are matched by name, because most commands need not load the modules that define them. */
 const KNOWN: Readonly<Record<string, readonly [exitCode: 1 | 2, code: string, title: string]>> = {
   ConfigurationError: [EXIT.refused, 'malformed-configuration', 'The configuration is malformed'],
   RecoveryNotConfirmed: [EXIT.refused, 'recovery-not-confirmed', 'The recovery is not confirmed'],
@@ -113,12 +113,12 @@ const KNOWN: Readonly<Record<string, readonly [exitCode: 1 | 2, code: string, ti
   ServiceFailure: [EXIT.failed, 'service-failed', 'The service cannot be installed, started or stopped'],
   ToolInstallFailed: [EXIT.failed, 'tool-missing', 'A program could not be installed'],
   SoftwareNotAvailable: [EXIT.failed, 'tool-missing', 'A program cannot be had here'],
-  NotPackageSources: [EXIT.refused, 'not-package-sources', 'A file is no file of package sources'],
+  NotPackageSources: [EXIT.refused, 'not-package-sources', 'The package sources file is invalid'],
   NotADownload: [EXIT.refused, 'not-a-download', 'No such version of an engine'],
   DockerUnavailable: [EXIT.failed, 'docker-unavailable', 'Docker does not answer'],
 };
 
-/** What was thrown, as a failure with a code for programs. */
+/** Converts a thrown value to a CliFailure with a stable code. */
 const toFailure = (thrown: unknown): CliFailure => {
   if (thrown instanceof CliFailure) return thrown;
   const error = thrown instanceof Error ? thrown : new Error(String(thrown));
@@ -126,7 +126,7 @@ const toFailure = (thrown: unknown): CliFailure => {
   return new CliFailure(exitCode, { title, code, detail: error.message });
 };
 
-/** For a person on standard error; with `json` as a problem document on standard output. */
+/** Prints the failure to standard error, or with `json` as a problem document to standard output. */
 const reportFailure = (failure: CliFailure, streams: Streams, json: boolean): void => {
   if (json) {
     streams.out.write(`${toSafeJson(withNext(failure))}\n`);
@@ -134,7 +134,7 @@ const reportFailure = (failure: CliFailure, streams: Streams, json: boolean): vo
   }
   const { problem } = failure;
   const errors = problem.errors ?? [];
-  // Of several faults the detail is all of their sentences; they follow one by one.
+  // With several errors, `detail` only concatenates them, so print the title and then each error.
   streams.err.write(`holdfast: ${escapeLines((errors.length > 1 ? undefined : problem.detail) ?? problem.title)}\n`);
   if (errors.length > 1) {
     for (const fault of errors) streams.err.write(`  ${fault.field === undefined ? '' : `${escapeLine(fault.field)}: `}${escapeLine(fault.detail)}\n`);

@@ -6,7 +6,7 @@ import { createPool, PostgresEventStore } from '@holdfast/infra/event-store-post
 import { migrateReadModels } from '@holdfast/infra/read-models';
 import { rebuildProjections, runProjector } from './projector.js';
 
-/** The projector; with the argument `rebuild` it makes all read models anew once, and prints what it did as JSON. */
+/** The projector; with the argument `rebuild` it rebuilds all read models once, and prints what it did as JSON. */
 const repository = join(dirname(fileURLToPath(import.meta.url)), '..', '..', '..');
 const logger = pino({ name: 'projector' });
 const { eventStoreUrl } = readConfiguration(process.env, repository);

@@ -7,20 +7,20 @@ import { LIVE_SCHEMA, type ReadModelName } from '@holdfast/infra/read-models';
 export interface Projection {
   readonly name: ReadModelName;
   /**
-   * Applies the facts in their order, with a few statements however many they are: a transaction that is open long keeps newer
+   * Applies the facts in order, with a fixed number of statements per batch: a long-running transaction hides newer
    * facts from every reader. `schema` holds the tables: the live ones, or those of a rebuild. Throws when one cannot be applied.
    */
   apply(client: PoolClient, schema: string, facts: readonly RecordedFact[]): Promise<void>;
 }
 
-/** What one call of `advance` did. `busy`: another process is at it. `failed`: a fact cannot be applied, and the projection has stopped. */
+/** What one call of `advance` did. `busy`: another process holds the lock. `failed`: a fact cannot be applied, and the projection has stopped. */
 export type Progress = 'advanced' | 'idle' | 'busy' | 'failed';
 
 /** Facts applied in one transaction: enough to be fast, and few enough that it takes milliseconds. */
 const BATCH = 500;
 
 /**
- * While this transaction is open, nobody sees facts that are newer than it. One that waits for a lock must therefore give up soon and
+ * While this transaction is open, no reader sees newer facts. A transaction that waits for a lock must therefore time out soon and
  * try again, or it would hold up all read models.
  */
 const LOCK_WAIT_MS = 1_000;
@@ -62,7 +62,7 @@ const applyBatch = async (pool: Pool, store: EventStore, projection: Projection,
     await client.query('commit');
     return progress;
   } catch (error) {
-    // Waited for: the next call would find the row still locked.
+    // Await the rollback, or the next call would find the row still locked.
     broken = !(await rollBack(client));
     throw error;
   } finally {
@@ -108,7 +108,7 @@ const applyAfter = async (
   return 'advanced';
 };
 
-/** A projection stops at a fact that it cannot apply: without that fact the read model would be wrong, and nobody would know. */
+/** A projection stops at a fact that it cannot apply: without that fact the read model would be silently wrong. */
 class CannotApply extends Error {
   override readonly name = 'CannotApply';
   constructor(
@@ -122,14 +122,14 @@ class CannotApply extends Error {
 }
 
 /**
- * Classes and codes of SQLSTATE that a later attempt may not meet: lost connection, deadlock, out of disk or memory, lock timeout,
+ * SQLSTATE classes and codes of transient errors: lost connection, deadlock, out of disk or memory, lock timeout,
  * an operator's intervention, a time limit (PostgreSQL's manual, appendix A).
  */
 const TRANSIENT_STATES = /^(08|40|53|55P03|57|25P0[234])/;
 /** Messages of `pg`, without any code, when the connection is lost or a time limit has passed. */
 const CLIENT_MESSAGES = /connection (terminated|error|timeout)|connection.*not queryable|query read timeout|timeout exceeded when trying to connect/i;
 
-/** Reports whether the error comes from the database or the way to it, and not from what was to be written. */
+/** Reports whether the error comes from the database or the connection, and not from the data being written. */
 export const isTransient = (error: unknown): boolean => {
   const code = typeof error === 'object' && error !== null && 'code' in error && typeof error.code === 'string' ? error.code : undefined;
   if (code === undefined) return error instanceof Error && CLIENT_MESSAGES.test(error.message);

@@ -66,7 +66,7 @@ const saveClusters = async (client: PoolClient, schema: string, clusters: Readon
 const nodesProjection: Projection = {
   name: 'nodes',
   async apply(client, schema, facts) {
-    // The last one of an id: one statement cannot change a row twice.
+    // Keep only the last row per id: one statement cannot change a row twice.
     const rows = new Map<string, object>();
     for (const fact of facts) {
       const event = fact as unknown as ClusterEvent;
@@ -168,7 +168,7 @@ const accepted = (data: Extract<ClusterEvent, { type: 'OperationAccepted' }>['da
   };
 };
 
-/** The operations that the facts tell of, and for each of their clusters one more that knows its name. */
+/** Loads the operations that the facts refer to, and one more per cluster to supply the cluster's name. */
 const loadOperations = async (client: PoolClient, schema: string, facts: readonly RecordedFact[]): Promise<Map<string, OperationRow>> => {
   const { rows } = await client.query<{ row: OperationRow }>(
     `select to_jsonb(o) as row from ${schema}.operations o where id = any($1)

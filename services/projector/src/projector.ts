@@ -8,7 +8,7 @@ import { advance, type Progress, type Projection } from './projection.js';
 import { PROJECTIONS } from './projections.js';
 
 const RETRY_MS = 500;
-/** How soon to look again at a read model that another process was changing: it may end before it is done. */
+/** How soon to retry a read model that another process has locked: that process may exit before it finishes. */
 const BUSY_RETRY_MS = 250;
 
 interface Running {
@@ -19,8 +19,8 @@ interface Running {
 }
 
 /**
- * Keeps all read models at the newest fact until the signal. Each goes on by itself: one that has failed, or waits for a lock,
- * holds up no other. The store's subscription only tells when to look.
+ * Keeps all read models up to date until the signal is aborted. They advance independently: one that has failed, or waits for a lock,
+ * does not block the others. The subscription to the store serves only as a wake-up.
  */
 export const runProjector = async (pool: Pool, store: EventStore, logger: Logger, signal: AbortSignal): Promise<void> => {
   const running = { pool, store, logger, signal };
@@ -31,7 +31,7 @@ export const runProjector = async (pool: Pool, store: EventStore, logger: Logger
   const followers = PROJECTIONS.map((projection) => ({ projection, facts: new Notify(signal) }));
   const notifyAll = (): void => followers.forEach(({ facts }) => facts.notify());
   const listen = async (): Promise<void> => {
-    // From the start when the store is down: that costs reading, and misses nothing.
+    // If the store is down, subscribe from the start: this costs extra reads but misses nothing.
     const after = await store.head().catch(() => POSITION_START);
     notifyAll();
     for await (const _ of store.subscribe({ after, signal })) notifyAll();
@@ -58,7 +58,7 @@ const catchUp = async ({ pool, store, signal }: Running, projection: Projection)
   }
 };
 
-/** Tries again while the database is down. Returns nothing when the signal ended it. */
+/** Retries while the database is down. Returns undefined if the signal is aborted. */
 const untilDone = async <T>({ logger, signal }: Running, work: () => Promise<T>): Promise<T | undefined> => {
   while (!signal.aborted) {
     try {
@@ -71,12 +71,12 @@ const untilDone = async <T>({ logger, signal }: Running, work: () => Promise<T>)
   return undefined;
 };
 
-/** Wakes one waiting task. A notification that comes while nobody waits is kept for the next wait; several count as one. */
+/** Wakes one waiting task. A notification that comes while no task is waiting is kept for the next wait; several count as one. */
 class Notify {
   private isPending = false;
   private wake: (() => void) | undefined;
 
-  /** The signal notifies too, for good. */
+  /** Once the signal is aborted, every wait returns immediately. */
   constructor(private readonly signal: AbortSignal) {
     signal.addEventListener('abort', () => this.notify(), { once: true });
   }
@@ -126,8 +126,8 @@ export const rebuildProjections = async (pool: Pool, store: EventStore): Promise
 };
 
 /**
- * The same, if the live tables are of another version of this program. Answers whether they were. This version cannot use those
- * tables, so a read model that fails is swapped in as well, as far as it came; the others are whole.
+ * Rebuilds the read models if the live tables belong to another version, and reports whether they did. This version cannot use those
+ * tables, so a read model that fails is swapped in partly built; the others are complete.
  */
 const rebuildOutdated = async (pool: Pool, store: EventStore): Promise<boolean> => {
   if (!(await areReadModelsOutdated(pool))) return false;
@@ -144,7 +144,7 @@ class Rebuild {
   constructor(
     private readonly pool: Pool,
     private readonly store: EventStore,
-    /** Another process may have begun a rebuild. */
+    /** Aborted when the lock is lost, after which another process may start a rebuild. */
     private readonly lost: AbortSignal,
     private readonly aim: 'all-or-nothing' | 'as-far-as-possible',
   ) {}
@@ -157,7 +157,7 @@ class Rebuild {
     await this.pool.query(`drop schema if exists ${BEFORE} cascade`);
   }
 
-  /** Until none of them has anything more to do: the first to finish does not fall behind while the others work. */
+  /** Advances all projections until each is idle or has failed in the same round, so that the first to finish does not fall behind. */
   private async catchUp(): Promise<void> {
     let progress: Progress[];
     do {
@@ -169,9 +169,9 @@ class Rebuild {
   }
 
   /**
-   * The live checkpoints are locked, so that no projection writes into tables that are about to go. Facts that come after that lock
-   * are not visible to the last calls of `advance`, so they end; the live projector goes on from there. Renaming needs no lock on the
-   * tables: readers go on.
+   * The live checkpoints are locked, so that no projection writes into tables that are about to be dropped. Facts that come after that lock
+   * are not visible to the last calls of `advance`, so catching up terminates; the live projector continues from there. Renaming needs no lock on the
+   * tables, so readers are not blocked.
    */
   private async swap(): Promise<void> {
     const client = await this.pool.connect();

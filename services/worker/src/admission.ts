@@ -3,19 +3,19 @@ import type { ClusterNode, ExistingCluster, Provider } from '@holdfast/domain';
 import { restrictAccess } from '@holdfast/workflows/operations';
 
 const AGAIN_MS = 60_000;
-/** A machine that is silent, too, must not keep a replica from taking over. */
+/** Short, so that an unreachable machine does not delay a failover. */
 const WAIT_MS_MAX = 1_000;
 
 /**
- * Lets this computer through to the nodes of clusters that not everybody may connect to. Each machine knows the computers that have worked on it; one
- * that only watches its server, since another worker has left, may be none of them.
+ * Adds this computer to the firewalls of nodes with an allowlist. A machine admits the computers that have managed it, which may
+ * not include a worker that has only taken over watching it.
  */
 export class Admission {
   private readonly askedAt = new Map<string, number>();
 
   constructor(private readonly providers: Readonly<Record<string, Pick<Provider, 'get'>>>) {}
 
-  /** For a node that does not answer. Answers in the end whether or not its machine does: whoever calls looks again. */
+  /** Call for an unreachable node. Returns within WAIT_MS_MAX and never throws; the caller then checks the node again. */
   async ask({ provider, allowlist, busyWith }: Pick<ExistingCluster, 'provider' | 'allowlist' | 'busyWith'>, { id }: Pick<ClusterNode, 'id'>): Promise<void> {
     const isRestricted = allowlist !== undefined || busyWith?.kind === restrictAccess.name;
     const machines = this.providers[provider];

@@ -30,10 +30,10 @@ import { repeat } from './repeat.js';
 export const KEEPER = 'system:backups';
 /** Advisory lock of the keeper of clusters that belong to no computer: "bkup" in ASCII. */
 const KEEPER_LOCK = 0x626b7570;
-/** A cluster is looked at when its backups have changed, and otherwise at the longer interval. */
+/** A cluster is checked at the next tick after a change, and otherwise at the longer interval. */
 const TICK_MS = 3_000;
 const LOOK_INTERVAL_MS = 30_000;
-/** Before an operation that did not help is begun again. */
+/** Delay before a backup or verification that is still due is started again. */
 const RETRY_MS = 15 * 60_000;
 /** When archiving works and the newest backup has reached no further for this long, there is a gap. It is reported a look later, when an archiver that only lags has said so. */
 const STANDSTILL_MS_MAX = 75_000;
@@ -44,7 +44,7 @@ const LATE_MS = 2 * 60 * 60_000;
 
 type Log = Pick<Logger, 'warn'>;
 
-/** Keeps the backups of this computer's clusters, and of those that belong to no computer; each of the two by one worker at a time. Until the signal. */
+/** Maintains backups until `stopping` is aborted. One worker at a time handles this computer's clusters, and one handles the clusters tied to no computer. */
 export const keepBackups = async (ports: BackupPorts & { readonly store: PostgresEventStore }, workerHost: string, logger: Log, stopping: AbortSignal): Promise<void> => {
   const rhythm = { name: 'Keeping backups', intervalMs: TICK_MS, logger };
   const keep = async (host: string | undefined, signal: AbortSignal): Promise<void> => {
@@ -66,7 +66,7 @@ export const keepBackups = async (ports: BackupPorts & { readonly store: Postgre
   );
 };
 
-/** Does for one cluster what its backup facts ask for: archives the log, begins scheduled backups and proofs, expires, purges, and reports what goes wrong. */
+/** Maintains one cluster's backups: archives the log, starts scheduled backups and verifications, expires, purges, and reports problems. */
 export class BackupKeeper {
   private readonly access: BackupAccess;
   private isLooking = false;
@@ -93,7 +93,7 @@ export class BackupKeeper {
     this.access = new BackupAccess(ports, clusterId, { actor: KEEPER, correlationId: `keep-backups.${clusterId}` });
   }
 
-  /** Does not wait for the look: a repository that hangs must not delay other clusters. */
+  /** Does not wait for the check: a repository that hangs must not delay other clusters. */
   async tick(workerHost: string | undefined): Promise<void> {
     if (this.isFinished) return;
     const [known, state] = await Promise.all([this.ports.store.readState(clusterStream(this.clusterId), CLUSTER_FOLD), this.access.read()]);
@@ -111,7 +111,7 @@ export class BackupKeeper {
   }
 
   async look(cluster: ExistingCluster): Promise<void> {
-    // Its nodes and secrets are going.
+    // The cluster's nodes and secrets are being destroyed.
     if (cluster.busyWith?.kind === DELETION) return;
     const problems = new Map<string, string>();
     const check = async (subject: string, work: () => Promise<string | undefined | void>): Promise<void> => {
@@ -166,7 +166,7 @@ export class BackupKeeper {
     if (silent.length > 0) await this.report(new Map([...silent.map(([subject]) => [subject, `${subject}: It does not answer.`] as const), ...this.problems]));
   }
 
-  /** Repositories know no fencing tokens, so the nodes are asked. Throws ControlPlaneSuperseded. */
+  /** Throws ControlPlaneSuperseded if another control plane has taken over. Checks the nodes, since repositories have no fencing tokens. */
   private async requireOurs({ provider, nodes }: ExistingCluster): Promise<void> {
     const machines = this.ports.drivers.providers[provider];
     const refusal = machines && (await Promise.all(nodes.filter(({ status }) => status === 'active').map(({ id }) => presentEpoch(machines, id)))).find(Boolean);
@@ -202,7 +202,7 @@ export class BackupKeeper {
     for (const backup of backups) restorableUntil[backup.id] = eras.restorableUntil(backup, cluster);
     await this.ports.backups.readings.write(cluster.id, { restorableUntil, ...((repository.id === state.archiveId || (state.isImported && (archived.length > 0 || repository === currentRepository(state)))) && { listedAt }) });
 
-    // Manual backups stay for ever and are complete by themselves: they do not hold the log back.
+    // Manual backups never expire and are self-contained, so no log is retained for them.
     const scheduled = backups.filter(({ origin }) => origin === 'scheduled');
     const claimed = (await this.access.claimed(await this.access.read())).filter(({ repositoryId }) => repositoryId === repository.id);
     const obsolete = scheduled.length === 0 || cluster.status === 'deleted' ? [] : eras.obsolete([...scheduled, ...claimed]);
@@ -228,11 +228,11 @@ export class BackupKeeper {
     this.reported = lasting.join();
   }
 
-  /** Accepts an operation as a person would; the dispatcher starts it. */
+  /** Accepts a due operation in the same way as the API. The dispatcher starts it. */
   private async beginWhatIsDue(cluster: ExistingCluster, version: number): Promise<void> {
     if (cluster.status !== 'running' || cluster.backupWork !== undefined) return;
     for (const [key, atMs] of this.begunAt) if (performance.now() - atMs >= RETRY_MS) this.begunAt.delete(key);
-    // Read after the cluster: what the last operation has recorded is known.
+    // Read the backups after the cluster, so that they include what the last operation recorded.
     const due = this.due(await this.access.read(), eraOf(cluster)).find(({ key }) => !this.begunAt.has(key));
     if (due === undefined) return;
     const { key, request, reason } = due;
@@ -253,7 +253,7 @@ export class BackupKeeper {
       const { id, schedule, location } = repository;
       const hasGap = id === state.archiveId && this.reported?.includes(GAP) === true;
       if (schedule === undefined || !(hasGap || isBackupDue(state, repository, now, era))) return [];
-      // Snapshots are counted, so each has to stand alone.
+      // Snapshots are retained by count, so each must be a full backup.
       const input = { to: location.kind, scheduled: true, ...(location.kind !== 'local' && { incremental: true }) };
       return [{ key: `${id} ${era} ${lastRunOf(schedule, now)}`, request: { kind: backUpCluster.name, input }, reason: hasGap ? 'The archived log has a gap.' : 'The schedule is due.' }];
     });

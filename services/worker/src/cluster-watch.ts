@@ -38,17 +38,17 @@ import { Remedies, type RemedyParts } from './remedies.js';
 import { pause } from './repeat.js';
 
 const INTERVAL_MS = 1_000;
-/** While a primary has just fallen silent: each moment counts for its clients. */
+/** Faster checks just after a primary becomes unreachable, to shorten the outage. */
 const URGENT_INTERVAL_MS = 200;
 const URGENT_MS_MAX = 5_000;
-/** A disk fills over minutes, and to ask for it is a command on the machine. */
+/** Disks fill slowly, and each check runs a command on the machine. */
 const DISK_INTERVAL_MS = 60_000;
-/** A node that fails again, or in another way, within this time had one fault, and not two: two facts tell of it, and not twenty. */
+/** After a fault, a new condition must last this long to be recorded, so that a flapping node produces only two facts. */
 const HEALTHY_MS_MIN = 10_000;
 const ACTOR = 'system:watcher';
 const EVIDENCE_CHARACTERS_MAX = 500;
 
-/** A machine whose leases cannot be asked for from here is asked through its provider, which takes longer. */
+/** If the lease server does not respond, its machine is checked through the provider, which is slower. */
 const ASK_MACHINE_INTERVAL_MS = 10_000;
 const ASK_MACHINE_MS_MAX = 2_000;
 
@@ -60,30 +60,30 @@ export interface WatchParts extends RemedyParts {
   readonly admission: Admission;
   /** Names this process among all workers. */
   readonly worker: string;
-  /** Whether this process stood still since then, so that a server may have answered in time and was not heard. */
+  /** Reports whether this process has stalled since `time`. If so, a timeout may not be the server's fault. */
   stoodStillSince(time: number): boolean;
 }
 
-/** Asks a server, and judges what it says by what the node ought to be. */
+/** Probes a server and evaluates the result against the node's expected role. */
 interface Watched {
   readonly address: string;
   look(node: ClusterNode): Promise<NodeFinding>;
   close(): void;
 }
 
-/** The first of the looks in a row that found the same. */
+/** The first of consecutive checks that found the same condition. */
 interface FirstFinding {
   readonly condition: NodeCondition;
   readonly at: Date;
 }
 
-/** Looks at every node of one cluster each second, over connections that stay open. Stores a reading only when it changes. */
+/** Checks every node of one cluster each second, over persistent connections. Stores a reading only when it changes. */
 export class ClusterWatch {
   private readonly servers = new Map<string, Watched>();
   private endpoint: { readonly address: string; readonly probe: LeaseProbe } | undefined;
   private endpointMachine = { askedAt: -Infinity, answers: false };
   private readonly firsts = new Map<string, FirstFinding>();
-  /** How much log a node had when it answered last. Not stored while it is healthy: it changes each second. */
+  /** Last reported log position, by node. Not stored for a healthy node, since it changes every second. */
   private readonly logBytes = new Map<string, number>();
   /** What is wrong with disks, by node. */
   private readonly disks = new Map<string, NodeFinding>();
@@ -94,7 +94,7 @@ export class ClusterWatch {
   private stored = '';
   private operation: { readonly id: string; readonly running: RunningOperation } | undefined;
   private failure = '';
-  /** Ends the pause between two looks. */
+  /** Ends the pause between two checks. */
   private waiting = new AbortController();
   private hurriedAt = -Infinity;
   private readonly remedies: Remedies;
@@ -102,13 +102,13 @@ export class ClusterWatch {
   constructor(
     private readonly parts: WatchParts,
     private readonly clusterId: string,
-    /** As its facts say now; undefined once it is deleted. */
+    /** Returns the cluster's current state, or undefined once it is deleted. */
     private readonly clusterNow: () => ExistingCluster | undefined,
   ) {
     this.remedies = new Remedies(parts);
   }
 
-  /** Until the signal. */
+  /** Runs until the signal is aborted. */
   async run(signal: AbortSignal): Promise<void> {
     while (!signal.aborted) {
       const begun = performance.now();
@@ -122,7 +122,7 @@ export class ClusterWatch {
     this.endpoint?.probe.close();
   }
 
-  /** A connection broke: its server may have died. One that breaks all connections is looked at each second, like all others. */
+  /** Checks immediately after a broken connection, since the server may have died. At most once per second, in case a server drops every connection. */
   private hurry(): void {
     if (performance.now() - this.hurriedAt < INTERVAL_MS) return;
     this.hurriedAt = performance.now();
@@ -136,10 +136,10 @@ export class ClusterWatch {
     return isNew ? URGENT_INTERVAL_MS : INTERVAL_MS;
   }
 
-  /** A failure is logged when it begins: it would be the same each second. */
+  /** Logs a failure only when it changes, instead of every second. */
   private async oneRound(): Promise<void> {
     try {
-      // What another worker saw last, and told.
+      // Continue from the readings that the previous watcher stored and announced.
       if (this.stored === '') this.readings = new Map((await this.parts.readings.kept(this.clusterId)).map((reading) => [reading.nodeId, reading]));
       const cluster = this.clusterNow();
       if (cluster !== undefined) await this.lookAtAll(cluster);
@@ -153,9 +153,9 @@ export class ClusterWatch {
 
   private async lookAtAll(cluster: ExistingCluster): Promise<void> {
     const nodes = watchedNodes(cluster);
-    // Not waited for: a machine that is slow must not keep its server from being looked at.
+    // Not awaited: a slow machine must not delay the checks of its server.
     if (performance.now() - this.disksAskedAt > DISK_INTERVAL_MS) void Promise.all([this.lookAtDisks(cluster, nodes), this.presentEpoch(cluster)]);
-    // Once the primary is lost, no operation explains what its replicas say: they are about to replace it.
+    // Once the primary is lost, do not suppress faults that an operation would explain: the failover needs the replicas' real state.
     const primary = this.readings.get(nodes.find(({ role }) => role === 'primary')?.id ?? '');
     const operation = primary?.condition === 'unreachable' ? undefined : await this.runningOperation(cluster);
     const seen = await Promise.all([...nodes.map((node) => this.readingOf(cluster, node, operation)), this.readingOfEndpoint(cluster)]);
@@ -166,7 +166,7 @@ export class ClusterWatch {
       isHeld = await this.save(readings);
       if (isHeld) await this.save(await Promise.all(readings.map((reading) => this.announce(nodes, reading))));
     } finally {
-      // A reading that cannot be stored must not keep a cluster without its primary.
+      // A failure to store readings must not block a failover.
       if (isHeld) await this.remedies.beginIfNeeded(this.clusterId, cluster, readings.map((reading) => ({ ...reading, ...this.logOf(reading.nodeId) })));
     }
   }
@@ -180,8 +180,8 @@ export class ClusterWatch {
         if (finding === undefined) this.disks.delete(node.id);
         else this.disks.set(node.id, finding);
       } catch (error) {
-        // A machine that is lost shows by its server.
-        if (!(error instanceof MachineUnreachable)) this.parts.logger.warn({ err: error, clusterId: this.clusterId, node: node.name }, 'Its disk cannot be asked for; it is tried again in a minute.');
+        // The server check already reports a lost machine.
+        if (!(error instanceof MachineUnreachable)) this.parts.logger.warn({ err: error, clusterId: this.clusterId, node: node.name }, 'The disk check of a node failed; it is tried again in a minute.');
       }
     }));
   }
@@ -234,13 +234,13 @@ export class ClusterWatch {
     return { nodeId, ...found, condition, since: first.at.toISOString(), announced: before?.announced ?? 'healthy', ...(condition === 'healthy' ? {} : this.logOf(nodeId)) };
   }
 
-  /** As `ask`. What a server says of itself may be anything, and ends in facts, logs and terminals. */
+  /** Like `ask`, but sanitizes the evidence: server messages are untrusted, and end up in facts, logs and terminals. */
   private async find(cluster: ExistingCluster, node: ClusterNode): Promise<NodeFinding | undefined> {
     const finding = await this.ask(cluster, node);
     return finding && { ...finding, evidence: presentable(finding.evidence).slice(0, EVIDENCE_CHARACTERS_MAX).replace(/[\ud800-\udbff]$/, '') };
   }
 
-  /** Undefined when nothing can be said: it was this process that did not listen. */
+  /** Returns undefined if this process stalled, which makes a timeout inconclusive. */
   private async ask(cluster: ExistingCluster, node: ClusterNode): Promise<NodeFinding | undefined> {
     const begun = performance.now();
     try {
@@ -253,19 +253,19 @@ export class ClusterWatch {
       if (finding.condition !== 'unreachable') return finding;
       await this.parts.admission.ask(cluster, node);
       const isQuiet = async (): Promise<boolean> => node.id === cluster.endpoint?.leasedNodeId && ((await this.endpoint?.probe.look()) ?? 0) >= LEASE_QUIET_MS;
-      // Where the endpoint misses it, too, it is lost. Else one connection may have broken, and another be had.
+      // If lease renewals have stopped too, the node is lost. Otherwise retry, since only one connection may have broken.
       const again = (await isQuiet()) ? finding : await server.look(node);
       if (again.condition !== 'unreachable') return again;
       return this.parts.stoodStillSince(begun) ? undefined : { ...again, isQuiet: await isQuiet() };
     } catch (error) {
       this.servers.get(node.id)?.close();
-      // Next time with the password as it is then.
+      // The next check reads the password again.
       this.servers.delete(node.id);
       return { condition: 'unknown', evidence: `${node.name}: it cannot be asked: ${error instanceof Error ? error.message : String(error)}` };
     }
   }
 
-  /** Undefined where its machine grants no leases. One that has never answered is of an older version, or cannot be asked from here. */
+  /** Returns undefined if the endpoint grants no leases. A lease server that has never responded is no fault: it is of an older version, or blocked from here. */
   private async readingOfEndpoint(cluster: ExistingCluster): Promise<KeptReading | undefined> {
     const { name, endpoint, provider } = cluster;
     if (endpoint === undefined || provider === 'local' || cluster.status === 'stopped') return undefined;
@@ -286,7 +286,7 @@ export class ClusterWatch {
     return this.certain(machineId, finding, () => statusWord(cluster) === 'deleting');
   }
 
-  /** Whether the endpoint's machine lives, although it is silent about leases: then it is not replaced, and keeps no replica from taking over. */
+  /** Reports whether the endpoint's machine is up although its lease server does not respond. If so, it is not replaced and does not block a failover. */
   private async machineAnswers(provider: string, machineId: string): Promise<boolean> {
     if (performance.now() - this.endpointMachine.askedAt < ASK_MACHINE_INTERVAL_MS) return this.endpointMachine.answers;
     const machine = this.parts.providers[provider]?.get(machineId);
@@ -317,7 +317,7 @@ export class ClusterWatch {
     }
   }
 
-  /** Answers false when another worker watches the cluster by now. */
+  /** Returns false if another worker has taken over watching the cluster. */
   private async save(readings: readonly KeptReading[]): Promise<boolean> {
     this.readings = new Map(readings.map((reading) => [reading.nodeId, reading]));
     const text = JSON.stringify(readings);
@@ -341,7 +341,7 @@ export class ClusterWatch {
   }
 }
 
-/** Asks a node's server over its own protocol, and only reads. The caller closes it. */
+/** Returns a read-only probe that uses the database's protocol. The caller must close it. */
 export const probeNode = async ({ secrets, engines }: Pick<WatchParts, 'secrets' | 'engines'>, cluster: ExistingCluster, node: ClusterNode, onBroken: () => void): Promise<Omit<Watched, 'address'>> => {
   const { name, address = '', port = 0, certificate } = node;
   const [password, authority] = await Promise.all([secrets.get(secretReference(cluster.id, 'superuser')), certificate === undefined ? undefined : secrets.get(authorityReference(cluster.id))]);

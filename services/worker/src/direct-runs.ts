@@ -12,11 +12,11 @@ import { lookAtRun, type OperationStarter } from './workflow-run.js';
 import { pause } from './repeat.js';
 
 const PROBE_INTERVAL_MS = 500;
-/** Temporal is away when it has not answered for so many intervals. Counted and not timed: a process that was paused has not listened. */
+/** Temporal counts as down after this many missed intervals. Counted instead of timed, so that a pause of this process does not count. */
 const MISSED_INTERVALS_MAX = 6;
-/** Temporal gets operations back when it has answered for so many. Workers have connected again by then, and a failover has ended. */
+/** Operations return to Temporal after it has responded for this many intervals: enough for workers to reconnect and a failover to end. */
 const ANSWERED_INTERVALS_MIN = 20;
-/** An urgent operation that no workflow has begun for so long: Temporal answers, and runs nothing. It gets nothing back for five minutes then. */
+/** If no workflow starts an urgent operation within this time, Temporal responds but runs nothing. No operation is then returned to it for five minutes. */
 const UNTOUCHED_MS_MAX = 10_000;
 const DISTRUSTED_INTERVALS = 600;
 
@@ -28,8 +28,8 @@ export interface DirectRunParts {
 }
 
 /**
- * Runs operations that cannot wait in this process while Temporal is unreachable, and gives them back afterwards. A false alarm is safe: the fact
- * `RunnerChanged` refuses whoever ran an operation before. See decision 0065.
+ * Runs urgent operations in this process while Temporal is unreachable, and returns them to Temporal afterwards. A false alarm is safe: the fact
+ * `RunnerChanged` fences the previous runner. See decision 0065.
  */
 export class DirectRuns {
   /** By cluster. */
@@ -45,7 +45,7 @@ export class DirectRuns {
     return this.missed >= MISSED_INTERVALS_MAX;
   }
 
-  /** Until the signal. Asks for a workflow that does not exist: the answer needs Temporal's database, too. */
+  /** Probes Temporal until the signal is aborted. Looks up a nonexistent workflow, which also tests Temporal's database. */
   async watchTemporal(client: Client, signal: AbortSignal): Promise<void> {
     let probe: Promise<unknown> | undefined;
     let problem: unknown;
@@ -64,7 +64,7 @@ export class DirectRuns {
 
   /**
    * Called by the cluster's watcher for the operation that holds the cluster; returns at once.
-   * @param isUrgent the cluster does not get well before this operation has ended
+   * @param isUrgent the cluster cannot recover until this operation has ended
    */
   consider(clusterId: string, operationId: string, isUrgent: boolean): void {
     if (isUrgent) this.urgent.set(clusterId, operationId);
@@ -78,7 +78,7 @@ export class DirectRuns {
     this.runs.set(clusterId, { stopping, done });
   }
 
-  /** This process no longer watches the cluster. The next watcher goes on from the journal. */
+  /** Stops the direct run when this process stops watching the cluster. The next watcher resumes from the journal. */
   async stop(clusterId: string): Promise<void> {
     const run = this.runs.get(clusterId);
     this.urgent.delete(clusterId);
@@ -108,12 +108,12 @@ export class DirectRuns {
   }
 }
 
-/** A switchover that stands still half way is an outage. */
+/** A switchover that stalls after pausing writes is an outage. */
 const hasPausedWrites = ({ plan }: OperationWorkflowInput, { steps }: OperationJournal): boolean => plan.steps.some(({ name, writes }) => writes === 'paused' && steps.some((step) => step.name === name));
 
 const RETRY_MS_MIN = 250;
 const RETRY_MS_MAX = 15_000;
-/** Between looks at the journal, for a cancel, while a step runs. */
+/** How often the journal is checked for a cancellation while a step runs. */
 const CANCEL_INTERVAL_MS = 250;
 /** After so many failures in a row an undo counts as stuck. */
 const UNDO_FAILURES_MAX = 3;
@@ -123,13 +123,13 @@ export interface DirectRun {
   readonly readJournal: () => Promise<OperationJournal>;
   readonly acceptedAt: string;
   readonly logger: Pick<Logger, 'debug' | 'info' | 'warn'>;
-  /** Ends the run as the death of its worker would. */
+  /** Stops the run without an undo, as if the worker had died. */
   readonly signal: AbortSignal;
 }
 
 /**
- * Runs an operation's file without Temporal, from where its journal ends to its end, and writes the journal that a workflow would. Nobody can be
- * asked: what would wait for a person is tried again. Throws when it is stopped or superseded, or cannot write; any run may go on from the journal.
+ * Resumes an operation from its journal and runs it without Temporal, writing the same journal as a workflow. A step that would wait for an
+ * operator is retried instead. Throws if the run is stopped or superseded, or cannot write; any later run can resume from the journal.
  */
 export const runDirectly = (input: OperationWorkflowInput, parts: DirectRun): Promise<void> => new Run(input, parts).toEnd();
 
@@ -193,7 +193,7 @@ class Run {
       const problem = isOverdue() ? late : end.problem;
       const failed = entry('failed', 'StepFailed', { attempt, problem });
       if (problem.code === SUCCESSOR_GONE || (!afterPointOfNoReturn && (end.isFinal || isOverdue()))) {
-        // Of a stuck step, the failure alone would not say that the operation stops.
+        // For a stuck step, StepFailed alone does not mean that the operation is being undone.
         return this.append(name, failed, ...(stuck === undefined ? [] : [['undo-started', 'UndoStarted'] as const]));
       }
       if (stuck === undefined && !told.has(problem.code)) {
@@ -278,7 +278,7 @@ class Run {
     cancelled.throwIfAborted();
     const leaving = new AbortController();
     const leave = (): void => leaving.abort(new CancelledFailure('WORKER_SHUTDOWN'));
-    const left = once(leaving.signal, 'abort').then(() => Promise.reject(ApplicationFailure.retryable(`${name} took longer than it may.`, 'no-answer')));
+    const left = once(leaving.signal, 'abort').then(() => Promise.reject(ApplicationFailure.retryable(`${name} timed out.`, 'no-answer')));
     const timer = setTimeout(leave, timeoutMs);
     signal.addEventListener('abort', leave);
     const at = (level: keyof typeof logger) => (message: string, meta?: object) => logger[level]({ ...meta }, message);

@@ -28,7 +28,7 @@ export interface OpenOperation {
   readonly clusterId: string;
 }
 
-/** Which operations are open, in the event store's database: the facts and how far they were followed change in one transaction. */
+/** Tracks open operations in the event store's database. The rows and the checkpoint are updated in one transaction. */
 export class DispatchTable {
   constructor(private readonly pool: Pool) {}
 
@@ -44,7 +44,7 @@ export class DispatchTable {
     return rows[0]?.position ?? POSITION_START;
   }
 
-  /** Takes over accepted and ended operations, and the place up to which that is done. */
+  /** Applies accepted and ended operations, and advances the checkpoint. */
   async follow(facts: readonly RecordedFact[], next: Position): Promise<void> {
     await this.inTransaction(async (client) => {
       for (const fact of facts) await takeOver(client, fact);
@@ -84,7 +84,7 @@ export class DispatchTable {
       await work(client);
       await client.query('commit');
     } catch (error) {
-      // The session may hold a failed transaction: it is thrown away with it.
+      // Discard the connection, which may be in a failed transaction.
       client.release(true);
       throw error;
     }
@@ -94,7 +94,7 @@ export class DispatchTable {
 
 const takeOver = async (client: PoolClient, fact: RecordedFact): Promise<void> => {
   const { operationId, clusterId } = fact.data as OpenOperation;
-  // It stays until the reconciler has told Temporal of its end.
+  // Keep the row until the reconciler has reported the outcome to Temporal.
   if (isEnd(fact) && 'withoutTemporal' in fact.data) return;
   if (isEnd(fact)) {
     await client.query('delete from dispatcher.dispatched_operations where operation_id = $1', [operationId]);
@@ -119,7 +119,7 @@ export interface OperationRecord {
   readonly ended: OperationEnd | undefined;
 }
 
-/** Undefined when nobody accepted the operation. */
+/** Returns undefined if the operation was never accepted. */
 export const readOperation = async (store: EventStore, clusterId: string, operationId: string): Promise<OperationRecord | undefined> => {
   const [accepted, end] = (await store.readOperationBounds(operationId)) as [RecordedFact<AcceptedEvent>?, RecordedFact?];
   const known = await store.readState(clusterStream(clusterId), CLUSTER_FOLD);
@@ -154,7 +154,7 @@ export const readJournal = async (store: EventStore, operationId: string): Promi
   return { journal, last: facts.at(-1), interruptions: facts.filter((fact) => fact.type === 'OperationInterrupted') };
 };
 
-/** Refuses whoever ran the operation so far, and returns the input of the run that goes on. Throws VersionConflict when the journal has grown since `before`. */
+/** Fences the previous runner, and returns the input for the next run. Throws VersionConflict if the journal has grown since `before`. */
 export const changeRunner = async (store: EventStore, input: OperationWorkflowInput, before: JournalRecord, runner: Runner, cause: string): Promise<OperationWorkflowInput> => {
   const { operationId, clusterId } = input;
   const event: OperationEvent = { type: 'RunnerChanged', data: { operationId, clusterId, runner, cause } };

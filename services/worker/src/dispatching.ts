@@ -24,7 +24,7 @@ export interface DispatchingParts {
 /**
  * Starts accepted operations, restarts lost ones and removes leftover machines. One of all worker processes does so at a time; when
  * it ends, or its host is lost, another takes over within seconds.
- * Machines that only workers on this computer reach are looked after by each worker there.
+ * Every worker also reaps the machines that are reachable only from its computer.
  */
 export class Dispatching {
   private readonly table: DispatchTable;
@@ -33,12 +33,12 @@ export class Dispatching {
     this.table = new DispatchTable(parts.store.pool);
   }
 
-  /** Creates the tables where there are none. */
+  /** Creates the tables if they do not exist. */
   async migrate(): Promise<void> {
     await this.table.migrate();
   }
 
-  /** Until the signal. */
+  /** Runs until the signal is aborted. */
   async run(signal: AbortSignal): Promise<void> {
     const { store, logger } = this.parts;
     const dispatching = repeat({ name: 'Dispatching', intervalMs: STANDBY_INTERVAL_MS, signal, logger }, async () => {
@@ -66,7 +66,7 @@ export class Dispatching {
 
 const FOLLOWED_TYPES = ['OperationAccepted', ...END_TYPES];
 const RETRY_MS = 500;
-/** Between tries while Temporal is away: from a quarter of a second, doubled up to this. */
+/** Exponential backoff while Temporal is unreachable. */
 const PAUSE_MS_MIN = 250;
 const PAUSE_MS_MAX = 5_000;
 
@@ -85,7 +85,7 @@ class Dispatcher {
     private readonly logger: Pick<Logger, 'info' | 'warn'>,
   ) {}
 
-  /** Until the signal. Only one may run at a time: see Dispatching. */
+  /** Runs until the signal is aborted. Only one dispatcher may run at a time: see Dispatching. */
   async run(signal: AbortSignal): Promise<void> {
     const rhythm = { intervalMs: RETRY_MS, signal, logger: this.logger };
     await Promise.all([repeat({ ...rhythm, name: 'Following accepted operations' }, () => this.follow(signal)), this.startWaiting(signal)]);
@@ -106,12 +106,12 @@ class Dispatcher {
       this.arrived = new AbortController();
       const allStarted = await this.startAll(signal);
       pauseMs = allStarted ? PAUSE_MS_MIN : Math.min(pauseMs * 2, PAUSE_MS_MAX);
-      // What arrives while Temporal is away does not make it come back.
+      // After a failure, a newly accepted operation does not shorten the backoff.
       await pause(allStarted ? PAUSE_MS_MAX : pauseMs, allStarted ? AbortSignal.any([signal, this.arrived.signal]) : signal);
     }
   }
 
-  /** Answers whether nothing waits any longer. */
+  /** Returns true if no operation is left waiting. */
   private async startAll(signal: AbortSignal): Promise<boolean> {
     try {
       const waiting = await this.table.waiting();
@@ -128,7 +128,7 @@ class Dispatcher {
     }
   }
 
-  /** One operation that cannot be started must not hold up the others; Temporal's absence concerns them all, and is thrown. */
+  /** Logs a failed start, so that it does not block other operations. Throws if Temporal is unreachable, which affects all of them. */
   private async startOrTell({ operationId, clusterId }: OpenOperation): Promise<boolean> {
     try {
       const record = await readOperation(this.store, clusterId, operationId);
@@ -149,7 +149,7 @@ class Dispatcher {
 const INTERVAL_MS = 5 * 60_000;
 const PAGE = 1_000;
 
-/** Removes machines that were given up and not destroyed, and records those that no fact names: a person decides about them. */
+/** Removes machines that were released but not destroyed. Records unknown machines for an operator to decide. */
 export class MachineReaper {
   constructor(
     private readonly store: EventStore,
@@ -158,24 +158,23 @@ export class MachineReaper {
     private readonly logger: Pick<Logger, 'info' | 'warn'>,
   ) {}
 
-  /** Until the signal. */
+  /** Runs until the signal is aborted. */
   async run(signal: AbortSignal): Promise<void> {
     await repeat({ name: 'Looking for machines that were given up', intervalMs: INTERVAL_MS, signal, logger: this.logger }, () => this.reapAll());
   }
 
-  /** One look at each provider: one that does not answer keeps none of the others from theirs. */
+  /** Checks each provider once. A failing provider does not block the others. */
   async reapAll(): Promise<void> {
     for (const provider of this.providers) {
       try {
         await this.reap(provider);
       } catch (error) {
         // Most installations have no Docker, and need none.
-        if (await isUsed(this.store, provider.name)) this.logger.warn({ provider: provider.name, err: error }, 'Its machines could not be looked at.');
+        if (await isUsed(this.store, provider.name)) this.logger.warn({ provider: provider.name, err: error }, 'The machines of a provider could not be checked.');
       }
     }
   }
 
-  /** One look. */
   async reap(provider: Provider): Promise<ReaperReport> {
     const report = await reap(provider, { readStandings: (machines) => readStandings(this.store, machines), clock: this.clock });
     for (const machine of report.unknown) await this.recordUnknown(provider.name, machine);
@@ -203,7 +202,7 @@ const SENTENCES: Readonly<Record<Exclude<keyof ReaperReport, 'failed'>, string>>
   removed: 'Machines that were given up were removed after their time in quarantine.',
   waiting: 'Machines that were given up are in quarantine.',
   unknown: 'No fact names these machines; they are left as they are. Decide about them: holdfast machines list',
-  wanted: 'Machines are in quarantine although a cluster has them, or somebody keeps them: somebody must look.',
+  wanted: 'Machines are in quarantine although a cluster has them, or an operator chose to keep them. Check them manually.',
 };
 
 /** Whether a cluster that was not deleted is on this provider. */

@@ -28,7 +28,7 @@ const { store, secrets, client, dataConverter, ports, activities, providers, wor
 const stopping = new AbortController();
 for (const signal of ['SIGTERM', 'SIGINT'] as const) process.once(signal, () => stopping.abort());
 
-/** Other keys are only read by another process. */
+/** Exits instead of retrying, since keys are read only at startup. */
 const endWithoutKey = (error: unknown): never => {
   if (!(error instanceof PayloadKeyMissing)) throw error;
   logger.fatal(error.message);
@@ -40,7 +40,7 @@ const operations = new OperationStarter(client);
 const direct = new DirectRuns({ store, activities, operations, logger });
 const watcher = new Watcher({ store, secrets, operations, direct, readings: new NodeReadings(store.pool), engines: ports.drivers.engines, providers: ports.drivers.providers, clock: ports.clock, logger, workerHost });
 const ready = new AbortController();
-// The event store may come after the worker: nothing is done before its tables are there.
+// The event store may start after the worker. Wait until its tables exist.
 await repeat({ name: 'Making the tables', intervalMs: SCHEMA_RETRY_MS, signal: AbortSignal.any([stopping.signal, ready.signal]), logger }, async () => {
   await store.migrate();
   await Promise.all([secrets.migrate(), dispatching.migrate(), new PostgresBackupReadings(store.pool).migrate()]);

@@ -25,7 +25,7 @@ export class Notifications {
     private readonly logger: Pick<Logger, 'warn'>,
   ) {}
 
-  /** Until the signal. */
+  /** Runs until the signal is aborted. */
   async run(signal: AbortSignal): Promise<void> {
     const { store, notifiers, logger } = this;
     if (notifiers.length === 0) return;
@@ -87,7 +87,7 @@ const notificationOf = async (store: EventStore, fact: RecordedFact): Promise<No
   const [cluster, journal] = await Promise.all([nameOf(store, clusterId), store.readStream(operationStream(operationId))]);
   const outcome = fact.type.replace('Operation', '').toLowerCase();
   const notices = journal.flatMap(({ data }) => (data as { result?: { notice?: string } | null }).result?.notice ?? []);
-  // Without the further lines, which quote the logs of servers.
+  // Only the first line: the rest quotes server logs.
   const problem = 'problem' in end ? { step: end.step, code: end.problem.code, message: end.problem.message.split('\n')[0] } : undefined;
   const subject = `${kind} of ${cluster}: ${outcome}`;
   return {

@@ -11,12 +11,12 @@ import { repeat } from './repeat.js';
 
 const INTERVAL_MS = 2_000;
 const ACTOR = 'system:reconciler';
-/** The first two interruptions are answered at once; a run that is ended again and again is given time, doubled up to a minute. */
+/** The first two restarts are immediate. Later ones back off exponentially, up to a minute. */
 const PROMPT_RESTARTS = 2;
 const RESTART_PAUSE_MS_MAX = 60_000;
-/** A worker that starts, or is short of processor time, may fail at a task now and then. */
+/** Workflow task failures are tolerated for this long, since a starting or overloaded worker causes some. */
 const FAILING_MS_MAX = 3 * 60_000;
-/** Within which another watcher continues a direct run, or the workflow that gets an operation back writes its first fact. */
+/** Time allowed for another watcher to resume a direct run, or for the workflow that takes it back to write its first fact. */
 const HANDOVER_MS_MAX = 30_000;
 
 /**
@@ -25,7 +25,7 @@ const HANDOVER_MS_MAX = 30_000;
  * locked.
  */
 export class Reconciler {
-  /** Runs. */
+  /** Ids of the runs already reported as failing. */
   private readonly toldFailing = new Set<string>();
 
   constructor(
@@ -38,12 +38,12 @@ export class Reconciler {
     private readonly failingMsMax = FAILING_MS_MAX,
   ) {}
 
-  /** Until the signal. Only one may run at a time: see Dispatching. */
+  /** Runs until the signal is aborted. Only one reconciler may run at a time: see Dispatching. */
   async run(signal: AbortSignal): Promise<void> {
     await repeat({ name: 'Looking for lost operations', intervalMs: INTERVAL_MS, signal, logger: this.logger }, () => this.reconcile(signal));
   }
 
-  /** One look at every started operation. One that cannot be reconciled does not hold up the others. */
+  /** Checks every started operation once. A failure on one does not block the others. */
   async reconcile(signal: AbortSignal = new AbortController().signal): Promise<void> {
     let outage: Error | undefined;
     for (const operation of await this.table.started()) {
@@ -51,7 +51,7 @@ export class Reconciler {
       try {
         await this.reconcileOne(operation);
       } catch (error) {
-        // What concerns them all is told once.
+        // An outage affects all operations, so report it only once.
         if (isTemporalAway(error) || error instanceof EventStoreUnavailable) outage ??= error as Error;
         else this.logger.warn({ err: error, ...operation }, 'An operation cannot be reconciled; it is tried again.');
       }
@@ -65,7 +65,7 @@ export class Reconciler {
     if (before.journal.runner?.isPending === true) return this.afterWatcher(operation, before);
     if (run.state === 'open') return;
     if (run.state === 'failing') return this.tellFailing(operation, run);
-    // Only now: a run that ended well has written its end before it closed.
+    // Read after checking the run: a run that ended normally recorded its outcome before it closed.
     const record = await readOperation(this.store, operation.clusterId, operation.operationId);
     if (record === undefined || record.ended) return;
     if (run.state === 'lost') await this.startLost(record.input);
@@ -73,7 +73,7 @@ export class Reconciler {
     else await this.startClosed(operation, record.input, run);
   }
 
-  /** A watcher has run the operation. It gives back by itself what has not ended, unless it is lost. */
+  /** Handles an operation that a watcher ran. The watcher returns an unfinished operation to Temporal itself, unless the watcher is lost. */
   private async afterWatcher({ operationId, clusterId }: OpenOperation, before: JournalRecord): Promise<void> {
     const record = await readOperation(this.store, clusterId, operationId);
     if (record === undefined) return;
@@ -86,7 +86,7 @@ export class Reconciler {
     await this.starter.instead(await changeRunner(this.store, record.input, before, 'temporal', 'Nobody went on with the operation after a watcher had run it.'));
   }
 
-  /** Nothing is lost, and nothing gets on: only a person can say whether another version will, or the operation is to end. Told once for each run. */
+  /** Marks the operation as stuck, once per run. An operator must decide whether to run another Holdfast version or end the operation. */
   private async tellFailing({ operationId, clusterId }: OpenOperation, { runId, since, message }: FailingRun): Promise<void> {
     if (Date.now() - since.getTime() < this.failingMsMax || this.toldFailing.has(runId)) return;
     const { steps, stuck, undoing } = (await readJournal(this.store, operationId)).journal;
@@ -97,7 +97,7 @@ export class Reconciler {
         id: factId(operationId, 'failing', runId),
         type: 'OperationStuck',
         schemaVersion: 1,
-        // What was asked before can be answered once a worker goes on.
+        // Keep the pending answers, which can be given once a worker resumes the workflow.
         data: { operationId, clusterId, step, undoing: stuck?.undoing ?? undoing, problem, answers: stuck?.answers ?? [] },
         meta: { actor: ACTOR, correlationId: operationId, ...(step === '' ? {} : { step }) },
       },
@@ -106,17 +106,17 @@ export class Reconciler {
     this.logger.warn({ operationId, clusterId, problem }, 'An operation is stuck.');
   }
 
-  /** Nobody wanted its end: it goes on where its journal ends. */
+  /** The workflow was not stopped on purpose, so the operation resumes forward from its journal. */
   private async startLost(input: OperationWorkflowInput): Promise<void> {
     const { journal } = await readJournal(this.store, input.operationId);
     const cause = 'Temporal did not know the operation any more: its database was lost or replaced.';
     await this.startAgain(journal.steps.length === 0 && journal.runner === undefined ? input : { ...input, resume: { direction: 'forward', journal, cause } }, cause);
   }
 
-  /** Nobody wanted its end either. What its workflow did is in the journal; what Temporal says of it cannot be trusted. */
+  /** Replaces a run whose Temporal history cannot be trusted. The operation resumes forward from its journal. */
   private async replaceRefused(operation: OpenOperation, input: OperationWorkflowInput, run: RefusedRun): Promise<void> {
     const before = await readJournal(this.store, operation.operationId);
-    // Before the run is terminated here: should the start fail, the next look finds a terminated run, which would be undone.
+    // Record the direction before terminating. Otherwise, if the restart fails, the next check would find a terminated run and undo it.
     await this.recordInterruption(operation, run, 'forward');
     if (!isDue(before, Date.now())) return;
     await withinCallTimeout(this.client, () => this.client.workflow.getHandle(workflowIdOf(operation.operationId), run.runId).terminate(run.sentence));
@@ -129,12 +129,12 @@ export class Reconciler {
     if (!isDue(before, Date.now())) return;
     const { journal, interruptions } = before;
     const decided = interruptions.find(({ id }) => id === interruptionId(operation.operationId, run))?.data as { direction?: 'forward' } | undefined;
-    // What succeeded is never undone: clients have written since.
+    // Never undo a completed operation: clients may have written since.
     const direction = journal.pointOfNoReturnPassed || run.completed ? 'forward' : (decided?.direction ?? 'undo');
     await this.startAgain({ ...input, resume: { direction, journal, cause: run.sentence } }, run.sentence);
   }
 
-  /** Once for each run, however often it is looked at. */
+  /** Idempotent: records one fact per run. */
   private async recordInterruption({ operationId, clusterId }: OpenOperation, run: ClosedRun | RefusedRun, direction?: 'forward'): Promise<void> {
     await this.store.append(operationStream(operationId), 'any', [
       {
@@ -148,7 +148,7 @@ export class Reconciler {
   }
 
   private async startAgain(input: OperationWorkflowInput, cause: string): Promise<void> {
-    // A watcher has taken it meanwhile: the workflow would share its epoch.
+    // A watcher has taken over the operation, and a new workflow would share its epoch.
     if (input.resume?.journal.runner?.isPending === true) return;
     const started = await this.starter.again(input);
     const { operationId, clusterId, resume } = input;

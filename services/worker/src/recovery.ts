@@ -53,7 +53,7 @@ class Recovery {
     }
     for (const cluster of this.clusters) await this.compareCluster(cluster);
     for (const provider of providers) await this.findUnknown(provider);
-    // Without the details, whose wording may change from one look to the next.
+    // Exclude the details, whose wording may change between comparisons.
     const keyOf = ({ cluster, subject, kind }: RecoveryDifference): string => `${cluster} ${subject} ${kind}`;
     this.differences.sort((one, other) => keyOf(one).localeCompare(keyOf(other), 'en'));
     return { differences: this.differences, confirmation: digestOf([this.backupAt, this.differences.map(keyOf)]).slice(0, 8) };
@@ -66,7 +66,7 @@ class Recovery {
     let machines = 0;
     for (const { about, provider, machineId, fencingToken } of this.machines) {
       try {
-        // Each keeps its token, so that a later comparison still sees when it was last changed.
+        // Keep each machine's token, so that a later comparison can still tell when the machine was last changed.
         await (await provider.get(machineId, { epoch, fencingToken })).assertFencingToken();
         machines += 1;
       } catch (error) {
@@ -97,7 +97,7 @@ class Recovery {
     await Promise.all(watchedNodes(cluster).map((node) => this.askServer(cluster, node, about(node.name))));
   }
 
-  /** Sends the lowest token that there is; the refusal names the machine's own. */
+  /** Reads the machine's epoch and token by sending the lowest possible token: the refusal contains both. */
   private async askMachine(provider: Provider, machineId: string, about: Subject): Promise<void> {
     let seen = { epoch: 0, fencingToken: 0 };
     try {
@@ -115,7 +115,7 @@ class Recovery {
   private async askServer(cluster: ExistingCluster, node: ClusterNode, about: Subject): Promise<void> {
     try {
       const server = await probeNode({ secrets: this.wiring.secrets, engines: this.wiring.ports.drivers.engines }, cluster, node, () => undefined);
-      // As the watcher does, a silent server is asked twice.
+      // Like the watcher, probe an unreachable server twice.
       const { condition, evidence } = await server.look(node).then((first) => (first.condition === 'unreachable' ? server.look(node) : first)).finally(() => server.close());
       if (condition !== 'healthy') this.note(about, condition, evidence);
     } catch (error) {
@@ -141,7 +141,7 @@ class Recovery {
     }
   }
 
-  /** Their journals are older than the machines: continuing or undoing them could destroy a node that is the primary by now. */
+  /** Fails the open operations. Their journals are out of date, so resuming or undoing them could destroy a node that is now the primary. */
   private async endOperations(cluster: ExistingCluster): Promise<void> {
     const problem = { code: 'control-plane-recovered', message: 'It was running when the restored backup was taken, and how it ended is unknown. Nothing was undone. See docs/disaster-recovery.md.' };
     for (const { operationId, kind } of openOperations(cluster)) {

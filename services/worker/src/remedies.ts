@@ -18,9 +18,9 @@ import type { OperationStarter } from './workflow-run.js';
 
 const ACTOR = 'system:watcher';
 const HOUR_MS = 60 * 60_000;
-/** Without the endpoint the primary gets no leases, and clients no answers: then an operation that runs for hours is cancelled. One that only restarts is soon back. */
+/** When the endpoint has been lost for this long, a running operation is cancelled: clients and leases depend on the endpoint. A restart takes less time. */
 const ENDPOINT_LOST_MS = 30_000;
-/** Between answers to an operation that holds the cluster. */
+/** Minimum interval between attempts to cancel the operation that holds the lock. */
 const ANSWER_INTERVAL_MS = 2_000;
 /** After so many within a day, successful or not, a person looks for the cause. */
 const REPLACEMENTS_PER_DAY_MAX = 3;
@@ -38,37 +38,37 @@ export interface RemedyParts {
   readonly logger: Pick<Logger, 'info' | 'warn'>;
 }
 
-/** Operations that the watcher begins by itself, as a person would, for a cluster that cannot come back alone. The first that is needed is begun. */
+/** Operations that the watcher starts automatically for a cluster that cannot recover by itself, in order of priority. */
 export class Remedies {
   private readonly all: readonly Remedy[];
   private answeredAt = -Infinity;
-  /** Calls to Temporal that nobody waits for. */
+  /** Background calls to Temporal. */
   private readonly calls = new Set<Promise<void>>();
 
   constructor(private readonly parts: RemedyParts) {
     this.all = [
-      // Its addresses do not work meanwhile, and the primary gets no leases.
+      // Highest priority: without the endpoint, the addresses are down and the primary gets no leases.
       new Remedy(replaceEndpoint.name, (cluster, readings) => lostEndpoint(cluster, readings) && {}, { min: 60_000, max: HOUR_MS }, (cluster, readings, now) => {
         const lost = lostEndpoint(cluster, readings);
         return lost !== undefined && now.getTime() - Date.parse(lost.since) >= ENDPOINT_LOST_MS;
       }),
-      // Clients cannot write meanwhile: the next try comes soon.
+      // Retry soon, since clients cannot write.
       new Remedy(failOverCluster.name, neededFailover, { min: 15_000, max: 10 * 60_000 }, ({ mode, busyWith }) => (mode === 'sharded' ? busyWith?.kind === ADDITION : busyWith?.kind !== replaceEndpoint.name)),
       new Remedy(repairCluster.name, neededRepair, { min: 5 * 60_000, max: 12 * HOUR_MS }, ({ mode, busyWith, endpoint }, readings) =>
         mode === 'multi-primary' && busyWith?.kind === ADDITION && readings.every(({ nodeId, condition }) => condition !== 'healthy' || nodeId === endpoint?.machineId)),
       new Remedy(ADDITION, neededReplacement, { min: 5 * 60_000, max: HOUR_MS }),
       new Remedy(renewCertificates.name, (cluster, _, now) => (needsCertificates(cluster, now) ? {} : undefined), { min: HOUR_MS, max: 24 * HOUR_MS }),
-      // One for each login: while a node is away, neither is ever finished.
+      // One remedy per login: neither retirement finishes while a node is down, so one would block the other.
       ...CLIENT_LOGINS.map((login) => new Remedy(retireCredentials.name, (cluster, _, now) => (loginsToRetire(cluster, now).includes(login) ? { login } : undefined), { min: 15_000, max: 10 * 60_000 })),
     ];
   }
 
-  /** Called for every look at the cluster, so that it sees when an operation ends, whoever began it. */
+  /** Must be called after every check of the cluster, so that the end of any operation is noticed. */
   async beginIfNeeded(clusterId: string, followed: ExistingCluster, readings: readonly NodeReading[]): Promise<void> {
     const now = this.parts.clock.now();
     const isUrgent = this.parts.direct.isTemporalAway && readings.some(({ condition }) => condition === 'unreachable');
     if (this.due(followed, readings, now) === undefined && !isUrgent) return this.keepRunning(followed);
-    // Whoever follows the facts may be held back, by a transaction that is open in the event store: then a failover that was done would be done again.
+    // Read the state again: an open transaction in the event store can delay the subscription, and a stale state would repeat a completed failover.
     const cluster = (await this.parts.store.readState(clusterStream(clusterId), CLUSTER_FOLD))?.state;
     if (cluster?.status === 'running') this.keepRunning(cluster);
     const due = cluster?.status === 'running' ? this.due(cluster, readings, now) : undefined;
@@ -76,7 +76,7 @@ export class Remedies {
     const { remedy, input } = due;
     const { evidence = REASONS[remedy.kind] ?? 'The watcher found it necessary.' } = remedy.kind === retireCredentials.name ? { evidence: 'The grace period of a former password is over.' } : (healthOfCluster(cluster, { nodes: readings }) ?? {});
     if (await this.isLeftToPeople(cluster, remedy.kind, evidence)) return;
-    // Not waited for: Temporal may be away, and the nodes are to be looked at meanwhile.
+    // Not awaited: Temporal may be down, and health checks must continue.
     if (cluster.busyWith !== undefined) return this.aside(this.takeOver(clusterId, cluster, cluster.busyWith, remedy.kind, evidence));
     const trigger = remedy.kind === failOverCluster.name ? failoverTrigger(cluster, readings) : undefined;
     if (!(await this.accept(clusterId, { kind: remedy.kind, input }, evidence, trigger))) return;
@@ -84,7 +84,7 @@ export class Remedies {
     this.parts.logger.info({ clusterId, evidence, operation: remedy.kind }, 'A cluster needs an operation; it begins.');
   }
 
-  /** Returns when the last call has ended: Temporal's client may be closed then. */
+  /** Returns when all background calls have ended, so that the Temporal client can be closed. */
   async settled(): Promise<void> {
     await Promise.all(this.calls);
   }
@@ -107,7 +107,7 @@ export class Remedies {
     return due;
   }
 
-  /** The operation that holds the cluster is cancelled; a later look finds that it has ended, and begins what is needed. */
+  /** Cancels the operation that holds the lock. A later check starts the needed operation once the lock is free. */
   private async takeOver(clusterId: string, { nodes, endpoint }: ExistingCluster, { operationId, kind }: NonNullable<ExistingCluster['busyWith']>, needed: string, evidence: string): Promise<void> {
     const now = this.parts.clock.now().getTime();
     if (now - this.answeredAt < ANSWER_INTERVAL_MS) return;
@@ -125,14 +125,14 @@ export class Remedies {
       const verb = await makeWay(store, send, { clusterId, operationId, primary: primary?.name ?? '' }, ACTOR, `${needed} has to begin. ${evidence}`);
       if (verb !== undefined) logger.info({ clusterId, operationId, verb }, `${kind} ends, so that ${needed} can begin.`);
     } catch (error) {
-      // It has taken an answer before, or passed its point of no return meanwhile.
+      // A refused update is expected: the operation was already answered, or has passed its point of no return.
       if (!(error instanceof WorkflowUpdateFailedError)) logger.warn({ err: error, clusterId, operationId }, `${kind} keeps ${needed} from beginning, and cannot be cancelled now; it is tried again.`);
     } finally {
       direct.consider(clusterId, operationId, isUrgent);
     }
   }
 
-  /** Whether a person began the operation when the machine was lost already. From facts, since another worker may have watched then: one that fails again soon was lost all the time. */
+  /** Reports whether a user started the operation after the machine was lost. Uses health facts, which outlast a change of watcher and ignore brief recoveries. */
   private async mayMend(clusterId: string, operationId: string, lostId: string | undefined): Promise<boolean> {
     const { store } = this.parts;
     const [[accepted], health] = await Promise.all([store.readOperationBounds(operationId), store.readStream(healthStream(clusterId)) as Promise<unknown> as Promise<RecordedFact<HealthEvent>[]>]);
@@ -141,7 +141,7 @@ export class Remedies {
     return accepted !== undefined && accepted.meta.actor !== ACTOR && lost !== undefined && Date.parse(accepted.at) >= Date.parse(lost.data.since);
   }
 
-  /** By the clock of the event store, which has dated them: this worker's may be wrong. */
+  /** Uses the event store's clock, which dated the facts. This worker's clock may be wrong. */
   private async failoversWithinHour({ operations, autoFailoverSince = '' }: ExistingCluster): Promise<number> {
     const now = await this.parts.store.now();
     const all = Object.values(operations);
@@ -179,7 +179,7 @@ export class Remedies {
 
   private async accept(clusterId: string, { kind, input }: OperationRequest, reason: string, trigger?: FailoverTrigger): Promise<boolean> {
     const accepted = await this.append(clusterId, (cluster) => {
-      // It is the watcher's decision, as it would be a person's.
+      // The watcher supplies the confirmation that a user would type.
       const request = { kind, input: operationNamed(kind).confirm ? { ...input, confirm: cluster.name } : input };
       const context = { clusterId, generation: cluster.generation, offer: { engineVersions: [] } };
       const planned = planOperation(cluster, request, context);
@@ -192,7 +192,7 @@ export class Remedies {
     return accepted !== undefined;
   }
 
-  /** As the API does. The dispatcher starts it too, and may hear of it late: see `beginIfNeeded`. */
+  /** Starts the workflow directly, as the API does. The dispatcher also starts it, but its subscription may lag: see `beginIfNeeded`. */
   private async start(clusterId: string, operationId: string): Promise<void> {
     const { store, operations, direct, logger } = this.parts;
     if (direct.isTemporalAway) return direct.consider(clusterId, operationId, true);
@@ -204,7 +204,7 @@ export class Remedies {
     }
   }
 
-  /** From the newest facts: somebody else may have begun an operation meanwhile, and then it is that one's turn. Answers the operation's id when facts were written. */
+  /** Decides on the latest state, so that an operation accepted meanwhile takes precedence. Returns the operation id if facts were written. */
   private async append(clusterId: string, decide: (cluster: ExistingCluster) => { events: readonly ClusterEvent[]; reason: string; operationId: string } | undefined): Promise<string | undefined> {
     const { store } = this.parts;
     const known = await store.readState(clusterStream(clusterId), CLUSTER_FOLD);
@@ -222,11 +222,11 @@ export class Remedies {
   }
 }
 
-/** One sort of operation, and when it may be begun again: one that has ended and did not help gets a longer pause each time. */
+/** One kind of automatic operation, with exponential backoff while it does not fix the fault. */
 class Remedy {
   private lastAt = -Infinity;
   private pauseMs: number;
-  /** Each node with what was wrong with it since the last time that nothing was. One that comes and goes is not new. */
+  /** The node faults seen since the remedy was last unneeded. A recurring fault does not count as new. */
   private readonly reasons = new Set<string>();
 
   constructor(
@@ -239,7 +239,7 @@ class Remedy {
     this.pauseMs = pause.min;
   }
 
-  /** The operation's input where it shall begin now. */
+  /** Returns the operation's input if it should start now. */
   due(cluster: ExistingCluster, readings: readonly NodeReading[], now: Date): object | undefined {
     const { busyWith } = cluster;
     if (busyWith?.kind === this.kind) {
@@ -250,7 +250,7 @@ class Remedy {
     if (cluster.status !== 'running' || maintenanceOf(cluster, cluster.id, now) !== undefined) return undefined;
     const input = this.needed(cluster, readings, now);
     if (input === undefined) {
-      // What comes next is a new fault, and is mended at once.
+      // Reset the backoff, so that the next fault is handled immediately.
       this.lastAt = -Infinity;
       this.pauseMs = this.pause.min;
       this.reasons.clear();
@@ -258,7 +258,7 @@ class Remedy {
     }
     const known = this.reasons.size;
     for (const { nodeId, condition } of readings) if (condition !== 'healthy') this.reasons.add(`${nodeId} ${condition}`);
-    // Another fault does not wait for one that lasts.
+    // A new fault resets the backoff of a persistent one.
     if (known > 0 && this.reasons.size > known) {
       this.lastAt = -Infinity;
       this.pauseMs = this.pause.min;
@@ -272,7 +272,7 @@ class Remedy {
   }
 }
 
-/** Longer than an answer is on its way, and too short for one that was held up. */
+/** Long enough for normal delivery of an answer, and short enough that a delayed answer expires. */
 const VALID_MS = 15_000;
 
 /** What a failover needs to know of the operation that holds its cluster. */
@@ -284,20 +284,20 @@ export interface Holder {
 }
 
 /**
- * Answers the operation that keeps a replica from taking over, as a person would: it stops, undoes what it did, and frees the cluster. The answer is first
- * recorded in the operation's stream, and holds through that: only the API can sign. Returns what was answered; undefined where nothing can be done.
- * @param send throws when the operation does not take it; then it may be called again
+ * Tells the operation that blocks a failover to stop, undo its steps and release the lock. Only the API can sign answers, so this one is
+ * authorized by recording it in the operation's stream first. Returns the verb sent, or undefined if no answer would help.
+ * @param send throws if the operation refuses the answer; the call may then be repeated
  */
 const makeWay = async (store: EventStore, send: (signed: SignedAnswer) => Promise<void>, holder: Holder, actor: string, reason: string): Promise<OperatorVerb | undefined> => {
   const { clusterId, operationId, primary } = holder;
   const [accepted] = (await store.readOperationBounds(operationId)) as RecordedFact<Extract<ClusterEvent, { type: 'OperationAccepted' }>>[];
   const facts = (await store.readStream(operationStream(operationId))) as RecordedFact<OperationEvent>[];
-  // Whether an answer of this sort has reached the operation is not known: only what it did since counts.
+  // Ignore this actor's earlier answers, which may not have reached the operation.
   const journal = facts.filter((fact) => fact.type !== 'OperatorAnswered' || fact.meta.actor !== actor).reduce((state, fact) => evolveJournal(state, fact as OperationEvent), EMPTY_JOURNAL);
   const given = accepted && answerThatMakesWay(journal, accepted.data.plan, primary);
   if (given === undefined) return undefined;
   const { verb, step } = given;
-  // The same each time, so that a repeat records nothing.
+  // A fixed nonce, so that a repeat records no second fact.
   const nonce = `failover/${verb}/${step}`;
   const answer: OperatorAnswer = { operationId, step, verb, actor, reason, nonce, expiresAt: new Date(Date.now() + VALID_MS).toISOString() };
   await store.append(operationStream(operationId), 'any', [
@@ -313,7 +313,7 @@ const DISPENSABLE_STEPS = ['destroy-machine', 'destroy-machines', 'confirm-routi
 /** Returns undefined if the operation has to go on. A step that works only on the primary may have stopped it, and gets its deadline. */
 export const answerThatMakesWay = ({ pointOfNoReturnPassed, undoing, stuck, steps }: OperationJournal, plan: OperationPlan, primary: string): { verb: OperatorVerb; step: string } | undefined => {
   if (pointOfNoReturnPassed) return stuck?.answers.includes('skip') === true && DISPENSABLE_STEPS.includes(stuck.step) ? { verb: 'skip', step: stuck.step } : undefined;
-  // What cannot be undone without the primary, and may be left as it is, is left.
+  // Skip a stuck undo if that is allowed, since it may need the lost primary.
   if (undoing) return stuck?.answers.includes('skip') === true ? { verb: 'skip', step: stuck.step } : undefined;
   const step = steps.at(-1)?.name ?? plan.steps[0]?.name ?? '';
   const nodes = plan.steps.find(({ name }) => name === step)?.nodes;

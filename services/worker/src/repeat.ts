@@ -8,7 +8,7 @@ export interface Rhythm {
   readonly logger: Pick<Logger, 'warn'>;
 }
 
-/** Runs the work again and again until the signal; what it throws is told to the log, and the next turn comes. */
+/** Runs the work repeatedly until the signal is aborted. Errors are logged and do not end the loop. */
 export const repeat = async ({ name, intervalMs, signal, logger }: Rhythm, work: () => Promise<void>): Promise<void> => {
   while (!signal.aborted) {
     try {
@@ -21,7 +21,7 @@ export const repeat = async ({ name, intervalMs, signal, logger }: Rhythm, work:
   }
 };
 
-/** Ends at once when the signal says so. */
+/** Sleeps, and returns early if the signal is aborted. */
 export const pause = async (ms: number, signal: AbortSignal): Promise<void> => {
   try {
     await delay(ms, undefined, { signal });

@@ -10,7 +10,7 @@ import type { Logger } from 'pino';
 import { WANTED_ATTRIBUTES } from './workflow-run.js';
 import { repeat } from './repeat.js';
 
-/** Between tries to reach Temporal. */
+/** Delay between attempts to connect to Temporal. */
 const RECONNECT_MS = 1_000;
 
 /**
@@ -27,10 +27,10 @@ const SLOTS = {
 const TIMES = {
   /** A worker that was killed keeps its workflows' tasks for this long before another gets them. */
   stickyQueueScheduleToStartTimeout: '5s',
-  /** A cancellation reaches an activity with the answer to a sign of life: none is held back for longer than the interceptor's interval. */
+  /** Cancellations arrive in heartbeat responses, so heartbeats are not throttled beyond the interceptor's interval. */
   maxHeartbeatThrottleInterval: '2s',
   defaultHeartbeatThrottleInterval: '2s',
-  /** `down` kills after 45 s. Until the first limit activities may end by themselves, then they are told to stop and run elsewhere. */
+  /** `down` kills the worker after 45 s. Activities may finish during the grace time; then they are cancelled and retried elsewhere. */
   shutdownGraceTime: '20s',
   shutdownForceTime: '40s',
 } as const satisfies Partial<WorkerOptions>;
@@ -42,11 +42,11 @@ export interface TemporalWorkerParts {
   readonly bundle: { readonly code: string };
   readonly dataConverter: NonNullable<WorkerOptions['dataConverter']>;
   readonly logger: Logger;
-  /** Its activities are worked on, too: for machines that only workers on this computer reach. */
+  /** The worker also polls this computer's task queue, for machines that only local workers can reach. */
   readonly workerHost: string | undefined;
 }
 
-/** Sends the SDK's own log to ours, and leaves signals to us. Once for each process, before anything of the SDK's native part. */
+/** Forwards the SDK's log and disables its signal handlers. Call once per process, before any use of the SDK's native code. */
 export const installRuntime = (logger: Logger): void => {
   Runtime.install({
     shutdownSignals: [],
@@ -58,7 +58,7 @@ export const installRuntime = (logger: Logger): void => {
   });
 };
 
-/** Works on Temporal's tasks until the signal; waits while Temporal is away, and connects again after it was. */
+/** Processes Temporal tasks until the signal is aborted. Reconnects after an outage. */
 export const runTemporalWorker = async (parts: TemporalWorkerParts, signal: AbortSignal): Promise<void> => {
   const { logger } = parts;
   await repeat({ name: 'Working for Temporal', intervalMs: RECONNECT_MS, signal, logger }, () => workOnce(parts, signal));
@@ -78,7 +78,7 @@ const workOnce = async ({ address, client, activities, bundle, dataConverter, lo
   }
 };
 
-/** When one fails, the others end in good order, so that all are begun anew. */
+/** If one worker fails, shuts the others down cleanly, so that all are restarted together. */
 const runTogether = async (workers: readonly Worker[], signal: AbortSignal): Promise<void> => {
   const failed = new AbortController();
   const over = AbortSignal.any([signal, failed.signal]);

@@ -41,21 +41,21 @@ export class Watcher {
     this.parts = { ...parts, admission: new Admission(parts.providers), worker: randomUUID(), stoodStillSince: noticeStandstills() };
   }
 
-  /** Until the signal; then others may take over at once. */
+  /** Runs until the signal is aborted, then releases its leases so that other workers can take over immediately. */
   async run(signal: AbortSignal): Promise<void> {
     const { logger, readings, worker } = this.parts;
     await Promise.all([repeat({ name: 'Following clusters for the watcher', intervalMs: RETRY_MS, signal, logger }, () => this.follow(signal)), this.keepLeases(signal)]);
     await this.watchOnly(new Set());
-    // Without the database the leases end by themselves.
+    // If the database is down, the leases expire anyway.
     await readings.release(worker).catch(() => undefined);
   }
 
-  /** Keeps `clusters` as the facts say. */
+  /** Keeps `clusters` up to date with the facts. */
   private async follow(signal: AbortSignal): Promise<void> {
     const { store } = this.parts;
     const after = await store.head();
     const known = [...this.clusters.keys()].map((clusterId) => `${CLUSTER_STREAM_PREFIX}${clusterId}`);
-    // What is known may be gone: the store was restored.
+    // Also reload known clusters, which may be gone if the store was restored.
     for (const stream of new Set([...(await store.listStreams(CLUSTER_STREAM_PREFIX)), ...known])) await this.load(stream);
     for await (const { facts } of store.subscribe({ after, streamPrefix: CLUSTER_STREAM_PREFIX, signal })) {
       for (const stream of new Set(facts.map((fact) => fact.stream))) await this.load(stream);
@@ -108,10 +108,10 @@ export class Watcher {
 }
 
 const TICK_MS = 100;
-/** A delay that a probe's time limit has room for. */
+/** Shorter stalls fit within a probe's timeout. */
 const STANDSTILL_MS_MIN = 300;
 
-/** A timer that comes late tells that the process stood still: it was paused, or computed for long. */
+/** Detects stalls of this process (a pause or a blocked event loop) by a timer that fires late. */
 const noticeStandstills = (): ((time: number) => boolean) => {
   let [last, late] = [performance.now(), -Infinity];
   const isLate = (now: number): boolean => now - last > TICK_MS + STANDSTILL_MS_MIN;

@@ -26,7 +26,7 @@ import type { DataConverter } from '@temporalio/common';
 /** Connections of a worker to the event store; activities hold one for milliseconds. */
 const DATABASE_CONNECTIONS = 18;
 
-/** Who acts, in the facts of hosts; each names the machine that it was done for. */
+/** Metadata for host facts. The facts themselves name the machine. */
 const SSH_PROVIDER = { actor: 'system:provider', correlationId: 'ssh' };
 
 /** What a worker process is made of. */
@@ -45,7 +45,7 @@ export interface Wiring {
   readonly close: () => Promise<unknown>;
 }
 
-/** The only place where activities meet adapters: an engine or a provider more is one line here. Connects nothing yet. */
+/** Connects activities to adapters; a new engine or provider is one line here. Opens no connection yet. */
 export const wire = (configuration: Configuration): Wiring => {
   const { keys, temporal } = configuration;
   const store = PostgresEventStore.connect(configuration.eventStoreUrl, { maxConnections: DATABASE_CONNECTIONS });
@@ -87,7 +87,7 @@ export const wire = (configuration: Configuration): Wiring => {
   };
 };
 
-/** Tells this computer from others that have workers of this installation, by a random file in its home: never copy that. */
+/** Identifies this computer by a random file in the Holdfast home directory. Never copy that file to another computer. */
 const workerHostOf = ({ home }: Configuration): string => createHash('sha256').update(loadOrCreateKeyFile(join(home, 'worker-host'))).digest('hex').slice(0, 12);
 
 const localProvider = ({ machinesDirectory, tools }: Configuration, workerHost: string): LocalProvider => {

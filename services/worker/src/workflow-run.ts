@@ -4,7 +4,7 @@ import { isGrpcServiceError, ServiceError, type Client } from '@temporalio/clien
 import { decodeOptionalFailureToOptionalError, loadDataConverter } from '@temporalio/common/lib/internal-non-workflow/index.js';
 import proto from '@temporalio/proto';
 
-/** What a start needs to be there in Temporal's namespace. */
+/** Search attributes that must exist in Temporal's namespace before a workflow starts. */
 export const WANTED_ATTRIBUTES: WantedAttributes = {
   [SEARCH_ATTRIBUTES.cluster]: 'Keyword',
   [SEARCH_ATTRIBUTES.operation]: 'Keyword',
@@ -12,29 +12,29 @@ export const WANTED_ATTRIBUTES: WantedAttributes = {
   [SEARCH_ATTRIBUTES.stuck]: 'Bool',
 };
 
-/** gRPC's INVALID_ARGUMENT: Temporal is there, and refuses this one call. */
+/** gRPC's INVALID_ARGUMENT. */
 const INVALID_ARGUMENT = 3;
 
-/** Starts operations' workflows, and answers them. A Temporal whose database was lost or replaced gets the search attributes anew. */
+/** Starts operation workflows and sends them answers. Recreates the search attributes if Temporal's database was lost or replaced. */
 export class OperationStarter {
   constructor(private readonly client: Client) {}
 
-  /** Answers whether it was started now; false when it ever was. Throws what the client throws. */
+  /** Starts the workflow. Returns false if it was ever started before. Passes on client errors. */
   once(input: OperationWorkflowInput): Promise<boolean> {
     return this.start(input, startOnce);
   }
 
-  /** Answers whether it was started now; false when one of its id runs. Throws what the client throws. */
+  /** Starts the workflow. Returns false if one with its id is running. Passes on client errors. */
   again(input: OperationWorkflowInput): Promise<boolean> {
     return this.start(input, startAgain);
   }
 
-  /** Terminates the workflow of the operation that runs, and starts another. Throws what the client throws. */
+  /** Terminates the operation's running workflow and starts a new one. Passes on client errors. */
   instead(input: OperationWorkflowInput): Promise<boolean> {
     return this.start(input, startInstead);
   }
 
-  /** Returns when the operation has taken the answer. Throws what the client throws, also where it is refused. */
+  /** Returns when the operation has accepted the answer. Throws if the answer is refused or the call fails. */
   async answer(signed: SignedAnswer): Promise<void> {
     const operation = this.client.workflow.getHandle(workflowIdOf(signed.answer.operationId));
     await withinCallTimeout(this.client, () => operation.executeUpdate<void, [SignedAnswer]>(ANSWER_UPDATE, { args: [signed] }));
@@ -51,7 +51,7 @@ export class OperationStarter {
   }
 }
 
-/** Temporal is there and refuses this call: another try does not help. */
+/** Reports whether Temporal rejected the call as invalid, so that a retry cannot help. */
 export const isRefusedCall = (error: unknown): boolean => {
   const cause = error instanceof ServiceError ? error.cause : error;
   return isGrpcServiceError(cause) && cause.code === (INVALID_ARGUMENT as typeof cause.code);
@@ -68,20 +68,20 @@ const NOT_FOUND = 5;
 export interface ClosedRun {
   readonly state: 'closed';
   readonly runId: string;
-  /** It came to its end, which it writes before: the event store was set back to an earlier state. */
+  /** The workflow succeeded. It records its outcome first, so a missing outcome means that the event store was restored to an earlier state. */
   readonly completed: boolean;
-  /** How it ended and through whom, for people. */
+  /** Describes how the run ended and who ended it. */
   readonly sentence: string;
 }
 
-/** A run whose history holds a payload that is not signed by this installation: no worker goes on with it. */
+/** A run whose history holds a payload not signed by this installation. Workers refuse to continue it. */
 export interface RefusedRun {
   readonly state: 'refused';
   readonly runId: string;
   readonly sentence: string;
 }
 
-/** A run whose workers fail at its next task, again and again: a version of Holdfast that cannot replay it, or a bug. */
+/** A run whose next workflow task keeps failing, because of a bug or a Holdfast version that cannot replay it. */
 export interface FailingRun {
   readonly state: 'failing';
   readonly runId: string;
@@ -93,7 +93,7 @@ export interface FailingRun {
 /** `lost`: Temporal has no workflow of this id. */
 export type RunState = { readonly state: 'open' } | { readonly state: 'lost' } | FailingRun | RefusedRun | ClosedRun;
 
-/** Among which the failure of a run's last task is looked for: only its first try is an event. */
+/** How many recent events are searched for a task failure. Temporal records only the first failed attempt as an event. */
 const LAST_EVENTS = 50;
 
 const HOW: Readonly<Record<number, string>> = {
@@ -104,7 +104,7 @@ const HOW: Readonly<Record<number, string>> = {
   [WorkflowExecutionStatus.WORKFLOW_EXECUTION_STATUS_COMPLETED]: 'was completed without an end of the operation',
 };
 
-/** What Temporal says of the newest run. Reads no payload: one of a stranger would be refused. Throws what the client throws while Temporal is away. */
+/** Returns the state of the newest run. Reads no input or result, since a foreign payload would be refused. Throws if Temporal is unreachable. */
 export const lookAtRun = async (client: Client, workflowId: string): Promise<RunState> => {
   const { namespace } = client.options;
   try {
@@ -123,7 +123,7 @@ export const lookAtRun = async (client: Client, workflowId: string): Promise<Run
   }
 };
 
-/** Why the next task of a run is tried again. */
+/** Finds out why the run's next workflow task is being retried. */
 const lookAtTasks = async (client: Client, workflowId: string, runId: string): Promise<RunState> => {
   const { history } = await withinCallTimeout(client, () =>
     client.workflowService.getWorkflowExecutionHistoryReverse({ namespace: client.options.namespace, execution: { workflowId, runId }, maximumPageSize: LAST_EVENTS }),
@@ -131,7 +131,7 @@ const lookAtTasks = async (client: Client, workflowId: string, runId: string): P
   const events = history?.events ?? [];
   const failed = events.filter(({ workflowTaskFailedEventAttributes: failure }) => failure != null);
   const failureOf = (event: (typeof events)[number] | undefined) => event?.workflowTaskFailedEventAttributes?.failure;
-  // No worker goes on with a run that was reset: its answers are those of the run before it.
+  // Workers refuse a run that was reset, because its activity results belong to the previous run.
   const isReset = failed.some((event) => Number(event.workflowTaskFailedEventAttributes?.cause) === Number(WorkflowTaskFailedCause.WORKFLOW_TASK_FAILED_CAUSE_RESET_WORKFLOW));
   if (isReset || failureOf(failed[0])?.applicationFailureInfo?.type === PayloadRefused.name) {
     return { state: 'refused', runId, sentence: "The operation's workflow has a payload in Temporal that is not signed for this run: it began in a version that did not sign, was reset, or somebody else reaches Temporal's port." };
@@ -141,17 +141,17 @@ const lookAtTasks = async (client: Client, workflowId: string, runId: string): P
   return { state: 'failing', runId, since: new Date(Number(last.eventTime?.seconds ?? 0) * 1000), message: await messageOf(client, workflowId, failureOf(last)) };
 };
 
-/** Also where messages are encrypted. The SDK signs some of these failures for their workflow, and others for none. */
+/** Decodes a failure's message, even if encrypted. The SDK encodes some failures with the workflow as context and others without, so both are tried. */
 const messageOf = async (client: Client, workflowId: string, failure: proto.temporal.api.failure.v1.IFailure | null | undefined): Promise<string> => {
   const { namespace, dataConverter } = client.options;
   for (const context of [undefined, { type: 'workflow', namespace, workflowId }] as const) {
     const error = await decodeOptionalFailureToOptionalError(loadDataConverter(dataConverter), failure, context).catch(() => undefined);
     if (error !== undefined) return error.message;
   }
-  return 'The reason stands in the log of a worker.';
+  return 'See the worker log for the reason.';
 };
 
-/** What the last event of a terminated run says; identities are what Temporal's clients give themselves. */
+/** Returns who terminated the run and why. The identity is self-reported by the Temporal client. */
 const whoAndWhy = async (client: Client, workflowId: string, runId: string): Promise<string> => {
   const { history } = await withinCallTimeout(client, () =>
     client.workflowService.getWorkflowExecutionHistory({

@@ -1,6 +1,6 @@
 import type { StepProblem } from '@holdfast/domain';
 
-/** What every activity is told besides its own arguments: for whom and for which step it acts. */
+/** Passed to every activity: identifies the operation, step and actor. */
 export interface StepContext {
   readonly operationId: string;
   readonly clusterId: string;
@@ -16,20 +16,20 @@ export interface StepContext {
   readonly epoch?: number;
   /** The call sees the cluster's nodes aside in place of those that serve, and its facts are about them. */
   readonly aside?: true;
-  /** The activity that is called. Workers refuse a call of another one with this context. */
+  /** The activity that is called. Workers refuse this context for any other activity. */
   readonly activity?: string;
-  /** The run of the workflow that calls. Workers refuse calls of another run, and name it in their answer. Absent where answers do not name it. */
+  /** The calling workflow run. Workers refuse calls from another run, and include the run in the result. If absent, results do not include it. */
   readonly run?: string;
 }
 
-/** What a worker answers to a call that names its run. Nothing else that is signed has these fields: no arguments, no failure, no summary. */
+/** The result of a call that names its run. No other signed payload (arguments, failure, summary) has these fields. */
 export interface AnswerInRun {
   readonly answeredIn: string;
-  /** Null where the activity has nothing to say. */
+  /** Null if the activity returns nothing. */
   readonly result: unknown;
 }
 
-/** Where the endpoint leads follows from the cluster's facts; a step may ask for what they do not say yet. */
+/** Routing is derived from the cluster's facts. A step uses this to request a change that is not recorded yet. */
 export interface RoutingChange {
   /** The node that gets writes instead of the primary. `nobody`: new connections wait. */
   readonly writesTo?: string;
@@ -48,15 +48,15 @@ export const NOBODY = 'nobody';
  * deadline.
  */
 export type FailureDetail = Pick<StepProblem, 'node' | 'command' | 'outputTail'> & {
-  /** With `stale-fencing-token`: the one that the machine has seen. */
+  /** With `stale-fencing-token`: the highest token that the machine has seen. */
   readonly highestToken?: number;
 };
 
-/** Codes that are never tried again, whatever their failure says: the cluster's own stream has refused, and it does not forget. */
+/** Codes that are never retried, even if marked retryable: these refusals come from the cluster's stream and are permanent. */
 export const FINAL_FAILURES: readonly string[] = ['lock-not-held', 'second-primary', 'unknown-cluster', 'unknown-node'];
 
 /**
- * Code of the problem that a step needs a primary that does not answer any more, while a replica could take over. No operation waits for it: the cluster
- * would stay locked, and nobody could fail over.
+ * Problem code: a step needs the primary, which is unreachable, and a replica could take over. Operations do not wait for the primary,
+ * because they would hold the lock and block the failover.
  */
 export const PRIMARY_LOST = 'primary-lost';

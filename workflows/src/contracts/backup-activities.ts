@@ -21,12 +21,12 @@ export interface BackupActivities extends BackupInspectionActivities {
   checkRepository(context: StepContext): Promise<void>;
   /** Disconnects the clients of all shards and refuses their logins, or admits them again. */
   admitShardClients(context: StepContext, areAdmitted: boolean): Promise<void>;
-  /** Says so, and does not fail, when the rest of the log cannot be archived. */
+  /** Archives the remaining log. Returns a notice instead of failing. */
   flushLog(context: StepContext): Promise<{ notice?: string }>;
   /** Stores this operation's backup. It counts as unfinished until it is published. A last backup comes with its proof, unless there is no room for a sandbox. */
   takeBackup(context: StepContext, order: BackupOrder): Promise<Backup>;
   publishBackup(context: StepContext, backup: Backup): Promise<{ notice: string }>;
-  /** Removes what an unfinished backup or a sandbox has left. Never fails for a node or repository that is away: that is caught up later. */
+  /** Removes the leftovers of an unfinished backup or a sandbox. An unreachable node or repository is skipped and cleaned up later. */
   cleanUpBackup(context: StepContext): Promise<void>;
   /** Restores the backup in a sandbox. When that fails, records why and throws. */
   verifyBackup(context: StepContext, backupId: string): Promise<Proof>;

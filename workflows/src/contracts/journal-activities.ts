@@ -10,16 +10,16 @@ export interface JournalActivities {
    */
   appendJournal(context: StepContext, entries: readonly { key: string; event: OperationEvent }[]): Promise<void>;
   /**
-   * The computer whose workers alone reach the cluster's machines (see `Provider.workerHost`): as facts tell, else this worker's, so that a new
-   * cluster's machines are all made there. Without `workerHost`, any worker will do.
+   * Returns the computer whose workers can reach the cluster's machines (see `Provider.workerHost`): the recorded one, else this worker's,
+   * so that all machines of a new cluster are created there. Without `workerHost`, any worker can be used.
    */
   placeCluster(context: StepContext): Promise<{ readonly workerHost?: string }>;
   /**
-   * Before a run of the operation goes on with fencing tokens above the one that a machine has seen; recorded. Throws `lock-not-held` unless the operation holds
-   * the cluster's lock and `runId` is its newest run: whoever is late stays refused.
+   * Records that this run continues with fencing tokens higher than `above`. Throws `lock-not-held` unless the operation holds
+   * the cluster's lock and `runId` is its newest run, so that a stale run stays fenced.
    */
   raiseFencingToken(context: StepContext, above: number, runId: string): Promise<void>;
-  /** Milliseconds since a worker last watched the cluster's nodes; without `msAgo`, none ever did. Only workers that reach its machines do. */
+  /** Returns the milliseconds since a worker last watched the cluster; no `msAgo` if none ever has. Only workers that can reach the machines watch them. */
   lastWatched(context: StepContext): Promise<{ readonly msAgo?: number }>;
   /** Appends the operation's end to the cluster's stream, which frees the lock. */
   endOperation(context: StepContext, event: Extract<ClusterEvent, { type: 'OperationSucceeded' | 'OperationFailed' | 'OperationCancelled' | 'OperationUndone' }>): Promise<void>;

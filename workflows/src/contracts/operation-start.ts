@@ -1,7 +1,7 @@
 import { defineSearchAttributeKey, TypedSearchAttributes } from '@temporalio/common';
 import { SEARCH_ATTRIBUTES, TASK_QUEUE, workflowIdOf, type OperationWorkflowInput } from './operation-workflow.js';
 
-/** How an operation's workflow is started; what concerns repeats is the starter's own. */
+/** Options for starting an operation's workflow. The caller adds the policy for duplicate starts. */
 export interface OperationStart {
   readonly workflowType: string;
   readonly workflowId: string;
@@ -12,7 +12,7 @@ export interface OperationStart {
   readonly typedSearchAttributes: TypedSearchAttributes;
 }
 
-/** The same for the API, which starts an operation for speed, and for the dispatcher, which guarantees its start: whoever comes second does nothing. */
+/** Shared by the API, which starts the workflow for speed, and the dispatcher, which guarantees the start. The second start is a no-op. */
 export const operationStart = (input: OperationWorkflowInput): OperationStart => ({
   workflowType: input.kind,
   workflowId: workflowIdOf(input.operationId),
@@ -27,7 +27,7 @@ export const operationStart = (input: OperationWorkflowInput): OperationStart =>
   ]),
 });
 
-/** Text from outside for a page in Markdown: one line in which nothing is a heading, a link or a command. */
+/** Escapes untrusted text for Markdown: the result is one line without headings, links or code. */
 export const asPlainText = (text: string): string => text.replaceAll(/\s+/g, ' ').replaceAll(/[\\`*_[\]<>#|~&!]/g, String.raw`\$&`).replaceAll(/:\/\/|\bwww\./gi, (start) => `${start.slice(0, -1)}\\${start.slice(-1)}`);
 
 /** The plan as Temporal's web UI shows it (Markdown). */
@@ -37,5 +37,5 @@ const detailsOf = ({ operationId, reason, plan, resume, ended }: OperationWorkfl
     ...(resume === undefined ? [] : [`**Goes on after an interruption, ${resume.direction === 'undo' ? 'taking back what was begun' : 'with what is left to do'}:** ${asPlainText(resume.cause)}`]),
     ...(ended === undefined ? [] : ['**A watcher ran this operation while Temporal was unreachable.** This workflow only shows its end.']),
     plan.steps.map((step, index) => `${index + 1}. \`${step.name}\` ${step.title}`).join('\n'),
-    `What people need to know stands in Holdfast: \`./holdfast operations show ${operationId}\`. A cancellation or termination here is noticed and brought to a defined end.`,
+    `For details, run: \`./holdfast operations show ${operationId}\`. A cancellation or termination here is noticed and brought to a defined end.`,
   ].join('\n\n');

@@ -16,7 +16,7 @@ export interface OperationWorkflowInput {
   readonly cluster?: ClusterShape;
   /** Version of the fact that accepted the operation, in the cluster's stream: the beginning of its fencing tokens. */
   readonly acceptedVersion?: number;
-  /** Only answers that name this run are taken. Part of the signed input, so nobody can take it away. Absent when the operation began before answers did so. */
+  /** Activity results must name this run. Part of the signed input, so it cannot be removed. Absent in older operations. */
   readonly answersNameRun?: true;
   /** Present when an earlier run of this operation was lost or terminated: what its journal says. */
   readonly resume?: ResumeOrder;
@@ -52,16 +52,16 @@ export interface OperatorAnswer {
   readonly reason?: string;
   /** RFC 3339 UTC; the answer is refused afterwards. */
   readonly expiresAt: string;
-  /** Random, so that one answer is taken once. */
+  /** Random, to prevent replays. */
   readonly nonce: string;
 }
 
-/** Key of the journal's entry that tells of an answer. */
+/** Key of the journal entry that records an answer. */
 export const answerKey = (nonce: string): string => `answer/${nonce}`;
 
 export interface SignedAnswer {
   readonly answer: OperatorAnswer;
-  /** By the API only: Ed25519 over the canonical JSON of `answer`, base64url. Empty for an answer of Holdfast itself, which the operation's stream must tell before. */
+  /** The API's Ed25519 signature of the canonical JSON of `answer`, base64url. Empty for Holdfast's own answers, which must be journalled first. */
   readonly signature: string;
 }
 
@@ -71,14 +71,14 @@ export const TASK_QUEUE = 'holdfast';
 export const taskQueueOf = (workerHost: string): string => `${TASK_QUEUE}@${workerHost}`;
 
 /**
- * `promote-node.shop.3f9a…` is an operation's id, where it must fit into an address; in Temporal it reads `promote-node/shop/3f9a…`. Ids of versions before
- * 0.2 have no dots, and are the same in both.
+ * Turns the URL-safe operation id `promote-node.shop.3f9a…` into the workflow id `promote-node/shop/3f9a…`. Ids from before version
+ * 0.2 have no dots and are unchanged.
  */
 export const workflowIdOf = (operationId: string): string => operationId.replaceAll('.', '/');
 
 /** Search attributes that Temporal must know; all but the last are Keyword. */
 export const SEARCH_ATTRIBUTES = {
-  /** By its name. */
+  /** The cluster's name. */
   cluster: 'HoldfastCluster',
   operation: 'HoldfastOperation',
   step: 'HoldfastStep',

@@ -8,11 +8,11 @@ import type { AnswerInRun, JournalActivities, StepContext } from '../contracts/i
 import type { StepTools } from './operation.js';
 import { activityTools, CLUSTER_TIMEOUTS } from './timeouts.js';
 
-/** What an activity call needs of the step in whose name it is made. */
+/** What an activity call needs from its step. */
 export interface StepWatch {
   /** A sentence for Temporal's web UI. */
   readonly summary: string;
-  /** Told after each round of attempts that failed; when it throws, there is no further round. */
+  /** Called after each failed round of attempts. Throwing prevents further rounds. */
   readonly roundFailed: (problem: StepProblem) => Promise<void>;
   readonly patched: (change: string) => boolean;
   /** Absent: any worker will do. */
@@ -21,7 +21,7 @@ export interface StepWatch {
 
 /** The activities as a step's `do` and `undo` call them. */
 export const toolsFor = (context: StepContext, watch: StepWatch): StepTools => {
-  // Activities of the cluster need no machine, so any worker will do, also when the one beside the machines is lost.
+  // Cluster activities need no machine, so they can run on any worker, even if the machines' worker is lost.
   const { taskQueue: _, ...anywhere } = watch;
   return {
     ...activityTools(context.clusterId, (name, timeout, args, side) => callInRounds(name, timeout, { ...context, ...side }, args, name in CLUSTER_TIMEOUTS || name === 'retainBackups' ? anywhere : watch)),
@@ -47,26 +47,26 @@ const PAUSE_MS_MAX = 15_000;
 const HEARTBEAT_TIMEOUT_MS = 10_000;
 
 /**
- * Temporal would repeat such a call with the same fencing token, beside a worker that was only cut off from Temporal and still acts: machines end the commands
- * of lower tokens alone. So the attempt of the step ends, and another begins.
+ * Temporal would retry these with the same fencing token, while a worker that is only cut off from Temporal may still be acting. Machines stop
+ * only commands with lower tokens, so the step starts a new attempt instead.
  */
 const UNHEARD_FAILURES = ['TemporalTimeout:Heartbeat', 'TemporalTimeout:StartToClose'];
 
-/** Whether nobody knows what became of the call. */
+/** Reports whether the call timed out, so that its outcome is unknown. */
 export const isUnheard = (error: unknown): boolean => {
   const cause = causeOf(error);
   return cause instanceof TimeoutFailure && (cause.timeoutType === 'HEARTBEAT' || cause.timeoutType === 'START_TO_CLOSE');
 };
 
-/** A computer whose workers do not come back within this time is told to a person; the call is then made again. */
+/** If no worker on the machines' computer picks up a call within this time, an operator is notified and the call is retried. */
 const TAKEN_UP_WITHIN = '1m';
 
-/** Code of that problem. The computer may be gone for good, so a person may end the operation wherever it stands. */
+/** Problem code for that timeout. The computer may be permanently lost, so an operator may abort the operation at any step. */
 export const HOST_AWAY = 'host-away';
 
 const unbound = proxyActivities<Record<string, (...args: unknown[]) => Promise<unknown>>>({ startToCloseTimeout: '1m' });
 
-/** Returns when the activity succeeded. Throws when it failed for good or is unheard of, or when the scope it runs in was cancelled. */
+/** Retries the activity until it succeeds. Throws on a non-retryable failure, an unknown outcome or cancellation. */
 const callInRounds = async (name: string, startToCloseTimeout: string, context: StepContext, rest: unknown[], watch: StepWatch): Promise<unknown> => {
   for (let round = 0; ; round += 1) {
     const { attempts, firstPauseMs } = ROUNDS[Math.min(round, ROUNDS.length - 1)] ?? ROUNDS[0];
@@ -93,7 +93,7 @@ const callInRounds = async (name: string, startToCloseTimeout: string, context: 
       return expectAnswer(name, context, answer);
     } catch (error) {
       if (isCancellation(error) || isFinal(error)) throw error;
-      // It was told to stop while it failed: there is no further round.
+      // The step was cancelled while the call was failing, so do not retry.
       if (CancellationScope.current().consideredCancelled) throw new CancelledFailure('The step was told to stop.');
       await watch.roundFailed(problemOf(error));
       if (isUnheard(error) && patched('unheard-calls-end-attempts')) throw error;
@@ -101,7 +101,7 @@ const callInRounds = async (name: string, startToCloseTimeout: string, context: 
   }
 };
 
-/** Any activity will do, as long as it changes nothing. */
+/** Probes the task queue with a read-only activity, and throws if a worker picks it up. */
 const expectNobodyAt = async ({ taskQueue, summary }: StepWatch, context: StepContext): Promise<void> => {
   if (taskQueue === undefined) return;
   const name = 'placeCluster' satisfies keyof JournalActivities;
@@ -133,10 +133,10 @@ const inParallel = async <T, R>(items: readonly T[], work: (item: T) => Promise<
   return ends.flatMap((end) => (end.status === 'fulfilled' ? [end.value] : []));
 };
 
-/** Codes are written so; a type such as `TypeError` is an error that no adapter foresaw. */
+/** Matches problem codes. Any other type, such as `TypeError`, is an unexpected error. */
 const CODE_PATTERN = /^[a-z]+(?:-[a-z]+)*$/;
 
-/** What went wrong, as the journal tells it. */
+/** Converts an error to a problem for the journal. */
 export const problemOf = (error: unknown): StepProblem => {
   const cause = causeOf(error);
   if (cause instanceof ApplicationFailure) {
@@ -167,18 +167,18 @@ const timeoutProblem = (error: unknown, timeout: TimeoutFailure): StepProblem =>
   if (timeout.timeoutType === 'SCHEDULE_TO_START') return { code: HOST_AWAY, message: `No worker has taken up ${activity} for a minute: Holdfast does not run on the computer that has the machines. Start it there.` };
   return timeout.timeoutType === 'HEARTBEAT'
     ? { code: 'worker-lost', message: `${activity} sent no heartbeat: its worker died or was cut off.` }
-    : { code: 'no-answer', message: `${activity} took longer than it may.` };
+    : { code: 'no-answer', message: `${activity} timed out.` };
 };
 
 /*
- * Payloads are signed for a workflow and an activity's id, so nobody who merely reaches Temporal's port can make one. But ids begin again in each run, and
- * arguments are signed like answers. So calls name their activity and their run, and answers name the run.
+ * Payloads are signed for a workflow and an activity id, so access to Temporal's port is not enough to forge one. But activity ids restart in each run,
+ * and arguments are signed like results. To prevent replays, calls name their activity and run, and results name the run.
  */
 
-/** The context of a call of this activity, and of no other. */
+/** Binds the context to one activity. */
 export const contextFor = (activity: string, context: StepContext): StepContext => ({ ...context, activity });
 
-/** What the activity has said; undefined where it had nothing to say. Throws when no worker said so in this run: the activity is then tried again. */
+/** Unwraps an activity's result. Throws a retryable failure unless a worker produced it for this run. */
 export const expectAnswer = (activity: string, { run }: StepContext, answer: unknown): unknown => {
   if (run === undefined) return answerWithoutRun(activity, answer);
   const { answeredIn, result } = (answer ?? {}) as Partial<AnswerInRun>;
@@ -186,7 +186,7 @@ export const expectAnswer = (activity: string, { run }: StepContext, answer: unk
   return result ?? undefined;
 };
 
-/** Of an operation that began before answers named their run. The patch is only asked for where there is no answer, and costs no event otherwise. */
+/** For older operations, whose results do not name the run. `patched` is called only for a missing result, so it normally adds no event. */
 const answerWithoutRun = (activity: string, answer: unknown): unknown => {
   if (answer === undefined && patched('answers-are-signed')) throw foreignAnswer(activity);
   return answer ?? undefined;

@@ -3,8 +3,8 @@ import type { OperationWorkflowInput } from '../contracts/operation-workflow.js'
 import type { ListedStep } from './plan-operation.js';
 
 /**
- * Operations that were accepted before version 0.2 end with it: their facts carry no cluster, but plans whose `subjects` tell as much as their
- * runbooks need. To be removed when no such operation can run any more.
+ * Lets operations accepted before version 0.2 finish. Their facts carry no cluster, so it is reconstructed from the plan's `subjects`.
+ * Remove this when no such operation can still be running.
  */
 interface OldPlan extends OperationPlan {
   readonly mode?: 'multi-primary' | 'sharded';

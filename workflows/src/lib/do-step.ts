@@ -7,10 +7,10 @@ import { HOST_ANSWERS, type AttemptEnd, type OperationRun } from './operation-ru
 import type { ListedStep } from './plan-operation.js';
 import type { StopReason } from './run-rules.js';
 
-/** Failed rounds that are written to the journal while an attempt goes on; later ones only when the problem is another. */
+/** How many failed rounds are always journalled. Later rounds are journalled only if the problem changes. */
 const ROUNDS_JOURNALLED_MAX = 3;
 
-/** A step that waits for a person is tried again by itself now and then: what hindered it may have passed. */
+/** A stuck step is also retried automatically, since the cause may be temporary. */
 const PAUSE_MS_MIN = 60_000;
 const PAUSE_MS_MAX = 15 * 60_000;
 
@@ -18,15 +18,15 @@ const PAUSE_MS_MAX = 15 * 60_000;
 export type StepEnd = { readonly result: unknown } | { readonly stop: StopReason };
 
 /**
- * Does one step until it is done, skipped, or the operation stops. Before the point of no return a failure for good stops the operation; after it
- * a person is asked, and the step is tried again meanwhile. A step that is late goes on while a person is told, unless its plan says to undo.
+ * Runs one step until it completes, is skipped, or the operation stops. Before the point of no return, a permanent failure stops the operation; after it,
+ * the step is retried while an operator is asked. An overdue step continues and an operator is notified, unless the plan says to undo.
  */
 export const doStep = (run: OperationRun, planned: PlannedStep, listed: ListedStep, entries: readonly JournalEntry[]): Promise<StepEnd> => new StepRun(run, planned, listed).run(entries);
 
 class StepRun {
   private lastProblem: StepProblem | undefined;
   private roundsFailed = 0;
-  /** Number of the last attempt so far; counts on over runs of the workflow. */
+  /** Number of the latest attempt, counted across workflow runs. */
   private attempt: number;
   /** Why a person is asked; undefined while nothing is asked. */
   private asked: StepProblem | undefined;
@@ -74,13 +74,13 @@ class StepRun {
         }
         await this.ask(problem);
       }
-      // What was there may be given up only by a person, and not because it is silent again.
+      // Once the host has responded, do not retry automatically: only an operator may give it up.
       const answered = await this.answer(this.asked?.code === HOST_ANSWERS ? undefined : pauseMs);
       if (answered !== undefined) return answered;
     }
   }
 
-  /** The result of a step that is left out, since the new primary is lost by now: what matters is that another can replace it. Else undefined. */
+  /** Returns a notice if the step is skipped because the new primary is lost, so that a failover can start. Otherwise returns undefined. */
   private withoutPrimary(end: AttemptEnd<unknown>): { notice: string } | undefined {
     const isLost = end.ended === 'failed' && end.problem.code === PRIMARY_LOST;
     return isLost && this.operation.committed && this.listed.skippable ? { notice: end.problem.message } : undefined;
@@ -132,17 +132,17 @@ class StepRun {
     this.questions += 1;
     const leaves: OperatorVerb[] = operation.committed ? [] : ['abort', 'cancel'];
     const isAway = operation.committed && [problem, this.lastProblem].some((known) => known?.code === HOST_AWAY);
-    // Where the computer answers that was said to be gone, nothing was given up yet.
+    // If the host that was declared gone responds, nothing has been destroyed yet, so an abort is safe.
     if (isAway || (operation.committed && problem.code === HOST_ANSWERS)) leaves.push('abort');
     const answers: OperatorVerb[] = ['retry', ...(this.listed.skippable || !operation.isNew ? ['skip' as const] : []), ...leaves];
-    // Open before the fact is written: whoever reads the fact may answer at once.
+    // Accept answers before the fact is written, since a reader of the fact may answer immediately.
     operation.answers.ask(step.name, answers, isAway ? () => operation.whyHostIsThere() : undefined);
     operation.notices.stuck(step.name, false, problem, answers);
     if (isAway && !this.awaitsHost && patched('host-awaited')) void this.withdrawWhenHostAnswers();
     await operation.append(step.name, this.failed(problem), operation.entry(this.key(this.questions === 1 ? 'stuck' : `stuck/${this.questions}`), 'OperationStuck', { step: step.name, undoing: false, problem, answers }));
   }
 
-  /** A computer that takes up calls was only slow, or is back: nobody may leave the step half done any more. */
+  /** Withdraws the option to abort once the host picks up calls again, so that the step is not left half done. */
   private async withdrawWhenHostAnswers(): Promise<void> {
     const { operation, step } = this;
     this.awaitsHost = true;
@@ -152,7 +152,7 @@ class StepRun {
     const { asked } = this;
     if (asked === undefined || !operation.answers.isOpen(step.name)) return;
     this.asked = undefined;
-    // Another problem stays.
+    // Any other problem still needs an answer.
     if (asked.code !== HOST_AWAY) return this.ask(asked.code === 'deadline-exceeded' ? this.overdueProblem() : asked);
     operation.answers.withdraw();
     this.attempt += 1;

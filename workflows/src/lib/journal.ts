@@ -22,12 +22,12 @@ const local = proxyLocalActivities<JournalActivities>({
   retry: { initialInterval: '100ms', backoffCoefficient: 2, maximumInterval: '15s' },
 });
 
-/** Pause before a write that was refused for good is tried again: somebody has to mend something first. */
+/** Delay before retrying a write that failed with a non-retryable error, which needs a manual fix. */
 const REFUSED_PAUSE_MS = 15_000;
 
 /**
- * Writes the operation's facts, one call at a time and in the order they were handed over. A write is tried until it is done:
- * without its recorded intent no step begins, and without its recorded end no lock is freed. No cancellation reaches it.
+ * Writes the operation's facts in order, one call at a time. A write is retried until it succeeds and cannot be cancelled:
+ * a step begins only after its start is recorded, and the lock is released only by the recorded end.
  */
 export class Journal {
   private tail: Promise<void> = Promise.resolve();
@@ -43,7 +43,7 @@ export class Journal {
     this.held.push(entry);
   }
 
-  /** Answers when the entries, and those held back, are stored. */
+  /** Returns when these entries and the held ones are stored. */
   append(context: StepContext, entries: readonly JournalEntry[]): Promise<void> {
     const all = [...this.held, ...entries];
     this.held = [];
@@ -54,7 +54,7 @@ export class Journal {
     return this.shield.run(async () => expectAnswer('placeCluster', context, await local.placeCluster(contextFor('placeCluster', context))) as { workerHost?: string });
   }
 
-  /** Throws what the activity refuses. */
+  /** Throws if the activity refuses. */
   raiseFencingToken(context: StepContext, above: number, runId: string): Promise<void> {
     return this.shield.run(async () => void expectAnswer('raiseFencingToken', context, await local.raiseFencingToken(contextFor('raiseFencingToken', context), above, runId)));
   }
@@ -83,7 +83,7 @@ export class Journal {
         return;
       } catch (error) {
         const { code, message } = problemOf(error);
-        // Where no other run has the operation, the reconciler starts one.
+        // If no other run has taken over the operation, the reconciler starts one.
         if (code === 'lock-not-held' && patched('superseded-runs-end')) throw ApplicationFailure.nonRetryable(message, code);
         this.onRefusal(`The event store refuses a fact: ${message}`);
         await sleep(REFUSED_PAUSE_MS, { summary: 'Pause before the fact is offered to the event store again' });
@@ -96,7 +96,7 @@ export class Journal {
 // eslint-disable-next-line no-restricted-properties -- the sandbox makes it deterministic
 export const now = (): number => Date.now();
 
-/** RFC 3339 UTC, as facts and people write it. */
+/** RFC 3339 UTC. */
 const timestamp = (ms: number): string => new Date(ms).toISOString();
 
 /** `45 s`, `15 min`, `12 h`: the largest unit that leaves a whole number. */
@@ -109,7 +109,7 @@ export const spokenDuration = (ms: number): string => {
 const STEP = defineSearchAttributeKey(SEARCH_ATTRIBUTES.step, SearchAttributeType.KEYWORD);
 const STUCK = defineSearchAttributeKey(SEARCH_ATTRIBUTES.stuck, SearchAttributeType.BOOL);
 
-/** What Temporal's web UI shows of an operation: one update of the search attributes a change, and details that read as sentences. */
+/** Shows an operation's progress in Temporal's web UI, through search attributes (one update per change) and the workflow's details. */
 export class Notices {
   constructor(
     private readonly operationId: string,
@@ -134,7 +134,7 @@ export class Notices {
   stuck(step: string, undoing: boolean, problem: StepProblem, answers: readonly OperatorVerb[]): void {
     this.index(step, true);
     const what = undoing ? 'cannot be undone, and waits for your answer; meanwhile it is tried now and then.' : 'is stuck and waits for your answer.';
-    // Cancel does here what abort does.
+    // For a stuck step, cancel is the same as abort.
     const offered = answers.filter((verb) => verb !== 'cancel' || !answers.includes('abort'));
     this.show(`**${this.place(step)} ${what}**`, blockerSentence(problem), ...offered.map((verb) => `${undoing && verb === 'skip' ? 'Or leave this step as it is' : EFFECTS[verb]}: \`./holdfast operations ${verb} ${this.operationId}\``), 'The buttons of this page do not answer it.');
   }
@@ -178,11 +178,11 @@ export class Notices {
   private cancelSentence(step: PlannedStep): string {
     return step.afterPointOfNoReturn
       ? 'It is past the point of no return and can only go forward.'
-      : `To take everything back: \`./holdfast operations cancel ${this.operationId}\`. A cancel request sent here changes nothing.`;
+      : `To undo the operation: \`./holdfast operations cancel ${this.operationId}\`. A cancel request sent here changes nothing.`;
   }
 }
 
-const overdueSentence = (step: PlannedStep): string => (step.whenOverdue === 'undo' ? 'everything is taken back.' : 'a person is asked.');
+const overdueSentence = (step: PlannedStep): string => (step.whenOverdue === 'undo' ? 'the operation is undone.' : 'a person is asked.');
 
 const EFFECTS: Readonly<Record<OperatorVerb, string>> = {
   retry: 'Remove the cause, then try the step again',
@@ -191,5 +191,5 @@ const EFFECTS: Readonly<Record<OperatorVerb, string>> = {
   cancel: 'Or undo everything',
 };
 
-/** Where it is, what it is, and the code to look it up by. */
+/** Formats a problem's node, message and code. */
 const blockerSentence = ({ node, message, code }: StepProblem): string => `${node === undefined || message.includes(node) ? '' : `On ${node}: `}${asPlainText(message)} (\`${code}\`)`;

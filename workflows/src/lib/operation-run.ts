@@ -12,18 +12,18 @@ import { fencingTokenOf } from './run-rules.js';
 
 type DataOf<T extends OperationEvent['type']> = Omit<Extract<OperationEvent, { type: T }>['data'], 'operationId' | 'clusterId'>;
 
-/** Code of the problem that a computer which was said to be gone is there. */
+/** Problem code: a computer that was declared gone is responding. */
 export const HOST_ANSWERS = 'host-answers';
 
-/** A computer is away when nobody there has watched the cluster for so long; leases end after seconds. */
+/** A computer counts as offline when none of its workers has watched the cluster for this long. Watcher leases expire within seconds. */
 const AWAY_MS_MIN = 30_000;
-/** Before what is there is given up for good: its worker may have been paused, or cut off from Temporal. */
+/** Longer wait before a computer is given up permanently: its worker may only be paused or cut off from Temporal. */
 const GONE_MS_MIN = 5 * 60_000;
 
-/** Taken up as soon as a worker is there, however late. */
+/** No schedule-to-start timeout: the call waits until a worker is available. */
 const whenever = proxyActivities<Pick<JournalActivities, 'placeCluster'>>({ startToCloseTimeout: '10s' });
 
-/** What doing and undoing share: the journal, what Temporal's UI shows, people's answers, and the attempt that runs now. */
+/** State shared by steps and undos: the journal, notices in Temporal's UI, operator answers and the current attempt. */
 export class OperationRun {
   /** False where the operation began before version 0.2: its history has to be replayed with the commands of that version. */
   readonly isNew: boolean;
@@ -45,7 +45,7 @@ export class OperationRun {
   private highestToken = 0;
 
   constructor(readonly input: OperationWorkflowInput) {
-    // The patch alone could be taken away, by whoever answers the workflow's first task in a worker's place. It is asked for in either case: that is an event.
+    // An attacker who completes the first workflow task could omit the patch, so check the signed input too. Always call `patched`: it records an event.
     this.isNew = patched('version-0.2') || input.answersNameRun === true;
     this.committed = this.before?.pointOfNoReturnPassed ?? false;
     this.currentStep = input.plan.steps[0]?.name ?? '';
@@ -87,9 +87,9 @@ export class OperationRun {
   }
 
   /**
-   * One attempt of a step or an undo. Returns how it ended, after everything that it started is over. Made again with a higher fencing token where a machine
-   * has seen a higher one although the operation holds the lock: the clock was set back. Each machine refuses once at most. Also made again, within the same
-   * deadline, where a call was not heard of again: its worker may be cut off from Temporal only, and machines then refuse what it still does.
+   * Runs one attempt of a step or undo, and returns after all its work has ended. Retries with a higher fencing token if a machine has seen a
+   * higher one although the operation holds the lock (the clock was set back); each machine refuses at most once. Also retries, within the same
+   * deadline, if a call's outcome is unknown: its worker may only be cut off from Temporal, and the new token fences that worker.
    */
   async try<R>(step: string, work: (tools: StepTools) => Promise<R>, limit: AttemptLimit, watch: Omit<StepWatch, 'patched' | 'taskQueue'>): Promise<AttemptEnd<R>> {
     const begunAt = now();
@@ -137,21 +137,21 @@ export class OperationRun {
     }
   }
 
-  /** Machines are known by ids such as `cl-689a-n3`; people know their nodes by names. */
+  /** Replaces machine ids such as `cl-689a-n3` with node names. */
   private withNames({ node, message, ...rest }: StepProblem): StepProblem {
     const { engine, id } = clusterOf(this.input);
     const named = (text: string): string => text.replaceAll(new RegExp(`\\b${id}-n\\d+\\b`, 'g'), (nodeId) => nodeNameFor(engine, nodeId));
     return { ...rest, message: named(message), ...(node === undefined ? {} : { node: named(node) }) };
   }
 
-  /** Answers when a worker on the computer that has the cluster's machines takes up a call. */
+  /** Returns when a worker on the machines' computer picks up a call. */
   async untilHostAnswers(): Promise<void> {
     const options = { ...(await this.queue), summary: 'Wait for the computer that has the machines' };
     // Not part of the attempt, which may be stopped meanwhile.
     await this.shield.run(() => whenever.placeCluster.executeWithOptions(options, [contextFor('placeCluster', this.contextOf(this.currentStep))]));
   }
 
-  /** Why the computer that has the machines is not away, whatever Temporal says: its worker may be busy. Undefined when it was silent for so long. */
+  /** Returns evidence that the machines' computer is up although it takes no calls (its worker may be busy). Returns undefined after `silentMsMin` without a watch. */
   async whyHostIsThere(silentMsMin = AWAY_MS_MIN): Promise<string | undefined> {
     // Operations of earlier versions asked Temporal only.
     if (!patched('host-watches')) return undefined;
@@ -166,8 +166,8 @@ export class OperationRun {
   }
 
   /**
-   * Every attempt has a higher token than all before it, those of earlier runs and operations included. Counted from the start of the run and not
-   * by facts: after a restore the event store would begin with numbers again that the machines have seen.
+   * Every attempt has a higher token than all earlier ones, across runs and operations. Tokens are derived from the run's start time, not from
+   * fact versions: a restored event store would reuse versions that the machines have already seen.
    */
   private fencing(): Pick<StepContext, 'fencingToken'> {
     if (this.input.acceptedVersion === undefined) return {};
@@ -194,15 +194,15 @@ export interface AttemptLimit {
   readonly onLate?: () => Promise<void>;
 }
 
-/** One worker may die of anything. Where each that takes the step up dies, the others need time between. */
+/** Retries immediately after the first lost workers, then backs off in case the step itself crashes them. */
 const pauseAfter = (unheard: number): number => (unheard < 3 ? 0 : Math.min(1_000 * 2 ** unheard, UNHEARD_PAUSE_MS_MAX));
 const UNHEARD_PAUSE_MS_MAX = 60_000;
 
 export type AttemptEnd<R> =
   | { readonly ended: 'done'; readonly result: R }
-  /** `highestToken`: a machine refused the attempt's fencing token, and has seen this one. `isUnheard`: nobody knows what became of a call. */
+  /** `highestToken`: a machine refused the attempt's fencing token, and has seen this one. `isUnheard`: the outcome of a call is unknown. */
   | { readonly ended: 'failed'; readonly problem: StepProblem; readonly highestToken?: number; readonly isUnheard?: boolean }
-  /** The deadline passed; what ran was told to stop, and has stopped. */
+  /** The deadline passed, and the work was cancelled and has stopped. */
   | { readonly ended: 'overdue' }
   /** A person's answer stopped it. */
   | { readonly ended: 'stopped' };
@@ -219,7 +219,7 @@ class Attempt {
     this.scope.cancel();
   }
 
-  /** Work that succeeds although it was told to stop is done. */
+  /** Work that succeeds despite cancellation counts as done. */
   async run<R>(work: () => Promise<R>): Promise<AttemptEnd<R>> {
     const timer = new CancellationScope();
     const alarm = timer.run(() => this.raiseAlarm());

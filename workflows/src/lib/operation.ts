@@ -15,7 +15,7 @@ export interface Operation<F extends Fields = Fields, I extends object = object>
   /** Method and path. `{cluster}` and `{node}` are looked up; with `{node}` the operation is about that node. */
   readonly route: string;
   readonly permission: string;
-  /** Another permission that this request needs besides. */
+  /** An additional permission that this input requires. */
   readonly furtherPermission?: (input: InputOf<F>) => string | undefined;
   /** Noun, verb and argument of the command line: `nodes promote <node>`. */
   readonly command: string;
@@ -23,23 +23,23 @@ export interface Operation<F extends Fields = Fields, I extends object = object>
   readonly examples: readonly string[];
   /** Whether the name of the cluster or node must be typed, since something could be lost or clients notice it. */
   readonly confirm: boolean;
-  /** What may be said besides. */
+  /** The fields of the request. */
   readonly input: F;
-  /** Fills in what was left out of the request; the result stands in the facts. */
+  /** Fills in defaults. The result is recorded in the facts. */
   readonly complete?: (input: InputOf<F>) => I;
   /** As `complete`, from the backups of the route's cluster. It may refuse. */
   readonly withBackups?: (input: InputOf<F>, subject: BackupSubject) => Resolved<I>;
   /** Whether it makes nodes of a cluster that exists: the provider is asked for free machines before the plan is made. */
   readonly makesNodes?: true;
-  /** Whether the operation that holds the cluster is cancelled for it, where the primary is lost. */
+  /** Whether it cancels the operation that holds the lock if the primary is lost. */
   readonly takesOver?: true;
-  /** Whether it may begin on a cluster that is not deployed to its end. */
+  /** Whether it may run on a cluster whose deployment has not finished. */
   readonly evenWhenNotDeployed?: true;
   /** Whether it may begin on a cluster that is stopped. */
   readonly evenWhenStopped?: true;
   /** Why it cannot be done now. Called before the runbook, which may rely on it. */
   readonly refuse?: (given: Given<I> & { readonly offer: Offer; readonly caller: Caller | undefined }) => Refusal | undefined;
-  /** Why its first step would refuse it now, by what the watcher saw last: told with a plan. Not asked when it is accepted, since that is some seconds old. */
+  /** Predicts from the watcher's readings why the first step would fail. Shown with a plan, but not checked on acceptance, since readings are seconds old. */
   readonly whyNotNow?: (given: Pick<Given<I>, 'cluster' | 'input'>, seen: readonly NodeReading[]) => string | undefined;
   readonly runbook: (given: RunbookGiven<I>) => RunbookSummary;
 }
@@ -101,11 +101,11 @@ export interface ForwardStep<R> {
   readonly deadline: Duration;
   /** Whether clients can write meanwhile, where that differs from the whole operation. */
   readonly writes?: 'possible' | 'paused' | 'none';
-  /** People are told the `notice` of its result, a sentence, where it has one. */
+  /** If the result has a `notice`, it is shown to the user. */
   readonly do: (tools: StepTools) => Promise<R>;
   /**
-   * Whether a person may let the operation go on without it. Only for steps whose results nobody reads, and without whose facts the others stay true:
-   * else the cluster could end without a primary. Past the point of no return it also goes on by itself when the new primary is lost.
+   * Whether an operator may skip the step. Only for steps whose result is unused and whose facts other facts do not depend on; otherwise the cluster
+   * could end up without a primary. Past the point of no return, the step is skipped automatically if the new primary is lost.
    */
   readonly skippable?: true;
 }
@@ -119,19 +119,19 @@ export interface StepUndo {
   readonly do: (tools: StepTools) => Promise<unknown>;
   /** Also undone when the operation ends before this step began: accepting the operation did something. */
   readonly always?: true;
-  /** Whether a person may leave it undone: only where nothing but a machine or a file is left behind. */
+  /** Whether an operator may skip the undo. Only if at most a machine or a file is left behind. */
   readonly skippable?: true;
 }
 
 export interface StepResult<R> {
-  /** What `do` answered. Read it inside `do` of a later step; anywhere else it throws. */
+  /** What `do` returned. Read it inside `do` of a later step; anywhere else it throws. */
   readonly result: R;
 }
 
 /** `30s`, `5m`, `12h`. */
 export type Duration = `${number}${'s' | 'm' | 'h'}`;
 
-/** What a runbook tells besides its steps. */
+/** The parts of a plan other than its steps. */
 export interface RunbookSummary {
   /** In the order in which people should read them. */
   readonly nodesTouched: readonly ClusterNode[];
@@ -142,7 +142,7 @@ export interface RunbookSummary {
   readonly writePauseMs?: number;
   readonly dataAtRisk: string;
   readonly warnings?: readonly string[];
-  /** How the whole is undone once it is done. */
+  /** How to reverse the completed operation. */
   readonly undo: string;
   /** Nodes whose machines are made, or destroyed. */
   readonly makes?: readonly ClusterNode[];

@@ -12,7 +12,7 @@ const local = proxyLocalActivities<Pick<JournalActivities, 'verifyAnswer'>>({
   retry: { initialInterval: '100ms', maximumAttempts: 3 },
 });
 
-/** What the answers need to know of the operation, and do to it. */
+/** The interface through which answers inspect and control the operation. */
 export interface Answerable {
   /** The context of the step that runs now. */
   readonly context: () => StepContext;
@@ -28,14 +28,14 @@ interface Question {
   readonly step: string;
   readonly allowed: readonly OperatorVerb[];
   readonly whyNotAbort: (() => Promise<string | undefined>) | undefined;
-  /** Taken at once, so that a second answer is refused; in force once it is journalled. */
+  /** Set immediately, so that a second answer is refused. Takes effect once it is journalled. */
   taken?: OperatorAnswer;
   inForce: boolean;
 }
 
 /**
- * Takes people's answers. An answer counts only when the API has signed it for this operation and it fits what is asked now;
- * whatever is refused changes nothing. A cancel may name any step: it is meant for the whole operation.
+ * Receives operator answers. An answer counts only if the API signed it for this operation and it matches the open question.
+ * A refused answer changes nothing. A cancel applies to the whole operation, so it may name any step.
  */
 export class OperatorAnswers {
   /** Set once somebody cancelled the operation. */
@@ -55,17 +55,17 @@ export class OperatorAnswers {
     });
   }
 
-  /** From now on an answer with one of these verbs is taken. @param whyNotAbort asked when somebody aborts: what allowed it may have passed */
+  /** Starts accepting answers with these verbs. @param whyNotAbort checked on an abort, since the condition that allowed it may have ended */
   ask(step: string, allowed: readonly OperatorVerb[], whyNotAbort?: () => Promise<string | undefined>): void {
     this.question = { step, allowed, whyNotAbort, inForce: false };
   }
 
-  /** Whether the step waits for an answer that nobody has given. */
+  /** Reports whether the step has an unanswered question. */
   isOpen(step: string): boolean {
     return this.question?.step === step && this.question.taken === undefined;
   }
 
-  /** Answers the answer, or undefined after `waitMs`, when given. The question stays open until it is answered. */
+  /** Waits for the answer. Returns undefined after `waitMs`, if given; the question then stays open. */
   async answer(waitMs?: number): Promise<OperatorAnswer | undefined> {
     const arrived = (): boolean => this.question?.inForce === true;
     if (waitMs === undefined) await condition(arrived);
@@ -73,7 +73,7 @@ export class OperatorAnswers {
     return this.settled();
   }
 
-  /** The answer when there is one in force. */
+  /** Returns the answer, if it is journalled, and closes the question. */
   settled(): OperatorAnswer | undefined {
     const { question } = this;
     if (question?.inForce !== true) return undefined;
@@ -81,7 +81,7 @@ export class OperatorAnswers {
     return question.taken;
   }
 
-  /** Nothing is asked any longer. */
+  /** Closes the question without an answer. */
   withdraw(): void {
     this.question = undefined;
   }
@@ -93,7 +93,7 @@ export class OperatorAnswers {
     const whyNotAbort = answer.verb === 'abort' ? await this.question?.whyNotAbort?.() : undefined;
     if (whyNotAbort !== undefined) throw refusal('answer-not-allowed', whyNotAbort);
     const question = this.fittingQuestion(answer);
-    // No await between the check and this: whoever comes second finds it taken.
+    // No await between the check and these writes, so that a concurrent answer is refused.
     this.noncesTaken.add(answer.nonce);
     if (answer.verb === 'cancel') this.cancelledBy = answer;
     if (question !== undefined) question.taken = answer;
@@ -123,7 +123,7 @@ export class OperatorAnswers {
 
 const refusal = (code: string, sentence: string): ApplicationFailure => ApplicationFailure.nonRetryable(sentence, code);
 
-/** Shape only: what is malformed leaves no trace in the history. */
+/** Validates only the structure. A rejected update is not written to the history. */
 const refuseMalformed = (signed: SignedAnswer): void => {
   const texts: unknown[] = [
     signed?.signature,

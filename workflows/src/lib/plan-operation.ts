@@ -55,7 +55,7 @@ export const givenOf = (operation: Operation, cluster: ClusterShape, input: obje
   },
 });
 
-/** A step as the runbook lists it, and as the plan tells it. */
+/** A runbook's step together with its entry in the plan. */
 export interface ListedStep {
   readonly planned: PlannedStep;
   readonly do: ForwardStep<unknown>['do'];
@@ -142,7 +142,7 @@ export const namesOf = (nodes: readonly { readonly name: string }[]): string[] =
 export const conflict = (code: string, detail: string): Refusal => ({ kind: 'conflict', code, detail });
 export const notFound = (code: string, detail: string): Refusal => ({ kind: 'not-found', code, detail });
 
-/** The input is wrong: one fault keeps its own code, several are told together. */
+/** Refuses invalid input. A single fault keeps its code; several are reported as `invalid-request`. */
 export const invalid = (...faults: readonly [Fault, ...Fault[]]): Refusal => ({
   kind: 'invalid',
   code: faults.length === 1 ? faults[0].code : 'invalid-request',
@@ -168,7 +168,7 @@ const nameRefusal = (operation: Operation, cluster: Cluster): Refusal | undefine
 
 const busyWith = (cluster: Exclude<Cluster, { status: 'absent' }>): Record<string, unknown> => (cluster.busyWith === undefined ? {} : { operationId: cluster.busyWith.operationId });
 
-/** The node must be there, and what is dangerous must be confirmed by the name of what it is about. */
+/** Checks that the node exists, and that a dangerous operation is confirmed with the name of its cluster or node. */
 const subjectRefusal = (operation: Operation, { cluster, input }: Given): Refusal | undefined => {
   const { nodeId = '', confirm } = input as Subject;
   const subject = isAboutNode(operation) ? findNode(cluster, nodeId) : cluster;

@@ -12,7 +12,7 @@ import { givenOf, readRunbook } from './plan-operation.js';
 import { endOf, interruptedReason, isUndoing, type StopReason } from './run-rules.js';
 
 /**
- * Runs the steps of an operation's plan, and always brings it to one of four ends: succeeded, failed, cancelled, undone. The end stands in the
+ * Runs the steps of an operation's plan to one of four outcomes: succeeded, failed, cancelled, undone. The outcome is recorded in the
  * cluster's stream and frees its lock.
  *
  * Each step is in the journal before it begins. A failure before the point of no return undoes what was begun, last one first; after it the
@@ -32,7 +32,7 @@ export const runOperation = async (operation: Operation, input: OperationWorkflo
     }
     const { reason, registered } = await goForward(run, operation);
     run.left = true;
-    // Where a person has said so, they know.
+    // An operator who aborted the operation need not be asked again.
     if (reason !== undefined && run.committed && reason.outcome !== 'undone') await askBeforeGivingUp(run, reason);
     const undone = reason === undefined || run.committed ? [] : await undoSteps(run, registered);
     const end = endOf(input, reason, undone, now() - workflowInfo().startTime.getTime());
@@ -43,11 +43,11 @@ export const runOperation = async (operation: Operation, input: OperationWorkflo
   });
 };
 
-/** Throws unless the operation succeeded, so that Temporal's UI shows it as failed; the facts have said so already. */
+/** Throws unless the operation succeeded, so that Temporal's UI shows it as failed. The outcome is already recorded. */
 const resultOf = (end: OperationEnd): string => {
   if (end.type === 'OperationSucceeded') return endSentence(end);
   const failure = ApplicationFailure.nonRetryable(endSentence(end), `operation-${OUTCOMES[end.type]}`);
-  // It would only say where this line is.
+  // The stack trace would only point to this function.
   failure.stack = '';
   throw failure;
 };
@@ -99,7 +99,7 @@ const commit = (run: OperationRun, { name }: PlannedStep): JournalEntry[] => {
   return [run.entry('point-of-no-return', 'PointOfNoReturnPassed', { step: name })];
 };
 
-/** Past the point of no return only a bug of a runbook leads here: a person must know before the lock is freed on a half-done operation. */
+/** Reached only through a runbook bug after the point of no return. An operator must confirm before a half-done operation releases the lock. */
 const askBeforeGivingUp = async (run: OperationRun, reason: StopReason): Promise<void> => {
   const step = run.currentStep;
   const problem = reason.outcome === 'failed' ? reason.problem : { code: 'internal-error', message: `It would end as ${reason.outcome}.` };
@@ -119,10 +119,10 @@ const noteInterruption = (run: OperationRun): Promise<void> =>
 /** Some undos copy data (a candidate that must be rebuilt); after this a person is told, and the undo goes on. */
 const UNDO_DEADLINE_MS = 60 * 60_000;
 
-/** Rounds of attempts, about ten seconds together, after which a person is told. */
+/** Rounds of attempts, about ten seconds in total, before an operator is notified. */
 const ROUNDS_MAX = 2;
 
-/** An undo that waits for a person is tried by itself now and then: what hindered it may have passed. */
+/** A stuck undo is also retried automatically, since the cause may be temporary. */
 const PAUSE_MS_MIN = 60_000;
 const PAUSE_MS_MAX = 15 * 60_000;
 
@@ -159,7 +159,7 @@ class Undoing {
     for (let pauseMs = PAUSE_MS_MIN; ; pauseMs = Math.min(pauseMs * 2, PAUSE_MS_MAX)) {
       if (!this.asked) operation.notices.undoing(step, undo.title);
       const end = await this.attempt();
-      // What would be restored on a primary that is lost is of no use to the one that replaces it.
+      // An undo on a lost primary counts as done: it would not affect the successor.
       if (end.ended === 'done' || (end.ended === 'failed' && end.problem.code === PRIMARY_LOST)) {
         if (this.asked) operation.notices.answered(step);
         operation.answers.withdraw();
@@ -189,7 +189,7 @@ class Undoing {
     return this.operation.try(step, undo.do, limit, { summary: `Undo of ${step}: ${undo.title}`, roundFailed });
   }
 
-  /** Makes it stuck, once until it is answered. */
+  /** Marks the undo as stuck. Records that only once until it is answered. */
   private async tell(problem: StepProblem): Promise<void> {
     const { operation } = this;
     const { step, undo } = this.registered;

@@ -1,8 +1,8 @@
-// What holds for every run of an operation, by a workflow or by a watcher. Imports nothing of Temporal.
+// Rules shared by workflows and direct runs. Imports nothing from Temporal.
 import type { OperationJournal, StepProblem } from '@holdfast/domain';
 import type { OperationEnd, OperationWorkflowInput } from '../contracts/operation-workflow.js';
 
-/** Room for the attempts of one run between the fencing tokens of two milliseconds. Safe integers last for thirty years so. */
+/** Fencing tokens per millisecond, for the attempts of one run. Tokens stay safe integers for about 28 years. */
 const ATTEMPTS_MAX = 10_000;
 const FENCING_EPOCH = Date.UTC(2026, 0, 1);
 
@@ -15,7 +15,7 @@ export type StopReason =
   | { readonly outcome: 'cancelled'; readonly step: string }
   | { readonly outcome: 'undone'; readonly step: string; readonly cause: string };
 
-/** Whether an earlier run was undoing, or this one is to. A step that failed before the point of no return and waits for nobody was being undone. */
+/** Reports whether this run must undo. A step that failed before the point of no return and is not stuck means that an undo was under way. */
 export const isUndoing = ({ resume }: OperationWorkflowInput): boolean => {
   if (resume === undefined || resume.journal.pointOfNoReturnPassed) return false;
   const { undoing, answers, steps, stuck } = resume.journal;
@@ -23,7 +23,7 @@ export const isUndoing = ({ resume }: OperationWorkflowInput): boolean => {
   return resume.direction === 'undo' || undoing || failed || answers.some(({ verb }) => verb === 'cancel' || verb === 'abort');
 };
 
-/** How the operation ends after the undo: as it would have ended without the interruption, where the journal tells it. */
+/** Returns the outcome after a resumed undo: the one that the interrupted run would have had, if the journal shows it. */
 export const interruptedReason = ({ resume }: OperationWorkflowInput, step: string): StopReason => {
   const { direction = 'undo', journal, cause = '' } = resume ?? {};
   const { answers = [], steps = [] }: Partial<OperationJournal> = journal ?? {};

@@ -6,8 +6,8 @@ import type { EngineActivities, GroupActivities, ShardActivities } from '../cont
 import type { ActivityTools, InStep, StepTools } from './operation.js';
 
 /**
- * Longest run of one attempt of each activity. A step's deadline bounds all attempts together; these bound one that hangs while its worker lives,
- * so where data is copied they are as long as a timer of Node can be. Drivers end a copy that has stalled.
+ * Timeout of one attempt of each activity. A step's deadline covers all attempts; these catch an attempt that hangs on a live worker.
+ * Activities that copy data get the longest timer that Node supports, and the drivers abort a stalled copy.
  */
 export type TimeoutsOf<A> = Readonly<Record<keyof A, string>>;
 

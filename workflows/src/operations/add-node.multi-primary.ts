@@ -4,7 +4,7 @@ import { evenGroupWarnings, makeNodes, newNodes, ONLY_READS } from './common-ste
 
 /**
  * Adds one member to a group in which every node takes writes. The others are not restarted, and no client reaches the new member before
- * `publish`. Undone, it has left, so that the group does not count it, and is gone.
+ * `publish`. On undo, the member leaves the group cleanly and is destroyed.
  * @param lost the member that it replaces, which is not among the nodes of `given`
  */
 export const addMember = (given: RunbookGiven, plan: string, lost?: ClusterNode): RunbookSummary => {

@@ -60,7 +60,7 @@ export const addShard = (given: RunbookGiven, plan: string): RunbookSummary => {
   startNodes(given, added);
   if (replicas.length > 0) {
     step('attach-replicas', {
-      // Before the shard gets slots: what it holds is never on one node alone.
+      // Attach replicas before the shard gets slots, so that its data is never on only one node.
       title: `Let ${namesOf(replicas).join(', ')} follow ${primary.name}.`,
       nodes: added,
       deadline: '15m',
@@ -103,7 +103,7 @@ const startNodes = (given: RunbookGiven, added: readonly ClusterNode[]): void =>
 };
 
 const publish = ({ cluster, step, forwardStep }: RunbookGiven, added: readonly ClusterNode[]): void => {
-  // Not the other replicas: the node may be added because one of them was lost.
+  // Do not verify the other replicas: the new node may be replacing a lost one.
   const needed = [...shardPrimariesOf(cluster), ...added];
   step('verify', {
     title: `Check that all slots are served, and that ${namesOf(added).join(', ')} ${added.length === 1 ? 'does its part' : 'do their part'}.`,

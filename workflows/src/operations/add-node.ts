@@ -90,8 +90,8 @@ const replaceNode = ({ cluster, input, step, forwardStep }: RunbookGiven, plan: 
 };
 
 /**
- * Adds one replica. Writes are never interrupted, the primary is not restarted, and no client reaches the new node before `publish`. Undone,
- * the node is gone with everything on it, and the primary keeps nothing for it, unless it may be the only replica with acknowledged commits.
+ * Adds one replica. Writes are never interrupted, the primary is not restarted, and no client reaches the new node before `publish`.
+ * The undo destroys the node and releases its replication slot, unless it may be the only replica with acknowledged commits.
  */
 const addReplica = (given: RunbookGiven, plan: string): RunbookSummary => {
   const { cluster, step, forwardStep } = given;
@@ -109,10 +109,10 @@ const addReplica = (given: RunbookGiven, plan: string): RunbookSummary => {
       await engine.cloneReplica(added.id, primary.id);
     },
     undo: {
-      // A slot that nobody reads would fill the primary's disk, up to its limit.
+      // An inactive slot would retain log on the primary up to the configured limit.
       title: `Remove the replication slot on ${primary.name}; the copy goes with the machine.`,
       do: ({ engine, patched }) => (cluster.replication === 'sync' && patched('commits-handed-over') ? engine.dismissNewReplica(added.id, primary.id) : engine.releaseReplicas(primary.id, [added.id])),
-      // Where the primary is lost, a replica must be able to take over; what is left goes when it becomes a replica.
+      // A lost primary must not block a failover. The leftover slot is dropped when that node rejoins as a replica.
       skippable: true,
     },
   });

@@ -7,7 +7,7 @@ import { namesOf } from '../lib/plan-operation.js';
 export const newNodes = (cluster: ClusterShape, places: readonly { readonly role: NodeRole; readonly shard?: number; readonly plan?: string }[], plan: string): ClusterNode[] =>
   nextNodes(cluster, places.length).map(({ nodeId: id, ...named }, index) => ({ id, ...named, role: 'replica' as const, ...places[index], status: 'reserved' as const, plan: places[index]?.plan ?? plan, version: cluster.version }));
 
-/** The first steps of every new node: a name, a machine, the programs. Undone, nothing of it is left; of a deployment not even the cluster. */
+/** The first steps for new nodes: reserve, provision, install. The undo removes the nodes and, in a deployment, the cluster. */
 export const makeNodes = ({ cluster, step }: Pick<RunbookGiven, 'cluster' | 'step'>, nodes: readonly ClusterNode[], { endpoint, source }: { readonly endpoint: boolean; readonly source?: RestoreSource | undefined }): void => {
   const [{ plan }] = nodes as [ClusterNode];
   // Accepting a deployment made the cluster, so that has to be undone even when nothing was reserved.
@@ -39,7 +39,7 @@ export const makeNodes = ({ cluster, step }: Pick<RunbookGiven, 'cluster' | 'ste
     },
     undo: {
       title: 'Destroy the machines with everything on them.',
-      // What is left of a machine is reported by `doctor` once the facts have released it.
+      // `doctor` reports any leftover machine once its node is released.
       skippable: true,
       do: ({ machines, each }) => each([...(endpoint ? [undefined] : []), ...nodes], (node) => (node === undefined ? machines.destroyEndpoint() : machines.destroyNode(node.id))),
     },
@@ -54,7 +54,7 @@ export const makeNodes = ({ cluster, step }: Pick<RunbookGiven, 'cluster' | 'ste
     noUndo: GOES_WITH_THE_MACHINE,
   });
   if (source === undefined) return;
-  // The others get their copies from these.
+  // The other nodes copy their data from these.
   const filled = cluster.mode === 'sharded' ? nodes.filter(({ role }) => role === 'shard-primary') : nodes.slice(0, 1);
   step('restore-data', {
     title: `Restore backup ${source.backupId} of ${source.backupAt}${source.at === undefined ? '' : `, and replay the log up to ${source.at}`}.`,
@@ -65,7 +65,7 @@ export const makeNodes = ({ cluster, step }: Pick<RunbookGiven, 'cluster' | 'ste
   });
 };
 
-/** The last steps of a removal of nodes that serve nobody any more. */
+/** The last steps of a removal, once the nodes have no clients. */
 export const destroyNodes = ({ cluster, forwardStep }: Pick<RunbookGiven, 'cluster' | 'forwardStep'>, nodes: readonly ClusterNode[], name = 'destroy-machine'): void => {
   const names = nodes.map((node) => node.name).join(', ');
   forwardStep(name, {
@@ -73,7 +73,7 @@ export const destroyNodes = ({ cluster, forwardStep }: Pick<RunbookGiven, 'clust
     nodes,
     deadline: '15m',
     do: ({ machines, each }) => each(nodes, ({ id }) => machines.destroyNode(id)),
-    // What is left of a machine is reported by `doctor` once the facts have released it.
+    // `doctor` reports any leftover machine once its node is released.
     skippable: true,
   });
   forwardStep('publish', {
@@ -87,7 +87,7 @@ export const destroyNodes = ({ cluster, forwardStep }: Pick<RunbookGiven, 'clust
   });
 };
 
-/** What every deployment tells, whatever the mode. */
+/** Plan summary shared by all deployment modes. */
 export const NEW_CLUSTER = { writes: 'none', dataAtRisk: 'Nothing: the cluster is new.', undo: 'Delete the cluster.' } as const;
 
 export const openEndpoint = ({ step }: Pick<RunbookGiven, 'step'>): void => {
@@ -108,10 +108,10 @@ export const closeEndpoint = ({ step }: Pick<RunbookGiven, 'step'>): void => {
   });
 };
 
-/** Stops every server in good order; undone, they serve again. */
+/** Shuts down every server cleanly. The undo starts them again. */
 export const stopNodes = ({ cluster, step }: Pick<RunbookGiven, 'cluster' | 'step'>, order: { readonly primaries: 'first' | 'last'; readonly machinesStay?: true }): void => {
   const { nodes, mode } = cluster;
-  // A cluster that was never deployed to its end may have no primary.
+  // A cluster whose deployment did not finish may have no primary.
   const primaries = nodes.filter(({ role }) => role === 'primary' || role === 'shard-primary');
   const replicas = nodes.filter(({ role }) => role === 'replica' || role === 'shard-replica');
   step('stop-nodes', {
@@ -120,7 +120,7 @@ export const stopNodes = ({ cluster, step }: Pick<RunbookGiven, 'cluster' | 'ste
     deadline: '10m',
     do: async ({ engine, each }) => {
       if (mode === 'multi-primary') {
-        // One after the other: the last to stop has everything, and begins the group when it is started again.
+        // One at a time: the last member to stop has all transactions, and bootstraps the group at the next start.
         for (const { id } of nodes) await engine.stopNode(id);
         return;
       }
@@ -128,7 +128,7 @@ export const stopNodes = ({ cluster, step }: Pick<RunbookGiven, 'cluster' | 'ste
       try {
         await each(first, ({ id }) => engine.stopNode(id));
       } catch (error) {
-        // Whoever skips the step leaves only those running that cannot be stopped. Where the machines are destroyed next, that is no matter.
+        // Stop the rest anyway, so that skipping the step leaves as few servers running as possible. Not needed if the machines are destroyed next.
         if (order.machinesStay === true) await each(last, ({ id }) => engine.stopNode(id));
         throw error;
       }
@@ -143,7 +143,7 @@ export const stopNodes = ({ cluster, step }: Pick<RunbookGiven, 'cluster' | 'ste
         await each(replicas, ({ id }) => engine.startNode(id, 'unless-lost'));
       },
     },
-    // One whose machine does not answer may keep people from all others.
+    // One unreachable node must not block the operation on all the others.
     skippable: true,
   });
 };
@@ -176,7 +176,7 @@ export const ONLY_READS = 'It only reads.';
 export const evenGroupWarnings = (members: number): string[] =>
   members % 2 === 0 ? [`${members} members: split in two halves, neither has a majority and none takes writes. ${members - 1} survive as many losses; ${members + 1} survive more.`] : [];
 
-/** The shards that these nodes make, in the order of their numbers. */
+/** Groups the nodes into shards, ordered by shard number. */
 export const shardsOf = (nodes: readonly ClusterNode[]): ShardOrder[] =>
   [...new Set(nodes.map(({ shard = 0 }) => shard))]
     .sort((one, other) => one - other)
@@ -185,7 +185,7 @@ export const shardsOf = (nodes: readonly ClusterNode[]): ShardOrder[] =>
       return { primaryId: ids('shard-primary')[0] ?? '', replicaIds: ids('shard-replica') };
     });
 
-/** Nodes of new shards: shard after shard, each its primary first. @param first number of the first of them */
+/** Returns the nodes of new shards, in shard order with each primary first. @param first number of the first new shard */
 export const newShards = (cluster: ClusterShape, { first, count, plan }: { readonly first: number; readonly count: number; readonly plan: string }): ClusterNode[] => {
   const perShard = 1 + (cluster.replicasPerShard ?? 0);
   const places = Array.from({ length: count * perShard }, (_, index) => ({
@@ -198,5 +198,5 @@ export const newShards = (cluster: ClusterShape, { first, count, plan }: { reado
 /** Slots of a sharded cluster of the Redis family, fixed by its protocol: https://valkey.io/topics/cluster-spec/ */
 const SLOT_COUNT = 16_384;
 
-/** `4096 of 16384 slots`: the even share of one of so many shards, or what its primary was last known to serve. */
+/** Formats a shard's share, as in `4096 of 16384 slots`: the known count, else an even share. */
 export const shareOfShard = (shards: number, slots?: number): string => `${slots ?? `about ${Math.floor(SLOT_COUNT / shards)}`} of ${SLOT_COUNT} slots`;

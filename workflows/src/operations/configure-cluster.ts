@@ -17,7 +17,7 @@ export const configureCluster = operation({
   summary: 'Changes parameters of all servers, and restores the rights of Holdfast’s own users. The primary is not restarted.',
   route: 'POST /v1/clusters/{cluster}/configure',
   permission: 'cluster.configure',
-  // Else who configures servers could lock out who owns the data.
+  // Otherwise a user who may only configure servers could lock out the owner of the data.
   furtherPermission: ({ resetPassword }) => (resetPassword === 'administrator' ? 'credentials.administrator' : undefined),
   command: 'clusters configure <cluster>',
   examples: ['shop --set work_mem=16MB --set max_connections=300 --wait', 'shop --unset work_mem --plan-only', 'shop --reset-password application', 'shop'],
@@ -33,7 +33,7 @@ export const configureCluster = operation({
 
 /** A cluster's state must not grow without end. */
 const PARAMETERS_MAX = 200;
-/** Servers take other spellings for the same parameter; the rules of the drivers know one. */
+/** Servers accept other spellings of a parameter, but the drivers' rules match only this one. */
 const NAME = /^[a-z][a-z0-9_.-]{0,99}$/;
 
 const changeOf = ({ set = {}, unset = [] }: Input): ServerParameters => ({ ...set, ...Object.fromEntries(unset.map((name) => [name, null])) });
@@ -58,10 +58,9 @@ const faultsOf = (cluster: ClusterShape, input: Input): Fault[] => {
 };
 
 /**
- * Servers are changed one after the other, and writes go on. The first one refuses what is not open to users before anything is changed. Replicas
- * are restarted where a new value needs it: one that allows fewer connections than its primary stops applying changes. What is set holds for nodes that
- * join later, too. Without any change it brings every server to what is recorded, and
- * makes the administrator where a cluster of an earlier version has none.
+ * Changes the servers one at a time while writes continue. The first server rejects a forbidden parameter before anything changes. Replicas
+ * are restarted if a new value needs it: a replica that allows fewer connections than its primary stops replaying. Nodes that join later get the
+ * same values. With no changes, reapplies the recorded settings and creates the administrator if an older cluster has none.
  */
 const configure = ({ cluster, input, step, forwardStep }: RunbookGiven<Input>): RunbookSummary => {
   const { nodes } = cluster;
@@ -97,7 +96,7 @@ const configure = ({ cluster, input, step, forwardStep }: RunbookGiven<Input>): 
           undo: {
             title: 'Set the former values again.',
             do: ({ engine, each }) => each(nodes, ({ id }) => engine.restoreParameters(id, former)),
-            // A value that stays behind is corrected the next time.
+            // The next run corrects any value that was not restored.
             skippable: true,
           },
         }),
@@ -134,7 +133,7 @@ const configure = ({ cluster, input, step, forwardStep }: RunbookGiven<Input>): 
       deadline: '5m',
       do: async ({ engine }) => {
         for (const { id } of primaryFirst) await engine.configureNode(id, { resetPasswords: [resetPassword] });
-        // Shown only now that every server takes it.
+        // Publish the password only after every server accepts it.
         await engine.activatePasswords([resetPassword]);
       },
     });
@@ -144,14 +143,14 @@ const configure = ({ cluster, input, step, forwardStep }: RunbookGiven<Input>): 
     whenLate: 'undo',
     dataAtRisk: 'Nothing: the primary is not restarted.',
     warnings: [
-      ...(restarts ? [`Where a parameter needs it, replicas are restarted: their readers connect anew${cluster.replication === 'sync' && replicas.length === 1 ? ', and commits wait for a moment' : ''}.`] : []),
+      ...(restarts ? [`Where a parameter needs it, replicas are restarted: their clients must reconnect${cluster.replication === 'sync' && replicas.length === 1 ? ', and commits wait for a moment' : ''}.`] : []),
       ...(resetPassword === undefined ? [] : [`Clients that log in as ${LOGINS[resetPassword].user} are refused until they have the new password, which \`clusters connect\` shows then.`]),
     ],
     undo: names.length === 0 ? 'There is nothing to undo.' : 'Set the former values again.',
   };
 };
 
-/** What people have to know that the servers have found. */
+/** Reports pending restarts and passwords that users have changed. */
 const noticeOf = (found: readonly Configured[], resetPassword: Input['resetPassword']): string | undefined => {
   const restart = [...new Set(found.flatMap(({ restartNeeded }) => restartNeeded))];
   const changed = [...new Set(found.flatMap(({ changedPasswords }) => changedPasswords))].filter((login) => login !== resetPassword);

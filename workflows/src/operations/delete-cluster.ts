@@ -51,7 +51,7 @@ export const deleteCluster = operation({
     if (cluster.status === 'running' && input.skipLastBackup === true) {
       step('flush-log', { title: 'Archive the rest of the log, where it is archived and the primary answers.', deadline: '5m', do: ({ backups }) => backups.flushLog(), noUndo: 'It changes nothing of the cluster.' });
     }
-    // The primary last: a replica without one would only look for it.
+    // Stop the primary last, so that replicas do not keep trying to reconnect.
     if (cluster.status !== 'stopped') stopNodes(given, { primaries: 'last' });
 
     // Point of no return: data is destroyed.
@@ -61,7 +61,7 @@ export const deleteCluster = operation({
       nodes,
       deadline: '30m',
       do: ({ machines, each }) => each([undefined, ...nodes], (node) => (node === undefined ? machines.destroyEndpoint() : machines.destroyNode(node.id))),
-      // What is left of a machine is reported by `doctor` once the facts have released it.
+      // `doctor` reports any leftover machine once its node is released.
       skippable: true,
     });
     if (input.noBackup === true) destroyBackups(given);
@@ -117,13 +117,13 @@ const destroyBackups = ({ forwardStep }: RunbookGiven): void => {
   });
 };
 
-/** Who has switched the protection, when, and why; empty where nobody has. */
+/** Says who last changed termination protection, when and why. Empty if it was never changed. */
 const protectedBy = ({ settingsChanged }: ClusterShape): string => {
   const note = settingsChanged?.terminationProtection;
   return note === undefined ? '' : ` (${note.by}, ${note.at}${note.reason === undefined ? '' : `: ${note.reason}`})`;
 };
 
-/** Ends a cluster whose computer is gone. What is left there is in the facts; should the computer come back, its own worker stops and removes it. */
+/** Deletes a cluster whose computer is gone, and records the machines left there. If the computer comes back, its worker stops and removes them. */
 const forgetCluster = (given: RunbookGiven): RunbookSummary => {
   const { cluster, step, forwardStep } = given;
   const { name, endpoint } = cluster;
@@ -142,7 +142,7 @@ const forgetCluster = (given: RunbookGiven): RunbookSummary => {
     title: 'Make sure once more that nobody answers there, keep the backups, and destroy the passwords.',
     deadline: '2m',
     do: async (tools) => {
-      // The operation may have been interrupted since the first look.
+      // The operation may have been interrupted since the first check.
       await tools.expectHostGone();
       if (tools.patched('backups-retained')) await tools.backups.retainBackups(DELETED_DAYS, 'host-is-gone');
       await tools.destroySecrets();

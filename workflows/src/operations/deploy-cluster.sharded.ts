@@ -2,7 +2,7 @@ import type { ClusterShape, DeployClusterInput } from '@holdfast/domain';
 import type { RunbookGiven, RunbookSummary } from '../lib/operation.js';
 import { GOES_WITH_THE_MACHINE, makeNodes, NEW_CLUSTER, newShards, ONLY_READS, publishCluster, shardsOf } from './common-steps.js';
 
-/** Makes a new sharded cluster. It has no endpoint: clients begin with any node, and each node tells where a key lies. */
+/** Deploys a sharded cluster. It has no endpoint: clients connect to any node and are redirected to the node that has a key. */
 export const deployShards = (given: RunbookGiven<DeployClusterInput>): RunbookSummary => {
   const { cluster, input, step } = given;
   const nodes = newShards(cluster, { first: 1, count: input.shards ?? 0, plan: cluster.plan });

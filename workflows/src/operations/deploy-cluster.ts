@@ -83,7 +83,7 @@ export const deployCluster = operation<typeof INPUT, DeployClusterInput>({
   },
 });
 
-/** The number of shards and that of nodes follow from each other. What does not fit is refused by the rules. */
+/** Derives the shard count and the node count from each other. Validation rejects inconsistent values. */
 const shapeOf = ({ mode, nodes, shards, replicasPerShard }: InputOf<typeof INPUT>): Pick<DeployClusterInput, 'mode' | 'nodes' | 'shards' | 'replicasPerShard'> => {
   if (mode === 'sharded' || (mode === undefined && shards !== undefined)) {
     const replicas = replicasPerShard ?? 1;
@@ -95,8 +95,8 @@ const shapeOf = ({ mode, nodes, shards, replicasPerShard }: InputOf<typeof INPUT
 };
 
 /**
- * Makes a new cluster: machines, servers, users, replication, and the two addresses that clients use. Nobody uses it before `publish`. Whatever
- * fails or is cancelled before leaves no machine, process, port, file or password, and the name is free again.
+ * Creates a cluster: machines, servers, users, replication and the two client addresses. No client uses it before `publish`. A failure
+ * or cancellation before then leaves no machine, process, port, file or password, and frees the name.
  */
 const deployReplicated = (given: RunbookGiven<DeployClusterInput>): RunbookSummary => {
   const { cluster, input, step } = given;

@@ -61,14 +61,14 @@ const waitForClients = ({ node, input: { graceMs = GRACE_MS }, step }: RunbookGi
   });
 };
 
-/** Whoever can have the clients of a node that needs somebody for them: of a primary, a replica; of a member, any other. */
+/** Returns a node that can take over this node's clients: a replica for a primary, any other member for a member. */
 export const successorOf = ({ nodes }: Pick<ClusterShape, 'nodes'>, { id, role, shard }: ClusterNode): ClusterNode | undefined => {
   const wanted: ClusterNode['role'] = role === 'primary' ? 'replica' : role === 'shard-primary' ? 'shard-replica' : role;
   const able = nodes.filter((other) => other.id !== id && other.role === wanted && other.shard === shard && other.status === 'active' && other.drained !== true && other.differs === undefined);
   return able.find(({ inspectionPort }) => inspectionPort === undefined) ?? able[0];
 };
 
-/** Lists the steps of promote-node that make another node the primary. Undefined, and nothing, for a node that is none, or has no successor. */
+/** Lists the switchover steps of promote-node. Lists nothing and returns undefined if the node is not a primary or has no successor. */
 export const moveRoleAway = ({ cluster, input, node, step, forwardStep }: RunbookGiven<InputOf<typeof PROMOTION_INPUT>>): RunbookSummary | undefined => {
   const successor = successorOf(cluster, node);
   if (successor === undefined || (node.role !== 'primary' && node.role !== 'shard-primary')) return undefined;

@@ -1,7 +1,7 @@
 import { operation } from '../lib/operation.js';
 import { conflict } from '../lib/plan-operation.js';
 
-/** Removes what `inspect-node` has made, also where its undo was skipped and no fact names the server. */
+/** Removes the server that `inspect-node` created, even if a skipped undo left it unrecorded. */
 export const endInspection = operation({
   name: 'end-inspection',
   summary: 'Removes the read-only server on the kept data of a node. The kept data stays.',

@@ -45,13 +45,13 @@ export const failOverCluster = operation({
 });
 
 /**
- * The old primary is ended first, then the replica that has the most is promoted: at no time are there two. Where a check fails in between, a
- * person decides anew; nobody could write before either.
+ * Fences the old primary, then promotes the most advanced replica, so that there are never two primaries. If a check fails in between,
+ * the failover is undone and an operator decides. Writes were already unavailable.
  */
 const replacePrimary = ({ cluster, input, step, forwardStep }: RunbookGiven<Input>): RunbookSummary => {
   const old = servingPrimaryOf(cluster);
   const replicas = replicasOf(cluster).filter(({ status, returning }) => status === 'active' || returning);
-  // The activities find the returning ones themselves.
+  // The activities look up returning replicas themselves.
   const replicaIds = replicas.filter(({ status }) => status === 'active').map(({ id }) => id);
   const allowed = { primaryIsOff: input.primaryIsOff === true, dataLoss: input.allowDataLoss === true };
 
@@ -131,7 +131,7 @@ const replacePrimary = ({ cluster, input, step, forwardStep }: RunbookGiven<Inpu
       const told = await endpoint.routeEndpoint();
       return confirming?.length === 0 ? { notice: 'No replica follows: until one does, commits are on the primary alone. A repair begins as soon as one follows.' } : (told ?? {});
     },
-    // A repair does the same. Where the new primary is lost by now, another failover must not wait for this one.
+    // A repair does the same. If the new primary is already lost, this step must not block the next failover.
     skippable: true,
   });
   return {

@@ -4,7 +4,7 @@ import { operation, type InputOf, type RunbookGiven, type RunbookSummary } from 
 import { conflict } from '../lib/plan-operation.js';
 import { ONLY_READS, shardsOf } from './common-steps.js';
 
-/** What every operation asks that may move the primary. */
+/** Input shared by all operations that may switch the primary. */
 export const PROMOTION_INPUT = {
   allowDataLoss: { type: 'flag', description: 'Go on although tables that are not replicated have rows, which are lost (PostgreSQL: unlogged tables).' },
 } as const;
@@ -35,7 +35,7 @@ export const promoteNode = operation({
   },
 });
 
-/** Refuses a planned promotion of a node under inspection. A failover does not ask. */
+/** Refuses a planned promotion of a node under inspection. Failovers skip this check. */
 export const refuseInspected = (candidate: ClusterNode | undefined): Refusal | undefined =>
   candidate?.inspectionPort === undefined
     ? undefined
@@ -45,8 +45,8 @@ type Given = Pick<RunbookGiven<InputOf<typeof PROMOTION_INPUT>>, 'cluster' | 'no
 
 /**
  * Replaces a healthy primary. Clients cannot write from `fence-primary` to `switch-endpoint`. Up to `promote` every step has a short deadline,
- * and everything is undone when it fails or is late: the old primary serves again. At no time do clients reach two primaries. In the end no client is
- * led to the old primary yet.
+ * and a failure or timeout undoes everything: the old primary serves again. Clients never reach two primaries. These steps do not
+ * route readers to the old primary; the caller does that.
  */
 export const switchOver = ({ cluster, input, node: candidate, step, forwardStep }: Given): RunbookSummary => {
   const traits = traitsOf(cluster.engine);
@@ -138,7 +138,7 @@ export const switchOver = ({ cluster, input, node: candidate, step, forwardStep 
     nodes: [old, candidate],
     deadline: '30m',
     do: ({ engine }) => engine.rejoinAsReplica(old.id, candidate.id),
-    // Without it the facts call it fenced, which is true, and a repair makes it a replica later.
+    // If skipped, the node correctly stays recorded as fenced, and a repair rejoins it later.
     skippable: true,
   });
   forwardStep('verify', {
@@ -146,7 +146,7 @@ export const switchOver = ({ cluster, input, node: candidate, step, forwardStep 
     nodes: [candidate, old, ...others],
     deadline: '5m',
     do: async ({ engine, patched }) => {
-      // Where the old primary could not be made a replica, commits would wait for it.
+      // If the old primary failed to rejoin, commits must not wait for it.
       if (cluster.replication === 'sync' && patched('switchover-confirmed-by-followers')) await engine.confirmByFollowers(candidate.id);
       await engine.verifyReplication(candidate.id, [...otherIds, old.id]);
     },
@@ -172,7 +172,7 @@ const FENCING_TITLES: Readonly<Record<EngineTraits['fencing'], (old: string) => 
 
 /**
  * Makes a replica the primary of its shard. The old primary pauses its clients until the replica has all that it wrote, and follows it then.
- * Where the servers did so already, since the old primary had not answered for a while, this records it.
+ * If the servers have already failed over because the old primary was unresponsive, this only records the change.
  */
 export const takeShardOver = ({ cluster, node: candidate, step, forwardStep }: Given): RunbookSummary => {
   const needed = [...shardPrimariesOf(cluster), candidate];

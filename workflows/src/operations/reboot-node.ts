@@ -13,7 +13,7 @@ const INPUT = {
 type Given = RunbookGiven<InputOf<typeof INPUT>>;
 
 /**
- * Restarts the machine of a node. Its server stops in good order before, and is up to date again after it. The cluster serves meanwhile: a replica
+ * Reboots a node's machine. The server is shut down cleanly first and catches up afterwards. The cluster serves meanwhile: a replica
  * takes over from a primary first, and stays the primary; a group must keep its majority. From `stop-server` on it only goes forward: a machine that does not
  * come back is left out, so that the cluster can be changed again.
  */
@@ -42,7 +42,7 @@ export const rebootNode = operation({
     if (hasClients(cluster, node)) forwardStep('open-endpoint', { title: `Lead clients to ${node.name} again.`, nodes: [node], deadline: '2m', do: ({ endpoint }) => endpoint.routeEndpoint() });
     return {
       nodesTouched: [node],
-      dataAtRisk: `Nothing: ${node.name} stops in good order.`,
+      dataAtRisk: `Nothing: ${node.name} is shut down cleanly.`,
       writePauseMs: node.role === 'member' ? (traitsOf(cluster.engine).groupChangePauseMs ?? 0) : 0,
       ...moved,
       ...(pause === undefined ? {} : { writePauseMs: RESTART_MS }),
@@ -52,13 +52,13 @@ export const rebootNode = operation({
   },
 });
 
-/** Whether the endpoint leads clients to it: those of a sharded cluster go where its servers tell them. */
+/** Reports whether the endpoint routes clients to the node. Sharded clusters have no endpoint. */
 const hasClients = ({ mode }: ClusterShape, { drained }: ClusterNode): boolean => mode !== 'sharded' && drained !== true;
 
 /** A rough guess for the plan; a server with much memory takes minutes. */
 const RESTART_MS = 60_000;
 
-/** What clients have to wait for while the node is away; undefined where they notice nothing. */
+/** Describes the outage that clients see while the node is down. Returns undefined if there is none. */
 const pauseWithout = (cluster: ClusterShape, node: ClusterNode): string | undefined => {
   const { role, name } = node;
   if ((role === 'primary' || role === 'shard-primary') && successorOf(cluster, node) === undefined) return `clients can neither read nor write ${role === 'primary' ? cluster.name : `shard ${node.shard}`}`;
@@ -67,7 +67,7 @@ const pauseWithout = (cluster: ClusterShape, node: ClusterNode): string | undefi
     const left = cluster.nodes.filter((other) => other.shard === node.shard && other.status === 'active' && other !== node).length;
     return left > SYNC_REPLICAS_REQUIRED ? undefined : `shard ${node.shard} refuses writes, since no other replica follows its primary`;
   }
-  // A former primary is a replica then.
+  // Rebooting the primary promotes one of the replicas, which then no longer confirms.
   const confirming = replicasOf(cluster).filter((replica) => replica.status === 'active' && replica.name !== name).length - (role === 'primary' ? 1 : 0);
   return confirming >= SYNC_REPLICAS_REQUIRED ? undefined : 'commits wait for it, since no other replica can confirm them';
 };
@@ -97,7 +97,7 @@ const restart = ({ cluster, node, forwardStep }: Given, waits: boolean): void =>
     deadline: '5m',
     ...writes,
     do: ({ engine, group }) => (isMember ? group.leaveGroup(node.id) : engine.stopNode(node.id)),
-    // One that hangs is ended by the restart.
+    // The reboot terminates a server that hangs.
     skippable: true,
   });
   const restarted = forwardStep('restart-machine', {

@@ -3,7 +3,7 @@ import type { Given, RunbookGiven, RunbookSummary } from '../lib/operation.js';
 import { conflict } from '../lib/plan-operation.js';
 import { destroyNodes, evenGroupWarnings, ONLY_READS } from './common-steps.js';
 
-/** Those who stay must be able to agree by majority; of a member that is lost nothing more is asked, since it helps nobody. */
+/** The remaining members must have a quorum. The minimum group size does not apply to removing a lost member, which adds no redundancy. */
 export const refuseMemberRemoval = ({ cluster, node }: Given, lost: boolean): Refusal | undefined => {
   const left = cluster.nodes.filter((other) => other.id !== node.id && other.status === 'active').length;
   if (lost) {
@@ -64,8 +64,8 @@ export const removeMember = (given: RunbookGiven): RunbookSummary => {
 };
 
 /**
- * Removes a member that is lost. That the group itself no longer counts it is what proves it lost: one that only the control plane cannot reach
- * would still be counted.
+ * Removes a lost member. The proof of the loss is that the group no longer lists the member: one that is only unreachable
+ * from the control plane would still be listed.
  */
 export const removeLostMember = (given: RunbookGiven): RunbookSummary => {
   const { cluster, node, step, forwardStep } = given;

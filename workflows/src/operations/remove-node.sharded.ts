@@ -28,7 +28,7 @@ export const removeShardReplica = (given: RunbookGiven): RunbookSummary => {
     title: `Check that all slots are served, and that ${namesOf(replicas).join(' or ')} has the data of shard ${node.shard}, too.`,
     nodes: [...primaries, ...replicas],
     deadline: '60s',
-    // Other replicas may be lost as this one may be.
+    // One healthy replica is enough, since others may be lost too.
     do: ({ shards }) => shards.verifyShards(...replicas.map((replica) => shardsOf([...primaries, replica]))),
     noUndo: ONLY_READS,
   });
@@ -49,7 +49,7 @@ export const removeShardReplica = (given: RunbookGiven): RunbookSummary => {
   };
 };
 
-/** Removes a whole shard; its data moves to the others first, while clients write. It gets its slots back until its nodes are forgotten. */
+/** Removes a shard after moving its data to the others, online. Can be undone until its nodes are forgotten. */
 export const removeShard = (given: RunbookGiven): RunbookSummary => {
   const { cluster, node, step, forwardStep } = given;
   const gone = cluster.nodes.filter(({ shard }) => shard === node.shard);

@@ -6,7 +6,7 @@ const INPUT = {
   refuseClear: { type: 'flag', description: 'From now on, connections that are not encrypted are refused, but those that do not leave the server’s computer. New clusters begin so.' },
 } as const;
 
-/** Holdfast begins it by itself when certificates have passed two thirds of their life: see `Remedies` in the worker. */
+/** Starts automatically when certificates have passed two thirds of their lifetime: see `Remedies` in the worker. */
 export const renewCertificates = operation<typeof INPUT, InputOf<typeof INPUT>>({
   name: 'renew-certificates',
   summary: 'Gives every server a new certificate while the cluster serves. One that had none is encrypted from then on.',
@@ -16,7 +16,7 @@ export const renewCertificates = operation<typeof INPUT, InputOf<typeof INPUT>>(
   examples: ['shop', 'shop --refuse-clear --wait'],
   confirm: false,
   input: INPUT,
-  // Certificates also expire while a cluster is stopped, and it cannot be started with those.
+  // Certificates also expire while a cluster is stopped, and it cannot start with expired ones.
   evenWhenStopped: true,
   refuse: ({ cluster, input }) => {
     if (cluster.status === 'stopped' && (input.refuseClear === true || !allEncrypt(cluster))) {
@@ -90,7 +90,7 @@ export const renewCertificates = operation<typeof INPUT, InputOf<typeof INPUT>>(
     }
     return {
       nodesTouched: nodes,
-      // A node that is lost in the middle must not keep others from failing over.
+      // A node that is lost during the renewal must not block a failover.
       whenLate: 'undo',
       dataAtRisk: restarts ? 'Nothing: replicas are restarted in good order, and the primary is not.' : 'Nothing: no server is restarted.',
       warnings: [
@@ -103,7 +103,7 @@ export const renewCertificates = operation<typeof INPUT, InputOf<typeof INPUT>>(
   },
 });
 
-/** A server that stops in good order writes all that is in its memory, and reads much of it again. */
+/** A clean restart flushes the server's memory to disk and reads much of it back. */
 const RESTART_MINUTES = 5;
 
 interface Certified {

@@ -9,7 +9,7 @@ const INPUT = {
 
 type Input = InputOf<typeof INPUT>;
 
-/** Holdfast begins it by itself where a cluster cannot come back alone: see `Remedies` in the worker. */
+/** Starts automatically if a cluster cannot recover by itself: see `Remedies` in the worker. */
 export const repairCluster = operation({
   name: 'repair-cluster',
   summary: 'Brings nodes back that are down or do not follow: after a power cut, a crash, a failover. Nothing to do for a healthy cluster.',
@@ -34,7 +34,7 @@ export const repairCluster = operation({
     }
     return {
       nodesTouched: cluster.nodes,
-      dataAtRisk: input.withoutSilent === true ? 'What only nodes have whose machines do not answer.' : 'Nothing: it is begun with the newest data, and data that a node gives up is kept on its machine.',
+      dataAtRisk: input.withoutSilent === true ? 'Data that exists only on unreachable nodes.' : 'Nothing: it is begun with the newest data, and data that a node gives up is kept on its machine.',
       undo: 'There is nothing to undo.',
     } satisfies RunbookSummary;
   },
@@ -43,7 +43,7 @@ export const repairCluster = operation({
 /** How its steps are undone, or why they need not be. */
 type Undoing = { readonly undo: StepUndo } | { readonly noUndo: string };
 
-/** Starts what does not run, beginning with the newest data. Also how a stopped cluster is started. */
+/** Starts the servers that are down, beginning with the newest data. Also used by start-cluster. */
 export const startServers = (given: Pick<RunbookGiven<Input>, 'cluster' | 'input' | 'step' | 'forwardStep'>, undoing: Undoing): void => {
   const { cluster, input, step, forwardStep } = given;
   const nodes = cluster.nodes.filter((node) => !isLeftOut(cluster, input, node));
@@ -52,7 +52,7 @@ export const startServers = (given: Pick<RunbookGiven<Input>, 'cluster' | 'input
     step('start-group', {
       title: 'Start the group from the member that has the most, where nobody serves, and let the others join.',
       nodes: cluster.nodes,
-      // It is tried on after it; a person who may know more is told.
+      // After the deadline, retries continue and an operator is notified.
       deadline: '15m',
       do: ({ group }) => group.startGroup(nodeIds, input.withoutSilent === true),
       ...undoing,
@@ -90,7 +90,7 @@ export const startServers = (given: Pick<RunbookGiven<Input>, 'cluster' | 'input
     do: async ({ engine }) => {
       // There is no primary to follow until a failover.
       if (started?.result?.notice !== undefined) return {};
-      // A replica that follows already confirms commits while others are mended, which may take hours.
+      // Let a replica that is already streaming confirm commits while the others are rebuilt, which may take hours.
       if (cluster.unconfirmed === true) await engine.confirmByFollowers(primary.id);
       const { leftOut } = await engine.mendReplicas(primary.id, mended.map(({ id }) => id));
       if (cluster.replication === 'sync') await engine.confirmByFollowers(primary.id);

@@ -4,8 +4,8 @@ import { conflict } from '../lib/plan-operation.js';
 const STAYS = 'What works again goes on working.';
 
 /**
- * Holdfast begins it by itself when the endpoint's machine is silent: see `Remedies` in the worker. Clients that connect to the nodes go on after the first
- * step: without the endpoint the primary gets no lease, and would be shut out.
+ * Starts automatically when the endpoint's machine is unreachable: see `Remedies` in the worker. Without the endpoint the primary gets no lease
+ * and cannot serve, so the first step waives the lease. Direct connections to the primary then work again.
  */
 export const replaceEndpoint = operation({
   name: 'replace-endpoint',
@@ -16,7 +16,7 @@ export const replaceEndpoint = operation({
   examples: ['shop', 'shop --plan-only', 'shop --wait'],
   confirm: false,
   input: {},
-  // Without an endpoint it could not be started.
+  // A stopped cluster cannot be started without an endpoint.
   evenWhenStopped: true,
   refuse: ({ cluster: { name, mode } }) => (mode === 'sharded' ? conflict('no-endpoint', `Cluster ${name} is sharded: clients connect to its nodes.`) : undefined),
   runbook: ({ cluster, step, forwardStep }) => {
@@ -32,7 +32,7 @@ export const replaceEndpoint = operation({
       deadline: '20m',
       do: async ({ machines }) => {
         await machines.replaceEndpoint();
-        // Its nodes let another machine in, and that one only those who may connect.
+        // The nodes must admit the new machine, and the new machine needs the allowlist.
         return cluster.restricted === true ? machines.enforceAllowlist() : undefined;
       },
       noUndo: STAYS,

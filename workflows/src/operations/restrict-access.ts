@@ -53,7 +53,7 @@ export const restrictAccess = operation({
       nodesTouched: cluster.nodes,
       whenLate: 'undo',
       dataAtRisk: 'Nothing: no server is restarted.',
-      warnings: isOpen ? ['The cluster is open: whoever reaches it over the network may try passwords.'] : ['Open connections from other addresses are ended.', ...enforcementOf(cluster), ...poolWarnings(cluster)],
+      warnings: isOpen ? ['The cluster is open: anyone with network access can try to log in.'] : ['Open connections from other addresses are ended.', ...enforcementOf(cluster), ...poolWarnings(cluster)],
       undo: 'Give the former list again.',
     };
   },
@@ -64,7 +64,7 @@ const poolWarnings = ({ provider, pool }: ClusterShape): string[] =>
     ? ['The pooled address enforces it, too: if one of its clients is no longer allowed, all are disconnected once. The other two addresses admit 127.0.0.1, from where the pool connects.']
     : [];
 
-/** What a list does not do there, for those who rely on it. */
+/** Warns about the limits of an allowlist on providers without a firewall. */
 export const enforcementOf = ({ provider, mode }: Pick<ClusterShape, 'provider' | 'mode'>): string[] => {
   if (findProvider(provider)?.withoutFirewall !== true) return [];
   const why = 'the nodes listen on addresses that only programs on this computer reach, and those reach them whatever the list says';

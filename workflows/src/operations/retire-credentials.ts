@@ -3,7 +3,7 @@ import { operation, type InputOf } from '../lib/operation.js';
 import { conflict } from '../lib/plan-operation.js';
 import { endingInspections, LOGIN_INPUT, noticeOf, permissionForLogin } from './rotate-credentials.js';
 
-/** Holdfast begins it by itself when the grace period of a rotation is over: see `Remedies` in the worker. */
+/** Starts automatically when a rotation's grace period ends: see `Remedies` in the worker. */
 export const retireCredentials = operation<typeof LOGIN_INPUT, InputOf<typeof LOGIN_INPUT>>({
   name: 'retire-credentials',
   summary: 'Ends the grace period of a rotation: servers refuse the old password. Open connections stay.',

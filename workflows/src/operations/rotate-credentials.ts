@@ -10,7 +10,7 @@ export const LOGIN_INPUT = {
   login: { type: 'choice', of: CLIENT_LOGINS, description: 'Whose password. Default: `application`. `administrator` needs the permission `credentials.administrator`, too.' },
 } as const;
 
-/** Else who runs an application could lock out who owns the data. */
+/** Without this, a user who runs an application could lock out the owner of the data. */
 export const permissionForLogin = ({ login }: InputOf<typeof LOGIN_INPUT>): string | undefined => (login === 'administrator' ? 'credentials.administrator' : undefined);
 
 const INPUT = {
@@ -38,7 +38,7 @@ export const rotateCredentials = operation<typeof INPUT, InputOf<typeof INPUT>>(
   },
 });
 
-/** A login has at most two passwords, and the former one was promised for a time. */
+/** A login has at most two passwords, and the previous one must stay valid for its grace period. */
 export const unfinishedRotation = (cluster: ClusterShape, login: LoginWithOwnPassword): Refusal | undefined => {
   const { formerValidUntil } = loginOf(cluster, login);
   if (formerValidUntil === undefined) return undefined;
@@ -54,7 +54,7 @@ export const endingInspections = ({ nodes }: ClusterShape): string[] =>
 
 export const noticeOf = (sentences: readonly string[]): { notice?: string } => (sentences.length === 0 ? {} : { notice: sentences.join(' ') });
 
-/** Nobody is shown the new password before every server accepts it. The operation ends there; `retire-credentials` ends the grace period. */
+/** Publishes the new password only after every server accepts it. `retire-credentials` later ends the grace period. */
 const overlap = ({ cluster, step, forwardStep }: RunbookGiven, login: LoginWithOwnPassword, graceMs: number): RunbookSummary => {
   const { nodes } = cluster;
   const [account, present] = [LOGINS[login].user, loginOf(cluster, login).user];
@@ -99,7 +99,7 @@ const inWords = (ms: number): string => {
   return `${ms / msOf(`1${unit}`)}${unit}`;
 };
 
-/** For a leak. The fact comes first: whatever fails afterwards, the watcher goes on until every server refuses the old passwords. */
+/** Revokes leaked passwords. The fact is recorded first, so that after any failure the watcher retries until every server refuses them. */
 const revoke = ({ cluster, step, forwardStep }: RunbookGiven, login: LoginWithOwnPassword): RunbookSummary => {
   const { nodes } = cluster;
   const { user, reference, former } = loginOf(cluster, login);

@@ -38,7 +38,7 @@ export const startCluster = operation({
       forwardStep('verify', { title: 'Check that all slots are served.', nodes, deadline: '5m', do: ({ shards }) => shards.verifyShards(shardsOf(nodes)), skippable: true });
     }
 
-    // Point of no return: from here on it is looked after, and what is lost is replaced.
+    // Point of no return: the watcher resumes monitoring and automatic recovery.
     forwardStep('publish', { title: 'Record that it runs.', deadline: '1m', do: ({ record }) => record({ type: 'ClusterStarted' }) });
     if (mode !== 'sharded') {
       forwardStep('open-endpoint', { title: 'Open the read-write and the read-only address.', deadline: '5m', do: ({ endpoint }) => endpoint.openEndpoint(), skippable: true });
@@ -46,7 +46,7 @@ export const startCluster = operation({
     return {
       nodesTouched: nodes,
       writes: 'none',
-      dataAtRisk: input.withoutSilent === true ? 'What only nodes have whose machines do not answer.' : 'Nothing: it begins with the newest data.',
+      dataAtRisk: input.withoutSilent === true ? 'Data that exists only on unreachable nodes.' : 'Nothing: it begins with the newest data.',
       undo: `Stop ${cluster.name} again.`,
     };
   },

@@ -29,10 +29,10 @@ export const stopCluster = operation({
     }
     if (mode !== 'sharded') closeEndpoint(given);
     if (mode === 'multi-primary') stopGroup(given);
-    // Replicas get all that a primary still has to send. Those of a shard would take over from it, so they stop before it.
+    // Stop the primary first, so that replicas receive all its log. Shard replicas would fail over, so they stop before their primary.
     else stopNodes(given, { primaries: mode === 'sharded' ? 'last' : 'first', machinesStay: true });
 
-    // Point of no return: from here on nobody looks after it.
+    // Point of no return: the watcher stops monitoring the nodes.
     forwardStep('publish', {
       title: 'Record that it is stopped.',
       deadline: '1m',
@@ -42,7 +42,7 @@ export const stopCluster = operation({
       nodesTouched: nodes,
       writes: 'none',
       dataAtRisk: 'Nothing: every server writes all that it has to its disk before it ends.',
-      warnings: [`Clients of ${name} are refused until it is started. Its machines stay, and cost what they cost.`],
+      warnings: [`Clients of ${name} are refused until it is started. Its machines stay, at the same cost.`],
       undo: `Start ${name}.`,
     };
   },
@@ -50,7 +50,7 @@ export const stopCluster = operation({
 
 const lastOf = (nodes: readonly ClusterNode[]): ClusterNode => nodes.at(-1) as ClusterNode;
 
-/** One after the other. The last has all that the others had, and begins the group when it is started. */
+/** Stops the members one at a time. The last one has all transactions, and bootstraps the group at the next start. */
 const stopGroup = ({ cluster: { nodes }, step }: RunbookGiven): void => {
   const last = lastOf(nodes);
   const others = nodes.slice(0, -1);

@@ -1,7 +1,7 @@
 import { operation } from '../lib/operation.js';
 import { conflict } from '../lib/plan-operation.js';
 
-/** Puts a drained node back. Its endpoint asks it each second whether it serves, and leads nobody to it before. */
+/** Returns a drained node to service. The endpoint checks the node every second, and routes clients to it only once it is healthy. */
 export const undrainNode = operation({
   name: 'undrain-node',
   summary: 'Leads clients to a drained node again.',

@@ -5,7 +5,7 @@ export const CONFIG_FILE = 'haproxy.cfg';
 export const WAIT_SCRIPT_FILE = 'wait-for-server.lua';
 /** Relative, like all paths here: a socket's address holds at most 107 bytes, and HAProxy runs in the machine's data directory. */
 export const SOCKET_FILE = 'admin.sock';
-/** Who may connect: an address or a range a line. */
+/** The client allowlist: one address or range per line. */
 export const CLIENTS_FILE = 'clients.lst';
 export const READ_WRITE = 'read_write';
 export const READ_ONLY = 'read_only';
@@ -82,7 +82,7 @@ ${allTakeWrites === true ? oneAfterTheOther(state) : ''}${replicaServers(state)}
 
 /**
  * Readers go to replicas that follow their primary, else to the primary, else to any replica that answers: old data is better than none.
- * A replica may lose its connection to the primary for some seconds, as in a switchover, and stays in use. One that refuses connections is left at once.
+ * A replica stays in use if it loses its primary for a few seconds, as in a switchover. One that refuses connections is marked down immediately.
  */
 const askedReplicas = (state: RoutingState, check: MemberCheck): string => `backend ${READ_ONLY}
   balance leastconn
@@ -101,11 +101,11 @@ backend ${READ_WRITE}
   # A client that is being connected to a dead primary only learns of its successor when the attempt ends.
   timeout connect 500ms
   retries 20`;
-/** A member is left after five seconds without an answer, as its group does (evs.suspect_timeout of Galera). That ends its connections. */
+/** Marks a member down, closing its connections, after five seconds without a response. Matches Galera's evs.suspect_timeout. */
 const LISTENING_WRITER = '  default-server check inter 1s fall 5 rise 2 on-marked-down shutdown-sessions';
 /**
- * A member that refuses connections, or is not a full member, is left within two seconds, and at once when a client was refused. One that
- * hangs is left after five timeouts of 2 s, about when its group expels it.
+ * A member that refuses connections or is not a full member is marked down within two seconds, or immediately if it refused a client.
+ * A hung member is marked down after five timeouts of 2 s, about when its group expels it.
  */
 const ASKED =
   '  timeout check 2s\n  default-server check inter 1s fastinter 200ms fall 5 rise 2 observe layer4 error-limit 1 on-error sudden-death on-marked-down shutdown-sessions';
@@ -145,7 +145,7 @@ export interface RoutingState {
   readonly replicas: readonly (Backend | undefined)[];
   readonly allTakeWrites?: true;
   readonly check?: MemberCheck;
-  /** Absent where it was opened by a version before 0.2, until HAProxy starts anew. */
+  /** Absent for an endpoint opened before version 0.2, until HAProxy restarts. */
   readonly checksClients?: true;
 }
 
@@ -188,7 +188,7 @@ const requireValid = ({ name, host, port }: Backend): void => {
 
 /** How long a new connection waits for a server. Longer than a promotion takes. */
 export const WAIT_MS = 10_000;
-/** Interval at which a waiting connection looks for a server. One look takes 0.1 ms of processor time. */
+/** How often a waiting connection checks for a server. One check takes 0.1 ms of CPU time. */
 const LOOK_EVERY_MS = 10;
 
 /**
@@ -218,9 +218,9 @@ end, 2)
 `;
 
 /**
- * Rules of a HAProxy backend (2.2 and later), to be followed by `check` on its servers. All is sent at once, since it depends on no
- * answer, and the goodbye with it: a server counts and logs clients that leave without one. Servers that cannot be asked count as well:
- * one that does not know the account, and one that is full. Taken for dead it would lose all its clients, and the next one would be filled by them.
+ * Health check rules of a backend (HAProxy 2.2 and later) whose servers have `check`. All messages are sent at once, including the quit message,
+ * because servers count and log aborted connections. A server that rejects the account or has no free connections counts as healthy:
+ * marking it down would move all its clients to the next server and exhaust that one too.
  */
 export const renderCheck = (check: MemberCheck): string => {
   switch (check.protocol) {
@@ -289,19 +289,19 @@ const ERRORS = [1045, 3118, 4151, 3159, 1040, 1226, 1203];
 const inPacket = (error: number): string => hex(Buffer.from([error & 0xff, error >> 8]));
 const cannotAsk = (): string => `FF(${ERRORS.map(inPacket).join('|')})23`;
 /**
- * Of an account that it does not know a server of MySQL keeps silent, and asks it to log in by another plugin (AuthSwitchRequest: number
- * 2, FE and the plugin's name, a letter first), so that nobody finds out which accounts there are.
+ * To hide which accounts exist, MySQL responds to an unknown account by requesting another plugin (AuthSwitchRequest: packet number 2,
+ * FE, then the plugin's name, which starts with a letter).
  */
 const OTHER_LOGIN = '000002FE[67]';
-/** Full to the last place, it says so instead of its greeting, and there without a state. */
+/** A server with no connection left sends error 1040, without an SQLSTATE, instead of its greeting. */
 const FULL_AT_ONCE = '^......00FF1004';
 
 const mysqlWords = (check: MysqlCheck): Buffer => Buffer.concat([loginPacket(check), questionPacket(check), quitPacket()]);
-/** The end of the columns (EOF_Packet), and at once that of the rows. */
+/** An empty result: the EOF_Packet of the columns, directly followed by that of the rows. */
 const NO_ROW = '050000..FE........050000..FE';
 const mysqlAnswers = ({ yes, orNoRow }: MysqlCheck): string[] => [hex(yes), ...(orNoRow ? [NO_ROW] : []), cannotAsk(), OTHER_LOGIN, FULL_AT_ONCE];
 
-/** Its length, which counts itself, and the content (https://www.postgresql.org/docs/current/protocol-message-formats.html). */
+/** Encodes a protocol message; the length includes itself (https://www.postgresql.org/docs/current/protocol-message-formats.html). */
 const message = (type: string, content: Buffer): Buffer => {
   const length = Buffer.alloc(4);
   length.writeUInt32BE(content.length + 4);
@@ -309,7 +309,7 @@ const message = (type: string, content: Buffer): Buffer => {
 };
 
 const PROTOCOL_3 = Buffer.from([0, 3, 0, 0]);
-/** StartupMessage, PasswordMessage, Query, Terminate. The server wants this account's password in clear: anything else would be an answer to random bytes. */
+/** StartupMessage, PasswordMessage, Query, Terminate. The password is in cleartext, because fixed bytes cannot respond to a random challenge. */
 export const postgresqlWords = ({ account, database, password, question }: PostgresqlCheck): Buffer => {
   const settings = ['user', account, 'database', database, 'application_name', 'holdfast endpoint', ''].map(zeroEnded);
   const login = password === undefined ? [] : [message('p', zeroEnded(password))];
@@ -317,12 +317,12 @@ export const postgresqlWords = ({ account, database, password, question }: Postg
 };
 
 /**
- * SQLSTATEs of a server that cannot be asked: no such account, or another password wanted from it (28000, 28P01, and 08P01 for our question in the place of
- * a password, or a password that nobody wanted), no such database (3D000), no place for one more connection (53300). Not among them: starting or shutting down (57P03).
+ * SQLSTATEs that make the check inconclusive: unknown account or wrong password (28000, 28P01), another authentication method than expected (08P01),
+ * unknown database (3D000), too many connections (53300). Starting or shutting down (57P03) counts as down.
  */
 const SQLSTATES = ['28000', '28P01', '08P01', '3D000', '53300'];
 const postgresqlAnswers = ({ yes }: PostgresqlCheck): string[] => [hex(yes), ...SQLSTATES.map((state) => hex(`\0C${state}\0`))];
 
 const redisWords = ({ account }: RedisCheck): Buffer => Buffer.from(`AUTH ${account} none\r\nROLE\r\nQUIT\r\n`);
-/** A primary, a replica whose link is up; no such account, and full (https://valkey.io/commands/role/). */
+/** Replies that count as healthy: primary, connected replica, unknown account, too many clients (https://valkey.io/commands/role/). */
 const REDIS_ANSWERS = ['\r\nmaster\r\n', '\r\nconnected\r\n', '-WRONGPASS', '-ERR max number of clients'].map(hex);

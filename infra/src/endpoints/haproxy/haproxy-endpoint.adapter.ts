@@ -63,7 +63,7 @@ export class HaproxyEndpoint implements EndpointDriver {
 
   async admit(machine: Machine, clients: readonly string[]): Promise<void> {
     const listed = clients.length === 0 ? EVERYBODY : clients;
-    // First, since HAProxy may start anew at any time.
+    // Write the file first, because HAProxy may restart at any time.
     await writeClients(machine, listed);
     const state = await this.stateOn(machine);
     const running = state && (await this.runningServers(machine));
@@ -157,7 +157,7 @@ const routingOf = (state: RoutingState): Routing => ({ ...(state.readWrite ? { r
 const hasSameRules = (one: RoutingState, other: RoutingState): boolean =>
   isDeepStrictEqual([one.ports, one.checksClients, one.allTakeWrites], [other.ports, other.checksClients, other.allTakeWrites]) && asksTheSame(one.check, other.check);
 
-/** A password is no reason to restart HAProxy, which would end all connections: until its next start, servers that want another one count as serving. */
+/** Ignores the password, to avoid a restart that would close all connections. Until the next start, servers that reject it count as healthy. */
 const asksTheSame = (one: MemberCheck | undefined, other: MemberCheck | undefined): boolean => isDeepStrictEqual({ ...one, password: '' }, { ...other, password: '' });
 
 /** The check stays what it was when the endpoint was opened: the servers may not have its account, and a restart of HAProxy would end all connections. */
@@ -205,10 +205,10 @@ export const parseServers = (answer: string): ServerState[] => {
     });
 };
 
-/** Servers alone. */
+/** Type 4 selects servers only. */
 const SHOW_SESSIONS = 'show stat -1 4 -1';
 
-/** How many sessions use the server now, by the answer to SHOW_SESSIONS: columns are named as in `show servers state`, by commas. */
+/** Returns the server's current number of sessions from the CSV output of SHOW_SESSIONS. */
 export const countSessions = (answer: string, server: Pick<Backend, 'host' | 'port'>, running: readonly ServerState[]): number => {
   const [header = '', ...lines] = answer.trim().split('\n');
   const columns = header.replace(/^# /, '').split(',');
@@ -270,11 +270,11 @@ export const differences = (state: RoutingState, running: readonly ServerState[]
 /** The list for an endpoint that anybody may use. */
 const EVERYBODY: readonly string[] = ['0.0.0.0/0', '::/0'];
 
-/** Commands that tell the running list, and the connections. */
+/** Commands that show the active allowlist and the connections. */
 const CLIENTS = `show acl ${CLIENTS_FILE}`;
 const SESSIONS = 'show sess';
 
-/** What `show acl` lists: an address in memory and an entry a line. */
+/** Parses `show acl`: each line has a memory address and an entry. */
 const clientsIn = (answer: string): ReadonlySet<string> => new Set([...answer.matchAll(/^0x[0-9a-f]+ (\S+)$/gm)].map(([, entry = '']) => entry));
 
 /** The commands that fill a new version of the list. */

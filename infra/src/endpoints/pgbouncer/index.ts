@@ -79,7 +79,7 @@ export class PgbouncerPool implements PoolDriver {
   }
 }
 
-/** Answers when PgBouncer runs with what its files say. */
+/** Returns when PgBouncer is running with its current configuration. */
 const start = async (machine: Machine): Promise<void> => {
   const { binDirectory } = await machine.ensureSoftware(PGBOUNCER, 'any');
   await machine.ensureService({ name: PGBOUNCER, argv: [`${binDirectory}/pgbouncer`, FILES.config], stopSignal: 'SIGTERM' });
@@ -149,7 +149,7 @@ log_disconnections = 0
 log_stats = 0
 ${identity === undefined ? '' : ENCRYPTION}`;
 
-/** The authority signs for this cluster alone, and any of its nodes may be the primary: a name would prove nothing more. */
+/** Host names are not verified: the CA signs only for this cluster, and any node may be the primary. */
 const ENCRYPTION = `client_tls_sslmode = require
 client_tls_key_file = ${FILES.identity}
 client_tls_cert_file = ${FILES.identity}
@@ -163,7 +163,7 @@ const PAUSE_SECONDS_MAX = 10;
 
 /**
  * A service beside PgBouncer that takes one request per connection and carries it out on PgBouncer's console. It exists because PAUSE has no time limit
- * and outlives the connection that asked for it: this program resumes when nobody else does. In Perl, which every Debian machine has.
+ * and outlives the connection that requested it: this program resumes after a timeout. Written in Perl, which every Debian machine has.
  *
  * Answers are `ok` with the result, `down` while PgBouncer does not listen, or `failed` with the reason.
  */

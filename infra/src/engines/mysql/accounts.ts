@@ -7,15 +7,15 @@ import { withSession, type Login, type Session } from './session.js';
 import { killConnection, listConnections } from './state.js';
 
 /**
- * The password of accounts that only servers and tools use: made from the replication password, since a replica's is cut at 32
- * characters (https://dev.mysql.com/doc/refman/9.4/en/change-replication-source-to.html), and an option file cannot hold every one.
+ * The password of accounts that only servers and tools use. It is derived from the replication password, because a replica's is truncated to 32
+ * characters (https://dev.mysql.com/doc/refman/9.4/en/change-replication-source-to.html) and an option file cannot hold every character.
  */
 export const toolPassword = ({ replication }: EngineCredentials): string => createHash('sha256').update(`holdfast ${replication.password}`).digest('base64url').slice(0, 32);
 
 /** The account that copies are made with. */
 export const backupLogin = (credentials: EngineCredentials): Login => ({ user: credentials.replication.user, password: toolPassword(credentials) });
 
-/** Statements that make one of the driver's accounts what it is to be, whether it is there or not. */
+/** Returns statements that create or update one of the driver's accounts. */
 const account = (dialect: Dialect, login: Login, credentials: EngineCredentials, rights: readonly string[]): string[] => {
   const name = `${escape(login.user)}@'%'`;
   const by = dialect.identifiedBy(login, credentials);
@@ -23,7 +23,7 @@ const account = (dialect: Dialect, login: Login, credentials: EngineCredentials,
   return [`CREATE USER IF NOT EXISTS ${name} ${by}`, `ALTER USER ${name} ${by}`, ...[...rights, ...(protection ? [`GRANT ${protection} ON *.* TO $`] : [])].map((right) => right.replace('$', () => name))];
 };
 
-/** One statement a line, run by the server at each start and never part of its log. Nobody but ours gets in without a password. */
+/** One statement per line, run at each server start without binary logging. Also removes the default accounts that have no password. */
 export const renderAccounts = (dialect: Dialect, credentials: EngineCredentials): string =>
   [
     'SET sql_log_bin = 0',
@@ -34,14 +34,14 @@ export const renderAccounts = (dialect: Dialect, credentials: EngineCredentials)
     .map((statement) => `${statement};\n`)
     .join('');
 
-/** Connections that the check's account may have at one time: an endpoint asks one after the other, and one that hangs is asked again. */
+/** Connection limit of the health check account. An endpoint checks sequentially, but reconnects when a check hangs. */
 const CHECK_CONNECTIONS_MAX = 10;
 
 /**
- * Statements for the account that endpoints ask with, one a line, not part of any log where they stand after `renderAccounts`. It has
- * no password: what it may see is not secret, and it may change nothing but that: see `openCheckAccount`.
+ * Statements that create the endpoints' health check account, one per line; not logged if they follow `renderAccounts`. The account has no
+ * password: it can read nothing secret, and can change only its own password (see `openCheckAccount`).
  *
- * @param identified how the server is told that there is no password
+ * @param identified the dialect's clause for an account without a password
  */
 export const renderCheckAccount = ({ account: user }: MemberCheck, identified: string, rights: readonly string[] = []): string => {
   const name = `${escape(user)}@'%'`;
@@ -50,13 +50,13 @@ export const renderCheckAccount = ({ account: user }: MemberCheck, identified: s
 };
 
 /**
- * The application's database, an account that may do everything in it and nothing elsewhere, and the administrator. Replicas get them with the log.
- * Each account is made once: from then on its password belongs to its owner.
+ * Creates the application's database, an account with all privileges on that database only, and the administrator. All are replicated.
+ * Passwords are set only when an account is created.
  */
 export const ensureUsers = async (session: Session, credentials: EngineCredentials): Promise<void> => {
   const { application } = credentials;
   const pattern = grantPattern(application.database);
-  // What is done last.
+  // The grant is the last step, so it marks completion.
   const granted = await session.query("SELECT 1 FROM mysql.db WHERE User = ? AND Host = '%'", [application.user]);
   if (granted.length === 0) {
     const name = `${escape(application.user)}@'%'`;
@@ -68,14 +68,14 @@ export const ensureUsers = async (session: Session, credentials: EngineCredentia
   await openCheckAccount(session);
 };
 
-/** Every account may change its own password, so whoever reaches the port can keep endpoints from asking. One that somebody locked stays so. */
+/** Clears the check account's password, which any client could have set and so broken the health checks. A locked account stays locked. */
 const openCheckAccount = async (session: Session): Promise<void> => {
   const { account: user } = MYSQL_REPLICA_CHECK;
   const closed = await session.query("SELECT 1 FROM mysql.user WHERE User = ? AND Host = '%' AND authentication_string <> ''", [user]);
   if (closed.length > 0) await session.query(`ALTER USER ${escape(user)}@'%' ${session.dialect.noPassword}`);
 };
 
-/** Lets the replica in from now on. Only here: the account is not part of the log, so that each upstream keeps its own. */
+/** Creates the replica's account on this upstream only, without binary logging. */
 export const reserveReplica = (dialect: Dialect, upstream: EngineNode, replicaName: string, credentials: EngineCredentials): Promise<void> =>
   withSession(dialect, upstream, credentials.superuser, (session) =>
     dialect.editAccounts(session, async () => {
@@ -84,17 +84,17 @@ export const reserveReplica = (dialect: Dialect, upstream: EngineNode, replicaNa
     }),
   );
 
-/** Ends the replica's connection and lets it in no more. Nothing to do when it was never let in. */
+/** Drops the replica's account and disconnects it. Does nothing if the account does not exist. */
 export const releaseReplica = (dialect: Dialect, upstream: EngineNode, replicaName: string, credentials: EngineCredentials): Promise<void> =>
   withSession(dialect, upstream, credentials.superuser, (session) => removeReplicas(session, [replicaAccount(replicaName)]));
 
-/** What a former primary, or a copy of one, kept for replicas. */
+/** Drops the replica accounts left on a former primary or on a copy of a primary. */
 export const releaseAllReplicas = async (session: Session): Promise<void> => {
   const rows = await session.query('SELECT User AS user FROM mysql.user WHERE LEFT(User, ?) = ?', [REPLICA_PREFIX.length, REPLICA_PREFIX]);
   await removeReplicas(session, rows.map((row) => row['user'] ?? ''));
 };
 
-/** Once the account is gone nobody comes in by it, so whoever is connected then is the last. */
+/** Drops the accounts before terminating their connections, so that they cannot reconnect. */
 const removeReplicas = async (session: Session, accounts: readonly string[]): Promise<void> => {
   if (accounts.length === 0) return;
   await session.dialect.editAccounts(session, async () => {
@@ -103,15 +103,15 @@ const removeReplicas = async (session: Session, accounts: readonly string[]): Pr
   for (const { id } of (await listConnections(session)).filter(({ user }) => accounts.includes(user))) await killConnection(session, id);
 };
 
-/** Holds what the administrator may call; nobody but the driver changes it. */
+/** Holds the administrator's procedures. Only the driver changes it. */
 const SCHEMA = 'holdfast';
 const SYSTEM_SCHEMAS = ['mysql', 'information_schema', 'performance_schema', 'sys', SCHEMA];
-/** Neither accounts of the servers' own threads nor of the driver are the administrator's business. */
+/** Internal accounts of the server. The administrator may manage neither these nor the driver's. */
 const SERVERS_OWN = ['', 'root', 'PUBLIC', 'system user', 'event_scheduler', 'unauthenticated user', 'mariadb.sys', 'mysql.sys', 'mysql.session', 'mysql.infoschema'];
 
 const list = (names: readonly string[]): string => names.map((name) => escape(name)).join(', ');
 const refuse = (message: string): string => `SIGNAL SQLSTATE '45000' SET MESSAGE_TEXT = ${escape(message)};`;
-/** Runs a statement that is put together of names and values, which QUOTE makes harmless. */
+/** Runs a dynamically built statement. Names and values must be escaped with QUOTE. */
 const run = (statement: string): string => `SET @holdfast = ${statement}; PREPARE holdfast FROM @holdfast; SET @holdfast = NULL; EXECUTE holdfast; DEALLOCATE PREPARE holdfast;`;
 
 const isReserved = (name: string, { superuser, replication }: EngineCredentials): string =>
@@ -125,10 +125,10 @@ interface Procedure {
 }
 
 /**
- * Both dialects: what needs a right that would let somebody stop replication, write on a replica, read passwords in the driver's statements, or keep the
- * driver out: an account with its name and a host that is more than '%' goes before its own.
+ * Procedures of both dialects, for tasks whose privileges would let a user stop replication, write on a replica, read passwords in the driver's statements,
+ * or lock the driver out (an account with the driver's name and a host more specific than '%' takes precedence).
  *
- * @param byPassword makes the end of a statement for an account out of `user_password`
+ * @param byPassword builds the authentication clause from `user_password`
  */
 const common = (credentials: EngineCredentials, byPassword: string): readonly Procedure[] => [
   ...users(credentials, byPassword),
@@ -162,26 +162,26 @@ const users = (credentials: EngineCredentials, byPassword: string): readonly Pro
   { name: 'drop_user', parameters: 'user_name VARCHAR(80)', body: `${guard(credentials)} ${run("CONCAT('DROP USER ', QUOTE(user_name), '@''%''')")}` },
 ];
 
-/** MariaDB cannot keep an account that may do everything in each database from changing the server's own. */
+/** Grants one database at a time: MariaDB cannot exclude the system schemas from a global privilege. */
 const databases = (administrator: string): Procedure => ({
   name: 'create_database',
   parameters: 'database_name VARCHAR(64)',
-  // Names are patterns in grants, and are not made literal here, since who grants must then write them the same way. One that also stands for a
-  // schema of the server would give rights in that.
+  // Database names in grants are patterns. They are not escaped here, because later grants would have to escape them identically.
+  // A name that also matches a system schema would grant privileges on that schema.
   body: `DECLARE quoted VARCHAR(140) DEFAULT CONCAT('\`', REPLACE(database_name, '\`', '\`\`'), '\`');
     IF ${SYSTEM_SCHEMAS.map((schema) => `${escape(schema)} LIKE LOWER(database_name)`).join(' OR ')} THEN ${refuse('This name belongs to the server or to Holdfast.')} END IF;
     ${run("CONCAT('CREATE DATABASE ', quoted, ' CHARACTER SET utf8mb4')")}
     ${run(`CONCAT('GRANT ALL PRIVILEGES ON ', quoted, '.* TO ', ${escape(escape(administrator))}, '@''%'' WITH GRANT OPTION')`)}`,
 });
 
-/** In a grant, these two stand for any character. */
+/** Escapes `_` and `%`, which are wildcards in a grant. */
 const grantPattern = (database: string): string => escapeId(database, true).replaceAll(/[_%]/g, '\\$&');
 
 /** Rights in databases, which the administrator has in all but the server's own. */
 const DATABASE_RIGHTS =
   'SELECT, INSERT, UPDATE, DELETE, CREATE, DROP, REFERENCES, INDEX, ALTER, CREATE TEMPORARY TABLES, LOCK TABLES, EXECUTE, CREATE VIEW, SHOW VIEW, CREATE ROUTINE, ALTER ROUTINE, EVENT, TRIGGER';
 
-/** MySQL keeps accounts with SYSTEM_USER from all who lack it, and can take single databases out of a right (https://dev.mysql.com/doc/refman/9.7/en/partial-revokes.html). */
+/** MySQL protects SYSTEM_USER accounts from all others, and can exclude databases from a global grant (https://dev.mysql.com/doc/refman/9.7/en/partial-revokes.html). */
 export const mysqlAdministration = (credentials: EngineCredentials, name: string): readonly string[] => [
   ...procedures(common(credentials, "'IDENTIFIED BY ', QUOTE(user_password)"), credentials),
   `GRANT ${DATABASE_RIGHTS}, PROCESS, SHOW DATABASES, REPLICATION CLIENT ON *.* TO ${name} WITH GRANT OPTION`,
@@ -193,7 +193,7 @@ export const mysqlAdministration = (credentials: EngineCredentials, name: string
 export const mariadbAdministration = (credentials: EngineCredentials, name: string): readonly string[] => [
   ...procedures([...common(credentials, "'IDENTIFIED BY PASSWORD ', QUOTE(PASSWORD(user_password))"), databases(credentials.administrator?.username ?? '')], credentials),
   `GRANT SHOW DATABASES, BINLOG MONITOR, SLAVE MONITOR ON *.* TO ${name}`,
-  // The list of sessions shows with which password a replica is sent to its upstream.
+  // The process list would reveal the password in CHANGE REPLICATION SOURCE.
   `REVOKE PROCESS ON *.* FROM ${name}`,
   `GRANT EXECUTE ON ${SCHEMA}.* TO ${name}`,
   `GRANT ALL PRIVILEGES ON ${escapeId(credentials.application.database, true)}.* TO ${name} WITH GRANT OPTION`,
@@ -207,12 +207,12 @@ const procedures = (all: readonly Procedure[], { superuser }: EngineCredentials)
   ]),
 ];
 
-/** Made last: where it is there, all is. @param comment tells which version has made it */
+/** Created last, so it marks completion. @param comment identifies the version that created it */
 const last = (comment: string): Procedure => ({ name: 'variables', parameters: '', comment, body: `SELECT ${escape(MYSQL_OPEN.join(', '))} AS may_be_set;` });
 
 /**
  * An administrator who is not the superuser: creates databases and users, grants rights, ends sessions, changes settings that cannot hurt replication.
- * Made once, and changed by versions that give other rights. From the first on the account belongs to its owner, its password too.
+ * Its privileges are updated when a Holdfast version changes them. Its password is set only at creation.
  */
 const ensureAdministrator = async (session: Session, credentials: EngineCredentials): Promise<void> => {
   const { administrator } = credentials;
@@ -226,7 +226,7 @@ const ensureAdministrator = async (session: Session, credentials: EngineCredenti
   if (known?.['mark'] === mark) return;
   const statements = [
     `CREATE USER IF NOT EXISTS ${name} ${dialect.identifiedBy({ user, password }, credentials)}`,
-    // Given again, a right of MySQL would for a moment hold in the server's own databases.
+    // In MySQL, repeating a grant would briefly apply it to the system schemas.
     ...administration.filter((statement) => known === undefined || !statement.startsWith('GRANT ')),
     ...procedures([last(mark)], credentials),
   ];

@@ -7,13 +7,13 @@ import type { Server } from './server.js';
 const TOOL_TIMEOUT_MS = 60_000;
 /** For a folder of millions of files. */
 const COUNT_TIMEOUT_MS = 10 * 60_000;
-/** The upstream grows while it is copied, and a copy needs room for what is on its way. */
+/** Allows for growth of the upstream during the copy, and for data in transit. */
 const COPY_SHARE = 1.05;
 const COPY_BYTES_BESIDES = 256 * 1024 * 1024;
 
 /** Content of the file that marks a data directory as incomplete: its server does not start, and the next copy replaces it. */
 interface Unfinished {
-  /** The data may exist nowhere else: before a copy takes their place they are moved there. */
+  /** Where the existing data is moved before the copy, if it may exist nowhere else. */
   readonly kept?: KeptData;
   readonly isMoved?: true;
 }
@@ -23,9 +23,9 @@ const unfinishedOn = async ({ machine }: EngineNode): Promise<Unfinished> => JSO
 const mark = ({ machine }: EngineNode, state: Unfinished): Promise<void> => machine.writeFile(LAYOUT.unfinished, JSON.stringify(state), { mode: 0o600 });
 
 /**
- * Decides that the node's data are replaced by a copy of the upstream's.
+ * Marks the node's data to be replaced by a copy of the upstream's.
  *
- * @param isPrecious the data may exist nowhere else, so they are kept for some days: all of them, or only the server's log where the disk has no room for both
+ * @param isPrecious the data may exist nowhere else, so it is kept for some days: all of it, or only the binary log if the disk has no room for both
  */
 export const condemnData = async (node: EngineNode, upstream: EngineNode, isPrecious: boolean, upstreamPosition?: string): Promise<void> => {
   if (!isPrecious) return mark(node, {});
@@ -34,10 +34,10 @@ export const condemnData = async (node: EngineNode, upstream: EngineNode, isPrec
 };
 
 /**
- * Stops the node's server and leaves no data directory, but the mark of an unfinished one. A copy of the upstream that runs is left alone.
- * Answers where the former data are, if they were kept.
+ * Stops the server and clears its data directory, leaving the `unfinished` marker. A running copy of the upstream is left alone.
+ * Returns the location of the former data, if it was kept.
  *
- * @throws NotEnoughDisk before anything is removed where a copy of the upstream would not fit
+ * @throws NotEnoughDisk before anything is removed, if a copy of the upstream would not fit
  */
 export const clearForCopy = async ({ server, node, upstream }: { readonly server: Server; readonly node: EngineNode; readonly upstream: EngineNode }): Promise<{ kept?: KeptData }> => {
   const { machine } = node;
@@ -62,17 +62,17 @@ export const discardData = async (server: Server, node: EngineNode, upstream: En
   return (await clearForCopy({ server, node, upstream })).kept;
 };
 
-/** Where a copy runs by itself on the node's machine. */
+/** The service that runs a copy on the node's machine. */
 export const COPY_SERVICE = 'copy';
 
-/** What tells one copy from another. */
+/** Identifies a copy by its upstream. */
 export const orderOf = (upstream: EngineNode): string => JSON.stringify(addressOf(upstream));
 
-/** Whether an earlier call has begun a copy of this upstream that goes on without it, or is complete and was not looked at yet. */
+/** Reports whether an earlier call started a copy of this upstream that is still running, or whose result has not been read yet. */
 export const isCopying = async ({ machine }: EngineNode, upstream: EngineNode): Promise<boolean> =>
   (await readIfThere(machine, LAYOUT.copyOrder)) === orderOf(upstream) && (await machine.serviceStatus(COPY_SERVICE)).state === 'running';
 
-/** Paths that fit a shell's pattern. */
+/** Returns the paths that match a shell pattern. */
 const existing = async (machine: Machine, pattern: string): Promise<string[]> => {
   const { stdout } = await machine.exec({ argv: ['sh', '-c', `ls -d ${pattern}`], timeoutMs: TOOL_TIMEOUT_MS });
   return stdout.split('\n').filter((path) => path !== '');

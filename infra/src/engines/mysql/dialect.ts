@@ -10,23 +10,22 @@ export type Row = Readonly<Record<string, string | null>>;
 
 /** One open connection. */
 export interface Session {
-  /** What the server speaks. */
   readonly dialect: Dialect;
   readonly nodeName: string;
-  /** By which all servers of the cluster are known; see `ServerAddress`. */
+  /** The CA certificate that verifies all servers of the cluster; see `ServerAddress`. */
   readonly authority?: string | undefined;
-  /** By which sessions of one login exclude each other. Made from its password: any account can take any lock whose name it knows. */
+  /** Name of the lock that serializes this login's sessions. Derived from the password: any account can take a lock whose name it knows. */
   readonly lockName: string;
   /** Rows of one statement, each value as text. Values for `?` are quoted by the client. */
   query(sql: string, values?: readonly unknown[], timeoutMs?: number): Promise<readonly Row[]>;
 }
 
-/** What a server says of the one that feeds it. */
+/** A replica's view of its upstream. */
 export interface Upstream extends Address {
   readonly isEncrypted: boolean;
   readonly receiving: boolean;
   readonly applying: boolean;
-  /** The upstream has taken the position that was asked for, and sends or waits for more. */
+  /** The upstream has accepted the requested position, and is sending events or waiting for more. */
   readonly settled: boolean;
   readonly received: string;
   readonly unappliedBytes: number;
@@ -36,7 +35,7 @@ export interface Upstream extends Address {
   readonly applyError: number;
 }
 
-/** What keeps a server from following another, so that it must be copied anew. */
+/** Why a server cannot follow another, and so needs a new copy. */
 export interface Gap {
   readonly problem: string;
   /** It has, or may have, transactions that the upstream lacks: a copy replaces data that exist nowhere else. */
@@ -61,7 +60,7 @@ export interface Copying {
 /** Name and value of a server's setting. */
 export type Setting = readonly [string, string];
 
-/** What MariaDB and MySQL do differently. All else of the driver is the same for both, in statements and answers that both know. */
+/** The differences between MariaDB and MySQL. The rest of the driver uses only SQL that both support. */
 export interface Dialect {
   readonly software: 'mariadb' | 'mysql';
   /** Name of the server's program, and of its section in the configuration. */
@@ -72,29 +71,29 @@ export interface Dialect {
   adminSettings(address: string, port: number): readonly Setting[];
   /** Settings that only this dialect has, besides those of the role. */
   settings(memoryBytes: number): readonly Setting[];
-  /** Settings that follow from the role: in the configuration, and told to a running server in this order. */
+  /** Settings that depend on the role. Written to the configuration, and applied to a running server in this order. */
   roleSettings(role: Role): readonly Setting[];
-  /** Tells the server to take no writes any more; waits for commits that are under way. */
+  /** Statement that makes the server read-only. It waits for commits in progress. */
   readonly refuseWrites: string;
   /** How many replicas a commit waits for. Throws NotASyncPolicy for a rule that the server cannot keep. */
   requiredAcksOf(policy: SyncPolicy): number;
-  /** Makes an empty data directory in the node's folder for it, which is there and empty. */
+  /** Initializes the data directory, which must exist and be empty. */
   initialise(server: Programs, node: EngineNode): Promise<void>;
 
-  /** The part of a statement that gives an account its password, without the password. */
+  /** Returns the clause that sets an account's password by its hash. */
   identifiedBy(login: Login, credentials: EngineCredentials): string;
-  /** The same for one that has none. */
+  /** The clause for an account without a password. */
   readonly noPassword: string;
   readonly passwords: {
     hashOf(login: Login, credentials: EngineCredentials): string;
-    /** One for each way into the account. */
+    /** Returns one hash for each password that the account accepts. */
     storedHashes(session: Session, user: string): Promise<readonly string[]>;
     /** Ends of ALTER USER statements that, in this order, leave an account with exactly these passwords. */
     clauses(logins: AcceptedLogins, credentials: EngineCredentials): readonly string[];
   };
   /** Removes accounts that a new server has without a password. */
   readonly removeOpenAccounts: readonly string[];
-  /** Statements for the account that endpoints ask replicas with. */
+  /** Statements that create the account with which endpoints check replicas. */
   readonly checkAccount: string;
   /** Statements that give an administrator's account its rights. @param name the account, quoted */
   administration(credentials: EngineCredentials, name: string): readonly string[];
@@ -102,36 +101,36 @@ export interface Dialect {
   readonly protection: string | undefined;
   /** Rights of the account that copies are made with. */
   readonly copyRights: string;
-  /** Lets `work` change accounts of this server alone, also where it is read-only. Told apart from a change of its role. */
+  /** Lets `work` change accounts on this server only, even if it is read-only. Safe during a concurrent role change. */
   editAccounts(session: Session, work: () => Promise<void>): Promise<void>;
-  /** Keeps out others who change accounts or the role of this server. */
+  /** Serializes changes to the accounts and the role of this server. */
   exclusively(session: Session, work: () => Promise<void>): Promise<void>;
 
-  /** Fills the node's data directory, which is not there, from the upstream; answers the role's `seed`. */
+  /** Copies the upstream into the node's data directory, which must not exist. Returns the role's `seed`. */
   copy(copying: Copying): Promise<string>;
-  /** Makes a server that holds a copy ready to follow. May be repeated, also when it follows already. */
+  /** Prepares a new copy for replication. Idempotent, even if the server is already replicating. */
   plant(session: Session, seed: string): Promise<void>;
 
-  /** Expression for a server's position in replication: shown to people, and a goal for other servers. */
+  /** Expression for a server's replication position, which is shown to users and which other servers can wait for. */
   readonly position: string;
   /** Expression for all transactions that a server has, as `hasReached` reads them. */
   readonly applied: string;
   /** Whether a server that has `applied` has everything up to the position `goal`. */
   hasReached(applied: string, goal: string): boolean;
-  /** Where `applied` names transactions that readers do not see yet: an expression that is 1 when they see all up to `?`, on a replica. */
+  /** Set if `applied` can include transactions not yet visible: an expression that is 1 when a replica's readers see everything up to `?`. */
   readonly isVisible?: string;
   /** From the row of SHOW REPLICA STATUS. */
   upstreamIn(row: Row): Upstream;
   readonly listReplicas: string;
-  /** Counts what a former primary wrote itself as applied, where that is not a matter of course. It replicates from nobody meanwhile. */
+  /** Marks a former primary's own transactions as applied, if the server does not do that itself. Replication must be stopped. */
   standWhereItWrote(session: Session): Promise<void>;
   /** Why a server at `position` cannot go on with the upstream's log; undefined when it can. */
   gapTo(upstream: Session, position: string): Promise<Gap | undefined>;
   /** With `?` for host, port, account and its password. */
   readonly changeUpstream: string;
-  /** What comes behind it, with `?` for the file of the authority by which the upstream is known. */
+  /** Suffix of `changeUpstream`, with `?` for the CA file that verifies the upstream. */
   readonly checkUpstream: string;
-  /** Whether the running server takes a certificate without a restart. @param ask a statement's answer as text */
+  /** Reports whether the server can load a certificate without a restart. @param ask runs a statement and returns its result as text */
   takesCertificate(ask: (sql: string) => Promise<string>): Promise<boolean>;
   /** Statements that have the running server read its key and certificate again. @param identity path of the file that holds both */
   reloadCertificate(identity: string, authority: string): string;

@@ -5,8 +5,8 @@ import { LAYOUT } from './layout.js';
 import type { Server } from './server.js';
 
 /**
- * A group that lost a member has no majority for a moment, and members that were all killed find each other again in some engines. Only a group
- * that nobody serves in for so long is started anew, which stops every server that still runs.
+ * A group may briefly lose quorum when a member dies, and some engines recover on their own after all members were killed. A group is
+ * bootstrapped again, which stops every running server, only if no member has served for this long.
  */
 const SETTLE_MS = 30_000;
 const LOOK_EVERY_MS = 500;
@@ -17,23 +17,22 @@ export interface SeenMember {
   readonly health: MemberHealth;
 }
 
-/** It is one of a group that has a majority, in sync or about to be. */
+/** Reports whether the member is in a group with quorum, synced or not. */
 export const isInGroup = (health: MemberHealth): boolean => health.reachable && health.hasQuorum;
 
-/** It takes writes. */
 export const isFull = (health: MemberHealth): boolean => health.reachable && health.writable;
 
 export interface Search {
   readonly server: Server;
   readonly members: readonly EngineNode[];
-  /** Names of members that a person has given up. */
+  /** Names of members that an operator has declared lost. */
   readonly lost: readonly string[];
   readonly signal: AbortSignal;
   readonly look: (node: EngineNode) => Promise<MemberHealth>;
 }
 
 export interface Found {
-  /** A member of the group that runs; undefined where none does. */
+  /** A member of the running group; undefined if no group is running. */
   readonly running: { readonly name: string; readonly position: string } | undefined;
   /** Members whose machines answer. */
   readonly present: readonly EngineNode[];
@@ -44,8 +43,8 @@ export interface Found {
 /**
  * Looks for the group without changing anything.
  *
- * @throws the machine's error where no group runs and a member cannot be asked that nobody has given up: it may have more than the others
- * @throws WrongNodeState where two groups run
+ * @throws the machine's error if no group is running and a member not declared lost is unreachable: it may have the newest data
+ * @throws WrongNodeState if two groups are running
  */
 export const findGroup = async ({ server, members, lost, signal, look }: Search): Promise<Found> => {
   const asked = await Promise.all(members.map((node) => isRunning(server, node)));
@@ -89,7 +88,7 @@ const searchUntilSettled = async (server: Server, present: readonly EngineNode[]
   }
 };
 
-/** What is started anew is stopped first. A server that only this worker does not reach may be serving clients. */
+/** Bootstrapping stops all servers. Throws if one is unreachable only from this worker, because it may be serving clients. */
 const refuseOutOfReach = async (seen: readonly SeenMember[]): Promise<void> => {
   for (const { node, health } of seen) {
     if (health.reachable || !(await greets(node))) continue;
@@ -97,7 +96,7 @@ const refuseOutOfReach = async (seen: readonly SeenMember[]): Promise<void> => {
   }
 };
 
-/** A server says who it is before anybody logs in. */
+/** Checks for the server's greeting, which needs no login. */
 const greets = async ({ machine }: EngineNode): Promise<boolean> => {
   try {
     return (await machine.exchange(`${LAYOUT.data}/server.sock`, '', GREETING_TIMEOUT_MS)) !== '';

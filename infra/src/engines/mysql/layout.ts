@@ -5,25 +5,25 @@ import { readIfThere } from '../../engine-support/kept-data.js';
 /** The service's name on the machine. */
 export const SERVICE = 'mysql';
 
-/** Where everything lies, relative to the machine's data directory. */
+/** Paths relative to the machine's data directory. */
 export const LAYOUT = {
   data: 'data',
   config: 'server.cnf',
-  /** What the node is to be; the server's configuration is rendered from it, and only the driver writes it. */
+  /** The node's role, from which the configuration is rendered. Only the driver writes it. */
   role: 'role.json',
-  /** What people have set; part of the configuration. */
+  /** Parameters set by users; included in the configuration. */
   parameters: 'parameters.cnf',
-  /** Statements that the server runs as itself whenever it starts: the accounts of the driver. */
+  /** Statements that set up the driver's accounts at every server start. */
   accounts: 'accounts.sql',
   /** Exists while the data directory is being made or copied. */
   unfinished: 'data-unfinished',
-  /** Parts of a copy that are on their way. */
+  /** Parts of a copy in transit. */
   copy: 'copy.mbstream',
   /** Events that the primary had switched off when a switchover to this node began. */
   events: 'disabled-events.json',
-  /** Says what the copy that runs on the machine is of. */
+  /** Identifies the source of the running copy. */
   copyOrder: 'copy-order.json',
-  /** What a copy needs while it is made. */
+  /** Temporary files of a copy. */
   scratch: 'copy-scratch',
 } as const;
 
@@ -34,17 +34,17 @@ const rootOf = (node: EngineNode): string => node.machine.dataDirectory.replace(
 export interface ServerPaths {
   readonly data: string;
   readonly accounts: string;
-  /** Key and certificate, where the server has them. */
+  /** Key and certificate, if the server has them. */
   readonly identity: string;
   /** Certificate of the authority that has signed it. */
   readonly authority: string;
-  /** What people have set. */
+  /** Parameters set by users. */
   readonly parameters: string;
   readonly temporary: string;
 }
 
 /**
- * Servers that start remove what they take for forgotten tables in their folder for temporary files, so no two may share one
+ * A starting server removes leftover temporary tables from its tmpdir, so servers must not share one
  * (https://dev.mysql.com/doc/refman/9.7/en/multiple-servers.html); and a machine's /tmp may be memory.
  */
 export const pathsOf = (node: EngineNode): ServerPaths => ({ data: pathOn(node, LAYOUT.data), accounts: pathOn(node, LAYOUT.accounts), identity: pathOn(node, CERTIFICATE_FILES.identity), authority: pathOn(node, CERTIFICATE_FILES.authority), parameters: pathOn(node, LAYOUT.parameters), temporary: rootOf(node) });
@@ -54,30 +54,29 @@ export const pathOn = (node: EngineNode, relative: string): string => `${rootOf(
 
 const { serverPort, adminPort = serverPort } = traitsOf('mariadb');
 
-/** Servers let the driver in there when clients have taken all connections; they listen there on the same address. Tests have servers on other ports. */
+/** The port for the driver when clients have used up all connections. It is an offset from `port`, because tests use other ports. */
 export const adminPortOf = (port: number): number => port + adminPort - serverPort;
 
-/** host and port of a server. */
 export interface Address {
   readonly host: string;
   readonly port: number;
 }
 
-/** What a node is to be, also after its restart. */
+/** A node's role, which persists across restarts. */
 export interface Role {
   /** `fenced`: a primary that refuses writes until it is told otherwise. */
   readonly role: 'primary' | 'replica' | 'fenced';
-  /** Replicas that must have a commit before it is acknowledged, where this node is the primary. */
+  /** Replicas that must have a commit before it is acknowledged, when this node is the primary. */
   readonly requiredAcks: number;
   /** On a replica that has not begun to follow yet: the position that its copy is of. */
   readonly seed?: string;
-  /** How it last became a replica, and of whom. */
+  /** The method and upstream of the last rejoin. */
   readonly rejoined?: Rejoined;
-  /** Its number among the servers of the cluster; made from its name where this is missing. Every copy gets a new one. */
+  /** The server_id; derived from the node's name if absent. Every copy gets a new one. */
   readonly serverId?: number;
   /**
-   * When the primary that this node follows, or is, was promoted, in milliseconds since 1970; missing where that is the cluster's first. Identifiers
-   * of transactions do not tell which of two primaries came later.
+   * When this node's primary (or the node itself) was promoted, in milliseconds since 1970; absent for the cluster's first primary.
+   * GTIDs do not show which of two primaries came later.
    */
   readonly promotedAt?: number;
   /** The latest promotions that led to that primary, oldest first, as `TIMELINE-PARENT-FORK`: see backups/archive.ts. */
@@ -106,7 +105,7 @@ export const roleOf = async ({ machine }: EngineNode): Promise<Role | undefined>
 
 export const addressOf = (node: ServerAddress): Address => ({ host: node.machine.address, port: node.port });
 
-/** Each replica has an account of its own: the upstream tells them apart by it, and shuts one out by removing it. */
+/** Each replica has its own account, by which the upstream identifies it and can revoke its access. */
 export const REPLICA_PREFIX = 'replica:';
 /** Longest name of an account (https://dev.mysql.com/doc/refman/9.4/en/user-names.html); MariaDB allows more. */
 const ACCOUNT_LENGTH_MAX = 32;

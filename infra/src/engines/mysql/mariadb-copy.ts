@@ -6,16 +6,16 @@ import { dataBytes } from './data-directory.js';
 import type { Copying } from './dialect.js';
 import { LAYOUT, pathOn } from './layout.js';
 
-/** A copy of a large data set takes as long as it takes; what ends it is that nothing moves any more. */
+/** Effectively unlimited: a copy fails only when it stalls. */
 const COPY_TIMEOUT_MS = 2 ** 31 - 1;
 const IDLE_SECONDS_MAX = 600;
 const TOOL_TIMEOUT_MS = 60_000;
 const POLL_MS = 10;
-/** How long a copy waits for statements that run before it holds new ones back for a moment. */
+/** How long a copy waits for running statements before it briefly blocks new ones. */
 const LOCK_WAIT_SECONDS = 60;
-/** At its end a copy holds commits back until it has read the rest of the log, which it looks at each second by default. */
+/** At its end a copy blocks commits until it has read the rest of the log, which by default it polls once a second. */
 const LOG_INTERVAL_MS = 10;
-/** The copy travels in parts, of which at most so many lie on the upstream's disk, and on the node's. */
+/** The copy is sent in parts of this size. Only a few are on either disk at a time. */
 const PART_MIB = 32;
 const PART_BYTES = PART_MIB * 1024 * 1024;
 const PARTS_MAX = 4;
@@ -23,7 +23,7 @@ const PARTS_MAX = 4;
 
 /**
  * Cuts the output of a command into numbered files, and prints the number of each that is complete. It waits while there are too many, and
- * ends the command when nobody takes them away. Arguments: folder, MiB, most files, most seconds, command.
+ * stops the command if they are not consumed. Arguments: folder, MiB per file, maximum files, maximum idle seconds, command.
  */
 const SEND = `folder=$1 size=$2 parts_max=$3 idle_max=$4
 shift 4
@@ -66,8 +66,8 @@ exec 3>&1
 [ -e "$folder/whole" ]`;
 
 /**
- * By mariadb-backup, in parts from the upstream over this process to the node, which unpacks them as they come: on neither side does it need
- * room besides the data. Answers the position that it is of. Whatever ends it ends all of its programs.
+ * Streams mariadb-backup's output in parts from the upstream through this process to the node, which unpacks them on arrival, so neither side
+ * needs space for a whole archive. Returns the copy's position. A failure or cancellation stops all of its processes.
  */
 export const copyByBackup = async (copying: Copying): Promise<string> => {
   const { server, node, upstream, signal, onProgress } = copying;
@@ -84,7 +84,7 @@ export const copyByBackup = async (copying: Copying): Promise<string> => {
   }
   const prepare = [await server.program(node, 'mariadb-backup'), '--no-defaults', '--prepare', `--target-dir=${data}`] as const;
   const doneBytes = await dataBytes(node.machine);
-  // It tells every few seconds how far it is.
+  // The command prints its progress every few seconds.
   await runWhileWriting(node.machine, LAYOUT.data, { argv: prepare, signal, onOutput: () => onProgress?.({ doneBytes, totalBytes: doneBytes }) });
   return positionIn(await node.machine.readFile(`${LAYOUT.data}/xtrabackup_binlog_info`));
 };
@@ -144,7 +144,7 @@ const transfer = async ({ node, upstream, signal, onProgress }: Copying, from: s
   ]);
 };
 
-/** Runs all at once. The first that fails ends the others, and is told when all have ended. */
+/** Runs the tasks concurrently. The first failure cancels the others, and is thrown when all have ended. */
 const together = async (signal: AbortSignal, tasks: readonly ((ending: AbortSignal) => Promise<void>)[]): Promise<void> => {
   const failing = new AbortController();
   const ending = AbortSignal.any([signal, failing.signal]);

@@ -7,7 +7,7 @@ import { pathsOf } from './layout.js';
 import { copyByBackup } from './mariadb-copy.js';
 import { unappliedBytes } from './state.js';
 
-/** A commit waits for its replica as long as that takes, and is never acknowledged without: 49 days. */
+/** 49 days, so that a commit is effectively never acknowledged without its replica. */
 const ACK_TIMEOUT_MS = 4_294_967_295;
 const INITIALISE_TIMEOUT_MS = 120_000;
 
@@ -29,7 +29,7 @@ const passwords: Dialect['passwords'] = {
 
 const NO_PASSWORD = "IDENTIFIED VIA mysql_native_password USING ''";
 
-/** States of a receiver that is past its greeting (https://mariadb.com/kb/en/replica-io-thread-states/). */
+/** States of the I/O thread after its handshake (https://mariadb.com/kb/en/replica-io-thread-states/). */
 const SETTLED = ['Waiting for master to send event', 'Queueing master event to the relay log', 'Waiting for the slave SQL thread to free enough relay log space'];
 
 /** One transaction's identifier, `domain-server-number`. Numbers of a domain rise by one, whichever server writes (https://mariadb.com/kb/en/gtid/). */
@@ -49,8 +49,8 @@ const gtidsIn = (list: string): Gtid[] =>
 const highest = (gtids: readonly Gtid[]): number | undefined => (gtids.length === 0 ? undefined : Math.max(...gtids.map(({ number }) => number)));
 
 /**
- * `applied` names the last transaction of every server in the node's log, and where its copy began. A transaction of a server that it does
- * not name came before the copy, if anything newer is there: a number alone could be another server's write.
+ * `applied` holds the last GTID of every server in the node's log, and the position of its copy. A GTID of an unlisted server predates the copy
+ * if the node has anything newer. Sequence numbers alone are not enough: another server may have used the same one.
  */
 const hasReached = (applied: string, goal: string): boolean => {
   const held = gtidsIn(applied);
@@ -70,7 +70,7 @@ export interface History {
   readonly first: string | undefined;
 }
 
-/** Decided here, since an upstream refuses a replica only some time after it has connected, and not before the next write in some cases. */
+/** Checked here because an upstream rejects a replica only some time after it connects, in some cases not until the next write. */
 export const gapBetween = (position: string, { name, position: theirs, applied, first }: History): Gap | undefined => {
   const own = gtidsIn(position);
   const held = gtidsIn(applied);
@@ -84,7 +84,7 @@ export const gapBetween = (position: string, { name, position: theirs, applied, 
   return missed && { problem: `it is at ${position || 'the beginning'}, and the log of ${name} begins with ${first ?? `what comes after ${theirs}`}`, hasMore: false };
 };
 
-/** What a log's file begins with, besides transactions: its format, what came before it, checkpoints. */
+/** Enough events to cover a binary log's header: format description, GTID list, checkpoints. */
 const LOG_HEADER_EVENTS = 20;
 
 const firstInLog = async (session: Session): Promise<string | undefined> => {
@@ -96,7 +96,7 @@ const firstInLog = async (session: Session): Promise<string | undefined> => {
   return undefined;
 };
 
-/** The first is of this server's log, the second of what it has from others, also by a copy. */
+/** The GTIDs in this server's binary log, plus those it received by replication or with a copy. */
 const APPLIED = "CONCAT(@@global.gtid_binlog_state, ',', @@global.gtid_slave_pos)";
 
 /** MariaDB 10.11 and newer. https://mariadb.com/kb/en/server-system-variables/, https://mariadb.com/kb/en/gtid/ */
@@ -111,7 +111,7 @@ export const MARIADB: Dialect = {
     ['log_slave_updates', '1'],
     ['gtid_strict_mode', '1'],
     ['slave_net_timeout', '10'],
-    // A failover waits until a replica has applied all that it received. Transactions are tried at once and committed in their order; MySQL does so by itself.
+    // Parallel apply, in commit order, shortens a failover, which waits until the relay log is applied. MySQL does this by default.
     ['slave_parallel_threads', '4'],
     ['slave_parallel_mode', 'optimistic'],
     ['rpl_semi_sync_master_timeout', String(ACK_TIMEOUT_MS)],
@@ -119,13 +119,13 @@ export const MARIADB: Dialect = {
   ],
   roleSettings: ({ role, requiredAcks }) => [
     ['rpl_semi_sync_master_enabled', role === 'primary' && requiredAcks > 0 ? '1' : '0'],
-    // With this, a server that was killed throws away what its replicas may have and it had not committed yet (https://jira.mariadb.org/browse/MDEV-33465).
+    // With this on, crash recovery discards uncommitted transactions that replicas may already have (https://jira.mariadb.org/browse/MDEV-33465).
     ['rpl_semi_sync_slave_enabled', role === 'primary' ? '0' : '1'],
     ['read_only', role === 'primary' ? '0' : '1'],
     ['event_scheduler', role === 'primary' ? 'ON' : 'OFF'],
   ],
   refuseWrites: 'SET GLOBAL read_only = 1',
-  // It waits for one replica, whichever it is, and cannot be told to wait for more.
+  // MariaDB waits for any one replica, and cannot wait for more.
   requiredAcksOf: (policy) => {
     const { required, among } = policy;
     if (!Number.isInteger(required) || required < 0 || required > Math.min(among.length, 1)) throw new NotASyncPolicy(policy);
@@ -150,7 +150,7 @@ export const MARIADB: Dialect = {
     await session.query('SET sql_log_bin = 0');
     await work();
   },
-  // A read-only server lets the superuser change accounts: one change does not stand in another's way.
+  // No lock is needed: the superuser can change accounts on a read-only server.
   exclusively: (_session, work) => work(),
 
   copy: copyByBackup,
@@ -159,7 +159,7 @@ export const MARIADB: Dialect = {
     if (hasReached(own?.['logged'] ?? '', seed)) return;
     await session.query('STOP REPLICA');
     await session.query('SET GLOBAL gtid_slave_pos = ?', [seed]);
-    // Its log then says where it begins: without this it would accept replicas that lack what came before. Last, since it marks the end.
+    // Record where the binary log begins, or the server would accept replicas that lack earlier transactions. Done last, because it marks completion.
     await session.query('RESET MASTER');
     await session.query('SET GLOBAL gtid_binlog_state = ?', [seed]);
   },
@@ -190,7 +190,7 @@ export const MARIADB: Dialect = {
   },
   gapTo: async (upstream, position) => {
     const [row] = await upstream.query(`SELECT @@global.gtid_current_pos AS position, ${APPLIED} AS applied`);
-    // In this order: a write in between is then in the log.
+    // Read the log after the position, so that it includes any write in between.
     return gapBetween(position, { name: upstream.nodeName, position: row?.['position'] ?? '', applied: row?.['applied'] ?? '', first: await firstInLog(upstream) });
   },
   changeUpstream: 'CHANGE MASTER TO MASTER_HOST = ?, MASTER_PORT = ?, MASTER_USER = ?, MASTER_PASSWORD = ?, MASTER_CONNECT_RETRY = 1, MASTER_HEARTBEAT_PERIOD = 2, MASTER_USE_GTID = slave_pos',

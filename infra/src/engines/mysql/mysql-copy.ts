@@ -10,18 +10,18 @@ import type { Copying } from './dialect.js';
 import { addressOf, LAYOUT, pathOn } from './layout.js';
 
 const TOOL_TIMEOUT_MS = 120_000;
-/** Only a copy that stands still is given up. */
+/** A copy fails only when it stalls. */
 const STALL_TIMEOUT_MS = 10 * 60_000;
 const LOOK_MS = 100;
 const PROGRESS_MS = 2_000;
-/** Of the server that receives: it holds nothing itself. */
+/** Options of the temporary receiving server, which holds no data itself. */
 const OPTIONS = ['skip_networking', 'skip_log_bin', 'mysqlx=0', 'performance_schema=OFF', 'secure_file_priv=NULL', 'innodb_buffer_pool_size=16M', 'plugin_load_add=mysql_clone.so'];
 const FILES = { order: LAYOUT.copyOrder, result: `${LAYOUT.scratch}/result`, waiting: `${LAYOUT.scratch}/waiting`, options: `${LAYOUT.scratch}/receiver.cnf`, statements: `${LAYOUT.scratch}/statements.sql` } as const;
 
 /**
- * Starts the server in the background, asks it for the copy as soon as it answers, ends it by force, since all that it is for is done then, and
- * leaves the copy's exit code in a file. An upstream gives one copy at a time, so others wait their turn. A service is started again when its program ends; a copy
- * that has ended is not. Arguments: server, client, its options, statements' file, data directory, folder.
+ * Starts the temporary server, runs CLONE, kills the server, and writes the exit code to a file. An upstream serves one clone at a time, so
+ * others wait. A finished copy is not repeated if the service restarts.
+ * Arguments: server, client, options file, statements file, data directory, folder.
  */
 const RECEIVE = `server=$1 client=$2 options=$3 statements=$4 data=$5 folder=$6
 receive() {
@@ -51,10 +51,9 @@ fi
 exec sleep infinity`;
 
 /**
- * By the CLONE plugin (https://dev.mysql.com/doc/refman/9.7/en/clone-plugin-remote.html): a server of its own, whom nobody can reach,
- * receives the upstream's data into the node's data directory and is thrown away. So the node's server needs no restart in the
- * middle. The copy itself knows what is applied in it. It runs as a service of the machine: when the worker dies the copy goes on, and the next call waits for
- * the same one.
+ * Copies with the CLONE plugin (https://dev.mysql.com/doc/refman/9.7/en/clone-plugin-remote.html). A temporary server without networking clones
+ * the upstream into the node's data directory, so the node's own server needs no restart. The copy includes its GTID state.
+ * It runs as a service on the machine: it survives a worker crash, and the next call waits for it.
  */
 export const copyByClone = async (copying: Copying): Promise<string> => {
   const { node, upstream, signal } = copying;
@@ -82,7 +81,7 @@ const begin = async ({ server, node, upstream, credentials, signal }: Copying): 
   const receiver = `${scratch}/data`;
   const mysqld = await server.program(node, 'mysqld');
   await machine.run({ argv: [mysqld, '--no-defaults', '--initialize-insecure', `--datadir=${receiver}`, `--tmpdir=${scratch}`], timeoutMs: TOOL_TIMEOUT_MS, signal });
-  // Sockets by a path from the data directory of the machine, where commands run: a whole one may have 107 bytes.
+  // Socket paths are limited to 107 bytes, so they are relative to the machine's data directory, where commands run.
   const options = ['[mysqld]', `datadir=${receiver}`, `tmpdir=${scratch}`, 'socket=s', 'pid_file=pid', ...OPTIONS, '[client]', `socket=${LAYOUT.scratch}/data/s`, 'user=root', ''];
   const data = pathOn(node, LAYOUT.data);
   await machine.writeFile(FILES.options, options.join('\n'), { mode: 0o600 });
@@ -100,7 +99,7 @@ const waitForEnd = async ({ node, upstream, signal, onProgress }: Copying): Prom
   const look = async (): Promise<void> => {
     lookedAt = performance.now();
     const bytes = await dataBytes(machine);
-    // One that waits for its turn is well, too.
+    // A copy that is waiting for another clone has not stalled.
     const hasTurn = bytes > 0 || !(await machine.fileExists(FILES.waiting));
     if (hasTurn && bytes === doneBytes) return;
     [doneBytes, movedAt] = [bytes, lookedAt];
@@ -119,7 +118,7 @@ const waitForEnd = async ({ node, upstream, signal, onProgress }: Copying): Prom
   if (code !== 0) throw new CommandFailed(machine.id, ['CLONE INSTANCE', `from ${upstream.name}`], code, (await machine.serviceLog(COPY_SERVICE, LOG_TAIL_LINES)).join('\n'));
 };
 
-/** @param authority file by which the upstream is known; undefined where it has no certificate */
+/** @param authority CA file that verifies the upstream; undefined if it has no certificate */
 const statements = ({ host, port }: { host: string; port: number }, { user, password }: { user: string; password: string }, data: string, authority: string | undefined): string =>
   [
     ...(authority === undefined ? [] : [`SET GLOBAL clone_ssl_ca = ${escape(authority)};`]),

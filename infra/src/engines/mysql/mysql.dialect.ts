@@ -10,20 +10,20 @@ import { copyByClone } from './mysql-copy.js';
 import { unappliedBytes } from './state.js';
 
 const GIB = 1024 ** 3;
-/** A commit waits for its replicas as long as that takes, and is never acknowledged without: 49 days. */
+/** 49 days, so that a commit is effectively never acknowledged without its replicas. */
 const ACK_TIMEOUT_MS = 4_294_967_295;
 const INITIALISE_TIMEOUT_MS = 120_000;
-/** Those who change accounts hold it for milliseconds. */
+/** Timeout for the account lock, which is normally held for milliseconds. */
 const LOCK_SECONDS = 8;
 const SALT_CHARACTERS = 20;
 /** From the moment in which replicas get a transaction until the upstream has committed it, on a slow disk. */
 const COMMIT_TIMEOUT_MS = 5_000;
 const COMMIT_LOOK_MS = 50;
 
-/** States of a receiver that is past its greeting (https://dev.mysql.com/doc/refman/9.7/en/replica-io-thread-states.html). */
+/** States of the I/O thread after its handshake (https://dev.mysql.com/doc/refman/9.7/en/replica-io-thread-states.html). */
 const SETTLED = ['Waiting for source to send event', 'Queueing source event to the relay log', 'Waiting for the replica SQL thread to free relay log space'];
 
-/** The same for the same account of a cluster, so that a repeated call changes nothing; nobody can tell it without the cluster's secret. */
+/** Deterministic per account and cluster, so that a repeated call changes nothing. Unpredictable without the cluster's secret. */
 const saltOf = ({ user }: Login, { replication }: EngineCredentials): string =>
   createHmac('sha256', replication.password).update(`holdfast salt ${user}`).digest('base64url').replaceAll(/[-_]/g, '.').slice(0, SALT_CHARACTERS);
 
@@ -73,7 +73,7 @@ const exclusively = async (session: Session, work: () => Promise<void>): Promise
   }
 };
 
-/** A replica lets nobody change accounts while it is super-read-only; applications stay shut out meanwhile. */
+/** Temporarily turns off super_read_only, which blocks account changes. read_only still blocks applications. */
 const editAccounts = (session: Session, work: () => Promise<void>): Promise<void> =>
   exclusively(session, async () => {
     const [before] = await session.query('SELECT @@global.super_read_only AS locked');
@@ -87,8 +87,8 @@ const editAccounts = (session: Session, work: () => Promise<void>): Promise<void
   });
 
 /**
- * What a server at `position` has and the upstream lacks. An upstream counts its own transaction as executed a moment after its replicas have got it, and
- * later where the commit waits for more of them.
+ * Returns the transactions at `position` that the upstream lacks. Waits briefly: an upstream marks a transaction as executed only after
+ * enough replicas have received it.
  */
 const extraAt = async (position: string, upstream: Session): Promise<string | undefined> => {
   const begun = performance.now();
@@ -111,7 +111,7 @@ export const MYSQL: Dialect = {
   // https://dev.mysql.com/doc/refman/9.7/en/administrative-connection-interface.html
   adminSettings: (address, port) => [['admin_address', address], ['admin_port', String(port)]],
   settings,
-  // Each of the two about reading sets or clears both: https://dev.mysql.com/doc/refman/9.7/en/server-system-variables.html#sysvar_super_read_only
+  // read_only and super_read_only change each other: https://dev.mysql.com/doc/refman/9.7/en/server-system-variables.html#sysvar_super_read_only
   roleSettings: ({ role, requiredAcks }) => [
     ['rpl_semi_sync_source_wait_for_replica_count', String(Math.max(requiredAcks, 1))],
     ['rpl_semi_sync_source_enabled', role === 'primary' && requiredAcks > 0 ? '1' : '0'],
@@ -143,7 +143,7 @@ export const MYSQL: Dialect = {
   exclusively,
 
   copy: copyByClone,
-  // A copy knows what is applied in it; what its upstream itself once followed is not its business.
+  // A clone includes its GTID state. Only the replication settings copied from the upstream must be reset.
   plant: async (session) => {
     await session.query('STOP REPLICA');
     await session.query('RESET REPLICA ALL');
@@ -167,7 +167,7 @@ export const MYSQL: Dialect = {
   }),
   listReplicas: 'SHOW REPLICAS',
   standWhereItWrote: () => Promise.resolve(),
-  // An upstream checks only transactions of its own; it would feed a replica that has more of others.
+  // An upstream checks only its own GTIDs, and would accept a replica with extra transactions from other servers.
   gapTo: async (upstream, position) => {
     const extra = await extraAt(position, upstream);
     if (extra !== undefined) return { problem: `it has transactions that ${upstream.nodeName} lacks: ${extra}`, hasMore: true };
@@ -175,12 +175,12 @@ export const MYSQL: Dialect = {
     const lost = missingIn(position, row?.['purged'] ?? '');
     return lost === undefined ? undefined : { problem: `it lacks transactions that the log of ${upstream.nodeName} does not have any more: ${lost}`, hasMore: false };
   },
-  // It would give up after ten tries: https://dev.mysql.com/doc/refman/9.7/en/change-replication-source-to.html
+  // By default a replica gives up after ten attempts: https://dev.mysql.com/doc/refman/9.7/en/change-replication-source-to.html
   changeUpstream:
     'CHANGE REPLICATION SOURCE TO SOURCE_HOST = ?, SOURCE_PORT = ?, SOURCE_USER = ?, SOURCE_PASSWORD = ?, SOURCE_CONNECT_RETRY = 1, SOURCE_RETRY_COUNT = 0, SOURCE_HEARTBEAT_PERIOD = 2, SOURCE_AUTO_POSITION = 1, GET_SOURCE_PUBLIC_KEY = 1',
   checkUpstream: ', SOURCE_SSL = 1, SOURCE_SSL_CA = ?, SOURCE_SSL_VERIFY_SERVER_CERT = 1',
   takesCertificate: async () => true,
-  // It looks whether the authority has signed the certificate.
+  // The server verifies its certificate against the CA.
   reloadCertificate: (identity, authority) => `SET GLOBAL ssl_cert = ${escape(identity)}, GLOBAL ssl_key = ${escape(identity)}, GLOBAL ssl_ca = ${escape(authority)}; ALTER INSTANCE RELOAD TLS`,
   fatalReadErrors: [1236, 13114],
 };

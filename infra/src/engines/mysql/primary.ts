@@ -14,12 +14,12 @@ import { applyRole, type Server } from './server.js';
 import { errorCode, isConnectionProblem, withSession, withSessionAt, type Row, type Session } from './session.js';
 import { killConnection, listConnections, readState } from './state.js';
 
-/** What was received but not applied yet is applied first, and that can be much after a failover. */
+/** Promotion first applies the relay log, which can be large after a failover. */
 const APPLY_TIMEOUT_MS = 10 * 60_000;
 /** Older ones are in the archive of the binary log, if there is one. */
 const PROMOTIONS_MAX = 20;
 
-/** A new, empty primary, or the one that is there. A node that is a replica stays one. */
+/** Starts a new, empty primary or the existing one. Never promotes a replica. */
 export const startAsPrimary = async (server: Server, node: EngineNode, credentials: EngineCredentials): Promise<void> => {
   const role = await roleOf(node);
   if (role !== undefined && role.role !== 'primary') throw new WrongNodeState(node.name, `it is ${role.role === 'replica' ? 'a replica' : 'fenced'}; it can only be promoted.`);
@@ -37,8 +37,8 @@ export const startAsPrimary = async (server: Server, node: EngineNode, credentia
 };
 
 /**
- * Makes a replica the primary: what it received is applied, then it forgets its upstream. The file is written before the server
- * takes writes: one that restarts then comes back as the primary.
+ * Promotes a replica: applies its relay log, then resets replication. The role file is written before the server accepts writes,
+ * so that it is still the primary after a restart.
  */
 export const promote = async (server: Server, node: EngineNode, credentials: EngineCredentials): Promise<void> => {
   const role = await roleOf(node);
@@ -60,7 +60,7 @@ const nextTimeline = async (session: Session, { promotedAt: parent = 0, promotio
   return { promotedAt, promotions: [...promotions, `${promotedAt}-${parent}-${fork}`].slice(-PROMOTIONS_MAX) };
 };
 
-/** Told to the candidate before it takes over: on a replica, events that their owners have switched off look like all others. */
+/** Records the disabled events on the candidate before a switchover: a replica cannot distinguish them from enabled ones. */
 export const noteDisabledEvents = async (primary: Session, { machine }: EngineNode): Promise<void> => {
   await machine.writeFile(LAYOUT.events, JSON.stringify(await eventsWhere(primary, "STATUS = 'DISABLED'")), { mode: 0o600 });
 };
@@ -79,8 +79,8 @@ export const alterEvent = (event: Row): string => {
 const eventName = ({ db, name }: Row): string => [db, name].map((part) => escapeId(part ?? '', true)).join('.');
 
 /**
- * Servers switch off what is scheduled when it reaches them by replication or by a copy (https://dev.mysql.com/doc/refman/9.7/en/replication-features-invoked.html).
- * Not part of the log: nobody may follow yet who could confirm it. The owner is named, else it would run as the driver's superuser.
+ * Enables scheduled events, which servers disable when they arrive by replication or a copy (https://dev.mysql.com/doc/refman/9.7/en/replication-features-invoked.html).
+ * Not logged, because there may be no replica yet to confirm it. The definer is given, or the event would run as the driver's superuser.
  */
 const takeOverEvents = async (session: Session, { machine }: EngineNode): Promise<void> => {
   const others = await session.query("SELECT EVENT_SCHEMA AS db, EVENT_NAME AS name, DEFINER AS owner FROM information_schema.EVENTS WHERE STATUS NOT IN ('ENABLED', 'DISABLED')");
@@ -89,7 +89,7 @@ const takeOverEvents = async (session: Session, { machine }: EngineNode): Promis
   await session.dialect.editAccounts(session, async () => {
     for (const row of others) {
       const statement = `${alterEvent(row)} ${disabled.includes(eventName(row)) ? 'DISABLE' : 'ENABLE'}`;
-      // Such as one whose only time has passed. It stays as it is, which SHOW EVENTS tells: it must not keep a cluster without a primary.
+      // May fail, for example for a one-time event in the past. That must not block the promotion; SHOW EVENTS shows the event unchanged.
       try {
         await session.query(statement);
       } catch (error) {
@@ -100,7 +100,7 @@ const takeOverEvents = async (session: Session, { machine }: EngineNode): Promis
   await machine.removePath(LAYOUT.events);
 };
 
-/** Throws ReplicaNotReady where it cannot apply what it received: what is missing then was perhaps acknowledged. */
+/** Throws ReplicaNotReady if the relay log cannot be applied: it may contain acknowledged commits. */
 const applyReceived = async (session: Session, node: EngineNode): Promise<void> => {
   if ((await readState(session)).upstream === undefined) return;
   await session.query('STOP REPLICA IO_THREAD');
@@ -116,7 +116,7 @@ const applyReceived = async (session: Session, node: EngineNode): Promise<void> 
   );
 };
 
-/** On a replica the rule rests until its promotion. */
+/** On a replica, the policy takes effect at promotion. */
 export const setSyncPolicy = async (server: Server, node: EngineNode, policy: SyncPolicy, credentials: EngineCredentials): Promise<void> => {
   const requiredAcks = server.dialect.requiredAcksOf(policy);
   const role = await roleOf(node);
@@ -126,14 +126,14 @@ export const setSyncPolicy = async (server: Server, node: EngineNode, policy: Sy
   await withSession(server.dialect, node, credentials.superuser, (session) => applyRole(session, next));
 };
 
-/** A replica that is fed has applied what was just written within milliseconds. */
+/** A streaming replica applies a write within milliseconds. */
 const CONFIRM_TIMEOUT_MS = 1_000;
 
-/** Those who are connected at the moment, by the address that they report. */
+/** Returns the connected replicas by the addresses that they report. */
 const connectedReplicas = async (session: Session): Promise<Address[]> =>
   (await session.query(session.dialect.listReplicas)).map((row) => ({ host: row['Host'] ?? '', port: Number(row['Port']) }));
 
-/** Answers when the replica itself says that it has applied the position. */
+/** Waits until the replica reports that it has applied the position. */
 const confirm = async ({ dialect, authority }: Pick<Session, 'dialect' | 'authority'>, replica: Address, position: LogPosition, credentials: EngineCredentials, timeoutMs: number): Promise<void> => {
   const name = `${replica.host}:${replica.port}`;
   const late = (): Error => new ReplicaNotReady(name, `it did not confirm ${position} in ${timeoutMs} ms.`);
@@ -146,7 +146,7 @@ const confirm = async ({ dialect, authority }: Pick<Session, 'dialect' | 'author
   }
 };
 
-/** The candidate must be fed and answer. */
+/** Checks that the candidate is streaming and responds. */
 export const prepareSwitchover = async (dialect: Dialect, primary: EngineNode, candidate: EngineNode, credentials: EngineCredentials): Promise<void> => {
   const position = await withSession(dialect, primary, credentials.superuser, async (session) => {
     const state = await readState(session);
@@ -165,8 +165,8 @@ export const prepareSwitchover = async (dialect: Dialect, primary: EngineNode, c
 };
 
 /**
- * Makes the primary refuse writes, ends all connections of clients, and answers when every connected replica has applied its last
- * write. Then its role is written down, so that it comes back fenced after a restart.
+ * Makes the primary read-only, disconnects all clients, and waits until every connected replica has applied its last write.
+ * Then saves the role, so that the node stays fenced after a restart.
  *
  * @throws StopTimedOut when that takes too long; the primary then serves again.
  */
@@ -191,14 +191,14 @@ export const fence = async (server: Server, node: EngineNode, credentials: Engin
   });
 };
 
-/** What a statement says that was not let in by others before its limit. */
+/** Error codes of a statement that timed out waiting for a lock. */
 const LOCKED = ['ER_LOCK_WAIT_TIMEOUT', 'PROTOCOL_SEQUENCE_TIMEOUT'];
 
 const refuseWrites = async (session: Session, credentials: EngineCredentials, timeoutMs: number): Promise<void> => {
-  // An event whose only time comes now would fail, and be over.
+  // A one-time event due now would fail and never run again.
   await session.query('SET GLOBAL event_scheduler = OFF');
   await endClients(session, credentials);
-  // Waits for commits that are under way, and for those who locked tables.
+  // Waits for commits in progress and for table locks.
   await session.query(`SET SESSION lock_wait_timeout = ${Math.max(1, Math.floor(timeoutMs / 1000))}`);
   await session.query(session.dialect.refuseWrites, [], timeoutMs + 1_000);
   await endClients(session, credentials);
@@ -212,7 +212,7 @@ const becomeFenced = async (server: Server, node: EngineNode, role: Role, sessio
   await applyRole(session, fenced);
 };
 
-/** Accounts of the server's own threads, and of connections that are not let in yet. */
+/** Accounts of the server's own threads and of unauthenticated connections. */
 const SERVERS_OWN = ['system user', 'event_scheduler', 'unauthenticated user'];
 
 /** Ends every connection but our own accounts' and the replicas': clients come back through the endpoint. */
@@ -229,7 +229,7 @@ export const endOtherDrivers = async (session: Session, { superuser }: EngineCre
   for (const { id } of others) await killConnection(session, id);
 };
 
-/** The way back; answers when it accepts writes. */
+/** Undoes `fence`. Returns when the node accepts writes. */
 export const unfence = async (server: Server, node: EngineNode, credentials: EngineCredentials): Promise<void> => {
   const role = await roleOf(node);
   if (role === undefined || role.role === 'replica') throw new WrongNodeState(node.name, 'it is not a fenced primary.');
@@ -256,8 +256,8 @@ const TOOL_TIMEOUT_MS = 30_000;
 const IN_FORCE_TIMEOUT_MS = 15_000;
 
 /**
- * The files, then the server is told over the socket of its own machine: nobody else trusts one whose certificate has expired. A MariaDB server
- * that was started without a certificate takes one only when it is started again: a replica is, and a primary gets its own once it is a replica.
+ * Writes the certificate files and reloads them over the local socket, which also works after the certificate has expired. A MariaDB server started
+ * without a certificate needs a restart to load one: a replica is restarted, and a primary gets its certificate once it is a replica.
  */
 export const certify = async (server: Server, node: EngineNode, identity: ServerIdentity, credentials?: EngineCredentials): Promise<boolean> => {
   const certified = await writeIdentity(node, identity);
@@ -291,12 +291,12 @@ export const reloadCertificate = async (server: Server, node: EngineNode, identi
 
 const askOnMachine = async (server: Server, node: EngineNode, { superuser: login }: EngineCredentials, sql: string): Promise<string> => {
   const program = await server.program(node, server.dialect.clientProgram);
-  // The path is relative to the machine's folder, where commands run: a whole one may have 107 bytes.
+  // The socket path is limited to 107 bytes, so it is relative to the directory where commands run.
   const argv = [program, '--no-defaults', '--protocol=socket', `--socket=${LAYOUT.data}/server.sock`, `--user=${login.user}`, '--batch', '--skip-column-names'] as const;
   return (await node.machine.run({ argv, env: { MYSQL_PWD: login.password }, stdin: sql, timeoutMs: TOOL_TIMEOUT_MS })).stdout.trim();
 };
 
-/** Sessions of their own, since each goes on with what it began with. */
+/** Reconnects for each check, because a session keeps the certificate that it started with. */
 const waitUntilShown = async (dialect: Dialect, node: EngineNode, { certificate }: ServerIdentity, { superuser }: EngineCredentials): Promise<void> => {
   const until = Date.parse(new X509Certificate(certificate).validTo);
   const isShown = (session: Session): Promise<boolean> => session.query("SHOW STATUS LIKE 'Ssl_server_not_after'").then(([row]) => Date.parse(row?.['Value'] ?? '') === until);
@@ -307,7 +307,7 @@ const waitUntilShown = async (dialect: Dialect, node: EngineNode, { certificate 
   });
 };
 
-/** Lets the application and the administrator in only over encrypted connections; on a computer's own addresses, also in clear. */
+/** Requires TLS for the application and the administrator, except on nodes with a loopback address. */
 export const refuseClear = async (session: Session, node: EngineNode, { application, administrator }: EngineCredentials): Promise<void> => {
   if (node.onlyEncrypted !== true || isOnLoopback(node)) return;
   for (const user of [application.user, ...(administrator === undefined ? [] : [administrator.username])]) await session.query(`ALTER USER IF EXISTS ${escape(user)}@'%' REQUIRE SSL`);

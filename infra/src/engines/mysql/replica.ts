@@ -13,7 +13,7 @@ import { applyRole, type Server } from './server.js';
 import { type Session, withSession } from './session.js';
 import { hasMore as hasMoreTransactions, readState, type ReplicationState } from './state.js';
 
-/** A replica that gets nothing for so long is not going to. */
+/** A replica without any progress for this long is considered stalled. */
 const NO_PROGRESS_TIMEOUT_MS = 60_000;
 /** How long an upstream takes at most to send the first transaction. */
 const DECISION_TIMEOUT_MS = 60_000;
@@ -25,8 +25,8 @@ export interface Clone extends Copying {
 }
 
 /**
- * A full copy while the upstream serves, in the dialect's way. A mark lies on the node meanwhile; a node that carries it does not start,
- * and the next call throws the half copy away.
+ * Makes a full online copy by the dialect's method. A marker file keeps the server from starting meanwhile, and makes the next call
+ * discard an interrupted copy.
  */
 export const cloneFrom = async (clone: Clone): Promise<void> => {
   const { node } = clone;
@@ -44,14 +44,14 @@ const copyAnew = async (clone: Clone, rejoined?: Rejoined): Promise<void> => {
     role: 'replica',
     requiredAcks: (await roleOf(node))?.requiredAcks ?? 0,
     seed,
-    // What this node writes from now on must not be taken for what it wrote before and lost: identifiers name the server and a number.
+    // GTIDs contain the server ID. A new ID keeps future transactions distinct from those that this node wrote earlier and lost.
     serverId: randomInt(SERVER_IDS.from, SERVER_IDS.below),
     ...(rejoined ? { rejoined: { ...rejoined, ...(kept ? { kept } : {}) } } : {}),
   });
   await node.machine.removePath(LAYOUT.unfinished);
 };
 
-/** Points a node that holds a copy to its upstream, started when it does not run. A primary is not made a replica this way. */
+/** Points a replica at its upstream, starting it if necessary. Throws for a primary. */
 export const followUpstream = async (server: Server, node: EngineNode, upstream: EngineNode, credentials: EngineCredentials): Promise<void> => {
   if (await node.machine.fileExists(LAYOUT.unfinished)) throw new WrongNodeState(node.name, 'its copy of the data is not complete.');
   const role = await roleOf(node);
@@ -67,19 +67,19 @@ export const followUpstream = async (server: Server, node: EngineNode, upstream:
   await noteFollowing(server, node, upstream, role);
 };
 
-/** Its copy is no news any more, and from now on it has the log of this primary. */
+/** Removes the seed from the role, and records the promotions of this primary. */
 const noteFollowing = async (server: Server, node: EngineNode, upstream: EngineNode, { seed, promotedAt: before, ...rest }: Role): Promise<void> => {
   const { promotedAt, promotions = [] } = (await roleOf(upstream)) ?? {};
   if (seed !== undefined || promotedAt !== before) await server.saveRole(node, { ...rest, ...(promotedAt === undefined ? {} : { promotedAt, promotions }) });
 };
 
-/** A copy carries what its upstream knew of its own upstream and replicas. */
+/** Resets the replication settings and replica accounts copied from the upstream. */
 const plant = async (session: Session, seed: string): Promise<void> => {
   await session.dialect.plant(session, seed);
   await releaseAllReplicas(session);
 };
 
-/** Answers why it cannot follow the upstream, and then changes nothing. One that follows it already is only looked at. */
+/** If the node cannot follow the upstream, returns the reason and changes nothing. A node that already follows it is only checked. */
 const pointTo = async (server: Server, session: Session, node: EngineNode, upstream: EngineNode, credentials: EngineCredentials): Promise<Gap | undefined> => {
   const before = await readState(session);
   const follows = isFollowing(before, upstream) && before.upstream?.isEncrypted === (upstream.authority !== undefined);
@@ -97,7 +97,7 @@ const pointTo = async (server: Server, session: Session, node: EngineNode, upstr
   return undefined;
 };
 
-/** The node is asked before the upstream, which writes on: what the node has is missing there, or not. */
+/** The node's position must be read first: the upstream keeps writing, so the reverse order could show a false gap. */
 const gapOf = ({ position }: ReplicationState, dialect: Dialect, upstream: EngineNode, credentials: EngineCredentials): Promise<Gap | undefined> =>
   withSession(dialect, upstream, credentials.superuser, (theirs) => dialect.gapTo(theirs, position));
 
@@ -105,13 +105,13 @@ const isPointedTo = ({ upstream }: ReplicationState, node: EngineNode): boolean 
 
 const isFollowing = (state: ReplicationState, upstream: EngineNode): boolean => isPointedTo(state, upstream) && state.upstream?.receiving === true && state.upstream.applying;
 
-/** Transactions are compared only where both have them from one primary: what another one wrote after it was replaced is given up. */
+/** Compares transactions only if both replicas followed the same primary. Writes of a primary after its replacement are discarded. */
 export const hasMore = async (dialect: Dialect, replica: EngineNode, other: EngineNode, credentials: EngineCredentials): Promise<boolean> => {
   const [ownPrimary = 0, theirPrimary = 0] = (await Promise.all([replica, other].map(roleOf))).map((role) => role?.promotedAt);
   return ownPrimary === theirPrimary ? hasMoreTransactions(dialect, replica, other, credentials) : ownPrimary > theirPrimary;
 };
 
-/** A file of the log begins with all that is in older ones: `Previous_gtids` in MySQL, `Gtid_list` in MariaDB. */
+/** A binary log's header lists the GTIDs of all older files: `Previous_gtids` in MySQL, `Gtid_list` in MariaDB. */
 const HEADER_EVENTS = 5;
 
 export const dropLog = async (dialect: Dialect, node: EngineNode, others: readonly EngineNode[], credentials: EngineCredentials): Promise<void> => {
@@ -135,7 +135,7 @@ export const isVisible = async (session: Session, goal: string): Promise<boolean
   return row?.['seen'] === '1';
 };
 
-/** Answers when the replica streams, and its readers see what the upstream had at the call. */
+/** Waits until the replica streams and its readers see what the upstream had at the time of the call. */
 export const waitUntilCaughtUp = async (dialect: Dialect, node: EngineNode, upstream: EngineNode, credentials: EngineCredentials, signal: AbortSignal): Promise<void> => {
   const goal = (await withSession(dialect, upstream, credentials.superuser, readState)).position;
   let last = '';
@@ -147,7 +147,7 @@ export const waitUntilCaughtUp = async (dialect: Dialect, node: EngineNode, upst
         if (isFollowing(state, upstream) && dialect.hasReached(state.applied, goal) && (await isVisible(session, goal))) return true;
         if (state.position !== last || (state.upstream?.applying === true && state.upstream.unappliedBytes > 0)) movedAt = performance.now();
         last = state.position;
-        if (performance.now() - movedAt > NO_PROGRESS_TIMEOUT_MS) throw new ReplicaNotReady(node.name, `its upstream does not feed it. ${state.upstream?.problem ?? ''}`.trim());
+        if (performance.now() - movedAt > NO_PROGRESS_TIMEOUT_MS) throw new ReplicaNotReady(node.name, `it receives nothing from its upstream. ${state.upstream?.problem ?? ''}`.trim());
         return undefined;
       },
       { ...whileWriting(node.machine, LAYOUT.data), signal, onTimeout: () => new ReplicaNotReady(node.name, `it did not reach ${goal}.`) },
@@ -156,8 +156,8 @@ export const waitUntilCaughtUp = async (dialect: Dialect, node: EngineNode, upst
 };
 
 /**
- * Makes a former primary, or a replica that was away, a replica of the upstream: as it is where its history is the beginning of the
- * upstream's and the upstream's log has the rest, else by a new copy. Data that may exist nowhere else are then kept for some days.
+ * Makes a former primary or a returning replica follow the upstream: as it is, if its history is a prefix of the upstream's and the upstream's
+ * log has the rest; otherwise by a new copy. Data that may exist nowhere else is then kept for some days.
  */
 export const rejoinAsReplica = async (rejoin: Clone): Promise<RejoinResult> => {
   const { server, node, upstream, credentials } = rejoin;
@@ -167,7 +167,7 @@ export const rejoinAsReplica = async (rejoin: Clone): Promise<RejoinResult> => {
   const isWhole = role !== undefined && !(await node.machine.fileExists(LAYOUT.unfinished));
   if (isWhole) {
     const before = role.role === 'replica' && role.seed === undefined ? await server.look(node, credentials) : undefined;
-    // One that has just connected to an upstream that was made anew at the same address seems to follow it.
+    // Also check for a gap: just after connecting, a replica appears to follow an upstream that was rebuilt at the same address.
     if (before?.readOnly === true && isFollowing(before, upstream) && (await gapOf(before, server.dialect, upstream, credentials)) === undefined) {
       await noteFollowing(server, node, upstream, role);
       return wayOf(node, upstream);
@@ -178,7 +178,7 @@ export const rejoinAsReplica = async (rejoin: Clone): Promise<RejoinResult> => {
   }
   await copyAnew(rejoin, { upstream: addressOf(upstream), way: 'clone' });
   await followUpstream(server, node, upstream, credentials);
-  // A repeated call that finds it still connecting would take it for a replica that was away, and forget that it was copied.
+  // Wait for the connection. Otherwise a repeated call would treat the node as a returning replica and not report the copy.
   await withSession(server.dialect, node, credentials.superuser, (session) => waitFor(
     async () => isFollowing(await readState(session), upstream) || undefined,
     { timeoutMs: DECISION_TIMEOUT_MS, signal: rejoin.signal, onTimeout: () => new ReplicaNotReady(node.name, `${upstream.name} does not feed it.`) },
@@ -186,7 +186,7 @@ export const rejoinAsReplica = async (rejoin: Clone): Promise<RejoinResult> => {
   return wayOf(node, upstream);
 };
 
-/** The receiver reads the setting when it starts. It goes on receiving, because a failover passes over a replica that had stopped to follow. */
+/** The I/O thread reads the setting when it starts. It is left running, because a failover skips a replica that has stopped following. */
 export const setConfirming = (dialect: Dialect, node: EngineNode, confirms: boolean, credentials: EngineCredentials): Promise<void> =>
   withSession(dialect, node, credentials.superuser, async (session) => {
     const setting = `@@global.rpl_semi_sync_${dialect.software === 'mysql' ? 'replica' : 'slave'}_enabled`;
@@ -216,7 +216,7 @@ export const findDivergence = async (dialect: Dialect, node: EngineNode, primary
   return { problem: `it does not replicate from ${primary.name}${error === 0 ? '' : ` (error ${error})`}`, needsCopy: applyError !== 0 };
 };
 
-/** How it became a replica of this upstream, also for a call that is repeated. */
+/** Returns the saved result of the rejoin, so that a repeated call returns the same. */
 const wayOf = async (node: EngineNode, upstream: EngineNode): Promise<RejoinResult> => {
   const rejoined = (await roleOf(node))?.rejoined;
   const { host, port } = addressOf(upstream);
@@ -224,9 +224,9 @@ const wayOf = async (node: EngineNode, upstream: EngineNode): Promise<RejoinResu
   return { way: rejoined.way, ...(rejoined.kept ? { kept: rejoined.kept } : {}) };
 };
 
-/** The file first: from here on the node comes back as a replica whatever happens. Answers why it cannot go on with the data it has. */
+/** Saves the role first, so that the node always restarts as a replica. Returns the reason if it cannot follow with its existing data. */
 const goOn = async ({ server, node, upstream, credentials, signal }: Clone, role: Role): Promise<Gap | undefined> => {
-  // A copy that an earlier call made keeps its note of that.
+  // Keep the record of a copy that an earlier call made.
   const rejoined: Rejoined = role.seed !== undefined && role.rejoined ? role.rejoined : { upstream: addressOf(upstream), way: 'as-is' };
   const replica: Role = { ...role, role: 'replica', rejoined };
   await server.saveRole(node, replica);
@@ -249,8 +249,8 @@ const goOn = async ({ server, node, upstream, credentials, signal }: Clone, role
 };
 
 /**
- * Waits until the upstream has sent a transaction, or has none to send. A receiver says that it waits for the next one before the upstream has
- * looked for the first, and the refusal comes after that.
+ * Waits until the upstream has sent a transaction or has none to send. The I/O thread reports that it is waiting for events before the
+ * upstream has checked the position, so a rejection can still follow.
  */
 const refusal = async (session: Session, node: EngineNode, upstream: EngineNode, before: { readonly applied: string; readonly goal: string }, signal: AbortSignal): Promise<Gap | undefined> => {
   const { dialect } = session;
@@ -259,7 +259,7 @@ const refusal = async (session: Session, node: EngineNode, upstream: EngineNode,
     async () => {
       const state = await readState(session);
       const { receiveError = 0, applyError = 0, problem = '', received = '', settled = false } = state.upstream ?? {};
-      // What a server cannot apply is as little its upstream's as what it has too much.
+      // An apply error means divergence, just as extra transactions do.
       if (dialect.fatalReadErrors.includes(receiveError) || applyError !== 0) return { gap: { problem, hasMore: true } };
       return isFollowing(state, upstream) && settled && (hasNothingToGet || !dialect.hasReached(before.applied, received)) ? {} : undefined;
     },

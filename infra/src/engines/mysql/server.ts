@@ -11,11 +11,11 @@ import { adminPortOf, LAYOUT, pathOn, pathsOf, roleOf, SERVICE, type Role, type 
 import { errorCode, isConnectionProblem, withSession, type Login, type Session } from './session.js';
 import { readState, type ReplicationState } from './state.js';
 
-/** A server that ends again and again in its first minute does not come up. */
+/** Startup fails if the server keeps exiting for this long. */
 const GONE_TIMEOUT_MS = 60_000;
 const START_POLL_MS = 20;
 const TOOL_TIMEOUT_MS = 120_000;
-/** Servers have been seen to ignore a stop for minutes; nobody is served by this one any more. */
+/** Servers have been seen to ignore a shutdown request for minutes. Used only for a server that has no clients. */
 const KILL_AFTER_MS = 15_000;
 
 /** The server of one node: its programs, files and service. */
@@ -35,7 +35,7 @@ export class Server {
     return `${this.programs.get(`${node.machine.id} ${node.engineVersion}`) ?? (await this.install(node))}/${name}`;
   }
 
-  /** Role, then what follows from it: whenever the server starts from here on, it is that. */
+  /** Writes the role, then the configuration derived from it. Takes effect at the next start. */
   async saveRole(node: EngineNode, role: Role): Promise<void> {
     const { machine } = node;
     const config = renderConfig(this.dialect, { name: node.name, address: machine.address, port: node.port, memoryBytes: node.memoryBytes, paths: pathsOf(node), encrypts: node.authority !== undefined, role });
@@ -52,13 +52,13 @@ export class Server {
     await this.dialect.initialise(this, node);
   }
 
-  /** Starts it in the role its files say, and answers when it accepts connections. */
+  /** Starts the server in its saved role. Returns when it accepts connections. */
   async start(node: EngineNode, credentials: EngineCredentials): Promise<void> {
     if (await node.machine.fileExists(LAYOUT.unfinished)) throw new WrongNodeState(node.name, 'its copy of the data is not complete.');
     const role = await roleOf(node);
     if (role === undefined) throw new WrongNodeState(node.name, 'it has no data directory yet.');
     await node.machine.writeFile(LAYOUT.accounts, `${renderAccounts(this.dialect, credentials)}${this.dialect.checkAccount}`, { mode: 0o600 });
-    // Written anew: a call that was killed may have left the two files apart.
+    // Rewrite the role and the configuration: an interrupted call may have left them inconsistent.
     await this.saveRole(node, role);
     await node.machine.ensureService({ name: SERVICE, argv: [await this.program(node, this.dialect.serverProgram), `--defaults-file=${pathOn(node, LAYOUT.config)}`], stopSignal: 'SIGTERM' });
     await this.waitUntilAccepting(node, credentials);
@@ -78,7 +78,7 @@ export class Server {
     );
   }
 
-  /** Undefined while the node cannot be asked. */
+  /** Returns undefined while the server is unreachable. */
   async look(node: EngineNode, credentials: EngineCredentials): Promise<ReplicationState | undefined> {
     try {
       return await withSession(this.dialect, node, credentials.superuser, readState);
@@ -92,7 +92,7 @@ export class Server {
     return (await node.machine.serviceStatus(SERVICE)).state === 'running';
   }
 
-  /** A server that was asked to stop cannot be told to go on: past the limit it is ended by force and started again. */
+  /** A shutdown cannot be cancelled, so after the timeout the server is killed and restarted. */
   async stopCleanly(node: EngineNode, credentials: EngineCredentials, timeoutMs: number): Promise<void> {
     try {
       await this.stop(node, timeoutMs, false);
@@ -119,13 +119,13 @@ export class Server {
   }
 }
 
-/** Tells a running server what its files say of its role. */
+/** Applies the role's settings to a running server. */
 export const applyRole = (session: Session, role: Role): Promise<void> =>
   session.dialect.exclusively(session, async () => {
     for (const [name, value] of session.dialect.roleSettings(role)) await session.query(`SET GLOBAL ${name} = ${value}`);
   });
 
-/** Parameters on the node itself; users and their passwords on a primary, from where replicas get them. All that is open takes effect at once. */
+/** Sets parameters on this node, and users and passwords if it is the primary. No parameter that users may set needs a restart. */
 export const configure = async (server: Server, node: EngineNode, settings: NodeSettings, credentials: EngineCredentials): Promise<Configured> => {
   const role = await roleOf(node);
   if (role === undefined) throw new WrongNodeState(node.name, 'it has no data yet.');
@@ -134,7 +134,7 @@ export const configure = async (server: Server, node: EngineNode, settings: Node
   return configureServer(server.dialect, node, settings, credentials, role.role === 'primary');
 };
 
-/** @param keepsUsers whether this server makes the users of all */
+/** @param keepsUsers whether this server creates the users for the whole cluster */
 export const configureServer = (
   dialect: Dialect,
   node: EngineNode,
@@ -168,25 +168,25 @@ const isLetIn = async (dialect: Dialect, node: EngineNode, { user, password }: L
   }
 };
 
-/** What option files read otherwise than it is written. */
+/** Characters that option files do not read literally. */
 const UNWRITABLE = /["\\\r\n\0]/;
 
 const setParameters = async (session: Session, node: EngineNode, parameters: ServerParameters): Promise<void> => {
   const unwritable = Object.entries(parameters).find(([, value]) => value !== null && UNWRITABLE.test(value));
-  if (unwritable !== undefined) throw new ParameterRefused(node.name, `a value of ${unwritable[0]} has no quotes, backslashes and line breaks.`);
+  if (unwritable !== undefined) throw new ParameterRefused(node.name, `a value of ${unwritable[0]} must not contain quotes, backslashes or line breaks.`);
   await changeParameters(node, parameters, {
     path: LAYOUT.parameters,
     family: 'mysql',
     render: (set) => renderParameters(session.dialect, set),
     read: async (name) => (await session.query(`SELECT @@global.${name} AS value`))[0]?.['value'] ?? '',
-    // Servers do not take a number that is written as a text.
+    // The server rejects quoted values for numeric variables.
     tell: async (name, value) => void (await session.query(`SET GLOBAL ${name} = ${/^-?\d+(\.\d+)?$/.test(value) ? value : escape(value)}`)),
     isConnectionProblem,
   });
 };
 
 const MIB = 1024 * 1024;
-/** How long the log is kept for replicas that are away. */
+/** Binary log retention, for replicas that are down. */
 const LOG_DAYS = 3;
 
 export interface ServerSource {
@@ -211,7 +211,7 @@ export const bufferPoolBytes = (memoryBytes: number): number => Math.max(Math.fl
 
 export const lines = (settings: readonly Setting[]): string => settings.map((setting) => `${setting.join('=')}\n`).join('');
 
-/** What every server is told, whatever its part. */
+/** Settings of every server, whatever its role. */
 export const renderServer = (dialect: Dialect, { address, port, memoryBytes, paths, encrypts = false }: ServerSource): string =>
   `# Written by Holdfast.\n[${dialect.serverProgram}]\n${lines([
     ['datadir', paths.data],
@@ -219,12 +219,12 @@ export const renderServer = (dialect: Dialect, { address, port, memoryBytes, pat
     ['bind_address', address],
     ['port', String(port)],
     ...dialect.adminSettings(address, adminPortOf(port)),
-    // Relative to the data directory: a socket's whole path may have 107 bytes.
+    // Relative to the data directory: a socket path is limited to 107 bytes.
     ['socket', 'server.sock'],
     ['pid_file', 'server.pid'],
     ...(encrypts ? [['ssl_cert', paths.identity] as const, ['ssl_key', paths.identity] as const, ['ssl_ca', paths.authority] as const] : []),
     ['skip_name_resolve', '1'],
-    // Else whoever may make a table has its file where he likes, in the data of another server of this computer, too. MySQL has it so by default.
+    // Otherwise CREATE TABLE could put its file anywhere, even in another server's data directory. MySQL disables this by default.
     ...(dialect.software === 'mariadb' ? [['symbolic_links', '0'] as const] : []),
     ['character_set_server', 'utf8mb4'],
     ['innodb_buffer_pool_size', String(bufferPoolBytes(memoryBytes))],
@@ -253,6 +253,6 @@ const renderConfig = (dialect: Dialect, source: ConfigSource): string =>
 /** Options whose names differ from those of the variables that they set. */
 const OPTIONS: Readonly<Record<string, string>> = { time_zone: 'default_time_zone' };
 
-/** `loose`: a server of another version that does not know one starts nevertheless. */
+/** With the `loose` prefix, a server version that does not know a parameter still starts. */
 const renderParameters = (dialect: Dialect, parameters: readonly Setting[]): string =>
   `[${dialect.serverProgram}]\n${parameters.map(([name, value]) => `loose_${OPTIONS[name] ?? name}="${value}"\n`).join('')}`;

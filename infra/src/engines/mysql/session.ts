@@ -10,7 +10,7 @@ import { type Address, addressOf, adminPortOf } from './layout.js';
 
 export type { Login, Row, Session } from './dialect.js';
 
-/** Limits of one look at a server; waits have deadlines of their own around it. */
+/** Timeouts of a single attempt; polling loops have their own deadlines. */
 const CONNECT_TIMEOUT_MS = 3_000;
 const QUERY_TIMEOUT_MS = 10_000;
 
@@ -25,7 +25,7 @@ export interface SessionOptions {
 /**
  * Connects to the node, lets `work` use the connection, and closes it whatever happens. Passwords travel in the protocol alone.
  *
- * @throws NodeNotAnswering when nobody listens, the server does not let anyone in yet, or the connection breaks.
+ * @throws NodeNotAnswering when the server is not listening, does not accept connections yet, or the connection breaks.
  */
 export const withSession = <T>(dialect: Dialect, node: ServerAddress, login: Login, work: (session: Session) => Promise<T>, options: SessionOptions = {}): Promise<T> =>
   withSessionAt(dialect, node.name, addressOf(node), login, work, { authority: node.authority, ...options });
@@ -47,15 +47,15 @@ export const withSessionAt = async <T>(dialect: Dialect, name: string, address: 
     if (error instanceof NodeNotAnswering || !isConnectionProblem(error)) throw unprovenOr(at, error, errorCode(error));
     throw new NodeNotAnswering(name, `${host}:${port}`, messageOf(error), errorCode(error));
   } finally {
-    // Does not wait for a goodbye: a frozen server would never give it.
+    // Do not wait for a graceful close: a frozen server would never respond.
     connection?.destroy();
   }
 };
 
-/** Of at most 64 characters. */
+/** Lock names are limited to 64 characters. */
 const lockNameOf = ({ password }: Login): string => `holdfast-${createHmac('sha256', password).update('holdfast lock').digest('base64url')}`;
 
-/** A server whose connections are all taken serves well: it is asked through its other port. One that was started before it had that port says that it is full. */
+/** Falls back to the admin port when all connections are taken. For a server started without that port, throws the original error. */
 const connect = async ({ host, port }: Address, login: Login, connectTimeout: number, authority: string | undefined): Promise<Connection> => {
   const to = (at: number): Promise<Connection> => createConnection({ host, port: at, ...login, ...encrypted(host, at, authority), connectTimeout, supportBigNumbers: true, bigNumberStrings: true, dateStrings: true, ...TEXT_ONLY });
   try {
@@ -74,7 +74,7 @@ const connect = async ({ host, port }: Address, login: Login, connectTimeout: nu
 const encrypted = (host: string, port: number, authority: string | undefined): Pick<ConnectionOptions, 'ssl' | 'stream'> =>
   authority === undefined ? {} : { ssl: { ca: authority, verifyIdentity: true }, stream: () => Object.assign(createSocket(port, host), { _host: host }) };
 
-/** Numbers of the server may be larger than ours; as texts they are what it said. */
+/** Returns values as text: the server's numbers may exceed JavaScript's precision. */
 const TEXT_ONLY = { typeCast: (field: { string(): string | null }): string | null => field.string() } as const;
 
 const ask = async (name: string, connection: Connection, sql: string, values: readonly unknown[], timeoutMs: number): Promise<readonly Row[]> => {
@@ -83,21 +83,21 @@ const ask = async (name: string, connection: Connection, sql: string, values: re
   return Array.isArray(rows) ? rows : [];
 };
 
-/** What an error says of itself; some of the client's have an empty message and only a code. */
+/** Falls back to the code, because some client errors have an empty message. */
 export const messageOf = (error: unknown): string => fieldOf(error, 'message') || fieldOf(error, 'code') || String(error);
 
-/** The server's name of its refusal (`ER_…`), else the system's code (`ECONNREFUSED`), else empty. */
+/** The server's error name (`ER_…`), else the system's code (`ECONNREFUSED`), else empty. */
 export const errorCode = (error: unknown): string => fieldOf(error, 'code');
 
-/** "Not now", by the system, the client, and a server that is coming up or going down. */
+/** Transient error codes of the system, the client, and a server that is starting or stopping. */
 const PASSING = [
   ...ADDRESS_UNREACHABLE_CODES,
   ...['PROTOCOL_CONNECTION_LOST', 'PROTOCOL_SEQUENCE_TIMEOUT'],
   ...['ER_SERVER_SHUTDOWN', 'ER_CONNECTION_KILLED', 'ER_QUERY_INTERRUPTED', 'ER_CON_COUNT_ERROR'],
 ];
 
-/** A server that ends in the middle of a handshake; the client gives that the code of a certificate that was refused. */
+/** Matches a disconnect during the TLS handshake, which the client reports with the same code as a rejected certificate. */
 const BROKEN_HANDSHAKE = /disconnected before secure TLS connection|ECONNRESET|EPIPE/;
 
-/** True for errors that say "not now". Wrong passwords and refused statements are not among them. */
+/** Reports whether the error is a transient connection failure. Wrong passwords and rejected statements are not. */
 export const isConnectionProblem = (error: unknown): boolean => error instanceof NodeNotAnswering || PASSING.includes(errorCode(error)) || /closed state/.test(fieldOf(error, 'message')) || BROKEN_HANDSHAKE.test(fieldOf(error, 'message'));

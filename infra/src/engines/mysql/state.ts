@@ -8,7 +8,7 @@ import { errorCode, type Row, type Session, withSession } from './session.js';
 /** Where a server stands in replication. Columns: https://mariadb.com/kb/en/show-replica-status/, https://dev.mysql.com/doc/refman/9.7/en/show-replica-status.html */
 export interface ReplicationState {
   readonly readOnly: boolean;
-  /** In the dialect's words. */
+  /** In the dialect's GTID format. */
   readonly position: string;
   /** All transactions that it has, for `Dialect.hasReached`. */
   readonly applied: string;
@@ -29,7 +29,7 @@ export const readState = async (session: Session): Promise<ReplicationState> => 
   };
 };
 
-/** Transactions are compared only where both have them from one primary: what another one wrote after it was replaced is given up. */
+/** Compares transactions only if both replicas followed the same primary. Writes of a primary after its replacement are discarded. */
 export const hasMore = async (dialect: Dialect, replica: EngineNode, other: EngineNode, credentials: EngineCredentials): Promise<boolean> => {
   const [ownPrimary = 0, theirPrimary = 0] = (await Promise.all([replica, other].map(roleOf))).map((role) => role?.promotedAt);
   if (ownPrimary !== theirPrimary) return ownPrimary > theirPrimary;
@@ -38,13 +38,13 @@ export const hasMore = async (dialect: Dialect, replica: EngineNode, other: Engi
   return dialect.hasReached(own, theirs) && !dialect.hasReached(theirs, own);
 };
 
-/** An estimate: exact within one file of the upstream's log, and all that is kept of received log where it is over more than one. */
+/** Exact if the backlog is within one binary log of the upstream; otherwise estimated as the size of all relay logs. */
 export const unappliedBytes = (row: Row, upstream: 'Master' | 'Source'): number => {
   const sameFile = row[`${upstream}_Log_File`] === row[`Relay_${upstream}_Log_File`];
   return Math.max(0, sameFile ? Number(row[`Read_${upstream}_Log_Pos`]) - Number(row[`Exec_${upstream}_Log_Pos`]) : Number(row['Relay_Log_Space']));
 };
 
-/** Connections as every version and dialect lists them, whatever else it keeps count of. */
+/** Uses SHOW PROCESSLIST, which works in every version and dialect regardless of instrumentation. */
 export const listConnections = async (session: Session): Promise<readonly { id: number; user: string; command: string; state: string }[]> =>
   (await session.query('SHOW PROCESSLIST')).map((row) => ({ id: Number(row['Id']), user: row['User'] ?? '', command: row['Command'] ?? '', state: row['State'] ?? '' }));
 
@@ -60,7 +60,7 @@ export const killConnection = async (session: Session, id: number): Promise<void
 /** From a server that was started before it had a port for the driver. */
 const REFUSALS = { ER_CON_COUNT_ERROR: 'full' } as const;
 
-/** False where the machine cannot be asked either. */
+/** Returns false if the machine is unreachable too. */
 const isRunning = async (node: EngineNode): Promise<boolean> => {
   try {
     return (await node.machine.serviceStatus(SERVICE)).state === 'running';
@@ -74,8 +74,8 @@ const isRunning = async (node: EngineNode): Promise<boolean> => {
 const PROBE = { timeoutMs: 2_000 };
 
 /**
- * What the node says about itself and, as a primary, about those it feeds. A fenced primary is told as a replica of nobody. A node
- * that cannot be asked is not an error.
+ * Returns the state of the node and, for a primary, of its replicas. A fenced primary is reported as a replica without an upstream.
+ * An unreachable node is not an error.
  */
 export const health = async (dialect: Dialect, node: EngineNode, credentials: EngineCredentials): Promise<NodeHealth> => {
   try {
@@ -112,15 +112,15 @@ const lookAtItself = async (session: Session): Promise<Extract<OwnHealth, { reac
 const ALL_SENT = /has sent all binlog to (slave|replica)/;
 
 /**
- * Each replica comes as an account of its own. A primary does not know what they have applied, only whether all is sent: lag is
- * then 0, else at most the part of its log that is in the newest file.
+ * Identifies replicas by their accounts. A primary knows only whether it has sent everything, not what was applied. Lag is 0 in that case,
+ * and otherwise at most the size of the newest binary log.
  */
 const replicasOf = async (session: Session): Promise<ReplicaView[]> => {
   const senders = (await listConnections(session)).filter(({ command }) => command.startsWith('Binlog Dump'));
   if (senders.length === 0) return [];
   const logs = await session.query('SHOW BINARY LOGS');
   const sync = await session.query("SHOW GLOBAL STATUS WHERE Variable_name IN ('Rpl_semi_sync_master_status', 'Rpl_semi_sync_source_status')");
-  // The sender of a connection that broke may be there beside the new one until it notices: the newest of a replica is listed last.
+  // The dump thread of a broken connection may linger beside the new one. A replica's newest thread is listed last.
   const newest = new Map(senders.map(({ user, state }) => [user, state]));
   return [...newest].map(([user, state]) => ({
     name: replicaNameOf(user) ?? user,

@@ -1,5 +1,5 @@
 /**
- * What the names of archived objects say. The shipper in archiving.ts writes them under `log/SYSTEM/`:
+ * Parses the names of archived objects. The shipper in archiving.ts writes them under `log/SYSTEM/`:
  *
  * - `FILE-START-NODE-TIME.wal` is the WAL segment FILE.
  * - `FILE-START-NODE-TIME.mark` has only its name, and lets time advance while nothing is written.
@@ -33,7 +33,7 @@ export interface Replay {
   /** Without a gap, from the one in which the backup ends. */
   readonly segments: readonly (ArchivedFile & Pick<Entry, 'timeMs'>)[];
   readonly histories: readonly ArchivedFile[];
-  /** The objects from whose names `untilMs` is known, each with the time up to which it says that `segments` are complete. */
+  /** The objects whose names establish `untilMs`, each with the time up to which it confirms that `segments` are complete. */
   readonly witnesses: readonly Pick<Entry, 'name' | 'timeMs'>[];
 }
 
@@ -60,7 +60,7 @@ export const restorableUntil = (backup: ServerBackup, archived: readonly string[
 };
 
 /**
- * Follows the node that was the primary at that time if its archive reaches so far, even where a failover has since given up its last commits.
+ * Follows the node that was the primary at that time if its archive reaches that far, even if a failover has since discarded its last commits.
  * Otherwise follows its successors. The caller checks `untilMs`.
  */
 export const planReplay = (backup: ServerBackup, archived: readonly string[], atMs: number): Replay => {

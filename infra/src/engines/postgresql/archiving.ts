@@ -12,7 +12,7 @@ import { oneRow, OWN_APPLICATION_NAME, ownOptions, quoteIdentifier, withSession 
 import { releaseReplica, reserveReplica } from './streaming.js';
 
 const SHIPPER = 'postgresql-archive';
-/** Has a replication slot, as a replica of this name would. */
+/** The replica name from which the archiver's replication slot is named. */
 const SLOT_OWNER = 'holdfast-archive';
 const SLOT = slotNameOf(SLOT_OWNER);
 const FOLDER = 'archiving';

@@ -107,7 +107,7 @@ const take = async (server: Server, job: Take, session: Session, folder: string)
   return { objects: [archive, manifest], isIncremental: increment !== undefined, consistentAt: new Date(ms).toISOString(), dataBytes: bytes, details };
 };
 
-/** The server takes a slot away by ending its session. pg_basebackup would notice the missing WAL only after it has sent all data. */
+/** The server invalidates a slot by terminating its session. pg_basebackup would notice the missing WAL only after sending all data. */
 const requireSlot = async ({ node, credentials }: Take, session: Session, keptFrom: string): Promise<void> => {
   try {
     await session.query('select');

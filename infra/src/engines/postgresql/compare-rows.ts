@@ -50,8 +50,8 @@ interface Pair {
 }
 
 /**
- * Compares tables page by page; a physical replica has each row in the same place. Only rows are hashed whose transactions had ended before. That set can
- * only shrink, so a page that is the same on the primary before and after the replica was read must be the same there.
+ * Compares tables page by page; a physical replica has each row in the same place. Only rows of transactions that had already ended are hashed. That set can
+ * only shrink, so a page that is unchanged on the primary before and after the replica was read must be identical on the replica.
  */
 export const compareRows = ({ server, node, upstream, credentials, signal }: Copy): Promise<RowComparison> =>
   withSession(upstream, credentials.superuser, async (superuser) => {
@@ -83,7 +83,7 @@ export const compareRows = ({ server, node, upstream, credentials, signal }: Cop
             }
           };
           await inDatabase(async (guard) => {
-            // The owner of the database could set it, and so end the locks. It exists since version 17.
+            // The database owner could set transaction_timeout (version 17 and later), which would release the locks.
             await guard.query(`select set_config(name, '0', false) from pg_settings where name = 'transaction_timeout'`);
             await withSession(upstream, login, (primary) => withSession(node, login, (replica) => unlessAborted(compare(guard, primary, replica), signal), LIMITS), LIMITS);
           });
@@ -106,7 +106,7 @@ const createReader = async (session: Session, database: string, { owner, isSuper
   return { user, password, database, isUnprivileged: true };
 };
 
-/** Anybody can grant something to a role, and so keep it from being dropped. */
+/** Any user can grant a privilege to a reader role, which blocks DROP ROLE until it is revoked. */
 const dropReaders = async (session: Session, primary: EngineNode, superuser: Login): Promise<void> => {
   for (const { role } of await session.query<{ role: string }>('select rolname as role from pg_roles where rolname ~ $1', [`^${READER_PREFIX}[0-9a-f]{16}$`])) {
     await session.query(`alter role ${role} nologin password null`);

@@ -28,7 +28,7 @@ export const FIRST_SHARED_SETTINGS: Readonly<Record<string, string>> = {
   max_worker_processes: '32',
   max_prepared_transactions: '0',
   max_locks_per_transaction: '64',
-  // 11 replicas, each with a copy running, backups, and subscribers; a sender more costs some kB.
+  // Enough for 11 replicas, each with a copy running, plus backups and subscribers. Each WAL sender slot costs a few kB.
   max_wal_senders: '32',
 };
 
@@ -40,24 +40,23 @@ export const renderSharedConfig = (settings: Readonly<Record<string, string>> = 
     .map(([name, value]) => `${name} = ${quoteSetting(value)}\n`)
     .join('');
 
-/** Right for a single node and for one with replicas alike: nothing here must be changed by a restart later. */
+/** Valid with or without replicas, so that adding a replica needs no restart. */
 const REPLICATION: Readonly<Record<string, string>> = {
-  // More than physical replicas need: moves to other servers, and subscribers. Writes about 2 % more log (docs/postgresql.md).
+  // Needed for migrations and logical subscribers, not for physical replicas. Writes about 2 % more WAL (docs/postgresql.md).
   wal_level: 'logical',
   max_replication_slots: '32',
   max_logical_replication_workers: '8',
-  // Archiving can only be switched on by a restart, its command is replaced by a reload. Without a command, the log would be kept for ever.
+  // Changing archive_mode needs a restart, archive_command only a reload. Without a command, WAL would be kept forever.
   archive_mode: 'on',
   archive_command: 'true',
   hot_standby: 'on',
   // Lets pg_rewind work even on a data directory without checksums.
   wal_log_hints: 'on',
   wal_keep_size: '256MB',
-  // The default of 5 s is what a replica sleeps when its upstream dies while it asks for more; its promotion then waits as long.
+  // A replica sleeps this long (default: 5 s) when its upstream dies during a request for WAL, which delays its promotion.
   wal_retrieve_retry_interval: '100ms',
   wal_receiver_status_interval: '1s',
-  // A replica that answers no more holds up the primary's shutdown for this long at most; it reconnects when it was only slow. Copies ask for
-  // more time by themselves.
+  // The longest that an unresponsive replica can delay the primary's shutdown. A slow replica reconnects. Copies set their own, longer timeout.
   wal_sender_timeout: '5s',
   wal_receiver_timeout: '5s',
   recovery_target_timeline: 'latest',
@@ -73,7 +72,7 @@ const OPERATION: Readonly<Record<string, string>> = {
   max_wal_size: '1GB',
   min_wal_size: '80MB',
   restart_after_crash: 'on',
-  // A client whose machine vanished gives its connection back after about half a minute, not after two hours.
+  // Frees the connection of an unreachable client after about half a minute instead of two hours.
   tcp_keepalives_idle: '10s',
   tcp_keepalives_interval: '5s',
   tcp_keepalives_count: '4',
@@ -96,7 +95,7 @@ const memorySettings = (memoryBytes: number): Record<string, string> => ({
 });
 
 /**
- * How much log a lost replica or subscriber may hold back, so that it never fills the disk; past that it needs a new copy. At most a tenth of
+ * How much WAL a disconnected replica or subscriber may retain without filling the disk; beyond that it needs a new copy. At most a tenth of
  * the disk, and a third of what is free.
  */
 const slotKeepBytes = (diskTotalBytes: number, diskFreeBytes: number): number => clamp(Math.min(diskTotalBytes / 10, diskFreeBytes / 3), 256 * MIB, 64 * GIB);
@@ -109,9 +108,9 @@ export interface MainSettings {
   readonly hbaPath: string;
   readonly identPath: string;
   readonly includes: readonly string[];
-  /** Key and certificate in one file; absent where the server has none. */
+  /** Key and certificate in one file; absent if the server has none. */
   readonly identityPath?: string;
-  /** Libraries that the server loads when it starts, and settings of theirs. */
+  /** Libraries that the server preloads, and their settings. */
   readonly preloaded?: readonly string[];
   readonly further?: Readonly<Record<string, string>>;
 }
@@ -139,7 +138,7 @@ export interface UpstreamSettings {
   readonly port: number;
   readonly user: string;
   readonly passfilePath: string;
-  /** By which the upstream's certificate is checked; absent where it has none. */
+  /** CA certificate for verifying the upstream; absent if the upstream has no certificate. */
   readonly authorityPath?: string;
   /** Becomes application_name, by which synchronous_standby_names knows this node. */
   readonly nodeName: string;
@@ -147,9 +146,9 @@ export interface UpstreamSettings {
 }
 
 /**
- * libpq's connection string for replication. Written by us: what newer client programs write, older servers do not understand.
+ * libpq's connection string for replication. Built here because newer client programs write options that older servers reject.
  *
- * @param settings of the session on the upstream. It is never ended for being idle, whatever people have set there
+ * @param settings for the session on the upstream. The idle timeout is always disabled, whatever users have configured
  */
 export const conninfoOf = (upstream: Omit<UpstreamSettings, 'slotName'>, further: { readonly dbname?: string } = {}, settings: readonly string[] = []): string =>
   Object.entries({
@@ -194,7 +193,7 @@ const quoteHba = (value: string): string => `"${value.replaceAll('"', '""')}"`;
  * Who may connect: everybody by password (SCRAM, but for endpoints), from the given networks only. The replication user reaches nothing but
  * replication and, for pg_rewind, the database `postgres`.
  *
- * @param onlyEncrypted refuses connections in clear, but those that do not leave the computer
+ * @param onlyEncrypted rejects unencrypted connections, except local ones
  */
 export const renderHba = (credentials: EngineCredentials, networks: readonly string[], onlyEncrypted = false): string => {
   const replication = quoteHba(credentials.replication.user);
@@ -202,7 +201,7 @@ export const renderHba = (credentials: EngineCredentials, networks: readonly str
   const rules = networks.flatMap((network) => {
     const host = onlyEncrypted && !network.startsWith('127.') ? 'hostssl' : 'host';
     return [
-      // In clear: see ensureCheckRole.
+      // Cleartext password: see ensureCheckRole.
       `host ${POSTGRESQL_CHECK.database} ${check} ${network} password`,
       `host all ${check} ${network} reject`,
       `${host} replication ${replication} ${network} scram-sha-256`,
@@ -218,7 +217,7 @@ export const renderHba = (credentials: EngineCredentials, networks: readonly str
 export const renderPassfile = (replication: EngineCredentials['replication']): string =>
   `*:*:*:${quotePassfile(replication.user)}:${quotePassfile(replication.password)}\n`;
 
-/** Settings that only the driver sets. In postgresql.auto.conf they would win over its files, so they are taken out there. */
+/** Settings that only the driver sets. They are removed from postgresql.auto.conf, which would override the driver's files. */
 export const OWNED_SETTINGS: readonly string[] = [
   'primary_conninfo',
   'primary_slot_name',

@@ -11,7 +11,7 @@ import type { Server } from './server.js';
 import { oneRow, type Session, withSession } from './sql.js';
 import { claimSlot } from './streaming.js';
 
-/** Only a copy that stands still is given up; one that gets further may take days. */
+/** A copy fails only when it stalls; one that makes progress may take days. */
 export const COPY_STALL_TIMEOUT_MS = 10 * 60_000;
 const LOOK_INTERVAL_MS = 100;
 const PROGRESS_INTERVAL_MS = 2_000;
@@ -38,10 +38,7 @@ export const WRITE_BEHIND = `write_behind() {
   return $1
 }`;
 
-/**
- * A service is started again when its program ends, a copy must not be. After a reboot of the machine there is no result, and the copy
- * begins anew.
- */
+/** Keeps the service manager from restarting a finished copy. A reboot leaves no result, so the copy starts over. */
 const COPY_SCRIPT = `#!/bin/sh
 # Written by Holdfast. sh ${LAYOUT.copyScript} RESULT DIRECTORY PROGRAM [ARGUMENT...]
 # Runs the program once, which fills the directory, and leaves its exit code in the file RESULT.
@@ -65,19 +62,17 @@ export interface Copy {
   readonly onProgress?: ((progress: CopyProgress) => void) | undefined;
 }
 
-/** What a copy of this node takes on a disk. */
+/** Returns the disk space that a copy of this node needs. */
 export const copyBytesOf = async (session: Session): Promise<number> => {
   const { bytes } = await oneRow<{ bytes: string }>(session, 'select sum(pg_tablespace_size(oid))::text as bytes from pg_tablespace');
   return Math.ceil(Number(bytes) * 1.05) + LOG_BYTES_DURING_COPY;
 };
 
 /**
- * Copies the upstream's whole data directory with pg_basebackup, which verifies the checksums of what it copies. The log made
- * meanwhile comes by a second connection, which uses the replica's own slot: so the slot moves on during a long copy and cannot
- * be lost to its size limit. A directory that is there already is a complete copy.
+ * Copies the upstream's data directory with pg_basebackup, which verifies checksums. WAL is streamed over a second connection that uses the replica's
+ * own slot, so the slot advances during a long copy and does not exceed its size limit. An existing data directory is a complete copy.
  *
- * pg_basebackup cannot go on with a half copy. It therefore runs as a service of the machine: when the worker dies, the copy does not,
- * and the next call waits for the same one.
+ * pg_basebackup cannot resume, so it runs as a service on the machine: the copy survives a worker crash, and the next call waits for it.
  */
 export const cloneFrom = async (copy: Copy): Promise<void> => {
   const { server, node, signal } = copy;
@@ -102,12 +97,12 @@ export const cloneFrom = async (copy: Copy): Promise<void> => {
 
 type Argv = readonly [string, ...string[]];
 
-/** The copy's name in the upstream's views. Not the node's: commits must not take a copy for a synchronous replica. */
+/** The copy's application_name. It differs from the node's name, so that the copy never counts as a synchronous replica. */
 const applicationName = (node: EngineNode): string => `pg_basebackup ${node.name}`.slice(0, APPLICATION_NAME_BYTES_MAX);
 
 const commandOf = async ({ server, node, upstream, credentials }: Copy): Promise<Argv> => [
   await server.program(node, 'pg_basebackup'),
-  // One slow fsync on the new node's disk keeps its answers back for longer than replicas are waited for.
+  // One slow fsync on the new node can delay its replies beyond the usual wal_sender_timeout.
   ...[
     '--dbname',
     conninfoOf({ ...upstreamSettings(node, upstream, credentials), nodeName: applicationName(node) }, {}, [`wal_sender_timeout=${COPY_SENDER_TIMEOUT}`]),
@@ -116,7 +111,7 @@ const commandOf = async ({ server, node, upstream, credentials }: Copy): Promise
   ...['--wal-method', 'stream', '--slot', slotNameOf(node.name), '--checkpoint', 'fast', '--no-password'],
 ];
 
-/** Whether an earlier call has begun this very copy. */
+/** Reports whether an earlier call started the same copy and it is still running. */
 const isBeingMade = async ({ machine }: EngineNode, argv: Argv): Promise<boolean> =>
   (await machine.serviceStatus(COPY_SERVICE)).state === 'running' && (await readIfThere(machine, LAYOUT.copyOrder)) === JSON.stringify(argv);
 
@@ -136,7 +131,7 @@ const begin = async ({ server, node, upstream, credentials }: Copy, argv: Argv):
   });
 };
 
-/** Ends a copy that runs and removes what it has made. */
+/** Stops a running copy and removes its files. */
 const discard = async ({ machine }: EngineNode): Promise<void> => {
   await machine.removeService(COPY_SERVICE);
   for (const path of [LAYOUT.copyOrder, LAYOUT.copyResult, LAYOUT.unfinished]) await machine.removePath(path);
@@ -160,7 +155,7 @@ const waitForEnd = async (copy: Copy, argv: Argv): Promise<void> => {
   if (code !== 0) throw new CommandFailed(machine.id, argv, code, (await machine.serviceLog(COPY_SERVICE, LOG_TAIL_LINES)).join('\n'));
 };
 
-/** Follows a copy by what its upstream says of it. */
+/** Tracks the progress of a copy, as reported by the upstream. */
 class Progress {
   doneBytes = 0;
   private lookedAt = performance.now();
@@ -169,7 +164,7 @@ class Progress {
 
   constructor(private readonly copy: Copy) {}
 
-  /** Asks every few seconds, and answers for how many milliseconds the copy has stood still. */
+  /** Polls every few seconds. Returns how many milliseconds the copy has been stalled. */
   async look(): Promise<number> {
     if (performance.now() - this.lookedAt < PROGRESS_INTERVAL_MS) return 0;
     const { node, upstream, credentials } = this.copy;

@@ -3,18 +3,18 @@ import type { EngineNode } from '@holdfast/domain';
 
 /** The service's name on the machine. */
 export const SERVICE = 'postgresql';
-/** The service that makes a copy; exists only meanwhile. */
+/** The service that runs a copy; exists only during the copy. */
 export const COPY_SERVICE = 'postgresql-copy';
 
-/** Where everything lies, relative to the machine's data directory, so that the driver knows no absolute path. */
+/** Paths relative to the machine's data directory. */
 export const LAYOUT = {
   /** Exists only when it is complete: it is made under another name and renamed. */
   data: 'pgdata',
   /** A data directory being made (by initdb, or by a copy). Can be thrown away at any time. */
   unfinished: 'pgdata.unfinished',
-  /** A data directory while pg_rewind changes it: after a kill nobody can tell its state, and a new copy replaces it. */
+  /** A data directory while pg_rewind changes it. After an interruption its state is unknown, and a new copy replaces it. */
   rewinding: 'pgdata.rewinding',
-  /** Configuration lies beside the data, never in it: neither a copy nor a rewind can bring another node's. */
+  /** Kept outside pgdata, so that a copy or rewind cannot bring in another node's configuration. */
   config: 'postgresql.conf',
   /** Settings in which a replica must not be lower than its primary. */
   sharedConfig: 'cluster.conf',
@@ -25,7 +25,7 @@ export const LAYOUT = {
   passfile: 'passfile',
   /** The superuser's verifier for initdb; exists for the length of that call. */
   initialPassword: 'initdb-password',
-  /** Runs a copy to its end, whatever becomes of the worker that began it; see copy.ts. */
+  /** Runs a copy to completion even if the worker dies; see copy.ts. */
   copyScript: 'copy.sh',
   /** Which copy is being made. */
   copyOrder: 'copy.json',
@@ -33,7 +33,7 @@ export const LAYOUT = {
   copyResult: 'copy.exit',
   /** Present while the data directory waits to be replaced by a new copy. */
   condemned: 'condemned',
-  /** How this node last became a replica of which upstream: a repeated call answers the same. */
+  /** The method and upstream of the last rejoin, so that a repeated call returns the same result. */
   rejoined: 'rejoined.json',
   /** Work folders, while a backup is taken, and while one is restored or verified. */
   backup: 'pgbackup',
@@ -65,11 +65,11 @@ export const slotNameOf = (nodeName: string): string => {
   return `${readable}_${hash}`;
 };
 
-/** One family: PostgreSQL itself, and PostgreSQL with an extension that is part of the server from its start. */
+/** Plain PostgreSQL, or PostgreSQL with a preloaded extension. */
 export type PostgresqlFlavour = 'postgresql' | 'timescaledb';
 
 export interface Flavour {
-  /** What the machine is asked for; its versions are PostgreSQL's majors. */
+  /** The software to install; its versions are PostgreSQL major versions. */
   readonly software: string;
   /** Libraries that every server loads when it starts. They must be the same on a primary and its replicas. */
   readonly preloaded: readonly string[];

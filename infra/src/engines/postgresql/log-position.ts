@@ -44,7 +44,7 @@ export const segmentSuffix = (offset: bigint, segmentBytes: bigint): string => {
 /** The name of the file that says where a timeline began. */
 export const historyFileOf = (timeline: number): string => `${hex(BigInt(timeline))}.history`;
 
-/** What pg_control says about a data directory at rest. */
+/** The contents of pg_control of a stopped server. */
 export interface ControlData {
   /** `shut down` (a primary stopped cleanly), `shut down in recovery` (a replica did), `in production` (it was killed), … */
   readonly state: string;
@@ -52,13 +52,13 @@ export interface ControlData {
   /** Start of the newest checkpoint record. */
   readonly checkpoint: LogPosition;
   readonly timeline: number;
-  /** On a replica: what must be replayed before the files agree; `0/0` on a primary. */
+  /** On a replica, the position that replay must reach for consistency; `0/0` on a primary. */
   readonly minRecoveryEnd: LogPosition;
   readonly minRecoveryTimeline: number;
   readonly segmentBytes: number;
 }
 
-/** Thrown when pg_controldata printed something else than expected: a wrong guess here would lose data. */
+/** Thrown for unexpected output of pg_controldata: guessing could lose data. */
 export class UnreadableControlData extends Error {
   override readonly name = 'UnreadableControlData';
   constructor(readonly missing: string) {
@@ -93,7 +93,7 @@ export const parseControlData = (output: string): ControlData => {
 /** True after a clean stop: the log holds nothing beyond `restPosition`. */
 export const isCleanlyStopped = (control: ControlData): boolean => control.state === 'shut down' || control.state === 'shut down in recovery';
 
-/** The last position of a directory at rest: the shutdown checkpoint of a primary, the recovery end of a replica. */
+/** The last position of a stopped server: the shutdown checkpoint of a primary, the minimum recovery point of a replica. */
 export const restPosition = (control: ControlData): LogPosition =>
   control.state === 'shut down in recovery' && control.minRecoveryEnd !== '0/0' ? control.minRecoveryEnd : control.checkpoint;
 
@@ -114,7 +114,7 @@ export const parseTimelineHistory = (text: string): TimelineSwitch[] =>
       return { timeline: Number(timeline), switchedAt };
     });
 
-/** The log of a running primary, as far as a node that wants to follow it must know. */
+/** What a node needs to know about a running primary's WAL in order to follow it. */
 export interface UpstreamLog {
   readonly systemIdentifier: string;
   readonly timeline: number;
@@ -122,15 +122,15 @@ export interface UpstreamLog {
   readonly position: LogPosition;
 }
 
-/** The log of a node at rest. `history` is undefined when its file is missing. */
+/** The WAL state of a stopped node. `history` is undefined when its file is missing. */
 export interface NodeLog {
   readonly control: ControlData;
   readonly history: readonly TimelineSwitch[] | undefined;
 }
 
 /**
- * `prefix`: the node's log is a beginning of the upstream's. `diverged`: it has more than that, from `forkedAt` on at the latest;
- * `0/0` when that cannot be told. `foreign`: another database.
+ * `prefix`: the node's WAL is a prefix of the upstream's. `diverged`: it has WAL that the upstream lacks, from `forkedAt` at the latest
+ * (`0/0` if unknown). `foreign`: it belongs to another database system.
  */
 export type LogRelation = { readonly kind: 'prefix' | 'foreign' } | { readonly kind: 'diverged'; readonly forkedAt: LogPosition };
 
@@ -140,12 +140,11 @@ export const timelineAtRest = (control: ControlData): number => (wasReplica(cont
 export const wasReplica = ({ state }: ControlData): boolean => state === 'shut down in recovery' || state === 'in archive recovery';
 
 /**
- * Compares a node at rest with its new upstream by where their timelines began: two replicas that were promoted independently both
- * call theirs 2.
+ * Compares a stopped node with its new upstream by timeline switch points: replicas that were promoted independently choose the same timeline ID.
  *
  * After a clean stop the shutdown checkpoint is the newest record, and its *start* is what pg_control knows; a timeline
  * switches at the *end* of a record. So the log is a prefix only when the checkpoint starts strictly before the switch; a
- * replica's recovery end is an end itself and may be equal. After a crash nobody knows how far the log goes: diverged.
+ * replica's recovery end is the end of a record and may be equal. After a crash the end of the WAL is unknown, which counts as diverged.
  */
 export const relationOf = ({ control, history }: NodeLog, upstream: UpstreamLog): LogRelation => {
   if (control.systemIdentifier !== upstream.systemIdentifier) return { kind: 'foreign' };
@@ -178,8 +177,8 @@ export interface ReceivedLog {
 }
 
 /**
- * Reports whether `own` is to be preferred to `other`: on one branch the longer log, else the newer branch, however long the older one is. Log
- * beyond the place where the cluster's timeline left is what a failover has given up.
+ * Reports whether `own` is preferable to `other`: the longer WAL on the same branch, otherwise the newer branch regardless of length.
+ * WAL beyond the point where the cluster's timeline forked was discarded by a failover.
  */
 export const isAhead = (own: ReceivedLog, other: ReceivedLog): boolean => {
   const [ownPath, otherPath] = [pathOf(own), pathOf(other)];
@@ -192,7 +191,7 @@ export const isAhead = (own: ReceivedLog, other: ReceivedLog): boolean => {
   return isOwnEnd && isOtherEnd ? compareLsn(ownPart.switchedAt, otherPart.switchedAt) > 0 : isOtherEnd;
 };
 
-/** The timelines that the log has something of, each with its end there. A replica gets a timeline's first file from its start, so from before the switch. */
+/** The timelines that the WAL covers, each with its end. A replica receives a timeline's first segment from its start, which precedes the switch. */
 const pathOf = ({ position, timeline, history }: ReceivedLog): TimelineSwitch[] => {
   const left = history.filter(({ switchedAt }) => compareLsn(switchedAt, position) < 0);
   return [...left, { timeline: history[left.length]?.timeline ?? timeline, switchedAt: position }];

@@ -27,7 +27,7 @@ export const PASSWORDS: ClientPasswords = {
   endSessions: (node, account, { superuser }) =>
     withSession(node, superuser, async (session) => {
       const names = (await rolesOf(session, account)).map(({ name }) => name);
-      // All are signalled first: waiting takes 100 ms for each that is still there.
+      // Signal all backends first: waiting takes 100 ms for each one that is still running.
       for (const waitMs of [0, TERMINATE_TIMEOUT_MS]) {
         await session.query(`select pg_terminate_backend(pid, $2) from pg_stat_activity where usename = any($1) and backend_type = 'client backend'`, [names, waitMs]);
       }
@@ -52,14 +52,14 @@ export const resetLogin = async (session: Session, credentials: EngineCredential
   for (const name of await changedRoles(session, credentials, login)) if (name !== current.user) await session.query(`alter role ${quoteIdentifier(name)} password null`);
 };
 
-/** The logins to which somebody has given another password than those in `credentials`. */
+/** Returns the logins whose password differs from the one in `credentials`. */
 export const usersWithOtherPassword = async (session: Session, credentials: EngineCredentials): Promise<LoginWithOwnPassword[]> => {
   const found: LoginWithOwnPassword[] = [];
   for (const login of CLIENT_LOGINS) if ((await changedRoles(session, credentials, login)).length > 0) found.push(login);
   return found;
 };
 
-/** Looks at both roles of the account: a session of the alternate role can set the password of either. */
+/** Checks both roles of the account: a session of the alternate role can set the password of either. */
 const changedRoles = async (session: Session, credentials: EngineCredentials, login: LoginWithOwnPassword): Promise<string[]> => {
   const [account, current] = [userOf(credentials, login), clientUserOf(credentials, login)];
   if (!account || !current) return [];
@@ -69,7 +69,7 @@ const changedRoles = async (session: Session, credentials: EngineCredentials, lo
   return [...new Set([current.user, ...verifiers.keys()])].filter((name) => !isKnown(name));
 };
 
-/** The account's role, and its alternate where there is one. */
+/** Returns the account's role and its alternate, if any. */
 const rolesOf = (session: Session, account: string): Promise<{ name: string; verifier: string | null }[]> =>
   session.query(
     `select rolname as name, rolpassword as verifier from pg_authid where rolname = $1 or (rolname = $2 and shobj_description(oid, 'pg_authid') = $3)`,

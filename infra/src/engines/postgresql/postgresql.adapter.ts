@@ -20,7 +20,7 @@ import { hasMore, prepareSwitchover, promote, stopCleanly, waitForPosition } fro
 
 type OnProgress = (progress: CopyProgress) => void;
 
-/** One that can still hand its log to the replicas has this long for it. */
+/** How long a server that is being halted may take to send its remaining WAL to the replicas. */
 const HALT_TIMEOUT_MS = 10_000;
 
 export interface PostgresqlOptions {
@@ -28,7 +28,7 @@ export interface PostgresqlOptions {
   readonly flavour?: PostgresqlFlavour;
   /** Who may connect to a node, by network; default: loopback for nodes on it, else all. */
   readonly clientNetworks?: ClientNetworks;
-  /** A copy that has not got further for so long is given up. */
+  /** A copy fails after this long without progress. */
   readonly copyStallTimeoutMs?: number;
 }
 
@@ -110,7 +110,7 @@ export class PostgresqlEngine implements ReplicatedEngine {
     return prepareSwitchover(primary, candidate, credentials, others);
   }
 
-  /** A server that is stopped writes nothing, and hands out all its log before it is. */
+  /** Fences by a clean shutdown, which sends all WAL to the connected replicas first. */
   fence(node: EngineNode, _credentials: EngineCredentials, timeoutMs: number): Promise<LogPosition> {
     return stopCleanly(this.server, node, timeoutMs);
   }

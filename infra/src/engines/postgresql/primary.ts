@@ -21,7 +21,7 @@ export const startAsPrimary = async (server: Server, node: EngineNode, credentia
   await prepareForUsers(server, node, credentials);
 };
 
-/** A data directory that is there is complete: it is made under another name, and what a killed try left there is thrown away. */
+/** An existing data directory is complete: it is built under a temporary name, and leftovers of an interrupted attempt are removed. */
 const initialise = async (server: Server, node: EngineNode, credentials: EngineCredentials): Promise<void> => {
   const { machine } = node;
   if (await machine.fileExists(LAYOUT.data)) return;
@@ -56,7 +56,7 @@ const localeOptions = async (node: EngineNode): Promise<string[]> => {
   return [`--locale=${name?.trim() ?? 'C'}`];
 };
 
-/** One rename is atomic: a directory under its final name is whole. */
+/** Renames atomically, so that a directory under its final name is always complete. */
 export const renameDirectory = async (node: EngineNode, from: string, to: string): Promise<void> => {
   await node.machine.run({ argv: ['mv', '-T', pathOn(node, from), pathOn(node, to)], timeoutMs: TOOL_TIMEOUT_MS });
 };

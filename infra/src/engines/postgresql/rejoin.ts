@@ -26,19 +26,19 @@ import { findRefusal, isInRecovery, TOOL_TIMEOUT_MS } from './server.js';
 import { oneRow, type Session, withSession } from './sql.js';
 import { isFollowing, reserveReplica, waitForStreaming } from './streaming.js';
 
-/** A former primary is not served from any more: its clean stop may take this long, then it is ended by force. */
+/** How long a former primary, which serves no clients, may take to shut down before it is killed. */
 const STOP_TIMEOUT_MS = 60_000;
-/** Copying this much takes about ten minutes on an ordinary disk; meanwhile the cluster has a replica less. Of more, only the log is kept. */
+/** Copying this much takes about ten minutes, during which the cluster lacks a replica. Above this size, only the WAL is kept. */
 const WHOLE_COPY_BYTES_MAX = 64 * 1024 ** 3;
 /** A record's header: it holds the position of the record before it, and a checksum over the record. */
 const RECORD_HEADER_BYTES = 24n;
 
-/** What one rejoin works with: all that a copy needs, too. */
+/** A rejoin takes the same arguments as a copy. */
 type Rejoin = Copy;
 
 /**
- * Makes a former primary a replica in the cheapest way that is certain to be right, and goes on to the next one when the server
- * itself refuses: as it is, by rewind, by a new copy. Data that the upstream may not have is moved aside first.
+ * Turns a former primary into a replica by the cheapest safe method: as it is, by rewind, or by a new copy. Tries the next method if the server
+ * cannot stream. Data that the upstream may not have is moved aside first.
  */
 export const rejoinAsReplica = async (rejoin: Rejoin): Promise<Rejoined> => {
   const { server, node, upstream, credentials } = rejoin;
@@ -57,10 +57,10 @@ export const rejoinAsReplica = async (rejoin: Rejoin): Promise<Rejoined> => {
     await memory.write({ way });
     if (await attempt(rejoin, way, relation, memory)) return memory.finished();
     await server.stopInAnyCase(node, STOP_TIMEOUT_MS);
-    // The server itself says that the logs part, only not where: behind what was compared.
+    // The server reports divergence but not its position, which must be after the compared range.
     if (way === 'as-is') relation = { kind: 'diverged', forkedAt: possible.equalUntil };
   }
-  throw new WrongNodeState(node.name, `${upstream.name} does not feed it, not even after a new copy.`, await server.logTail(node));
+  throw new WrongNodeState(node.name, `${upstream.name} does not stream to it, even after a new copy.`, await server.logTail(node));
 };
 
 export const requireRoomForCopy = async ({ machine, name }: EngineNode, upstream: EngineNode, credentials: EngineCredentials): Promise<void> => {
@@ -91,8 +91,8 @@ interface Possible {
 const ONLY_CLONE = { ways: ['clone'], equalUntil: '0/0' } as const;
 
 /**
- * A copy is always the last resort, and the only way for what is not a whole directory of this cluster. Where the machine has no
- * pg_rewind of the server's major, what has diverged is copied; the answer and its fact say so.
+ * A copy is the last resort, and the only method for an incomplete or foreign data directory. If the machine has no pg_rewind of the
+ * server's major version, a diverged node is copied too; the result and its fact record that.
  */
 const possibleWays = async (rejoin: Rejoin, log: UpstreamLog): Promise<Possible> => {
   const { server, node } = rejoin;
@@ -108,7 +108,7 @@ const possibleWays = async (rejoin: Rejoin, log: UpstreamLog): Promise<Possible>
   const comparison = await compareLogs(rejoin, common, BigInt(control.segmentBytes));
   if (comparison === 'different') return { ...ONLY_CLONE, relation: { kind: 'diverged', forkedAt: '0/0' } };
   if (comparison === 'gone') return { ...ONLY_CLONE, relation };
-  // pg_rewind takes two logs on timelines of one number for the same, and does nothing.
+  // pg_rewind does nothing if both servers have the same timeline ID.
   const canRewind = timeline !== log.timeline && (await isOfServersMajor(node, await server.program(node, 'pg_rewind')));
   const beyondAsIs: Rejoined['way'][] = canRewind ? ['rewind', 'clone'] : ['clone'];
   return { ways: relation.kind === 'prefix' ? ['as-is', ...beyondAsIs] : beyondAsIs, relation, equalUntil: formatLsn(common) };
@@ -116,7 +116,7 @@ const possibleWays = async (rejoin: Rejoin, log: UpstreamLog): Promise<Possible>
 
 /**
  * Compares the newest log file that both have in common, up to `end`. Histories alone do not tell two replicas apart that were
- * promoted at the same position. `gone`: the upstream has removed that file, so it cannot feed the node either.
+ * promoted at the same position. `gone`: the upstream has removed that file, so it cannot stream to the node either.
  */
 const compareLogs = async ({ node, upstream, credentials }: Rejoin, end: bigint, segmentBytes: bigint): Promise<'same' | 'different' | 'gone'> => {
   if (end === 0n) return 'gone';
@@ -139,7 +139,7 @@ const compareLogs = async ({ node, upstream, credentials }: Rejoin, end: bigint,
   return stdout.startsWith(there.hash) ? 'same' : 'different';
 };
 
-/** Whether the node streams, or at least was not refused, after going this way. */
+/** Tries one method. Reports whether the node then streams, or at least was not rejected. */
 const attempt = async (rejoin: Rejoin, way: Rejoined['way'], relation: LogRelation, memory: Memory): Promise<boolean> => {
   const { server, node, upstream, credentials, signal } = rejoin;
   if (way === 'rewind' && !(await rewind(rejoin, relation, memory))) return false;
@@ -159,7 +159,7 @@ const attempt = async (rejoin: Rejoin, way: Rejoined['way'], relation: LogRelati
   return (await findRefusal(node)) === undefined;
 };
 
-/** A former primary's slots would keep its log for ever now that nobody streams from it. The server is stopped, so they are only files. */
+/** A former primary's unused slots would retain WAL forever. The server is stopped, so their files can simply be removed. */
 const forgetSlots = async (node: EngineNode): Promise<void> => {
   const path = `${LAYOUT.data}/pg_replslot`;
   await node.machine.removePath(path);
@@ -167,15 +167,14 @@ const forgetSlots = async (node: EngineNode): Promise<void> => {
 };
 
 /**
- * Moves the data directory aside where the disk has room for it beside a new copy; else only the log that the upstream does not
- * have, and removes the rest.
+ * Moves the data directory aside if the disk has room for it and a new copy. Otherwise keeps only the WAL that the upstream lacks.
  *
- * @throws NoRoomForFormerData before anything is removed, when that log is not all there any more
+ * @throws NoRoomForFormerData before anything is removed, when part of that WAL is already gone
  * @throws NotEnoughDisk before anything is removed, when the copy would not fit even then
  */
 const clearForCopy = async ({ node, upstream, credentials, signal }: Rejoin, relation: LogRelation, memory: Memory): Promise<void> => {
   const { machine } = node;
-  // What a rewind has begun to change: its former state was kept before.
+  // Left by an interrupted rewind. The data was kept before the rewind began.
   await machine.removePath(LAYOUT.rewinding);
   if (!(await machine.fileExists(LAYOUT.data))) return;
   const copyBytes = await withSession(upstream, credentials.superuser, copyBytesOf);
@@ -192,7 +191,7 @@ const clearForCopy = async ({ node, upstream, credentials, signal }: Rejoin, rel
   await machine.removePath(LAYOUT.data);
 };
 
-/** The files of the log from a position on, and of its timelines; undefined where the log does not reach back so far any more. */
+/** Returns the WAL segments from a position on and the history files; undefined if the WAL no longer reaches back that far. */
 const logSince = async (node: EngineNode, position: LogPosition, segmentBytes: number): Promise<string[] | undefined> => {
   const { stdout } = await node.machine.run({ argv: ['ls', pathOn(node, `${LAYOUT.data}/pg_wal`)], timeoutMs: TOOL_TIMEOUT_MS });
   const first = segmentSuffix(parseLsn(position), BigInt(segmentBytes));
@@ -203,8 +202,8 @@ const logSince = async (node: EngineNode, position: LogPosition, segmentBytes: n
 };
 
 /**
- * Undoes what the upstream does not have, after a copy of it was kept. The directory carries another name meanwhile: after a kill,
- * or when pg_rewind fails in the middle, nobody can tell its state, and it is copied anew. Answers false when this way is closed.
+ * Keeps a copy of the diverged data, then runs pg_rewind. The directory is renamed meanwhile: after an interruption or a failure its state
+ * is unknown, and a new copy replaces it. Returns false if rewinding is not possible.
  */
 const rewind = async (rejoin: Rejoin, relation: LogRelation, memory: Memory): Promise<boolean> => {
   const { server, node, upstream, credentials, signal } = rejoin;
@@ -232,7 +231,7 @@ const rewind = async (rejoin: Rejoin, relation: LogRelation, memory: Memory): Pr
   return true;
 };
 
-/** Copies the data directory, or at least the log that is about to be undone. Answers false when not even that fits, or is all there. */
+/** Copies the data directory, or at least the WAL that is about to be undone. Returns false if that WAL does not fit or is incomplete. */
 const keepBeforeRewind = async ({ node, signal }: Rejoin, relation: LogRelation, memory: Memory): Promise<boolean> => {
   const { machine } = node;
   const ownBytes = await sizeOnDisk(machine, LAYOUT.data, signal);
@@ -246,17 +245,14 @@ const keepBeforeRewind = async ({ node, signal }: Rejoin, relation: LogRelation,
   return true;
 };
 
-/** 18's pg_rewind fails on a server of 17, after it has begun to write. False also where there is none: its exit code is then 126 or 127. */
+/** pg_rewind 18 fails on a version 17 server after it has begun to write. Also false if the program is missing (exit code 126 or 127). */
 const isOfServersMajor = async (node: EngineNode, program: string): Promise<boolean> => {
   const { exitCode, stdout } = await node.machine.exec({ argv: [program, '--version'], timeoutMs: TOOL_TIMEOUT_MS });
   const version = /(\d+)(\.\d+)*/.exec(stdout)?.[0] ?? '';
   return exitCode === 0 && majorOf(version) === majorOf(node.engineVersion);
 };
 
-/**
- * pg_rewind needs a directory that was stopped cleanly. After a crash the server itself repairs that, alone with one
- * session on its standard input, so that no client can write.
- */
+/** pg_rewind needs a clean shutdown. Runs crash recovery in single-user mode, so that no client can write. */
 const recoverFromCrash = async ({ server, node, signal }: Rejoin): Promise<void> => {
   if (isCleanlyStopped(await server.controlData(node))) return;
   await node.machine.removePath(`${LAYOUT.data}/standby.signal`);
@@ -290,7 +286,7 @@ interface Remembered extends Partial<Rejoined> {
   readonly finished: boolean;
 }
 
-/** What a rejoin has done so far, in a file on the node: a call that is repeated after a kill, or after its end, answers the same. */
+/** Records the progress of a rejoin in a file on the node, so that a repeated call returns the same result. */
 class Memory {
   readonly segmentBytes: number;
   private readonly blank: Remembered;
@@ -305,20 +301,20 @@ class Memory {
     this.current = this.blank;
   }
 
-  /** Goes on with what a killed call wrote, and forgets earlier rejoins. */
+  /** Resumes from the record of an interrupted call, and discards that of an earlier rejoin. */
   async begin(): Promise<void> {
     const found = await this.read();
     this.current = found?.finished === false ? found : this.blank;
   }
 
-  /** The answer; `as-is` when another call than a rejoin made the node follow its upstream. */
+  /** Returns the result; `as-is` if the node began to follow its upstream without a rejoin. */
   async finished(): Promise<Rejoined> {
     const { way = 'as-is', kept } = (await this.read()) ?? this.blank;
     await this.write({ way, ...(kept === undefined ? {} : { kept }), finished: true });
     return { way, ...(kept === undefined ? {} : { kept }) };
   }
 
-  /** Of several, the answer names the first: what is kept after a rewind is what the rewind made. */
+  /** If data is kept more than once, the result names the first copy: later ones were already changed by the rewind. */
   async keep(contents: KeptData['contents']): Promise<KeptData> {
     const kept = await planToKeep(this.rejoin.node.machine, contents);
     if (this.current.kept === undefined) await this.write({ kept });

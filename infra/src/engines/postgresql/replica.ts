@@ -9,7 +9,7 @@ import { reloadConfiguration, waitUntilInForce } from './settings.js';
 import { isConnectionProblem, oneRow, type Session, withSession } from './sql.js';
 import { waitFor } from '../../engine-support/waiting.js';
 
-/** A replica that has not come one byte further in this time will not catch up by waiting. */
+/** A replica without any progress for this long is considered stalled. */
 const STALL_TIMEOUT_MS = 60_000;
 
 export const upstreamSettings = (node: EngineNode, upstream: EngineNode, credentials: EngineCredentials): UpstreamSettings => ({
@@ -23,8 +23,8 @@ export const upstreamSettings = (node: EngineNode, upstream: EngineNode, credent
 });
 
 /**
- * Makes a node with a copy follow `upstream`: by starting it, or by reload when it runs. Answers when the setting is in force. Whoever has a
- * replica may be succeeded by it, so this is when the upstream's log is made ready for that: see `endFirstLogFile`.
+ * Makes a node that has data follow `upstream`, by starting it or by a reload. Returns when the setting is in effect. The replica may be
+ * promoted later, so this also prepares the upstream's WAL for that: see `endFirstLogFile`.
  */
 export const followUpstream = async (server: Server, node: EngineNode, upstream: EngineNode, credentials: EngineCredentials): Promise<void> => {
   const settings = upstreamSettings(node, upstream, credentials);
@@ -42,9 +42,9 @@ export const followUpstream = async (server: Server, node: EngineNode, upstream:
 };
 
 /**
- * Has a promoted primary go on in a new log file when it still writes the first one of its timeline. With `archive_mode`, a promotion
- * renames the unfinished file of the timeline that ends to `….partial`. Were that its first file, too, no replica that was away since before
- * it began could be fed any more: its log would have a hole.
+ * Switches to a new WAL segment if a promoted primary is still writing the first segment of its timeline. With `archive_mode`, a promotion
+ * renames the old timeline's last segment to `….partial`. If that were also its first segment, a replica that has been down since before
+ * that timeline began would find a gap in the WAL and could not catch up.
  */
 const endFirstLogFile = async (session: Session): Promise<void> => {
   if (await isInRecovery(session)) return;
@@ -72,7 +72,7 @@ const progressOf = (session: Session): Promise<ReplicaProgress & Record<string, 
             exists (select from pg_stat_wal_receiver where status = 'streaming') as streaming`,
   );
 
-/** What the upstream has on its disk now, whatever its role. */
+/** Returns the upstream's current WAL position on disk, whatever its role. */
 const positionOf = async (session: Session): Promise<string> =>
   (
     await oneRow<{ position: string }>(
@@ -82,8 +82,8 @@ const positionOf = async (session: Session): Promise<string> =>
   ).position;
 
 /**
- * Waits until the replica streams from this very upstream and has replayed what the upstream had at the call. However long that
- * takes: it gives up only when there is no progress for a minute, or when the signal ends it.
+ * Waits until the replica streams from this upstream and has replayed what the upstream had at the time of the call.
+ * Fails only after a minute without progress, or when the signal is aborted.
  */
 export const waitUntilCaughtUp = async (
   server: Server,

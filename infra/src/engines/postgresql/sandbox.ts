@@ -38,12 +38,12 @@ const ISOLATED = {
 /** How the server reports corrupt data files. Corrupt WAL is not among them: it may be the archive's. */
 export const DAMAGE = /(?:ERROR|FATAL|PANIC): +(?:(?:\d+ )?invalid pages? (?:in|among) block|(?:missing|unexpected) chunk|compressed \w+ data is corrupt|could not read block.*read only)/;
 
-/** Trying again with the same backup and time does not help, unless the repository was away. */
+/** Retrying with the same backup and time does not help, unless the repository was unreachable. */
 class BackupNotRestored extends EngineNodeError {
   override readonly name = 'BackupNotRestored';
 }
 
-/** Goes by working directories: a pid file may be from before a reboot. SIGQUIT lets a server release its shared memory. */
+/** Finds processes by working directory: a pid file may predate a reboot. SIGQUIT lets a server release its shared memory. */
 const REMOVE_FOLDER = `
 [ -d "$1" ] || exit 0
 folder=$(realpath "$1")
@@ -117,7 +117,7 @@ export class Sandbox {
     return stdout;
   }
 
-  /** Starts archive recovery. Returns true when the server takes writes, and false when it has ended instead. */
+  /** Starts archive recovery. Returns true when the server accepts writes, and false if it exits instead. */
   async recover(recovery: Readonly<Record<string, string>>): Promise<boolean> {
     const { node, signal } = this.job;
     const { machine } = node;

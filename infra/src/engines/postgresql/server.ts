@@ -8,7 +8,7 @@ import { CANNOT_CONNECT_NOW, errorCode, isConnectionProblem, oneRow, type Sessio
 import { readIfThere } from '../../engine-support/kept-data.js';
 import { waitFor, whileWriting } from '../../engine-support/waiting.js';
 
-/** A server that does not even listen after this long will not. */
+/** How long a starting server may take to listen. */
 const LISTEN_TIMEOUT_MS = 60_000;
 const START_POLL_MS = 10;
 /** Reading the log costs more than a connection: about twice a second is enough. */
@@ -50,7 +50,7 @@ export class Server {
   /**
    * Configuration, access rules and passfile. The files are the same whatever the node's role.
    *
-   * @param like the running server that this node must not be smaller than: its upstream, or itself
+   * @param like the running server whose shared settings are this node's minimum: its upstream, or the node itself
    */
   async writeConfiguration(node: EngineNode, credentials: EngineCredentials, like?: EngineNode): Promise<void> {
     const { machine } = node;
@@ -75,7 +75,7 @@ export class Server {
       machine.writeFile(LAYOUT.passfile, renderPassfile(credentials.replication), { mode: 0o600 }),
       this.clearAutoConfig(node),
       shared ? machine.writeFile(LAYOUT.sharedConfig, renderSharedConfig(shared), { mode: 0o600 }) : this.writeIfMissing(node, LAYOUT.sharedConfig, renderSharedConfig()),
-      // PostgreSQL remarks on missing includes at every reload; what stands in existing ones is the node's role and stays.
+      // PostgreSQL logs missing include files at every reload. Existing ones define the node's role and are left unchanged.
       ...[LAYOUT.upstreamConfig, LAYOUT.syncConfig].map((path) => this.writeIfMissing(node, path)),
     ]);
   }
@@ -84,7 +84,7 @@ export class Server {
     if (!(await node.machine.fileExists(path))) await node.machine.writeFile(path, text, { mode: 0o600 });
   }
 
-  /** ALTER SYSTEM writes into the data directory, which copies carry along, and wins over every file. */
+  /** ALTER SYSTEM settings override every other file, and are copied with the data directory. */
   async clearAutoConfig(node: EngineNode): Promise<void> {
     const path = `${LAYOUT.data}/postgresql.auto.conf`;
     const text = await readIfThere(node.machine, path);
@@ -114,7 +114,7 @@ export class Server {
     await node.machine.ensureService(spec);
   }
 
-  /** Starts it and answers when it accepts connections, in whatever role its files say. */
+  /** Starts the server in the role that its files define. Returns when it accepts connections. */
   async start(node: EngineNode, credentials: EngineCredentials): Promise<void> {
     if (!(await node.machine.fileExists(`${LAYOUT.data}/PG_VERSION`))) {
       throw new WrongNodeState(node.name, 'it has no complete data directory.');
@@ -126,8 +126,8 @@ export class Server {
   }
 
   /**
-   * Waits until `probe` goes through. While the server says that it is starting up, it is given all the time recovery needs;
-   * one that does not listen is given a minute, and one that says it can never follow its upstream no more time at all.
+   * Waits until `probe` succeeds. There is no time limit while the server reports that it is starting up. Fails after a minute if the server
+   * does not listen, and immediately if it logs that it cannot follow its upstream.
    */
   async waitUntilAccepting(node: EngineNode, probe: () => Promise<void>): Promise<void> {
     let silentSince = performance.now();
@@ -164,18 +164,18 @@ export class Server {
     return (await node.machine.serviceStatus(SERVICE)).state === 'running';
   }
 
-  /** Stops it in good order if it can, else by force; the next start then does crash recovery. */
+  /** Stops the server cleanly if possible, otherwise by force; the next start then runs crash recovery. */
   async stopInAnyCase(node: EngineNode, timeoutMs: number): Promise<void> {
     await this.stop(node, { timeoutMs, killAfterTimeout: true });
   }
 
-  /** Also for one that is down at the moment, so that it is not started again. Nothing to do where there is no service. */
+  /** Also stops a service that is currently down, so that it is not restarted. Does nothing if there is no service. */
   async stop(node: EngineNode, options: Parameters<Machine['stopService']>[1]): Promise<void> {
     const { state } = await node.machine.serviceStatus(SERVICE);
     if (state !== 'absent') await node.machine.stopService(SERVICE, options);
   }
 
-  /** What the files of a stopped node say. */
+  /** Reads pg_control of a stopped node. */
   async controlData(node: EngineNode): Promise<ControlData> {
     const { stdout } = await node.machine.run({
       argv: [await this.program(node, 'pg_controldata'), '-D', pathOn(node, LAYOUT.data)],
@@ -199,7 +199,7 @@ const sharedSettingsOf = (node: EngineNode, credentials: EngineCredentials): Pro
 /** pg_isready's exit code for a server that is there but does not accept connections yet. */
 const REJECTED = 1;
 
-/** What pg_isready found, in the codes that a connection would have given. */
+/** The result of pg_isready, with the error code that a connection attempt would have given. */
 class NotReady extends Error {
   constructor(readonly code: string) {
     super(`The server does not accept connections: ${code}.`);
@@ -211,7 +211,7 @@ export const isInRecovery = async (session: Session): Promise<boolean> =>
 
 const REFUSAL_LOG_LINES = 200;
 
-/** What a replica prints when its log and its upstream's can never meet. From xlogrecovery.c, walreceiver.c, walsender.c. */
+/** What a replica logs when it can never follow its upstream. From xlogrecovery.c, walreceiver.c, walsender.c. */
 const REFUSALS: readonly RegExp[] = [
   /requested WAL segment \S+ has already been removed/,
   /requested starting point \S+ on timeline \d+ is not in this server's history/,
@@ -225,7 +225,7 @@ const REFUSALS: readonly RegExp[] = [
 /** The last line in which the server, since it started, said that it cannot follow; undefined when there is none. */
 export const findRefusal = async (node: EngineNode): Promise<string | undefined> => refusalIn(await node.machine.serviceLog(SERVICE, REFUSAL_LOG_LINES));
 
-/** Only lines after the newest start count: older ones are of another life. */
+/** Considers only lines after the most recent server start. */
 export const refusalIn = (lines: readonly string[]): string | undefined => {
   const start = lines.findLastIndex((line) => /starting PostgreSQL \d/.test(line));
   return lines.slice(start + 1).findLast((line) => REFUSALS.some((refusal) => refusal.test(line)));

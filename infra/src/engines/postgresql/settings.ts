@@ -17,8 +17,8 @@ const OPEN_CATEGORIES =
   /^(?:Autovacuum|Client Connection Defaults \/ (?:Locale and Formatting|Statement Behavior)|Connections and Authentication \/ TCP Settings|Lock Management|Query Tuning|Reporting and Logging \/ (?:What|When) to Log|Resource Usage|Statistics|Vacuuming|Write-Ahead Log \/ (?:Checkpoints|Settings))/;
 const FURTHER_OPEN_PARAMETERS = /^(?:max_connections|hot_standby_feedback|max_slot_wal_keep_size|max_standby_.*|track_commit_timestamp|(?:auto_explain|pg_stat_statements|plpgsql|timescaledb)\..*)$/;
 /**
- * Brings a running node to what is wanted of it, and changes nothing that is so already: configuration files, parameters, users with
- * their rights. Everything that a reload can change is in force when it answers.
+ * Applies configuration files, parameters, users and privileges to a running node, changing only what differs.
+ * Everything that a reload can change is in effect on return.
  */
 export const configure = async (server: Server, node: EngineNode, settings: NodeSettings, credentials: EngineCredentials): Promise<Configured> => {
   const parameters = Object.entries(settings.parameters ?? {});
@@ -41,10 +41,9 @@ export const configure = async (server: Server, node: EngineNode, settings: Node
 };
 
 /**
- * Whether the value is another one than was set before, and in force only after a restart. Goes by the server's own list: it takes a name in
- * capitals, too, and every major has other parameters.
+ * Reports whether the value has changed and needs a restart. Uses pg_settings: names are case-insensitive, and parameters differ between versions.
  *
- * @throws ParameterRefused when the parameter is not open to users; anybody may go back to Holdfast's value
+ * @throws ParameterRefused when users may not set the parameter; they may still reset it to Holdfast's value
  */
 const isNewForNextStart = async (node: EngineNode, session: Session, name: string, value: string | null): Promise<boolean> => {
   const [found] = await session.query<{ name: string; category: string; context: string; before: string | null }>(
@@ -61,8 +60,8 @@ const isNewForNextStart = async (node: EngineNode, session: Session, name: strin
 };
 
 /**
- * Allocates what a server allocates when it starts, beside the data of the running one, and ends. `--check` is what initdb finds out with what a
- * machine can bear. The limit is on address space: systems promise more memory than there is.
+ * Allocates what a starting server would, in a scratch directory, and exits. initdb uses `--check` in the same way to probe a machine's limits.
+ * The address space is limited because operating systems overcommit memory.
  */
 const TRY_TO_START = `
 trap 'rm -rf start-check' EXIT
@@ -72,7 +71,7 @@ const HAS_CHECK_SINCE = 15;
 /** What the program itself and its libraries take of the address space; less than 200 MB were seen. */
 const PROGRAM_BYTES = 512 * 1024 ** 2;
 
-/** A server that does not start cannot be told another value, so it is tried out first. */
+/** Tests the settings first: a server that does not start cannot run ALTER SYSTEM to correct them. */
 const refuseUnlessItStarts = async (server: Server, node: EngineNode, settings: readonly string[]): Promise<void> => {
   const { machine } = node;
   const { memoryTotalBytes } = await machine.metrics();
@@ -90,7 +89,7 @@ const refuseUnlessItStarts = async (server: Server, node: EngineNode, settings: 
   throw new ParameterRefused(node.name, `PostgreSQL would not start again on this machine with ${settings.join(', ')}: ${reason}`);
 };
 
-/** ALTER SYSTEM refuses a value that the parameter cannot have, before it is written down. Copies bring it along. */
+/** ALTER SYSTEM validates the value before storing it. Copies of the node inherit the setting. */
 const setParameter = async (node: EngineNode, session: Session, name: string, value: string | null): Promise<void> => {
   try {
     await session.query(value === null ? `alter system reset ${quoteIdentifier(name)}` : `alter system set ${quoteIdentifier(name)} = ${quoteLiteral(value)}`);
@@ -107,13 +106,13 @@ export const prepareForUsers = async ({ flavour }: Server, node: EngineNode, cre
   const major = majorOf(node.engineVersion);
   await withSession(node, superuser, async (session) => {
     await ensureUsers(session, credentials, major);
-    // It shows the statements of all databases.
+    // The view shows the statements of all databases.
     await session.query('create extension if not exists pg_stat_statements schema public');
-    // Before 15, everybody could leave objects there, and so in each database that is made later.
+    // Before version 15, any user could create objects in template1, and so in every database created later.
     await session.query('revoke connect on database template1 from public');
     await ensureDatabase(session, application);
   });
-  // The template among them, and so each database that is made from it later.
+  // Includes the template, and so every database created from it later.
   if (administrator) await inEachDatabase(node, superuser, (session) => ensureAdministratorFunctions(session, administrator, major));
   await withSession(node, { ...superuser, database: application.database }, async (session) => {
     // Only a superuser may make an extension that the server preloads; replicas get it with the rest of the database.
@@ -121,7 +120,7 @@ export const prepareForUsers = async ({ flavour }: Server, node: EngineNode, cre
   });
 };
 
-/** Has every process of the server read its files again, after what ALTER SYSTEM put over them is gone. */
+/** Resets ALTER SYSTEM overrides of the driver's settings, then reloads the configuration. */
 export const reloadConfiguration = async (session: Session): Promise<void> => {
   await resetOwnedSettings(session, OWNED_RELOADABLE);
   await session.query('select pg_reload_conf()');
@@ -140,7 +139,7 @@ export const waitUntilInForce = async (node: EngineNode, session: Session, setti
   );
 };
 
-/** Answers when this session, and so each that begins from now on, has the files' values. */
+/** Returns when this session, and so every new session, has reloaded the configuration. */
 const reloadAndWait = async (node: EngineNode, session: Session): Promise<void> => {
   const loadedAt = async (): Promise<string> => (await oneRow<{ at: string }>(session, 'select pg_conf_load_time()::text as at')).at;
   const before = await loadedAt();
@@ -151,10 +150,7 @@ const reloadAndWait = async (node: EngineNode, session: Session): Promise<void> 
   });
 };
 
-/**
- * Sets which replicas must confirm a commit, and answers when commits obey it. On a replica the setting rests until its
- * promotion.
- */
+/** Sets which replicas must confirm a commit, and returns when that is in effect. On a replica, it takes effect at promotion. */
 export const setSyncPolicy = async (node: EngineNode, policy: SyncPolicy, credentials: EngineCredentials): Promise<void> => {
   const names = synchronousStandbyNames(policy);
   await node.machine.writeFile(LAYOUT.syncConfig, renderSyncConfig(policy), { mode: 0o600 });
@@ -165,7 +161,7 @@ export const setSyncPolicy = async (node: EngineNode, policy: SyncPolicy, creden
     const members = policy.required === 0 ? [] : [...policy.among];
     await waitFor(
       async () => {
-        // Each sender takes the rule over by itself; those named count once they say so.
+        // Each WAL sender applies the setting independently, so wait until all report it.
         const different = await session.query(
           `select application_name from pg_stat_replication
            where state = 'streaming' and (sync_state = 'quorum') is distinct from (application_name = any($1))`,
@@ -189,7 +185,7 @@ const SUMMARIZES_SINCE = 17;
 
 const canSummarize = (node: EngineNode): boolean => majorOf(node.engineVersion) >= SUMMARIZES_SINCE;
 
-/** Reports whether it runs. It is not started while a segment is left that a promotion has renamed: it would never get past that. */
+/** Reports whether the summarizer runs. It is not started while a segment renamed by a promotion remains: it would be stuck there. */
 export const startSummarizer = async (node: EngineNode, session: Session): Promise<boolean> => {
   if (!canSummarize(node) || (await stopStuckSummarizer(node, session))) return false;
   if (await isOn(session)) return true;
@@ -202,7 +198,7 @@ export const stopSummarizer = async (node: EngineNode, session: Session): Promis
   if (canSummarize(node) && (await isOn(session))) await turn(node, session, 'off');
 };
 
-/** Stops one that keeps more WAL than a slot may, and reports whether it did. */
+/** Stops the summarizer if it retains more WAL than a slot may. Reports whether it was stopped. */
 export const stopStuckSummarizer = async (node: EngineNode, session: Session): Promise<boolean> => {
   if (!canSummarize(node)) return false;
   const stuck = await session.query(
@@ -223,8 +219,8 @@ const turn = async (node: EngineNode, session: Session, value: 'on' | 'off'): Pr
 };
 
 /**
- * The files, then a reload: both work on the machine, so that a certificate that has expired can be replaced although nobody trusts the server any
- * more. Sessions that are open go on with what they have.
+ * Writes the certificate files and reloads. Neither needs a database connection, so an expired certificate can be replaced too.
+ * Open sessions are not affected.
  */
 export const certify = async (server: Server, node: EngineNode, identity: ServerIdentity, credentials?: EngineCredentials): Promise<boolean> => {
   const { machine } = node;
@@ -253,7 +249,7 @@ const waitUntilShown = async (node: EngineNode, { certificate }: ServerIdentity,
       try {
         return (await withSession(node, superuser, async ({ fingerprint }) => fingerprint)) === fingerprint256 ? true : undefined;
       } catch (error) {
-        // Until the reload it shows the former one, or none.
+        // Until the reload, the server presents the old certificate or none.
         if (error instanceof ServerNotProven || isConnectionProblem(error)) return undefined;
         throw error;
       }

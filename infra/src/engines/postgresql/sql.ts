@@ -7,14 +7,13 @@ import { ServerNotProven, tlsTo, unprovenOr, withAnswerLimit } from '../../engin
 import { NodeNotAnswering } from '../../engine-support/node-errors.js';
 import { ADDRESS_UNREACHABLE_CODES } from '../../networks/index.js';
 
-/** Limits of one look at a server; waits have deadlines of their own around it. */
+/** Timeouts of a single attempt; polling loops have their own deadlines. */
 const CONNECT_TIMEOUT_MS = 3_000;
 const QUERY_TIMEOUT_MS = 30_000;
 
 /** What the server's views call the control plane's connections. */
 export const OWN_APPLICATION_NAME = 'holdfast';
 
-/** Whom to connect as. */
 export interface Login {
   readonly user: string;
   readonly password: string;
@@ -26,17 +25,17 @@ export interface Login {
 export type Row = Readonly<Record<string, unknown>>;
 export type Value = string | number | null | readonly string[];
 
-/** Thrown when the program on the server's port asks for a password that it could read. It does not get it. */
+/** Thrown when the program on the server's port requests cleartext or MD5 authentication. The password is not sent. */
 export class PasswordNotSent extends Error {
   override readonly name = 'PasswordNotSent';
   constructor(nodeName: string) {
-    super(`${nodeName}: a program on its port asked for the password in clear, as no server of Holdfast does. Find out what listens there.`);
+    super(`${nodeName}: a program on its port asked for the password in clear, which Holdfast servers never do. Find out what listens there.`);
   }
 }
 
 /** One open connection. */
 export interface Session {
-  /** Fingerprint of the certificate that the server has shown; undefined on a connection in clear. */
+  /** Fingerprint of the server's certificate; undefined on an unencrypted connection. */
   readonly fingerprint: string | undefined;
   /** Rows of one statement. Values go as parameters, names through `quoteIdentifier`. */
   query<R extends Row = Row>(sql: string, values?: readonly Value[]): Promise<R[]>;
@@ -64,9 +63,9 @@ export const quoteIdentifier = (name: string): string => pg.escapeIdentifier(nam
 export const quoteLiteral = (text: string): string => pg.escapeLiteral(text);
 
 /**
- * What people can set for everybody who connects, for the server or by `ALTER DATABASE … SET`, taken back for this connection. With another
- * `search_path`, a superuser would call functions and operators of the owner's making; statements name the schema of all that is not
- * PostgreSQL's own. Others would keep it out, or end its statements and sessions; a replica refuses everything to a serializable session. The last one keeps them out of what users see of theirs.
+ * Overrides settings that users can change for the server or with `ALTER DATABASE … SET`. With another `search_path`, the superuser could call the
+ * owner's functions and operators; statements therefore schema-qualify everything that is not built in. Other settings could block the connection or end its
+ * statements and sessions, and a replica rejects serializable transactions. The last setting keeps these statements out of pg_stat_statements.
  */
 const OWN_SETTINGS = [
   'search_path=pg_catalog,pg_temp',
@@ -89,8 +88,7 @@ export const ownOptions = (login: Pick<Login, 'isUnprivileged'>): string =>
  * Opens a connection to the node, lets `work` use it, and closes it whatever happens. Without a socket left open, a node that
  * is going away never keeps the control plane waiting.
  *
- * When clients hold every connection, those reserved for superusers included, it takes one of those that are set apart for replication:
- * a full server can still be asked and operated.
+ * If all connection slots are taken, including those reserved for superusers, it uses a replication connection, so a full server can still be managed.
  */
 export const withSession = async <T>(node: ServerAddress, login: Login, work: (session: Session) => Promise<T>, options: ConnectOptions = {}): Promise<T> => {
   try {
@@ -131,7 +129,7 @@ const withConnection = async <T>(
   const client = new pg.Client(config);
   // A connection that breaks between two statements is reported by the next statement; without a listener it would end the process.
   client.on('error', options.onBroken ?? (() => undefined));
-  // Our servers know the password by its verifier (SCRAM). Who asks for more is another program on the port of a server that is down.
+  // Holdfast's servers use SCRAM. A request for another method comes from a different program that has taken the port of a stopped server.
   const { connection } = client as unknown as { readonly connection: EventEmitter & { readonly stream: Socket } };
   for (const request of ['authenticationCleartextPassword', 'authenticationMD5Password']) connection.prependListener(request, () => (wantsToReadIt = true));
   try {
@@ -150,7 +148,7 @@ const withConnection = async <T>(
     throw new NodeNotAnswering(node.name, `${node.machine.address}:${node.port}`, messageOf(error), errorCode(error));
   } finally {
     const ended = client.end();
-    // Says goodbye, and does not wait for the answer: a frozen server would never give it. With TLS it is another stream by now.
+    // Do not wait for the server to close the connection: a frozen one never would. With TLS, this stream is not the original socket.
     connection.stream.destroySoon();
     await ended;
   }
@@ -173,7 +171,7 @@ export const inEachDatabase = async (node: ServerAddress, login: Login, work: (s
   }
 };
 
-/** Puts values into a statement as literals, whose types the server finds out as it does those of parameters. */
+/** Substitutes values as literals, whose types the server infers as it does for parameters. */
 export const withValues = (sql: string, values: readonly Value[]): string =>
   sql.replace(/\$(\d+)/g, (_, number: string) => {
     const value = values[Number(number) - 1];
@@ -189,21 +187,21 @@ export const oneRow = async <R extends Row>(session: Session, sql: string, value
   return row;
 };
 
-/** True for errors that say "not now": nobody listens yet, or the connection broke. Wrong passwords and bad SQL are not among them. */
+/** Reports whether the error is a transient connection failure. Wrong passwords and SQL errors are not. */
 export const isConnectionProblem = (error: unknown): boolean => {
   if (error instanceof NodeNotAnswering) return true;
   const code = errorCode(error);
   if (code === TOO_MANY_CONNECTIONS || code.startsWith('57P') || code.startsWith('08')) return true;
   if (ADDRESS_UNREACHABLE_CODES.includes(code)) return true;
   // pg reports its own time limits and broken connections by text only.
-  // A server without a process to spare says so before it encrypts.
+  // A server that cannot fork a backend reports that before the TLS handshake.
   return /error establishing an SSL connection|Connection terminated|Query read timeout|timeout expired|Client has encountered a connection error/.test(messageOf(error));
 };
 
 /** Settings of the driver that take effect by reload. */
 export const OWNED_RELOADABLE: readonly string[] = ['primary_conninfo', 'primary_slot_name', 'synchronous_standby_names'];
 
-/** Takes out what ALTER SYSTEM set, where it would win over the driver's files. */
+/** Resets ALTER SYSTEM settings that would override the driver's files. */
 export const resetOwnedSettings = async (session: Session, names: readonly string[]): Promise<void> => {
   const overridden = await session.query<{ name: string }>(
     `select distinct name from pg_file_settings where name = any($1) and sourcefile like '%/postgresql.auto.conf'`,

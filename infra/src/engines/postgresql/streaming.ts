@@ -15,7 +15,7 @@ const STREAMING_TIMEOUT_MS = 10_000;
 
 const IS_STREAMING = `exists (select from pg_stat_wal_receiver where status = 'streaming')`;
 
-/** Ends when the replica streams, when it says that it cannot, or after a while: then it is busy, which is no refusal. */
+/** Waits until the replica streams or logs that it cannot. A timeout means that it is busy, and is not a refusal. */
 export const waitForStreaming = async (server: Server, node: EngineNode, credentials: EngineCredentials, signal: AbortSignal): Promise<void> => {
   const deadline = performance.now() + STREAMING_TIMEOUT_MS;
   await waitFor(
@@ -42,8 +42,7 @@ const isStreaming = async (node: EngineNode, credentials: EngineCredentials): Pr
 };
 
 /**
- * A replica pauses by itself when its primary was started with more connections than it has: it goes on receiving, shows old data, and
- * needs a restart.
+ * A replica pauses replay when its primary starts with a higher max_connections. It keeps receiving WAL, serves stale data, and needs a restart.
  */
 const REPLAY_IS_PAUSED = `(case when pg_is_in_recovery() then pg_get_wal_replay_pause_state() = 'paused' else false end)`;
 
@@ -84,10 +83,7 @@ type SlotRow = { readonly active_pid: number | null; readonly wal_status: string
 const findSlot = async (session: Session, slot: string): Promise<SlotRow | undefined> =>
   (await session.query<SlotRow>('select active_pid, wal_status from pg_replication_slots where slot_name = $1', [slot]))[0];
 
-/**
- * A physical slot that keeps the log from now on. One whose log is lost already (the replica was away for too long) is made
- * anew: it would refuse the replica for ever.
- */
+/** Creates a physical slot that reserves WAL immediately. Recreates a slot whose WAL is lost, which would reject the replica forever. */
 export const reserveReplica = async (upstream: EngineNode, replicaName: string, credentials: EngineCredentials): Promise<void> => {
   const slot = slotNameOf(replicaName);
   await withSession(upstream, credentials.superuser, async (session) => {
@@ -102,7 +98,7 @@ export const reserveReplica = async (upstream: EngineNode, replicaName: string, 
   });
 };
 
-/** The slot, not used by anybody: what a killed copy left connected is disconnected. */
+/** Returns the slot once it is inactive. Terminates any connection left by an interrupted copy. */
 export const claimSlot = async (upstream: EngineNode, replicaName: string, credentials: EngineCredentials): Promise<string> => {
   const slot = slotNameOf(replicaName);
   await reserveReplica(upstream, replicaName, credentials);
@@ -168,7 +164,7 @@ const OWN_STATE = `
 /** Only a server that runs gives these answers. */
 const REFUSALS = { [CANNOT_CONNECT_NOW]: 'starting', [TOO_MANY_CONNECTIONS]: 'full' } as const;
 
-/** What the node says about itself and, as a primary, about those who stream from it. A node that cannot be asked is not an error. */
+/** Returns the state of the node and, for a primary, of its replicas. An unreachable node is not an error. */
 export const health = async (node: EngineNode, credentials: EngineCredentials): Promise<NodeHealth> => {
   try {
     return await withSession(node, credentials.superuser, lookAt, PROBE);

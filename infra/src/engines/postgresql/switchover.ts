@@ -8,11 +8,11 @@ import { errorCode, isConnectionProblem, oneRow, type Session, withSession } fro
 import { stopSummarizer } from './settings.js';
 import { waitFor } from '../../engine-support/waiting.js';
 
-/** A checkpoint writes all that is dirty; on a slow disk with much memory that takes a while, and clients write on meanwhile. */
+/** Replay is considered finished when its position has not changed for this long. */
 const RESTING_MS = 2_000;
 const REST_TIMEOUT_MS = 60_000;
 const CHECKPOINT_TIMEOUT_MS = 4 * 60_000;
-/** What a replica may still have to replay before a switchover; those who hold it up are ended. */
+/** How long a replica may take to replay before a switchover. Sessions that block replay are terminated. */
 const REPLAY_TIMEOUT_MS = 60_000;
 /** A replica that streams confirms what was just written within milliseconds. */
 const CONFIRM_TIMEOUT_MS = 1_000;
@@ -21,9 +21,9 @@ const IMMEDIATE_STOP_TIMEOUT_MS = 8_000;
 const PROMOTE_TIMEOUT_MS = 60_000;
 
 /**
- * Checkpoints on both, so that the stop writes little and the promotion too. Then the candidate must have replayed what was written, and each sender must have its replica's word for
- * all that was written: a fast shutdown waits for every connected replica, and one that answers no more would hold it up for
- * wal_sender_timeout. Such a sender is ended; the candidate's is a reason not to go on.
+ * Runs checkpoints on both nodes, to shorten the shutdown and the promotion. Then waits until the candidate has replayed the WAL and every replica has
+ * confirmed it: a fast shutdown waits for all connected replicas, up to wal_sender_timeout. Terminates the WAL sender of an unresponsive replica,
+ * and fails if that replica is the candidate.
  */
 export const prepareSwitchover = async (primary: EngineNode, candidate: EngineNode, credentials: EngineCredentials, others: readonly ServerAddress[]): Promise<void> => {
   const patient = { queryTimeoutMs: CHECKPOINT_TIMEOUT_MS };
@@ -49,12 +49,12 @@ export const prepareSwitchover = async (primary: EngineNode, candidate: EngineNo
   );
 };
 
-/** It only saves time, so a replica that is slow or away is not waited for. */
+/** The restartpoint only saves time, so a slow or unreachable replica is skipped. */
 const tryRestartpoint = async (replica: ServerAddress, { superuser }: EngineCredentials): Promise<void> => {
   try {
     await withSession(replica, superuser, (session) => session.query('checkpoint'), { connectTimeoutMs: CONFIRM_TIMEOUT_MS, queryTimeoutMs: CONFIRM_TIMEOUT_MS });
   } catch (error) {
-    // A refusal is no reason to stop either: whether a replica holds up the stop is found out on the primary.
+    // Server errors are ignored too: the check on the primary finds replicas that would delay the shutdown.
     if (!isConnectionProblem(error) && !(error instanceof ServerNotProven) && errorCode(error) === '') throw error;
   }
 };
@@ -67,7 +67,7 @@ const ROOM_BYTES_MIN = 512 * 1024;
 
 interface LogFile {
   readonly position: bigint;
-  /** Where the file ends that is being written. */
+  /** The end of the current WAL segment. */
   readonly end: bigint;
   readonly atMs: number;
 }
@@ -104,7 +104,7 @@ const requireCandidate = async (session: Session, primary: EngineNode, candidate
   if (found.length === 0) throw new ReplicaNotReady(candidate.name, `it does not stream from ${primary.name}.`);
 };
 
-/** A replica that is merely far behind connects again at once and would still hold up the stop: no reason to begin one. */
+/** Fails if a replica is merely far behind: it reconnects at once and would still delay the shutdown. */
 const endSilentSenders = async (session: Session, position: LogPosition, candidate: EngineNode): Promise<void> => {
   const silent = await sendersBehind(session, position);
   if (silent.some((sender) => sender.name === candidate.name)) {
@@ -117,7 +117,7 @@ const endSilentSenders = async (session: Session, position: LogPosition, candida
 
 type Sender = { readonly pid: number; readonly name: string };
 
-/** Senders whose replica has not written the position to its disk, after they had time for it; empty as soon as all have. */
+/** Returns the WAL senders whose replica has not flushed the position in time. Returns early when all have. */
 const sendersBehind = async (session: Session, position: LogPosition): Promise<Sender[]> => {
   const deadline = performance.now() + CONFIRM_TIMEOUT_MS;
   return waitFor(
@@ -130,7 +130,7 @@ const sendersBehind = async (session: Session, position: LogPosition): Promise<S
       );
       return late.length === 0 || performance.now() > deadline ? late : undefined;
     },
-    { timeoutMs: CHECKPOINT_TIMEOUT_MS, onTimeout: () => new Error('Unreachable: the look itself ends at the deadline.') },
+    { timeoutMs: CHECKPOINT_TIMEOUT_MS, onTimeout: () => new Error('Unreachable: the check itself ends at the deadline.') },
   );
 };
 
@@ -162,7 +162,7 @@ export const stopCleanly = async (server: Server, node: EngineNode, timeoutMs: n
   return positionAtRest(server, node);
 };
 
-/** Starts the server and waits for it without a password: a stop has none. */
+/** Starts the server and waits for it without logging in: the caller has no credentials. */
 const serveAgain = async (server: Server, node: EngineNode): Promise<void> => {
   await server.ensureRunning(node);
   await server.waitUntilAcceptingByTool(node);
@@ -218,8 +218,8 @@ const waitForReplay = async (node: EngineNode, credentials: EngineCredentials, {
 };
 
 /**
- * Replay waits for those who read what it is to remove, for as long as `max_standby_streaming_delay` says, which may be for ever. They are ended: a replay
- * that waits already does not hear of a new value. The server does not say whom it waits for, so it is whoever has a transaction.
+ * Replay waits for conflicting queries for up to `max_standby_streaming_delay`, possibly forever, and ignores a new value while it waits.
+ * The server does not report which sessions conflict, so all sessions with an open transaction are terminated.
  */
 const endReadersInTheWay = async (session: Session): Promise<void> => {
   await session.query(
@@ -236,7 +236,7 @@ export const hasMore = async (replica: EngineNode, other: EngineNode, credential
   return isAhead(own, theirs);
 };
 
-/** No function tells the timeline of what was received, once nobody sends any more. The name of the file in which it ends does. */
+/** Once streaming has stopped, no function returns the timeline of the received WAL. It is taken from the name of the last segment. */
 const readReceivedLog = async (node: EngineNode, session: Session): Promise<ReceivedLog> => {
   const position = await endOfLog(node, session);
   const { segment_bytes: segmentBytes } = await oneRow<{ segment_bytes: string }>(session, `select setting as segment_bytes from pg_settings where name = 'wal_segment_size'`);
@@ -253,7 +253,7 @@ const readReceivedLog = async (node: EngineNode, session: Session): Promise<Rece
   return { position, timeline, history: parseTimelineHistory(text), timelineKnownSince: Number(since) };
 };
 
-/** A replica that was restarted since its primary is gone does not know what it had received: it is where its replay comes to rest. */
+/** A replica restarted after losing its primary does not know its receive position, so this waits until replay stops advancing. */
 const endOfLog = (node: EngineNode, session: Session): Promise<LogPosition> => {
   let [before, restingSince] = ['', performance.now()];
   return waitFor(
@@ -267,13 +267,11 @@ const endOfLog = (node: EngineNode, session: Session): Promise<LogPosition> => {
       if (replay !== before) [before, restingSince] = [replay, performance.now()];
       return performance.now() - restingSince >= RESTING_MS ? replay : undefined;
     },
-    { timeoutMs: REST_TIMEOUT_MS, onTimeout: () => new ReplicaNotReady(node.name, 'it still replays its own log, so nobody knows how much it has.') },
+    { timeoutMs: REST_TIMEOUT_MS, onTimeout: () => new ReplicaNotReady(node.name, 'it still replays its own log, so its final position is unknown.') },
   );
 };
 
-/**
- * Promotes and answers when the node writes. Asks without pg_promote's own waiting, which looks only ten times a second.
- */
+/** Promotes the node and returns when it accepts writes. Polls instead of letting pg_promote wait, which checks only every 100 ms. */
 export const promote = async (server: Server, node: EngineNode, credentials: EngineCredentials): Promise<void> => {
   const tooLate = async (): Promise<Error> =>
     new PromotionTimedOut(node.name, `it is still in recovery ${PROMOTE_TIMEOUT_MS} ms after it was told to end it.`, await server.logTail(node));
@@ -301,7 +299,7 @@ const promoteBySession = async (node: EngineNode, session: Session, onTimeout: (
     },
     { timeoutMs: PROMOTE_TIMEOUT_MS, onTimeout },
   );
-  // A transaction that really writes. It must not wait for replicas: they are led here only after the promotion.
+  // Test with a real write. It must not wait for replicas, which are repointed only after the promotion.
   await session.query('begin read write; set local synchronous_commit = local; select pg_current_xact_id(); commit');
   return true;
 };

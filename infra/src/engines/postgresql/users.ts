@@ -11,7 +11,7 @@ const REWIND_FUNCTIONS = [
 ];
 
 /**
- * Roles whose rights the administrator has and may pass on; each as far as the server's major has it. Not pg_read_all_data: it reads
+ * Roles that the administrator has and may grant, if the server's version has them. Not pg_read_all_data: it can read
  * the superuser's password verifier, too.
  */
 const ADMINISTRATOR_ROLES = [
@@ -45,20 +45,20 @@ const ADMINISTRATOR_PARAMETERS = [
 ];
 const GRANTS_PARAMETERS_SINCE = 15;
 const HAS_TRANSACTION_TIMEOUT_SINCE = 17;
-/** Before this major, CREATEROLE gives every role that is no superuser, those included that run programs on the machine. */
+/** Before this version, CREATEROLE can grant any non-superuser role, including those that run programs on the machine. */
 const SAFE_CREATEROLE_SINCE = 16;
 
 /** Extensions of PostgreSQL that are not marked as trusted, and give no way out of the database. */
 const ADMINISTRATOR_EXTENSIONS = ['amcheck', 'pg_buffercache', 'pg_freespacemap', 'pg_prewarm', 'pg_stat_statements', 'pg_visibility', 'pgrowlocks', 'pgstattuple', 'postgres_fdw'];
 
 /**
- * Makes the cluster's users on a primary as far as they are missing. Passwords of Holdfast's own users are set when they differ; those of
- * the application and the administrator belong to their users once they exist.
+ * Creates the cluster's missing users on a primary. Resets the passwords of Holdfast's own users if they differ; those of the application
+ * and the administrator are set only at creation.
  */
 export const ensureUsers = async (session: Session, credentials: EngineCredentials, major: number): Promise<void> => {
   const { superuser, replication, application, administrator } = credentials;
   await ensureUser(session, superuser, 'superuser', 'always');
-  // Goes before what a database sets. A connection cannot take it back by itself: older majors refuse its name.
+  // A role setting overrides a database's. It cannot be a connection option, because older versions reject the name.
   if (major >= HAS_TRANSACTION_TIMEOUT_SINCE) await session.query(`alter role ${quoteIdentifier(superuser.user)} set transaction_timeout = 0`);
   await ensureUser(session, replication, 'nosuperuser replication', 'always');
   await ensureUser(session, application, 'nosuperuser nocreaterole nocreatedb', 'when-created');
@@ -69,26 +69,24 @@ export const ensureUsers = async (session: Session, credentials: EngineCredentia
   if (administrator) await ensureAdministrator(session, administratorOf(administrator), application.user, major);
 };
 
-/** Connections of the check's role at one time: an endpoint opens one after the other. */
+/** Connection limit of the health check role. An endpoint opens one connection at a time. */
 const CHECK_CONNECTIONS_MAX = 10;
 
-/**
- * Everybody may call these, and so fill the disk, or the table of locks that all sessions share. Their signatures differ between majors.
- */
+/** Functions with which any user can fill the disk or the shared lock table. Their signatures differ between versions. */
 const FILLING_FUNCTIONS = `
   select oid::regprocedure::text as signature from pg_proc
   where pronamespace = 'pg_catalog'::regnamespace and (proname ~ '^(lo_|lowrite$|pg_logical_emit_message$)' or proname ~ '^pg_(try_)?advisory_')
     and has_function_privilege('public', oid, 'execute')`;
 
-/** The role cannot raise the first. The others end what hangs, and go before what people have set for all sessions, and what the role has set for itself. */
+/** The role cannot raise temp_file_limit. The other settings end hung sessions, and override server-wide values and any that the role has set. */
 const CHECK_SETTINGS = ['temp_file_limit = 0', `statement_timeout = '5s'`, `idle_session_timeout = '10s'`, `default_transaction_isolation = 'read committed'`];
 
 /**
- * Endpoints ask by this role whether a server follows its primary. HAProxy sends the same bytes each time, so the password comes in clear, and whoever
- * has heard it may do nothing else: the rights that everybody has in the database `postgres` are taken back.
+ * Creates the role with which endpoints check that a server follows its primary. HAProxy sends fixed bytes, so the password is in cleartext.
+ * To make it useless to an eavesdropper, PUBLIC loses CREATE, TEMPORARY and FILLING_FUNCTIONS in the database `postgres`.
  *
  * @param session in that database
- * @param password absent where nobody asks: then nobody knows it
+ * @param password absent if no endpoint runs the check; the role then has no known password
  */
 const ensureCheckRole = async (session: Session, password: string | undefined): Promise<void> => {
   const role = quoteIdentifier(POSTGRESQL_CHECK.account);
@@ -96,7 +94,7 @@ const ensureCheckRole = async (session: Session, password: string | undefined): 
   await session.query('revoke create on schema public from public');
   for (const { signature } of await session.query<{ signature: string }>(FILLING_FUNCTIONS)) await session.query(`revoke execute on function ${signature} from public`);
   await ensureUser(session, { user: POSTGRESQL_CHECK.account, password: password ?? randomUUID() }, `connection limit ${CHECK_CONNECTIONS_MAX}`, password === undefined ? 'when-created' : 'always');
-  // Together, so that no session begins without them.
+  // One transaction, so that no session starts without these settings.
   const settings = ['reset all', `in database ${quoteIdentifier(POSTGRESQL_CHECK.database)} reset all`, ...CHECK_SETTINGS.map((setting) => `set ${setting}`)];
   await session.query(settings.map((setting) => `alter role ${role} ${setting}`).join(';'));
 };
@@ -141,13 +139,13 @@ const queryUnseen = async (session: Session, sql: string): Promise<void> => {
   await session.query(sql);
 };
 
-/** May do what managed services give their customers: everything but what leads out of the database or into Holdfast's own users. */
+/** Grants what managed services typically allow: everything except access to the operating system and to Holdfast's own users. */
 const ensureAdministrator = async (session: Session, administrator: User, application: string, major: number): Promise<void> => {
   const name = quoteIdentifier(administrator.user);
   await ensureUser(session, administrator, `nosuperuser createdb ${major >= SAFE_CREATEROLE_SINCE ? 'createrole' : 'nocreaterole'}`, 'when-created');
   const roles = await session.query<{ rolname: string }>('select rolname from pg_roles where rolname = any($1)', [[...ADMINISTRATOR_ROLES, application]]);
   for (const { rolname } of roles) await session.query(`grant ${quoteIdentifier(rolname)} to ${name} with admin option`);
-  // Else users that it creates would be closed to it.
+  // Otherwise the administrator could not act as the roles that it creates.
   if (major >= SAFE_CREATEROLE_SINCE) await session.query(`alter role ${name} set createrole_self_grant = 'set, inherit'`);
   if (major >= GRANTS_PARAMETERS_SINCE) await session.query(`grant set on parameter ${ADMINISTRATOR_PARAMETERS.join(', ')} to ${name}`);
 };
@@ -168,7 +166,7 @@ export const ensureAdministratorFunctions = async (session: Session, administrat
             revoke all on function holdfast.${types} from public;
             grant execute on function holdfast.${types} to ${name}`;
   });
-  // In one transaction: a new function is everybody's until its rights are revoked.
+  // One transaction: PUBLIC can execute a new function until the privilege is revoked.
   await session.query([...functions, `grant usage on schema holdfast to ${name}`].join(';'));
 };
 
@@ -246,7 +244,7 @@ export const ensureDatabase = async (session: Session, application: EngineCreden
 
 /** PostgreSQL's own default for `scram_iterations`. Our passwords are random, so more rounds would only slow each connection down. */
 const SCRAM_ITERATIONS = 4096;
-/** A user may choose a number that keeps whoever compares busy for hours; this one takes about 50 ms. */
+/** A user could choose an iteration count that takes hours to verify; this one takes about 50 ms. */
 const COMPARED_ITERATIONS_MAX = 100_000;
 const SALT_BYTES = 16;
 const KEY_BYTES = 32;
@@ -283,7 +281,7 @@ export const scramVerifier = (password: string, salt: Buffer = randomBytes(SALT_
   return `SCRAM-SHA-256$${SCRAM_ITERATIONS}:${base64(salt)}$${base64(storedKey)}:${base64(serverKey)}`;
 };
 
-/** Whether a stored verifier is of this password: then there is nothing to set again. One with very many iterations is taken for another's. */
+/** Reports whether a stored verifier matches the password. One with too many iterations counts as a mismatch. */
 export const verifierMatches = (verifier: string | null, password: string): boolean => {
   const match = VERIFIER.exec(verifier ?? '');
   if (!match) return false;

@@ -171,7 +171,7 @@ export const forgetNode = async (node: EngineNode, others: readonly EngineNode[]
   if (health.reachable && health.knownAddresses.length > 1) await resetUnlessAway(node, credentials);
 };
 
-/** A machine that is gone may have left its address to another node: so its server is known by having failed and being at none of these addresses. */
+/** Forgets nodes that have failed and are at none of these addresses. A lost machine's own address may have been reused, so it does not identify the node. */
 export const forgetLostNodes = async (members: readonly EngineNode[], addresses: readonly string[], credentials: EngineCredentials): Promise<void> => {
   for (const member of members) {
     await on(member, { credentials }, async (session) => {
@@ -230,7 +230,7 @@ const isTaken = (replica: EngineNode, primary: EngineNode, forming: Pick<Forming
     if (me.role === 'primary' && me.slots.length > 0) return true;
     if (me.role === 'primary') throw new WrongNodeState(replica.name, 'it belongs to no shard.');
     const former = members.find(({ id }) => id === me.primaryId);
-    if (!former || addressIn(former) !== addressTextOf(primary)) throw new WrongNodeState(replica.name, `it is no replica of ${primary.name}.`);
+    if (!former || addressIn(former) !== addressTextOf(primary)) throw new WrongNodeState(replica.name, `it is not a replica of ${primary.name}.`);
     return false;
   });
 

@@ -13,7 +13,7 @@ export interface ClusterMember {
   readonly host: string;
   readonly port: number;
   readonly role: 'primary' | 'replica';
-  /** The cluster is just getting to know it (CLUSTER MEET). */
+  /** The node is still joining (CLUSTER MEET). */
   readonly handshake: boolean;
   /** The majority of the primaries counts it as failed. */
   readonly failed: boolean;

@@ -26,12 +26,12 @@ export const quoteWord = (word: string): string => {
 };
 
 /**
- * A quarter is left for copies made while the server writes its file anew or feeds a new replica, and for clients' buffers: the
+ * Reserves a quarter for copy-on-write during AOF rewrites and full synchronizations, and for client buffers: the
  * share that managed services reserve (https://docs.aws.amazon.com/AmazonElastiCache/latest/dg/redis-memory-management.html).
  */
 const dataBytesMax = (memoryBytes: number): number => Math.floor(memoryBytes * 0.75);
 
-/** Kept for replicas that were away for a moment: a sixteenth of the memory, between the server's default and half a gigabyte. */
+/** The backlog for briefly disconnected replicas: a sixteenth of the memory, between the server's default and half a gigabyte. */
 const backlogBytes = (memoryBytes: number): number => Math.floor(Math.min(Math.max(memoryBytes / 16, MIB), 512 * MIB));
 
 /**
@@ -49,8 +49,8 @@ cluster-allow-replica-migration no
 `;
 
 /**
- * With a certificate, the port takes encrypted connections only: one port cannot take both. Servers know each other by the authority, and do not
- * look at the address on a certificate (https://valkey.io/topics/encryption/).
+ * With a certificate, the port accepts only TLS: one port cannot serve both. Servers verify each other against the CA, but do not
+ * check the address in a certificate (https://valkey.io/topics/encryption/).
  */
 const listening = (port: number, certificate: ConfigSource['certificate']): string =>
   certificate === undefined
@@ -67,7 +67,7 @@ tls-cluster yes
 unixsocket ${OWN_SOCKET}
 unixsocketperm 700`;
 
-/** Relative to the folder of the data: a whole path may have 107 bytes. */
+/** Relative to the data directory: a socket path is limited to 107 bytes. */
 export const OWN_SOCKET = 'server.sock';
 
 /** Settings: https://valkey.io/topics/valkey.conf/ */

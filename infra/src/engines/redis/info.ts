@@ -33,7 +33,7 @@ export interface ReplicationState {
   /** On a replica: bytes received, applied or not. */
   readonly receivedOffset: number;
   readonly upstream?: { readonly host: string; readonly port: number };
-  /** Size of the replication backlog. It begins anew with a full copy. */
+  /** Size of the replication backlog. A full copy resets it. */
   readonly historyBytes: number;
   readonly linkUp: boolean;
   readonly syncing: boolean;
@@ -116,12 +116,12 @@ export const health = async (node: EngineNode, credentials: EngineCredentials): 
   }
 };
 
-/** Only a closed primary has this setting: it then reads no old data to clients. */
+/** Only a closed primary disables this setting, so that clients cannot read stale data. */
 export const isClosed = async (session: Session): Promise<boolean> => ((await session.ask('CONFIG', 'GET', 'replica-serve-stale-data')) as string[])[1] === 'no';
 
 const REFUSALS = { [FULL]: 'full' } as const;
 
-/** Limits of one question by a probe that keeps its connection. */
+/** Timeouts of one check by a probe with a persistent connection. */
 export const PROBE_LIMITS = { connectTimeoutMs: PROBE_TIMEOUT_MS, commandTimeoutMs: PROBE_TIMEOUT_MS };
 
 export const probe = (node: ServerAddress, superuser: EngineCredentials['superuser'], onBroken?: () => void): NodeProbe<OwnHealth> =>

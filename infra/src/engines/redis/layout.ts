@@ -22,7 +22,7 @@ export const FLAVOURS: Readonly<Record<RedisFlavour, Flavour>> = {
 /** The service's name on the machine. */
 export const SERVICE = 'redis';
 
-/** Where everything lies, relative to the machine's data directory. */
+/** Paths relative to the machine's data directory. */
 export const LAYOUT = {
   /** The append-only file and what replication receives. */
   data: 'data',
@@ -37,9 +37,9 @@ export const LAYOUT = {
   starter: 'start-server.sh',
   /** Written at each start, and removed by the server when it stops cleanly. */
   running: 'running.pid',
-  /** Exists while a primary that was not stopped cleanly serves nobody. Its time is that of the last write before. */
+  /** Exists while a primary rejects clients after an unclean stop. Its timestamp is that of the last write before the stop. */
   closed: 'closed-after-unclean-stop',
-  /** Exists beside that while the node may open by itself. */
+  /** Exists while a closed primary may reopen without Holdfast. */
   opensByItself: 'opens-by-itself',
   /** The machine's boot id at the last start of the server. */
   boot: 'boot',
@@ -60,7 +60,7 @@ export const pathOn = (node: EngineNode, relative: string): string => `${node.ma
 export type Role =
   | { readonly role: 'primary' }
   | { readonly role: 'replica'; readonly upstream: Address }
-  /** A primary that refuses writes: a replica of nobody. `position` is where its log ends. */
+  /** A primary that rejects writes, as a replica of an unreachable address. `position` is where its log ends. */
   | { readonly role: 'fenced'; readonly position: LogPosition }
   /** A node of a sharded cluster, whose servers keep the roles themselves. */
   | { readonly role: 'member' };

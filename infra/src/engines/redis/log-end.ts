@@ -9,15 +9,15 @@ import { withSession } from './session.js';
 const TAKEOVER_TIMEOUT_MS = 10_000;
 
 /**
- * A takeover needs no votes, so it works where the majority of the primaries is lost. The servers settle by epochs who serves a slot: a former
- * primary that comes back becomes a replica.
+ * A takeover needs no votes, so it works even if most primaries are lost. The servers resolve slot ownership by epoch, so a former
+ * primary that returns becomes a replica.
  */
 export const replaceLostPrimary = async (lost: EngineNode | undefined, replicas: readonly EngineNode[], credentials: EngineCredentials): Promise<string> => {
   const seen = await Promise.all(replicas.map(async (node) => ({ node, health: await shardHealth(node, credentials) })));
   const answering = seen.flatMap(({ node, health }) => (health.reachable ? [{ node, health }] : []));
   const successor = answering.find(({ health }) => health.role === 'primary');
   if (successor !== undefined) return successor.node.name;
-  // After the replicas: one that was paused takes itself for the primary until it hears who took over.
+  // Checked after the replicas: a paused primary still reports that role until it learns of the takeover.
   const former = lost && (await shardHealth(lost, credentials));
   if (lost !== undefined && former?.reachable === true && former.role === 'primary') return lost.name;
   let [most] = answering;
@@ -36,7 +36,7 @@ export const replaceLostPrimary = async (lost: EngineNode | undefined, replicas:
   return node.name;
 };
 
-/** Offsets count in one history, which a server forgets with its restart; then the ends of the two logs are compared, or when they were written. */
+/** Offsets are comparable only within one replication history, which a restart loses. Otherwise compares the ends of the logs, or their write times. */
 export const hasMore = async (replica: EngineNode, other: EngineNode, credentials: EngineCredentials): Promise<boolean> => {
   const [own, theirs] = await Promise.all([replica, other].map((node) => withSession(node, credentials.superuser, readState)));
   if (own !== undefined && own.replid === theirs?.replid) return own.offset > theirs.offset;
@@ -44,7 +44,7 @@ export const hasMore = async (replica: EngineNode, other: EngineNode, credential
   return (leadOf(ownEnd.text, theirEnd.text) ?? ownEnd.writtenAt - theirEnd.writtenAt) > 0;
 };
 
-/** How much of a log is compared. Replicas are rarely further apart; where they are, the time of the last write decides. */
+/** How much of a log is compared. If replicas are further apart, which is rare, the time of the last write decides. */
 const COMPARED_BYTES = 16 * 1024 ** 2;
 const READ_TIMEOUT_MS = 120_000;
 
@@ -62,7 +62,7 @@ while read -r file; do tail -c "$3" "$file"; done < "$2" | tail -c "$3" > "$2.en
 mv "$2.end" "$2"
 stat -c %Y -- *.aof *.rdb 2> /dev/null | sort -n | tail -n 1`;
 
-/** @param folder where the data lies, or lay */
+/** @param folder the current or a former data directory */
 export const readLogEnd = async ({ machine }: EngineNode, folder: string = LAYOUT.data): Promise<LogEnd> => {
   const copy = `${machine.dataDirectory.replace(/\/+$/, '')}/${LAYOUT.logEnd}`;
   const { stdout } = await machine.run({ argv: ['sh', '-c', SCRIPT, 'sh', folder, copy, String(COMPARED_BYTES)], timeoutMs: READ_TIMEOUT_MS });
@@ -72,7 +72,7 @@ export const readLogEnd = async ({ machine }: EngineNode, folder: string = LAYOU
   return { text: Buffer.concat(pieces).toString('latin1'), writtenAt: Number(stdout) };
 };
 
-/** Each file begins with one, so they stand in different places. */
+/** Each file begins with a SELECT, so these commands are at different positions on different nodes. */
 const SELECT = /\*2\r\n\$6\r\nSELECT\r\n\$\d+\r\n\d+\r\n/g;
 /** Less than this may be equal by chance: the same small write, made twice. */
 const OVERLAP_BYTES_MIN = 256;
@@ -80,8 +80,8 @@ const OVERLAP_BYTES_MIN = 256;
 const SEARCH_MS_MAX = 2_000;
 
 /**
- * How many bytes of log the replica has that the primary lacks; negative where the primary has more. Undefined where that is not certain:
- * the two ends do not overlap, or they fit together in more than one way since clients write the same again and again.
+ * Returns how many bytes of log the replica has that the primary lacks; negative if the primary has more. Undefined if the two ends
+ * do not overlap, or align in more than one way because clients repeat the same writes.
  */
 export const leadOf = (replica: string, primary: string): number | undefined => {
   const [theirs, own] = [replica.replace(SELECT, ''), primary.replace(SELECT, '')];
@@ -90,7 +90,7 @@ export const leadOf = (replica: string, primary: string): number | undefined => 
   return leads.size === 1 ? [...leads][0] : undefined;
 };
 
-/** How much of `text` comes after each place where `end` ends in it, so that all that overlaps is equal. Two places are enough to know that it is not certain. */
+/** For each alignment of `end` within `text`, returns the length of the remaining text. Stops after two, which prove ambiguity. */
 const restsAfter = (end: string, text: string): number[] => {
   const sought = end.slice(-OVERLAP_BYTES_MIN);
   const rests: number[] = [];

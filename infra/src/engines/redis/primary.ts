@@ -12,7 +12,7 @@ const requireNotClosed = async (node: EngineNode, session: Session): Promise<voi
   if (await isClosed(session)) throw new WrongNodeState(node.name, 'it was not stopped cleanly, so a replica may have newer data. Reopen it before anything else.');
 };
 
-const WORDS = { replica: 'a replica; it can only be promoted', fenced: 'fenced; it can only be let serve again', member: 'a member of a sharded cluster' } as const;
+const WORDS = { replica: 'a replica; it can only be promoted', fenced: 'fenced; it can only be unfenced', member: 'a member of a sharded cluster' } as const;
 
 /** Starts a new, empty primary. Does nothing to one that runs, and throws for a replica. */
 export const startAsPrimary = async (server: Server, node: EngineNode, credentials: EngineCredentials): Promise<void> => {
@@ -47,7 +47,7 @@ const isAt = (replica: ConnectedReplica, { machine, port }: EngineNode): boolean
 const onlineReplicas = async (session: Session): Promise<ConnectedReplica[]> => (await readState(session)).replicas.filter(({ online }) => online);
 
 /**
- * Answers when the replica itself says that it has applied the position. The primary's own knowledge is up to a second old, and it
+ * Waits until the replica itself reports that it has applied the position. The primary's information is up to a second old, and it
  * cannot ask (WAIT) while writes are paused: that would write to the log.
  */
 const confirm = async (authority: string | undefined, replica: Address, position: LogPosition, credentials: EngineCredentials, timeoutMs: number): Promise<void> => {
@@ -89,11 +89,10 @@ const disconnect = async (session: Session, replicas: readonly ConnectedReplica[
 };
 
 /**
- * Makes the primary a replica of nobody: it refuses writes, its log does not grow by a byte, and it comes back so after a restart.
+ * Makes the primary a replica of an unreachable address: it rejects writes and its log stops growing, also after a restart.
  *
- * Writers are held first, for a bounded time, until every connected replica has applied all; so a driver that is killed here leaves
- * a primary that serves on. Then the role's file is written and the server told. Connections are ended: clients come back through
- * the endpoint and find the new primary.
+ * First pauses writes until every connected replica has caught up. The pause expires, so the primary resumes if the driver dies here.
+ * Then saves and applies the role, and disconnects clients, which reconnect to the new primary through the endpoint.
  *
  * @throws StopTimedOut when a replica does not confirm in time; the primary then serves again.
  */

@@ -13,7 +13,7 @@ import { moveToEvenShares } from './slot-moves.js';
 
 /**
  * Valkey and Redis 7 and newer in cluster mode: data spread over shards by slots, moved while clients write. The servers keep the
- * cluster's state themselves and let a replica take over when its primary is away.
+ * cluster's state themselves and promote a replica when its primary is down.
  */
 export class RedisShardedEngine implements ShardedEngine {
   readonly backups: RedisBackups;

@@ -14,7 +14,7 @@ import { certify, setParameters } from './settings.js';
 import { reopenPrimary } from './unclean-stop.js';
 import { ensureOwnUsers, PASSWORDS, releaseReplica, removeUser, reserveReplica, setUser } from './users.js';
 
-/** Users and parameters are no data here: each node has its own. All parameters that are open take effect at once. */
+/** Users and parameters are not replicated: each node has its own. No parameter that users may set needs a restart. */
 export const configure = async (node: EngineNode, { parameters = {}, resetPasswords = [] }: NodeSettings, credentials: EngineCredentials): Promise<Configured> => {
   await setParameters(node, parameters, credentials);
   return { restartNeeded: [], changedPasswords: await ensureOwnUsers(node, resetPasswords, credentials) };
@@ -158,7 +158,7 @@ export class RedisEngine implements ReplicatedEngine {
 }
 
 const KEYS_AT_ONCE = 100;
-/** The server answers nobody else while it hashes a key. */
+/** Hashing a key blocks the server. */
 const KEY_BYTES_MAX = 4 * 1024 ** 2;
 /** A replica hides expired keys by its own clock. */
 const EXPIRES_SOON_MS = 60_000;
@@ -235,7 +235,7 @@ const compareDatabase = async (pair: Pair): Promise<number | 'different'> => {
   return skipped;
 };
 
-/** A difference counts only if WATCH shows that nobody has touched the key on the primary while the replica caught up and was read. */
+/** A difference counts only if WATCH shows that the key did not change on the primary while the replica caught up and was read. */
 const compareKey = async ({ copy, primary, replica }: Pair, key: Buffer): Promise<'same' | 'different' | typeof SKIPPED> => {
   for (let round = 0; round < ROUNDS; round += 1) {
     await primary.ask('WATCH', key);

@@ -109,11 +109,11 @@ export const isPointedTo = (state: ReplicationState, upstream: EngineNode): bool
 
 const PROGRESS_INTERVAL_MS = 2_000;
 
-/** Waits until the replica is connected and its copy is complete. There is no limit while the copy gets further. */
+/** Waits until the replica is connected and its copy is complete. There is no timeout while the copy makes progress. */
 export const waitUntilLinked = async ({ server, node, credentials, signal, onProgress }: Omit<Copy, 'upstream'>): Promise<void> => {
   let deadline = performance.now() + NO_PROGRESS_TIMEOUT_MS;
   let told = { at: performance.now(), doneBytes: 0 };
-  const notFed = async (): Promise<Error> => new ReplicaNotReady(node.name, 'its upstream does not feed it.', await server.logTail(node));
+  const notFed = async (): Promise<Error> => new ReplicaNotReady(node.name, 'it receives nothing from its upstream.', await server.logTail(node));
   await waitFor(
     async () => {
       const state = await server.look(node, credentials);
@@ -131,7 +131,7 @@ export const waitUntilLinked = async ({ server, node, credentials, signal, onPro
 };
 
 /**
- * Answers when the replica has applied what the upstream had at the call. The upstream's position is read after the replica is linked: a
+ * Waits until the replica has applied what the upstream had at the call. The upstream's position is read after the replica is connected: a
  * primary that was restarted begins a new history with its first replica, and older positions have no meaning in it.
  */
 export const waitUntilCaughtUp = async (copy: Copy): Promise<void> => {
@@ -256,13 +256,12 @@ export const wayIn = (lines: readonly string[]): RejoinWay => {
 
 const FILES_TIMEOUT_MS = 60_000;
 const LOG_FOLDER = 'appendonlydir';
-/** What was kept when the node turned to its upstream, for a call that is repeated. */
+/** Records the kept data, so that a repeated call returns the same result. */
 const KEPT_FILE = `${LAYOUT.former}/kept.json`;
 
 /**
- * Gives each file of the node's log a second name. A server that gets a full copy writes new files and removes the old ones, so these stay
- * as they were; until then they take no space. Where the disk has no room for all of it beside a copy, only the writes since the log was
- * last written anew are kept.
+ * Hard-links the node's append-only files. A full copy writes new files and unlinks the old ones, so the links preserve the data, and take
+ * no space until then. If the disk has no room for both, keeps only the writes since the last AOF rewrite.
  *
  * @throws NotEnoughDisk before anything is changed, when a copy would not fit at all
  */
@@ -286,7 +285,7 @@ export const keepFormerData = async ({ machine }: EngineNode): Promise<KeptData>
   return kept;
 };
 
-/** Keeps what was set aside, unless the upstream has all of it. Answers the same when it is repeated. */
+/** Keeps what was set aside, unless the upstream has all of it. A repeated call returns the same result. */
 const settleFormerData = async (node: EngineNode, upstream: EngineNode, way: RejoinWay): Promise<KeptData | undefined> => {
   const { machine } = node;
   if (await machine.fileExists(`${LAYOUT.former}/${LOG_FOLDER}`)) {

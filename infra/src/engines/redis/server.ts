@@ -150,23 +150,23 @@ export class Server {
 }
 
 /**
- * A member of a sharded cluster is given up after 5 s without an answer (cluster-node-timeout); then the others agree, and a replica is elected,
+ * A member of a sharded cluster is suspected after 5 s without a response (cluster-node-timeout); then the others agree, and a replica is elected,
  * which takes one to three seconds more. Twice that, for a busy machine.
  */
 const GIVEN_UP_SECONDS = 15;
-/** Holdfast looks at its clusters every few seconds. */
+/** How long a closed primary waits for Holdfast, which checks its clusters every few seconds. */
 const HOLDFAST_DECIDES_SECONDS = 60;
 
 /**
- * Starts the server: program, configuration. What happens after an unclean stop is decided here, on the node, so that it holds while Holdfast is
- * away (docs/decisions/0039-closed-after-an-unclean-stop.md).
+ * Starts the server. Arguments: program, configuration. An unclean stop is handled on the node, so that this also works while Holdfast is
+ * down (docs/decisions/0039-closed-after-an-unclean-stop.md).
  *
- * After a power cut a server has less than its replicas, which would throw away what they have more as soon as it feeds them. So a primary that
- * has replicas starts closed: as a replica of nobody that reads nothing to clients and feeds no replica, until `reopenPrimary` opens it. Where
- * only the server's process died, the machine still has all that it had written; there it opens by itself when Holdfast has not done so for a minute.
- * One without replicas starts as always. In a sharded cluster the servers replace a primary by themselves, so there it waits after a power cut until they have.
+ * After a power failure a primary may be behind its replicas, which would discard their newer data on resynchronizing. A primary with replicas therefore
+ * starts closed, serving neither clients nor replicas, until `reopenPrimary` opens it. If only the process died, the machine still has all that was written,
+ * and the primary opens itself after a minute without Holdfast. A primary without replicas starts normally. In a sharded cluster, a primary waits after a
+ * power failure until the other servers have replaced it.
  *
- * The server removes its pid file at the very end of a clean stop. One that is there at the start tells of an unclean stop.
+ * The server removes its pid file at the very end of a clean stop, so a leftover file indicates an unclean stop.
  */
 export const STARTER = `# Written by Holdfast.
 program=$1 config=$2

@@ -34,7 +34,7 @@ export interface SessionOptions {
 
 /** One open connection. */
 export interface Session {
-  /** By which all servers of the cluster are known; see `ServerAddress`. */
+  /** The CA certificate that verifies all servers of the cluster; see `ServerAddress`. */
   readonly authority?: string | undefined;
   /** Sends a command and returns its reply: strings, numbers, null or lists of these. Errors hold the server's message. */
   ask(...command: readonly (string | Buffer)[]): Promise<unknown>;
@@ -47,7 +47,7 @@ export const addressOf = (node: ServerAddress): Address => ({ host: node.machine
 /**
  * Connects to the node, lets `work` use the connection, and closes it whatever happens. Passwords are only sent in the protocol.
  *
- * @throws NodeNotAnswering when nobody listens, the server does not let anyone in yet, or the connection breaks.
+ * @throws NodeNotAnswering when the server is not listening, does not accept connections yet, or the connection breaks.
  */
 export const withSession = <T>(node: ServerAddress, login: Login, work: (session: Session) => Promise<T>, options: SessionOptions = {}): Promise<T> =>
   withSessionAt(node.name, addressOf(node), login, work, { authority: node.authority, ...options });
@@ -105,7 +105,7 @@ export const messageOf = (error: unknown): string => fieldOf(error, 'message') |
 
 /** Code of the refusal of a running server that has reached `maxclients`. */
 export const FULL = 'MAXCLIENTS';
-/** With TLS such a server cannot say so: it takes the connection and closes it before the handshake. */
+/** With TLS, a server at `maxclients` sends no error: it closes the connection before the handshake. */
 const CLOSED_AT_ONCE = 'Client network socket disconnected before secure TLS connection was established';
 const isFull = (error: unknown): boolean => ['max number of clients reached', CLOSED_AT_ONCE].some((known) => messageOf(error).includes(known));
 
@@ -115,6 +115,6 @@ export const errorCode = (error: unknown): string => isFull(error) ? FULL : fiel
 /** Errors of @redis/client for a connection that broke or was not made in time. They have no names of their own. */
 const CLIENT_ERRORS = [SocketClosedUnexpectedlyError, ConnectionTimeoutError, ClientClosedError, ClientOfflineError, DisconnectsClientError];
 
-/** Reports whether the error may pass by itself. False for wrong passwords and refused commands. */
+/** Reports whether the error may be transient. False for wrong passwords and rejected commands. */
 export const isConnectionProblem = (error: unknown): boolean =>
   error instanceof NodeNotAnswering || isFull(error) || error instanceof NoAnswerInTime || ADDRESS_UNREACHABLE_CODES.includes(errorCode(error)) || CLIENT_ERRORS.some((known) => error instanceof known);

@@ -10,7 +10,7 @@ import { LAYOUT, pathOn } from './layout.js';
 import type { Server } from './server.js';
 import { isConnectionProblem, withSession } from './session.js';
 
-/** With less, the server turns away replicas and Holdfast itself. Where clients' memory is limited, it disconnects the largest first. */
+/** A lower maxclients would lock out replicas and Holdfast. With maxmemory-clients, the server disconnects the largest clients first. */
 const CLIENTS_MIN = 100;
 const CLIENTS_MEMORY = /^(?:0|[1-9]\d*(?:%|mb?|gb?))$/i;
 
@@ -19,7 +19,7 @@ const refuseLockout = ({ name }: EngineNode, { maxclients, 'maxmemory-clients': 
   if (typeof clientsMemory === 'string' && !CLIENTS_MEMORY.test(clientsMemory)) throw new ParameterRefused(name, 'maxmemory-clients must be 0 (no limit), a percentage, or in megabytes or gigabytes, such as 64mb.');
 };
 
-/** On the running server, and in the file that it reads at its start. */
+/** Sets parameters on the running server and in its configuration file. */
 export const setParameters = async (node: EngineNode, parameters: ServerParameters, { superuser }: EngineCredentials): Promise<void> => {
   if (Object.keys(parameters).length === 0) return;
   refuseLockout(node, parameters);
@@ -46,8 +46,8 @@ const TOOL_TIMEOUT_MS = 30_000;
 const IN_FORCE_TIMEOUT_MS = 15_000;
 
 /**
- * The files, then the server is told over the socket of its own machine: nobody else trusts one whose certificate has expired. A server that was
- * started without a certificate goes on without: its one port takes encrypted connections or others, and its clients do not encrypt.
+ * Writes the certificate files and reloads them over the local socket, which also works after the certificate has expired. A server started
+ * without a certificate stays unencrypted: its port cannot serve both kinds of connection, and its clients do not use TLS.
  */
 export const certify = async (server: Server, node: EngineNode, identity: ServerIdentity, credentials?: EngineCredentials): Promise<boolean> => {
   const { machine } = node;
@@ -65,11 +65,11 @@ export const certify = async (server: Server, node: EngineNode, identity: Server
   return true;
 };
 
-/** As lists of texts with their lengths, which may hold every character (https://valkey.io/topics/protocol/). */
+/** Encodes commands as RESP arrays of bulk strings, which can hold any character (https://valkey.io/topics/protocol/). */
 const commands = (all: readonly (readonly string[])[]): string =>
   all.map((words) => `*${words.length}\r\n${words.map((word) => `$${Buffer.byteLength(word)}\r\n${word}\r\n`).join('')}`).join('');
 
-/** A server that was built with TLS misses the certificate; one that was not knows no such setting, or no such connection. It ends in both cases. */
+/** Starts a server that always fails: a TLS build reports the missing certificate, any other an unknown setting or connection type. */
 const canEncrypt = async (server: Server, node: EngineNode): Promise<boolean> => {
   const argv = [await server.program(node), '--port', '0', '--tls-port', '1', '--tls-cert-file', 'none', '--tls-key-file', 'none', '--tls-ca-cert-file', 'none'] as const;
   const { stdout } = await node.machine.exec({ argv: [...argv], timeoutMs: TOOL_TIMEOUT_MS });
@@ -91,6 +91,6 @@ const shownBy = (node: EngineNode): Promise<string | undefined> =>
       resolve(socket.getPeerX509Certificate()?.fingerprint256);
       socket.destroy();
     });
-    // Whatever is wrong passes, or is told at the limit.
+    // Errors are retried; a lasting one ends in the caller's timeout.
     socket.on('error', () => resolve(undefined)).on('timeout', () => socket.destroy(new Error('It does not answer.')));
   });

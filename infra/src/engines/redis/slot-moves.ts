@@ -6,7 +6,7 @@ import { parseInfo } from './info.js';
 import { messageOf } from './session.js';
 import { IMPORT_RIGHTS } from './users.js';
 
-/** Servers write each change of a slot's owner to the disk, and changes of several connections together. */
+/** Slots moved in parallel. Servers write each ownership change to disk, and batch those from concurrent connections. */
 const LANES = 8;
 /** Both servers are blocked while keys move, so few keys move at a time. */
 const KEYS_AT_A_TIME = 20;
@@ -28,7 +28,7 @@ export interface Move {
 }
 
 /**
- * Moves slots until the chosen nodes hold even shares, while clients write. Where the servers cannot move slots by themselves, keys are moved
+ * Moves slots until the chosen nodes hold even shares, while clients write. If the servers cannot move slots by themselves, keys are moved
  * in small groups: each key is served by the node that has it, and the other node redirects clients to it (ASK).
  * Protocol: https://valkey.io/topics/cluster-spec/ ("Cluster live reconfiguration").
  */
@@ -86,7 +86,7 @@ const waitUntilServing = async ({ name, session }: Member, signal: AbortSignal):
 
 const partyOf = (members: readonly Member[], move: SlotMove, side: 'from' | 'to'): Member => {
   const member = members[move[side]];
-  if (!member) throw new Error(`No primary has the place ${move[side]}.`);
+  if (!member) throw new Error(`No primary has the index ${move[side]}.`);
   return member;
 };
 
@@ -121,7 +121,7 @@ const closeSlot = async (slot: number, { from, to }: { from: Member | undefined;
 };
 
 /**
- * May be repeated at any point. The taker is told before the giver: at the beginning, so that it accepts redirected clients; at the end, so
+ * May be repeated at any point. The target is updated before the source: at the beginning, so that it accepts redirected clients; at the end, so
  * that one of the two always serves the slot.
  */
 const moveSlot = async (slot: number, from: Member, to: Member, credentials: EngineCredentials): Promise<void> => {
@@ -141,7 +141,7 @@ const unlessDone = async (done: RegExp, work: () => Promise<unknown>): Promise<v
   }
 };
 
-/** REPLACE: while the giver still has a key, its value counts, and that of the taker is left from an interrupted call. */
+/** Uses REPLACE: while the source still has a key, any value on the target is left over from an interrupted call. */
 const moveKeys = async (slot: number, from: Member, to: Member, { replication }: EngineCredentials): Promise<void> => {
   for (;;) {
     const keys = (await from.session.ask('CLUSTER', 'GETKEYSINSLOT', String(slot), String(KEYS_AT_A_TIME))) as string[];
@@ -169,7 +169,7 @@ const isWhole = (view: ClusterView | undefined): boolean => view?.members.reduce
 
 const POLL_MS = 20;
 
-/** What CLUSTER GETSLOTMIGRATIONS tells of one: https://valkey.io/commands/cluster-getslotmigrations/ */
+/** One entry of CLUSTER GETSLOTMIGRATIONS: https://valkey.io/commands/cluster-getslotmigrations/ */
 interface Job {
   readonly name: string;
   readonly state: string;
@@ -186,7 +186,7 @@ const jobsOf = async ({ session }: Member): Promise<Job[]> =>
 
 export const hasRunningMove = async (member: Member): Promise<boolean> => (await jobsOf(member)).some(({ state }) => !ENDED.includes(state));
 
-/** The giver writes to the taker as the replication user. These rights are not saved; the next call gives them again after a restart. */
+/** The source writes to the target as the replication user. These permissions are not saved; the next call grants them again after a restart. */
 export const allowImports = async (members: readonly Member[], { replication }: EngineCredentials): Promise<void> => {
   for (const { session } of members) await session.ask('ACL', 'SETUSER', replication.user, ...IMPORT_RIGHTS);
 };
@@ -197,15 +197,15 @@ export const waitUntilIdle = async (members: readonly Member[], signal: AbortSig
 };
 
 /**
- * The servers move slots by themselves: the giver sends a copy and the writes made meanwhile, pauses its clients for the rest, and hands
- * the slots over. Until then the giver serves them, so no interruption leaves a slot half moved.
+ * The servers move slots by themselves: the source sends a snapshot and subsequent writes, pauses its clients for the rest, and transfers
+ * ownership. Until then the source serves the slots, so no interruption leaves a slot half moved.
  * Source: https://valkey.io/topics/atomic-slot-migration/
  */
 export const moveTogether = async (moves: readonly SlotMove[], members: readonly Member[], { signal, onMoved }: { signal: AbortSignal; onMoved: (slots: number) => void }): Promise<void> => {
   let moved = 0;
   for (const { from, to, slots } of batchesOf(moves)) {
     const [giver, taker] = [members[from], members[to]];
-    if (!giver || !taker) throw new Error(`No primary has the place ${giver ? to : from}.`);
+    if (!giver || !taker) throw new Error(`No primary has the index ${giver ? to : from}.`);
     signal.throwIfAborted();
     await moveBatch(slots, giver, taker, signal);
     onMoved((moved += slots.length));
@@ -219,7 +219,7 @@ const moveBatch = async (slots: readonly number[], giver: Member, taker: Member,
   if (job.state !== 'success') throw new WrongNodeState(giver.name, `${slots.length} slots did not move to ${taker.name} (${job.state}): ${job.message || 'the server does not say why'}.`);
 };
 
-/** Cancels the move when the signal is aborted. The giver then keeps the slots. */
+/** Cancels the move when the signal is aborted. The source then keeps the slots. */
 const waitForJobs = async <T>(member: Member, signal: AbortSignal, look: () => Promise<T | undefined | false>): Promise<T> => {
   try {
     return await waitFor(async () => (await look()) || undefined, {
@@ -264,8 +264,8 @@ export const planMoves = (slots: readonly (readonly number[])[], takesPart: read
 };
 
 /**
- * Each move begins with a fork, which blocks the giver, so slots move together. Writes made meanwhile are kept in the giver's memory, so not
- * all slots at once.
+ * Slots move in batches, because each move begins with a fork that blocks the source. Batches are limited, because the source buffers
+ * concurrent writes in memory.
  */
 const SLOTS_TOGETHER_MAX = 512;
 

@@ -11,21 +11,21 @@ import { withSession } from './session.js';
 import { releaseReplica, reserveReplica } from './users.js';
 
 /**
- * A log on disk lacks up to two seconds after a power cut, and after a crash what a busy disk held back (appendfsync everysec). Clocks of
- * machines differ by less than the rest.
+ * With appendfsync everysec, the log lacks up to two seconds after a power failure, and after a crash any writes that a busy disk delayed.
+ * The remainder allows for clock skew between machines.
  */
 const LAST_WRITES_SECONDS = 10;
-/** What a primary sends every 10 s where nobody writes: 14 bytes. Two of them show that it lived on after a replica had copied it. */
+/** An idle primary sends a 14-byte ping every 10 s. Two pings show that it kept running after a replica had copied it. */
 const TWO_PINGS_BYTES = 28;
-/** A replica notices after 60 s (repl-timeout) that a machine is gone without a word. */
+/** A replica needs 60 s (repl-timeout) to detect a machine that went down without closing its connection. */
 const SETTLE_TIMEOUT_MS = 90_000;
 
 /**
  * Opens a primary that its starter started closed, with the newest data that it or a replica has. Also opens a fenced one.
  *
- * The replicas keep what they have meanwhile: a closed primary feeds nobody. A replica that has more is made a primary that refuses
- * writes, for as long as the node copies it. That stands in no file: whatever is killed in the middle, a restart brings back a closed
- * primary and its replicas, and the next call begins anew.
+ * The replicas keep their data meanwhile, because a closed primary does not replicate. A replica with newer data becomes a read-only primary
+ * while the node copies it. That role is not saved: after an interruption, a restart restores the closed primary and its replicas,
+ * and the next call starts over.
  */
 export const reopenPrimary = async (server: Server, node: EngineNode, replicas: readonly EngineNode[], credentials: EngineCredentials, options: ReopenOptions): Promise<Reopened> => {
   const role = await roleOf(node);
@@ -36,9 +36,9 @@ export const reopenPrimary = async (server: Server, node: EngineNode, replicas: 
   const silent = replicas.filter((replica) => !answering.includes(replica)).map(({ name }) => name);
   const [wasOpen, mayLack] = await withSession(node, credentials.superuser, async (session) => [(await readState(session)).role === 'primary', await isClosed(session)] as const);
   let taken: Pick<Reopened, 'source' | 'kept'> = {};
-  // One that an operation has fenced, and that was stopped cleanly since or not at all, has all its data.
+  // A fenced primary has all its data unless it was stopped uncleanly since.
   if (!wasOpen && mayLack) {
-    if (silent.length > 0 && !options.withoutSilent) throw new ReplicaNotReady(silent.join(', '), `no answer, so nobody knows whether newer data is there than on ${node.name}, which stays closed.`);
+    if (silent.length > 0 && !options.withoutSilent) throw new ReplicaNotReady(silent.join(', '), `no answer, so there may be newer data than on ${node.name}, which stays closed.`);
     // From here on it must not open by itself.
     await node.machine.removePath(LAYOUT.opensByItself);
     const source = await newestOf(node, answering, credentials, options.signal);
@@ -58,16 +58,15 @@ const isAnswering = async (server: Server, replica: EngineNode, primary: EngineN
 interface Newer {
   readonly replica: EngineNode;
   readonly state: ReplicationState;
-  /** Bytes of log that the primary lacks; infinite where only the times tell that the replica was written to until the end. */
+  /** Bytes of log that the primary lacks; Infinity if only timestamps show that the replica received writes until the end. */
   readonly lead: number;
 }
 
-/** The replica whose data is newer than the primary's, the newest of them; undefined where there is none. */
+/** Returns the most advanced replica, or undefined if none is ahead of the primary. */
 const newestOf = async (primary: EngineNode, replicas: readonly EngineNode[], credentials: EngineCredentials, signal: AbortSignal): Promise<Newer | undefined> => {
   const own = await readOwnEnd(primary);
   let newest: Newer | undefined;
   for (const replica of replicas) {
-    // An unfinished copy is no data.
     if (await replica.machine.fileExists(LAYOUT.unfinished)) continue;
     const state = await stateAtRest(replica, credentials, signal);
     const lead = leadOver(own, await readLogEnd(replica), state);
@@ -76,10 +75,10 @@ const newestOf = async (primary: EngineNode, replicas: readonly EngineNode[], cr
   return newest;
 };
 
-/** Offsets tell it exactly while both count in the same history, which a server forgets with its restart. */
+/** Offsets are comparable only within one replication history, which a restart loses. */
 const isNewer = (one: Newer, other: Newer): boolean => (one.state.replid === other.state.replid ? one.state.offset > other.state.offset : one.lead > other.lead);
 
-/** Once it has read all that the primary had sent, which the end of their connection tells, and written it to its file. */
+/** Returns the replica's state once its connection to the primary has closed and all received data is in its file. */
 const stateAtRest = (replica: EngineNode, credentials: EngineCredentials, signal: AbortSignal): Promise<ReplicationState> =>
   withSession(replica, credentials.superuser, (session) =>
     waitFor(
@@ -92,7 +91,7 @@ const stateAtRest = (replica: EngineNode, credentials: EngineCredentials, signal
     ),
   );
 
-/** The time of its last write is that of the mark: the file's own is changed where the server cuts off half a command. */
+/** Takes the time of the last write from the marker file: the log's own time changes when the server truncates a partial command. */
 const readOwnEnd = async (node: EngineNode): Promise<LogEnd> => {
   const end = await readLogEnd(node);
   const { stdout } = await node.machine.run({ argv: ['stat', '-c', '%Y', LAYOUT.closed], timeoutMs: SETTLE_TIMEOUT_MS });
@@ -106,7 +105,7 @@ const leadOver = (own: LogEnd, theirs: LogEnd, state: ReplicationState): number 
   return theirs.writtenAt >= own.writtenAt - LAST_WRITES_SECONDS ? Number.POSITIVE_INFINITY : 0;
 };
 
-/** Where the replica is known to have all of the node's log, nothing of the node is given up. */
+/** Copies the replica's data to the node. The node loses nothing if the replica is known to have all of its log. */
 const takeDataFrom = async (server: Server, { replica: source, lead }: Newer, node: EngineNode, credentials: EngineCredentials, signal: AbortSignal): Promise<{ kept?: KeptData }> => {
   const isCertain = Number.isFinite(lead);
   if (!isCertain) await setAside(node, source, credentials);
@@ -142,7 +141,7 @@ const open = async (node: EngineNode, credentials: EngineCredentials): Promise<v
   await node.machine.removePath(LAYOUT.closed);
 };
 
-/** For the one that gave its data; the others come back by themselves. */
+/** Repoints the replica that provided the data; the others reconnect automatically. */
 const followAgain = async (replica: EngineNode, primary: EngineNode, credentials: EngineCredentials): Promise<void> => {
   if (!isReplicaOf(await roleOf(replica), primary)) return;
   await withSession(replica, credentials.superuser, async (session) => {

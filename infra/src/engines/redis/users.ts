@@ -3,13 +3,13 @@ import { type ClientPasswords, type DatabaseUser, type EngineCredentials, type E
 import { type Session, withSession } from './session.js';
 
 /**
- * What an application may do: everything with data, and looking. Not: configuration, replication, users, other clients, debugging.
- * `@dangerous` also holds what changes or reads nothing but the application's own data; that is given back by name.
+ * An application may use all data commands and read status, but not configuration, replication, ACL, client management or debugging commands.
+ * Commands in `@dangerous` that affect only the application's own data are allowed again by name.
  * Categories: https://valkey.io/topics/acl/
  */
 const APPLICATION_RIGHTS = ['~*', '&*', '+@all', '-@admin', '-@dangerous', '+info', '+role', '+keys', '+sort', '+sort_ro', '+flushdb', '+flushall'];
 /**
- * The administrator also sees how the server works. It makes neither users nor settings by itself: the servers do not limit who may do that
+ * The administrator may also inspect the server. It cannot manage users or settings directly, because those commands cannot be restricted
  * (ACL SETUSER gives any right to anybody, CONFIG SET changes any setting, CONFIG GET shows the replication password). Holdfast does it: `setUser`, `configure`.
  */
 const ADMINISTRATOR_RIGHTS = [
@@ -29,14 +29,14 @@ const MEMBER_RIGHTS = [...REPLICATION_RIGHTS, '~*', '+asking', '+restore', '+res
  * key before, by RESTORE. Only given for a move, since other versions do not know the command and would refuse the file.
  */
 export const IMPORT_RIGHTS = ['+cluster|syncslots', '+@write', '+@transaction'];
-/** Endpoints ask by it whether a replica follows its primary. It has no password, and learns the primary's address by its one command. */
+/** The user with which endpoints check that a replica follows its primary. It has no password; its only command, ROLE, reveals the primary's address. */
 const CHECK_RULE = ['reset', 'on', 'nopass', '+role'];
 const SUPERUSER_RIGHTS = ['~*', '&*', '+@all'];
 
 /** Only the hash is ever written: no file and no reply of the server holds a password. */
 const hashOf = (password: string): string => `#${createHash('sha256').update(password).digest('hex')}`;
 
-/** Each replica has a user of its own: the upstream tells them apart by it, and shuts one out by removing it. */
+/** Each replica has its own user, by which the upstream identifies it and can revoke its access. */
 export const replicaUser = (credentials: EngineCredentials, replicaName: string): string => `${credentials.replication.user}:${replicaName}`;
 
 export const replicaNameOf = (credentials: EngineCredentials, user: string): string | undefined => {
@@ -46,14 +46,14 @@ export const replicaNameOf = (credentials: EngineCredentials, user: string): str
 
 const rule = (password: string, rights: readonly string[]): string[] => ['reset', 'on', hashOf(password), ...rights];
 
-/** Users of the servers and of Holdfast, and those that begin like them. All others belong to people. */
+/** Reports whether the name, or its prefix, is reserved for the servers or Holdfast. */
 const isReserved = (user: string, { superuser, replication }: EngineCredentials): boolean =>
   ['default', superuser.user, REDIS_CHECK.account].includes(user) || user.startsWith(replication.user) || /^holdfast/i.test(user);
 
 const nameIn = (line: string): string => line.split(' ')[1] ?? '';
 
 /**
- * The file of users. Those of replicas in `former` stay, and those of people as they are now: a password that somebody changed stays changed.
+ * Renders the ACL file. Keeps the replica users and unreserved users in `former`, including changed passwords.
  * Members of a sharded cluster share one user.
  */
 export const renderUsers = (credentials: EngineCredentials, former = '', sharded = false): string => {
@@ -82,7 +82,7 @@ export const furtherUsers = (file: string, credentials: EngineCredentials): stri
   return file.split('\n').filter((line) => line.startsWith('user ') && !isManaged(nameIn(line))).map((line) => `${line}\n`).join('');
 };
 
-/** Lets the replica in from now on, also after a restart. */
+/** Creates the replica's user and saves the ACL file. */
 export const reserveReplica = async (upstream: EngineNode, replicaName: string, credentials: EngineCredentials): Promise<void> => {
   await withSession(upstream, credentials.superuser, async (session) => {
     await session.ask('ACL', 'SETUSER', replicaUser(credentials, replicaName), ...rule(credentials.replication.password, REPLICATION_RIGHTS));
@@ -90,12 +90,12 @@ export const reserveReplica = async (upstream: EngineNode, replicaName: string, 
   });
 };
 
-/** Ends the replica's connection and lets it in no more. Nothing to do when it was never let in. */
+/** Deletes the replica's user, which disconnects it. Does nothing if the user does not exist. */
 export const releaseReplica = async (upstream: EngineNode, replicaName: string, credentials: EngineCredentials): Promise<void> => {
   await withSession(upstream, credentials.superuser, (session) => removeUsers(session, [replicaUser(credentials, replicaName)]));
 };
 
-/** What a former primary kept for replicas. */
+/** Deletes the replica users left on a former primary. */
 export const releaseAllReplicas = async (session: Session, credentials: EngineCredentials): Promise<void> => {
   const users = (await session.ask('ACL', 'USERS')) as string[];
   await removeUsers(session, users.filter((user) => replicaNameOf(credentials, user) !== undefined));
@@ -108,17 +108,17 @@ const removeUsers = async (session: Session, users: readonly string[]): Promise<
   if (removed !== 0) await session.ask('ACL', 'SAVE');
 };
 
-/** A name or a pattern that Holdfast does not take. */
+/** Thrown for an invalid or reserved user name, or an invalid key pattern. */
 export class InvalidUser extends Error {
   override readonly name = 'InvalidUser';
 }
 
 const requirePeoples = (name: string, credentials: EngineCredentials): void => {
-  if (!/^[\w.-]{1,64}$/.test(name)) throw new InvalidUser(`${JSON.stringify(name)} is no name for a user: 1 to 64 letters, digits, dots, hyphens and underscores.`);
+  if (!/^[\w.-]{1,64}$/.test(name)) throw new InvalidUser(`${JSON.stringify(name)} is not a valid user name: 1 to 64 letters, digits, dots, hyphens and underscores.`);
   if (isReserved(name, credentials)) throw new InvalidUser(`The user ${name} belongs to the server or to Holdfast.`);
 };
 
-/** Makes the user on each node, or gives it a new password; its connections go on. The application and the administrator keep their rights. */
+/** Creates or updates the user on each node; its connections stay open. The application and the administrator keep their permissions. */
 export const setUser = async (nodes: readonly EngineNode[], user: DatabaseUser, credentials: EngineCredentials): Promise<void> => {
   const { name, password, access, keys = '*' } = user;
   requirePeoples(name, credentials);
@@ -133,8 +133,8 @@ export const setUser = async (nodes: readonly EngineNode[], user: DatabaseUser, 
 };
 
 /**
- * Makes the application's user and the administrator on the node where they are missing, and sets the passwords of those in `reset`. Answers whom
- * the password in `credentials` does not let in.
+ * Creates the application user and the administrator if missing, and sets the passwords of those in `reset`. Returns the logins
+ * that do not accept the password in `credentials`.
  */
 export const ensureOwnUsers = (node: EngineNode, reset: readonly LoginWithOwnPassword[], credentials: EngineCredentials): Promise<LoginWithOwnPassword[]> =>
   withSession(node, credentials.superuser, async (session) => {
@@ -157,7 +157,7 @@ export const ensureOwnUsers = (node: EngineNode, reset: readonly LoginWithOwnPas
     return changed;
   });
 
-/** A user has any number of passwords, on each node by itself. */
+/** A user can have several passwords. They must be set on each node. */
 export const PASSWORDS: ClientPasswords = {
   areReplicated: false,
   set: (node, account, logins, { superuser }) =>
@@ -195,7 +195,7 @@ const onEach = async (nodes: readonly EngineNode[], { superuser }: EngineCredent
   for (const node of nodes) await withSession(node, superuser, work);
 };
 
-/** Makes people's users on the node what they are on its upstream. Users are no data: replication does not carry them. */
+/** Makes the node's unreserved users match its upstream's. Users are not replicated. */
 export const adoptUsers = async (node: EngineNode, upstream: EngineNode, credentials: EngineCredentials): Promise<void> => {
   const peoplesIn = async (session: Session): Promise<string[]> => ((await session.ask('ACL', 'LIST')) as string[]).filter((line) => !isReserved(nameIn(line), credentials));
   const wanted = await withSession(upstream, credentials.superuser, peoplesIn);
@@ -209,5 +209,5 @@ export const adoptUsers = async (node: EngineNode, upstream: EngineNode, credent
   });
 };
 
-/** Words of a rule; what stands in parentheses is one. */
+/** Splits a rule into words; a parenthesized selector counts as one. */
 const wordsIn = (line: string): string[] => line.match(/\([^)]*\)|\S+/g) ?? [];

@@ -12,10 +12,10 @@ const LARGE_FILE_MS = 24 * 3600_000;
 const UPLOAD_BUFFER_BYTES = 4 * 1024 * 1024;
 const MISSING = 44;
 const ERRORS_CHARACTERS_MAX = 2000;
-/** Files that are read at once are Holdfast's own notes; a machine may have put anything in their place. */
+/** Limit for files read into memory. Holdfast's own files are small, but a machine may have replaced them. */
 const READ_BYTES_MAX = 16 * 1024 * 1024;
 
-/** PART FOLDER TARGET MODE; content by standard input. Whole or not at all: it is moved into place when all of it is on the disk. */
+/** Arguments: PART FOLDER TARGET MODE NAME; content on standard input. Atomic: the file is synced, then renamed. */
 const WRITE = 'set -eu; umask 077; trap \'rm -f -- "$1"\' EXIT; rm -f -- "$2/.$5."*.part; cat > "$1"; chmod -- "$4" "$1"; sync "$1"; mv -T -- "$1" "$3"; sync "$2"';
 const READ = `[ -e "$1" ] || { echo "$1: No such file or directory" >&2; exit ${MISSING}; }; exec cat -- "$1"`;
 
@@ -46,7 +46,7 @@ export class DebianFiles {
     const onOutput = (stream: string, piece: Uint8Array): void => {
       if (stream !== 'stdout') return void (errors = (errors + Buffer.from(piece).toString('utf8')).slice(-ERRORS_CHARACTERS_MAX));
       bytes += piece.length;
-      if (bytes > READ_BYTES_MAX) throw new Error(`${target} on machine ${this.runner.machineId} has more than ${READ_BYTES_MAX} bytes, as no file does that Holdfast writes there. Find out who has changed it.`);
+      if (bytes > READ_BYTES_MAX) throw new Error(`${target} on machine ${this.runner.machineId} has more than ${READ_BYTES_MAX} bytes, more than Holdfast ever writes there. Find out who has changed it.`);
       pieces.push(Buffer.from(piece));
     };
     const code = await this.runner.run({ argv: ['sh', '-c', READ, 'sh', target], as: 'account', isShort: true, timeoutMs: SMALL_FILE_MS, onOutput });
@@ -54,7 +54,7 @@ export class DebianFiles {
     return Buffer.concat(pieces).toString('utf8');
   }
 
-  /** Ended on the machine too when the reader stops in the middle. Rejects with ENOENT when it is not there. */
+  /** Stops the remote command if the reader stops early. Rejects with ENOENT if the file does not exist. */
   async *download(path: string): AsyncGenerator<Uint8Array> {
     const abort = new AbortController();
     const handOver = new HandOver();
@@ -128,7 +128,7 @@ const CODES: readonly (readonly [RegExp, string])[] = [
   [/Permission denied/, 'EACCES'],
 ];
 
-/** With the code that Node gives for the same. */
+/** Builds an error with the code that Node's fs module would use. */
 const failure = (path: string, exitCode: number, stderr: string): Error => {
   const code = exitCode === MISSING ? 'ENOENT' : CODES.find(([text]) => text.test(stderr))?.[1];
   return Object.assign(new Error(`${path}: ${stderr.trim() || `exit code ${exitCode}`}`), code === undefined ? {} : { code });

@@ -6,10 +6,10 @@ import { capture, type MachineRunner } from './machine-runner.js';
 const ASK_MS = 30_000;
 /** Ten thousand ranges take half a second; the machine may be busy. */
 const CHANGE_MS = 120_000;
-/** How long this computer is taken to have the same address on its way to a machine. */
+/** How long this computer's source address is assumed not to change. */
 const ADMITTED_MS = 60_000;
 
-/** nftables on a Debian machine, in a table of its own. See debian-firewall.ts. */
+/** nftables on a Debian machine, in a table of its own. */
 export class DebianFirewall implements Firewall {
   private static readonly admittedAt = new WeakMap<MachineRunner, number>();
 
@@ -34,7 +34,7 @@ export class DebianFirewall implements Firewall {
     await this.change('open', OPEN);
   }
 
-  /** Not fenced: whoever only looks at a server must reach it, too. A machine without nft has no rules. */
+  /** Not fenced, because read-only callers need access too. A machine without nft has no rules. */
   async admitHoldfast(): Promise<void> {
     if (performance.now() - (DebianFirewall.admittedAt.get(this.runner) ?? -Infinity) < ADMITTED_MS) return;
     const { exitCode, stderr } = await capture(this.runner, { argv: ['sh', '-c', ADMIT_HOLDFAST], as: 'root', isShort: true, timeoutMs: ASK_MS });
@@ -54,23 +54,23 @@ export class DebianFirewall implements Firewall {
   }
 }
 
-/** A table of our own, with its own hook: what others have in theirs counts beside it, and nobody's rules are touched. */
+/** A separate table with its own hook. Rules in other tables still apply and are never changed. */
 const TABLE = 'inet holdfast_access';
 const RULES = `${ROOT_DIRECTORY}/access.nft`;
-/** Computers that have worked on the machine for Holdfast, as commands for nft, each with the day when it last did. */
+/** The addresses that Holdfast has connected from, as nft commands, each with the day it was last seen. */
 const CONTROLLERS = `${ROOT_DIRECTORY}/access-of-holdfast.nft`;
 const UNIT = 'holdfast-access.service';
 const UNIT_FILE = `/etc/systemd/system/${UNIT}`;
 
-/** A computer that has not worked on the machine for so long is no longer let in. One that comes again over SSH is known again. */
+/** An address unused for this long is removed. It is added again when Holdfast next connects from it over SSH. */
 const KNOWN_DAYS = 14;
 
-/** Of a machine that has no nft yet. */
+/** Exit code if nft is not installed. */
 const NFT_MISSING = 44;
 
 /**
- * Loaded before the network is up, and so before servers start. Debian's own service flushes every table when it is restarted: then ours is loaded
- * again. Stopped with Holdfast's other units where the machine is given back, it takes the rules away.
+ * Loads the rules before the network is up, and so before servers start. Reloads them when Debian's nftables.service restarts, which flushes all tables.
+ * Removes them when it is stopped with Holdfast's other units, on release of the machine.
  */
 const UNIT_TEXT = `[Unit]
 Description=Who may connect to the servers of Holdfast
@@ -95,8 +95,8 @@ WantedBy=multi-user.target
 `;
 
 /**
- * The rules as a file for nft, which replaces the table as a whole. Each packet to the ports is looked at, not only a connection's first: so a client that
- * is no longer allowed is cut off in the middle, and nothing depends on the table of connections, which overflows in an attack.
+ * Renders an nft file that replaces the whole table. Every packet is filtered, not only a connection's first: a client that is no longer allowed
+ * is cut off immediately, and nothing depends on connection tracking, whose table can overflow in an attack.
  */
 const renderRules = (ports: readonly number[], allowed: readonly string[]): string => {
   const elements = (isOf6: boolean): string => {
@@ -135,8 +135,8 @@ flock -w 60 9
 is_loaded() { nft list chain ${TABLE} input > /dev/null 2>&1; }`;
 
 /**
- * Whoever runs this has come over SSH, or, in a container, from the computer that it is part of, which is its way to everywhere. The account's sudo drops
- * the variable, so it is looked for in the processes above.
+ * Allows the caller's address: the SSH client's or, in a container, the default gateway's. sudo drops the SSH environment variable,
+ * so the script searches the parent processes for it.
  */
 const ADMIT = `from='' process=$$
 while [ -z "$from" ] && [ "$process" -gt 1 ]; do
@@ -164,8 +164,8 @@ if [ -n "$from" ] && is_loaded; then
 fi`;
 
 /**
- * PORT...; the rules are the input. Loaded first and kept then: what the kernel refuses must not wait for the next boot. In the end, connections are closed
- * whose clients the kernel finds in no set. Where its build cannot close them (CONFIG_INET_DIAG_DESTROY) they end with the next packet.
+ * Arguments: PORT...; rules on standard input. Loads the rules before saving them, so that invalid ones fail now and not at boot. Then closes the connections
+ * of clients that are not allowed. On a kernel without CONFIG_INET_DIAG_DESTROY, those end with their next packet.
  */
 const RESTRICT = `${LOCKED}
 ${ADMIT}
@@ -197,7 +197,7 @@ done | sort -u | while read -r peer; do
   is_in allowed$family "$client" || is_in holdfast$family "$client" || ss -K -Htn dst "$peer" and "( $ports )" > /dev/null
 done`;
 
-/** The addresses of Holdfast stay known, for the next list. */
+/** Removes the restriction, but keeps Holdfast's addresses for the next allowlist. */
 const OPEN = `set -eu
 if [ -e ${UNIT_FILE} ]; then
   systemctl --quiet disable --now ${UNIT}
@@ -208,5 +208,5 @@ rm -f ${RULES}
 command -v nft > /dev/null || exit 0
 if nft list chain ${TABLE} input > /dev/null 2>&1; then nft delete table ${TABLE}; fi`;
 
-/** ADDRESS...: the source of the way to each, a line each. There may be no way to some. */
+/** Arguments: ADDRESS.... Prints the source address for each that has a route, one per line. */
 const SOURCES = `for address in "$@"; do ip -o route get "$address" 2> /dev/null | sed -n 's/.* src \\([0-9a-f.:]*\\).*/\\1/p'; done | sort -u`;

@@ -7,7 +7,7 @@ import { LEASE_EXIT_CODES, LEASE_PORT } from './lease-script.js';
 import { capture, type MachineRunner } from './machine-runner.js';
 import { LEASE_PATH } from './machine-scripts.js';
 
-/** The step that leads clients to a primary has 30 s for all that it does. */
+/** Must fit in the 30 s of the step that routes clients to a primary. */
 const LIMIT_MS = 20_000;
 
 /** Leases of a Debian machine: see LEASE_SCRIPT. */
@@ -54,7 +54,7 @@ export class DebianLeases implements MachineLeases {
   }
 }
 
-/** A packet may be lost: it is sent again after the first of these, and given up after the last. */
+/** The timeout of each attempt; UDP packets can be lost. */
 const TRIES_MS = [200, 300, 300];
 
 /** Asks the endpoint's machine when it has granted a lease last. It is one small packet each way, and no connection to a database. */
@@ -63,11 +63,11 @@ export class LeaseProbe {
 
   constructor(private readonly address: string) {
     this.socket = createSocket(isIPv6(address) ? 'udp6' : 'udp4').unref();
-    // A machine that is not there shows by its silence.
+    // An unreachable machine is detected by the timeout.
     this.socket.on('error', () => undefined);
   }
 
-  /** Milliseconds; undefined where the machine does not answer. */
+  /** Returns the milliseconds since the last grant; undefined if the machine does not respond. */
   async look(): Promise<number | undefined> {
     const nonce = randomBytes(8).toString('hex');
     for (const limitMs of TRIES_MS) {

@@ -1,6 +1,6 @@
 /** Where Holdfast lives on a Debian machine. Everything below the root belongs to it alone. */
 export const ROOT_DIRECTORY = '/var/lib/holdfast';
-/** Owned by ACCOUNT; nobody else can read it. */
+/** Readable only by its owner, ACCOUNT. */
 export const DATA_DIRECTORY = `${ROOT_DIRECTORY}/data`;
 /** One file for each enabled service. A service without a file is not started, also not after a reboot. */
 export const WANTED_DIRECTORY = `${ROOT_DIRECTORY}/wanted`;

@@ -7,10 +7,9 @@ type StopOptions = Parameters<Machine['stopService']>[1];
 
 /** Added to the time a stop may take: waiting for another change of services (180 s) and systemd's 90 s. */
 const CHANGE_MS = 300_000;
-/** As systemd's default: good order, where the caller has not said how long that may take. */
+/** Timeout for reading a service's status or log. */
 const ASK_MS = 30_000;
 const FAILURE_LOG_LINES = 20;
-/** systemd has no such signal's name in its answers but its number; the script takes names and numbers. */
 const RELOAD_WITHOUT_SIGNAL = 'It has no reload signal.';
 
 /** Services of a Debian machine: systemd units that we write. */
@@ -88,7 +87,7 @@ const reloadNote = ({ reloadSignal }: ServiceSpec): string => (reloadSignal === 
 
 const NAME = /^[a-z0-9][a-z0-9-]{0,62}$/;
 
-/** Throws for what is no name. */
+/** Throws for an invalid service name. */
 export const unitName = (service: string): string => {
   if (!NAME.test(service)) throw new Error(`${JSON.stringify(service)} is not the name of a service: lower-case letters, digits and hyphens.`);
   return `holdfast-${service}.service`;
@@ -109,9 +108,8 @@ export const quoteForUnit = (word: string, where: 'command' | 'environment'): st
 };
 
 /**
- * The unit of a service. Restarted for ever, a second after its end; whatever of it is left when its program ends is killed
- * (`KillMode=mixed`), so that no second copy starts beside the rest of the first. Where the machine shuts down, it is asked to
- * stop and has 90 s for that, systemd's own default.
+ * Renders a service's unit. The service always restarts one second after it exits. Leftover processes are killed (`KillMode=mixed`), so that
+ * two instances never overlap. At machine shutdown it has 90 s to stop, systemd's default.
  */
 export const unitFile = (spec: ServiceSpec): string => {
   const environment = Object.entries({ ...BASE_ENVIRONMENT, ...spec.env }).map(([key, value]) => `Environment=${quoteForUnit(`${key}=${value}`, 'environment')}`);

@@ -15,13 +15,13 @@ const LINKS_DIRECTORY = '/usr/local/lib/holdfast/software';
 export class DebianSoftware {
   private readonly present = new Map<string, string>();
 
-  /** @param offers what machines like this one are offered, as long as this one's lists have not been updated */
+  /** @param offers package versions cached for similar machines; used until this machine's package lists are updated */
   constructor(
     private readonly runner: MachineRunner,
     private readonly offers = new PackageOffers(),
   ) {}
 
-  /** The folder of the programs. Installed once; asked again only by another process. */
+  /** Installs the software if necessary and returns the folder of its programs. The result is cached in this process. */
   async ensure(software: string, version: string): Promise<string> {
     const key = `${software} ${version}`;
     const known = this.present.get(key);
@@ -55,7 +55,7 @@ export class DebianSoftware {
     return (await capture(this.runner, { argv: ['sh', '-c', ASK_APT], as: 'account', isShort: true, timeoutMs: ASK_MS })).stdout;
   }
 
-  /** Another version of the leading package may be there: of whoever had the machine before. */
+  /** Also checks the version: a previous user of the machine may have installed another. */
   private async isInstalled(entry: PackagedSoftware, { version, packageName, companions }: OfferedPackage): Promise<boolean> {
     const argv: [string, ...string[]] = ['dpkg-query', '--show', '--showformat=${Package} ${db:Status-Status} ${Version}\\n', packageName, ...companions];
     const { exitCode, stdout } = await capture(this.runner, { argv, as: 'account', isShort: true, timeoutMs: ASK_MS });
@@ -99,7 +99,7 @@ export class DebianSoftware {
 const choose = (offered: readonly OfferedPackage[], version: string): OfferedPackage | undefined =>
   version === 'any' ? (offered.find(({ from }) => from === undefined) ?? offered[0]) : offered.find((candidate) => candidate.version === version);
 
-/** In exactly this version where apt would take another: what the suite has by now need not be what was offered. */
+/** Pins the exact version if apt would choose another: the suite may have changed since the version was offered. */
 const askedFor = ({ packageName, companions, from }: OfferedPackage): readonly string[] => [from === undefined ? packageName : `${packageName}=${from.packageVersion}`, ...companions];
 
 const APT = 'apt-get -q -y -o DPkg::Lock::Timeout=300 -o Acquire::Retries=3 -o Dpkg::Options::=--force-confold -o Dpkg::Options::=--force-confdef';
@@ -118,9 +118,9 @@ export const BRIDGE = `case $suite in
 esac`;
 
 /**
- * UNITS SUITE|- PACKAGES. Nothing that a package brings starts by itself: its units are masked before they are there, and
- * invoke-rc.d is told no (policy-rc.d) while we install; a machine's own policy is left as it is. What runs already may be restarted: a sshd
- * whose program is replaced lets nobody in until it is. What an installation that was killed left unfinished is finished first.
+ * Arguments: UNITS SUITE|- PACKAGES. Keeps new services from starting, by masking their units beforehand and by a temporary policy-rc.d;
+ * an existing policy is left unchanged. Running services may restart: an upgraded sshd rejects logins until it does.
+ * Completes an interrupted installation first.
  */
 const INSTALL = `set -eu
 units=$1 suite=$2 packages=$3
@@ -142,7 +142,7 @@ target=
 [ "$suite" = - ] || target="-t $suite"
 apt_get $target $packages`;
 
-/** FOLDER links|starters PACKAGE...: one for each of their programs. Names that a release of Debian or Ubuntu does not have are passed over. */
+/** Arguments: FOLDER links|starters PACKAGE.... Creates a link or wrapper for each program. Skips packages that the release does not have. */
 const COLLECT_PROGRAMS = `set -eu
 folder=$1 by=$2
 shift 2
@@ -157,8 +157,8 @@ done`;
 
 /**
  * PROFILE. Lets a server that AppArmor confines use our folder, in the file that the profile reads for that purpose
- * (Ubuntu Server documentation, "AppArmor"). Does nothing on a machine without the profile; ends 1
- * where that has no such file. Loaded at each call, since one may have been killed before it did.
+ * (Ubuntu Server documentation, "AppArmor"). Does nothing on a machine without the profile; exits with 1 if the profile
+ * includes no such file. Always reloads the profile, because an earlier call may have been interrupted.
  */
 export const ADMIT_OUR_FOLDER = `set -eu
 profile=$1
@@ -189,18 +189,18 @@ export interface OfferedPackage {
   readonly version: string;
   readonly packageName: string;
   readonly companions: readonly string[];
-  /** How it must be asked for, where apt would take another version, or would not take from that suite what it needs. */
+  /** The suite and version to request, if apt would otherwise choose another version or not take dependencies from that suite. */
   readonly from?: { readonly suite: string; readonly packageVersion: string };
 }
 
-/** What apt takes packages from by itself; backports and what is pinned low have less (apt_preferences(5)). */
+/** apt's default priority; backports and sources pinned low have less (apt_preferences(5)). */
 const USUAL_PRIORITY = 500;
 
 interface Ranked extends OfferedPackage {
   readonly priority: number;
 }
 
-/** What `apt-cache policy` tells of a software: newest first, each version once, from where the machine would rather take it. */
+/** Returns the versions in `apt-cache policy` output, newest first, each from the machine's preferred source. */
 export const offeredPackages = (entry: PackagedSoftware, policy: string): readonly OfferedPackage[] => {
   const known = packagePolicy(policy);
   const found = entry.packagings.flatMap((packaging) => known.flatMap((one) => offerOf(entry, packaging, one)));
@@ -211,10 +211,10 @@ export const offeredPackages = (entry: PackagedSoftware, policy: string): readon
 
 const offerOf = (entry: PackagedSoftware, packaging: Packaging, { packageName, version: packageVersion, isCandidate, priority, suite }: PackageVersion): Ranked[] => {
   const version = requestVersion(entry, packaging, packageName, packageVersion);
-  // Below zero is what the machine's owner does not want there at all.
+  // A negative priority forbids installation.
   if (version === undefined || priority < 0) return [];
   const companions = packaging.companions.map((companion) => companion.replace('#', version));
-  // One without a suite is installed, and nobody has it any more.
+  // A version without a suite is installed but no longer in any source.
   const byItself = suite === undefined || (isCandidate && priority >= USUAL_PRIORITY);
   return [{ version, packageName, companions, priority, ...(byItself ? {} : { from: { suite, packageVersion } }) }];
 };
@@ -229,11 +229,11 @@ const LEADING = SOFTWARE_TABLE.flatMap(({ packagings }) => packagings.map(({ lea
 /** A script for `sh -c` that asks apt of all software at once; `policy` of each package on standard output. Reads only. */
 export const ASK_APT = `apt-cache pkgnames | grep -xE '${LEADING.join('|')}' | sort | LC_ALL=C xargs -r apt-cache policy`;
 
-/** What apt offers on machines that are alike, such as those of one image: asked of one of them, for all. */
+/** Caches apt's package versions for identical machines, such as those from one image. */
 export class PackageOffers {
   private known: Promise<string> | undefined;
 
-  /** @param ask what `apt-cache policy` told; what another's question came to is no reason to fail */
+  /** @param ask runs `apt-cache policy`; called if nothing is cached or another caller's attempt failed */
   async read(ask: () => Promise<string>): Promise<string> {
     const told = this.known === undefined ? undefined : await this.known.catch(() => undefined);
     if (told !== undefined) return told;
@@ -246,7 +246,7 @@ export class PackageOffers {
 interface PackageVersion {
   readonly packageName: string;
   readonly version: string;
-  /** apt takes this one where no other is asked for. */
+  /** The version that apt installs by default. */
   readonly isCandidate: boolean;
   readonly priority: number;
   /** Of the first source that has it, such as `bookworm-backports`; undefined for one that is only installed. */
@@ -256,12 +256,12 @@ interface PackageVersion {
 /** `mysql-server-core:` */
 const PACKAGE = /^(\S+):$/;
 const CANDIDATE = /^ {2}Candidate: (\S+)$/;
-/** ` *** 9.7.4-2 100` is installed, `     9.7.4-2 90` is not; Ubuntu adds how far it has been handed out. */
+/** ` *** 9.7.4-2 100` is installed, `     9.7.4-2 90` is not; Ubuntu appends the percentage of a phased update. */
 const VERSION = /^ (?:\*{3}| {3}) (\S+) (-?\d+)(?: \(phased \d+%\))?$/;
 /** `        500 http://mirror/debian bookworm/main amd64 Packages`; `100 /var/lib/dpkg/status` has no suite. */
 const SOURCE = /^ +-?\d+ \S+ (\S+?)\/\S* .*Packages$/;
 
-/** What `apt-cache policy PACKAGE...` told, in its order, which is the newest version of each package first. */
+/** Parses `apt-cache policy PACKAGE...`, which lists the newest version of each package first. */
 const packagePolicy = (text: string): readonly PackageVersion[] => {
   const found: PackageVersion[] = [];
   let [packageName, candidate] = ['', ''];

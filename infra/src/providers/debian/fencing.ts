@@ -1,27 +1,27 @@
 import { ControlPlaneSuperseded, StaleFencingToken, type FencingOptions } from '@holdfast/domain';
 import { ROOT_DIRECTORY } from './debian-place.js';
 
-/** Begins the line that says why a command was not started: the highest token that the machine has seen stands after it. */
+/** Prefix of the error line of a rejected command. The machine's highest token follows it. */
 export const STALE_TOKEN_WORDS = 'holdfast-fencing: the machine has seen token';
 
-/** Of a command that was refused. */
+/** Exit code of a command rejected for a stale token. */
 export const STALE_EXIT_CODE = 125;
 
 export const TOKEN_PATH = `${ROOT_DIRECTORY}/fencing-token`;
 
 /**
- * Shell: runs in the command's own process group or control group, and ends it unless its token ($1, or -) is valid. The highest token is read here and
- * nowhere earlier, since whoever records a newer one ends what is in such a group.
+ * Shell code that exits unless the token ($1, or -) is valid. It must run inside the command's own process group or control group,
+ * because a caller that records a newer token kills only those groups.
  */
 export const REQUIRE_TOKEN = `[ "$1" = - ] || { read -r seen < ${TOKEN_PATH} && [ "$seen" -le "$1" ]; } || { echo "${STALE_TOKEN_WORDS} $seen" >&2; exit ${STALE_EXIT_CODE}; }`;
 
 /**
- * Perl functions for the scripts that start commands, as root. `enter_fence(TOKEN)` records the token and ends what older ones still do; it
- * answers the highest token when that is newer than TOKEN, else undef. `mark_group` and `mark_unit` then make the command known.
+ * Perl functions for the scripts that start commands, as root. `enter_fence(TOKEN)` records the token and kills commands with older tokens. It
+ * returns the highest token if that is newer than TOKEN, else undef. `mark_group` and `mark_unit` then register the command.
  *
- * No lock is held while a command runs. A command is first made known by a file in FENCE_FOLDER, whose name tells its token and how all of it is killed,
- * and only then reads the machine's token (REQUIRE_TOKEN). A newer token is first recorded, and then the commands of older ones are killed. So one of
- * the two always sees the other. The file is removed when the command is over.
+ * No lock is held while a command runs. A command first registers a file in FENCE_FOLDER, whose name holds its token and the group to kill,
+ * and then reads the machine's token (REQUIRE_TOKEN). A newer token is first recorded, and then older commands are killed. So a stale command
+ * is always either rejected or killed. The file is removed when the command ends.
  */
 export const FENCING_FUNCTIONS = `
 use Fcntl ();

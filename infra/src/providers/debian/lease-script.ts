@@ -1,10 +1,10 @@
 import { ACCOUNT, ROOT_DIRECTORY } from './debian-place.js';
 
-/** UDP, on the endpoint's machine: primaries ask here for leases, and watchers when one was granted last. */
+/** UDP port on the endpoint's machine. Primaries request leases here, and watchers query the time of the last grant. */
 export const LEASE_PORT = 4747;
 
 /**
- * A lease counts from before it is asked for, and the endpoint's machine waits from its last yes. Clocks may run wrong by a tenth each:
+ * A lease starts before it is requested, and the endpoint's machine waits from its last grant. Each clock may drift by 10 %:
  * `wait >= lease * 1.1 / 0.9 + 0.1 s`. Decision 0054 says how they were chosen.
  */
 export const LEASE_TIMES = { askMs: 500, leaseMs: 2_000, waitMs: 2_600 } as const;
@@ -14,24 +14,24 @@ export const LEASE_EXIT_CODES = { notGranted: 48, isHeld: 49 } as const;
 /** Lets a server start only while the gate is loaded: see LEASE_SCRIPT. It holds for all units of Holdfast on the machine. */
 const DROP_IN = '/etc/systemd/system/holdfast-.service.d/lease.conf';
 
-/** Takes away what the script below has made, also while it runs. */
+/** Removes the drop-in, runtime files and nftables table of LEASE_SCRIPT, even while it runs. */
 export const REMOVE_LEASES = `rm -rf ${DROP_IN.slice(0, DROP_IN.lastIndexOf('/'))} /run/holdfast-lease
 nft delete table inet holdfast_lease 2> /dev/null`;
 
 /**
- * Leases: the endpoint's machine lets one node at a time be the primary, and the kernel of that node's machine drops its server's answers when the
- * lease is over. So a primary whose machine is silent is known to serve nobody after a while. test/model/leases.pml checks the rules.
+ * Leases: the endpoint's machine grants one node at a time the right to be primary. When the lease expires, that node's kernel drops its server's
+ * responses, so an unreachable primary is known to have stopped serving after a fixed time. test/model/leases.pml checks the rules.
  *
- * On the endpoint's machine, `grantor` answers questions. Whom it says yes to stands on the disk before `grant` and `end` answer. A lock
- * keeps a yes from being sent after `end` has looked when the last one was. Only who hears the answers gets a yes: of a machine that is cut off in one
- * direction the questions may still arrive.
+ * On the endpoint's machine, `grantor` handles requests. The grantee is saved to disk before `grant` and `end` return. A lock prevents
+ * a grant from being sent after `end` has read the time of the last one. A lease is granted only to a node that receives the replies:
+ * in a one-way partition its requests may still arrive.
  *
- * On the primary's machine, `holder` asks. The gate is a table of nftables. There are two slots: one is asked for while the other holds.
- * The timer of a slot is started *before* the question is sent, and the kernel ends it, so a program that is paused or killed prolongs nothing. The gate is
- * loaded before a server starts (a drop-in for all units), and is closed then: no lease survives a restart. Where somebody flushes all tables, as Debian's
- * nftables.service does when it is restarted, `holder` ends at its next question, is started again, and loads it again.
+ * On the primary's machine, `holder` requests leases. The gate is an nftables table with two slots: one is renewed while the other is valid.
+ * A slot's timer starts *before* the request is sent and expires in the kernel, so a paused or killed program cannot extend a lease. The gate is
+ * loaded, closed, before any server starts (a drop-in for all units): no lease survives a restart. If all tables are flushed, as when Debian's
+ * nftables.service restarts, `holder` exits at its next request, is restarted, and reloads the gate.
  *
- * In Perl, as the runner: see runner-script.ts. The time is that since the boot, which nobody can set.
+ * Written in Perl, like runner-script.ts. Uses the time since boot, which cannot be set.
  */
 export const LEASE_SCRIPT = `#!/usr/bin/perl
 # As root. perl lease.pl grant NODE ADDRESS | asked | end MILLISECONDS | grantor  on the endpoint's machine

@@ -11,7 +11,7 @@ import { CommandNotBegun, framesFor, onePiece, ShortCommands, type ShortCommand 
 /** A command for the runner. */
 export interface Job {
   readonly argv: readonly [string, ...string[]];
-  /** Given for what may change something: it is refused, or ended, once the machine has seen a newer token. */
+  /** Set for commands that may change something. They are rejected or killed once the machine has seen a newer token. */
   readonly fencingToken?: bigint | undefined;
   /** `root` for packages, units and accounts only. */
   readonly as: 'account' | 'root';
@@ -69,7 +69,7 @@ export class MachineRunner {
     return code;
   }
 
-  /** Account, folders and scripts. May be repeated; done once for each connection, and again after it failed. */
+  /** Creates the account, folders and scripts. Idempotent; runs once per connection, and again after a failure. */
   prepare(): Promise<void> {
     this.prepared ??= this.install().catch((problem: unknown) => {
       this.prepared = undefined;
@@ -78,7 +78,7 @@ export class MachineRunner {
     return this.prepared;
   }
 
-  /** A command that was refused says so; one that was killed may have been by a newer token. */
+  /** Throws if the token is stale. A rejected command prints that; for a killed one, the machine's token must be read. */
   private async requireNewest(token: bigint, errors: string): Promise<void> {
     let highest = highestIn(errors);
     if (highest === undefined) {
@@ -134,7 +134,7 @@ export class MachineRunner {
       job.signal?.removeEventListener('abort', onAbort);
     }
     if ('ending' in failure) throw new CommandFailed(this.machineId, job.argv, failure.ending, errors.text().trim());
-    throw failure.problem instanceof Error ? failure.problem : new Error('What was told the output failed.', { cause: failure.problem });
+    throw failure.problem instanceof Error ? failure.problem : new Error('The output callback failed.', { cause: failure.problem });
   }
 
   private runnerArgv(job: Job): [string, ...string[]] {
@@ -144,7 +144,7 @@ export class MachineRunner {
     return ['perl', RUNNER_PATH, unit, String(job.fencingToken ?? '-'), userOf(job), seconds, bytesMax, directoryOf(job), ...job.argv];
   }
 
-  /** @param command what it is about, for people */
+  /** @param command a description for error messages */
   private async reach<T>(command: string, work: () => Promise<T>, fencingToken?: bigint): Promise<T> {
     try {
       return await work();

@@ -3,7 +3,7 @@ import { ACCOUNT, DATA_DIRECTORY, ROOT_DIRECTORY, WANTED_DIRECTORY } from './deb
 import { LEASE_SCRIPT } from './lease-script.js';
 import { RUNNER_SCRIPT, SESSION_SCRIPT } from './runner-script.js';
 
-/** Exit codes for what the caller is told by name. */
+/** Exit codes of the exchange script. */
 export const EXCHANGE_EXIT_CODES = { missing: 44, refused: 45, timeout: 46, tooLong: 47 } as const;
 
 /**
@@ -58,9 +58,8 @@ export const SERVICE_EXIT_CODES = { stillRunning: 124, notRunning: 46 } as const
 /**
  * Changes one service of a Debian machine, as root; changes of one machine's services happen one after the other.
  *
- * A unit is started only while its file is in the folder of wanted services (ConditionPathExists): that is how one stays stopped
- * at once and over reboots, although systemd starts again whatever ends. `systemctl stop` is not used while the program runs: it
- * cannot be taken back when the program does not stop in time.
+ * A unit starts only while its file is in the folder of wanted services (ConditionPathExists). Removing the file keeps it stopped despite
+ * automatic restarts and reboots. `systemctl stop` is not used while the program runs, because it cannot be cancelled after a timeout.
  */
 const SERVICES_SCRIPT = `#!/bin/sh
 # sh services.sh ensure|stop|reload|remove SERVICE [ARGUMENT...]
@@ -156,7 +155,7 @@ flock -w 180 9
 
 const SCRIPTS = { 'runner.pl': RUNNER_SCRIPT, 'exchange.pl': EXCHANGE_SCRIPT, 'lease.pl': LEASE_SCRIPT, 'services.sh': SERVICES_SCRIPT, 'session.pl': SESSION_SCRIPT };
 
-/** Scripts of another version lie in another folder, so that two versions of Holdfast may reach the same machine. */
+/** Each version of the scripts has its own folder, so that two versions of Holdfast can use the same machine. */
 const SCRIPTS_DIRECTORY = `/usr/local/lib/holdfast/${createHash('sha256').update(JSON.stringify(SCRIPTS)).digest('hex').slice(0, 12)}`;
 
 export const RUNNER_PATH = `${SCRIPTS_DIRECTORY}/runner.pl`;
@@ -169,8 +168,8 @@ export const SERVICES_PATH = `${SCRIPTS_DIRECTORY}/services.sh`;
 const END = 'END_OF_HOLDFAST_SCRIPT';
 
 /**
- * A script for `sh -s`, as root: makes the account, its folders and our scripts. Each script is put in place whole, so that a
- * preparation that was killed is completed by the next.
+ * A script for `sh -s`, as root, that creates the account, its folders and Holdfast's scripts. Each script is installed atomically, so
+ * an interrupted run can be repeated.
  */
 export const preparation = (): string => `set -eu
 umask 022

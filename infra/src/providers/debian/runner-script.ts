@@ -5,19 +5,19 @@ export const RUNNER_EXIT_CODES = { notStarted: 125, unheard: 253 } as const;
 export const OWN_CODE_LINE = 'holdfast-runner: the code is its own';
 
 /**
- * Runs one command on a Debian machine and ends all of it when it should. In Perl, because perl-base is on every Debian and
+ * Runs one command on a Debian machine and cleans up all its processes. Written in Perl, because perl-base is on every Debian and
  * Ubuntu (Essential: yes), so that nothing needs to be installed for a command to be run.
  *
- * - The command is in a scope of systemd, a control group that none of its children can leave: ended as one.
- * - Standard input carries frames: a letter, the length of what follows (32 bits, big-endian), and that. `E` environment as
- *   KEY=VALUE with NUL after each, which starts the command; `I` input for the command; `C` no more input; `.` a heartbeat.
- *   Its end, or silence, means that nobody waits any more (worker killed, connection cut), and the command is ended. Environment
- *   and input may hold secrets: they stand in no argument list.
- * - The command writes straight to the connection. The exit code is the command's, as a shell counts.
- * - What the command leaves running is ended with it.
+ * - The command runs in a systemd scope, a control group that its children cannot leave and that is killed as a whole.
+ * - Standard input carries frames: a letter, a 32-bit big-endian length, and the payload. `E`: the environment as NUL-terminated
+ *   KEY=VALUE entries, which starts the command; `I`: input; `C`: end of input; `.`: heartbeat.
+ *   EOF or missing heartbeats mean that the caller is gone, and the command is killed. Environment and input may hold secrets,
+ *   so they never appear in an argument list.
+ * - The command writes directly to the connection. The exit code is the command's, by shell conventions.
+ * - Processes that the command leaves behind are killed.
  *
- * 125 with a line that begins with `holdfast-runner:` means that the command was not started; 253 that nobody waited for it any
- * more, unless a line says that it was the command's own.
+ * Exit code 125 with a line that begins with `holdfast-runner:` means that the command was not started. 253 means that the caller
+ * was gone, unless OWN_CODE_LINE marks the code as the command's own.
  */
 export const RUNNER_SCRIPT = `#!/usr/bin/perl
 # perl runner.pl UNIT TOKEN|- USER|- SECONDS INPUT_BYTES_MAX DIRECTORY PROGRAM [ARGUMENT...]
@@ -129,14 +129,13 @@ exit $code;
 export const NOT_BEGUN = 'F';
 
 /**
- * Runs short scripts of ours on a Debian machine one after the other, so that each costs a fork and not a program started through the
- * connection. They leave nothing running, and so need no control group: each is a process group, which is killed when standard input
- * ends. In Perl, as the runner: see runner-script.ts.
+ * Runs Holdfast's short scripts sequentially on a Debian machine, so that each costs a fork instead of a remote program start.
+ * They leave nothing running, and so need no control group: each is a process group, which is killed when standard input ends.
  *
- * Both ways go frames: a letter, the length of what follows (32 bits, big-endian), and that. To it: `J` a command, as TOKEN|- USER|-
- * DIRECTORY PROGRAM ARGUMENT... with NUL between; `E` its environment as KEY=VALUE with NUL after each; `I` its input; `C` no more
- * input, which begins it; `.` a heartbeat. From it: `O` and `R` output and errors; `X` the exit code, as a shell counts; `F` why it
- * could not be begun. Silence for 45 s ends the session, as the end of its input does.
+ * Both directions use frames: a letter, a 32-bit big-endian length, and the payload. Requests: `J` a command, as NUL-separated TOKEN|- USER|-
+ * DIRECTORY PROGRAM ARGUMENT...; `E` its environment as NUL-terminated KEY=VALUE entries; `I` its input; `C` end of input, which starts
+ * the command; `.` a heartbeat. Responses: `O` standard output; `R` standard error; `X` the exit code, by shell conventions; `F` why the
+ * command could not start. The session ends at EOF or after 45 s without input.
  */
 export const SESSION_SCRIPT = `#!/usr/bin/perl
 # perl session.pl

@@ -30,7 +30,7 @@ export class ShortCommands {
       try {
         return await this.runIn(kept, { ...command, onOutput }, over);
       } catch (problem) {
-        // It may have ended while nobody used it, by a restart of the machine for one. Short commands may be repeated.
+        // An idle session may have died, for example in a reboot. Short commands are safe to repeat.
         if (!(problem instanceof TransportFailed) || isHeard || over.aborted) throw problem;
         return await this.runIn(new Session(this.transport), command, over);
       }
@@ -55,7 +55,7 @@ export class ShortCommands {
       this.idle.delete(session);
       session.close();
     }, IDLE_MS);
-    // The connection itself keeps the process until then.
+    // The open connection already keeps this process alive.
     timer.unref();
     this.idle.set(session, timer);
   }
@@ -71,7 +71,7 @@ export class ShortCommands {
 }
 
 const HEADER_BYTES = 5;
-/** The program there sends at most 64 kB in one. */
+/** The session script sends at most 64 kB per frame. */
 const FRAME_BYTES_MAX = 1024 * 1024;
 const ERRORS_BYTES_MAX = 4096;
 /** How long a session may take to end before its connection is closed. */
@@ -118,7 +118,7 @@ export class Session {
     );
   }
 
-  /** False once it has ended, and once it was told to. */
+  /** False once the session has ended or is closing. */
   get isOpen(): boolean {
     return this.problem === undefined && !this.feed.isEnded;
   }
@@ -143,7 +143,7 @@ export class Session {
     }
   }
 
-  /** It ends, with what it runs. */
+  /** Ends the session and any running command. */
   close(): void {
     this.feed.end();
     setTimeout(() => this.givenUp.abort(new TransportFailed(`the program that runs commands there did not end in ${ENDING_MS} ms.`)), ENDING_MS).unref();
@@ -155,7 +155,7 @@ export class Session {
     this.waiting?.reject(this.problem);
   }
 
-  /** A machine that sends something else must not use up this process's memory. */
+  /** Rejects an oversized frame, which could exhaust this process's memory. */
   private refuse(lengthBytes: number): void {
     const problem = new TransportFailed(`the program that runs commands there announced ${lengthBytes} bytes at once, as Holdfast's own never does. Find out what runs on the machine.`);
     this.received = Buffer.alloc(0);
@@ -185,7 +185,7 @@ const PIECE_BYTES_MAX = 64 * 1024;
 /** The runner assumes a lost connection after 45 s without a heartbeat. */
 const HEARTBEAT_INTERVAL_MS = 10_000;
 
-/** What the runner and sessions read: a letter, the content's length, the content. See runner-script.ts and runner-script.ts. */
+/** Encodes a frame for the runner or a session: a letter, the content's length, the content. See runner-script.ts. */
 export const frame = (letter: 'J' | 'E' | 'I' | 'C' | '.', content: Uint8Array = new Uint8Array()): Uint8Array => {
   const header = Buffer.alloc(5);
   header.write(letter, 'latin1');

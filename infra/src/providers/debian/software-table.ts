@@ -1,6 +1,6 @@
 /** One way in which a software is packaged. */
 export interface Packaging {
-  /** The package whose versions tell which can be had; with `#` for a major that is part of its name. */
+  /** The package that determines the available versions; `#` stands for a major version in its name. */
   readonly leading: string;
   /** What else is installed with it; `#` is the same major. */
   readonly companions: readonly string[];
@@ -9,13 +9,13 @@ export interface Packaging {
 /** How a software is installed on a Debian machine. */
 export interface PackagedSoftware {
   readonly software: string;
-  /** What is packaged in several ways is taken from the first of them that has the version. */
+  /** The first packaging that has the requested version is used. */
   readonly packagings: readonly [Packaging, ...Packaging[]];
-  /** How much of a package's version is the version that a request names. */
+  /** How many components of a package's version a request specifies. */
   readonly versionParts: 1 | 2;
   /**
-   * Their folder, `#` being the version; or, where they lie in several, the packages whose programs get a link in one of our own, or
-   * a starter where a server finds its other files by the path that it is called by.
+   * The folder of the programs, with `#` for the version. If there are several folders: the packages whose programs are collected in one, as
+   * links, or as wrapper scripts for a server that locates its files by its own path.
    */
   readonly programs: { readonly in: string } | { readonly of: readonly string[]; readonly by?: 'starters' };
   /** Debian's own units, which are never to run: Holdfast writes its own. */
@@ -56,13 +56,13 @@ export const SOFTWARE_TABLE: readonly PackagedSoftware[] = [
   { software: 'borg', packagings: [{ leading: 'borgbackup', companions: [] }], versionParts: 1, programs: { in: '/usr/bin' }, units: [] },
   { software: 'rclone', packagings: [{ leading: 'rclone', companions: ['ca-certificates'] }], versionParts: 1, programs: { in: '/usr/bin' }, units: [] },
   { software: 'ssh', packagings: [{ leading: 'openssh-client', companions: [] }], versionParts: 1, programs: { in: '/usr/bin' }, units: [] },
-  // Its unit is left as it is: the machine's owner may load rules by it.
+  // Its unit is not masked: the machine's owner may use it to load rules.
   { software: 'nftables', packagings: [{ leading: 'nftables', companions: [] }], versionParts: 2, programs: { in: '/usr/sbin' }, units: [] },
 ];
 
 export const packagedSoftware = (software: string): PackagedSoftware | undefined => SOFTWARE_TABLE.find((entry) => entry.software === software);
 
-/** The version that a request names, of a package in one of its versions; undefined where it is not this packaging's leading package. */
+/** Converts a package version to the form used in requests; undefined if the package is not this packaging's leading package. */
 export const requestVersion = ({ versionParts }: PackagedSoftware, { leading }: Packaging, packageName: string, packageVersion: string): string | undefined => {
   const [before = '', after] = leading.split('#');
   if (after !== undefined) return new RegExp(`^${before}(\\d+)${after}$`).exec(packageName)?.[1];

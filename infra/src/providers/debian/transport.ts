@@ -7,7 +7,7 @@
  */
 export interface Transport {
   /**
-   * Runs the program and answers its exit code (128 + the signal's number when a signal ended it), once it has ended and its
+   * Runs the program and returns its exit code (128 + the signal's number when a signal ended it), once it has ended and its
    * output up to then was handed over. Never more than one shell between here and the program, and none that reads `argv`
    * unquoted: `quoteForShell` makes the one string that SSH needs.
    *
@@ -25,8 +25,8 @@ export interface TransportCommand {
   /** A few kilobytes at most. Must not contain secrets. */
   readonly argv: readonly [string, ...string[]];
   /**
-   * Standard input, sent piece by piece as the other side takes it, and closed at its end. Its last piece comes only after the
-   * program has ended: whoever waits for the program must not wait for this. When the program ends first, `return()` is called.
+   * Standard input, sent with backpressure and closed at its end. The iterable may end only after the program has exited, so the transport
+   * must not wait for it. If the program exits first, `return()` is called.
    */
   readonly stdin: AsyncIterable<Uint8Array>;
   /** Called in the order of arrival of each stream; while its promise is pending, no more is read from the connection. */

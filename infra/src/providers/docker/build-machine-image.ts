@@ -24,7 +24,7 @@ export interface MachineImage {
   readonly isCurrent: boolean;
   /** Names of files with further package sources that it was built with. */
   readonly sources: readonly string[];
-  /** Versions of engines whose packages lie downloaded in it beside the usual ones, such as `mysql@9.7`. */
+  /** Additional engine versions whose packages are cached in the image, such as `mysql@9.7`. */
   readonly downloads: readonly string[];
 }
 
@@ -32,22 +32,22 @@ export interface BuildOptions {
   readonly tools: string;
   readonly socketPath?: string;
   readonly report: Report;
-  /** Paths of files with further package sources (deb822, `.sources`). None: an image that is there is kept, whatever it has. */
+  /** Paths of files with additional package sources (deb822, `.sources`). If there are none, an existing image is kept as it is. */
   readonly sources?: readonly string[];
-  /** Versions of engines, such as `mysql@9.7`, whose packages are to lie in the image beside the usual ones. */
+  /** Additional engine versions to cache in the image, such as `mysql@9.7`. */
   readonly downloads?: readonly string[];
-  /** Without further sources, also where the image that is there has some. */
+  /** Builds without additional sources, even if the existing image has some. */
   readonly plain?: boolean;
 }
 
-/** Another build, from a registry that is slow. */
+/** Long enough for a concurrent build from a slow registry. */
 const LOCK_WAIT_MS = 900_000;
 
 /**
- * Builds the image of machines, if this Docker has not got it as it is asked for: from the official image of Debian where a registry
- * is reachable, else from a tree made by debootstrap (as root; kept under `tools`). Takes one to five minutes. May be repeated. One that
- * is there is replaced only by one that is complete; machines keep the image that they were made from.
- * Throws NotPackageSources and NotADownload before anything is done, and ToolInstallFailed with the last that apt said.
+ * Builds the machine image unless a matching one exists: from the official Debian image if a registry is reachable, otherwise
+ * with debootstrap (as root; cached under `tools`). Takes one to five minutes. Idempotent. An existing image is replaced only by
+ * a complete one, and machines keep the image that they were created from.
+ * Throws NotPackageSources and NotADownload before any change, and ToolInstallFailed with the end of apt's output.
  */
 export const buildMachineImage = async (options: BuildOptions): Promise<string> => {
   for (const name of options.downloads ?? []) readDownload(name);
@@ -68,7 +68,7 @@ const buildUnlessThere = async (docker: Docker, options: BuildOptions, sources: 
     await givePlainName(docker, options);
     await buildWithSources({ docker, sources, further: wanted, report });
   }
-  // Nobody's, unless machines were made from it: then Docker keeps it.
+  // Remove the replaced image. Docker refuses if machines still use it.
   if (before && present !== undefined) await unlessStatus([404, 409], () => docker.getImage(before.id).remove());
   report(`${MACHINE_IMAGE} is built${toldOf(wanted)}.`);
 };
@@ -78,7 +78,7 @@ const isAsWanted = (present: Further | undefined, wanted: Further | undefined, p
 
 const toldOf = (further: Further | undefined): string => (further === undefined ? '' : ` with ${[...further.sources.map(({ name }) => name), ...further.downloads].join(', ')}`);
 
-/** What every machine has without further sources gets the usual name back, or is built under it. */
+/** Tags the plain image as MACHINE_IMAGE, building it if necessary. */
 const takePlainName = async (docker: Docker, options: BuildOptions): Promise<void> => {
   const plain = await imageOf(docker, PLAIN_IMAGE);
   if (plain === undefined) return buildPlain(docker, options, MACHINE_IMAGE);
@@ -86,7 +86,7 @@ const takePlainName = async (docker: Docker, options: BuildOptions): Promise<voi
   await unlessStatus([404], () => docker.getImage(PLAIN_IMAGE).remove());
 };
 
-/** It has a name of its own as long as the usual one is another's. */
+/** Makes the plain image available as PLAIN_IMAGE, because an image with additional sources will take the usual tag. */
 const givePlainName = async (docker: Docker, options: BuildOptions): Promise<void> => {
   const usual = await imageOf(docker, MACHINE_IMAGE);
   if (usual !== undefined && furtherIn(usual.labels) === undefined) await tagImage(docker, usual.id, PLAIN_IMAGE);
@@ -163,20 +163,20 @@ const importTree = async (docker: Docker, tree: string): Promise<void> => {
   if ((await ended) !== 0) throw new ToolInstallFailed(`tar of ${tree} failed.`);
 };
 
-/** What an image was asked to have beside what every one has; kept as a label of the image, without addresses. */
+/** An image's additional sources and downloads. Stored as a label of the image, without URLs. */
 export interface Further {
   readonly sources: readonly { readonly name: string; readonly suites: readonly string[] }[];
   /** Such as `mysql@9.7`. */
   readonly downloads: readonly string[];
-  /** Of all that the image was made from: another one is another image. */
+  /** Digest of all inputs; a change requires a new image. */
   readonly digest: string;
 }
 
 export const FURTHER_LABEL = 'io.holdfast.further';
 
 /**
- * Nothing is taken from another release of Debian or Ubuntu, unless a version is asked for that is only there, and rather from the
- * release after the machine's own. Others' sources keep apt's usual 500, backports their 100 (apt_preferences(5)).
+ * Other Debian or Ubuntu releases are used only for versions that exist nowhere else, preferably the release after the machine's own.
+ * Third-party sources keep apt's default of 500, and backports their 100 (apt_preferences(5)).
  */
 const PREFERENCES = [
   ['release n=*-backports', 100],
@@ -186,10 +186,10 @@ const PREFERENCES = [
   ['release o=Ubuntu', 80],
 ].map(([pin, priority]) => `Package: *\nPin: ${pin}\nPin-Priority: ${priority}\n`).join('\n');
 
-/** Descriptions in other languages are half of what further lists take. */
+/** Translations would double the size of the additional package lists. */
 const SETTINGS = 'Acquire::Languages "none";\n';
 
-/** Files under `root` are copied as they are. apt's lists are read anew; that a source cannot be had is an error here. */
+/** Copies the files under `root` and updates apt's lists. An unreachable source fails the build. */
 const WITH_SOURCES = (base: string): string => `FROM ${base}
 COPY root/ /
 RUN apt-get -q -o Acquire::Retries=3 -o APT::Update::Error-Mode=any update
@@ -204,7 +204,7 @@ export const furtherContext = (base: string, sources: readonly PackageSources[])
   ...Object.fromEntries(sources.flatMap(({ keys }) => Object.entries(keys).map(([path, content]) => [`root${path}`, content]))),
 });
 
-/** Only downloaded, by what a machine will say to apt: see `dockerfile`. */
+/** Downloads the packages that a machine will request, without installing them: see `dockerfile`. */
 const downloadDockerfile = (base: string, wanted: readonly OfferedPackage[]): string =>
   [`FROM ${base}`, 'ENV DEBIAN_FRONTEND=noninteractive', ...wanted.map(downloadStep)].join('\n') + '\n';
 
@@ -220,16 +220,16 @@ export const furtherOf = (sources: readonly PackageSources[], downloads: readonl
   return { sources: sources.map(({ name, suites }) => ({ name, suites })), downloads, digest: hash.digest('hex').slice(0, 12) };
 };
 
-/** From an image's labels; undefined for one that has only what every one has. */
+/** Reads an image's label; undefined for a plain image. */
 export const furtherIn = (labels: Readonly<Record<string, string>> | null | undefined): Further | undefined => {
   const text = labels?.[FURTHER_LABEL];
   return text === undefined ? undefined : (JSON.parse(text) as Further);
 };
 
-/** Of the containers that look into an image. */
+/** Installation label of the temporary containers that inspect an image. */
 const NO_INSTALLATION = 'images';
 
-/** On top of the plain image, which has its own name: its sources, then the packages that lie downloaded in it. Takes its name once all is well. */
+/** Adds the sources, then the cached packages, to the plain image. The result gets its final tag only on success. */
 const buildWithSources = async (options: {
   readonly docker: Docker;
   readonly sources: readonly PackageSources[];
@@ -261,11 +261,11 @@ const requireOffered = (name: string, policy: string): OfferedPackage => {
   const { entry, version } = readDownload(name);
   const offered = offeredPackages(entry, policy);
   const found = offered.find((one) => one.version === version);
-  if (!found) throw new ToolInstallFailed(`These sources do not have ${name}. They have of ${entry.software}: ${offered.map((one) => one.version).join(', ') || 'none'}.`);
+  if (!found) throw new ToolInstallFailed(`These sources do not have ${name}. Available versions of ${entry.software}: ${offered.map((one) => one.version).join(', ') || 'none'}.`);
   return found;
 };
 
-/** What is to lie downloaded in an image is no version of a software that machines can have. Nothing was built. */
+/** Thrown, before anything is built, for a download that does not name a known software and a version. */
 export class NotADownload extends Error {
   override readonly name = 'NotADownload';
 }
@@ -274,11 +274,11 @@ export class NotADownload extends Error {
 const readDownload = (name: string): { readonly entry: PackagedSoftware; readonly version: string } => {
   const [, software = '', version = ''] = /^([a-z]+)@(\d+(?:\.\d+)?)$/.exec(name) ?? [];
   const entry = packagedSoftware(software);
-  if (entry === undefined) throw new NotADownload(`${name} is not a version that can be downloaded: one looks like mysql@9.7. Known: ${SOFTWARE_TABLE.map((one) => one.software).join(', ')}.`);
+  if (entry === undefined) throw new NotADownload(`${name} is not a version that can be downloaded: use the form mysql@9.7. Known: ${SOFTWARE_TABLE.map((one) => one.software).join(', ')}.`);
   return { entry, version };
 };
 
-/** Builds from these files, by path; the image gets its name `t` once all steps went well. Throws ToolInstallFailed with the last that was said. */
+/** Builds from these files, keyed by path, and tags the image `t` on success. Throws ToolInstallFailed with the end of the output. */
 const buildImage = async (docker: Docker, files: Readonly<Record<string, string | Buffer>>, named: { readonly t: string; readonly labels?: { [name: string]: string } }): Promise<void> => {
   const context = await mkdtemp(join(tmpdir(), 'holdfast-image-'));
   try {
@@ -286,7 +286,7 @@ const buildImage = async (docker: Docker, files: Readonly<Record<string, string 
       await mkdir(dirname(join(context, path)), { recursive: true });
       await writeFile(join(context, path), content);
     }
-    // On the host's network: what reaches the mirrors here reaches them there.
+    // Use the host's network, so that the build can reach the same mirrors.
     const progress = await askDocker(() => docker.buildImage({ context, src: Object.keys(files) }, { networkmode: 'host', forcerm: true, ...named }));
     await follow(docker, progress);
   } finally {

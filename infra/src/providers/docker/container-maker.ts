@@ -9,7 +9,7 @@ import { askDocker, statusOf, unlessStatus } from './docker-api.js';
 import type { ImageFacts } from './machine-image.js';
 import { containerName, LABEL, networkName, NotOurs, requireOurs, volumeName, type Found, type Labels, type OwnContainers } from './own-containers.js';
 
-/** What a container is made from, by the name that people know, and the image that has the name now. */
+/** An image's tag, and the ID that the tag currently refers to. */
 type MachineImageName = Pick<ImageFacts & { readonly name: string }, 'id' | 'name'>;
 
 /** Others may be making machines, each for a second or two. */
@@ -17,8 +17,8 @@ const LOCK_WAIT_MS = 180_000;
 const ADDRESS_TRIES = 20;
 
 /**
- * Makes what a machine consists of at Docker, in this order: its volume, by whose labels all the rest is found again when this is
- * killed, the network of its cluster, and its container.
+ * Creates a machine's Docker objects in this order: volume, cluster network, container. After an interruption, the volume's labels
+ * identify the rest.
  */
 export class ContainerMaker {
   constructor(
@@ -28,7 +28,7 @@ export class ContainerMaker {
     private readonly clock: Clock,
   ) {}
 
-  /** Starts the machine's container, made where there is none. Several machines' are started at the same time, and made one after the other. */
+  /** Starts the machine's container, creating it if necessary. Creation is serialized; starts may run concurrently. */
   async start(found: Found | undefined, request: MachineRequest, image: MachineImageName): Promise<Found> {
     if (found) await this.alone(() => ensureNetwork(this.docker, this.installation, request.clusterId));
     const refused = new Set<string>();
@@ -36,7 +36,7 @@ export class ContainerMaker {
     for (let attempt = 0; attempt < ADDRESS_TRIES; attempt++) {
       candidate ??= await this.alone(() => this.make(request, image, refused));
       if (await this.startContainer(candidate)) return candidate;
-      // Somebody who is not ours has the address. A container that never ran has nothing to lose.
+      // The address is in use outside Holdfast. A container that never ran can safely be recreated.
       if (candidate.state.kind === 'complete') throw new MachineUnreachable(`The address ${candidate.labels[LABEL.address]} of machine ${request.machineId} was given to another container.`);
       const { id, labels } = candidate;
       refused.add(labels[LABEL.address] ?? '');
@@ -46,7 +46,7 @@ export class ContainerMaker {
     throw new Error(`Docker refused the addresses ${[...refused].join(', ')} for machine ${request.machineId}.`);
   }
 
-  /** Networks of clusters that have nothing else here. @param volumeLeft does not count: it is removed next */
+  /** Removes the networks of clusters that have no other Docker objects. @param volumeLeft ignored, because it is removed next */
   async removeUnusedNetworks(volumeLeft?: string): Promise<void> {
     await this.alone(async () => {
       const [networks, containers, volumes] = await Promise.all([this.own.networks(), this.own.containers(), this.own.volumes()]);
@@ -64,7 +64,7 @@ export class ContainerMaker {
   private async ensureVolume(request: MachineRequest): Promise<void> {
     const name = volumeName(this.installation, request.machineId);
     await askDocker(() => this.docker.createVolume({ Name: name, Labels: this.labelsOf(request) }));
-    // Docker makes no other where one has the name already, whosever it is.
+    // Docker silently reuses an existing volume with this name, so check its labels.
     const { Labels: labels } = await askDocker(() => this.docker.getVolume(name).inspect());
     requireOurs(`volume ${name}`, this.installation, labels);
   }
@@ -107,8 +107,8 @@ export class ContainerMaker {
 /**
  * The container that is a machine: systemd is its first process, and its limits are its plan's. Without seccomp and AppArmor
  * because systemd mounts; with the host's control groups because systemd loses track of daemons in a namespace of its own
- * (tried with Docker 20.10 on cgroup v1). Such a container protects the host less than an ordinary one: it is a twin of a virtual
- * machine for people's own programs, no wall around a stranger's.
+ * (tried with Docker 20.10 on cgroup v1). Such a container isolates less than an ordinary one: it stands in for a virtual machine
+ * and must not run untrusted programs.
  */
 const machineContainer = (options: {
   readonly image: string;
@@ -139,12 +139,12 @@ const machineContainer = (options: {
       ...isolation,
       Mounts: [{ Type: 'volume', Source: volumeName(installation, request.machineId), Target: ROOT_DIRECTORY }],
       Memory: request.memoryBytes,
-      // No swap beside it: a database that swaps is worse than one that is told there is no memory.
+      // No swap: for a database, running out of memory is better than swapping.
       MemorySwap: request.memoryBytes,
-      // As on a system of its own (tmpfs(5)); Docker's default of 64 MiB ends PostgreSQL's parallel queries. It counts as the machine's memory.
+      // The tmpfs(5) default. Docker's 64 MiB makes PostgreSQL's parallel queries fail. Counts towards the machine's memory.
       ShmSize: Math.floor(request.memoryBytes / 2),
       NanoCpus: Math.min(request.cpuCount, cpuCountMax) * 1e9,
-      // Started again with the daemon and the host, unless it was stopped: as a server that gets its power back.
+      // Restart with the daemon and the host, like a server after a power failure.
       RestartPolicy: { Name: 'unless-stopped' },
       NetworkMode: network,
     },
@@ -155,14 +155,14 @@ const machineContainer = (options: {
 /** Letters, digits and hyphens, at most 63 (RFC 1123). */
 const hostnameFrom = (name: string): string => name.replace(/[^A-Za-z0-9-]+/g, '-').replace(/^-+/, '').slice(0, 63).replace(/-+$/, '') || 'node';
 
-/** 256 networks of 10.209.N.0/24, one a cluster: a machine's address must outlive its reboot, which Docker promises only in a subnet that was named. */
+/** One network 10.209.N.0/24 per cluster. Addresses must survive reboots, which Docker guarantees only in an explicit subnet. */
 const SUBNETS = 256;
 const subnetOf = (n: number): string => `10.209.${n}`;
-/** The first belongs to the bridge, some are left for a person's own. */
+/** The first address is the bridge's; the next few are left for manual use. */
 const FIRST_HOST = 10;
 const LAST_HOST = 254;
 
-/** The network of a cluster, made when it is not there. Answers its name and the first three numbers of its addresses. */
+/** Creates the cluster's network if necessary. Returns its name and the first three octets of its addresses. */
 const ensureNetwork = async (docker: Docker, installation: string, clusterId: string): Promise<{ name: string; prefix: string }> => {
   const name = networkName(installation, clusterId);
   const known = await unlessStatus([404], () => docker.getNetwork(name).inspect());
@@ -181,8 +181,8 @@ const ensureNetwork = async (docker: Docker, installation: string, clusterId: st
 };
 
 /**
- * Of its addresses, and of what it reaches over a route of its own. Docker knows only its own networks; those of another Docker whose
- * machines are stopped, or that was killed and left its bridge behind, have no address here that counts as up, and take the packets.
+ * Returns the prefixes of this computer's addresses and routes. Docker knows only its own networks. An idle or leftover bridge of another
+ * Docker daemon has no active address, but its route would still capture the packets.
  */
 const prefixesOfThisComputer = async (): Promise<ReadonlySet<string>> => {
   const addresses = Object.values(networkInterfaces()).flatMap((each) => (each ?? []).map(({ address }) => address.split('.').slice(0, 3).join('.')));
@@ -191,7 +191,7 @@ const prefixesOfThisComputer = async (): Promise<ReadonlySet<string>> => {
 
 const SUBNET_MASK = 0xffffff00;
 
-/** In the kernel's table, addresses are hexadecimal numbers whose first byte comes last. Routes to more than a subnet of ours lead nowhere near it. */
+/** The kernel's table has little-endian hexadecimal addresses. Routes broader than Holdfast's subnets are ignored. */
 export const prefixesOfRoutes = (table: string): string[] =>
   table
     .trimEnd()
@@ -224,7 +224,7 @@ const freeAddress = (prefix: string, taken: ReadonlySet<string>): string => {
   throw new Error(`No address of ${prefix}.0/24 is left for another machine.`);
 };
 
-/** Nothing to do when it is gone, or when something of somebody else hangs on it. */
+/** Does nothing if the network is gone or still in use. */
 const removeNetwork = async (docker: Docker, networkId: string): Promise<void> => {
   await unlessStatus([404, 403, 409], () => docker.getNetwork(networkId).remove());
 };

@@ -18,13 +18,13 @@ class DockerDiskFull extends Error {
   readonly code = 'ENOSPC';
 }
 
-/** What the operating system says where nobody listens, or where the daemon ended in the middle. */
+/** System error codes for a daemon that is unreachable or exited during a request. */
 const GONE_CODES = ['ECONNREFUSED', 'ENOENT', 'EACCES', 'ECONNRESET', 'EPIPE', 'ETIMEDOUT', 'EHOSTUNREACH', 'ENOTFOUND'];
 
 /** At that socket, else as DOCKER_HOST says, else at Docker's usual one. */
 export const connectDocker = (socketPath?: string): Docker => new Docker(socketPath === undefined ? {} : { socketPath });
 
-/** Runs calls to Docker; that nobody answers is told as DockerUnavailable. */
+/** Runs calls to Docker, and converts connection failures to DockerUnavailable. */
 export const askDocker = async <T>(work: () => Promise<T>): Promise<T> => {
   try {
     return await work();
@@ -43,7 +43,7 @@ export const isGone = (problem: unknown): boolean => {
   return GONE_CODES.includes(String(code)) || String(message).includes('socket hang up');
 };
 
-/** Go's words for ENOSPC, which Docker hands on. */
+/** Matches Go's message for ENOSPC, which Docker passes on. */
 const isDiskFull = (problem: unknown): boolean => statusOf(problem) !== undefined && /no space left on device/i.test(String((problem as Error).message));
 
 /** The HTTP status that Docker answered with. */
@@ -52,7 +52,7 @@ export const statusOf = (problem: unknown): number | undefined => {
   return typeof status === 'number' ? status : undefined;
 };
 
-/** Undefined where Docker answers with one of these statuses. */
+/** Returns undefined if Docker responds with one of these statuses. */
 export const unlessStatus = async <T>(statuses: readonly number[], work: () => Promise<T>): Promise<T | undefined> => {
   try {
     return await askDocker(work);
@@ -64,11 +64,11 @@ export const unlessStatus = async <T>(statuses: readonly number[], work: () => P
 
 const OUTPUT_LINES = 15;
 
-/** Until the end of a build, a pull or an import. Throws ToolInstallFailed with its last lines, without what addresses in them carry. */
+/** Waits for a build, pull or import. Throws ToolInstallFailed with its last lines, with credentials removed from URLs. */
 export const follow = (docker: Docker, progress: NodeJS.ReadableStream): Promise<void> =>
   new Promise((resolve, reject) => {
     const lines: string[] = [];
-    // Docker tells a failure as one more line, and then ends well.
+    // Docker reports a failure as a progress line, then ends the stream normally.
     let failure: string | undefined;
     const onEnd = (problem: Error | null): void => {
       const said = problem?.message ?? failure;
@@ -83,14 +83,14 @@ export const follow = (docker: Docker, progress: NodeJS.ReadableStream): Promise
     docker.modem.followProgress(progress, onEnd, onStep);
   });
 
-/** Docker tells the end of a program some milliseconds after its output's end. */
+/** Docker reports a program's exit a few milliseconds after its output ends. */
 const END_KNOWN_MS = 15_000;
 const LOOK_EVERY_MS = 5;
 /** Before each piece of output: one byte for the stream, three of nothing, four for the length (API "Attach to a container"). */
 const HEADER_BYTES = 8;
 const STDERR = 2;
 
-/** Programs in a container by Docker's exec, as root. What they get and write goes over one connection each. */
+/** Runs programs in a container as root with Docker's exec, over one connection each. */
 export class DockerTransport implements Transport {
   constructor(
     private readonly docker: Docker,
@@ -142,7 +142,7 @@ export class DockerTransport implements Transport {
   }
 }
 
-/** Failures show at the receiving side of the connection too, which is where they are told. */
+/** Ignores errors: the receiving side of the connection reports them. */
 const send = async (input: AsyncIterator<Uint8Array>, connection: Duplex): Promise<void> => {
   try {
     for (let next = await input.next(); next.done !== true; next = await input.next()) {
@@ -164,7 +164,7 @@ const drained = (connection: Duplex): Promise<void> =>
     for (const event of ['drain', 'close', 'error']) connection.once(event, done);
   });
 
-/** Takes the two streams apart, as their pieces come: the connection is read no faster than they are taken. */
+/** Demultiplexes standard output and standard error, with backpressure. */
 const receive = async (connection: Duplex, onOutput: TransportCommand['onOutput']): Promise<void> => {
   let header = Buffer.alloc(0);
   let left = 0;

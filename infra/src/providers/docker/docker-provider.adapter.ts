@@ -45,7 +45,7 @@ export interface DockerProviderOptions {
 /** A machine's creation takes seconds, a stop up to REBOOT_STOP_SECONDS. */
 const LOCK_WAIT_MS = 180_000;
 const BOOT_MS = 60_000;
-/** Nothing is said while it cannot be asked yet; `degraded` is up, too. */
+/** The state is empty until systemd responds; `degraded` also counts as up. */
 const UNTIL_UP = 'until state=$(systemctl is-system-running --wait 2> /dev/null); echo "$state"; [ "$state" = running ] || [ "$state" = degraded ]; do sleep 0.05; done';
 /** systemd's DefaultTimeoutStopSec. */
 const REBOOT_STOP_SECONDS = 90;
@@ -54,8 +54,8 @@ const REBOOT_STOP_SECONDS = 90;
 const NO_ADDRESS = '';
 
 /**
- * Machines that are containers of the Docker on this computer, each a twin of a virtual machine. Linux only, since machines are
- * reached at their containers' addresses. Throws DockerUnavailable where Docker does not answer, and ImageMissing.
+ * Provides machines as containers of the local Docker that behave like virtual machines. Linux only, because machines are reached
+ * at their containers' addresses. Throws DockerUnavailable if Docker does not respond, and ImageMissing.
  */
 export class DockerProvider implements Provider {
   readonly name = 'docker';
@@ -67,7 +67,7 @@ export class DockerProvider implements Provider {
   /** What is known of a machine's preparation and programs is kept as long as its container is the same. */
   private readonly machines = new Map<string, DebianMachine>();
 
-  /** By the image's id: one that is built with other package sources takes over its name. */
+  /** Keyed by image ID, because a rebuild with other package sources reuses the tag. */
   private readonly offers = new Map<string, PackageOffers>();
 
   constructor(private readonly options: DockerProviderOptions) {
@@ -79,7 +79,7 @@ export class DockerProvider implements Provider {
     this.maker = new ContainerMaker(this.docker, this.own, options.installation, this.clock);
   }
 
-  /** One that is in quarantine under this id comes back with its data, its services stopped. */
+  /** A quarantined machine with this id is restored with its data; its services stay stopped. */
   async create(request: MachineRequest): Promise<Machine> {
     return this.alone(request.machineId, async () => {
       const image = await requireImage(this.docker);
@@ -109,7 +109,7 @@ export class DockerProvider implements Provider {
       if (found) await unlessStatus([404], () => this.docker.getContainer(found.id).remove({ force: true, v: true }));
       if (found) this.machines.delete(found.id);
       await this.maker.removeUnusedNetworks(volume?.Name);
-      // Last: by it the rest is found again when this is killed.
+      // Remove the volume last: after an interruption, its labels identify the rest.
       if (volume) await unlessStatus([404], () => this.docker.getVolume(volume.Name).remove());
     });
   }
@@ -144,9 +144,9 @@ export class DockerProvider implements Provider {
     await this.alone(machineId, async () => {
       const found = (await this.own.find(machineId)) ?? (await this.markVolume(machineId));
       if (!found) return;
-      // Marked first: what is marked and runs is stopped by the next call, what is stopped and not marked would be forgotten.
+      // Mark before stopping: the next call stops a marked container, but would miss a stopped, unmarked one.
       if (found.state.kind !== 'quarantined') await this.rename(found, { kind: 'quarantined', since: this.clock.now() });
-      // One that was never completed has nothing to end in good order, and takes no notice of being asked at the very start of its boot.
+      // An incomplete machine needs no clean shutdown, and ignores the stop signal early in its boot.
       const patience = found.state.kind === 'new' ? 0 : REBOOT_STOP_SECONDS;
       await unlessStatus([304], () => this.docker.getContainer(found.id).stop({ t: patience }));
     });
@@ -172,7 +172,7 @@ export class DockerProvider implements Provider {
     return { id, labels, image: '', state, isRunning: false, createdAt: state.since };
   }
 
-  /** Its services must not start by themselves: what was in quarantine is started by those who know what it is for. */
+  /** Restores a quarantined machine with its services disabled; the caller decides what to start. */
   private async bringBack(found: Found, image: string): Promise<Found | undefined> {
     const machineId = found.labels[LABEL.machine] ?? '';
     const volume = volumeName(this.options.installation, machineId);
@@ -185,7 +185,7 @@ export class DockerProvider implements Provider {
     return { ...found, state: { kind: 'new' } };
   }
 
-  /** Asked by one program for all the time: a program started in a container costs more than the question. */
+  /** Polls from inside the container, because each exec costs more than the check itself. */
   private async waitUntilUp(id: string, machineId: string): Promise<void> {
     const transport = new DockerTransport(this.docker, machineId, id);
     let said = '';

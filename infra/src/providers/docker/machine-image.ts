@@ -28,9 +28,9 @@ export interface PackageSources {
 const BYTES_MAX = 1024 * 1024;
 /** apt passes over files with other names (sources.list(5)). */
 const NAME = /^[A-Za-z0-9_.-]+\.sources$/;
-/** Where programs other than apt read nothing. */
+/** Key files are allowed only in folders that no program but apt reads. */
 const KEY_PATH = /^\/(etc\/apt\/(keyrings|trusted\.gpg\.d)|usr\/(local\/)?share\/keyrings)\/[A-Za-z0-9_+.-]+$/;
-/** Debian brings its own to each machine. */
+/** Debian's own keys are already on every machine. */
 const DEBIAN_KEY = /^\/usr\/share\/keyrings\/debian-archive-[a-z0-9-]+\.(gpg|pgp)$/;
 
 /** Reads such a file with the keys that it names. Throws NotPackageSources with what is wrong with it. */
@@ -53,7 +53,7 @@ const TITLES: Readonly<Record<string, string>> = { types: 'Types', uris: 'URIs',
 
 type Stanza = ReadonlyMap<string, string>;
 
-/** Paragraphs of fields; names are lower-cased, as they do not depend on case. A line that is neither is told by the missing fields. */
+/** Parses stanzas. Field names are case-insensitive and are lower-cased. A malformed line is reported as a missing field. */
 const stanzasOf = (text: string): readonly Stanza[] =>
   text
     .replaceAll('\r\n', '\n')
@@ -106,7 +106,7 @@ export const ownMirror = async (): Promise<string | undefined> => mirrorIn(await
 
 const mirrorIn = (lines: readonly string[]): string | undefined => lines.map((line) => new RegExp(`^deb (\\S+) ${DEBIAN_RELEASE} main$`).exec(line)?.[1]).find((found) => found !== undefined);
 
-/** How this computer reaches its mirrors: proxies, and what it thinks of their dates. */
+/** Returns this computer's apt settings for proxies and date checks. */
 export const aptSettings = async (): Promise<string> => {
   const lines = await outputOf(['apt-config', 'dump']);
   return `${lines.filter((line) => /^Acquire::(Check-Date|Check-Valid-Until|https?::Proxy\S*) "[^"]+";$/i.test(line)).join('\n')}\n`;
@@ -117,12 +117,12 @@ const outputOf = async (argv: readonly [string, ...string[]]): Promise<string[]>
   return exitCode === 0 ? text.split('\n') : [];
 };
 
-/** What a cloud provider's Debian has beside the smallest one, as far as Holdfast and people looking for a fault use it. */
+/** Packages of a typical Debian cloud image that Holdfast needs or that help with troubleshooting. */
 const BASE_PACKAGES = ['systemd', 'systemd-sysv', 'dbus', 'procps', 'iproute2', 'iputils-ping', 'nftables', 'openssh-server', 'sudo', 'ca-certificates', 'rsync'];
 
 /**
- * Only downloaded: a machine installs them by the same steps as any other, without the network's time. Debian's own; a machine
- * whose sources have others fetches those.
+ * Downloaded but not installed, so that a machine installs them as usual without network delay. These are Debian's versions; a machine
+ * whose sources have other versions downloads those.
  */
 const CACHED_PACKAGES = ['postgresql-15', 'redis-server', 'redis-sentinel', 'haproxy', 'mariadb-server', 'mariadb-backup', 'galera-4'];
 const CACHED_FROM_BACKPORTS = ['valkey-server', 'valkey-sentinel'];
@@ -166,15 +166,15 @@ export class ImageMissing extends Error {
 
 const RECIPE = createHash('sha256').update(dockerfile('base')).digest('hex').slice(0, 12);
 
-/** Another recipe is another tag: machines are made from the image that this version of Holdfast was tested with. */
+/** The tag depends on the recipe, so machines use the image that this version of Holdfast was tested with. */
 export const MACHINE_IMAGE = `holdfast-machine:${RECIPE}`;
-/** The same without further package sources, where one with some has its name. */
+/** Tag of the plain image while an image with additional sources is tagged MACHINE_IMAGE. */
 export const PLAIN_IMAGE = `holdfast-machine-plain:${RECIPE}`;
-/** On its way to be one with further sources. */
+/** Temporary tag while an image with additional sources is being built. */
 export const UNFINISHED_IMAGE = `holdfast-machine-unfinished:${RECIPE}`;
 
 export interface ImageFacts {
-  /** The image itself: the name may be another image's next. */
+  /** The image ID. Unlike a tag, it never moves to another image. */
   readonly id: string;
   readonly labels: Readonly<Record<string, string>>;
 }

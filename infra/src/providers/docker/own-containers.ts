@@ -73,7 +73,7 @@ export const requireOurs = (what: string, installation: string, labels: Labels |
 };
 
 /**
- * The state of a machine is in its container's name, which Docker changes at once or not at all, and gives to one container only:
+ * A machine's state is stored in its container's name, because names are unique and renames are atomic:
  * `holdfast-new.…` until it is complete, `holdfast.…`, and `holdfast-quarantined.MILLISECONDS.…`.
  */
 export type MachineState = { readonly kind: 'new' } | { readonly kind: 'complete' } | { readonly kind: 'quarantined'; readonly since: Date };
@@ -126,7 +126,7 @@ export const startMachines = async (docker: Docker, own: OwnContainers): Promise
 
 const ERRAND_MS = 60_000;
 
-/** Runs a short command in a container of its own without a network, and answers its output. The container is removed. */
+/** Runs a short command in a temporary container without a network, and returns its output. */
 export const runErrand = async (docker: Docker, installation: string, errand: { image: string; argv: string[]; volume?: string }): Promise<string> => {
   await removeLeftOver(docker, installation);
   const container = await askDocker(() =>

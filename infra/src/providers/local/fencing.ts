@@ -39,7 +39,7 @@ export class Fence {
     private readonly token?: bigint,
   ) {}
 
-  /** Records the token and ends what older ones still do. Throws StaleFencingToken, and StillBusy when an older change does not end. */
+  /** Records the token and kills commands with older tokens. Throws StaleFencingToken, and StillBusy if an older change does not end. */
   async enter(): Promise<void> {
     if (!existsSync(this.place.dataDirectory)) throw new MachineUnreachable(`Machine ${this.place.machineId} does not exist.`);
     const { token } = this;

@@ -113,7 +113,7 @@ export class LocalMachine implements Machine {
     return readMetrics(this.dataDirectory);
   }
 
-  /** Ends what workers that were killed, or that have an older fencing token, still do. */
+  /** Kills the commands of workers that have died or have an older fencing token. */
   private async takeOver(): Promise<void> {
     await this.fence.enter();
     await endOrphanedCommands(this.place);
@@ -185,7 +185,7 @@ const STREAM_PIECE_BYTES = 256 * 1024;
 
 /**
  * Files of a machine. Its user owns the data directory and may put symbolic links there, which root must not follow out of it:
- * a folder is therefore opened, asked where it really lies, and then used through that open handle (/proc/self/fd).
+ * a folder is therefore opened, its real path is checked, and it is then used through that open handle (/proc/self/fd).
  */
 class MachineFiles {
   constructor(
@@ -193,7 +193,7 @@ class MachineFiles {
     private readonly fence: Fence,
   ) {}
 
-  /** Whole or not at all, and on the disk when it answers. The folder must exist. */
+  /** Writes atomically and durably. The folder must exist. */
   async write(path: string, content: string | Uint8Array | AsyncIterable<Uint8Array>, mode = DEFAULT_MODE, signal?: AbortSignal): Promise<void> {
     await this.inFolderOf(path, async (folder, inFolder, name) => {
       const unfinished = inFolder(`.${name}.${randomBytes(6).toString('hex')}`);
@@ -252,7 +252,7 @@ class MachineFiles {
     }
   }
 
-  /** With all that is in it. Nothing to do when it is not there. */
+  /** Removes recursively. Does nothing if the path does not exist. */
   async remove(path: string): Promise<void> {
     try {
       await this.inFolderOf(path, (_folder, inFolder, name) => this.fence.during(() => rm(inFolder(name), { recursive: true, force: true, maxRetries: 3 })));

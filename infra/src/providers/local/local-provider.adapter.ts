@@ -17,11 +17,11 @@ import {
 } from './machine-directory.js';
 
 export interface LocalProviderOptions {
-  /** Where the machines lie; the unprivileged user must be able to enter every folder on the way. */
+  /** Parent of the machines' directories. The unprivileged user must be able to enter every folder on its path. */
   readonly rootDirectory: string;
   /** Programs installed by `up`. */
   readonly toolsDirectory: string;
-  /** Whom machines' programs run as; needed when we are root. */
+  /** The user that runs the machines' programs; required when Holdfast runs as root. */
   readonly runAs?: UserIds;
   readonly addressRange?: AddressRange;
   readonly clock?: Clock;
@@ -113,8 +113,7 @@ export class LocalProvider implements Provider {
   }
 
   /**
-   * Starts what is to run and does not, on all machines: after the computer was started. One that fails does not keep the others
-   * from being started; throws AggregateError at the end.
+   * Starts the enabled services of all machines, as needed after a boot. Continues after a failure, and throws AggregateError at the end.
    */
   async startAll(): Promise<void> {
     const complete = machineIdsIn(this.machines).map((machineId) => this.placeIn(this.machines, machineId)).filter((place) => readLabels(place.directory));
@@ -148,7 +147,7 @@ export class LocalProvider implements Provider {
     chownSync(place.dataDirectory, this.options.runAs.uid, this.options.runAs.gid);
   }
 
-  /** The first address that no other machine has, and where nobody listens on the ports. */
+  /** Returns the first address that no other machine has and on which the ports are free. */
   private async chooseAddress(ports: readonly number[]): Promise<string> {
     const given = new Set((await this.list()).map(({ address }) => address));
     for (const address of candidateAddresses(resolve(this.options.rootDirectory), this.options.addressRange ?? DEFAULT_ADDRESS_RANGE)) {
@@ -157,7 +156,7 @@ export class LocalProvider implements Provider {
     throw new Error('No loopback address is left for another machine.');
   }
 
-  /** Services, what they left behind, and commands. */
+  /** Stops services, their leftover processes, and commands. */
   private async endProcesses(place: MachinePlace, timeoutMs: number, afterwards: () => Promise<void> = async () => undefined): Promise<void> {
     const isOfCommand = isCommandMarker(place);
     const services = `${join(place.directory, SERVICES_FOLDER)}/`;
@@ -180,7 +179,7 @@ const removeDirectory = async ({ directory }: MachinePlace): Promise<void> => {
   await rm(directory, options);
 };
 
-/** Throws PortTaken when somebody has one of the ports on every address: then no other address would do. */
+/** Throws PortTaken if a port is bound on the wildcard address: no other address would work either. */
 const allFree = async (address: string, ports: readonly number[]): Promise<boolean> => {
   for (const port of ports) {
     const found = await findPortHolder(address, port);
@@ -193,15 +192,15 @@ const allFree = async (address: string, ports: readonly number[]): Promise<boole
 /** All of 127.0.0.0/8 is the computer itself on Linux; the first 65536 addresses are used by others (127.0.0.1, 127.0.1.1, 127.0.0.53). */
 export const DEFAULT_ADDRESS_RANGE: AddressRange = { first: '127.1.0.1', last: '127.254.255.254' };
 
-/** Both ends belong to it. */
+/** Inclusive at both ends. */
 export interface AddressRange {
   readonly first: string;
   readonly last: string;
 }
 
 /**
- * Addresses of the range in the order in which an installation tries them: from a place that a hash of its root directory gives,
- * so that two installations on one computer rarely meet, and around. Those that end in 0 or 255 look like networks and are left out.
+ * Yields the range's addresses from an offset given by a hash of the root directory, wrapping around, so that installations on one
+ * computer rarely collide. Skips addresses that end in 0 or 255, which look like network or broadcast addresses.
  */
 export function* candidateAddresses(rootDirectory: string, range: AddressRange): Generator<string, undefined> {
   const [first, last] = [toNumber(range.first), toNumber(range.last)];
@@ -225,7 +224,7 @@ const toNumber = (address: string): number => {
 
 const toText = (address: number): string => [24, 16, 8, 0].map((shift) => (address >>> shift) & 0xff).join('.');
 
-/** Who has a port that is needed. */
+/** The process that occupies a required port. */
 export interface PortHolder {
   /** `postgres (pid 4711)`, or that it cannot be seen. */
   readonly holder: string;

@@ -80,9 +80,9 @@ export class LocalServices {
   }
 
   /**
-   * Stops everything without forgetting what was to run: each in good order, and by force after `timeoutMs`.
+   * Stops all services but leaves them enabled. Kills those that have not stopped after `timeoutMs`.
    *
-   * @param afterwards done before anybody may start a service again
+   * @param afterwards runs before any service can be started again
    */
   endAll(timeoutMs: number, afterwards: () => Promise<void>): Promise<void> {
     return this.exclusively(async () => {
@@ -92,7 +92,7 @@ export class LocalServices {
     });
   }
 
-  /** Starts what is to run and does not, as after a reboot. */
+  /** Starts enabled services that are not running, as after a reboot. */
   startEnabled(): Promise<void> {
     return this.exclusively(async () => {
       for (const files of ServiceFiles.namesOn(this.place).map((name) => this.files(name))) {
@@ -114,7 +114,7 @@ export class LocalServices {
     await startSupervisor(this.place, files, spec);
   }
 
-  /** @param meanwhile done while the program ends: it need not wait for it */
+  /** @param meanwhile runs concurrently with the program's shutdown */
   private async end(files: ServiceFiles, spec: ServiceSpec, options: StopOptions, meanwhile?: () => Promise<void>): Promise<void> {
     const enabledBefore = files.definition()?.enabled ?? false;
     files.removeToken();
@@ -131,7 +131,7 @@ export class LocalServices {
     if (child) await this.endRest(files, child, isGone);
   }
 
-  /** What the program started and left behind. */
+  /** Kills the processes that the program left behind. */
   private async endRest(files: ServiceFiles, child: ProcessIdentity, isGone: boolean): Promise<void> {
     killGroup(child.pid);
     if (isGone) return;

@@ -113,7 +113,7 @@ const read = (path: string): string | undefined => {
   }
 };
 
-/** Whole or not at all. With `durable`, on the disk when it answers. */
+/** Replaces the file atomically. With `durable`, it is on disk on return. */
 export const replaceFile = async (path: string, content: string, mode: number, durable = true): Promise<void> => {
   const unfinished = `${path}.${randomBytes(6).toString('hex')}`;
   const file = await open(unfinished, 'wx', mode);
@@ -139,7 +139,7 @@ const syncFolder = async (path: string): Promise<void> => {
 export type { ProcessIdentity };
 export type IsMarker = (path: string, holderPid: number) => boolean;
 
-/** Short, because clients wait for a stop during a switchover. One look costs about 20 µs. */
+/** Short, because clients wait for a stop during a switchover. One check takes about 20 µs. */
 const LOOK_EVERY_MS = 3;
 
 export const { identifyProcess, isAlive, signalProcess } = processTable('last-thread');
@@ -151,10 +151,10 @@ export const parseIdentity = (text: string): ProcessIdentity | undefined => {
   return { pid: Number(pid), startTicks, bootId: boot };
 };
 
-/** Kills a process group by its leader's number; nothing to do when nobody is left in it. */
+/** Kills a process group by its leader's PID. Does nothing if the group is empty. */
 export const killGroup = (leaderPid: number): void => void sendSignal(-leaderPid, 'SIGKILL');
 
-/** False when some of them still live after the limit, or when it is given up. */
+/** Returns false if a process is still alive at the timeout, or if `isGivenUp` returns true. */
 export const waitUntilGone = async (identities: readonly ProcessIdentity[], timeoutMs: number, isGivenUp = (): boolean => false): Promise<boolean> => {
   const deadline = performance.now() + timeoutMs;
   while (identities.some(isAlive)) {
@@ -165,9 +165,8 @@ export const waitUntilGone = async (identities: readonly ProcessIdentity[], time
 };
 
 /**
- * Processes that hold open a file for which `isMarker` is true. Whatever runs on a machine inherits such a file and cannot be
- * found otherwise when it has made itself a session of its own, or changed its name and environment (as PostgreSQL does).
- * Never this process. Those of other users are seen by root only.
+ * Returns the other processes that have a marker file open. Every process of a machine inherits one, which identifies it even after it
+ * has started a new session or changed its name and environment (as PostgreSQL does). Only root sees other users' processes.
  */
 export const holdersOf = (isMarker: IsMarker): ProcessIdentity[] =>
   processIds()

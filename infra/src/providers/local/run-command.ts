@@ -90,7 +90,7 @@ const follow = (place: MachinePlace, command: Command, child: ChildProcess, when
       const result = { exitCode: exitCodeOf(code, signal), stdout: stdout.text(), stderr: stderr.text() };
       if (failure === undefined) resolve(result);
       else if (failure === 'timeout' || failure === 'cancelled') reject(new CommandFailed(place.machineId, command.argv, failure, outputTail(result)));
-      else reject(failure instanceof Error ? failure : new Error('What was told the output failed.', { cause: failure }));
+      else reject(failure instanceof Error ? failure : new Error('The output callback failed.', { cause: failure }));
     });
   });
 
@@ -120,7 +120,7 @@ const feed = (child: ChildProcess, stdin: Command['stdin']): void => {
   child.stdin.end(stdin);
 };
 
-/** As a shell counts: 128 and the signal's number for a killed program. Node gives negative codes for what it could not start. */
+/** Follows shell conventions: 128 plus the signal number for a killed program. Node gives negative codes if a program could not start. */
 const exitCodeOf = (code: number | null, signal: NodeJS.Signals | null): number => {
   if (code === null) return 128 + (signal === null ? 0 : constants.signals[signal]);
   if (code === -constants.errno.EACCES) return EXIT_NOT_EXECUTABLE;

@@ -13,7 +13,7 @@ const KILL_TIMEOUT_MS = 10_000;
 const LOOK_EVERY_MS = 2;
 const FAILURE_LOG_LINES = 20;
 
-/** Starts a supervisor with a token of its own, which the one before it (if any) gives way to. Answers when its program runs. */
+/** Starts a supervisor with a new token, which supersedes any previous one. Returns when its program is running. */
 export const startSupervisor = async (place: MachinePlace, files: ServiceFiles, spec: ServiceSpec): Promise<void> => {
   const script = await installScript(place);
   const token = randomBytes(12).toString('hex');
@@ -46,7 +46,7 @@ const waitForProgram = async (place: MachinePlace, files: ServiceFiles, spec: Se
   }
 };
 
-/** Between the shell that has written its number and the program that takes its place, a signal would end the start. */
+/** Reports whether the shell has written its PID but not yet exec'd the program. A signal at that point would abort the start. */
 const isBecomingProgram = (files: ServiceFiles, token: string): boolean => {
   const child = files.child();
   if (!child || !isAlive(child)) return false;
@@ -74,7 +74,7 @@ const installScript = async (place: MachinePlace): Promise<string> => {
   return script;
 };
 
-/** Of the machine's user, since programs open /dev/stderr again by its name. */
+/** The log is owned by the machine's user, because programs reopen /dev/stderr by name. */
 const openLog = (place: MachinePlace, files: ServiceFiles): number => {
   const path = files.path('log');
   const log = openSync(path, 'a', 0o640);
@@ -86,10 +86,10 @@ const openLog = (place: MachinePlace, files: ServiceFiles): number => {
  * Keeps one program running; outlives the process that started it. Plain POSIX shell, so that nothing of Holdfast needs to run
  * or to be installed for a server to be started again.
  *
- * What it is told stands in the file `token`: it goes on only while that holds its own token. The program's number is written
- * before the token is looked at, and whoever stops it removes the token before looking at the number: one of the two sees the
- * other. Locks are the kernel's, so they end with their holders, however these end: `supervisor.lock` lets one supervisor work
- * at a time, `run.lock` is inherited by the program and all its children, so that no second copy starts beside them.
+ * The supervisor continues only while the file `token` holds its own token. It writes the program's PID before checking the token, and a caller
+ * that stops the service removes the token before reading the PID, so neither can miss the other. The kernel releases locks when their
+ * holders exit. `supervisor.lock` allows one supervisor at a time; `run.lock` is inherited by the program and all its children, so that
+ * no second instance starts beside them.
  */
 const SUPERVISOR_SCRIPT = `#!/bin/sh
 # sh supervise.sh SERVICE_DIRECTORY TOKEN UID GID PROGRAM [ARGUMENT...]; UID and GID are - where the user is kept.
@@ -237,12 +237,12 @@ export class ServiceFiles {
     return text === undefined ? undefined : (JSON.parse(text) as ServiceDefinition);
   }
 
-  /** On the disk when it answers: a server stopped on purpose must not come back when the computer does. */
+  /** Durable on return: a deliberately stopped server must stay stopped after a reboot. */
   async saveDefinition(definition: ServiceDefinition): Promise<void> {
     await replaceFile(this.path('definition.json'), `${JSON.stringify(definition)}\n`, 0o600);
   }
 
-  /** The supervisor with this token goes on; any other ends with its program. */
+  /** The current supervisor's token. Any other supervisor exits when its program does. */
   token(): string | undefined {
     return this.read('token')?.trim();
   }
@@ -255,12 +255,12 @@ export class ServiceFiles {
     rmSync(this.path('token'), { force: true });
   }
 
-  /** Of the program that was started last, which may have ended. */
+  /** The most recently started program, which may have exited. */
   child(): ProcessIdentity | undefined {
     return parseIdentity(this.read('child') ?? '');
   }
 
-  /** Of the supervisor that started the program. */
+  /** The token of the supervisor that started the program. */
   childToken(): string | undefined {
     return this.read('child')?.trim().split(' ')[3];
   }
@@ -286,7 +286,7 @@ export class ServiceFiles {
 /** Enough for any number of lines that people read; a log may be 20 MiB. */
 const READ_BYTES_MAX = 1024 * 1024;
 
-/** The newest lines of a service's output, oldest first; those from before the log was cut are looked for in its copy. */
+/** Returns the last lines of a service's output, oldest first, reading the rotated log if necessary. */
 export const newestLines = (serviceDirectory: string, count: number): string[] => {
   const current = linesOf(join(serviceDirectory, 'log'));
   const older = current.length >= count ? [] : linesOf(join(serviceDirectory, 'log.1'));
@@ -312,7 +312,7 @@ const endOf = (path: string): string => {
     const from = Math.max(0, size - READ_BYTES_MAX);
     const buffer = Buffer.alloc(size - from);
     const text = buffer.subarray(0, readSync(file, buffer, 0, buffer.length, from)).toString('utf8');
-    // Where the reading began in the middle of a line, that line is left out.
+    // Drop the first line, which may be partial.
     return from === 0 ? text : text.slice(text.indexOf('\n') + 1);
   } finally {
     closeSync(file);

@@ -12,7 +12,6 @@ export interface HostMarker {
   readonly createdAt: string;
   /** The installation of Holdfast that the machine belongs to. */
   readonly owner: string;
-  /** Since when it is set aside. */
   readonly quarantinedAt?: string;
 }
 
@@ -48,8 +47,8 @@ export const parseMarker = (text: string): HostMarker | undefined => {
 };
 
 /**
- * All scripts run by `sh -c SCRIPT sh ARGUMENTS`; none has anything built into it. The marker is put in place by a link, which fails
- * where there is one already: of two that write at the same time, one wins.
+ * All scripts run as `sh -c SCRIPT sh ARGUMENTS`; no input is interpolated. The marker is created with a hard link, which fails if it
+ * exists, so only one of two concurrent writers succeeds.
  */
 export const WRITE_MARKER = `set -eu
 umask 022
@@ -66,10 +65,9 @@ chmod 644 "$draft"
 sync "$draft"
 ln "$draft" ${MARKER_PATH} 2> /dev/null || exit 17`;
 
-/** Exit code of WRITE_MARKER where there is one already. */
+/** Exit code of WRITE_MARKER if a marker already exists. */
 export const MARKER_IS_THERE = 17;
 
-/** In place of the one that is there. */
 export const REPLACE_MARKER = `set -eu
 umask 022
 draft=$(mktemp /var/lib/holdfast/.machine.XXXXXX)
@@ -81,7 +79,7 @@ mv "$draft" ${MARKER_PATH}`;
 
 export const READ_MARKER = `[ ! -e ${MARKER_PATH} ] || cat ${MARKER_PATH}`;
 
-/** Exit code of the guard where the marker is not the expected one: nothing was started. */
+/** Exit code of the guard if the marker is not the expected one. The program was not started. */
 const GUARD_REFUSED = 121;
 /** Starts a program only while the host carries the marker that is expected: `sh -c GUARD sh MARKER PROGRAM ARGUMENTS`. */
 const GUARD = `[ "$(cat ${MARKER_PATH} 2> /dev/null)" = "$1" ] || { echo 'holdfast-guard: the host serves this machine no more.' >&2; exit ${GUARD_REFUSED}; }
@@ -111,7 +109,7 @@ export class GuardedTransport implements Transport {
         return command.onOutput(stream, piece);
       },
     });
-    if (exitCode === GUARD_REFUSED && isRefused) throw new TransportFailed('the host serves this machine no more');
+    if (exitCode === GUARD_REFUSED && isRefused) throw new TransportFailed('the host no longer serves this machine');
     return exitCode;
   }
 }

@@ -12,7 +12,7 @@ export class SshHosts {
     private readonly limits: SshLimits = DEFAULT_SSH_LIMITS,
   ) {}
 
-  /** Connects at first use. The key that the host shows is pinned, or compared with the one that is. */
+  /** Connects at first use. Pins the host key, or verifies it against the pinned one. */
   to(host: RegisteredHost): SshTransport {
     // A host that was removed and added again may have another user.
     const key = `${host.id} ${host.user}`;
@@ -24,7 +24,7 @@ export class SshHosts {
   }
 
   /**
-   * Looks at a host and records what was found. By default the only machine it may serve is the one that facts say. A host that cannot be reached or used is an answer, not an error.
+   * Inspects a host and records the result. By default it may serve only the machine that the facts assign. An unreachable or unusable host is not an error.
    * @param agreedKey a fingerprint that a person has read on the host itself, in place of the pinned one
    */
   async check(host: RegisteredHost, expected?: ExpectedMachine, agreedKey?: string): Promise<HostCheck> {
@@ -40,8 +40,8 @@ export class SshHosts {
   }
 
   /**
-   * Why a host that serves nobody could not be taken now, as sentences; undefined when it could. Looks over the connection that is
-   * kept, and records nothing. One that was never checked is not looked at: nobody has seen its key.
+   * Returns why an unassigned host cannot be used now, or undefined if it can. Reuses the existing connection and records nothing.
+   * Does not connect to a host that was never checked, because its key is not pinned yet.
    */
   async whyNotNow(host: RegisteredHost, ports: readonly number[], timeoutMs: number): Promise<string | undefined> {
     if (host.check === undefined) return `It was not checked yet. Check it: holdfast hosts check ${host.id}.`;

@@ -16,22 +16,22 @@ const UNREADABLE: HostMarker = { machineId: 'unknown', clusterId: 'unknown', nam
 interface HostLook {
   readonly measured: HostMeasures;
   readonly marker: HostMarker | undefined;
-  /** Another one after each start of its system: the kernel's own, and when process 1 began, which alone tells it of a container. */
+  /** Changes at every boot: the kernel's boot ID plus the start time of PID 1. Only the latter changes when a container restarts. */
   readonly bootId: string;
 }
 
-/** Looks at a host and changes nothing. Throws TransportFailed and MachineUnreachable. */
+/** Read-only. Throws TransportFailed and MachineUnreachable. */
 export const inspectHost = async (transport: SshTransport, timeoutMs = ASK_MS): Promise<HostLook> => {
   const { stdout } = await askHost(transport, { script: INSPECT, as: 'login', timeoutMs });
   const said = new Map(stdout.split('\n').map((line) => [line.slice(0, line.indexOf('=')), line.slice(line.indexOf('=') + 1).trim()] as const));
   const markerLine = said.get('marker');
   const marker = markerLine === undefined ? undefined : (parseMarker(markerLine) ?? UNREADABLE);
-  // After the first question, so that the time of connecting is not in it.
+  // Measured after the first command, to exclude the connection time.
   const clock = await measureClock(transport, timeoutMs);
   return { measured: { ...measuresOf(said), ...clock, ...(marker === undefined ? {} : { marker: labelsOf(marker) }) }, marker, bootId: said.get('boot') ?? '' };
 };
 
-/** Why it cannot even be looked at; undefined for what is no fault of the host. */
+/** Converts a connection error to a host problem; undefined for errors unrelated to the host. */
 export const problemOf = (error: unknown): HostProblem | undefined => {
   if (error instanceof SshConnectFailed) return { code: error.code, detail: error.message };
   if (error instanceof TransportFailed || error instanceof MachineUnreachable) return { code: 'host-unreachable', detail: error.message };
@@ -58,7 +58,7 @@ const word = <K extends string>(key: K, text: string | undefined): Partial<Recor
 const figure = <K extends string>(key: K, text: string | undefined, unit: number): Partial<Record<K, number>> =>
   /^\d{1,17}$/.test(text ?? '') ? ({ [key]: Number(text) * unit } as Record<K, number>) : {};
 
-/** As in NTP (RFC 5905, 8): the offset against the middle of the question, wrong by at most half its time. */
+/** As in NTP (RFC 5905, 8): the offset from the midpoint of the request, accurate to half the round-trip time. */
 const measureClock = async (transport: SshTransport, timeoutMs: number): Promise<Pick<HostMeasures, 'clockOffsetMs' | 'clockUncertaintyMs'>> => {
   const asked = Date.now();
   const { stdout } = await askHost(transport, { script: 'date +%s%3N', as: 'login', timeoutMs });
@@ -104,7 +104,7 @@ export const askHost = async (transport: SshTransport, question: Question): Prom
   }
 };
 
-/** As askHost, but throws when the script failed, with what it said. */
+/** Like askHost, but throws with the script's output if it fails. */
 export const tellHost = async (transport: SshTransport, what: string, question: Question): Promise<string> => {
   const { exitCode, stdout, stderr } = await askHost(transport, question);
   if (exitCode !== 0) throw new Error(`${what} failed (exit code ${exitCode}): ${`${stdout}\n${stderr}`.trim().slice(-2000)}`);
@@ -117,7 +117,7 @@ async function* input(text: string | undefined): AsyncGenerator<Uint8Array> {
 
 const codeOf = ({ unreachableCode }: TransportFailed): { code?: string } => (unreachableCode === undefined ? {} : { code: unreachableCode });
 
-/** What fails on the way to a host, in the words of the port. */
+/** Converts transport errors to MachineUnreachable. */
 export const reaching = async <T>(machineId: string, work: () => Promise<T>): Promise<T> => {
   try {
     return await work();
@@ -133,20 +133,20 @@ export const unlessUnreachable = (error: unknown): undefined => {
   return undefined;
 };
 
-/** The first of these ports that somebody listens on, and who. Throws TransportFailed and MachineUnreachable. */
+/** Returns the first of these ports that is in use, with its process. Throws TransportFailed and MachineUnreachable. */
 export const portTakenOn = async (host: RegisteredHost, transport: SshTransport, ports: readonly number[], timeoutMs = ASK_MS): Promise<PortTaken | undefined> => {
   if (ports.length === 0) return undefined;
   const listeners = await tellHost(transport, `Asking ${host.id} who listens`, { script: LISTENERS, args: ports.map(String), timeoutMs });
   const [, port, pid, name] = /^(\d+) (\d+) (.*)$/m.exec(listeners) ?? [];
   if (port === undefined) return undefined;
-  return new PortTaken(host.address, Number(port), pid === '0' ? 'a program whose name cannot be told' : `${name} (pid ${pid})`);
+  return new PortTaken(host.address, Number(port), pid === '0' ? 'an unknown program' : `${name} (pid ${pid})`);
 };
 
 /** A server with much memory tests it for minutes before it starts. */
 const RESTART_MS = 900_000;
 const LOOK_EVERY_MS = 1_000;
 
-/** Restarts the host's system in good order, and answers once it is up again. */
+/** Reboots the host cleanly, and returns when it is up again. */
 export const restartHost = async (transport: SshTransport): Promise<void> => {
   const before = (await inspectHost(transport)).bootId;
   // The connection may be cut before the answer.
@@ -168,8 +168,7 @@ const isUp = async (transport: SshTransport): Promise<boolean> => {
 };
 
 /**
- * Versions of a software that the package sources of all these hosts have, newest first: it is not known yet which will be taken.
- * One that cannot be reached cannot be taken either.
+ * Returns the versions available on all these hosts, newest first, because any host may be chosen. Unreachable hosts are ignored.
  */
 export const offeredVersions = async (transports: readonly SshTransport[], software: string): Promise<string[]> => {
   const entry = packagedSoftware(software);
@@ -227,8 +226,8 @@ const ACCOUNTS = [ACCOUNT, 'postgres', 'redis', 'valkey', 'mysql', 'haproxy', 's
 const APT = 'apt-get -q -y -o DPkg::Lock::Timeout=300';
 
 /**
- * Takes away what a machine brought, as root, its marker last; may be repeated from any point. Packages that were there before stay, and
- * so do those that somebody else has asked for: of the others, ours go, and then what came with them and nobody needs.
+ * Removes a machine from its host, as root, the marker last. Idempotent. Removes the packages that Holdfast installed and their unused
+ * dependencies; keeps packages that were there before or that others have installed.
  */
 export const GIVE_BACK = `set -u
 export DEBIAN_FRONTEND=noninteractive
@@ -279,7 +278,7 @@ echo "memory=$(sed -n 's/^MemTotal: *\\([0-9]*\\) kB/\\1/p' /proc/meminfo)"
 echo "boot=$(cat /proc/sys/kernel/random/boot_id) $(sed 's/.*) //' /proc/1/stat | cut -d " " -f 20)"
 if [ -e ${MARKER_PATH} ]; then echo "marker=$(cat ${MARKER_PATH})"; fi`;
 
-/** Who listens on TCP ports, as root: `sh -c SCRIPT sh PORT...` answers lines PORT PID NAME; PID is 0 where it cannot be told. */
+/** Lists TCP listeners, as root: `sh -c SCRIPT sh PORT...` prints lines of PORT PID NAME. PID is 0 if unknown. */
 const LISTENERS = `for port in "$@"; do
   hex=$(printf %04X "$port")
   inode=$(cat /proc/net/tcp /proc/net/tcp6 2> /dev/null | while read -r _ address _ state _ _ _ _ _ inode _; do

@@ -9,9 +9,9 @@ export interface SshTarget {
   readonly address: string;
   readonly port: number;
   readonly user: string;
-  /** Asked at each new connection, so that no copy is kept. */
+  /** Called for each new connection, so that the key is not cached. */
   readonly privateKey: () => Promise<string>;
-  /** Told the fingerprint of the key that the server shows, before anything is sent; rejects when it is not the one that is known. */
+  /** Called with the host key's fingerprint before login. Rejects if it is not the known one. */
   readonly acceptHostKey: (fingerprint: string) => Promise<void>;
 }
 
@@ -40,8 +40,7 @@ export class SshConnectFailed extends TransportFailed {
 }
 
 /**
- * Which of its keys a server shows depends on this order, so it is ours and not the library's: another order in a later version would
- * look like another server.
+ * This order determines which host key a server presents. It is fixed here, because a change in the library's default would look like a changed key.
  */
 const HOST_KEY_ORDER: ServerHostKeyAlgorithm[] = ['ssh-ed25519', 'ecdsa-sha2-nistp256', 'ecdsa-sha2-nistp384', 'ecdsa-sha2-nistp521', 'rsa-sha2-512', 'rsa-sha2-256'];
 
@@ -63,7 +62,7 @@ export const openConnection = async (target: SshTarget, limits: SshLimits): Prom
         },
       );
     };
-    // Errors after it is ready end it; whoever uses it sees its channels close.
+    // After the handshake, an error closes the connection, and callers see their channels close.
     client.on('error', (problem) => reject(refusal === undefined ? failureOf(target, problem) : refusalOf(refusal)));
     client.once('close', () => reject(new SshConnectFailed('host-unreachable', `${placeOf(target)} closed the connection before the login was done.`)));
     client.once('ready', () => resolve(client));
@@ -75,7 +74,7 @@ const connect = (client: ssh2.Client, configuration: ConnectConfig, reject: (pro
   try {
     client.connect(configuration);
   } catch {
-    // The library's message may tell parts of the key.
+    // The library's message may contain parts of the key.
     reject(new SshConnectFailed('host-login-refused', 'The private key that is kept for this host cannot be read. Remove the host, and add it with another key.'));
   }
 };
@@ -91,26 +90,26 @@ const configurationOf = ({ address, port, user }: SshTarget, limits: SshLimits):
   authHandler: ['publickey'],
 });
 
-/** Where it is, for people. */
+/** The address for use in messages. */
 export const placeOf = ({ address, port }: Pick<SshTarget, 'address' | 'port'>): string => `${address} port ${port}`;
 
 const refusalOf = (refusal: unknown): Error => {
   if (refusal instanceof HostRefused && refusal.code === 'host-key-changed') return new SshConnectFailed('host-key-changed', refusal.message, { cause: refusal });
-  return refusal instanceof Error ? refusal : new Error('The host key could not be judged.', { cause: refusal });
+  return refusal instanceof Error ? refusal : new Error('The host key could not be verified.', { cause: refusal });
 };
 
 const failureOf = (target: SshTarget, problem: Error & ssh2.ClientErrorExtensions): SshConnectFailed => {
   if (problem.level === 'client-authentication') {
-    return new SshConnectFailed('host-login-refused', `${placeOf(target)} does not let ${target.user} in with this key. Its public half belongs into ~${target.user}/.ssh/authorized_keys.`);
+    return new SshConnectFailed('host-login-refused', `${placeOf(target)} does not let ${target.user} in with this key. Add the public key to ~${target.user}/.ssh/authorized_keys.`);
   }
   return new SshConnectFailed('host-unreachable', `${placeOf(target)} cannot be reached: ${problem.message || 'the connection failed'}.`, { cause: problem });
 };
 
-/** What is wrong with a private key, as a sentence that tells nothing of it; undefined when it can be used. */
+/** Returns why a private key is unusable, without revealing any of it; undefined if it is usable. */
 export const faultOfPrivateKey = (text: string): string | undefined => {
   const parsed = ssh2.utils.parseKey(text);
   if (parsed instanceof Error) {
-    if (/passphrase|encrypted/i.test(parsed.message)) return 'The private key is protected by a passphrase. Make one without for Holdfast: ssh-keygen -t ed25519 -N "" -f FILE.';
+    if (/passphrase|encrypted/i.test(parsed.message)) return 'The private key is protected by a passphrase. Create an unprotected key for Holdfast: ssh-keygen -t ed25519 -N "" -f FILE.';
     return 'It is not a private key in the OpenSSH or PEM format. Make one: ssh-keygen -t ed25519 -N "" -f FILE.';
   }
   return parsed.isPrivateKey() ? undefined : 'It is a public key; the private one is needed, and stays in Holdfast, encrypted.';

@@ -41,8 +41,8 @@ const DESTROY_STOP_SECONDS = 5;
 const QUARANTINE_STOP_SECONDS = 90;
 
 /**
- * Machines on servers that somebody has brought: Debian or Ubuntu, reached over SSH, one machine for each. Which host serves which
- * machine is a fact of the host's stream, decided before anything is changed on it; the marker on the host is the proof that it is so.
+ * Provides machines on the user's own Debian or Ubuntu servers over SSH, one per host. The assignment is recorded in the host's stream
+ * before the host is changed, and the marker file on the host confirms it.
  */
 export class SshProvider implements Provider {
   readonly name = 'ssh';
@@ -55,7 +55,7 @@ export class SshProvider implements Provider {
     this.clock = options.clock ?? { now: () => new Date() };
   }
 
-  /** One that is in quarantine under this id comes back with its data, its services stopped. Throws NoFreeHost and PortTaken. */
+  /** A quarantined machine with this id is restored with its data; its services stay stopped. Throws NoFreeHost and PortTaken. */
   async create(request: MachineRequest): Promise<Machine> {
     assertMachineId(request.machineId);
     const host = (await this.hostOf(request.machineId)) ?? (await this.choose(request));
@@ -91,7 +91,7 @@ export class SshProvider implements Provider {
     await this.options.registry.free(host.id, machineId);
   }
 
-  /** The host is free again for the facts; its marker keeps it from being used as long as it is there. */
+  /** Records the host as free. It cannot be reused until its marker is removed. */
   private async giveUp(machineId: string): Promise<void> {
     const host = await this.hostOf(machineId);
     if (host === undefined) return;
@@ -105,7 +105,7 @@ export class SshProvider implements Provider {
     if (host !== undefined) await reaching(machineId, () => restartHost(this.hosts.to(host)));
   }
 
-  /** Hosts that cannot be reached now are told from the facts, so that a machine is not missed because its host is down. */
+  /** Lists the machines of unreachable hosts from the facts, so that none is missed. */
   async list(): Promise<MachineListing[]> {
     const owner = await this.options.registry.owner();
     const listings = await Promise.all((await this.options.registry.list()).map((host) => this.listingOf(host, owner)));
@@ -125,13 +125,13 @@ export class SshProvider implements Provider {
     this.machines.delete(host.id);
   }
 
-  /** What every host that is free can get: it is not known yet which will be taken. */
+  /** Returns the versions available on every free host, because any of them may be chosen. */
   async softwareVersions(software: string): Promise<string[]> {
     const free = (await this.options.registry.list()).filter((host) => host.assignment === undefined && host.check?.problems.length === 0);
     return offeredVersions(free.map((host) => this.hosts.to(host)), software);
   }
 
-  /** Looks at every host that serves nobody, all at once. */
+  /** Checks all unassigned hosts concurrently. */
   async supply(ports: readonly number[]): Promise<MachineSupply> {
     const hosts = await this.options.registry.list();
     const idle = hosts.filter(({ assignment }) => assignment === undefined);
@@ -145,7 +145,7 @@ export class SshProvider implements Provider {
     return this.hosts.close();
   }
 
-  /** The host that facts say serves it. Of several, after two workers chose at the same time, the first. */
+  /** Returns the host assigned to the machine; the first one if two workers assigned hosts concurrently. */
   private async hostOf(machineId: string): Promise<RegisteredHost | undefined> {
     return (await this.options.registry.list()).find(({ assignment }) => assignment?.machineId === machineId);
   }
@@ -215,7 +215,7 @@ export class SshProvider implements Provider {
     return parseMarker(await tellHost(transport, 'Reading the marker', { script: READ_MARKER, as: 'login', timeoutMs: ASK_MS }));
   }
 
-  /** By the facts; else, after these were restored from a backup, by the markers. Throws MachineUnreachable. */
+  /** Finds the host by the facts, or by the markers if the facts were restored from an older backup. Throws MachineUnreachable. */
   private async find(machineId: string): Promise<{ host?: RegisteredHost; marker?: HostMarker }> {
     const owner = await this.options.registry.owner();
     const ofMachine = (marker: HostMarker | undefined): { marker?: HostMarker } => (marker?.machineId === machineId && marker.owner === owner ? { marker } : {});
@@ -239,7 +239,7 @@ export class SshProvider implements Provider {
     return { machineId, clusterId, name, address: host.address, createdAt: assignedAt, state: 'present' };
   }
 
-  /** One object for each marker: it knows what it has prepared. */
+  /** Caches one object per marker, so that a machine is prepared only once. */
   private machineOn(host: RegisteredHost, marker: HostMarker): DebianMachine {
     const text = markerText(marker);
     const known = this.machines.get(host.id);

@@ -3,7 +3,7 @@ import type { Client, ClientChannel } from 'ssh2';
 import { quoteForShell, TransportFailed, type Transport, type TransportCommand } from '../debian/transport.js';
 import { DEFAULT_SSH_LIMITS, openConnection, placeOf, SshConnectFailed, type SshLimits, type SshTarget } from './ssh-connection.js';
 
-/** Below sshd's MaxSessions of 10 (sshd_config(5)): a program that was given up may still hold its place for a moment. */
+/** Below sshd's MaxSessions of 10 (sshd_config(5)): a cancelled program may briefly keep its session. */
 const PROGRAMS_PER_CONNECTION = 8;
 
 interface Connection {
@@ -14,8 +14,8 @@ interface Connection {
 }
 
 /**
- * Programs on one server over SSH, as root. Connections are kept and used again, checked by keepalives, and closed when nobody
- * has used them for a while. A program whose connection is lost reads the end of its standard input.
+ * Runs programs on one server over SSH, as root. Connections are reused, checked by keepalives, and closed when idle.
+ * A program whose connection is lost reads EOF on standard input.
  */
 export class SshTransport implements Transport {
   private readonly connections = new Set<Connection>();
@@ -31,7 +31,7 @@ export class SshTransport implements Transport {
     return this.execAsUser({ ...command, argv: argv as TransportCommand['argv'] });
   }
 
-  /** As the account that logs in, for questions before it is known whether that may become root. */
+  /** Runs as the login account, for checks before it is known whether sudo works. */
   async execAsUser(command: TransportCommand): Promise<number> {
     try {
       return await this.execOnSome(command);
@@ -52,7 +52,7 @@ export class SshTransport implements Transport {
         const client = await unlessAborted(connection.client, command.signal);
         return await runOnConnection(client, line, command);
       } catch (problem) {
-        // A connection that had died unnoticed, or was full, is not the end: a new one may do.
+        // The connection was dead or full: retry once on a new one.
         if (!(problem instanceof NoChannel) || !isFirst) throw problem;
         this.forget(connection);
       } finally {
@@ -62,7 +62,7 @@ export class SshTransport implements Transport {
     }
   }
 
-  /** Ends what runs over it; it may be used again all the same. */
+  /** Closes all connections, which ends their programs. The transport remains usable. */
   async close(): Promise<void> {
     for (const connection of this.connections) {
       clearTimeout(connection.idle);
@@ -111,21 +111,21 @@ const unlessAborted = <T>(promise: Promise<T>, signal: AbortSignal): Promise<T> 
     promise.then(resolve, reject).finally(() => signal.removeEventListener('abort', onAbort));
   });
 
-/** After the program's end, its output is waited for as long as some comes within this; a child of it may hold it open for ever. */
+/** After the program exits, output is read until it pauses for this long; a child process could keep it open forever. */
 const DRAIN_MS = 2_000;
 
 /** The connection has no room for another program, or is gone: nothing was started. */
 class NoChannel extends TransportFailed {}
 
-/** Starts the program and follows it to its end; answers its exit code. See Transport.exec. Throws NoChannel. */
+/** Runs the program and returns its exit code. See Transport.exec. Throws NoChannel. */
 const runOnConnection = (client: Client, line: string, command: Omit<TransportCommand, 'argv'>): Promise<number> =>
   new Promise((resolve, reject) => {
     const onAbort = (): void => reject(reasonOf(command.signal));
     command.signal.addEventListener('abort', onAbort, { once: true });
-    // Followed within the callback: what the server says next may come in the same packet.
+    // Attach listeners inside the callback: the server's next message may be in the same packet.
     const done = (problem: Error | undefined, channel?: ClientChannel): void => {
       command.signal.removeEventListener('abort', onAbort);
-      if (channel === undefined) reject(new NoChannel(`The host starts no program now: ${problem?.message ?? 'it gave no reason'}.`, { cause: problem }));
+      if (channel === undefined) reject(new NoChannel(`The host cannot start a program now: ${problem?.message ?? 'it gave no reason'}.`, { cause: problem }));
       else resolve(followChannel(channel, command));
     };
     try {
@@ -147,11 +147,11 @@ const followChannel = (channel: ClientChannel, command: Omit<TransportCommand, '
       clearInterval(drained);
       command.signal.removeEventListener('abort', onAbort);
       void input.return?.().catch(() => undefined); // The program has ended; a failure of its input does not matter.
-      // The other side reads the end of its input, whatever it does.
+      // Closing the channel gives the remote program EOF on standard input.
       channel.close();
       finish();
     };
-    const fail = (problem: unknown): void => settle(() => reject(problem instanceof Error ? problem : new Error('What was told the output failed.', { cause: problem })));
+    const fail = (problem: unknown): void => settle(() => reject(problem instanceof Error ? problem : new Error('The output callback failed.', { cause: problem })));
     const onAbort = (): void => fail(reasonOf(command.signal));
     const hand = (stream: 'stdout' | 'stderr') => (piece: Buffer) => {
       lastHeard = performance.now();
@@ -197,7 +197,7 @@ const guarded =
     }
   };
 
-/** While the piece is being taken, nothing more is read, so that the program is held back. */
+/** Pauses the stream until `onOutput` has finished, to apply backpressure. */
 const handOver = (command: Pick<TransportCommand, 'onOutput'>, stream: 'stdout' | 'stderr', piece: Buffer, source: NodeJS.ReadableStream): Promise<void> | undefined => {
   const taken = command.onOutput(stream, piece);
   if (taken === undefined) return undefined;

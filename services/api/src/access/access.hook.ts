@@ -7,7 +7,7 @@ import { allows, permissionOf, routeKey } from './permissions.js';
 /** Requests allowed in a minute, far above what clients and dashboards need. */
 export interface RateLimits {
   readonly perToken: number;
-  /** With any tokens or none. Behind a proxy all clients have one address. */
+  /** Counts requests with or without a token. Behind a proxy all clients have one address. */
   readonly perAddress: number;
   /** Requests with an invalid token, counted for each token id and address, so that one client's failures do not affect another. */
   readonly failures: number;
@@ -56,8 +56,8 @@ export const bearerIn = (request: FastifyRequest): string | undefined => {
 };
 
 /**
- * Temporal's web UI cannot send a token of ours, but browsers send the name and password of HTTP's basic authentication, where the token is the
- * password. It is accepted for the codec alone, which changes nothing: browsers add it to the requests of any page.
+ * Temporal's web UI cannot send a Holdfast bearer token, but browsers can send it as the password of HTTP basic authentication.
+ * Browsers add those credentials to requests from any page, so only the codec routes, which change nothing, accept them.
  */
 const isForBrowsers = ({ routeOptions: { url } }: FastifyRequest): boolean => url?.startsWith('/v1/codec/') === true;
 

@@ -17,7 +17,7 @@ export const PERMISSIONS = {
   'POST /v1/clusters/{cluster}/plans': 'cluster.plan',
   'GET /v1/clusters/{cluster}/nodes': 'cluster.read',
   'GET /v1/nodes/{node}': 'cluster.read',
-  /** Each setting needs one more: see SETTINGS. */
+  /** Each setting needs an additional permission: see SETTINGS. */
   'PUT /v1/clusters/{cluster}/settings': 'cluster.read',
   'PUT /v1/clusters/{cluster}/maintenance': 'cluster.maintain',
   'GET /v1/clusters/{cluster}/credentials': 'credentials.read',
@@ -70,10 +70,10 @@ export const PERMISSIONS = {
   'OPTIONS *': 'public',
 } as const satisfies Record<string, string>;
 
-/** Besides `credentials.read`, for the password of the administrator: who runs an application needs no right to its users and databases. */
+/** Required in addition to `credentials.read` for the administrator's password: running an application does not require managing users and databases. */
 export const SEE_ADMINISTRATOR = 'credentials.administrator';
 
-/** What changing a setting needs. */
+/** The permission required to change each setting. */
 export const SETTINGS = {
   terminationProtection: 'settings.protect',
   supportLevel: 'backup.configure',
@@ -91,7 +91,7 @@ export const ALL_PERMISSIONS: readonly string[] = [...new Set([...TABLE.values()
 /** `POST /v1/clusters/:cluster/nodes` → `POST /v1/clusters/{cluster}/nodes`. */
 export const routeKey = (method: string, url: string): string => `${method} ${url.replaceAll(/:([A-Za-z]+)/g, '{$1}')}`;
 
-/** What the route needs; undefined when it is not listed. */
+/** Returns the route's permission, or undefined if the route is not listed. */
 export const permissionOf = (key: string): string | undefined => TABLE.get(key);
 
 /** Throws unless the routes served and the routes listed are the same. */
@@ -103,12 +103,12 @@ export const assertRoutesAreListed = (served: Iterable<string>): void => {
   if (missing.length > 0) throw new Error(`access/permissions.ts lists routes that are not served: ${missing.join(', ')}.`);
 };
 
-/** A token may do everything, or what its list says. */
+/** A token without a permission list has all permissions. */
 export const allows = ({ permissions }: Pick<AuthenticatedToken, 'permissions'>, permission: string): boolean => permissions?.includes(permission) ?? true;
 
 /** The permission that is needed to see the facts of a stream, by the prefix of the stream's name. */
 const STREAMS = { 'cluster-': 'cluster.read', 'health-': 'cluster.read', 'backups-': 'backup.read', 'credentials-': 'audit.read', 'operation-': 'operation.read', 'host-': 'host.read', 'machine-': 'machine.read', 'token-': 'token.read' } as const satisfies Record<string, string>;
-/** `cluster-ID, health-ID, …`: for whoever looks for one. */
+/** `cluster-ID, health-ID, …`, for error messages. */
 export const STREAM_NAMES = Object.keys(STREAMS).map((prefix) => `${prefix}ID`).join(', ');
 /** Fact types that need this permission in addition to the stream's. */
 const TYPES = { CredentialsRevealed: 'audit.read' } as const satisfies Record<string, string>;

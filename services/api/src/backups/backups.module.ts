@@ -81,7 +81,7 @@ const manifest = z.object({
   }),
 });
 
-/** What needs no operation, since no server is changed by it. Backing up, verifying, restoring and deleting are operations. */
+/** Backup routes that change no server and so need no operation. Backing up, verifying, restoring and deleting are operations. */
 @ApiTags('backups')
 @Controller('v1')
 export class BackupsController {
@@ -102,7 +102,7 @@ export class BackupsController {
     const { secrets, backups } = this.ports;
     const { cluster } = await this.locator.findOr404(name);
     const url = place.url ?? (place.kind === 'local' && cluster.provider === 'local' ? backups.defaultFolder : undefined);
-    if (url === undefined) throw new Problem(422, 'no-url', `Say where the ${place.kind} repository is: url is missing.`);
+    if (url === undefined) throw new Problem(422, 'no-url', `Specify where the ${place.kind} repository is: url is missing.`);
     if (cluster.status === 'deploying') throw new Problem(409, 'cluster-not-running', `Cluster ${cluster.name} is not deployed yet.`);
     const newId = newRepositoryId(cluster.id, v4());
     await this.record(context, cluster.id, why, async (state) => {
@@ -175,7 +175,7 @@ export class BackupsController {
     if (newest === undefined) throw new Problem(404, 'unknown-backup', 'The repositories of this recovery file hold no complete backup.');
     const [fault] = deploymentFaults({ ...newest, replication: 'async' }, { engineVersions: [newest.version] }).filter(({ field }) => field !== 'nodes');
     if (fault !== undefined) throw new Problem(422, fault.code, `This version of Holdfast cannot restore these backups. ${fault.detail}`);
-    // Not the id that follows from the name: the original may still have machines, which must not look released.
+    // Use a random id instead of deriving it from the name: the original may still have machines, which must not look released.
     const clusterId = `cl-${randomBytes(8).toString('hex')}`;
     await secrets.put(backupKeyReference(clusterId), file.key);
     for (const { id, login: given = {} } of file.repositories) await secrets.put(repositoryLoginReference(clusterId, id), JSON.stringify(given));

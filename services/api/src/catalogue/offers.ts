@@ -4,7 +4,7 @@ import { unavailable } from '../problems/problem.js';
 /** Asks one provider for the versions of a software that its machines can get, newest first. */
 export type VersionSource = (software: string) => Promise<readonly string[]>;
 
-/** Asks a provider with a limited number of machines what is left. */
+/** Returns the remaining machines of a provider with a fixed pool. */
 export type SupplySource = (ports: readonly number[]) => Promise<MachineSupply>;
 
 /** A version that is installed or removed is noticed after at most this time. */
@@ -66,7 +66,7 @@ export class Offers {
     if (known !== undefined && known.until > this.now()) return known.versions;
     const versions = this.ask(provider, software);
     this.known.set(key, { until: this.now() + MEMORY_MS, versions });
-    // Errors and empty answers are not cached: a host may be added next.
+    // Errors and empty results are not cached: a host may be added next.
     versions.then(({ length }) => length === 0 && this.known.delete(key), () => this.known.delete(key));
     return versions;
   }

@@ -3,7 +3,7 @@ import { canonicalNetworks, inNetworks, sourceTowards } from '@holdfast/infra/ne
 import { v5 } from 'uuid';
 import { notFound } from '../problems/problem.js';
 
-/** A cluster folded from its facts, now or at an instant, with the place of the newest fact. */
+/** A cluster folded from its facts, now or at an instant, with the position of the newest fact. */
 export interface ExistingHistory {
   readonly clusterId: string;
   readonly cluster: ExistingCluster;
@@ -16,7 +16,7 @@ export interface ExistingHistory {
 }
 
 /**
- * Finds a cluster by its id or name in the event store alone, so that commands never depend on a read model. A name's clusters are
+ * Finds a cluster by its id or name in the event store alone, so that commands never depend on a read model. Clusters of the same name are
  * numbered; all but the last of them are deleted.
  */
 export class ClusterLocator {
@@ -37,7 +37,7 @@ export class ClusterLocator {
     return history;
   }
 
-  /** A cluster with its backups. A name passes over deployments that were undone, so that a failed undeletion does not hide the deleted cluster. Throws 404. */
+  /** A cluster with its backups. Lookup by name skips deployments that were undone, so that a failed undeletion does not hide the deleted cluster. Throws 404. */
   async findBackups(idOrName: string): Promise<BackupSubject> {
     let { cluster } = await this.findOr404(idOrName);
     const wasUndone = ({ status, operations }: ExistingCluster): boolean => status === 'deleted' && !Object.values(operations).some(({ kind }) => kind === DELETION);
@@ -61,7 +61,7 @@ export class ClusterLocator {
   /** The newest cluster of this name, which may be a deleted one. */
   async findByName(name: string): Promise<ExistingHistory | undefined> {
     const first = await this.load(clusterIdFor(name, 1));
-    // Nearly always: one read. A name is used again only after its cluster was deleted.
+    // One read is usually enough. A name is used again only after its cluster was deleted.
     if (first?.cluster.status !== 'deleted') return first;
     const newest = await this.newestGeneration(name);
     return newest === 1 ? first : this.load(clusterIdFor(name, newest));
@@ -106,8 +106,8 @@ const CLUSTER_NAMESPACE = '5d1c7a0e-83f4-4a54-a9a5-1c0b64ff1d6c';
 const CLUSTER_ID_PATTERN = /^cl-[0-9a-f]{16}$/;
 
 /**
- * The id of the nth cluster of this name. Since it follows from the name, two requests for one name meet in one stream, and the
- * append that expects no stream lets one through: names are unique without another lock.
+ * The id of the nth cluster of this name. The id is derived from the name, so concurrent requests for one name append to the same stream.
+ * Both expect no stream and only one succeeds, which makes names unique without a separate lock.
  */
 export const clusterIdFor = (name: string, generation: number): string => `cl-${v5(`${name}#${generation}`, CLUSTER_NAMESPACE).replaceAll('-', '').slice(0, 16)}`;
 
@@ -116,8 +116,8 @@ const looksLikeClusterId = (text: string): boolean => CLUSTER_ID_PATTERN.test(te
 const isOfThisComputer = inNetworks(['127.0.0.0/8', '::1']);
 
 /**
- * Who sent a request, as the cluster would see them connect. A request from this computer itself does not tell the address that this computer
- * has there: it is found by the way to the cluster. Undefined where there is no cluster yet, or no way to it.
+ * Returns the caller's address as the cluster would see it. For a request from a loopback address, that is the source address of this
+ * computer's route to the cluster, or undefined if there is no cluster address or no route.
  */
 export const callerAt = async (requestAddress: string, clusterAddress: string | undefined): Promise<Caller | undefined> => {
   const [sent = requestAddress] = canonicalNetworks([requestAddress]).networks;
@@ -125,7 +125,7 @@ export const callerAt = async (requestAddress: string, clusterAddress: string | 
   return address === undefined ? undefined : { address, isIn: (networks) => inNetworks(networks)(address) };
 };
 
-/** Where clients of the cluster connect. Every cluster that is made on this computer is reached the same way. */
+/** Returns the address that clients connect to. For a cluster that does not exist yet, it is known only if the provider uses loopback addresses. */
 export const addressToReach = (cluster: Cluster, request?: OperationRequest): string | undefined => {
   if (cluster.status !== 'absent' && cluster.status !== 'deleted') return cluster.endpoint?.address ?? cluster.nodes[0]?.address;
   const { provider = '' } = (request?.input ?? {}) as { readonly provider?: string };

@@ -28,11 +28,11 @@ export interface ClusterFilter {
 /** Others may change the cluster between reading and appending; more conflicts than this in a row are reported to the caller. */
 const ATTEMPTS_MAX = 5;
 const PAGE = 500;
-/** A fact takes its place in the global order only once older transactions have ended, milliseconds after its append was answered. */
+/** A fact takes its place in the global order only once older transactions have ended, milliseconds after its append has returned. */
 const NODE_ATTEMPTS = 6;
 const NODE_ATTEMPT_MS = 40;
 
-/** Lists, shows and finds clusters and nodes, and changes what needs no operation, since no server is changed by it. */
+/** Lists, shows and finds clusters and nodes, and makes changes that touch no server and so need no operation. */
 @Injectable()
 class ClustersService {
   constructor(
@@ -52,7 +52,7 @@ class ClustersService {
     return at === undefined ? this.view(history) : viewCluster(history, undefined, at);
   }
 
-  /** Who may connect. @param address from which the request came */
+  /** @param address the caller's IP address */
   async allowlist(address: string, idOrName: string, at?: Date): Promise<AllowlistView> {
     const { cluster } = await this.historyOf(idOrName, at);
     return viewAllowlist(cluster, await callerAt(address, addressToReach(cluster)));
@@ -158,7 +158,7 @@ const maintenanceBody = z
     forMs: z.int().min(0).max(MAINTENANCE_MS_MAX).meta({ description: 'How long from now; 0 ends it.' }),
     reason,
   })
-  .refine(({ forMs, reason: why }) => forMs === 0 || (why ?? '').trim() !== '', { path: ['reason'], error: 'Whoever is woken meanwhile must know why: give a reason.' })
+  .refine(({ forMs, reason: why }) => forMs === 0 || (why ?? '').trim() !== '', { path: ['reason'], error: 'The person on call must know why: give a reason.' })
   .meta({ id: 'MaintenanceBody' });
 const ownAddress = z.object({ address: z.string() }).meta({ id: 'OwnAddress' });
 const nodeList = z.object({ items: z.array(nodeView) }).meta({ id: 'NodeList' });

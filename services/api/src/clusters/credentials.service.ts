@@ -128,7 +128,7 @@ const encode = (text: string): string => encodeURIComponent(text).replaceAll(/[!
 /** IPv6 addresses are enclosed in brackets (RFC 3986, section 3.2.2). */
 const hostOf = (host: string): string => (host.includes(':') ? `[${host}]` : host);
 
-/** How each family's URLs say that the server's certificate is to be checked: scheme, parameter. */
+/** For each engine family, the URL scheme and parameter that enable certificate verification. */
 const ENCRYPTED: Readonly<Record<EngineTraits['urlScheme'], readonly [string, string]>> = {
   postgresql: ['postgresql', '?sslmode=verify-full'],
   mysql: ['mysql', '?ssl-mode=VERIFY_IDENTITY'],

@@ -9,7 +9,7 @@ const RETRY_MS = 500;
 export interface EventFilter {
   /** Only facts after this position. */
   readonly after: Position;
-  /** The name of one stream, or a beginning with `*` at the end. */
+  /** A stream name, or a prefix followed by `*`. */
   readonly stream?: string;
   readonly types?: readonly string[];
 }
@@ -18,7 +18,7 @@ export interface EventFilter {
 export interface Watcher {
   /** Aborted when the client disconnects. */
   readonly signal: AbortSignal;
-  /** Asked before each page of facts, and at once when any token was revoked: the stream of a token that is no longer valid ends. */
+  /** Called before each page of facts, and whenever any token is revoked. The stream ends if it returns false. */
   isStillValid(): Promise<boolean>;
   maySee(fact: RecordedFact): boolean;
 }
@@ -66,7 +66,7 @@ const whileAvailable = async <T>(work: () => Promise<T>): Promise<T | undefined>
   }
 };
 
-/** Where the store was restored to an earlier state, the client goes on from there: nobody knows which of the facts since it has seen. */
+/** If the store was restored to an earlier state, continues from its head: it is unknown which facts the client has seen. */
 const readPage = async (store: EventStore, feed: EventFeed, { types, stream }: EventFilter, after: Position): Promise<FactPage> => {
   try {
     return await store.readAll({ after, limit: PAGE, ...(types === undefined ? {} : { types }), ...(stream === undefined ? {} : { streamPrefix: stream.replace(/\*$/, '') }) });
@@ -107,7 +107,7 @@ export class EventFeed {
     return { pages: this.pages, newest: this.newest, revocations: this.revocations };
   }
 
-  /** What it knew as the newest fact is gone. */
+  /** Forgets the newest position, which a restore of the store has invalidated. */
   forget(): void {
     this.newest = undefined;
   }

@@ -39,15 +39,15 @@ class FactsService {
   /** Facts of all streams, newest first. */
   async audit(token: AuthenticatedToken, filter: AuditFilter): Promise<Page<FactView>> {
     await waitFor(this.readModels, filter.minPosition, 'audit');
-    // Its name is looked up there.
+    // The cluster's name is resolved in the clusters read model.
     if (filter.cluster !== undefined) await waitFor(this.readModels, filter.minPosition, 'clusters');
     const { cluster, actor, since, type } = filter;
-    // An empty list would say that nothing happened to it.
+    // For an unknown cluster, an empty list would be misleading.
     if (cluster !== undefined) await this.locator.findOr404(cluster);
     return this.readModels.audit({ ...pageOf(filter), cluster, actor, since, types: type, hiddenStreams: hiddenStreams(token) });
   }
 
-  /** Facts of one stream from the event store itself, oldest first; a cluster's id or name stands for its stream. The cursor is the version to go on with. */
+  /** Facts of one stream from the event store itself, oldest first; a cluster's id or name stands for its stream. The cursor is the next version. */
   async stream(token: AuthenticatedToken, stream: string, page: { readonly limit?: number | undefined; readonly cursor?: string | undefined }): Promise<Page<FactView>> {
     requireStream(token, stream);
     const { limit, cursor } = pageOf(page);
@@ -142,7 +142,7 @@ class FactsController {
       .send(Readable.from(events, { objectMode: false, highWaterMark: BUFFER_BYTES }));
   }
 
-  /** Counts the stream as open until the client or the answer ends it. Throws 429 when the token has too many. */
+  /** Counts the stream as open until the connection or the response closes. Throws 429 when the token has too many. */
   private whenGone(tokenId: string, request: FastifyRequest, reply: FastifyReply): AbortSignal {
     const open = this.open.get(tokenId) ?? 0;
     if (open >= STREAMS_PER_TOKEN_MAX) throw new Problem(429, 'too-many-streams', `The token has ${open} open streams of events; close one first.`, {}, { 'retry-after': '15' });
@@ -158,7 +158,7 @@ class FactsController {
     return gone.signal;
   }
 
-  /** The given position, or the newest, also where the given one was lost by a restore. Positions are opaque, so the store validates it. */
+  /** Returns the given position, or the head if it is absent or was lost in a restore. Positions are opaque, so the store validates it. */
   private async checked(field: string, position: string | undefined): Promise<string> {
     if (position === undefined) return this.store.head();
     try {

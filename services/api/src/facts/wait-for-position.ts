@@ -7,7 +7,7 @@ const POLL_MS = 20;
 
 /**
  * For `minPosition` of lists: waits until the list's read model has seen the fact. Throws 503 when it lags for too long.
- * @param model all of them when absent
+ * @param model defaults to all read models
  */
 export const waitFor = async (readModels: ReadModels, position: Position | undefined, model?: ReadModelName): Promise<void> => {
   if (position === undefined) return;

@@ -45,7 +45,7 @@ class HostsService {
     if (fault !== undefined) throw new Problem(422, 'invalid-host-key', fault);
     const hostId = hostIdOf(address, port);
     const keyReference = `${hostSecretsPrefix(hostId)}${v4()}`;
-    // The key comes first: a host without one could never be reached.
+    // Store the key first: a host registered without a key could never be reached.
     await this.gateway.secrets.put(keyReference, privateKey);
     try {
       return registeredOr404(await this.ledger.change(hostId, (host) => decideRegisterHost(host, { address, port, user, keyReference }), metaOf(context, reason)), hostId);
@@ -56,14 +56,14 @@ class HostsService {
     }
   }
 
-  /** Checks a host over SSH. Problems of the host are part of the answer and not errors. */
+  /** Checks a host over SSH. Problems of the host are returned, not thrown. */
   async check(context: RequestContext, hostId: string, { acceptKey, reason }: { acceptKey?: string | undefined; reason?: string | undefined }): Promise<RegisteredHost> {
     const host = registeredOr404(await this.ledger.load(hostId), hostId);
     await this.gateway.check(host, metaOf(context, reason), acceptKey);
     return registeredOr404(await this.ledger.load(hostId), hostId);
   }
 
-  /** Removes a host that serves nothing, with its key; one that is lost also with a machine that its cluster does not know any more. */
+  /** Removes an unused host and its key. A lost host may still have a machine, provided that the machine is no longer part of its cluster. */
   async remove(context: RequestContext, hostId: string, isLost: boolean, reason?: string): Promise<void> {
     const { host } = await this.ledger.load(hostId);
     // Completes a removal that was interrupted before it destroyed the key.
@@ -76,7 +76,7 @@ class HostsService {
       return decideRemoveHost(now, { isLost, isWanted: isWanted || machineOn(host) !== machineOn(now) });
     };
     await this.ledger.change(hostId, decide, metaOf(context, reason));
-    // No other key: somebody may be adding the host again.
+    // Destroy only this key: a concurrent request may be registering the host again.
     await this.gateway.secrets.destroy(removed.keyReference);
   }
 

@@ -11,16 +11,16 @@ declare module 'fastify' {
   interface FastifyRequest {
     /** Set by the access hook; absent on public routes. */
     token?: AuthenticatedToken;
-    /** Checks the token again, for answers that take long. Set with `token`. */
+    /** Checks the token again, for long-lived responses. Set with `token`. */
     isStillValid?: () => Promise<boolean>;
   }
 }
 
-/** What identifies a request, for its facts and for the recognition of its repeat. */
+/** Identifies a request, for the metadata of its facts and for detecting retries. */
 export interface RequestContext {
   readonly actor: string;
   readonly token: AuthenticatedToken;
-  /** From which it came; a proxy's where there is one. */
+  /** The client's IP address, or the proxy's if there is one. */
   readonly address: string;
   readonly method: string;
   /** Without the query. */
@@ -39,7 +39,7 @@ const contextOf = (request: FastifyRequest): RequestContext => {
   if (request.token === undefined) throw new Error(`${request.method} ${request.url} was reached without a token.`);
   const key = request.headers['idempotency-key'];
   if (key !== undefined && !(typeof key === 'string' && KEY_PATTERN.test(key))) {
-    throw malformed([{ field: 'Idempotency-Key', code: 'wrong-format', detail: 'It is 1 to 255 visible ASCII characters.' }]);
+    throw malformed([{ field: 'Idempotency-Key', code: 'wrong-format', detail: 'Expected 1 to 255 visible ASCII characters.' }]);
   }
   return {
     actor: request.token.actor,
@@ -65,7 +65,7 @@ export const CORRELATION_HEADER = 'x-correlation-id';
 /** Restricts what callers can write into logs and facts. */
 const CORRELATION_PATTERN = /^[A-Za-z0-9._:-]{1,100}$/;
 
-/** The caller's correlation id where it is well formed, else a new one. */
+/** Returns the caller's correlation id if it is well formed, otherwise a new one. */
 export const correlationIdOf = (request: Pick<IncomingMessage, 'headers'>): string => {
   const given = request.headers[CORRELATION_HEADER];
   return typeof given === 'string' && CORRELATION_PATTERN.test(given) ? given : randomUUID();

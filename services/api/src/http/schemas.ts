@@ -36,7 +36,7 @@ const faultsOf = (issue: z.core.$ZodIssue): Fault[] => {
 const isMissing = (issue: z.core.$ZodIssue): boolean => /received undefined$/.test(issue.message);
 const sentence = (text: string): string => (text.endsWith('.') ? text : `${text}.`);
 
-/** The value as its schema makes it; throws all faults as one problem. */
+/** Parses the value. Throws one Problem that lists all validation errors. */
 export const validated = <Schema extends z.ZodType>(schema: Schema, value: unknown): z.output<Schema> => {
   const result = schema.safeParse(value);
   if (!result.success) throw malformed(result.error.issues.flatMap(faultsOf));
@@ -46,7 +46,7 @@ export const validated = <Schema extends z.ZodType>(schema: Schema, value: unkno
 export const LIMIT_MAX = 500;
 const LIMIT_DEFAULT = 100;
 
-/** A number in a query is text. */
+/** Query parameters arrive as strings. */
 const wholeNumber = (least: number, most: number) =>
   z
     .string()
@@ -60,7 +60,7 @@ export const instant = z.iso
 
 export const flag = z.enum(['true', 'false']).transform((text) => text === 'true');
 
-/** What every list takes. */
+/** Query parameters common to all lists. */
 export const pageFields = {
   limit: wholeNumber(1, LIMIT_MAX).optional().meta({ description: `1 to ${LIMIT_MAX}; ${LIMIT_DEFAULT} when absent.` }),
   cursor: z.string().max(1000).regex(/^[A-Za-z0-9_-]+$/, 'It is not a cursor of this list.').optional().meta({ description: '`nextCursor` of the page before.' }),
@@ -82,9 +82,9 @@ export const commaList = z
   .max(2000)
   .transform((text) => text.split(',').filter((part) => part !== ''));
 
-/** A list's answer. */
+/** The response schema of a list. */
 export const listOf = <Row extends z.ZodType>(id: string, row: Row) => z.object({ items: z.array(row), nextCursor: z.string().optional() }).meta({ id });
 
-/** Status, documented shape and summary of a route's answer, in one place. */
+/** Status, documented shape and summary of a route's response, in one place. */
 export const Answers = (status: number, summary: string, schema?: z.ZodType): MethodDecorator =>
   applyDecorators(HttpCode(status), ApiOperation({ summary }), ApiResponse({ status, description: summary, ...(schema === undefined ? {} : { standardSchema: schema }) }));

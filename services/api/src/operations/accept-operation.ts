@@ -29,7 +29,7 @@ import { operationKind } from './operation-request.js';
 import type { OperationAnswers } from './operation-answers.js';
 import type { OperationStarter } from './operation-starter.js';
 
-/** What a changing request answers with 202. It is made from facts of the acceptance alone, so that a repeat gets the same at any time later. */
+/** The body of a 202 response. It is built only from the acceptance facts, so a retry always gets the same response. */
 export const acceptedOperation = z
   .object({
     operation: z.object({ id: z.string(), kind: operationKind, state: z.literal('accepted'), cluster: z.object({ id: z.string(), name: z.string() }), planHash: z.string() }),
@@ -38,11 +38,11 @@ export const acceptedOperation = z
   .meta({ id: 'AcceptedOperation' });
 export type AcceptedOperation = z.infer<typeof acceptedOperation>;
 
-/** A request on its way to a decision. */
+/** A request that has not been accepted or refused yet. */
 export interface OperationOrder {
   readonly kind: string;
   readonly context: RequestContext;
-  /** The name that a new cluster shall have, else id or name of the cluster to change. */
+  /** The name of a new cluster, or the id or name of the cluster to change. */
   readonly target: { readonly newName: string } | { readonly cluster: string };
   /** The request, once the cluster is known. */
   readonly request: (cluster: Cluster) => OperationRequest;
@@ -63,14 +63,14 @@ export interface PlannedOperation {
   readonly planHash: string;
 }
 
-/** Makes the plan of a request from what is true now, without accepting it. */
+/** Plans a request against the current state, without accepting it. */
 export class OperationPlanner {
   constructor(
     private readonly offers: Offers,
     private readonly locator: ClusterLocator,
   ) {}
 
-  /** Throws the refusal as a problem. @param named the cluster that `target` names, where there is one @param address of who asks */
+  /** Throws the refusal as a problem. @param named the cluster that `target` names, if any @param address the caller's IP address */
   async plan(makeRequest: (cluster: Cluster) => OperationRequest, named: ExistingHistory | undefined, address: string, target: string): Promise<PlannedOperation> {
     const { request, history } = await this.resolve(makeRequest(named?.cluster ?? { status: 'absent' }), named, target);
     const cluster = history?.cluster ?? { status: 'absent' };
@@ -102,7 +102,7 @@ export class OperationPlanner {
 
   private async placeOf({ kind }: OperationRequest, history: ExistingHistory | undefined): Promise<Pick<PlannedOperation, 'clusterName' | 'context' | 'expected'>> {
     const cluster = history?.cluster;
-    // Only a deployment asks which versions can be had; nodes that are added have the cluster's.
+    // Only a deployment needs the available versions; added nodes use the cluster's version.
     const machines = operationNamed(kind).makesNodes === true && cluster?.status === 'running' ? await this.offers.machinesFor(cluster.provider, portsOfNode(cluster.engine, cluster.mode)) : {};
     return {
       clusterName: cluster?.name ?? '',
@@ -147,7 +147,7 @@ export class OperationAcceptance {
     const name = 'newName' in target ? target.newName : (history?.cluster.name ?? '');
     const { method, path } = order.context;
     const identity = { operationId: operationIdOf(order.kind, name, unique), requestHash: digestOf({ method, path, body: order.body }) };
-    // After the cluster was read: the rules must not refuse a request for what its own first call has changed.
+    // Check for a retry after reading the cluster, so that a request is never refused because of its own first attempt.
     const before = order.context.idempotencyKey === undefined ? undefined : await this.findRepeat(identity);
     return before ?? this.append(order, identity, unique, await this.planner.plan(order.request, history, order.context.address, 'newName' in target ? name : target.cluster));
   }
@@ -167,7 +167,7 @@ export class OperationAcceptance {
     const reason = order.reason === undefined ? {} : { reason: order.reason };
     const facts = acceptanceFacts(decision.events, { operationId: identity.operationId, actor: order.context.actor, ...reason }, (namespace, text) => v5(text, namespace));
     const { position, deduplicated } = await this.store.append(clusterStream(context.clusterId), expected, facts);
-    // The same key came twice at once, and the other was first: perhaps with another body, so it is treated as any repeat.
+    // A concurrent request with the same key won. Its body may differ, so handle this request as a retry.
     if (deduplicated) return this.attempt(order, unique);
     const { operationId } = identity;
     const { clusterId } = context;
@@ -182,8 +182,8 @@ export class OperationAcceptance {
   }
 
   /**
-   * The first answer to a repeated request, also where its cluster was deleted since and another has the name. Throws when the first request had
-   * another body.
+   * Returns the original response to a repeated request, even if the cluster has been deleted and its name reused. Throws if the original request had
+   * a different body.
    */
   private async findRepeat({ operationId, requestHash }: OperationIdentity): Promise<AcceptedOperation | undefined> {
     const [accepted] = (await this.store.readOperationBounds(operationId)) as readonly RecordedFact<AcceptedEvent>[];
@@ -211,8 +211,8 @@ interface OperationIdentity {
 const OPERATION_NAMESPACE = 'b5f0c3de-2f3c-4c55-9b0e-6f2b8f8e7a11';
 
 /**
- * Makes an operation's id unique. With an Idempotency-Key it follows from who sent what where under which key, so that a repeat finds its
- * first answer; without one it is random. Each part is canonical JSON, so no choice of texts makes two requests meet.
+ * Returns the unique part of an operation id. With an Idempotency-Key it is derived from the kind, actor, route and key, so that a retry finds
+ * the original operation; otherwise it is random. The parts are JSON-encoded, so different values cannot produce the same string.
  */
 const uniqueIn = ({ kind, context }: OperationOrder): string => {
   const { actor, method, path, idempotencyKey } = context;

@@ -8,13 +8,13 @@ import { Problem, unavailable } from '../problems/problem.js';
 import { AnswerRefused, TemporalUnavailable, type TemporalGateway } from '../temporal/temporal-gateway.js';
 import { OperationReader, stateOf, type OperationHistory } from './view-operation.js';
 
-/** An answer that was held up for longer is no longer what somebody wants now. */
+/** A delayed answer expires, because it may no longer reflect the operator's intent. */
 const ANSWER_VALID_MS = 15_000;
-/** For an operation to undo what it did, while whoever cancelled it waits. */
+/** How long a request waits for a cancelled operation to finish its undo. */
 const END_WAIT_MS = 20_000;
 const END_INTERVAL_MS = 200;
 
-/** A person's answer. Without a step it is for the one that the operation is at. */
+/** An operator's answer. `step` defaults to the current step for `cancel`, and is required otherwise. */
 export interface GivenAnswer {
   readonly verb: OperatorVerb;
   readonly actor: string;
@@ -22,7 +22,7 @@ export interface GivenAnswer {
   readonly reason?: string | undefined;
 }
 
-/** Hands people's answers to running operations. */
+/** Sends operators' answers to running operations. */
 @Injectable()
 export class OperationAnswers {
   constructor(
@@ -31,7 +31,7 @@ export class OperationAnswers {
     @Inject(TEMPORAL_GATEWAY) private readonly temporal: TemporalGateway,
   ) {}
 
-  /** Returns the step that it was taken for. Throws a Problem where it is refused. */
+  /** Returns the step that the answer applied to. Throws a Problem if the answer is refused. */
   async give(operationId: string, { verb, actor, step: meant, reason }: GivenAnswer): Promise<string> {
     const operation = await this.reader.read(operationId);
     if (operation.end !== undefined) throw new Problem(409, 'operation-ended', `Operation ${operationId} has ended: ${stateOf(operation)}.`);
@@ -52,8 +52,8 @@ export class OperationAnswers {
   }
 
   /**
-   * Cancels the operation that keeps a replica from taking over, and waits until it has ended. Answers false where the primary serves, or is being replaced
-   * already, or the cluster is deleted. Throws a Problem when the operation can only go forward, or takes longer.
+   * Cancels the operation that blocks a failover, and waits until it ends. Returns false if the primary is healthy or already being replaced, or the cluster
+   * is being deleted. Throws a Problem if the operation is past its point of no return or does not end within END_WAIT_MS.
    */
   async makeWay(clusterId: string, cluster: Cluster, by: Pick<GivenAnswer, 'actor' | 'reason'>): Promise<boolean> {
     if (cluster.status === 'absent' || cluster.busyWith === undefined) return false;
@@ -72,5 +72,5 @@ export class OperationAnswers {
   }
 }
 
-/** The stuck one, else the newest that was started, else the first of the plan. */
+/** Returns the stuck step, otherwise the last step started, otherwise the first step of the plan. */
 const currentStep = ({ journal, accepted }: OperationHistory): string => journal.stuck?.step ?? journal.steps.at(-1)?.name ?? accepted.data.plan.steps[0]?.name ?? '';

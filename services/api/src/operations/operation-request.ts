@@ -4,16 +4,16 @@ import { isAboutNode, OPERATIONS, type Field, type Operation } from '@holdfast/w
 import { z } from 'zod';
 import { reason } from '../http/schemas.js';
 
-/** Names of all operations, for answers. */
+/** Names of all operations, for response schemas. */
 export const operationKind = z.enum(OPERATIONS.map(({ name }) => name)).meta({ id: 'OperationKind' });
 
-/** Bounds what is repeated in a refusal; the rules' own limits are far below. */
+/** Bounds the input echoed in a refusal; the rules' own limits are far below. */
 const TEXT_MAX = 1000;
 
 /** Entries of a list or a record. */
 const ENTRIES_MAX = 100;
 
-/** Wrong entries of a list that an answer tells; a list of thousands may be wrong as a whole. */
+/** Limits the invalid entries reported in a response: a list may have thousands. */
 const FAULTS_MAX = 100;
 
 /** IP addresses and ranges, brought to canonical form. */
@@ -47,14 +47,14 @@ export interface RequestBody extends Readonly<Record<string, unknown>> {
 /** `some-name` → `SomeName`. */
 export const pascalCase = (name: string): string => name.replaceAll(/(?:^|-)([a-z])/g, (_, letter: string) => letter.toUpperCase());
 
-/** What a request for the operation may say: the fields of its declaration, the typed name where it asks for one, reason and plan hash. */
+/** The schema of the request body: the declared fields, the confirmation if required, the reason and the plan hash. */
 export const bodyOf = (operation: Operation): z.ZodType<RequestBody> =>
   z.strictObject({ ...fieldsOf(operation), ...(operation.confirm ? { confirm: CONFIRM } : {}), ...AGREEMENT }).meta({ id: `${pascalCase(operation.name)}Body` }) as z.ZodType<RequestBody>;
 
 /** For clients that cannot send a body with DELETE. */
 export const confirmedQuery = z.strictObject({ confirm: CONFIRM, ...AGREEMENT }).partial();
 
-/** The order of a plan: nothing has to be confirmed. */
+/** The schema of a plan request, which needs no confirmation. */
 export const planOrderOf = (operation: Operation) =>
   z.strictObject({
     operation: z.literal(operation.name),
@@ -91,7 +91,7 @@ const valueOf = (field: Field): z.ZodType => {
   }
 };
 
-/** What the facts keep of a request. The node is given by id or name, and stands there by its id. */
+/** Builds the request as it is stored in facts. A node name is resolved to the node's id. */
 export const requestOf = (operation: Operation, cluster: Cluster, fields: Readonly<Record<string, unknown>>, { node = '', confirm }: { readonly node?: string | undefined; readonly confirm?: string | undefined }): OperationRequest => {
   const said = Object.fromEntries(Object.entries(fields).filter(([name, value]) => name in operation.input && value !== undefined));
   const nodeId = cluster.status === 'absent' ? node : (findNode(cluster, node)?.id ?? node);

@@ -4,17 +4,17 @@ import type { OperationWorkflowInput } from '@holdfast/workflows/contracts';
 /** Starts an accepted operation's workflow; a second start of the same operation does nothing. */
 export type StartWorkflow = (input: OperationWorkflowInput) => Promise<void>;
 
-/** Starts at once, so that they do not take the machine from requests. */
+/** Limits concurrent starts, so that they do not slow down requests. */
 const CONCURRENT_MAX = 4;
-/** More than this wait for the dispatcher, which starts every accepted operation anyway. */
+/** Operations beyond this limit are left to the dispatcher, which starts every accepted operation anyway. */
 const WAITING_MAX = 100;
 
-/** After a failed start nothing is tried for this time: Temporal is most likely away. */
+/** After a failed start nothing is tried for this time: Temporal is most likely down. */
 const PAUSE_MS = 1_000;
 
 /**
- * Starts workflows after their acceptance was answered, for speed alone: the dispatcher follows the facts and is the guarantee,
- * so a start that fails here is told to the log and left.
+ * Starts the workflows of accepted operations in the background, only to reduce latency. The dispatcher guarantees the start,
+ * so a failure here is logged and not retried.
  */
 export class OperationStarter {
   private readonly log = new Logger('OperationStarter');

@@ -114,7 +114,7 @@ class OperationsController {
     return this.answer(context, operation, 'abort', body);
   }
 
-  /** Hands a person's answer to the running operation. It is only taken at the step that the person saw. */
+  /** Sends an operator's answer to the running operation, which accepts it only at the step that the operator saw. */
   private async answer({ actor }: RequestContext, id: string, verb: OperatorVerb, body: AnswerBody = {}): Promise<AnswerTaken> {
     return { operation: { id }, verb, step: await this.answers.give(id, { verb, actor, ...body }) };
   }
@@ -133,7 +133,7 @@ const controllerFor = (operation: Operation): Type => {
   const { method, path, parameters } = routeOf(operation);
   const schema = bodyOf(operation);
   const byQuery = method === 'DELETE';
-  // Where nothing is required a body is not either; with DELETE the rest may stand in the query.
+  // The body is optional if no field is required. DELETE also accepts its fields in the query string.
   const isOptional = byQuery || schema.safeParse({}).success;
   const body = (byQuery ? (schema as unknown as z.ZodObject).partial().meta({ id: `Partial${pascalCase(operation.name)}Body` }) : schema) as z.ZodType<RequestBody>;
 
@@ -168,7 +168,7 @@ const controllerFor = (operation: Operation): Type => {
       return accepted;
     }
   }
-  // The description names each request by its controller.
+  // The OpenAPI operation id is derived from the controller's name.
   Object.defineProperty(OperationController, 'name', { value: `${pascalCase(operation.name)}Controller` });
   return OperationController;
 };
@@ -212,7 +212,7 @@ class PlansController {
     return { plan: structuredClone(plan) as PlanAnswer['plan'], planHash, cluster: { id: context.clusterId, name: clusterName }, ...(whyNotNow === undefined ? {} : { whyNotNow }) };
   }
 
-  /** Nothing where nobody watches the cluster any more. */
+  /** Returns no readings if the cluster has lost its watcher. */
   private async seenOf(clusterId: string): Promise<readonly NodeReading[]> {
     const { nodes, lostAt } = await this.readModels.readingsOf(clusterId);
     return lostAt === undefined ? nodes : [];

@@ -37,13 +37,13 @@ const JOURNAL_TYPES = new Set<string>([
   'OperationResumed',
 ] satisfies OperationEvent['type'][]);
 
-/** Undefined for an operation that nobody accepted. */
+/** Returns undefined if no such operation was accepted. */
 const readOperation = async (store: EventStore, operationId: string): Promise<OperationHistory | undefined> => {
   const [accepted, end] = (await store.readOperationBounds(operationId)) as [BoundaryFact<'OperationAccepted'>?, EndFact?];
   if (accepted === undefined) return undefined;
   const [cluster, journal] = await Promise.all([store.readState(accepted.stream, CLUSTER_FOLD), store.readStream(operationStream(operationId))]);
   if (cluster === undefined || cluster.state.status === 'absent') return undefined;
-  // Unknown types of newer versions say nothing that could be shown here.
+  // Ignore fact types that newer versions have added.
   const journalFacts = journal.filter((fact): fact is RecordedFact<OperationEvent> => JOURNAL_TYPES.has(fact.type));
   return {
     clusterName: cluster.state.name,
@@ -67,7 +67,7 @@ export class OperationReader {
   }
 }
 
-/** The operation as its facts say: the plan, and how far it has come. */
+/** Builds the view of an operation's plan and progress from its facts. */
 export const viewOperation = (history: OperationHistory): OperationView => {
   const { accepted, journal, end } = history;
   const { operationId, clusterId, kind, input, plan, planHash } = accepted.data;
@@ -106,7 +106,7 @@ const OUTCOMES = {
   OperationUndone: 'undone',
 } as const satisfies Record<EndFact['type'], OperationView['state']>;
 
-/** What may be answered now; the workflow has the last word. */
+/** Returns the answers that are currently allowed. The workflow makes the final decision. */
 export const allowedAnswers = ({ end, journal }: OperationHistory): readonly OperatorVerb[] => {
   // Answers reach an operation through Temporal.
   if (end !== undefined || journal.runner?.name === 'watcher') return [];

@@ -49,7 +49,7 @@ export class ProblemFilter implements ExceptionFilter {
 
 export const sendProblem = (error: unknown, request: FastifyRequest, reply: FastifyReply): void => {
   const problem = toProblem(error) ?? unexpected(error, request);
-  // Part of the answer was sent already (a stream), so only the connection can be closed.
+  // Part of the response was sent already (a stream), so only the connection can be closed.
   if (reply.sent || reply.raw.headersSent) {
     reply.raw.destroy();
     return;
@@ -63,7 +63,7 @@ export const sendProblem = (error: unknown, request: FastifyRequest, reply: Fast
 
 const unexpected = (error: unknown, request: FastifyRequest): Problem => {
   log.error({ err: error, correlationId: request.id, method: request.method, url: request.url }, 'A request failed unexpectedly.');
-  return new Problem(500, 'internal-error', `This is a fault of Holdfast. Its log tells more under ${request.id}.`);
+  return new Problem(500, 'internal-error', `An internal error occurred. Search the API log for ${request.id}.`);
 };
 
 /** What Fastify throws before a handler runs, by its code. */
@@ -74,7 +74,7 @@ const FASTIFY_PROBLEMS: Readonly<Record<string, { status: number; code: string; 
   FST_ERR_CTP_BODY_TOO_LARGE: { status: 413, code: 'body-too-large', detail: 'The body is larger than 1 MiB.' },
   FST_ERR_CTP_INVALID_MEDIA_TYPE: { status: 415, code: 'unsupported-media-type', detail: 'Send the body as application/json.' },
   FST_ERR_CTP_INVALID_TYPE: { status: 415, code: 'unsupported-media-type', detail: 'Send the body as application/json.' },
-  FST_ERR_MAX_PARAM_LENGTH: { status: 414, code: 'address-too-long', detail: 'No name and no id is as long as the one in the address.' },
+  FST_ERR_MAX_PARAM_LENGTH: { status: 414, code: 'address-too-long', detail: 'A name or id in the URL is too long.' },
   FST_ERR_BAD_URL: { status: 400, code: 'malformed-request', detail: 'The address of the request is not well formed.' },
 };
 
@@ -83,10 +83,10 @@ export const toProblem = (error: unknown): Problem | undefined => {
   if (error instanceof Problem) return error;
   if (error instanceof RepositoryFailed) return new Problem(422, error.code, error.message);
   if (error instanceof HostRefused) return refused(error.refusal);
-  // Facts, read models, secrets and tokens lie in one database by default.
+  // Facts, read models, secrets and tokens share one database by default.
   if (error instanceof EventStoreUnavailable || isDatabaseUnavailable(error)) return unavailable('event-store-unavailable', 'The event store does not answer. Clusters go on serving. Repeat a change with its Idempotency-Key: it is never done twice.');
   if (error instanceof InvalidCursor) return malformed([{ field: 'cursor', code: 'wrong-format', detail: error.message }]);
-  if (error instanceof VersionConflict) return new Problem(409, 'concurrent-changes', 'The cluster changed again and again while this was decided. Try again.');
+  if (error instanceof VersionConflict) return new Problem(409, 'concurrent-changes', 'The cluster kept changing while the request was processed. Try again.');
   return fromFastify(error) ?? fromHttpException(error);
 };
 

@@ -19,7 +19,7 @@ export interface PartHealth {
   readonly detail: string;
 }
 
-/** Asks each part that the API depends on. */
+/** Checks each part that the API depends on. */
 class HealthProbe {
   constructor(
     private readonly store: EventStore,

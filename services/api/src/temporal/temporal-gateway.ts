@@ -14,14 +14,14 @@ export interface PayloadJson {
 export interface TemporalGateway {
   /** Signs the answer and sends it to the running operation. Throws AnswerRefused, TemporalUnavailable. */
   answer(answer: OperatorAnswer): Promise<void>;
-  /** Throws when Temporal does not serve. */
+  /** Throws if Temporal is unavailable. */
   check(): Promise<void>;
   /** Payloads that are not encrypted pass as they are. */
   decode(payloads: readonly PayloadJson[]): Promise<PayloadJson[]>;
   encode(payloads: readonly PayloadJson[]): Promise<PayloadJson[]>;
 }
 
-/** The workflow refuses the answer, with its code and sentence. */
+/** The workflow rejected the operator's answer. */
 export class AnswerRefused extends Error {
   override readonly name = 'AnswerRefused';
   constructor(
@@ -37,7 +37,7 @@ export class TemporalUnavailable extends Error {
   override readonly name = 'TemporalUnavailable';
 }
 
-/** A worker accepts an answer within milliseconds; after this time there is none. */
+/** A worker accepts an answer within milliseconds; after this time no worker is assumed to be running. */
 const ANSWER_TIMEOUT_MS = 10_000;
 /** Temporal answers within milliseconds when it is available. */
 const CHECK_TIMEOUT_MS = 2_000;
@@ -56,7 +56,7 @@ export class TemporalClientGateway implements TemporalGateway {
     try {
       // Without this check an unavailable Temporal would be reported only after ANSWER_TIMEOUT_MS.
       await this.check();
-      // The nonce as the update's id: a repeat by the client library is the same answer.
+      // Use the nonce as the update id, so that retries by the client library are deduplicated.
       await this.client.withDeadline(Date.now() + ANSWER_TIMEOUT_MS, () =>
         operation.executeUpdate<void, [SignedAnswer]>(ANSWER_UPDATE, { args: [signed], updateId: answer.nonce }),
       );

@@ -18,7 +18,7 @@ export interface TokenWish {
   readonly reason?: string | undefined;
 }
 
-/** Who asks: the token that was sent, and its text. */
+/** The caller's authenticated token and its plain text. */
 export interface Caller {
   readonly token: AuthenticatedToken;
   readonly secret: string;
@@ -33,7 +33,7 @@ class TokensService {
     return this.tokens.list();
   }
 
-  /** Throws 403 for more than the caller has, 409 for a name that is or was in use. */
+  /** Throws 403 for permissions or an expiry beyond the caller's, 409 for a name that is or was in use. */
   async create(context: RequestContext, caller: Caller, wish: TokenWish): Promise<{ id: string; token: string }> {
     const rights = rightsWithin(caller.token, wish, new Date());
     const key = context.idempotencyKey;

@@ -106,7 +106,7 @@ export const clusterRow = clusterView
   .meta({ id: 'ClusterRow' });
 export type ClusterRow = z.infer<typeof clusterRow>;
 
-/** The cluster as its facts say, and as its servers were found; the latter is left out for the past. */
+/** Combines the cluster's facts with the watcher's readings. Views of the past have no readings. */
 export const viewCluster = (history: ExistingHistory, seen?: ClusterReadings, now = new Date()): ClusterView => {
   const { cluster } = history;
   const { autoFailover, maxLossBytes, failoversPerHour, settingsChanged } = cluster;

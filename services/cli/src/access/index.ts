@@ -7,7 +7,7 @@ import { escapeLine } from '../output/format.js';
 
 const listAllowed: Leaf<object> = {
   usage: 'list <cluster>',
-  summary: 'List the addresses and ranges that may connect to a cluster, one a line',
+  summary: 'List the addresses and ranges that may connect to a cluster, one per line',
   examples: ['./holdfast access list shop', './holdfast access allow shop $(./holdfast access list shop) 203.0.113.5'],
   run: async (context, [cluster = '']) => {
     const api = new HoldfastApi(context);
@@ -17,7 +17,7 @@ const listAllowed: Leaf<object> = {
     context.print(allow.map((network) => `${network}\n`).join(''));
     if (allow.length === 0) context.say(`Everybody may connect to ${escapeLine(cluster)}.`);
     if (you !== undefined) context.say(`You would connect from ${you}, which is ${youMayConnect === true ? '' : 'not '}allowed.`);
-    if (notYetOn.length > 0) context.say(`The list does not hold yet on ${notYetOn.join(', ')}, which did not answer.`);
+    if (notYetOn.length > 0) context.say(`The list is not yet enforced on ${notYetOn.join(', ')}, which did not answer.`);
   },
 };
 
@@ -25,7 +25,7 @@ const listAllowed: Leaf<object> = {
 const openCluster = (): Leaf<Parameters<ReturnType<typeof leafOf>['run']>[2]> => ({
   ...leafOf(restrictAccess),
   usage: 'open <cluster>',
-  summary: 'Let everybody connect to a cluster, as far as the network does',
+  summary: 'Remove the allowlist, so that any address can connect',
   examples: ['./holdfast access open shop --plan-only', './holdfast access open shop --reason "behind a firewall now"'],
 });
 

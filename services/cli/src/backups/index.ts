@@ -78,7 +78,7 @@ const configure: Leaf<{ endpoint?: string; region?: string; pathStyle?: boolean;
 
 const schedule: Leaf<{ every: number; at?: string; reason?: string }> = {
   usage: 'schedule <cluster> <s3|borg|local>',
-  summary: 'Say how often the cluster is backed up to a repository',
+  summary: 'Set how often the cluster is backed up to a repository',
   examples: ['./holdfast backups schedule shop s3 --every 1d --at 02:30', './holdfast backups schedule shop local --every 6h', './holdfast backups schedule shop borg --every never'],
   options: [
     new Option('--every <duration>', '1h to 7d, or never; without any schedule the log is no longer archived').makeOptionMandatory().argParser((text) => (text === 'never' ? 0 : millisecondsOf(text))),

@@ -41,7 +41,7 @@ const engines = leaf('engines', 'What can be deployed, in which versions and mod
   context.rows(matching(items, options), [
     { header: 'engine', cell: (row) => row.id },
     { header: 'title', cell: (row) => row.title },
-    { header: 'versions to be had', cell: (row) => availableOf(row) },
+    { header: 'available versions', cell: (row) => availableOf(row) },
     { header: 'modes', cell: (row) => row.modes.join(', ') },
     { header: 'commits', cell: (row) => row.replication.join(', ') },
     { header: 'not built yet', cell: (row) => notBuilt(row).join(', ') },

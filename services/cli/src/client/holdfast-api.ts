@@ -19,7 +19,7 @@ interface Call {
   readonly body?: unknown;
 }
 
-/** The HTTP API with this command line's token. Every call of it ends within seconds, with an answer or a CliFailure. */
+/** An authenticated client of the HTTP API. Every call has a timeout, and ends with a response or a CliFailure. */
 export class HoldfastApi {
   readonly url: string;
   readonly http: Routes;
@@ -40,7 +40,7 @@ export class HoldfastApi {
     this.http = { GET: route('GET'), POST: route('POST'), PUT: route('PUT'), DELETE: route('DELETE') } as unknown as Routes;
   }
 
-  /** The body of an answer that is no refusal. */
+  /** Returns the body of a successful response. Throws CliFailure otherwise. */
   async answer<Data>(call: Called<Data>): Promise<Data> {
     const { data, error, response } = await call;
     if (response.ok) return data as Data;
@@ -72,7 +72,7 @@ export class HoldfastApi {
     const headers = {
       ...this.headers,
       ...(body === undefined ? {} : { 'content-type': 'application/json' }),
-      // A change that is sent again because its answer got lost must not happen twice.
+      // A change that is sent again because its response was lost must not happen twice.
       ...(method === 'GET' ? {} : { 'idempotency-key': randomUUID() }),
     };
     const answer = await exchange(this.url, { method, path: addressOf(path, params), headers, ...(body === undefined ? {} : { body: JSON.stringify(body) }) }, this.timeoutMs);
@@ -88,7 +88,7 @@ const addressOf = (path: string, { path: names = {}, query = {} }: NonNullable<C
   return `${path.replaceAll(/\{(\w+)\}/g, (_, name: string) => encodeURIComponent(names[name] ?? ''))}${search === '' ? '' : `?${search}`}`;
 };
 
-/** An answer that is not JSON is left as text: it comes from something else than the API. */
+/** Returns a body that is not JSON as text; such a response does not come from the API. */
 const parse = (body: string): unknown => {
   try {
     return body === '' ? undefined : JSON.parse(body);
@@ -99,7 +99,7 @@ const parse = (body: string): unknown => {
 
 /** Turns a problem of the API into a failure of the command. */
 const refusal = (status: number, body: unknown): CliFailure => {
-  const problem: Problem = isProblem(body) ? body : { title: 'The API answered what it should not', status, code: 'unexpected-answer', detail: `The API answered ${status} without a reason.` };
+  const problem: Problem = isProblem(body) ? body : { title: 'Unexpected response from the API', status, code: 'unexpected-answer', detail: `The API answered ${status} without a reason.` };
   return new CliFailure(exitCodeOf(status), problem, nextOf(status, problem));
 };
 
@@ -141,11 +141,10 @@ const count = (text: string): number => {
 
 /** Options of every list. */
 export const listOptions = (): Option[] => [
-  new Option('--limit <count>', 'at most so many').argParser(count),
-  new Option('--cursor <cursor>', 'go on where a list ended: its nextCursor'),
+  new Option('--limit <count>', 'maximum number of rows').argParser(count),
+  new Option('--cursor <cursor>', 'continue from the nextCursor of the previous page'),
 ];
 
-/** In a query a number is text. */
 export const pageQuery = ({ limit, cursor }: ListOptions): { limit?: string; cursor?: string } => ({
   ...(limit === undefined ? {} : { limit: String(limit) }),
   ...(cursor === undefined ? {} : { cursor }),
@@ -165,8 +164,8 @@ export interface HttpRequest {
 }
 
 /**
- * Sends a request and answers the whole response. Throws CliFailure with exit code 4 after three seconds without a connection or ten without the
- * answer. Node's own http and not fetch: loading fetch takes longer than most commands run.
+ * Sends a request and returns the whole response. Throws CliFailure with exit code 4 after CONNECT_MS without a connection or `timeoutMs` without a
+ * response. Uses node:http instead of fetch: loading fetch takes longer than most commands run.
  */
 const exchange = async (apiUrl: string, request: HttpRequest, timeoutMs: number): Promise<{ readonly status: number; readonly body: string }> => {
   for (let attempt = 1; ; attempt += 1) {
@@ -187,7 +186,7 @@ const exchange = async (apiUrl: string, request: HttpRequest, timeoutMs: number)
   }
 };
 
-/** Opens a response that goes on for as long as the signal lets it; only the connection and the response's head are limited in time. */
+/** Opens a streaming response that lasts until the signal is aborted. Timeouts apply only to the connection and the headers. */
 const openStream = async (apiUrl: string, request: HttpRequest, signal: AbortSignal): Promise<IncomingMessage> => {
   const limit = new AbortController();
   const timer = setTimeout(() => limit.abort(), READ_MS);
@@ -202,7 +201,7 @@ const openStream = async (apiUrl: string, request: HttpRequest, signal: AbortSig
 
 const open = (apiUrl: string, { method, path, headers, body }: HttpRequest, signal: AbortSignal): Promise<IncomingMessage> => {
   const url = new URL(`${apiUrl.replace(/\/$/, '')}${path}`);
-  // An import would read every export of the module, and with its WebSocket load what fetch needs, too.
+  // An import would evaluate every export, including WebSocket, which loads the implementation of fetch.
   const { request } = url.protocol === 'https:' ? process.getBuiltinModule('node:https') : process.getBuiltinModule('node:http');
   return new Promise((resolve, reject) => {
     let isConnected = false;
@@ -217,7 +216,7 @@ const open = (apiUrl: string, { method, path, headers, body }: HttpRequest, sign
     sent
       .once('socket', (socket) => {
         isConnected = !socket.connecting;
-        // One that is used again has connected before.
+        // A reused socket is already connected.
         if (socket.connecting) socket.once('connect', () => (isConnected = true));
       })
       .once('response', resolve)

@@ -27,13 +27,13 @@ export interface OperationRequest {
   readonly plan: () => Promise<PlanAnswer>;
   /** `confirm` is the typed name, for operations that ask for one. */
   readonly submit: (agreement: Agreement, confirm: string) => Promise<AcceptedOperation>;
-  /** Set for operations that ask for a name, typed. */
+  /** Set for operations that must be confirmed by typing a name. */
   readonly dangerous?: { readonly what: 'node' | 'cluster'; readonly name: string };
 }
 
 const seconds = (text: string): number => {
   const value = Number(text);
-  if (!Number.isFinite(value) || value <= 0) throw new InvalidArgumentError('It is a number of seconds.');
+  if (!Number.isFinite(value) || value <= 0) throw new InvalidArgumentError('Expected a number of seconds.');
   return value;
 };
 
@@ -41,13 +41,13 @@ export const operationOptions = (dangerous?: 'node' | 'cluster'): Option[] => [
   ...(dangerous === undefined ? [] : [new Option('--confirm <name>', `the ${dangerous}'s name; asked for in a terminal`)]),
   new Option('--plan-only', 'print what would be done, and its hash; nothing is done'),
   new Option('--plan-hash <hash>', 'refuse when the plan would differ from the one with this hash').conflicts('planOnly'),
-  new Option('--wait', 'wait for the end and tell the steps (default in a terminal)'),
-  new Option('--no-wait', 'answer as soon as the operation is accepted'),
+  new Option('--wait', 'wait for the end and print the steps (default in a terminal)'),
+  new Option('--no-wait', 'return as soon as the operation is accepted'),
   new Option('--timeout <seconds>', 'wait no longer than this; the operation goes on').argParser(seconds),
   new Option('--reason <text>', 'why; it goes into the facts'),
 ];
 
-/** Plans, asks, submits and waits, as the options say. Answers the exit code. */
+/** Plans, asks, submits and waits, as the options say. Returns the exit code. */
 export const requestOperation = async (context: CliContext, api: HoldfastApi, request: OperationRequest, options: OperationOptions): Promise<ExitCode> => {
   if (options.planOnly === true) {
     const answer = await request.plan();
@@ -67,7 +67,7 @@ export const requestOperation = async (context: CliContext, api: HoldfastApi, re
   return EXIT.ok;
 };
 
-/** Whoever types the name has seen the plan, and agrees to that plan and no other. */
+/** An interactive confirmation applies only to the plan that was shown, so its hash is sent with the request. */
 const confirmed = async (context: CliContext, { dangerous, plan }: OperationRequest, options: OperationOptions): Promise<{ confirm: string; planHash?: string }> => {
   const given = options.planHash === undefined ? {} : { planHash: options.planHash };
   if (dangerous === undefined) return { confirm: '', ...given };
@@ -79,7 +79,7 @@ const confirmed = async (context: CliContext, { dangerous, plan }: OperationRequ
   return { confirm: await confirmName(context, dangerous.what, dangerous.name, undefined), planHash: options.planHash ?? shown.planHash };
 };
 
-/** Tells the steps as they come, then the end. Ctrl-C ends the waiting, not the operation. */
+/** Prints the steps as they run, then the outcome. Ctrl-C ends the waiting, not the operation. */
 export const awaitOperation = async (context: CliContext, api: HoldfastApi, operationId: string, timeoutS?: number): Promise<ExitCode> => {
   const operation = await watchOperation(context, api, operationId, stepTeller(context), timeoutS);
   context.document(operation);
@@ -229,7 +229,7 @@ const wakeOnEvents = async (api: HoldfastApi, operationId: string, wakeUp: WakeU
 };
 
 const pause = async (ms: number, signal: AbortSignal): Promise<void> => {
-  // An abort ends the pause; whoever paused looks at the signal.
+  // An abort ends the pause early; the caller checks the signal.
   await delay(ms, undefined, { signal }).catch(() => undefined);
 };
 
@@ -240,7 +240,7 @@ class WakeUp {
     this.wake?.();
   }
 
-  /** Ends with `now`, after the time, or when the signal comes. */
+  /** Resolves when `now` is called, the time is up, or the signal is aborted. */
   wait(ms: number, signal: AbortSignal): Promise<void> {
     return new Promise((resolve) => {
       const finish = (): void => {
@@ -263,7 +263,7 @@ export interface ServerSentEvent {
   readonly data: string;
 }
 
-/** Reads events as they come, until the stream ends. Comments (heartbeats) are passed over. */
+/** Reads events as they come, until the stream ends. Comments (heartbeats) are skipped. */
 export async function* readServerSentEvents(body: AsyncIterable<Uint8Array>): AsyncGenerator<ServerSentEvent> {
   const decoder = new TextDecoder();
   let rest = '';

@@ -23,10 +23,10 @@ const pooledOption = (): Option => new Option('--pooled', 'the pooled read-write
 export const whoseOptions = (): Option[] => [new Option('--read-only', 'the address that spreads over replicas'), new Option('--administrator', 'as the administrator, who manages databases and users')];
 
 type Shown = components['schemas']['Credentials'];
-/** With the address that was asked for, and the file by which client programs know the servers; that is absent where connections are not encrypted. */
+/** Credentials with the requested address and the path of the CA certificate, which is absent if connections are not encrypted. */
 export type Credentials = Shown & Shown['readWrite'] & { readonly authorityFile?: string };
 
-/** That they were shown becomes a fact. */
+/** The API records each call as a fact. */
 export const readCredentials = async (context: CliContext, cluster: string, { administrator, readOnly, direct, pooled }: Whose): Promise<Credentials> => {
   const api = new HoldfastApi(context);
   const query = administrator === true ? { login: 'administrator' as const } : {};
@@ -44,18 +44,18 @@ export const readCredentials = async (context: CliContext, cluster: string, { ad
   return { ...credentials, ...address, url: urlWithAuthority(url, authorityFile), ...(authorityFile === undefined ? {} : { authorityFile }) };
 };
 
-/** Writes the certificate by which clients know the cluster's servers to a file that client programs read. Undefined for a cluster without one. */
+/** Writes the cluster's CA certificate to a file for client programs and returns the path. Returns undefined if the cluster has no CA. */
 const saveAuthority = (context: CliContext, { authority }: Shown): string | undefined => {
   if (authority === undefined) return undefined;
   const folder = join(context.configuration().home, 'authorities');
   mkdirSync(folder, { recursive: true });
-  // It is no secret, and the same text has the same name.
+  // The certificate is public. The file is named by its content, so repeated calls reuse it.
   const file = join(folder, `${createHash('sha256').update(authority).digest('hex').slice(0, 16)}.pem`);
   writeFileSync(file, authority);
   return file;
 };
 
-/** How URLs name that file, by their scheme; those of Valkey and Redis cannot. */
+/** The URL parameter for the CA file, by scheme. Valkey and Redis URLs have none. */
 const AUTHORITY_PARAMETERS: Readonly<Record<string, string>> = { 'postgresql:': 'sslrootcert', 'mysql:': 'ssl-ca' };
 
 const urlWithAuthority = (url: string, file: string | undefined): string => {
@@ -63,10 +63,10 @@ const urlWithAuthority = (url: string, file: string | undefined): string => {
   return file === undefined || parameter === undefined ? url : `${url}&${parameter}=${encodeURIComponent(file)}`;
 };
 
-/** `clusters connect` and `credentials show` are two names of it. */
+/** Implements both `clusters connect` and `credentials show`. */
 export const showCredentials = (usage: string, name: string): Leaf<Whose> => ({
   usage,
-  summary: 'Show how clients connect: in a terminal user, password and addresses, else the URL alone; that they were shown becomes a fact',
+  summary: 'Show how clients connect: in a terminal user, password and addresses, otherwise only the URL; each use is audited',
   examples: [`DATABASE_URL="$(./holdfast ${name} shop)" npm start`, `./holdfast ${name} shop --read-only`, `./holdfast ${name} shop --direct`, `./holdfast ${name} shop --pooled`, `./holdfast ${name} shop --administrator`, `./holdfast ${name} shop --json`],
   options: [...whoseOptions(), directOption(), pooledOption()],
   run: async (context, [cluster = ''], whose) => {

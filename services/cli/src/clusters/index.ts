@@ -43,7 +43,7 @@ const listClusters: Leaf<ListOptions & { status?: string; deleted?: boolean }> =
 /** Any time that JavaScript reads, as RFC 3339 in UTC; a time without a zone is local. */
 const instant = (text: string): string => {
   const time = new Date(text);
-  if (Number.isNaN(time.getTime())) throw new InvalidArgumentError('It is a time such as 2026-11-21T12:00:01Z.');
+  if (Number.isNaN(time.getTime())) throw new InvalidArgumentError('Expected a time such as 2026-11-21T12:00:01Z.');
   return time.toISOString();
 };
 
@@ -51,7 +51,7 @@ const showCluster: Leaf<{ at?: string }> = {
   usage: 'show <cluster>',
   summary: 'Show a cluster: endpoints, running operation, nodes; now or at any instant',
   examples: ['./holdfast clusters show shop', './holdfast clusters show shop --at 2026-11-21T12:00:01Z', './holdfast clusters show shop --json'],
-  options: [new Option('--at <time>', 'as its facts said then').argParser(instant)],
+  options: [new Option('--at <time>', 'show the state at this time').argParser(instant)],
   run: async (context, [cluster = ''], { at }) => {
     const api = new HoldfastApi(context);
     const query = at === undefined ? {} : { at };
@@ -88,7 +88,7 @@ const newestFailover = async (api: HoldfastApi, cluster: string, cursor?: string
   throw new CliFailure(EXIT.refused, { title: 'No failover', code: 'no-failover', detail: `No failover of ${cluster} has begun.` }, `./holdfast clusters show ${cluster}`);
 };
 
-/** Returns undefined where an inspection would be refused, or would open other data than this failover left. */
+/** Returns undefined if an inspection would be refused, or would open other data than this failover left. */
 export const commandToRead = async ({ engine, status, nodes }: ClusterView, { oldPrimary, kept }: Pick<FailoverReport, 'oldPrimary' | 'kept'>): Promise<string | undefined> => {
   const { traitsOf } = await import('@holdfast/domain');
   const node = nodes.find(({ name }) => name === oldPrimary);

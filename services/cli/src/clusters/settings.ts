@@ -5,13 +5,13 @@ import type { Leaf } from '../leaf.js';
 import { millisecondsOf } from '../output/format.js';
 import { CliFailure, EXIT } from '../problem.js';
 
-/** Throws for another word. */
+/** Throws unless the word is `on` or `off`. */
 const onOrOff = (name: string, word: string): boolean => {
   if (word === 'on' || word === 'off') return word === 'on';
   throw new CliFailure(EXIT.refused, { title: 'The command is malformed', code: 'malformed-command', detail: `${name} is on or off, not ${JSON.stringify(word)}.` });
 };
 
-/** What is undefined is not sent, and stays as it is. */
+/** Undefined settings are not sent and remain unchanged. */
 const change = async (context: CliContext, cluster: string, settings: Readonly<Record<string, unknown>>): Promise<void> => {
   const api = new HoldfastApi(context);
   context.document(await api.answer(api.http.PUT('/v1/clusters/{cluster}/settings', { params: { path: { cluster } }, body: settings })));
@@ -20,7 +20,7 @@ const change = async (context: CliContext, cluster: string, settings: Readonly<R
 /** `0`, `512KiB`, `64MiB`, `1GiB`. */
 const bytesOf = (text: string): number => {
   const [, amount, unit = ''] = /^(\d+)(KiB|MiB|GiB|)$/.exec(text) ?? [];
-  if (amount === undefined) throw new InvalidArgumentError('It is a number of bytes, or a size such as 64MiB.');
+  if (amount === undefined) throw new InvalidArgumentError('Expected a number of bytes, or a size such as 64MiB.');
   return Number(amount) * 1024 ** ['', 'KiB', 'MiB', 'GiB'].indexOf(unit);
 };
 
@@ -46,7 +46,7 @@ export const autoFailover: Leaf<{ reason?: string; maxLoss?: number; perHour?: n
     './holdfast clusters auto-failover shop on --max-loss 64MiB --per-hour 5',
   ],
   options: [
-    new Option('--max-loss <size>', 'asynchronous clusters: so much of the log may be lost without asking, such as 0 or 64MiB').argParser(bytesOf),
+    new Option('--max-loss <size>', 'asynchronous clusters: how much log an automatic failover may lose, such as 0 or 64MiB').argParser(bytesOf),
     new Option('--per-hour <number>', 'so many failovers within an hour, then a person is asked').argParser(Number),
     reasonOption(),
   ],
@@ -69,7 +69,7 @@ export const autoReplace: Leaf<{ reason?: string; after: number }> = {
 
 export const alternativeNames: Leaf<{ reason?: string }> = {
   usage: 'names <cluster> [names...]',
-  summary: 'Set the DNS names and addresses by which clients come, besides those of the machines: certificates bear them',
+  summary: 'Set the DNS names and addresses that certificates include in addition to those of the machines',
   examples: ['./holdfast clusters names shop db.example.com 203.0.113.10', './holdfast clusters names shop     # none'],
   options: [reasonOption()],
   run: async (context, [cluster = '', ...names], { reason }) => {
@@ -84,8 +84,8 @@ interface Options {
 }
 
 const options = (): Option[] => [
-  new Option('--for <duration>', 'how long; it ends by itself').argParser(millisecondsOf).default(3_600_000, '1h'),
-  new Option('--reason <text>', 'why, for whoever is woken meanwhile; needed to begin it'),
+  new Option('--for <duration>', 'how long; it ends automatically').argParser(millisecondsOf).default(3_600_000, '1h'),
+  new Option('--reason <text>', 'the reason, for the person on call; required to start maintenance'),
 ];
 
 const maintain = async (context: CliContext, { cluster, node }: { readonly cluster: string; readonly node?: string }, word: string, { for: forMs, reason }: Options): Promise<void> => {
@@ -100,7 +100,7 @@ const maintain = async (context: CliContext, { cluster, node }: { readonly clust
 
 export const maintainCluster: Leaf<Options> = {
   usage: 'maintenance <cluster> <on|off>',
-  summary: 'Let the watcher leave a cluster alone for a while: no failover and no repair begins by itself',
+  summary: 'Temporarily suspend automatic failover and repair of a cluster',
   examples: ['./holdfast clusters maintenance shop on --for 2h --reason "new switch"', './holdfast clusters maintenance shop off'],
   options: options(),
   run: (context, [cluster = '', word = ''], given) => maintain(context, { cluster }, word, given),

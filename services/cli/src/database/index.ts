@@ -24,7 +24,7 @@ const clientOf = ({ engine, user, password, database = '', seeds, host, port, au
   switch (family) {
     case 'postgresql': {
       const login = [`--host=${host}`, `--port=${port}`, `--username=${user}`, `--dbname=${database}`];
-      // The schema holds the administrator's functions, which another server has of its own or has no use for.
+      // The schema holds the administrator's functions, which the target server either already has or does not need.
       return { ...(purpose === 'dump' ? { programs: ['pg_dump'], argv: [...login, '--exclude-schema=holdfast'] } : { programs: ['psql'], argv: login }), env: { PGPASSWORD: password, ...(authority === undefined ? {} : { PGSSLMODE: 'verify-full', PGSSLROOTCERT: authority }) } };
     }
     case 'mysql': {
@@ -44,7 +44,7 @@ const clientOf = ({ engine, user, password, database = '', seeds, host, port, au
 };
 
 /**
- * Where the program lies: this computer's own where it fits the server, else the one that nodes of this version use, which is fetched when it
+ * Returns the path of the installed client if it suits the server, otherwise of the client that nodes of this version use, which is fetched if it
  * is missing. psql serves older servers too; a dump of another major may hold statements that the server does not know.
  */
 const locate = async ({ engine, version }: Credentials, { programs }: Client, purpose: Purpose, context: CliContext): Promise<string> => {
@@ -67,7 +67,7 @@ const locate = async ({ engine, version }: Credentials, { programs }: Client, pu
   throw new CliFailure(EXIT.failed, { title: 'A program is missing', code: 'tool-missing', detail: `There is no ${programs.join(' or ')} for ${engine} ${version} on this computer, and none can be fetched.` }, 'Install it, and run this again.');
 };
 
-/** From `psql (PostgreSQL) 18.1` and `mysql  Ver 9.7.4 for Linux`; a program of MariaDB that is named as MySQL's says so. */
+/** Parses `psql (PostgreSQL) 18.1` or `mysql  Ver 9.7.4 for Linux`. MariaDB programs identify themselves even under MySQL's names. */
 const fits = async (program: string, engine: string, version: string, purpose: Purpose): Promise<boolean> => {
   const { text } = await runProgram([program, '--version'], { timeoutMs: 20_000 });
   if ((engine === 'mariadb') !== /mariadb/i.test(text)) return false;

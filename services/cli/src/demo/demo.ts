@@ -10,7 +10,7 @@ import type { Stack } from '../stack/stack.js';
 import { bringUp } from '../system/up.js';
 import { startWriter, type WriteReport } from './write-gap.js';
 
-/** Writing goes on for so long after the promotion ended, so that its end is measured too. */
+/** How long the client keeps writing after the promotion, so that the whole gap is measured. */
 const AFTER_MS = 1_000;
 const FACTS_SHOWN = 8;
 
@@ -85,10 +85,10 @@ const tell = async (context: CliContext, api: HoldfastApi, stack: Stack, { clust
 
 const DEMO_CLUSTER = 'demo';
 const NODES = 3;
-/** A demo that is run again and again does not grow for ever. */
+/** Limits the cluster's growth over repeated runs of the demo. */
 const NODES_MAX = 5;
 
-/** The demo's cluster, deployed unless it is there from an earlier run; whatever still runs on it is waited for. */
+/** Returns the demo cluster, deploying it if necessary. Waits for any running operation first. */
 const ensureDemoCluster = async (context: CliContext, api: HoldfastApi): Promise<ClusterView> => {
   const found = await findCluster(api);
   if (found?.operation !== undefined) await finish(context, api, found.operation.id);
@@ -102,7 +102,7 @@ const ensureDemoCluster = async (context: CliContext, api: HoldfastApi): Promise
   return showCluster(api, DEMO_CLUSTER);
 };
 
-/** Adds a replica, and answers its name. A cluster that has many gives one back first. */
+/** Adds a replica and returns its name. Removes one first if the cluster has NODES_MAX nodes. */
 const growDemoCluster = async (context: CliContext, api: HoldfastApi, cluster: string): Promise<string> => {
   const before = await showCluster(api, cluster);
   const last = replicasOf(before).at(-1);
@@ -115,7 +115,7 @@ const growDemoCluster = async (context: CliContext, api: HoldfastApi, cluster: s
   return after.nodes.find((node) => !before.nodes.some(({ id }) => id === node.id))?.name ?? 'a node';
 };
 
-/** Promotes the first replica, and answers its name. */
+/** Promotes the first replica, and returns its name. */
 const promoteReplica = async (context: CliContext, api: HoldfastApi, cluster: string): Promise<string> => {
   const [candidate] = replicasOf(await showCluster(api, cluster));
   if (candidate === undefined) throw new CliFailure(EXIT.failed, { title: 'No replica', code: 'no-replica', detail: `Cluster ${DEMO_CLUSTER} has no replica that could be promoted.` });
@@ -142,7 +142,7 @@ const run = async (context: CliContext, api: HoldfastApi, { operation }: Accepte
   await finish(context, api, operation.id);
 };
 
-/** Waits for the operation with its steps told; whatever is no success ends the demo. */
+/** Waits for the operation and prints its steps. Throws unless it succeeds. */
 const finish = async (context: CliContext, api: HoldfastApi, operationId: string): Promise<void> => {
   const operation = await watchOperation(context, api, operationId, stepTeller(context));
   if (operation.state === 'succeeded') {

@@ -3,7 +3,7 @@ import { setTimeout as delay } from 'node:timers/promises';
 import pg from 'pg';
 
 export interface WriterOptions {
-  /** URL of the read-write endpoint, with user and password; a function is asked anew for each connection. */
+  /** URL of the read-write endpoint, with user and password; a function is called for each connection. */
   readonly url: string | (() => string);
   /** From one write to the next; default 10. */
   readonly intervalMs?: number;
@@ -16,7 +16,7 @@ export interface WriterOptions {
 export interface WriteReport {
   /** Writes whose commit the server acknowledged. */
   readonly acknowledgedCount: number;
-  /** Writes that broke; each may have been committed or not, and its id is never used again. */
+  /** Writes that failed; each may have been committed or not, and its id is never used again. */
   readonly brokenCount: number;
   /** Longest time between two acknowledged commits, one after the other. */
   readonly longestGapMs: number;
@@ -31,7 +31,7 @@ export interface Writer {
   acknowledgedCount(): number;
   /** Resolves with the next acknowledged write; rejects past the limit. */
   nextAcknowledged(timeoutMs: number): Promise<void>;
-  /** Ends the writing, then asks the server for every acknowledged row. Also when called twice. */
+  /** Stops writing, then checks that every acknowledged row exists. Idempotent. */
   stop(): Promise<WriteReport>;
 }
 
@@ -47,7 +47,7 @@ interface Acknowledged {
 
 /**
  * A client that writes rows with increasing ids, each its own commit, and connects again at once when the connection breaks: what
- * an application sees of a promotion. Answers after the first acknowledged write; throws when there is none within 30 s.
+ * an application sees of a promotion. Resolves after the first acknowledged write; throws when there is none within 30 s.
  */
 export const startWriter = async (options: WriterOptions): Promise<Writer> => {
   const writer = new GapWriter(options);
@@ -138,7 +138,7 @@ class GapWriter implements Writer {
     };
   }
 
-  /** The last problem is thrown when the server stays away. */
+  /** Retries for VERIFY_MS, then throws the last error. */
   private async untilItWorks(work: (client: RowConnection) => Promise<void>): Promise<void> {
     const deadline = Date.now() + VERIFY_MS;
     for (;;) {
@@ -174,13 +174,13 @@ export const longestGap = (acknowledged: readonly Acknowledged[], originMs: numb
 
 /** One connection to a server that keeps rows with ids. Every call rejects when the connection is broken or nothing is answered in time. */
 export interface RowConnection {
-  /** Makes the place of the rows when it is not there; answers an id above all that were used. */
+  /** Creates the table if necessary, and returns an id greater than any in use. */
   prepare(): Promise<number>;
   /** Resolves when the server has acknowledged the row. */
   write(id: number): Promise<void>;
   /** Ids of the rows from this one on, as texts. */
   idsFrom(first: number): Promise<readonly string[]>;
-  /** Nobody waits for it. */
+  /** Does not wait for the connection to close. */
   close(): void;
 }
 
@@ -193,7 +193,7 @@ const ANSWER_MS = 2_000;
  */
 export const connectToPostgresql = async (url: string, table: string, answerMs = ANSWER_MS): Promise<RowConnection> => {
   const client = new pg.Client({ connectionString: url, connectionTimeoutMillis: answerMs, query_timeout: answerMs, application_name: 'holdfast-write-gap' });
-  // A connection that breaks between two writes is met by the next write.
+  // A connection that breaks between two writes makes the next write fail.
   client.on('error', () => undefined);
   await client.connect();
   return {
@@ -204,7 +204,7 @@ export const connectToPostgresql = async (url: string, table: string, answerMs =
     },
     write: async (id) => void (await client.query({ name: 'write', text: `insert into ${table} (id) values ($1)`, values: [id] })),
     idsFrom: async (first) => (await client.query<{ id: string }>(`select id from ${table} where id >= $1`, [first])).rows.map((row) => row.id),
-    // One that is broken already says so.
+    // Closing a broken connection may fail, which is harmless.
     close: () => void client.end().catch(() => undefined),
   };
 };

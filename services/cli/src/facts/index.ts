@@ -10,7 +10,7 @@ const MINUTES_OF: Readonly<Record<string, number>> = { m: 1, h: 60, d: 1_440 };
 const since = (text: string): string => {
   const ago = /^(\d+)([mhd])$/.exec(text);
   const time = ago === null ? new Date(text) : new Date(Date.now() - Number(ago[1]) * (MINUTES_OF[ago[2] ?? ''] ?? 0) * 60_000);
-  if (Number.isNaN(time.getTime())) throw new InvalidArgumentError('It is a time such as 2026-11-21T12:00:01Z, or 30m, 2h, 7d ago.');
+  if (Number.isNaN(time.getTime())) throw new InvalidArgumentError('Expected a time such as 2026-11-21T12:00:01Z, or 30m, 2h, 7d ago.');
   return time.toISOString();
 };
 
@@ -20,7 +20,7 @@ const showAudit: Leaf<ListOptions & { cluster?: string; actor?: string; since?: 
   examples: ['./holdfast audit --cluster shop', './holdfast audit --actor token:admin --since 2h', './holdfast audit --type NodePromoted --json'],
   options: [
     new Option('--cluster <cluster>', 'only facts of this cluster'),
-    new Option('--actor <actor>', 'only what this one asked for'),
+    new Option('--actor <actor>', 'only facts of this actor'),
     new Option('--since <time>', 'only from then on; also 30m, 2h, 7d').argParser(since),
     new Option('--type <fact>', 'only facts of this type'),
     ...listOptions(),
@@ -52,7 +52,7 @@ const showFacts: Leaf<object> = {
   },
 };
 
-/** All facts of a stream, however many pages they are. */
+/** Reads all pages of a stream. */
 export const readStream = async (api: HoldfastApi, stream: string): Promise<readonly FactView[]> => {
   const items: FactView[] = [];
   let cursor: string | undefined;
@@ -67,7 +67,6 @@ export const readStream = async (api: HoldfastApi, stream: string): Promise<read
 
 const DATA_CHARACTERS_MAX = 80;
 
-/** Columns of a fact. */
 const factColumns = (context: CliContext): readonly Column<FactView>[] => [
   { header: 'at', cell: (fact) => showTime(fact.at, context.atTerminal) },
   { header: 'fact', cell: (fact) => fact.type },

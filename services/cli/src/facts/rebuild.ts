@@ -15,7 +15,7 @@ interface RebuildResult {
 
 const rebuild: Leaf<object> = {
   usage: 'rebuild',
-  summary: 'Make all read models anew from the facts, beside the live ones, and swap them in',
+  summary: 'Rebuild all read models from the facts, beside the live ones, and swap them in',
   examples: ['./holdfast projections rebuild', './holdfast projections rebuild --json'],
   run: async (context) => {
     const { repository, env } = stackPlaces(context.env, context.repository);
@@ -32,7 +32,7 @@ const rebuild: Leaf<object> = {
 
 const defined = (env: NodeJS.ProcessEnv): Record<string, string> => Object.fromEntries(Object.entries(env).filter((entry): entry is [string, string] => entry[1] !== undefined));
 
-/** What the projector prints at its end. */
+/** Parses the JSON result in the last line of the projector's output. */
 const lastDocument = (text: string): RebuildResult | undefined => {
   const line = text.trim().split('\n').at(-1) ?? '';
   return line.startsWith('{"readModels"') ? (JSON.parse(line) as RebuildResult) : undefined;

@@ -41,7 +41,7 @@ const addHost: Leaf<AddOptions> = {
   summary: 'Add a server of yours, and check it; its private key is kept encrypted',
   examples: ['./holdfast hosts add 203.0.113.5 --key ~/.ssh/holdfast', './holdfast hosts add db1.example.com --user admin --port 2222 --key - --json < ./key'],
   options: [
-    new Option('--key <file>', 'the private key that lets Holdfast in, without a passphrase; - reads it from standard input').makeOptionMandatory(),
+    new Option('--key <file>', 'the private key for SSH, without a passphrase; - reads it from standard input').makeOptionMandatory(),
     new Option('--user <name>', 'account; root by default, another must be able to sudo without a password'),
     new Option('--port <number>', 'of its SSH server; 22 by default'),
     new Option('--reason <text>', 'why; it goes into the facts'),
@@ -62,20 +62,20 @@ const addHost: Leaf<AddOptions> = {
   },
 };
 
-/** From a file or standard input, never from an argument: others on this computer see those. */
+/** Reads the key from a file or standard input, never from an argument: other users can see arguments. */
 const readKey = async (context: CliContext, file: string): Promise<string> => {
   if (file === '-') return readInput(context);
   try {
     return readFileSync(file, 'utf8');
   } catch (error) {
-    // The system's own words name the file, which is the key itself where somebody gave that.
+    // The system's error message includes the file name, which would reveal a key that was passed as the argument by mistake.
     const why = typeof error === 'object' && error !== null && 'code' in error ? String(error.code) : 'no reason was given';
-    throw unreadable(`No file that can be read is where --key says (${why}).`);
+    throw unreadable(`The file given with --key cannot be read (${why}).`);
   }
 };
 
 const readInput = async ({ streams }: CliContext): Promise<string> => {
-  if (streams.in.isTTY === true) throw unreadable('Standard input is a terminal, which would show the key. Lead a file there: --key - < FILE, or name it: --key FILE.');
+  if (streams.in.isTTY === true) throw unreadable('Standard input is a terminal, which would show the key. Redirect a file: --key - < FILE, or name it: --key FILE.');
   let text = '';
   for await (const piece of streams.in) {
     text += String(piece);
@@ -88,7 +88,7 @@ const unreadable = (detail: string): CliFailure => new CliFailure(EXIT.refused, 
 
 const checkHost: Leaf<{ acceptKey?: string; reason?: string }> = {
   usage: 'check <host>',
-  summary: 'Look at a server and say what is wrong with it',
+  summary: 'Check a server and report its problems',
   examples: ['./holdfast hosts check 203.0.113.5-22', './holdfast hosts check 203.0.113.5-22 --accept-key SHA256:…'],
   options: [
     new Option('--accept-key <fingerprint>', 'the host key, as you read it on the server itself, in place of the one that was pinned'),
@@ -134,7 +134,7 @@ const hostColumns = (context: CliContext): readonly Column<HostView>[] => [
 
 const amount = (context: CliContext, bytes: number | undefined): string | number | undefined => (bytes !== undefined && context.atTerminal ? showBytes(bytes) : bytes);
 
-/** What the check found, for a person. */
+/** Prints the result of a host check. */
 const sayFindings = (context: CliContext, host: HostView): void => {
   if (host.fingerprint !== undefined) context.print(`${host.id} shows the key ${host.fingerprint}.\n`);
   for (const { code, detail } of host.problems) context.print(`${context.paint('red', code)}: ${detail}\n`);

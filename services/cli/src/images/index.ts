@@ -14,12 +14,12 @@ const oneMore = (value: string, given: readonly string[] = []): readonly string[
 
 const build: Leaf<BuildFlags> = {
   usage: 'build',
-  summary: 'Build the image that machines of Docker are made from, unless it is there',
+  summary: 'Build the image for Docker machines, unless it exists',
   examples: ['./holdfast images build', './holdfast images build --source mysql.sources --download mysql@8.4', './holdfast images build --plain'],
   options: [
     new Option('--source <file>', 'a file of further package sources for machines, such as a vendor\'s .sources; may be given again').argParser(oneMore),
-    new Option('--download <engine@version>', 'keep the packages of this version in the image, so that nodes are there sooner; may be given again').argParser(oneMore),
-    new Option('--plain', 'without further sources, also where the image that is there has some').conflicts(['source', 'download']),
+    new Option('--download <engine@version>', 'keep the packages of this version in the image, so that nodes are created faster; can be repeated').argParser(oneMore),
+    new Option('--plain', 'without further sources, even if the current image has some').conflicts(['source', 'download']),
   ],
   run: async (context, _, { source = [], download = [], plain = false }) => {
     const { tools } = stackPlaces(context.env, context.repository);

@@ -21,7 +21,7 @@ const listMachines: Leaf<{ all?: boolean }> = {
   usage: 'list',
   summary: 'List machines that no fact names: they were made after the backup from which the event store was restored',
   examples: ['./holdfast machines list', './holdfast machines list --all --json'],
-  options: [new Option('--all', 'with those that somebody has decided about')],
+  options: [new Option('--all', 'include kept and released machines')],
   run: async (context, _, { all }) => {
     const api = new HoldfastApi(context);
     const answer = await api.answer(api.http.GET('/v1/machines', { params: { query: all === true ? { all: 'true' } : {} } }));

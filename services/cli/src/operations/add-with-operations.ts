@@ -1,7 +1,7 @@
 import type { Command } from 'commander';
 import { addLeaf, type Leaf, type Running } from '../leaf.js';
 
-/** Adds these commands, and those of the noun's operations unless the command line names one of these: to load every operation takes longer than a list does. */
+/** Adds `leaves`, and the group's operation commands unless `verb` names one of the leaves: loading all operations takes longer than a list command runs. */
 export const addWithOperations = async (noun: Command, running: Running, verb: string | undefined, leaves: readonly Leaf<never>[]): Promise<void> => {
   for (const leaf of leaves) addLeaf(noun, running, leaf);
   if (leaves.some(({ usage }) => usage.split(' ')[0] === verb)) return;

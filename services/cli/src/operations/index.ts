@@ -52,7 +52,7 @@ const listOperations: Leaf<ListOptions & { stuck?: boolean; cluster?: string; st
 
 const showOperation: Leaf<object> = {
   usage: 'show <operation>',
-  summary: 'Show an operation: its steps, what stands in its way, and what can be answered',
+  summary: 'Show an operation: its steps, what blocks it, and the allowed answers',
   examples: ['./holdfast operations show promote-node.shop.4f1c…', './holdfast operations show promote-node.shop.4f1c… --json'],
   run: async (context, [operation = '']) => {
     const api = new HoldfastApi(context);
@@ -65,7 +65,7 @@ const showOperation: Leaf<object> = {
 
 const watchOperationCommand: Leaf<object> = {
   usage: 'watch <operation>',
-  summary: 'Follow an operation to its end; one JSON document a line with --json',
+  summary: 'Follow an operation to its end; one JSON document per line with --json',
   examples: ['./holdfast operations watch promote-node.shop.4f1c…', './holdfast operations watch promote-node.shop.4f1c… --json'],
   run: async (context, [id = '']) => {
     const api = new HoldfastApi(context);
@@ -92,10 +92,10 @@ const changeTeller = (context: CliContext): ((operation: OperationView) => void)
 type Verb = 'cancel' | 'retry' | 'skip' | 'abort';
 
 const SUMMARIES: Readonly<Record<Verb, string>> = {
-  cancel: 'Stop an operation and take back what it did; possible up to its point of no return',
+  cancel: 'Stop an operation and undo what it did; possible up to its point of no return',
   retry: 'Let a stuck operation try its step again',
   skip: 'Let a stuck operation go on without its step',
-  abort: 'Stop a stuck operation and take back what it did',
+  abort: 'Stop a stuck operation and undo what it did',
 };
 
 /** A person's answer to a running or stuck operation. */
@@ -103,7 +103,7 @@ const answerOperation = (verb: Verb): Leaf<{ step?: string; reason?: string; wai
   usage: `${verb} <operation>`,
   summary: SUMMARIES[verb],
   examples: [`./holdfast operations ${verb} promote-node.shop.4f1c… --reason "the disk is larger now"`, `./holdfast operations ${verb} promote-node.shop.4f1c… --wait`],
-  options: [new Option('--step <step>', 'the step that is meant; shown and sent when absent'), new Option('--reason <text>', 'why; it goes into the facts'), new Option('--wait', 'wait for the end of the operation')],
+  options: [new Option('--step <step>', 'the step to answer; defaults to the current step'), new Option('--reason <text>', 'why; it goes into the facts'), new Option('--wait', 'wait for the end of the operation')],
   run: async (context, [operation = ''], { step: given, reason, wait }) => {
     const api = new HoldfastApi(context);
     // A cancel is meant for the whole operation, everything else for the step that the person has seen.
@@ -118,7 +118,7 @@ const answerOperation = (verb: Verb): Leaf<{ step?: string; reason?: string; wai
   },
 });
 
-/** Shows what the answer is meant for, and returns the step's name. */
+/** Prints the stuck step's problem, if any, and returns the name of the current step. */
 const showStuckStep = async (context: CliContext, api: HoldfastApi, operation: string): Promise<string | undefined> => {
   const { stuck, steps } = await api.answer(api.http.GET('/v1/operations/{operation}', { params: { path: { operation } } }));
   const step = stuck?.step ?? steps.findLast(({ status }) => status !== 'pending')?.name;

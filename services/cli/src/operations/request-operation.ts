@@ -5,7 +5,7 @@ import { HoldfastApi, type AcceptedOperation, type PlanAnswer } from '../client/
 import { operationOptions, requestOperation, type OperationOptions } from '../client/operation-command.js';
 import { addLeaf, type Leaf, type Running } from '../leaf.js';
 
-/** Adds the commands of the operations whose noun this is: `nodes promote <node>` to `nodes`. */
+/** Adds the operation commands of a command group, such as `promote <node>` to `nodes`. */
 export const addOperationsOf = (noun: Command, running: Running): void => {
   for (const operation of OPERATIONS) {
     if (operation.command.startsWith(`${noun.name()} `)) addLeaf(noun, running, leafOf(operation));
@@ -82,14 +82,14 @@ const valueOf = (name: string, field: Field, given: unknown): unknown => {
 
 const pairOf = (text: string): Record<string, string> => {
   const at = text.indexOf('=');
-  if (at < 1) throw new InvalidArgumentError('It is a name and a value: work_mem=16MB.');
+  if (at < 1) throw new InvalidArgumentError('Expected a name and a value: work_mem=16MB.');
   return { [text.slice(0, at)]: text.slice(at + 1) };
 };
 
-/** The rules of the operation judge it; here it only has to be a number. */
+/** Checks only that the text is a number. The operation validates the value. */
 const numberOf = (text: string): number => {
   const value = Number(text);
-  if (text.trim() === '' || !Number.isFinite(value)) throw new InvalidArgumentError('It is a number.');
+  if (text.trim() === '' || !Number.isFinite(value)) throw new InvalidArgumentError('Expected a number.');
   return value;
 };
 

@@ -1,6 +1,6 @@
 import { InvalidArgumentError } from 'commander';
 
-/** A column: its header, and what it says of a row; undefined shows as `-`. */
+/** A column: its header, and its value for a row; undefined shows as `-`. */
 export interface Column<Row> {
   readonly header: string;
   cell(row: Row): string | number | undefined;
@@ -16,7 +16,7 @@ export interface TableStyle {
 
 const GAP = '  ';
 
-/** As `gh` does: upper-case headers in a terminal, tab-separated values without headers where a program reads. */
+/** As `gh` does: upper-case headers in a terminal, tab-separated values without headers otherwise. */
 export const renderTable = <Row>(rows: readonly Row[], columns: readonly Column<Row>[], style: TableStyle): string => {
   const cells = rows.map((row) => columns.map((column) => textOf(column.cell(row))));
   if (!style.terminal) return cells.map((line) => `${line.join('\t')}\n`).join('');
@@ -45,11 +45,11 @@ export const showDuration = (ms: number): string => {
   return `${Math.floor(seconds / 3_600)} h${minutes === 0 ? '' : ` ${minutes} min`}`;
 };
 
-/** `90s`, `10m`, `2h` in milliseconds; throws what commander tells people. */
+/** Parses `90s`, `10m` or `2h` into milliseconds. Throws InvalidArgumentError, which commander prints. */
 export const millisecondsOf = (text: string): number => {
   if (text === '0') return 0;
   const [, amount, unit] = /^(\d+(?:\.\d+)?)([smhd])$/.exec(text) ?? [];
-  if (amount === undefined) throw new InvalidArgumentError('It is a duration such as 90s, 10m or 2h.');
+  if (amount === undefined) throw new InvalidArgumentError('Expected a duration such as 90s, 10m or 2h.');
   return Math.round(Number(amount) * { s: 1_000, m: 60_000, h: 3_600_000, d: 86_400_000 }[unit as 's' | 'm' | 'h' | 'd']);
 };
 
@@ -94,7 +94,7 @@ export const escapeLine = (text: string): string => text.replaceAll(UNSAFE, code
 /** Text of several lines; line ends and tabs stay. */
 export const escapeLines = (text: string): string => text.replaceAll(UNSAFE_BUT_LINES, codeOf);
 
-/** JSON for a terminal: the same document, with those characters written as JSON's own escapes. */
+/** JSON for a terminal: the same document, with unsafe characters written as JSON's own escapes. */
 export const toSafeJson = (value: unknown): string =>
   escapeJson(JSON.stringify(value, undefined, 2));
 

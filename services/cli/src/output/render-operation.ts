@@ -44,7 +44,7 @@ const renderTrouble = (operation: OperationView): string => {
   if (undone !== undefined && undone.length > 0) lines.push(`Taken back  ${undone.join(', ')}`);
   const output = why?.outputTail === undefined ? '' : `${escapeLines(why.outputTail.trimEnd()).replaceAll(/^/gm, '  | ')}\n`;
   const answers = stuck === undefined || allowedAnswers.length === 0 ? '' : `Answer it   ${allowedAnswers.map((verb) => `./holdfast operations ${verb} ${escapeLine(id)}`).join('\n            ')}\n`;
-  // Of a cluster that could not be deployed nothing is left.
+  // A failed deployment leaves no cluster to show.
   const next = state === 'failed' && !makesCluster(kind) ? `Next        ./holdfast clusters show ${escapeLine(cluster.name)} says what is wrong with the cluster now, and what to do\n` : '';
   return `${lines.map((line) => `${escapeLine(line)}\n`).join('')}${output}${answers}${next}`;
 };

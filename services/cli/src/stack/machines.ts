@@ -8,8 +8,8 @@ import type { StackPlaces } from './stack-places.js';
 const DOCKER_SOCKET = '/var/run/docker.sock';
 
 /**
- * The providers whose machines are of this computer. What runs on servers of others is theirs to start and stop. Each is loaded
- * only where it can have machines: most installations have no Docker, and its client takes longer to load than `up` to run.
+ * Returns the providers whose machines run on this computer; remote servers are started and stopped by their owners. A provider is loaded
+ * only if it can have machines: most installations have no Docker, and its client takes longer to load than `up` to run.
  */
 const providersOf = async ({ configuration, tools }: StackPlaces): Promise<readonly (LocalProvider | DockerProvider)[]> => {
   const providers: (LocalProvider | DockerProvider)[] = [];
@@ -25,7 +25,7 @@ const providersOf = async ({ configuration, tools }: StackPlaces): Promise<reado
   return providers;
 };
 
-/** The sum of what the work answers for each provider that is there. */
+/** Runs `work` for each available provider and sums the results. */
 const everywhere = async (places: StackPlaces, work: (provider: LocalProvider | DockerProvider) => Promise<number>): Promise<number> => {
   let sum = 0;
   for (const provider of await providersOf(places)) {
@@ -39,21 +39,21 @@ const everywhere = async (places: StackPlaces, work: (provider: LocalProvider | 
   return sum;
 };
 
-/** Lets clusters run again after the computer was started. Answers how many machines there are. */
+/** Starts the machines, for example after a reboot. Returns their number. */
 export const startMachines = (places: StackPlaces): Promise<number> =>
   everywhere(places, async (provider) => {
     await provider.startAll();
     return presentIn(await provider.list()).length;
   });
 
-/** Stops the machines as a shutdown of the computer would: `startMachines` starts them again. Answers how many there are. */
+/** Stops the machines as a shutdown of the computer would: `startMachines` starts them again. Returns their number. */
 export const stopMachines = (places: StackPlaces): Promise<number> =>
   everywhere(places, async (provider) => {
     await provider.stopAll();
     return presentIn(await provider.list()).length;
   });
 
-/** Removes every machine with its data, also those in quarantine. Answers how many there were. */
+/** Removes every machine with its data, including quarantined ones. Returns their number. */
 export const destroyMachines = (places: StackPlaces): Promise<number> =>
   everywhere(places, async (provider) => {
     const machines = await provider.list();
@@ -61,7 +61,7 @@ export const destroyMachines = (places: StackPlaces): Promise<number> =>
     return machines.length;
   });
 
-/** Folders of this computer that hold machines' data: Docker's only where it has some. */
+/** Returns the local directories that hold machine data. Docker's is included only if it has machines. */
 export const machineFolders = async (places: StackPlaces): Promise<readonly string[]> => {
   const folders: string[] = [places.configuration.machinesDirectory];
   await everywhere(places, async (provider) => {
@@ -99,12 +99,12 @@ export const findOrphanMachines = async (places: StackPlaces): Promise<{ known: 
 const presentIn = (machines: readonly MachineListing[]): readonly MachineListing[] => machines.filter(({ state }) => state === 'present');
 
 const ACTOR = { actor: 'system:cli', correlationId: 'ssh' };
-/** Somebody waits; a host that is down is told as such. */
+/** Short timeouts, because a user is waiting. */
 const LIMITS = { connectMs: 5_000, keepAliveMs: 5_000, keepAliveCountMax: 2, idleMs: 10_000 };
 
-/** With the provider of servers that were brought. Needs the event store. Throws EventStoreUnavailable. */
+/** Runs `work` with the SSH provider. Needs the event store. Throws EventStoreUnavailable. */
 const onOwnHosts = async <T>({ env, repository }: StackPlaces, work: (provider: Provider) => Promise<T>): Promise<T> => {
-  // Read again: the event store may have got its password only now.
+  // Reread the configuration: the event store's password may have just been created.
   const { eventStoreUrl, keys } = readConfiguration(env, repository);
   const [{ PostgresEventStore }, { EventStoreHostRegistry }, { SshProvider: Ssh }, { PostgresSecrets }, { inEpoch }] = await Promise.all([
     import('@holdfast/infra/event-store-postgres'),
@@ -124,17 +124,17 @@ const onOwnHosts = async <T>({ env, repository }: StackPlaces, work: (provider: 
   }
 };
 
-/** Machines on servers that were brought; one whose server is down is told from the facts. */
+/** Lists the machines on SSH hosts. If a host is down, its entry comes from the facts. */
 const listOwnHosts = (places: StackPlaces): Promise<readonly MachineListing[]> => onOwnHosts(places, (provider) => provider.list());
 
-/** What became of the servers that served. */
+/** The result of releasing the SSH hosts that were in use. */
 export interface HostsGivenBack {
   readonly given: number;
-  /** Those that keep what is on them, with why. */
+  /** Hosts that could not be cleaned up, with the reason. */
   readonly kept: readonly { readonly address: string; readonly machineId: string; readonly reason: string }[];
 }
 
-/** Takes everything of ours from every server that serves, also from those in quarantine: nobody could once the facts and keys are gone. */
+/** Destroys the machines on all SSH hosts, including quarantined ones. This is impossible once the facts and keys are deleted. */
 export const giveHostsBack = (places: StackPlaces): Promise<HostsGivenBack> =>
   onOwnHosts(places, async (provider) => {
     const machines = await provider.list();

@@ -11,7 +11,7 @@ export type PartName = (typeof PART_NAMES)[number];
 
 /**
  * `not-answering`: the process lives, but is not ready. `crash-loop`: it ends again soon after each start.
- * `elsewhere`: the environment names one that is not ours to start.
+ * `elsewhere`: the environment configures an external instance.
  */
 export type PartState = 'running' | 'not-answering' | 'crash-loop' | 'stopped' | 'elsewhere';
 
@@ -47,7 +47,7 @@ export abstract class Part {
     return { ...status, state: isCrashLoop(restarts) ? 'crash-loop' : status.state, restarts };
   }
 
-  /** Starts it when it does not run, and answers when it is ready. Throws PortInUse or PartNotReady. */
+  /** Starts the part unless it is running, and waits until it is ready. Throws PortInUse or PartNotReady. */
   async start(): Promise<'started' | 'was-running'> {
     const [identity, outcome] = await this.alone(async () => {
       const running = this.find();
@@ -58,19 +58,19 @@ export abstract class Part {
     return outcome;
   }
 
-  /** Stores that it has died, with the reason. Answers nothing when it runs, or was stopped on purpose. */
+  /** Records a crash and its reason. Returns undefined if the part is running or was stopped intentionally. */
   noteDeath(reason: string | undefined): Promise<Restarts | undefined> {
     return this.alone(async () => (this.record.hasDied() ? this.record.noteDeath(reason) : undefined));
   }
 
-  /** Starts it if it has died. Answers false when it runs, or was stopped on purpose. Throws as `start`. */
+  /** Restarts the part if it has crashed. Returns false if it is running or was stopped intentionally. Throws like `start`. */
   async restart(): Promise<boolean> {
     const identity = await this.alone(async () => (this.record.hasDied() ? (this.find() ?? (await this.launch())) : undefined));
     if (identity !== undefined) await this.waitUntilReady(identity);
     return identity !== undefined;
   }
 
-  /** Asks it to stop, waits, and ends it by force past its limit. */
+  /** Stops the part gracefully, and kills it after the timeout. */
   async stop(): Promise<'stopped' | 'was-stopped'> {
     return this.alone(async () => {
       const identity = this.find();
@@ -80,7 +80,7 @@ export abstract class Part {
     });
   }
 
-  /** SIGKILL, as a test of what survives; answers when it is gone. It stays stopped. */
+  /** Sends SIGKILL and waits for the process to exit; for tests. The part is not restarted. */
   async kill(): Promise<void> {
     await this.alone(async () => {
       const identity = this.find();
@@ -113,7 +113,7 @@ export interface ProcessPartSpec {
   /** Ports it listens on, with the variables that choose them. */
   readonly ports: readonly { readonly port: number; readonly variable: string }[];
   readonly address?: string;
-  /** Asked repeatedly until it is true. */
+  /** Polled until it returns true. */
   isReady(identity: ProcessIdentity): Promise<boolean>;
   readonly readyTimeoutMs: number;
   /** From SIGTERM to SIGKILL. */
@@ -124,7 +124,7 @@ const POLL_MS = 50;
 const TAIL_LINES = 12;
 const KILL_MS = 10_000;
 
-/** A part that is told by its command line. */
+/** A part that is identified by its command line. */
 export class ProcessPart extends Part {
   constructor(private readonly spec: ProcessPartSpec) {
     super(spec.name, spec.home);
@@ -138,7 +138,7 @@ export class ProcessPart extends Part {
     return { name, state: (await this.spec.isReady(identity)) ? 'running' : 'not-answering', pid: identity.pid, ...place };
   }
 
-  /** From the record. A process without one gets one: `up` may have been killed between starting and recording it. */
+  /** Returns the recorded process, or finds and records an unrecorded one: `up` may have been killed between starting and recording it. */
   protected find(): ProcessIdentity | undefined {
     const recorded = this.record.read();
     if (recorded !== undefined) return recorded;
@@ -193,7 +193,7 @@ export class ProcessPart extends Part {
   }
 }
 
-/** False when it still lives after the limit. */
+/** Waits for the process to exit. Returns false on timeout. */
 export const isGone = async (identity: ProcessIdentity, timeoutMs: number): Promise<boolean> => {
   const deadline = Date.now() + timeoutMs;
   while (isAlive(identity)) {
@@ -249,7 +249,7 @@ export const openLog = (file: string): number => {
   return openSync(file, 'a', 0o640);
 };
 
-/** Moves the content of a log past its limit to `<log>.1`. Its writers append, so they go on at the new beginning. */
+/** Rotates an oversized log by copying it to `<log>.1` and truncating it. Writers use append mode, so they continue at the start. */
 export const boundLog = (file: string): void => {
   if (!existsSync(file) || statSync(file).size <= LOG_BYTES_MAX) return;
   copyFileSync(file, `${file}.1`);
@@ -274,7 +274,7 @@ export const markStart = (file: string): void => {
 const REASON_LINES_MAX = 200;
 const REASON_LENGTH_MAX = 300;
 
-/** The newest line of a log that tells of an error of the last process, shortened. */
+/** Returns the last error line that the most recent process logged, truncated. */
 export const lastErrorIn = (file: string): string | undefined => {
   const lines = tailLog(file, REASON_LINES_MAX);
   return lines

@@ -9,7 +9,7 @@ import type { StackPlaces } from './stack-places.js';
 
 const READY_MS = 60_000;
 
-/** Undefined when the environment names one that others run. */
+/** Returns undefined if the environment configures an external instance of the part. */
 export const partNamed = (name: PartName, places: StackPlaces): Part | undefined => {
   switch (name) {
     case 'event-store':
@@ -76,7 +76,7 @@ export class EventStorePart extends Part {
     await this.server()?.kill();
   }
 
-  /** Answers the pid once the server is ready. PostgreSQL refuses to start as long as children of a killed server live. */
+  /** Returns the pid once the server is ready. PostgreSQL refuses to start as long as children of a killed server live. */
   private async startServer(): Promise<number> {
     const server = this.server();
     if (server === undefined) throw new ToolInstallFailed('PostgreSQL is not installed. Run: ./holdfast up');
@@ -116,7 +116,7 @@ export class EventStorePart extends Part {
   }
 }
 
-/** What the workflows set, to be searched for in Temporal's web UI. */
+/** Search attributes that workflows set, for filtering in Temporal's web UI. */
 export const SEARCH_ATTRIBUTES = ['HoldfastCluster=Keyword', 'HoldfastOperation=Keyword', 'HoldfastStep=Keyword', 'HoldfastStuck=Bool'] as const;
 
 const TEMPORAL_STOP_MS = 15_000;
@@ -138,9 +138,9 @@ export const temporalPart = (places: StackPlaces): ProcessPart => {
       ...['--db-filename', join(folder, 'temporal.db'), '--ip', '127.0.0.1', '--port', String(temporal), '--ui-port', String(temporalUi)],
       ...['--namespace', places.namespace, '--log-level', 'warn'],
       '--ui-disable-news-fetch',
-      // One flush to disk a commit instead of three: 40 ms an activity instead of 50 to 100.
+      // One disk flush per commit instead of three: 40 ms per activity instead of 50 to 100.
       ...['--sqlite-pragma', 'journal_mode=wal'],
-      // The server looks at its queue of tasks at most 20 times a second unless told otherwise: 52 ms an activity instead of 10.
+      // By default the server polls its task queue at most 20 times a second, which costs 52 ms per activity instead of 10.
       ...['--dynamic-config-value', 'history.transferProcessorMaxPollRPS=1000'],
       ...SEARCH_ATTRIBUTES.flatMap((attribute) => ['--search-attribute', attribute]),
     ],
@@ -174,7 +174,7 @@ const SERVICE_STOP_MS = 45_000;
 const PROBE_MS = 2_000;
 const SETTLED_MS = 1_500;
 
-/** The API. Ready when it answers; whether all that it needs is there is asked by `waitUntilReady`. */
+/** The API counts as ready when it responds. `waitUntilReady` checks its dependencies. */
 const apiPart = (places: StackPlaces): ProcessPart => {
   const { port, url } = places.configuration.api;
   return servicePart('api', places, {
@@ -184,7 +184,7 @@ const apiPart = (places: StackPlaces): ProcessPart => {
   });
 };
 
-/** A service without a port of its own: one that cannot work ends within its first moments, and says why in its log. */
+/** A service without a port. It counts as ready after SETTLED_MS, because a service that cannot work exits at startup and logs the reason. */
 const workingPart = (name: 'worker' | 'projector', places: StackPlaces): ProcessPart =>
   servicePart(name, places, { ports: [], isReady: async (identity) => ageMs(identity) > SETTLED_MS });
 
@@ -219,11 +219,11 @@ const answersOk = async (url: string): Promise<boolean> => {
 const READY_PROBE_MS = 5_000;
 const READY_POLL_MS = 100;
 
-/** Read models that are behind for longer have stopped, which must not keep anybody from starting the rest. */
+/** Read models that lag for longer are assumed to have stopped, which must not block startup. */
 const READ_MODELS_MS = 10_000;
 
 /**
- * Waits until the API finds everything that it needs. Throws with what it says is missing. Returns a sentence when only the read
+ * Waits until the API's dependencies are ready, and throws on timeout with those that are not. Returns a message if only the read
  * models are behind: commands are accepted then.
  */
 export const waitUntilReady = async (places: StackPlaces): Promise<string | undefined> => {
@@ -238,7 +238,7 @@ export const waitUntilReady = async (places: StackPlaces): Promise<string | unde
   }
 };
 
-/** What the API says of each thing that it needs, itself included when it does not answer. */
+/** Returns the state of each dependency of the API, or one failed entry for the API if it does not respond. */
 export const readiness = async (places: StackPlaces): Promise<readonly { readonly name: string; readonly ok: boolean; readonly detail: string }[]> => {
   try {
     const response = await fetch(`${localApi(places)}/readyz`, { signal: AbortSignal.timeout(READY_PROBE_MS) });

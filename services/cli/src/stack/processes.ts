@@ -18,7 +18,7 @@ export const ageMs = ({ startTicks }: ProcessIdentity): number => {
 const TICKS_PER_SECOND = 100;
 
 /**
- * Processes of this home whose command line is accepted, oldest first: a young one may be a child that has not yet become its own
+ * Returns this home's processes whose command line matches, oldest first: a recent one may be a forked child that has not yet executed its own
  * program. Processes of other users are found by root only.
  */
 export const findProcesses = (home: string, isWanted: (argv: readonly string[]) => boolean): readonly ProcessIdentity[] =>
@@ -31,11 +31,11 @@ export const findProcesses = (home: string, isWanted: (argv: readonly string[]) 
 
 /** A part that died and was started again. */
 export interface Restarts {
-  /** Deaths in a row, each soon after the one before. */
+  /** The number of consecutive crashes in quick succession. */
   readonly count: number;
   /** When it was last found dead, RFC 3339. */
   readonly diedAt: string;
-  /** What its log said last, or why it could not be started; one line. */
+  /** The last error in the part's log, or why it could not be started; one line. */
   readonly reason?: string;
 }
 
@@ -47,7 +47,7 @@ const isRecent = ({ diedAt }: Restarts): boolean => Date.now() - Date.parse(died
 export const isCrashLoop = (restarts: Restarts): boolean => restarts.count >= CRASH_LOOP_COUNT && isRecent(restarts);
 
 /**
- * Which process is a part, in `<home>/run/<part>.json`. The record is removed when the part is stopped on purpose, so a record
+ * Records a part's process in `<home>/run/<part>.json`. The record is removed when the part is stopped on purpose, so a record
  * without a living process means that the part has died.
  */
 export class PartRecord {
@@ -59,7 +59,7 @@ export class PartRecord {
     this.restartsFile = join(home, 'run', `${part}.restarts.json`);
   }
 
-  /** The process, while it lives. */
+  /** Returns the process if it is running. */
   read(): ProcessIdentity | undefined {
     const identity = this.identity();
     return identity !== undefined && isAlive(identity) ? identity : undefined;
@@ -74,7 +74,7 @@ export class PartRecord {
     replaceFile(this.file, identity);
   }
 
-  /** The part is not to run any more. */
+  /** Marks the part as intentionally stopped. */
   clear(): void {
     rmSync(this.file, { force: true });
     this.clearRestarts();
@@ -122,7 +122,7 @@ const jsonOf = <T extends object>(file: string): Partial<T> => {
 /** The process that listens on a port. `pid` is absent when it belongs to another user. */
 export interface PortHolder {
   readonly pid?: number;
-  /** The program's name, or that it cannot be seen. */
+  /** The program's name, or a placeholder if it cannot be determined. */
   readonly name: string;
 }
 
@@ -138,7 +138,7 @@ export const findLastingHolder = async (port: number): Promise<PortHolder | unde
   const deadline = Date.now() + DYING_MS;
   for (;;) {
     const holder = findPortHolder(port);
-    // A holder that can be seen lives.
+    // A holder with a visible pid is not a zombie.
     if (holder === undefined || holder.pid !== undefined || Date.now() > deadline) return holder;
     await delay(LOOK_EVERY_MS);
   }
@@ -146,7 +146,7 @@ export const findLastingHolder = async (port: number): Promise<PortHolder | unde
 
 const LISTEN = '0A';
 
-/** Undefined when nobody listens on that port of 127.0.0.1 (or of all addresses). */
+/** Returns undefined if no process listens on that port of 127.0.0.1 (or of all addresses). */
 export const findPortHolder = (port: number): PortHolder | undefined => {
   const inodes = [...listeningInodes('/proc/net/tcp', port), ...listeningInodes('/proc/net/tcp6', port)];
   if (inodes.length === 0) return undefined;
@@ -183,8 +183,8 @@ const programName = (pid: number): string => {
 const RETRY_MS = 100;
 
 /**
- * Runs `work` while no other process runs any for the same subject, a home or a part of one. The lock is an abstract Unix socket:
- * the kernel frees it when its process dies, however it dies. Throws when the other one takes longer than the limit.
+ * Runs `work` under an interprocess lock on `subject` (a home or one of its parts). The lock is an abstract Unix socket,
+ * which the kernel releases however the process exits. Throws if the lock is not acquired within `timeoutMs`.
  */
 export const runAlone = async <T>(subject: string, timeoutMs: number, work: () => Promise<T>): Promise<T> => {
   const name = `\0holdfast-${createHash('sha256').update(subject).digest('hex').slice(0, 32)}`;

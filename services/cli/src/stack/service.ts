@@ -29,29 +29,29 @@ export class ServiceFailure extends Error {
 export const isService = ({ home, env }: StackPlaces): boolean =>
   env['HOLDFAST_SERVICE'] === undefined && existsSync(UNIT_FILE) && readFileSync(UNIT_FILE, 'utf8').split('\n').includes(homeLine(home));
 
-/** Answers when all parts are ready. */
+/** Resolves when all parts are ready. */
 export const startService = (): Promise<void> => systemctl(['start', SERVICE], START_MS);
 
 export const stopService = (): Promise<void> => systemctl(['stop', SERVICE], STOP_MS);
 
 /**
- * Within the service: `down` was started because the supervisor has ended, and not because somebody stops the service. systemd runs
- * ExecStop in both cases, and names the supervisor only where it still runs; see systemd.exec(5). The parts go on.
+ * Reports whether systemd ran `down` because the supervisor exited, and not because the service is being stopped. systemd runs
+ * ExecStop in both cases, but sets MAINPID only if the supervisor is still running; see systemd.exec(5). The parts then keep running.
  */
 export const hasLostSupervisor = ({ env }: StackPlaces): boolean => env['HOLDFAST_SERVICE'] !== undefined && env['MAINPID'] === undefined;
 
-/** Within the service: the computer is about to be switched off or restarted, and everything else ends too. */
+/** Reports whether the system is shutting down or rebooting. Always false outside the service. */
 export const isShutdown = async ({ env }: StackPlaces): Promise<boolean> =>
   env['HOLDFAST_SERVICE'] !== undefined && (await runProgram(['systemctl', 'is-system-running'], { timeoutMs: CALL_MS })).text.trim() === 'stopping';
 
 export interface ServiceOptions {
-  /** The user that runs the parts. Default: who owns the home; `holdfast` for a new one. */
+  /** The user that runs the parts. Default: the owner of the home; `holdfast` for a new one. */
   readonly user?: string;
   /** Lets that user reach Docker, which equals root's rights. */
   readonly docker: boolean;
 }
 
-/** Checks everything before anything is changed. Answers the name of the user that will run the parts. Throws ServiceFailure. */
+/** Checks everything before anything is changed. Returns the name of the user that will run the parts. Throws ServiceFailure. */
 export const checkService = (places: StackPlaces, { user }: ServiceOptions): string => {
   if (!existsSync('/run/systemd/system')) {
     throw new ServiceFailure('systemd does not run this computer, so no service can be installed. Without one the parts are supervised too, but not started at boot: ./holdfast up');
@@ -70,10 +70,10 @@ export const checkService = (places: StackPlaces, { user }: ServiceOptions): str
   return chosen;
 };
 
-/** Who has started parts in this home; undefined when nobody has. */
+/** Returns the user who started parts in this home, or undefined if they were never started. */
 const ownerOf = (home: string): string | undefined => (existsSync(join(home, 'keys')) ? textOf('id', '-nu', String(statSync(join(home, 'keys')).uid)) : undefined);
 
-/** Installs the unit, starts it, and enables it for every boot. Answers when all parts are ready. */
+/** Installs the unit, starts it, and enables it for every boot. Resolves when all parts are ready. */
 export const installService = async (places: StackPlaces, user: string, { docker }: ServiceOptions): Promise<void> => {
   const { home, tools } = places;
   const ids = user === 'root' ? { uid: 0, gid: 0 } : (unprivilegedUser(user) ?? { uid: 0, gid: 0 });
@@ -81,7 +81,7 @@ export const installService = async (places: StackPlaces, user: string, { docker
   if (tools.startsWith(`${home}/`) && existsSync(tools)) giveFolder(tools, ids);
   giveHome(home, ids);
   mkdirSync(ENVIRONMENT_FOLDER, { recursive: true });
-  // It may hold the password of an event store; systemd reads it as root.
+  // The file may contain the password of an event store; systemd reads it as root.
   writeFileSync(ENVIRONMENT_FILE, environmentOf(places.env), { mode: 0o600 });
   chmodSync(ENVIRONMENT_FILE, 0o600);
   writeFileSync(UNIT_FILE, unitOf(places, user, docker), { mode: 0o644 });
@@ -90,7 +90,7 @@ export const installService = async (places: StackPlaces, user: string, { docker
   await systemctl(['restart', SERVICE], START_MS);
 };
 
-/** Stops the parts and removes the unit. Answers false when there was none. */
+/** Stops the parts and removes the unit. Returns false when there was none. */
 export const uninstallService = async (): Promise<boolean> => {
   if (!existsSync(UNIT_FILE)) return false;
   await systemctl(['disable', '--now', SERVICE], STOP_MS);
@@ -103,7 +103,7 @@ export const uninstallService = async (): Promise<boolean> => {
 /**
  * The servers of `local` clusters are started by the worker and therefore belong to the unit. They must outlive its restart
  * (KillMode), one that runs out of memory must not end the others (OOMPolicy), and they need more files and threads than a service
- * gets by default. Nothing in it runs as root: the user owns the home, and could lead root elsewhere by a symbolic link.
+ * gets by default. Nothing in it runs as root: the user owns the home, and could redirect root with a symbolic link.
  */
 const unitOf = (places: StackPlaces, user: string, docker: boolean): string => `# Written by ./holdfast service install
 [Unit]
@@ -145,14 +145,14 @@ const quote = (text: string): string => `"${text.replace(/[\\"]/g, '\\$&').repla
 /** In a command line, `$` begins a variable too; see systemd.service(5). */
 const argument = (text: string): string => quote(text).replaceAll('$', '$$$$');
 
-/** What the caller has set for Holdfast, in the form of systemd.exec(5)'s EnvironmentFile. */
+/** The caller's Holdfast and Temporal variables, in the form of systemd.exec(5)'s EnvironmentFile. */
 const environmentOf = (env: NodeJS.ProcessEnv): string =>
   Object.entries(env)
     .filter(([name]) => /^(HOLDFAST|TEMPORAL)_/.test(name) && !['HOLDFAST_HOME', 'HOLDFAST_TOOLS', 'HOLDFAST_SERVICE'].includes(name))
     .map(([name, value]) => `${name}="${(value ?? '').replace(/[\\"$`]/g, '\\$&')}"\n`)
     .join('');
 
-/** Makes the home where there is none, in a folder that perhaps only root may write to. Throws ServiceFailure for a symbolic link, which may lead anywhere. */
+/** Creates the home, whose parent may be writable only by root, and sets its owner. Throws ServiceFailure for a symbolic link, which could point anywhere. */
 const giveHome = (home: string, ids: RunAs): void => {
   mkdirSync(home, { recursive: true });
   if (lstatSync(home).isSymbolicLink()) throw new ServiceFailure(`${home} is a symbolic link. Set HOLDFAST_HOME to the folder that it leads to.`);

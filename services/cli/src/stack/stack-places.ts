@@ -8,7 +8,7 @@ export interface StackPorts {
   readonly eventStore: number;
 }
 
-/** Where one stack lies and listens, and the environment that all its processes share. */
+/** The paths and ports of a stack, and the environment that all its processes share. */
 export interface StackPlaces {
   readonly repository: string;
   readonly home: string;
@@ -17,16 +17,16 @@ export interface StackPlaces {
   /** Temporal's namespace. */
   readonly namespace: string;
   readonly configuration: Configuration;
-  /** The caller's environment, with home and tools made explicit: every process answers alike where they are. */
+  /** The caller's environment, with home and tools made explicit, so that all processes use the same paths. */
   readonly env: NodeJS.ProcessEnv;
-  /** The environment names a Temporal or an event store that others run. */
+  /** Whether the environment configures an external Temporal or event store. */
   readonly elsewhere: { readonly temporal: boolean; readonly eventStore: boolean };
 }
 
 /** Throws ConfigurationError. */
 export const stackPlaces = (env: NodeJS.ProcessEnv, repository: string): StackPlaces => {
   const configuration = readConfiguration(env, repository);
-  // Set by test runners and package managers for themselves; services would take them as meant for them.
+  // Test runners and package managers set these variables for themselves; services must not inherit them.
   const { NODE_ENV: _, JEST_WORKER_ID: __, NODE_OPTIONS: ___, ...inherited } = env;
   return {
     repository,

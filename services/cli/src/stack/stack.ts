@@ -10,7 +10,7 @@ import { endSupervisors, ensureSupervisor } from './supervisor.js';
 
 /** Long enough for another `up` that installs nothing. */
 const ALONE_MS = 180_000;
-/** Services need what is started before them. */
+/** Each wave depends on the previous one. */
 const WAVES: readonly (readonly PartName[])[] = [
   ['event-store', 'temporal'],
   ['api', 'worker', 'projector'],
@@ -32,7 +32,7 @@ export class Stack {
     this.places = stackPlaces(env, repository);
   }
 
-  /** Starts what does not run, and answers when everything is ready. Throws PortInUse, PartNotReady or ToolInstallFailed. */
+  /** Starts the parts that are not running, and waits until all are ready. Throws PortInUse, PartNotReady or ToolInstallFailed. */
   async start(): Promise<void> {
     if (this.isService) {
       await startService();
@@ -47,7 +47,7 @@ export class Stack {
     });
   }
 
-  /** Stops the parts in reverse; clusters go on. */
+  /** Stops the parts in reverse order. Clusters keep running. */
   async stop(): Promise<void> {
     if (this.isService) return stopService();
     await runAlone(this.places.home, ALONE_MS, async () => {
@@ -62,7 +62,7 @@ export class Stack {
     return isService(this.places);
   }
 
-  /** Undefined when the environment names one that others run. */
+  /** Returns undefined if the environment configures an external instance of the part. */
   part(name: PartName): Part | undefined {
     return partNamed(name, this.places);
   }
@@ -72,7 +72,7 @@ export class Stack {
     return Promise.all(PART_NAMES.map(async (name) => this.part(name)?.status() ?? this.elsewhere(name)));
   }
 
-  /** One part alone; the test of what its absence does. */
+  /** Starts a single part. */
   startPart(name: PartName): Promise<'started' | 'was-running'> {
     return this.own(name).start();
   }
@@ -113,7 +113,7 @@ export class Stack {
   }
 }
 
-/** Servers run as another user and must be able to pass; what is secret has its own folder. */
+/** Servers run as another user and must be able to traverse the home. Keys have a private directory. */
 export const makeHome = ({ home }: StackPlaces): void => {
   mkdirSync(home, { recursive: true });
   chmodSync(home, 0o755);
@@ -122,14 +122,14 @@ export const makeHome = ({ home }: StackPlaces): void => {
   }
 };
 
-/** Root's servers run as another user, who must be able to enter home and tools. */
+/** Under root, servers run as another user, who must be able to enter home and tools. */
 export const checkEntrance = ({ home, tools }: StackPlaces): void => {
   const closed = process.getuid?.() === 0 ? (firstClosedFolder(home) ?? firstClosedFolder(tools)) : undefined;
   if (closed === undefined) return;
   throw new ConfigurationError(`Servers run as the system user holdfast, who cannot enter ${closed}. Set HOLDFAST_HOME and HOLDFAST_TOOLS to folders that everybody may enter, or run: chmod o+x ${closed}`);
 };
 
-/** Waits for all, so that nothing goes on behind the back of who reads the first failure. */
+/** Waits for all promises before throwing the first failure, so that no work is left running. */
 const allDone = async (works: readonly Promise<void>[]): Promise<void> => {
   const results = await Promise.allSettled(works);
   const failed = results.find((result) => result.status === 'rejected');

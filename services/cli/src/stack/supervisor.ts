@@ -7,7 +7,7 @@ import { findProcesses, PartRecord, signalProcess, type ProcessIdentity } from '
 import { scheduleFile, type StackPlaces } from './stack-places.js';
 
 /*
- * One supervisor per home starts parts again that died. Parts are processes of their own, so its death ends none of them. A second
+ * One supervisor per home restarts crashed parts. Parts are independent processes and survive a crash of the supervisor. A second
  * one stands by: it waits for the file lock that the first one holds, which the kernel frees when the first one ends, however it
  * ends. Why this is not systemd alone, or a package: docs/decisions/0042-supervised-parts.md.
  */
@@ -32,7 +32,7 @@ export const supervisorCommand = (places: StackPlaces): readonly [string, ...str
   programOf(places),
 ];
 
-/** The supervisor and the one that stands by. */
+/** Returns the active and the standby supervisor. */
 export const findSupervisors = (places: StackPlaces): readonly ProcessIdentity[] => findProcesses(places.home, (argv) => argv.at(-1) === programOf(places));
 
 /** Starts a supervisor unless there is one. It outlives this process. */
@@ -52,9 +52,9 @@ const startSupervisor = (places: StackPlaces): void => {
   }
 };
 
-/** Ends the supervisor and the one that stands by; the parts run on. */
+/** Stops the active and the standby supervisor. The parts keep running. */
 export const endSupervisors = async (places: StackPlaces): Promise<void> => {
-  // The one that stands by may take over, and start another, while it is looked at.
+  // Repeat, because the standby may take over and start another standby in the meantime.
   for (let found = findSupervisors(places); found.length > 0; found = findSupervisors(places)) {
     for (const identity of found) signalProcess(identity, 'SIGTERM');
     for (const identity of found) if (!(await isGone(identity, END_MS))) signalProcess(identity, 'SIGKILL');
@@ -72,7 +72,7 @@ export const supervise = async (places: StackPlaces, report: (line: string) => v
       }
     }
   };
-  /** Why parts could not be started, where that is not in their logs. */
+  /** Start errors that do not appear in the parts' logs. */
   const refusals = new Map<PartName, string>();
   const healPart = async (name: PartName): Promise<void> => {
     try {
@@ -93,7 +93,7 @@ export const supervise = async (places: StackPlaces, report: (line: string) => v
   ]);
 };
 
-/** Starts the part again if it has died: at once, and after growing pauses when it dies again and again. */
+/** Restarts a crashed part: immediately the first time, then with exponential backoff. */
 const heal = async (name: PartName, places: StackPlaces, refusal: string | undefined, report: (line: string) => void): Promise<void> => {
   if (!new PartRecord(places.home, name).hasDied()) return;
   // Loaded when it is needed: the supervisor runs all the time, and the drivers behind it take 20 MB.

@@ -25,7 +25,7 @@ export const doctorCommand: Leaf<object> = {
     const stack = new Stack(context.env, context.repository);
     refuseWhileRecovering(stack.places.home);
     const groups = await Promise.all([checkParts(context, stack), checkSupervision(stack), checkReadiness(stack), checkOperations(context), checkInstallation(stack.places)]);
-    // What needs somebody comes first.
+    // Most urgent findings first.
     const findings = [...groups.flat(), checkOwnBackup(stack.places)].toSorted((one, other) => URGENCY.indexOf(one.verdict) - URGENCY.indexOf(other.verdict));
     const isHealthy = findings.every((finding) => finding.verdict !== 'bad');
     context.rows<Finding>(
@@ -61,11 +61,11 @@ const checkOwnBackup = (places: StackPlaces): Finding => {
   return status.isFailing ? bad(what, status.text, 'See: ./holdfast logs supervisor') : good(what, status.text);
 };
 
-/** What the API misses: lists that have stopped or are behind, and Temporal. Nothing when the API does not answer, which `checkParts` tells. */
+/** Checks the API's dependencies, such as read models and Temporal. Returns nothing if the API is down, which `checkParts` reports. */
 const checkReadiness = async ({ places }: Stack): Promise<readonly Finding[]> => {
   const parts = await readiness(places);
   return parts.flatMap(({ name, ok, detail }) => {
-    if (name === 'read-models') return [ok ? good('lists', detail) : bad('lists', detail, 'When it lasts: ./holdfast projections rebuild, then ./holdfast logs projector')];
+    if (name === 'read-models') return [ok ? good('lists', detail) : bad('lists', detail, 'If it persists: ./holdfast projections rebuild, then ./holdfast logs projector')];
     return ok || name === 'api' ? [] : [bad(`${name}, seen by the API`, detail, `See: ./holdfast logs ${name}`)];
   });
 };
@@ -90,7 +90,7 @@ const checkOperations = async (context: CliContext): Promise<readonly Finding[]>
   }
 };
 
-/** One thing the doctor looked at. `note`: it works, or is not needed now, but is worth knowing. */
+/** The result of one check. `note`: it works, or is not needed now, but is worth knowing. */
 export interface Finding {
   readonly what: string;
   readonly verdict: 'good' | 'note' | 'bad';
@@ -141,7 +141,7 @@ const checkHome = ({ home }: StackPlaces): Finding => {
   }
 };
 
-/** Root's servers run as another user, who must be able to enter home and tools. */
+/** Under root, servers run as another user, who must be able to enter home and tools. */
 const checkEntrance = ({ home, tools }: StackPlaces): Finding => {
   if (process.getuid?.() !== 0) return good('servers run as', 'you');
   const closed = [home, tools].map((folder) => firstClosedFolder(folder)).find((folder) => folder !== undefined);
@@ -169,7 +169,7 @@ const checkMemory = (): Finding => {
 const firstExisting = (path: string): string => (existsSync(path) ? path : firstExisting(dirname(path)));
 const gib = (bytes: number): string => (bytes / GIB).toFixed(1);
 
-/** What runs, who holds the ports of what does not, whether the token is accepted, clusters that are not healthy, and machines that no fact knows. */
+/** Checks the parts, port conflicts, the token, cluster health, blocking transactions and orphaned machines. */
 const checkParts = async (context: CliContext, stack: Stack): Promise<readonly Finding[]> => {
   const { places } = stack;
   const parts = await stack.status();
@@ -194,7 +194,7 @@ const checkPart = ({ name, state, pid, address, restarts }: PartStatus): Finding
   }
 };
 
-/** Only ports whose part does not run: else they are its own. */
+/** Checks only the ports of stopped parts, since a running part holds its own. */
 const checkPorts = ({ ports }: StackPlaces, parts: readonly PartStatus[]): readonly Finding[] => {
   const wanted = [
     { part: 'api', port: ports.api, variable: 'HOLDFAST_API_PORT' },
@@ -209,20 +209,20 @@ const checkPorts = ({ ports }: StackPlaces, parts: readonly PartStatus[]): reado
   });
 };
 
-/** Whether the API takes it; asked only where the API runs. */
+/** Reports whether the API accepts the token. The token is not tried if the API is down. */
 const checkToken = async (context: CliContext, { configuration: { tokenFile } }: StackPlaces, parts: readonly PartStatus[]): Promise<Finding> => {
   if (!existsSync(tokenFile)) return note('token', `${tokenFile} does not exist`, 'Run: ./holdfast up, or set HOLDFAST_TOKEN_FILE.');
   if (parts.find(({ name }) => name === 'api')?.state !== 'running') return good('token', `${tokenFile} (not tried: the API does not run)`);
   try {
     const api = new HoldfastApi(context);
     await api.answer(api.http.GET('/v1/clusters', { params: { query: { limit: '1' } } }));
-    return good('token', `the API takes the one in ${tokenFile}`);
+    return good('token', `the API accepts the token in ${tokenFile}`);
   } catch (problem) {
     return bad('token', problem instanceof Error ? problem.message : String(problem), 'Run: ./holdfast up, which makes a new one where it is needed.');
   }
 };
 
-/** One finding for each cluster that is not healthy, or one for all. Says nothing where the API cannot be asked: that is a finding of its own. */
+/** One finding for each cluster that is not healthy, or one for all. Returns nothing if the API is unavailable, which is reported separately. */
 const checkClusters = async (context: CliContext, parts: readonly PartStatus[]): Promise<readonly Finding[]> => {
   if (parts.find(({ name }) => name === 'api')?.state !== 'running') return [];
   const api = new HoldfastApi(context);
@@ -257,7 +257,7 @@ const checkCluster = async (api: HoldfastApi, cluster: string): Promise<Finding>
 /** Every process follows the facts in their order, and waits for a transaction that may still write earlier ones. */
 const OPEN_MS_MAX = 10_000;
 
-/** Whether somebody in the event store's database keeps new facts from being read. */
+/** Checks for a long-running transaction in the event store's database that keeps new facts from being read. */
 const checkReaders = async ({ env, repository }: StackPlaces, parts: readonly PartStatus[]): Promise<readonly Finding[]> => {
   if (!answersFacts(parts)) return [];
   const { findOpenWriter, PostgresEventStore } = await import('@holdfast/infra/event-store-postgres');
@@ -277,7 +277,7 @@ const answersFacts = (parts: readonly PartStatus[]): boolean => parts.some(({ na
 
 const checkOrphans = async (places: StackPlaces, parts: readonly PartStatus[]): Promise<readonly Finding[]> => {
   if (!answersFacts(parts)) {
-    return [note('machines', 'not looked at: the event store does not answer', 'Run: ./holdfast up')];
+    return [note('machines', 'not checked: the event store does not answer', 'Run: ./holdfast up')];
   }
   try {
     const { known, orphans } = await findOrphanMachines(places);
@@ -285,7 +285,7 @@ const checkOrphans = async (places: StackPlaces, parts: readonly PartStatus[]): 
     return orphans.map(checkOrphan);
   } catch (problem) {
     // Such as an event store that was started and never got its tables, since `up` found another port taken.
-    return [bad('machines', `not looked at: ${problem instanceof Error ? problem.message : String(problem)}`, 'Run: ./holdfast up')];
+    return [bad('machines', `not checked: ${problem instanceof Error ? problem.message : String(problem)}`, 'Run: ./holdfast up')];
   }
 };
 

@@ -11,7 +11,7 @@ import { Stack } from '../stack/stack.js';
 
 export const downCommand: Leaf<{ clusters?: boolean }> = {
   usage: 'down',
-  summary: 'Stop the parts; clusters go on unless --clusters',
+  summary: 'Stop the parts; clusters keep running unless --clusters',
   examples: ['./holdfast down', './holdfast down --clusters'],
   options: [new Option('--clusters', 'stop the machines of clusters too; `up` starts them again, with their data')],
   run: async (context, _args, options) => {
@@ -19,7 +19,7 @@ export const downCommand: Leaf<{ clusters?: boolean }> = {
     if (options.clusters === true) refuseWhileRecovering(stack.places.home);
     if (hasLostSupervisor(stack.places)) return;
     await stack.stop();
-    // Else the databases would be killed with the computer, and recover for minutes at the next boot.
+    // Otherwise the databases would be killed with the computer, and recover for minutes at the next boot.
     if (options.clusters === true || (await isShutdown(stack.places))) {
       const machines = await stopMachines(stack.places);
       context.say(`${machines} machines of clusters stopped`);
@@ -55,11 +55,11 @@ export const resetCommand: Leaf<object> = {
   },
 };
 
-/** Servers over SSH, as long as facts and keys are there; the worker must not make new ones meanwhile. Answers how many served. */
+/** Releases the SSH hosts while the facts and keys still exist, and returns how many were released. Stops the worker first, so that it claims no more. */
 const giveBack = async (context: CliContext, stack: Stack): Promise<number> => {
   const store = (await stack.status()).find(({ name }) => name === 'event-store');
   if (store?.state !== 'running' && store?.state !== 'elsewhere') {
-    context.say('Servers over SSH were not looked at, since the event store does not run. To give them back: ./holdfast up, then reset again.');
+    context.say('Servers over SSH were not released, since the event store does not run. To give them back: ./holdfast up, then reset again.');
     return 0;
   }
   await stack.stopPart('worker');

@@ -136,7 +136,7 @@ const backUp = async (places: StackPlaces, { to, recipient }: Target, origin: Or
 /** Runs a bash script with age and PostgreSQL's clients in its PATH. `$STORE` is the event store's address, without the password. */
 export const runScript = async ({ env, repository, tools }: StackPlaces, what: string, script: string, ...args: readonly string[]): Promise<void> => {
   const programs = await Promise.all([findSoftware('age', 'any', tools), findSoftware('postgresql', '18', tools)]);
-  // Read again: the event store's password may be younger than this process.
+  // Reread the configuration: the event store's password may have been created after this process started.
   const url = new URL(readConfiguration(env, repository).eventStoreUrl);
   const password = url.searchParams.get('password') ?? decodeURIComponent(url.password);
   url.password = '';
@@ -181,7 +181,7 @@ export const backUpIfDue = async (places: StackPlaces): Promise<void> => {
   }
 };
 
-/** Undefined without a schedule. Looks at the files too, since a supervisor that does not run records no failure. */
+/** Undefined without a schedule. Checks the files too, since a supervisor that does not run records no failure. */
 export const scheduleStatus = (places: StackPlaces): { readonly isFailing: boolean; readonly text: string } | undefined => {
   if (!existsSync(scheduleFile(places))) return undefined;
   try {

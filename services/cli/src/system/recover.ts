@@ -84,7 +84,7 @@ const restore = async (context: CliContext, stack: Stack, backup: string, identi
   }
 };
 
-/** Facts are ordered by transaction number, so the new server must count on above the former one. */
+/** Facts are ordered by transaction number, so the new server must use higher numbers than the former server did. */
 const startStoreAbove = async (stack: Stack, transaction: bigint): Promise<void> => {
   const { home, tools } = stack.places;
   await stack.startPart('event-store');
@@ -94,7 +94,7 @@ const startStoreAbove = async (stack: Stack, transaction: bigint): Promise<void>
   await stack.startPart('event-store');
 };
 
-/** The recovery folder goes last: while it is there, nothing starts on what is left. */
+/** The recovery folder is removed last: while it exists, nothing can start on the partial state. */
 const removeRestored = async (stack: Stack): Promise<void> => {
   const { home } = stack.places;
   await stack.stopPart('event-store');

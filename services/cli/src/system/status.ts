@@ -35,7 +35,6 @@ export const statusCommand: Leaf<{ exitStatus?: boolean }> = {
 
 const isUp = (part: PartStatus): boolean => part.state === 'running' || part.state === 'elsewhere';
 
-/** The parts, and what starts them again. */
 const LOGS = [...PART_NAMES, 'supervisor'] as const;
 const FOLLOW_MS = 300;
 const LINES_DEFAULT = 100;
@@ -51,7 +50,7 @@ export const logsCommand: Leaf<{ follow?: boolean; lines: number }> = {
   summary: `Show the logs of a part (${LOGS.join(', ')}) or of all`,
   examples: ['./holdfast logs api', './holdfast logs worker --follow', './holdfast logs --lines 20'],
   options: [
-    new Option('-f, --follow', 'go on with what is written from now on'),
+    new Option('-f, --follow', 'keep printing new lines'),
     new Option('--lines <count>', 'how many of the newest lines').default(LINES_DEFAULT).argParser(lineCount),
   ],
   run: async (context, [part], options) => {
@@ -75,7 +74,7 @@ const logNamed = (text: string): LogName => {
   throw new CliFailure(EXIT.refused, { title: 'No such part', code: 'unknown-part', detail: `There is no part ${text}. Parts: ${LOGS.join(', ')}.` });
 };
 
-/** Whole lines only: the rest of one that is still being written comes with the next look. */
+/** Prints complete lines only. A partial line is left for the next poll. */
 const follow = (context: CliContext, name: LogName, file: string, offsets: Map<string, number>, prefixed: boolean): void => {
   const { text, offset } = readFrom(file, offsets.get(file) ?? 0);
   const end = text.lastIndexOf('\n') + 1;

@@ -26,7 +26,7 @@ export const upCommand: Leaf<object> = {
   },
 };
 
-/** Everything that `up` does but its last words. May be repeated: what runs is left alone, what died is started. */
+/** Does the work of `up`, without the final output. Idempotent: only parts that are not running are started. */
 export const bringUp = async (context: CliContext): Promise<Stack> => {
   const stack = new Stack(context.env, context.repository, context.say);
   const { places } = stack;
@@ -34,7 +34,7 @@ export const bringUp = async (context: CliContext): Promise<Stack> => {
   const { home, moved } = resolveHome(context.repository);
   if (moved !== undefined && places.home === home) context.say(moved);
   if (stack.isService) {
-    // It starts machines too, as its own user.
+    // The service starts machines too, as its own user.
     await stack.start();
   } else {
     await installTools(context, places.tools);
@@ -89,7 +89,7 @@ export const installCommand: Leaf<{ token?: boolean }> = {
   },
 };
 
-/** Asks a person first. Throws ToolInstallFailed. */
+/** Installs missing programs, after confirmation in a terminal. Throws ToolInstallFailed. */
 export const installTools = async (context: CliContext, tools: string): Promise<void> => {
   const missing = missingTools(tools);
   if (missing.length === 0) return;
@@ -139,15 +139,15 @@ const uninstallCommand: Leaf<object> = {
   },
 };
 
-/** Stands in every fact that the command line's commands lead to, as `token:admin`. */
+/** Appears as the actor `token:admin` in facts that CLI commands cause. */
 const ADMIN_NAME = 'admin';
 
 /**
- * The first administrator's token, in a file that only its owner reads. One that the API still knows is left alone; else a new
- * one is created; the first free name of `admin`, `admin-2`, … is its own. Only its hash is in the database.
+ * Ensures that the token file, readable only by its owner, holds a valid token. If it does not, creates an administrator token
+ * with the first free name of `admin`, `admin-2`, … The database stores only the token's hash.
  */
 export const ensureAdminToken = async ({ env, repository }: StackPlaces): Promise<'kept' | 'made'> => {
-  // Read again: the event store's password may be younger than this process.
+  // Reread the configuration: the event store's password may have been created after this process started.
   const { tokenFile, eventStoreUrl } = readConfiguration(env, repository);
   const store = PostgresEventStore.connect(eventStoreUrl, { maxConnections: 2 });
   try {

@@ -13,7 +13,7 @@ const DAY_MS = 86_400_000;
 const expiry = (text: string): string => {
   const days = /^(\d{1,5})d$/.exec(text)?.[1];
   const time = days === undefined ? new Date(text) : new Date(Date.now() + Number(days) * DAY_MS);
-  if (Number.isNaN(time.getTime())) throw new InvalidArgumentError('It is a number of days such as 90d, or a time such as 2027-01-31T12:00:00Z.');
+  if (Number.isNaN(time.getTime())) throw new InvalidArgumentError('Expected a number of days such as 90d, or a time such as 2027-01-31T12:00:00Z.');
   return time.toISOString();
 };
 
@@ -27,8 +27,8 @@ const createToken: Leaf<{ permission?: Permission[]; expires?: string; reason?: 
     './holdfast tokens create deploys --permission cluster.read cluster.create --reason "the pipeline" > token',
   ],
   options: [
-    new Option('--permission <permissions...>', 'what it may do, such as cluster.read; all that yours may when absent'),
-    new Option('--expires <time>', 'when it ends: 90d, or a time; when yours ends when absent').argParser(expiry),
+    new Option('--permission <permissions...>', 'what it may do, such as cluster.read; defaults to the permissions of your token'),
+    new Option('--expires <time>', 'when it expires: 90d, or a time; defaults to the expiry of your token').argParser(expiry),
     reasonOption(),
   ],
   run: async (context, [name = ''], { permission: permissions, expires: expiresAt, reason }) => {

@@ -1,7 +1,7 @@
-// What the names of archived binary logs say (docs/decisions/0071-backups-of-mysql-and-redis.md).
+// Parses the names of archived binary logs (docs/decisions/0071-backups-of-mysql-and-redis.md).
 //
 // A position is the number of transactions since the cluster began. All servers log them in the same order, so positions hold across servers.
-// A timeline is the reign of one primary, named by the time of its promotion. It shares its parent's transactions up to the position `fork`;
+// A timeline is the history of one primary, named by the time of its promotion. It shares its parent's transactions up to the position `fork`;
 // what the parent has logged after that was lost in a failover.
 import type { ServerBackup } from '@holdfast/domain';
 
@@ -92,7 +92,7 @@ const followAll = (backup: ServerBackup, names: readonly string[], goalMs: numbe
 export const restorableUntil = (backup: ServerBackup, names: readonly string[]): string =>
   new Date(Math.max(placeOf(backup).timeMs, ...followAll(backup, names, Infinity).map(({ reachedMs }) => reachedMs))).toISOString();
 
-/** What brings the backup to this time; undefined when the time cannot be reached. */
+/** Returns the steps that roll the backup forward to this time; undefined if it cannot be reached. */
 export const planReplay = (backup: ServerBackup, names: readonly string[], atMs: number): readonly ReplayStep[] | undefined => {
   const { timeMs } = placeOf(backup);
   if (atMs < timeMs) return undefined;

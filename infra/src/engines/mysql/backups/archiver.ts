@@ -21,7 +21,7 @@ const FILES = {
   pending: `${ARCHIVER}/pending`,
   /** Holds the time when this primary began to archive. */
   began: `${ARCHIVER}/began`,
-  /** Files that begin like this ask for a round, and are removed when it has ended. */
+  /** A file with this prefix requests a round, and is removed when the round has ended. */
   request: `${ARCHIVER}/flush-`,
 } as const;
 const ROUND_SECONDS = 45;
@@ -146,7 +146,7 @@ while :; do
 done
 `;
 
-/** Options with which a client on the machine reaches the node's server. The socket's path is relative, since a whole one may have 107 bytes. */
+/** Options for a local client of the node's server. The socket path is relative, because it is limited to 107 bytes. */
 export const renderClientOptions = (credentials: EngineCredentials): string => {
   const { user, password } = backupLogin(credentials);
   return `[client]\nprotocol=socket\nsocket=${LAYOUT.data}/server.sock\nuser=${user}\npassword=${password}\n`;
@@ -211,7 +211,7 @@ export class BinlogArchiving implements LogArchiving {
     return lagMs > LAG_MS_MAX ? `The archived binary log of ${name} is ${Math.round(lagMs / 1000)} seconds behind.` : undefined;
   }
 
-  /** A MySQL server that an earlier version has started lacks them until its next start. */
+  /** A MySQL server started by an earlier Holdfast version lacks the archiver's privileges until it restarts. */
   private grantRights(node: EngineNode, credentials: EngineCredentials): Promise<void> {
     const { dialect } = this.server;
     const { user } = backupLogin(credentials);

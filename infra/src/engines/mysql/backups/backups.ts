@@ -14,7 +14,7 @@ import { cleanUp, takeBackup } from './take.js';
 const MIB = 1024 ** 2;
 const VERIFY_BUFFER_BYTES = 64 * MIB;
 const VERIFY_MEMORY_BYTES = 320 * MIB;
-/** Galera makes them again. They name the source's group, and the addresses that may join it. */
+/** Tables with the source's group and allowed addresses. Galera recreates them. */
 const GALERA_TABLES = ['wsrep_allowlist', 'wsrep_cluster', 'wsrep_cluster_members', 'wsrep_streaming_log'];
 
 /** Full physical backups of MariaDB and MySQL. Only a cluster with one primary archives its binary log. */
@@ -78,7 +78,7 @@ const forgetReplication = async (sandbox: Sandbox): Promise<void> => {
     return;
   }
   await sandbox.query('RESET REPLICA ALL');
-  // That statement spares the channels of a group.
+  // RESET REPLICA ALL skips the channels of Group Replication.
   for (const { name } of await sandbox.query("SELECT Channel_name AS name FROM mysql.slave_master_info WHERE Channel_name <> ''")) await sandbox.query('RESET REPLICA ALL FOR CHANNEL ?', [name]);
 };
 

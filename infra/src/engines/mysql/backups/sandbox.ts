@@ -67,7 +67,7 @@ open(my $decoded, '-|', @ARGV) or die "$ARGV[0]: $!";
 while (<$decoded>) { s{(/[*]![*]/;)}{$1$suffix}g; s{$mask}{/*!*/;}g; print }
 close($decoded) or exit 1;`;
 
-/** Of an error only the number is shown: its text may quote rows. */
+/** Prints only the error number: the message may quote rows. */
 const REPLAY = `{ "$@" || : > ${WORKSPACE}/failed; } | sql > /dev/null 2> ${WORKSPACE}/errors || {
   grep -ao '^ERROR [0-9]* ([0-9A-Z]*)' ${WORKSPACE}/errors >&2
   exit 1

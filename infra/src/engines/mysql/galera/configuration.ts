@@ -8,18 +8,18 @@ import { MARIADB } from '../mariadb.dialect.js';
 import { includeParameters, renderServer, type ServerSource } from '../server.js';
 import { errorCode, type Session } from '../session.js';
 
-/** Where a member's own files lie, relative to the machine's data directory; data, configuration and accounts lie where every server has them. */
+/** Galera's additional files, relative to the machine's data directory. For the other files, see LAYOUT. */
 export const GROUP_LAYOUT = {
-  /** Who belongs to the group; the server's configuration is rendered from it, and only the driver writes it. */
+  /** The group's membership, from which the configuration is rendered. Only the driver writes it. */
   members: 'group.json',
   starter: 'start-member.sh',
-  /** What the server and the scripts of a state transfer write besides the data. */
+  /** Temporary files of the server and the state transfer scripts. */
   transfer: 'transfer',
-  /** Galera's own note of how far this member came (https://galeracluster.com/library/documentation/crash-recovery.html). */
+  /** Galera's saved position of this member (https://galeracluster.com/library/documentation/crash-recovery.html). */
   state: `${LAYOUT.data}/grastate.dat`,
 } as const;
 
-/** Its ports, as Galera's documents have them (https://mariadb.com/kb/en/configuring-mariadb-galera-cluster/#network-ports); the catalogue reserves them. */
+/** Galera's default ports (https://mariadb.com/kb/en/configuring-mariadb-galera-cluster/#network-ports); the catalogue reserves them. */
 const GROUP_PORT = 4567;
 const INCREMENT_PORT = 4568;
 const TRANSFER_PORT = 4444;
@@ -30,13 +30,13 @@ export interface Peer {
   readonly host: string;
 }
 
-/** What a node knows of its group, also after its restart. */
+/** A node's persistent record of its group. */
 export interface Membership {
-  /** The whole group as it shall be, the node itself included. */
+  /** All intended members, including this node. */
   readonly members: readonly Peer[];
-  /** Random text that the group is named after; absent in groups that began without. */
+  /** Random text from which the group name is derived; absent in older groups. */
   readonly identity?: string;
-  /** This node begins the group when it is started: no other member runs, and none has more. */
+  /** This node bootstraps the group when it starts: no other member is running or has newer data. */
   readonly begins?: true;
 }
 
@@ -46,7 +46,7 @@ export const membershipOf = async ({ machine }: EngineNode): Promise<Membership 
 
 export const peersOf = (members: readonly EngineNode[]): Peer[] => members.map(({ name, machine }) => ({ name, host: machine.address }));
 
-/** Where the group's own protocol reaches a member. */
+/** A member's address for group communication. */
 export const groupAddress = ({ host }: Pick<Peer, 'host'>, encrypts: boolean): string => `${encrypts ? 'ssl' : 'tcp'}://${host}:${GROUP_PORT}`;
 
 /** Longest name of a group (https://mariadb.com/kb/en/galera-cluster-system-variables/#wsrep_cluster_name). */
@@ -62,13 +62,13 @@ export interface MemberSource extends ServerSource {
 }
 
 /**
- * The same on all members and on no others: a server that was given a former member's address cannot come in by mistake. Groups that began
- * before identities were random have a name that was made from the replication password they had then.
+ * Unique to the group, so that a server that reuses a former member's address cannot join by mistake. Older groups without a random
+ * identity derive the name from their original replication password.
  */
 export const groupName = ({ identity }: Membership, { replication }: EngineCredentials): string =>
   `holdfast-${createHash('sha256').update(`holdfast group ${identity ?? replication.password}`).digest('hex')}`.slice(0, GROUP_NAME_LENGTH_MAX);
 
-/** Who gives state to one that joins: clients write to the first member by preference, so it is asked last. The comma at the end lets any do it. */
+/** Donors in order of preference. The first member comes last, because clients write to it. The trailing comma allows any other donor. */
 const donorsOf = ({ members }: Membership, name: string): string =>
   `${members.map((peer) => peer.name).filter((peer) => peer !== name).reverse().join(',')},`;
 
@@ -76,11 +76,11 @@ const donorsOf = ({ members }: Membership, name: string): string =>
 export const renderMember = (source: MemberSource): string => {
   const { name, address, port, paths, membership, library, transferPath, credentials, encrypts = false } = source;
   const { user, password } = backupLogin(credentials);
-  // Whoever knows no address begins a group of its own.
+  // An empty address list bootstraps a new group.
   const known = membership.begins === true ? [] : membership.members.map((peer) => `${peer.host}:${GROUP_PORT}`);
-  // The accounts of the driver come with the state; only who has none to get makes them.
+  // Only the bootstrapping member creates the driver's accounts; the others get them by state transfer.
   const accounts = membership.begins === true ? `init_file=${paths.accounts}\n` : '';
-  // The server goes by its table as soon as it can read it, and by this before: while it starts, and gets its data.
+  // Applies during startup and state transfer, until the server can read its allowlist table.
   const allowed = allowedHosts(membership.members);
   const allowlist = allowed.length > 0 ? `wsrep_allowlist=${allowed.join(',')}\n` : '';
   // Both ends show a certificate of the cluster's authority: in the group's protocol and incremental transfers, and in full transfers.
@@ -116,16 +116,16 @@ ${transferTls}${includeParameters(source)}`;
 };
 
 /**
- * Longer than a group needs to give up a member that is gone (`evs.suspect_timeout`, 5 s), to agree on who is left, and to forget its
- * address (seen: 9 s; https://galeracluster.com/library/documentation/galera-parameters.html). One that comes back under its old name in
- * the middle of that costs the others their agreement, and so for a moment their majority (docs/decisions/0034-a-killed-member-waits.md).
+ * Longer than a group needs to evict a dead member (`evs.suspect_timeout`, 5 s), agree on the new membership and forget the member's
+ * address (measured: 9 s; https://galeracluster.com/library/documentation/galera-parameters.html). A member that returns under its old name
+ * sooner disrupts that agreement, and the group briefly loses quorum (docs/decisions/0034-a-killed-member-waits.md).
  */
 const GIVEN_UP_SECONDS = 10;
 
 /**
- * Starts a member: server, configuration, Galera's note of its state. One that was not stopped in good order first finds out how
- * far it came (https://mariadb.com/kb/en/mysqld-options/#-wsrep-recover), so that it gets only what it lacks and not everything. One
- * that was killed as a member, which its note of its fellows tells, waits until they have given it up, unless it begins the group.
+ * Starts a member. Arguments: server, configuration, Galera's state file. After an unclean shutdown it first recovers the position
+ * (https://mariadb.com/kb/en/mysqld-options/#-wsrep-recover), which allows an incremental transfer. If the saved view shows that the server
+ * was killed while in the group, it waits until the others have evicted it, unless it bootstraps the group.
  */
 export const MEMBER_STARTER = `# Written by Holdfast.
 server=$1 config=$2 state=$3
@@ -142,18 +142,18 @@ fi
 exec "$server" --defaults-file="$config" \${position:+"--wsrep_start_position=$position"}
 `;
 
-/** Another member wrote the same list at the same moment: the later one of two is refused at its commit. */
+/** If two members write the list concurrently, the later commit fails and is retried. */
 const TRIES_MAX = 10;
 
 /**
- * Who sends a member what it lacks connects from whatever address the system chooses; among addresses of the loopback network that is
- * this one. Members join from their own addresses, there too, so that it lets nobody into a group.
+ * A donor connects from the source address that the system chooses, which on the loopback network is this one. Members join from their
+ * own addresses, so allowing it admits no other server to the group.
  */
 const LOOPBACK_SENDER = '127.0.0.1';
 
 /**
- * From which addresses a member's server lets others into its group. None stands for everybody: the server compares addresses, so
- * that a host name in the list would shut its host out (https://mariadb.com/kb/en/mysql-wsrep_allowlist-table/).
+ * The addresses from which servers may join. Empty, which allows all, if a member has a host name: the server compares only addresses
+ * and would reject that member (https://mariadb.com/kb/en/mysql-wsrep_allowlist-table/).
  */
 export const allowedHosts = (members: readonly Peer[]): string[] => {
   const hosts = members.map(({ host }) => host);
@@ -162,9 +162,8 @@ export const allowedHosts = (members: readonly Peer[]): string[] => {
 };
 
 /**
- * Writes the list of addresses into a table that all members share, and that each looks at whenever another server connects. Who is
- * connected stays so. In one transaction: a list that has some of the members already would shut the others out. Nothing to do where
- * it is as it shall be. The session is that of a member that takes writes.
+ * Updates the replicated allowlist table if it differs. Members check it for new connections only. Uses one transaction, because a partial list
+ * would lock members out. The session must be on a writable member.
  */
 export const keepAllowlist = async (session: Session, members: readonly Peer[]): Promise<void> => {
   const wanted = allowedHosts(members);
@@ -180,7 +179,7 @@ const isKept = async (session: Session, wanted: readonly string[]): Promise<bool
   return rows.map((row) => row['ip']).join() === wanted.join();
 };
 
-/** Where another was quicker, nothing. */
+/** Does nothing if a concurrent write commits first. */
 const writeAll = async (session: Session, wanted: readonly string[]): Promise<void> => {
   try {
     await session.query('START TRANSACTION');

@@ -26,7 +26,7 @@ export class GaleraEngine implements MultiPrimaryEngine {
     await this.server.programs.install(node);
   }
 
-  /** A group that began in clear stays so: a member that encrypts cannot talk to one that does not. */
+  /** An unencrypted group stays unencrypted: members with and without TLS cannot communicate. */
   async certify(node: EngineNode, identity: ServerIdentity, credentials?: EngineCredentials): Promise<boolean> {
     if (credentials !== undefined && node.authority === undefined) return false;
     const certified = await writeIdentity(node, identity);
@@ -67,7 +67,7 @@ export class GaleraEngine implements MultiPrimaryEngine {
     return kept;
   }
 
-  /** The first of its members makes the users of all: two who did so at once would contradict each other. */
+  /** Only the first member creates users: concurrent changes on two members would conflict. */
   async configure(node: EngineNode, settings: NodeSettings, credentials: EngineCredentials): Promise<Configured> {
     const membership = await membershipOf(node);
     if (membership === undefined) throw new WrongNodeState(node.name, 'it belongs to no group.');
@@ -99,10 +99,7 @@ interface Joining {
 const lookAtAll = (members: readonly EngineNode[], credentials: EngineCredentials): Promise<SeenMember[]> =>
   Promise.all(members.map(async (node) => ({ node, health: await memberHealth(node, credentials) })));
 
-/**
- * The first member of a new group. That it begins is forgotten before anybody else may join, so that no restart of it ever begins
- * a second group.
- */
+/** Starts the first member of a new group. Its bootstrap flag is cleared before others join, so that a restart never creates a second group. */
 export const bootstrapGroup = async (joining: Joining): Promise<void> => {
   const { server, node, members, credentials } = joining;
   const known = await membershipOf(node);
@@ -122,9 +119,9 @@ export const bootstrapGroup = async (joining: Joining): Promise<void> => {
 };
 
 /**
- * No other member runs, and none has more. One that began already, and goes through its log perhaps, is not disturbed by a repeated call.
+ * Bootstraps the group; no other member may be running or have newer data. A repeated call does not interrupt a bootstrap in progress.
  *
- * @param hasNewHistory members are left behind that may have more
+ * @param hasNewHistory members that may have newer data are left out
  */
 const beginWith = async ({ server, node, members, credentials }: Joining, identity: string | undefined, hasNewHistory = false): Promise<void> => {
   if ((await membershipOf(node))?.begins !== true || !(await server.programs.isRunning(node))) {
@@ -139,7 +136,7 @@ const beginWith = async ({ server, node, members, credentials }: Joining, identi
 
 const named = (identity: string | undefined): Pick<Membership, 'identity'> => (identity === undefined ? {} : { identity });
 
-/** From here on it comes back as one of the others, and never begins alone; and only members are let in. */
+/** Clears the bootstrap flag, so that the node rejoins after a restart, and restricts the allowlist to the members. */
 const endBeginning = async ({ server, node, members, credentials }: Joining): Promise<void> => {
   const known = await membershipOf(node);
   if (known?.begins !== true) return;
@@ -149,10 +146,10 @@ const endBeginning = async ({ server, node, members, credentials }: Joining): Pr
 };
 
 /**
- * The node gets its state from a member that is in sync: what it lacks where the group still has that in memory, else everything.
- * Ended by `signal`, its server goes on by itself; a repeated call finds it where it is then.
+ * Joins by state transfer from a synced member: incremental if the group still caches the missing writes, otherwise full.
+ * If `signal` is aborted, the server continues, and a repeated call resumes waiting.
  *
- * @param isCovered its data were compared with the group's, which has them all
+ * @param isCovered the group is known to have all of the node's data
  */
 export const joinGroup = async (joining: Joining, signal: AbortSignal, isCovered = false): Promise<void> => {
   const { server, node, members, credentials } = joining;
@@ -162,7 +159,7 @@ export const joinGroup = async (joining: Joining, signal: AbortSignal, isCovered
     const others = await lookAtAll(members.filter((other) => other.name !== node.name), credentials);
     const serving = others.find(({ health }) => isInGroup(health));
     if (serving === undefined) throw new WrongNodeState(node.name, nobodyServes(others));
-    // Thrown out by the others, or cut off: it comes back by a start of its own.
+    // An evicted or partitioned member needs a restart to rejoin.
     if (own.reachable && !own.hasQuorum) await server.programs.stopInAnyCase(node);
     if (!isCovered) await keepOtherHistory(joining, serving);
     await server.save(node, { members: peersOf(members), ...named((await membershipOf(serving.node))?.identity) }, credentials);
@@ -171,7 +168,7 @@ export const joinGroup = async (joining: Joining, signal: AbortSignal, isCovered
   }
 };
 
-/** A transfer replaces all data of the node: those of another history than the group's may exist nowhere else, and are kept for some days. */
+/** A transfer replaces all of the node's data. Data from another history may exist nowhere else, so it is kept for some days. */
 const keepOtherHistory = async ({ server, node }: Joining, { node: upstream, health }: SeenMember): Promise<void> => {
   const noted = await notedState(node);
   if (noted === undefined || !health.reachable || health.position.startsWith(noted.history)) return;
@@ -186,8 +183,8 @@ const nobodyServes = (others: readonly SeenMember[]): string => {
 };
 
 /**
- * The file is what its next start goes by. A running server knows its fellows by what they tell each other. Those that are gone it would
- * look for as long as it runs, and let in if they came back: it is told not to.
+ * Saves the membership for the next start. A running server learns of new members from the group, but must be told to forget removed ones:
+ * it would keep trying to reach them, and admit them if they returned.
  */
 export const rememberMembers = async ({ server, node, members, credentials }: Joining): Promise<void> => {
   const before = await membershipOf(node);
@@ -203,10 +200,10 @@ export const rememberMembers = async ({ server, node, members, credentials }: Jo
   await server.save(node, { members: peers, ...named(before?.identity) }, credentials);
 };
 
-/** See MultiPrimaryEngine. Every server is stopped before positions are compared, also one that runs without a majority: so none can write on. */
+/** See MultiPrimaryEngine. Stops every server before comparing positions, even those without quorum, so that none can still write. */
 export const startGroup = async (server: MemberServer, members: readonly EngineNode[], credentials: EngineCredentials, signal: AbortSignal, { lost = [] }: GroupStartOptions = {}): Promise<GroupStart> => {
   const { running, present, missing } = await findGroup({ server: server.programs, members, lost, signal, look: (node) => memberHealth(node, credentials) });
-  // Those that are away for now belong to a group that runs; those that were given up do not belong to one that begins anew.
+  // Unreachable members stay in a running group. Members declared lost are left out of a newly bootstrapped one.
   const whole = running ? members : present;
   const start = running ? { startedFrom: running.name, position: running.position } : await startAnew({ server, members: whole, credentials }, missing, signal);
   for (const node of present.filter(({ name }) => name === start.startedFrom)) await endBeginning({ server, node, members: whole, credentials });
@@ -224,7 +221,7 @@ const startAnew = async ({ server, members, credentials }: Omit<Joining, 'node'>
   return { startedFrom: node.name, position: renderPosition(state) };
 };
 
-/** The first of those that have the most. Throws WrongNodeState where there is none, or where they are not of one history. */
+/** Returns the first member with the highest position. Throws WrongNodeState if none has data, or if their histories differ. */
 export const mostAdvanced = (found: readonly { readonly node: EngineNode; readonly state: SavedState | undefined }[]): { readonly node: EngineNode; readonly state: SavedState } => {
   const having = found.flatMap(({ node, state }) => (state === undefined ? [] : [{ node, state }]));
   const [first, ...others] = having;

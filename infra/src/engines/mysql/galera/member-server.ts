@@ -13,16 +13,16 @@ import { GROUP_LAYOUT, MEMBER_STARTER, membershipOf, renderMember, type Membersh
 
 const TOOL_TIMEOUT_MS = 60_000;
 const POLL_MS = 100;
-/** Whether it ended meanwhile is asked of the machine, which may be far away. */
+/** How often to check whether the server has exited. Each check is a round trip to the machine. */
 const STARTS_POLL_MS = 1_000;
-/** One that ends so often before it is in sync will not get there. Each end may be half a minute of looking for the group. */
+/** Limit on server starts before a member is synced. Each start may spend half a minute searching for the group. */
 const STARTS_MAX = 4;
 /** Where Debian's package has Galera's library; with unpacked programs it lies beside them. */
 const SYSTEM_LIBRARY = '/usr/lib/galera/libgalera_smm.so';
 
 const SYSTEM_PATH = '/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin';
 
-/** The driver's accounts, and the one that endpoints ask with, who needs no right to read what a server says of itself. */
+/** The driver's accounts and the health check account, which needs no privilege to read the server status. */
 export const renderMemberAccounts = (credentials: EngineCredentials): string =>
   `${renderAccounts(MARIADB, credentials)}${renderCheckAccount(GALERA_CHECK, MARIADB.noPassword)}`;
 
@@ -30,7 +30,7 @@ export const renderMemberAccounts = (credentials: EngineCredentials): string =>
 export class MemberServer {
   readonly programs = new Server(MARIADB);
 
-  /** Who belongs to the group, then what follows from it: whenever the server starts from here on, it joins them. */
+  /** Writes the membership, then the configuration derived from it. Takes effect at the next start. */
   async save(node: EngineNode, membership: Membership, credentials: EngineCredentials): Promise<void> {
     const { machine, name, port, memoryBytes } = node;
     const library = await this.library(node);
@@ -44,7 +44,7 @@ export class MemberServer {
     return (await node.machine.fileExists(unpacked)) ? unpacked : SYSTEM_LIBRARY;
   }
 
-  /** Starts it as its files say. Answers at once: it may have to get all of its data first. */
+  /** Starts the server without waiting: it may need a full state transfer first. */
   async launch(node: EngineNode, credentials: EngineCredentials): Promise<void> {
     const { machine } = node;
     const folders = [LAYOUT.data, GROUP_LAYOUT.transfer].map((path) => pathOn(node, path));
@@ -58,7 +58,7 @@ export class MemberServer {
     await machine.ensureService({ name: SERVICE, argv: [...argv], env: { PATH: `${folder}:${SYSTEM_PATH}`, TMPDIR: pathOn(node, GROUP_LAYOUT.transfer) }, stopSignal: 'SIGTERM' });
   }
 
-  /** Answers when the member takes writes. One that ends again and again is stopped, so that it does not ask the others for ever. */
+  /** Returns when the member accepts writes. Stops a server that keeps exiting, so that it does not request transfers forever. */
   async waitUntilSynced(node: EngineNode, credentials: EngineCredentials, signal?: AbortSignal): Promise<void> {
     const starts = new Set<number>();
     let countedAt = -Infinity;
@@ -86,13 +86,13 @@ export class MemberServer {
     );
   }
 
-  /** A full member says goodbye; one that never got there is ended: nobody misses it. */
+  /** Shuts a full member down cleanly. A server that is unreachable or has no quorum is stopped, by force if necessary. */
   async stop(node: EngineNode, credentials: EngineCredentials, timeoutMs: number): Promise<void> {
     const { machine } = node;
     if ((await machine.serviceStatus(SERVICE)).state === 'absent') return;
     const seen = await memberHealth(node, credentials);
     if (!seen.reachable || !seen.hasQuorum) return this.programs.stopInAnyCase(node);
-    // A stop lets them wait for seconds; ended at once they go on with another member.
+    // A shutdown would block clients for seconds. Disconnecting them first lets them move to another member.
     await withSession(MARIADB, node, credentials.superuser, (session) => endClients(session, credentials));
     try {
       await machine.stopService(SERVICE, { timeoutMs, killAfterTimeout: false });
@@ -105,16 +105,16 @@ export class MemberServer {
 
 const NO_HISTORY = '00000000-0000-0000-0000-000000000000';
 
-/** How far a stopped member came: the group's history that it belongs to, and the number of its last transaction. */
+/** The position of a stopped member: its group's state UUID, and the sequence number of its last transaction. */
 export interface SavedState {
   readonly history: string;
   readonly number: number;
 }
 
-/** `uuid:seqno`, as the servers tell it. */
+/** `uuid:seqno`, as the servers print it. */
 export const renderPosition = ({ history, number }: SavedState): string => `${history}:${number}`;
 
-/** The lines of Galera's note. A number of -1: the server was not stopped in good order, or runs. */
+/** Parses grastate.dat. The number is -1 if the server is running or was not shut down cleanly. */
 export const parseState = (text: string): SavedState | undefined => {
   const history = /^uuid: *([0-9a-f-]+)$/m.exec(text)?.[1];
   const number = /^seqno: *(-?\d+)$/m.exec(text)?.[1];
@@ -127,18 +127,18 @@ export const parseRecovered = (output: string): SavedState | undefined => {
   return found === undefined ? undefined : { history: found[1] ?? '', number: Number(found[2]) };
 };
 
-/** As the member has noted it; undefined of one that has no data, or not all of it. */
+/** Reads grastate.dat. Returns undefined if the member's data is missing or incomplete. */
 export const notedState = async ({ machine }: EngineNode): Promise<SavedState | undefined> => {
   const text = await readIfThere(machine, GROUP_LAYOUT.state);
   const noted = text === undefined ? undefined : parseState(text);
   return noted?.history === NO_HISTORY ? undefined : noted;
 };
 
-/** Of a stopped member; undefined of one that has no data, or not all of it. Throws WrongNodeState where the server cannot tell. */
+/** Returns a stopped member's position; undefined if its data is missing or incomplete. Throws WrongNodeState if recovery finds no position. */
 export const savedState = async (server: Server, node: EngineNode): Promise<SavedState | undefined> => {
   const { machine } = node;
   const noted = await notedState(node);
-  // One that was to begin with a new history has no note, and all of its data.
+  // A member prepared to bootstrap a new history has complete data but no grastate.dat.
   if (noted === undefined && (await membershipOf(node))?.begins !== true) return undefined;
   if (noted !== undefined && noted.number >= 0) return noted;
   const argv = [await server.program(node, 'mariadbd'), `--defaults-file=${pathOn(node, LAYOUT.config)}`, '--wsrep-recover'] as const;
@@ -148,7 +148,7 @@ export const savedState = async (server: Server, node: EngineNode): Promise<Save
   return recovered.history === NO_HISTORY ? undefined : recovered;
 };
 
-/** Galera refuses to begin a group with a member that was not the last to leave, unless its note says that somebody has compared them all. */
+/** Sets safe_to_bootstrap. Without it, Galera bootstraps only from the member that left last. */
 export const allowToBegin = async ({ machine }: EngineNode): Promise<void> => {
   if (!(await machine.fileExists(GROUP_LAYOUT.state))) return;
   const note = await machine.readFile(GROUP_LAYOUT.state);
@@ -156,15 +156,15 @@ export const allowToBegin = async ({ machine }: EngineNode): Promise<void> => {
 };
 
 /**
- * The group that this member begins has a history of its own, numbers included: a member that was left behind could else be taken for one
- * that only lacks the newest writes, and keep those that the others do not have.
+ * Makes this member bootstrap a new history. Otherwise a member that was left out could appear to be merely behind, and keep writes
+ * that the others do not have.
  */
 export const forgetHistory = ({ machine }: EngineNode): Promise<void> => machine.removePath(GROUP_LAYOUT.state);
 
 /** A probe runs each second for each node: it must not hang on one that is frozen. */
 const PROBE = { timeoutMs: 2_000 };
 
-/** What a member says of itself. One that gets its data yet lets nobody in, and counts as not reachable. A member that cannot be asked is not an error. */
+/** Returns the member's own view of its state. An unreachable member, such as one receiving a state transfer, is not an error. */
 export const memberHealth = async (node: EngineNode, credentials: EngineCredentials): Promise<MemberHealth> => {
   try {
     return await withSession(MARIADB, node, credentials.superuser, lookAt, PROBE);
@@ -180,7 +180,7 @@ export const probe = (node: ServerAddress, superuser: EngineCredentials['superus
 /** https://mariadb.com/kb/en/galera-cluster-status-variables/ */
 export type GaleraStatus = Readonly<Record<string, string>>;
 
-/** Status is told also where nothing else may be read. */
+/** SHOW STATUS works even when the server rejects all other reads. */
 export const readStatus = async (session: Session): Promise<GaleraStatus> => {
   const rows = await session.query("SHOW GLOBAL STATUS LIKE 'wsrep\\_%'");
   return Object.fromEntries(rows.map((row) => [row['Variable_name'] ?? '', row['Value'] ?? '']));
@@ -193,7 +193,7 @@ const lookAt = async (session: Session): Promise<MemberHealth> => {
   return { ...healthIn(status), members, serverVersion: version?.['version'] ?? 'unknown' };
 };
 
-/** Kept by the server itself, one row for each member. Where there is no majority it is that of before. */
+/** Reads the server's own table of members. Without quorum, it shows the last known membership. */
 const namesOf = async (session: Session): Promise<string[]> => {
   await session.query('SET SESSION wsrep_dirty_reads = ON');
   const rows = await session.query('SELECT node_name AS name FROM mysql.wsrep_cluster_members');
@@ -205,7 +205,6 @@ type Serving = Extract<MemberHealth, { reachable: true }>;
 /** Numbers of wsrep_local_state (https://galeracluster.com/library/documentation/node-states.html). */
 const STATES: Readonly<Record<string, Serving['state']>> = { '1': 'joining', '2': 'donor', '3': 'joining', '4': 'synced' };
 
-/** What follows from a server's status. */
 export const healthIn = (status: GaleraStatus): Omit<Serving, 'members' | 'serverVersion'> => {
   const connected = status['wsrep_connected'] === 'ON';
   const hasQuorum = connected && status['wsrep_cluster_status'] === 'Primary';
@@ -227,10 +226,10 @@ const stateIn = (status: GaleraStatus, connected: boolean, hasQuorum: boolean): 
   return STATES[status['wsrep_local_state'] ?? ''] ?? 'error';
 };
 
-/** Shares of time below this are usual under load. */
+/** Flow control pauses below this fraction of the time are normal under load. */
 const PAUSED_TOLD_FROM = 0.05;
 
-/** The server's own words, and how much of the time since its start the slowest member held all others back. */
+/** The server's state text, and the fraction of time since its start that flow control paused writes. */
 const detailIn = (status: GaleraStatus): string => {
   const paused = Number(status['wsrep_flow_control_paused'] ?? 0);
   const words = `${status['wsrep_local_state_comment'] ?? 'unknown'}, ${status['wsrep_cluster_status'] ?? 'unknown'}`;

@@ -77,7 +77,7 @@ export class GroupReplicationEngine implements MultiPrimaryEngine {
     return kept;
   }
 
-  /** The first of its members makes the users of all: two who did so at once would contradict each other. */
+  /** Only the first member creates users: concurrent changes on two members would conflict. */
   async configure(node: EngineNode, settings: NodeSettings, credentials: EngineCredentials): Promise<Configured> {
     const membership = await membershipOf(node);
     if (membership === undefined) throw new WrongNodeState(node.name, 'it belongs to no group.');
@@ -100,9 +100,9 @@ export class GroupReplicationEngine implements MultiPrimaryEngine {
 }
 
 const POLL_MS = 200;
-/** One that was told so often to join and is not in will not get in. Each time may be a minute of looking for the group. */
+/** Limit on join attempts. Each may spend a minute searching for the group. */
 const TRIES_MAX = 3;
-/** A server that starts joins its group by itself, and is outside of it for a moment before. */
+/** How long a starting server may be outside its group before it joins automatically. */
 const BY_ITSELF_MS = 3_000;
 
 interface Joining {
@@ -117,7 +117,7 @@ const lookAtAll = (members: readonly EngineNode[], credentials: EngineCredential
 
 const othersOf = ({ node, members, credentials }: Joining): Promise<SeenMember[]> => lookAtAll(members.filter(({ name }) => name !== node.name), credentials);
 
-/** The first member of a new group. Whatever ends in between, a restart of its server begins none: only this call does. */
+/** Starts the first member of a new group. Only this call bootstraps; a server restart never does, even after an interruption. */
 export const bootstrapGroup = async (joining: Joining): Promise<void> => {
   const { server, node, credentials } = joining;
   if (!isInGroup(await memberHealth(node, credentials))) {
@@ -137,7 +137,7 @@ export const bootstrapGroup = async (joining: Joining): Promise<void> => {
 
 const named = (identity: string | undefined): Pick<Membership, 'identity'> => (identity === undefined ? {} : { identity });
 
-/** No other member runs, and none has more. */
+/** Bootstraps the group. No other member may be running or have newer data. */
 const beginWith = async ({ server, node, members, credentials }: Joining, as: Omit<Membership, 'members'>): Promise<void> => {
   const membership: Membership = { members: peersOf(members), ...as };
   await server.save(node, membership, credentials);
@@ -150,7 +150,7 @@ const beginWith = async ({ server, node, members, credentials }: Joining, as: Om
   });
 };
 
-/** From here on it comes back into its group by itself. */
+/** Makes the node rejoin automatically after a restart. */
 const becomeMember = async ({ server, node, members, credentials }: Joining): Promise<void> => {
   const membership: Membership = { members: peersOf(members), stage: 'member', ...named((await membershipOf(node))?.identity) };
   await server.tell(node, membership, credentials);
@@ -158,9 +158,8 @@ const becomeMember = async ({ server, node, members, credentials }: Joining): Pr
 };
 
 /**
- * A new node gets a copy of all data first. Then, as one that was away, it gets what it lacks from another's log; where no member has
- * that log any more, everything. Ended by `signal`, a copy is ended with it; a server that joins goes on by itself, and a repeated
- * call finds it where it is then.
+ * A new node first gets a full copy. Then, like a returning member, it catches up from a donor's binary log, or by another full copy if no
+ * member still has that log. Aborting `signal` cancels a copy; a joining server continues, and a repeated call resumes waiting.
  */
 export const joinGroup = async (joining: Joining, signal: AbortSignal): Promise<void> => {
   const { node, credentials } = joining;
@@ -176,7 +175,7 @@ export const joinGroup = async (joining: Joining, signal: AbortSignal): Promise<
 
 const enter = async (joining: Joining, serving: readonly [SeenMember, ...SeenMember[]], signal: AbortSignal): Promise<void> => {
   const { server, node, credentials } = joining;
-  // The last in order gives, since clients write to the first by preference.
+  // The last member is the donor, because clients prefer the first for writes.
   const donor = (serving.findLast(({ health }) => isFull(health)) ?? serving[0]).node;
   const membership = await withDataOf(joining, donor, signal);
   await server.save(node, membership, credentials);
@@ -186,10 +185,10 @@ const enter = async (joining: Joining, serving: readonly [SeenMember, ...SeenMem
   await enter(joining, serving, signal);
 };
 
-/** One that has no data yet, or half a copy, gets a copy of another's. */
+/** Copies the donor's data if the node's is missing or incomplete. */
 const withDataOf = async ({ server, node, members, credentials }: Joining, donor: EngineNode, signal: AbortSignal): Promise<Membership> => {
   const { machine } = node;
-  // The group's name as those have it who are in it: it has another since it was started without this member.
+  // Use the donor's group name: the name changes when the group is restarted without this member.
   const group = { members: peersOf(members), ...named((await membershipOf(donor))?.identity) };
   const known = (await machine.fileExists(LAYOUT.unfinished)) ? undefined : await membershipOf(node);
   if (known !== undefined) return { ...group, stage: known.stage === 'new' ? 'new' : 'member' };
@@ -207,8 +206,8 @@ const nobodyServes = (others: readonly SeenMember[]): string => {
 };
 
 /**
- * Its server may end meanwhile, to start anew with the data that it copied. One that stays outside is told to join. Answers false for one that
- * has transactions that the group lacks: the others would refuse it for ever.
+ * Waits until the node is a full member, and tells it to join if it stays outside. Its server may restart after a clone.
+ * Returns false if it has transactions that the group lacks: it would never be admitted.
  */
 const becomesFull = ({ server, node, credentials }: Joining, membership: Membership, serving: readonly SeenMember[], signal: AbortSignal): Promise<boolean> => {
   const patienceMs = membership.stage === 'member' ? BY_ITSELF_MS : 0;
@@ -234,14 +233,14 @@ const becomesFull = ({ server, node, credentials }: Joining, membership: Members
   });
 };
 
-/** In this order: while the node is outside it gets nothing, and the group only gets more. */
+/** Reads the node's position first: it cannot change outside the group, while the group's only grows. */
 const hasMore = async (node: EngineNode, serving: readonly SeenMember[], credentials: EngineCredentials): Promise<boolean> => {
   const own = await positionOf(node, credentials);
   const theirs = await Promise.all(serving.map((member) => positionOf(member.node, credentials)));
   return missingIn(theirs.join(','), own) !== undefined;
 };
 
-/** Told to the server where it runs; what its files say holds from its next start. */
+/** Saves the membership for the next start, and applies it to the server if it is running. */
 export const rememberMembers = async ({ server, node, members, credentials }: Joining): Promise<void> => {
   const membership: Membership = { stage: 'member', ...(await membershipOf(node)), members: peersOf(members) };
   if ((await memberHealth(node, credentials)).reachable) await server.tell(node, membership, credentials);
@@ -249,15 +248,15 @@ export const rememberMembers = async ({ server, node, members, credentials }: Jo
 };
 
 /**
- * See MultiPrimaryEngine. Every server is stopped before positions are compared, also one that runs without a majority: so none can write on. Each is
- * then started outside of the group, where it takes no writes, to be asked.
+ * See MultiPrimaryEngine. Stops every server before comparing positions, even those without quorum, so that none can still write.
+ * Each is then started read-only outside the group, to read its position.
  */
 export const startGroup = async (server: MemberServer, members: readonly EngineNode[], credentials: EngineCredentials, signal: AbortSignal, { lost = [] }: GroupStartOptions = {}): Promise<GroupStart> => {
   const { running, present, missing } = await findGroup({ server: server.programs, members, lost, signal, look: (node) => memberHealth(node, credentials) });
-  // Those that are away for now belong to a group that runs; those that were given up do not belong to one that begins anew.
+  // Unreachable members stay in a running group. Members declared lost are left out of a newly bootstrapped one.
   const whole = running ? members : present;
   const start = running ? { startedFrom: running.name, position: running.position } : await startAnew({ server, members: whole, credentials }, missing, signal);
-  // The one that began comes first, so that it comes back by itself from then on.
+  // The bootstrapping member comes first, so that it rejoins automatically from then on.
   const inOrder = [...present].sort((one, other) => Number(other.name === start.startedFrom) - Number(one.name === start.startedFrom));
   for (const node of inOrder) await joinGroup({ server, node, members: whole, credentials }, signal);
   return { ...start, ...(missing.length > 0 ? { missing } : {}) };
@@ -269,7 +268,7 @@ const startAnew = async ({ server, members, credentials }: Omit<Joining, 'node'>
   const found: Found[] = [];
   for (const [at, node] of members.entries()) {
     const { stage, identity } = known[at] ?? {};
-    // One that was never in sync has nothing to begin with; it gets all from the others.
+    // A node that was never in sync cannot bootstrap the group.
     if (stage !== 'member' && stage !== 'held') continue;
     signal.throwIfAborted();
     await server.save(node, { members: peersOf(members), stage: 'held', ...named(identity) }, credentials);
@@ -278,7 +277,7 @@ const startAnew = async ({ server, members, credentials }: Omit<Joining, 'node'>
   }
   const { node, position } = mostAdvanced(found);
   signal.throwIfAborted();
-  // Transactions are numbered under the group's name: one that goes on without members that may have more must not give their numbers again.
+  // GTIDs contain the group name. Rename the group if lost members may have more transactions, so that their GTIDs are not reused.
   const identity = lost.length > 0 ? randomUUID() : (await membershipOf(node))?.identity;
   await beginWith({ server, node, members, credentials }, { stage: 'held', ...named(identity) });
   return { startedFrom: node.name, position };
@@ -286,11 +285,11 @@ const startAnew = async ({ server, members, credentials }: Omit<Joining, 'node'>
 
 interface Found {
   readonly node: EngineNode;
-  /** All that it has: applied, and got from the group to be applied. */
+  /** All transactions that the member has applied or received. */
   readonly position: string;
 }
 
-/** What waits in its relay log was certified: it is applied before the member takes anything new, and counts as had. */
+/** Includes the relay log: its transactions are certified, and are applied before any new ones. */
 const ALL_IT_HAS = `SELECT @@global.gtid_executed AS applied,
   (SELECT RECEIVED_TRANSACTION_SET FROM performance_schema.replication_connection_status WHERE CHANNEL_NAME = '${APPLIER_CHANNEL}') AS received`;
 
@@ -301,7 +300,7 @@ const positionOf = (node: EngineNode, credentials: EngineCredentials): Promise<s
     return (union?.['position'] ?? '').replaceAll('\n', '');
   });
 
-/** The first of those that have all that any of them has. Throws WrongNodeState where there is none. */
+/** Returns the first member that has the transactions of all others. Throws WrongNodeState if there is none. */
 export const mostAdvanced = (found: readonly Found[]): Found => {
   if (found.length === 0) throw new WrongNodeState('group', 'none of its members has data to start it from.');
   const most = found.find(({ position }) => found.every((other) => missingIn(position, other.position) === undefined));

@@ -9,28 +9,28 @@ import { Server } from '../server.js';
 import { errorCode, isConnectionProblem, withSession, type Row, type Session } from '../session.js';
 import { donorChecks, groupName, MEMBERS_FILE, membershipOf, membershipSettings, renderMember, renderMemberAccounts, type Membership, type Peer } from './configuration.js';
 
-/** A server that ends again and again in its first minute does not come up. */
+/** Startup fails if the server keeps exiting for this long. */
 const GONE_TIMEOUT_MS = 60_000;
 const POLL_MS = 100;
-/** The statement answers when the group has taken the member in, or after a minute has not. */
+/** START GROUP_REPLICATION returns when the member is admitted, or fails after a minute. */
 const JOIN_STATEMENT_MS = 5 * 60_000;
-/** What the group sends to its members is applied through. */
+/** The replication channel that applies the group's transactions. */
 export const APPLIER_CHANNEL = 'group_replication_applier';
-/** Added to the server's own limits of a statement, so that the server is the one who tells. */
+/** Added to the server's own statement timeout, so that the server reports the error first. */
 const ANSWER_MS = 5_000;
 
 /** The server of one member: its programs, files, service, and its part in the group. */
 export class MemberServer {
   readonly programs = new Server(MYSQL);
 
-  /** Who belongs to the group, then what follows from it: whenever the server starts from here on, it goes by that. */
+  /** Writes the membership, then the configuration derived from it. Takes effect at the next start. */
   async save(node: EngineNode, membership: Membership, credentials: EngineCredentials): Promise<void> {
     const { machine, name, port, memoryBytes } = node;
     await machine.writeFile(MEMBERS_FILE, JSON.stringify(membership), { mode: 0o600 });
     await machine.writeFile(LAYOUT.config, renderMember({ name, address: machine.address, port, memoryBytes, paths: pathsOf(node), encrypts: node.authority !== undefined, verifiesDonors: node.onlyEncrypted === true, membership, credentials }), { mode: 0o600 });
   }
 
-  /** Starts it as its files say, and answers when it accepts connections, whatever its part in the group is then. */
+  /** Starts the server. Returns when it accepts connections, whether or not it has joined. */
   async launch(node: EngineNode, credentials: EngineCredentials): Promise<void> {
     const { machine } = node;
     await machine.writeFile(LAYOUT.accounts, renderMemberAccounts(credentials), { mode: 0o600 });
@@ -61,7 +61,7 @@ export class MemberServer {
     });
   }
 
-  /** As the first of its group. Also when it is killed in between, no later start of the group in this server begins another. */
+  /** Bootstraps the group. Even if this call is interrupted, a later join does not bootstrap a second group. */
   async begin(node: EngineNode, membership: Membership, credentials: EngineCredentials): Promise<void> {
     await this.startReplication(node, membership, credentials, async (session) => {
       await session.query('SET GLOBAL group_replication_bootstrap_group = ON');
@@ -73,7 +73,7 @@ export class MemberServer {
     });
   }
 
-  /** As one of the others. */
+  /** Joins an existing group. */
   async join(node: EngineNode, membership: Membership, credentials: EngineCredentials): Promise<void> {
     await this.startReplication(node, membership, credentials, async (session) => {
       await session.query('START GROUP_REPLICATION', [], JOIN_STATEMENT_MS);
@@ -83,23 +83,23 @@ export class MemberServer {
   private async startReplication(node: EngineNode, membership: Membership, credentials: EngineCredentials, start: (session: Session) => Promise<void>): Promise<void> {
     try {
       await withSession(MYSQL, node, credentials.superuser, async (session) => {
-        // A member that gave up is not started again before it is stopped. Nothing to do for one that is outside.
+        // A member in the ERROR state must be stopped before it can start again. No effect on one that is OFFLINE.
         await session.query('STOP GROUP_REPLICATION', [], JOIN_STATEMENT_MS);
-        // What its donor had yet to apply is not its own.
+        // Discard the applier channel copied from the donor.
         if (membership.stage === 'new') await session.query(`RESET REPLICA ALL FOR CHANNEL '${APPLIER_CHANNEL}'`);
         await session.query('SET GLOBAL group_replication_group_name = ?', [groupName(membership, credentials)]);
         await tellMembership(session, membership);
         await start(session);
       });
     } catch (error) {
-      // A server that copied all data ends to start anew with them; the wait for it tells the rest.
+      // The server restarts after a clone. The caller's wait detects any real failure.
       if (isConnectionProblem(error)) return;
       if (!errorCode(error).startsWith('ER_')) throw error;
-      throw new ServerDidNotStart(node.name, `it did not start its part in the group: ${String(error)}`, await this.programs.logTail(node));
+      throw new ServerDidNotStart(node.name, `it did not start Group Replication: ${String(error)}`, await this.programs.logTail(node));
     }
   }
 
-  /** A full member says goodbye; one that never got there, or has no majority, is ended: nobody counts on it. */
+  /** A full member leaves the group cleanly. A server that is unreachable or has no quorum is stopped, by force if necessary. */
   async stop(node: EngineNode, credentials: EngineCredentials, timeoutMs: number): Promise<void> {
     const { machine } = node;
     if ((await machine.serviceStatus(SERVICE)).state !== 'running') return this.programs.stopInAnyCase(node);
@@ -116,7 +116,7 @@ export class MemberServer {
 
   private async sayGoodbye(node: EngineNode, credentials: EngineCredentials, timeoutMs: number): Promise<void> {
     await withSession(MYSQL, node, credentials.superuser, async (session) => {
-      // Ended at once they go on with another member; the server would refuse their next write.
+      // Disconnect clients so that they move to another member; this server would reject their next write.
       await endClients(session, credentials);
       await session.query('STOP GROUP_REPLICATION', [], timeoutMs + ANSWER_MS);
     });
@@ -124,7 +124,7 @@ export class MemberServer {
 }
 
 const tellMembership = async (session: Session, membership: Membership): Promise<void> => {
-  // A call that was killed while it began a group may have left it on.
+  // An interrupted bootstrap may have left this setting on.
   await session.query('SET GLOBAL group_replication_bootstrap_group = OFF');
   for (const [name, value] of membershipSettings(membership)) await session.query(`SET GLOBAL ${name} = ?`, [value]);
 };
@@ -132,7 +132,7 @@ const tellMembership = async (session: Session, membership: Membership): Promise
 /** A probe runs each second for each node: it must not hang on one that is frozen. */
 const PROBE = { timeoutMs: 2_000 };
 
-/** What a member says of itself. One that cannot be asked is not an error. */
+/** Returns the member's own view of its state. An unreachable member is not an error. */
 export const memberHealth = async (node: EngineNode, credentials: EngineCredentials): Promise<MemberHealth> => {
   try {
     const seen = await withSession(MYSQL, node, credentials.superuser, readState, PROBE);
@@ -143,7 +143,7 @@ export const memberHealth = async (node: EngineNode, credentials: EngineCredenti
   }
 };
 
-/** Names members by their addresses: their names stand on the machine. */
+/** Identifies members by address: their names are in a file on the machine, which a probe does not read. */
 export const probe = (node: ServerAddress, superuser: EngineCredentials['superuser']): NodeProbe<MemberHealth> =>
   new KeptProbe((work) => withSession(MYSQL, node, superuser, work, { timeoutMs: PROBE_TIMEOUT_MS }), async (session: Session) => healthIn(await readState(session), []));
 
@@ -166,7 +166,7 @@ export const readState = async (session: Session): Promise<SeenState> => {
   return { own, members: await session.query(MEMBERS) };
 };
 
-/** What follows from that; `peers` gives the members their names. */
+/** Derives a member's health from its state. `peers` maps addresses to names. */
 export const healthIn = ({ own, members }: SeenState, peers: readonly Peer[]): Serving => {
   const ownState = members.find(({ id }) => id === own['id'])?.['state'] ?? 'OFFLINE';
   const inGroup = ownState === 'ONLINE' || ownState === 'RECOVERING';
@@ -197,7 +197,7 @@ const stateIn = (ownState: string, inGroup: boolean, hasQuorum: boolean): Servin
 const nameOf = ({ host, port }: Row, peers: readonly Peer[]): string =>
   peers.find((peer) => peer.host === host && String(peer.port) === port)?.name ?? `${host ?? '?'}:${port ?? '?'}`;
 
-/** The server's own words, whom it misses, and how much it has yet to do. */
+/** The server's state text, the members that it cannot reach, and its backlog. */
 const detailIn = ({ own, members }: SeenState, ownState: string): string => {
   const missed = members.filter(({ state }) => state === 'UNREACHABLE').map(({ host, port }) => `${host ?? '?'}:${port ?? '?'}`);
   const waiting = [`${own['to_certify'] ?? 0} to certify`, `${own['to_apply'] ?? 0} to apply`];
