@@ -46,10 +46,9 @@ import {
   ATTEMPTS_MAX, CATCH_UP_MS_MAX, chooseNodes, ensureManifestKey, expectSameSlots, findCompleted, givingUp, objectNamesOf,
   outcomeOf, removeOtherAttempts, settleAbandoned, tolerating, verifyOrReadBack, whileCaughtUp, writeManifest,
 } from './lib/backup-checks.js';
-import { engineNode, hasServed, type ClusterAccess } from './lib/cluster-access.js';
+import { engineFor, engineNode, hasServed, type ClusterAccess } from './lib/cluster-access.js';
 import { cancellationSignal, forAll } from './lib/poll.js';
 import { ConditionNotMet, Refused } from './lib/failures.js';
-import { engineFor } from './lib/registries.js';
 
 const DAY_MS = 24 * 60 * 60_000;
 

@@ -16,8 +16,7 @@ import {
   type ServerIdentity,
 } from '@holdfast/domain';
 import type { EngineActivities, StepContext } from '@holdfast/workflows/contracts';
-import { claimedNode, findAuthority, memberOf, type ClusterAccess, type OpenCluster } from './lib/cluster-access.js';
-import { multiPrimaryFor, shardedFor } from './lib/registries.js';
+import { claimedNode, findAuthority, memberOf, multiPrimaryFor, shardedFor, type ClusterAccess, type OpenCluster } from './lib/cluster-access.js';
 
 const DAY_MS = 24 * 60 * 60_000;
 const daysAfter = (date: Date, days: number): Date => new Date(date.getTime() + days * DAY_MS);

@@ -6,7 +6,7 @@ import { answerKey, resumedKey, type ClusterActivities, type JournalActivities, 
 import { ApplicationFailure } from '@temporalio/common';
 import { ClusterLedger, factId } from './lib/cluster-ledger.js';
 import { Refused } from './lib/failures.js';
-import type { Drivers } from './lib/registries.js';
+import type { Drivers } from './lib/cluster-access.js';
 
 /** Verifies the API's signatures. */
 export interface SignatureCheck {

@@ -9,11 +9,13 @@ import { closeInspection } from './backup-inspection.activities.js';
 import { accessFor, type Ports } from './backup.activities.js';
 import type { Certifier } from './certificate.activities.js';
 import { CATCH_UP_MS_MAX } from './lib/backup-checks.js';
-import { acceptedLogins, claimedNode, engineNode, hasServed, isGone, memberOf, nodesInReach, type ClusterAccess, type OpenCluster } from './lib/cluster-access.js';
+import {
+  acceptedLogins, backupsFor, claimedNode, engineNode, hasServed, isGone, memberOf, multiPrimaryFor, nodesInReach, shardedFor, type ClusterAccess,
+  type OpenCluster,
+} from './lib/cluster-access.js';
 import { ConditionNotMet, problemOf, Refused, toApplicationFailure } from './lib/failures.js';
 import { isLost } from './lib/lost-node.js';
 import { cancellationSignal, forAll } from './lib/poll.js';
-import { backupsFor, multiPrimaryFor, shardedFor } from './lib/registries.js';
 
 /** Pause before a failed flush of the log is tried once more. */
 const FLUSH_AGAIN_MS = 5_000;

@@ -1,10 +1,9 @@
 import type { ClusterNode, Divergence, EngineCredentials, EngineNode, ReplicaDifference, RowComparison, ShardedEngine } from '@holdfast/domain';
 import type { EngineActivities, StepContext } from '@holdfast/workflows/contracts';
-import { claimedNode, engineNode, memberOf, nodesInReach, type ClusterAccess, type OpenCluster } from './lib/cluster-access.js';
+import { claimedNode, engineNode, memberOf, nodesInReach, shardedFor, type ClusterAccess, type OpenCluster } from './lib/cluster-access.js';
 import { ConditionNotMet, presentable } from './lib/failures.js';
-import { groupOf, joinAmong, rememberAmong, type OpenGroup } from './lib/open-group.js';
+import { groupOf, joinAmong, rememberAmong, type OpenGroup } from './group.activities.js';
 import { cancellationSignal } from './lib/poll.js';
-import { shardedFor } from './lib/registries.js';
 import { adoptParameters } from './node.activities.js';
 import { listed } from './resync.activities.js';
 

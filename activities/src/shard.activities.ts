@@ -5,8 +5,7 @@ import { expectSilent } from './lib/leases.js';
 import { expectMachineSilent } from './lib/lost-node.js';
 import { cancellationSignal, untilContent } from './lib/poll.js';
 import { ConditionNotMet } from './lib/failures.js';
-import { shardedFor } from './lib/registries.js';
-import { claimedNode, engineNode, engineNodes, isGone, memberOf, nodesInReach, type OpenCluster, type ClusterAccess } from './lib/cluster-access.js';
+import { claimedNode, engineNode, engineNodes, isGone, memberOf, nodesInReach, shardedFor, type ClusterAccess, type OpenCluster } from './lib/cluster-access.js';
 
 /** Twice the default `cluster-node-timeout` of 15 s. Gossip spreads changes within seconds. */
 const VERIFY_LIMITS = { timeoutMs: 30_000, intervalMs: 250 };

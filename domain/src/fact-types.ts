@@ -1,4 +1,3 @@
-import type { TokenEvent } from './access/token.events.js';
 import type { BackupEvent } from './backup/backups.state.js';
 import type { ClusterEvent, CredentialsRevealed } from './cluster/cluster.events.js';
 import type { HealthEvent } from './health/node-health.js';
@@ -36,3 +35,12 @@ const TYPES: Readonly<Record<FactType, true>> = {
 
 /** Every type of fact that this version records. A store may hold others, of newer versions. */
 export const FACT_TYPES: readonly string[] = Object.keys(TYPES);
+
+/** What happens to one API token, in stream `token-{id}`. Neither its secret nor anything made from the secret is in a fact. */
+export type TokenEvent =
+  /** `permissions` absent: all. `expiresAt` is RFC 3339 UTC; absent: it does not expire. */
+  | { type: 'TokenCreated'; data: { tokenId: string; name: string; permissions?: readonly string[]; expiresAt?: string } }
+  | { type: 'TokenRevoked'; data: { tokenId: string; name: string } };
+
+export const TOKEN_STREAM_PREFIX = 'token-';
+export const tokenStream = (tokenId: string): string => `${TOKEN_STREAM_PREFIX}${tokenId}`;

@@ -5,7 +5,7 @@ import { chmodSync, mkdirSync, mkdtempSync, readdirSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { ensureWheels } from '../../infra/src/toolchain/python-wheels.js';
-import { unpackHaproxy } from '../../infra/src/toolchain/install.js';
+import { unpackHaproxy } from '../../infra/src/toolchain/software.js';
 import { locatePostgres, runProgram, runWithRetries, ToolInstallFailed } from '@holdfast/infra/toolchain';
 
 jest.setTimeout(300_000);

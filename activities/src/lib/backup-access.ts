@@ -40,10 +40,9 @@ import {
 } from '@holdfast/domain';
 import type { StepContext } from '@holdfast/workflows/contracts';
 import { Context } from '@temporalio/activity';
-import { engineNode, ensureCredentials, findAuthority, type OpenCluster } from './cluster-access.js';
+import { backupsFor, engineFor, engineNode, ensureCredentials, findAuthority, providerFor, type Drivers, type OpenCluster } from './cluster-access.js';
 import { ConditionNotMet } from './failures.js';
 import { forAll } from './poll.js';
-import { backupsFor, engineFor, providerFor, type Drivers } from './registries.js';
 
 export interface BackupPorts {
   readonly store: EventStore;

@@ -1,5 +1,5 @@
 import fc from 'fast-check';
-import { tokenStream } from '../access/token.events.js';
+import { tokenStream } from '../fact-types.js';
 import { credentialsStream, type ClusterEvent } from './cluster.events.js';
 import { ABSENT_CLUSTER } from './cluster.state.js';
 import { acceptedOperation, CLUSTER_ID, existing, servingCluster, succeeded } from './cluster.test-support.js';

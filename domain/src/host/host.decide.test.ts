@@ -1,7 +1,6 @@
 import { HostRefused } from '../ports/provider.js';
 import { decideAssignHost, decideFreeHost, decidePinHostKey, decideRecordCheck, decideRegisterHost, decideRemoveHost } from './host.decide.js';
-import type { HostProblem } from './host-check.rules.js';
-import type { Host, HostEvent } from './host.state.js';
+import type { Host, HostEvent, HostProblem } from './host.state.js';
 import { assigned, assignment, checked, given, HOST_ID, pinned, registered, removed, tooSmall, wellMeasured } from './host.test-support.js';
 
 const wish = { address: '203.0.113.5', port: 22, user: 'admin', keyReference: `host/${HOST_ID}/private-key` };

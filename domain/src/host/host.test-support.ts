@@ -1,6 +1,5 @@
 import { givenOf } from '../kernel/given.test-support.js';
-import type { HostMeasures, HostProblem } from './host-check.rules.js';
-import { foldHost, type HostAssignment, type HostEvent } from './host.state.js';
+import { foldHost, type HostAssignment, type HostEvent, type HostMeasures, type HostProblem } from './host.state.js';
 
 export const HOST_ID = '203.0.113.5-22';
 export const given = givenOf(foldHost);

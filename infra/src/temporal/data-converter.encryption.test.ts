@@ -2,7 +2,7 @@ import { describe, expect, it } from '@jest/globals';
 import { ApplicationFailure, defaultPayloadConverter, type Payload } from '@temporalio/common';
 import { decodeOptionalFailureToOptionalError, encodeErrorToFailure, loadDataConverter } from '@temporalio/common/lib/internal-non-workflow/index.js';
 import { CodecEndpoint, EncryptionCodec, FAILURE_CONVERTER_PATH, PayloadRefused } from './data-converter.js';
-import { parseCodecKeys } from './codec-keys.js';
+import { parseCodecKeys } from './keys.js';
 
 const line = (id: string, fill: number): string => `${id} ${Buffer.alloc(32, fill).toString('base64')}\n`;
 const codec = new EncryptionCodec(parseCodecKeys(line('k1', 1)));

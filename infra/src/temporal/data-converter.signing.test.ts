@@ -1,6 +1,6 @@
 import { describe, expect, it } from '@jest/globals';
 import { defaultPayloadConverter, type Payload, type SerializationContext } from '@temporalio/common';
-import { parseCodecKeys } from './codec-keys.js';
+import { parseCodecKeys } from './keys.js';
 import { EncryptionCodec, PayloadRefused, SigningCodec } from './data-converter.js';
 
 const line = (id: string, fill: number): string => `${id} ${Buffer.alloc(32, fill).toString('base64')}\n`;

@@ -2,7 +2,7 @@ import { createCipheriv, createDecipheriv, createHmac, randomBytes, timingSafeEq
 import { fileURLToPath } from 'node:url';
 import { ApplicationFailure, type DataConverter, type Payload, type PayloadCodec, type SerializationContext } from '@temporalio/common';
 import proto from '@temporalio/proto';
-import { loadOrCreateCodecKeys, type CodecKeys } from './codec-keys.js';
+import { loadOrCreateCodecKeys, type CodecKeys } from './keys.js';
 
 /** Path of the compiled module, or of its source in tests. The workflow bundle must be built with it too. */
 export const FAILURE_CONVERTER_PATH = fileURLToPath(new URL(`failure-converter${import.meta.url.endsWith('.ts') ? '.ts' : '.js'}`, import.meta.url));

@@ -3,8 +3,7 @@ import { createPublicKey } from 'node:crypto';
 import { mkdtempSync, readdirSync, readFileSync, rmSync, statSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { AnswerVerifier, loadOrCreateSigningKeys, verifySignedAnswer } from './answer-signing.js';
-import { CodecKeyFileMalformed, loadOrCreateCodecKeys, parseCodecKeys } from './codec-keys.js';
+import { AnswerVerifier, CodecKeyFileMalformed, loadOrCreateCodecKeys, loadOrCreateSigningKeys, parseCodecKeys, verifySignedAnswer } from './keys.js';
 
 const folder = mkdtempSync(join(tmpdir(), 'holdfast-keys-'));
 afterAll(() => rmSync(folder, { recursive: true, force: true }));

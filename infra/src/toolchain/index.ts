@@ -1,7 +1,6 @@
 export { debianSuite, unpackPackage } from './apt.js';
 export * from './command.js';
-export * from './install.js';
+export * from './software.js';
 export { installFolder, writeStarter } from './install-folder.js';
 export { ensureNewestPostgresql } from './postgresql-programs.js';
 export * from './postgres-server.js';
-export * from './software.js';

@@ -4,8 +4,7 @@ import { join } from 'node:path';
 import { SoftwareNotAvailable } from '@holdfast/domain';
 import { debianSuite, hasApt, isDebian, unpackFromSource, unpackPackage, unpackPackages, unpackWithoutNeeds } from './apt.js';
 import { findProgram, runProgram, ToolInstallFailed, type Report } from './command.js';
-import { installFolder, writeStarter, writeStarterWithLoader } from './install-folder.js';
-import { aptPolicy, candidateIn, type ListOffered, type OfferedSoftware } from './offered-software.js';
+import { aptPolicy, candidateIn, installFolder, writeStarter, writeStarterWithLoader, type ListOffered, type OfferedSoftware } from './install-folder.js';
 
 /**
  * Server and client as they are packaged: Debian unstable and Ubuntu from 26.04, Ubuntu before, and the vendor's repository

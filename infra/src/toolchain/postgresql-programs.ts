@@ -4,8 +4,7 @@ import { constants, copyFile, cp, mkdir, readdir, readFile, rename, rm, symlink 
 import { dirname, join, relative } from 'node:path';
 import { debianSuite, hasApt, isDebian, unpackFromSource } from './apt.js';
 import { findProgram, isExecutable, locatePostgres, runProgram, runWithRetries, ToolInstallFailed, type Report } from './command.js';
-import { installFolder, writeStarterInPlace } from './install-folder.js';
-import { askVersion, type ListOffered } from './offered-software.js';
+import { askVersion, installFolder, writeStarterInPlace, type ListOffered } from './install-folder.js';
 import { ensureWheels, installPinnedWheel, type PinnedWheel } from './python-wheels.js';
 
 /** A major, and the folder of its programs. */

@@ -2,10 +2,9 @@ import type { BackupReadings, BackupRepositories, ClusterReadings, EventStore, F
 import type { ApiTokens } from '@holdfast/infra/access';
 import type { ReadModelName } from '@holdfast/infra/read-models';
 import type { Logger } from 'pino';
-import type { RateLimits } from './access/access.hook.js';
+import type { RateLimits } from './access/permissions.js';
 import type { SupplySource, VersionSource } from './catalogue/offers.js';
-import type { StartWorkflow } from './operations/operation-starter.js';
-import type { TemporalGateway } from './temporal/temporal-gateway.js';
+import type { StartWorkflow, TemporalGateway } from './temporal/temporal-gateway.js';
 import type { ClusterRow } from './views/cluster.view.js';
 import type { FactView } from './views/fact.view.js';
 import type { OperationRow } from './views/operation.view.js';

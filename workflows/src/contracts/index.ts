@@ -1,7 +1,6 @@
 export * from './activity-context.js';
 export type * from './backup-activities.js';
-export * from './journal-activities.js';
+export * from './operation-workflow.js';
 export * from './engine-activities.js';
 export * from './machine-activities.js';
 export * from './operation-start.js';
-export * from './operation-workflow.js';

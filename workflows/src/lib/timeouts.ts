@@ -1,6 +1,6 @@
 import type { ClusterEvent } from '@holdfast/domain';
 import type { BackupActivities } from '../contracts/backup-activities.js';
-import type { ClusterActivities } from '../contracts/journal-activities.js';
+import type { ClusterActivities } from '../contracts/operation-workflow.js';
 import type { EndpointActivities, MachineActivities } from '../contracts/machine-activities.js';
 import type { EngineActivities, GroupActivities, ShardActivities } from '../contracts/engine-activities.js';
 import type { ActivityTools, InStep, StepTools } from './operation.js';

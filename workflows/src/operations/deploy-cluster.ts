@@ -1,23 +1,11 @@
 import {
-  allowlistFaults,
-  DEFAULT_PLAN,
-  defaultVersionOf,
-  deploymentFaults,
-  DEPLOYMENT,
-  findEngine,
-  findProvider,
-  MEMBERS_MIN,
-  SHARDS_MIN,
-  type ClusterNode,
-  type DeployClusterInput,
-  type Fault,
+  allowlistFaults, DEFAULT_PLAN, defaultVersionOf, DEPLOYMENT, deploymentFaults, findEngine, findProvider, MEMBERS_MIN, SHARDS_MIN, type ClusterNode,
+  type ClusterShape, type DeployClusterInput, type Fault,
 } from '@holdfast/domain';
 import { operation, type InputOf, type RunbookGiven, type RunbookSummary } from '../lib/operation.js';
 import { invalid, namesOf } from '../lib/plan-operation.js';
-import { deployGroup } from './deploy-cluster.multi-primary.js';
-import { deployShards } from './deploy-cluster.sharded.js';
+import { evenGroupWarnings, GOES_WITH_THE_MACHINE, makeNodes, NEW_CLUSTER, newNodes, newShards, ONLY_READS, openEndpoint, publishCluster, shardsOf } from './common-steps.js';
 import { ALLOW_LOCKOUT, enforcementOf } from './restrict-access.js';
-import { GOES_WITH_THE_MACHINE, makeNodes, NEW_CLUSTER, newNodes, ONLY_READS, openEndpoint, publishCluster } from './common-steps.js';
 
 const INPUT = {
   name: { type: 'text', required: true, description: '3 to 63 lower-case letters, digits and hyphens.', example: 'orders' },
@@ -163,4 +151,77 @@ export const joinReplicas = ({ cluster, step }: Pick<RunbookGiven, 'cluster' | '
       noUndo: GOES_WITH_THE_MACHINE,
     });
   }
+};
+
+/** Makes a new group in which every node takes writes, and its two addresses. The first node begins the group. */
+const deployGroup = (given: RunbookGiven<DeployClusterInput>): RunbookSummary => {
+  const { cluster, input, step } = given;
+  const nodes = newNodes(cluster, Array.from({ length: input.nodes }, () => ({ role: 'member' as const })), cluster.plan);
+  const [first, ...others] = nodes as [ClusterNode, ...ClusterNode[]];
+  const members = nodes.map(({ id }) => id);
+
+  makeNodes(given, nodes, { endpoint: true, source: input.source });
+  step('bootstrap-group', {
+    title: `Begin the group with ${first.name}.`,
+    nodes: [first],
+    deadline: '10m',
+    do: ({ group }) => group.bootstrapGroup(first.id, members),
+    undo: { title: 'Destroy the generated passwords; the server goes with its machine.', do: ({ destroySecrets }) => destroySecrets() },
+  });
+  step('join-members', {
+    title: `Let ${namesOf(others).join(', ')} join, one after the other; each gets the group's state.`,
+    nodes,
+    deadline: '1h',
+    // One after the other: a donor serves one joiner, and a group that grows by two at once may split.
+    do: async ({ group }) => {
+      for (const { id } of others) await group.joinGroup(id, members);
+    },
+    noUndo: GOES_WITH_THE_MACHINE,
+  });
+  openEndpoint(given);
+  step('verify', {
+    title: 'Ask every member whether it takes writes and whom it sees.',
+    nodes,
+    deadline: '5m',
+    do: ({ group }) => group.verifyGroup(members),
+    noUndo: ONLY_READS,
+  });
+  publishCluster(given, nodes);
+  return { ...NEW_CLUSTER, nodesTouched: nodes, makes: nodes, makesEndpoint: true, warnings: evenGroupWarnings(nodes.length) };
+};
+
+/** Deploys a sharded cluster. It has no endpoint: clients connect to any node and are redirected to the node that has a key. */
+const deployShards = (given: RunbookGiven<DeployClusterInput>): RunbookSummary => {
+  const { cluster, input, step } = given;
+  const nodes = newShards(cluster, { first: 1, count: input.shards ?? 0, plan: cluster.plan });
+
+  makeNodes(given, nodes, { endpoint: false, source: input.source });
+  step('start-nodes', {
+    title: 'Start every node empty, in cluster mode.',
+    nodes,
+    deadline: '10m',
+    do: ({ shards, each }) => each(nodes, ({ id }) => shards.startEmptyNode(id)),
+    undo: { title: 'Destroy the generated passwords; the servers go with their machines.', do: ({ destroySecrets }) => destroySecrets() },
+  });
+  step('form-cluster', {
+    title: `Let the nodes meet, spread the slots over ${input.shards} shards, and attach the replicas.`,
+    nodes,
+    deadline: '15m',
+    do: ({ shards }) => shards.formCluster(shardsOf(nodes)),
+    noUndo: GOES_WITH_THE_MACHINE,
+  });
+  step('verify', {
+    title: 'Ask every node for its role, and whether all slots are served.',
+    nodes,
+    deadline: '5m',
+    do: ({ shards }) => shards.verifyShards(shardsOf(nodes)),
+    noUndo: ONLY_READS,
+  });
+  publishCluster(given, nodes);
+  return { ...NEW_CLUSTER, nodesTouched: nodes, makes: nodes, warnings: warningsOf(cluster) };
+};
+
+const warningsOf = ({ replicasPerShard, replication }: ClusterShape): string[] => {
+  if (replicasPerShard === 0) return ['No replicas: when a node is lost, the data of its shard is lost with it.'];
+  return replication === 'sync' && replicasPerShard === 1 ? ['One replica for each shard, and synchronous: while one of its two nodes is away, a shard takes no writes. With two replicas it does.'] : [];
 };

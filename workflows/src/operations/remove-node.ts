@@ -1,9 +1,7 @@
-import { replicasOf, servingPrimaryOf, SYNC_REPLICAS_REQUIRED, type ClusterNode, type Refusal } from '@holdfast/domain';
+import { MEMBERS_MIN, replicasOf, servingPrimaryOf, shardPrimariesOf, SHARDS_MIN, SYNC_REPLICAS_REQUIRED, traitsOf, type ClusterNode, type Refusal } from '@holdfast/domain';
 import { operation, type Given, type InputOf, type RunbookGiven, type RunbookSummary } from '../lib/operation.js';
-import { conflict, invalid } from '../lib/plan-operation.js';
-import { destroyNodes, ONLY_READS } from './common-steps.js';
-import { refuseMemberRemoval, removeLostMember, removeMember } from './remove-node.multi-primary.js';
-import { refuseShardRemoval, removeShard, removeShardReplica } from './remove-node.sharded.js';
+import { conflict, invalid, namesOf } from '../lib/plan-operation.js';
+import { destroyNodes, evenGroupWarnings, ONLY_READS, shardsOf, shareOfShard } from './common-steps.js';
 
 const INPUT = {
   wholeShard: { type: 'flag', description: 'Sharded cluster: the node’s whole shard is removed; its data moves to the others first.' },
@@ -118,5 +116,194 @@ const removeReplica = ({ cluster, node, step, forwardStep }: RunbookGiven, lost:
       ...(replicasLeft === 1 && cluster.replication === 'sync' ? ['One synchronous replica is left: while it is away, commits wait.'] : []),
     ],
     undo: 'Add a node: it gets a new name and a fresh copy.',
+  };
+};
+
+/** The remaining members must have a quorum. The minimum group size does not apply to removing a lost member, which adds no redundancy. */
+const refuseMemberRemoval = ({ cluster, node }: Given, lost: boolean): Refusal | undefined => {
+  const left = cluster.nodes.filter((other) => other.id !== node.id && other.status === 'active').length;
+  if (lost) {
+    if (left * 2 > left + 1) return undefined;
+    return conflict(
+      'quorum-lost',
+      `Without ${node.name} ${left} of ${left + 1} members are left, which is no majority: the group takes no writes, and nobody can tell from here whether ${node.name} serves. See the page of groups: "Quorum is lost".`,
+    );
+  }
+  if (left >= MEMBERS_MIN) return undefined;
+  return conflict(
+    'too-few-members',
+    `Without ${node.name} the group would have ${left} members that serve; ${MEMBERS_MIN} is the least that survives the loss of one. Add a node first, or delete the cluster. If ${node.name} is lost for good, say so (lost): it is removed, and another can be added after it.`,
+  );
+};
+
+/**
+ * Removes a member for good; its data on that machine is destroyed. It leaves the group instead of vanishing, so the others keep their quorum
+ * and take writes all the time. Until `forget-member` it can join again with what it has.
+ */
+const removeMember = (given: RunbookGiven): RunbookSummary => {
+  const { cluster, node, step, forwardStep } = given;
+  const rest = cluster.nodes.filter((other) => other.id !== node.id);
+  const restIds = rest.map(({ id }) => id);
+
+  step('preflight', {
+    title: `Check that the others have a quorum without ${node.name}.`,
+    nodes: rest,
+    deadline: '60s',
+    do: ({ group }) => group.preflightLeave(restIds),
+    noUndo: ONLY_READS,
+  });
+  leaveEndpoint(given);
+  step('leave-group', {
+    title: `Let ${node.name} leave the group and stop.`,
+    nodes: [node],
+    deadline: '5m',
+    do: ({ group }) => group.leaveGroup(node.id),
+    undo: { title: `Let ${node.name} join again.`, do: ({ group }) => group.joinGroup(node.id, cluster.nodes.map(({ id }) => id)) },
+  });
+
+  // Point of no return: its data is given up.
+  forwardStep('forget-member', {
+    title: `Take ${node.name} from the lists of the others.`,
+    nodes: rest,
+    deadline: '5m',
+    do: ({ group }) => group.rememberMembers(restIds, restIds),
+  });
+  destroyNodes(given, [node]);
+  return {
+    nodesTouched: [node, ...rest],
+    destroys: [node],
+    writePauseMs: traitsOf(cluster.engine).groupChangePauseMs ?? 0,
+    dataAtRisk: `The copy on ${node.name}; the others keep theirs.`,
+    warnings: [`Connections to ${node.name} are closed; clients reconnect through the endpoint.`, ...evenGroupWarnings(rest.length)],
+    undo: 'Add a node: it gets a new name and a fresh copy.',
+  };
+};
+
+/**
+ * Removes a lost member. The proof of the loss is that the group no longer lists the member: one that is only unreachable
+ * from the control plane would still be listed.
+ */
+const removeLostMember = (given: RunbookGiven): RunbookSummary => {
+  const { cluster, node, step, forwardStep } = given;
+  const rest = cluster.nodes.filter((other) => other.id !== node.id);
+  const restIds = rest.map(({ id }) => id);
+
+  step('preflight', {
+    title: `Check that the others take writes, and that their group no longer counts ${node.name}.`,
+    nodes: rest,
+    deadline: '2m',
+    do: ({ group }) => group.preflightLost(node.id, restIds),
+    noUndo: ONLY_READS,
+  });
+  leaveEndpoint(given);
+
+  // Point of no return: its data is given up.
+  forwardStep('forget-member', { title: `Take ${node.name} from the lists of the others.`, nodes: rest, deadline: '5m', do: ({ group }) => group.forgetLost(restIds) });
+  destroyNodes(given, [node]);
+  return {
+    nodesTouched: [node, ...rest],
+    destroys: [node],
+    dataAtRisk: `What only ${node.name} has: transactions that were never acknowledged. The others keep their copies.`,
+    warnings: [
+      `${node.name} is taken for lost. Make sure that its machine is switched off for good: a server that comes back after this is no member, and the others refuse it as long as they can tell it by its address.`,
+      ...(rest.length < MEMBERS_MIN ? [`${rest.length} members are left: the loss of one more stops the group. Add a node at once.`] : evenGroupWarnings(rest.length)),
+    ],
+    undo: 'Add a node: it gets a new name and a fresh copy.',
+  };
+};
+
+const leaveEndpoint = ({ node, step }: RunbookGiven): void => {
+  step('leave-endpoint', {
+    title: `Lead no new client to ${node.name}.`,
+    nodes: [node],
+    deadline: '1m',
+    do: ({ endpoint }) => endpoint.routeEndpoint({ without: [node.id] }),
+    undo: { title: `Lead clients to ${node.name} again.`, do: ({ endpoint }) => endpoint.routeEndpoint() },
+  });
+};
+
+const refuseShardRemoval = ({ cluster, node }: Given, wholeShard: boolean): Refusal | undefined => {
+  if (wholeShard) {
+    const shards = shardPrimariesOf(cluster).length;
+    return shards > SHARDS_MIN ? undefined : conflict('too-few-shards', `Cluster ${cluster.name} has ${shards} shards; ${SHARDS_MIN} is the least. Add a shard first, or delete the cluster.`);
+  }
+  if (node.role === 'shard-primary') {
+    return conflict('node-is-primary', `${node.name} is the primary of shard ${node.shard}. Promote a replica of its shard first, or remove the whole shard.`);
+  }
+  const left = cluster.nodes.filter((other) => other.shard === node.shard && other.role === 'shard-replica' && other.id !== node.id && other.status === 'active');
+  return left.length > 0 ? undefined : conflict('last-shard-replica', `${node.name} is the last replica of shard ${node.shard}: without it the loss of one node loses the shard's data. Add a replica first.`);
+};
+
+/** Removes one replica of a shard. It can come back by a new copy until its machine is destroyed. */
+const removeShardReplica = (given: RunbookGiven): RunbookSummary => {
+  const { cluster, node, step } = given;
+  const rest = cluster.nodes.filter((other) => other.id !== node.id);
+  const primaries = shardPrimariesOf(cluster);
+  const [primary] = primaries.filter(({ shard }) => shard === node.shard) as [ClusterNode];
+  const replicas = rest.filter(({ shard, role, status }) => shard === node.shard && role === 'shard-replica' && status === 'active');
+  const left = replicas.length;
+
+  step('preflight', {
+    title: `Check that all slots are served, and that ${namesOf(replicas).join(' or ')} has the data of shard ${node.shard}, too.`,
+    nodes: [...primaries, ...replicas],
+    deadline: '60s',
+    // One healthy replica is enough, since others may be lost too.
+    do: ({ shards }) => shards.verifyShards(...replicas.map((replica) => shardsOf([...primaries, replica]))),
+    noUndo: ONLY_READS,
+  });
+  step('leave-shard', {
+    title: `Let every node forget ${node.name}.`,
+    nodes: cluster.nodes,
+    deadline: '5m',
+    do: ({ shards }) => shards.forgetNodes([node.id], rest.map(({ id }) => id)),
+    undo: { title: `Let ${node.name} copy its shard again.`, do: ({ shards }) => shards.attachReplica(node.id, primary.id) },
+  });
+  // Point of no return: its data is given up.
+  destroyNodes(given, [node], 'destroy-machines');
+  return {
+    nodesTouched: cluster.nodes,
+    destroys: [node],
+    dataAtRisk: `The copy on ${node.name}; its shard keeps ${left === 1 ? 'another' : `${left} others`} beside its primary.`,
+    undo: `Add a node to shard ${node.shard}: it gets a new name and a fresh copy.`,
+  };
+};
+
+/** Removes a shard after moving its data to the others, online. Can be undone until its nodes are forgotten. */
+const removeShard = (given: RunbookGiven): RunbookSummary => {
+  const { cluster, node, step, forwardStep } = given;
+  const gone = cluster.nodes.filter(({ shard }) => shard === node.shard);
+  const rest = cluster.nodes.filter(({ shard }) => shard !== node.shard);
+  const primaries = shardPrimariesOf(cluster);
+  const primaryIds = primaries.map(({ id }) => id);
+  const [drained] = primaries.filter(({ shard }) => shard === node.shard) as [ClusterNode];
+
+  step('preflight', {
+    title: 'Check that all slots are served.',
+    nodes: primaries,
+    deadline: '60s',
+    do: ({ shards }) => shards.verifyShards(shardsOf(primaries)),
+    noUndo: ONLY_READS,
+  });
+  step('drain-shard', {
+    title: `Move all that shard ${node.shard} holds, ${shareOfShard(primaries.length, drained.slots)}, evenly to the other shards while clients write.`,
+    nodes: primaries,
+    deadline: '24h',
+    do: ({ shards }) => shards.drainShard(drained.id, primaryIds.filter((id) => id !== drained.id)),
+    undo: { title: 'Spread the slots evenly over all shards again.', do: ({ shards }) => shards.spreadSlots(primaryIds) },
+  });
+  // Point of no return: the nodes are given up.
+  forwardStep('forget-nodes', {
+    title: `Let every node forget ${namesOf(gone).join(', ')}.`,
+    nodes: cluster.nodes,
+    deadline: '5m',
+    do: ({ shards }) => shards.forgetNodes(gone.map(({ id }) => id), rest.map(({ id }) => id)),
+  });
+  destroyNodes(given, gone, 'destroy-machines');
+  return {
+    nodesTouched: [...gone, ...shardPrimariesOf({ ...cluster, nodes: rest })],
+    destroys: gone,
+    dataAtRisk: 'Nothing: the shard is empty before its machines are destroyed.',
+    warnings: ['The other shards must have room in memory for what this one holds.', 'While slots move, commands on keys that move are redirected once more, so they take longer.'],
+    undo: 'Add a new shard.',
   };
 };

@@ -10,7 +10,7 @@ import { conninfoOf } from './configuration.js';
 import { inspectorOfBackups } from './inspection.js';
 import { LAYOUT, majorOf } from './layout.js';
 import { historyFileOf, parseTimelineHistory } from './log-position.js';
-import { upstreamSettings } from './replica.js';
+import { upstreamSettings } from './start.js';
 import { restore, verify } from './restore.js';
 import { inWorkFolder, removeWorkFolder } from './sandbox.js';
 import { isInRecovery, type Server, TOOL_TIMEOUT_MS } from './server.js';

@@ -2,7 +2,7 @@ import { randomBytes } from 'node:crypto';
 import type { EngineNode, RowComparison } from '@holdfast/domain';
 import { unlessAborted } from '../../engine-support/waiting.js';
 import type { Copy } from './copy.js';
-import { waitUntilCaughtUp } from './replica.js';
+import { waitUntilCaughtUp } from './start.js';
 import { errorCode, type Login, oneRow, quoteIdentifier, quoteLiteral, type Session, withSession } from './sql.js';
 import { scramVerifier } from './users.js';
 

@@ -12,9 +12,8 @@ import { health, probe, releaseReplica, reserveReplica, tablesLostBySwitchover }
 import { serveReadOnly } from './inspection.js';
 import { FLAVOURS, LAYOUT, type PostgresqlFlavour } from './layout.js';
 import { admitPool, dismissPool, PASSWORDS } from './passwords.js';
-import { startAsPrimary } from './primary.js';
+import { followUpstream, startAsPrimary, waitUntilCaughtUp } from './start.js';
 import { condemnData, findDivergence, rejoinAsReplica, requireRoomForCopy } from './rejoin.js';
-import { followUpstream, waitUntilCaughtUp } from './replica.js';
 import { defaultClientNetworks, Server, type ClientNetworks } from './server.js';
 import { hasMore, prepareSwitchover, promote, stopCleanly, waitForPosition } from './switchover.js';
 

@@ -20,8 +20,7 @@ import {
   type UpstreamLog,
   wasReplica,
 } from './log-position.js';
-import { renameDirectory } from './primary.js';
-import { followUpstream, upstreamSettings } from './replica.js';
+import { followUpstream, renameDirectory, upstreamSettings } from './start.js';
 import { findRefusal, isInRecovery, TOOL_TIMEOUT_MS } from './server.js';
 import { oneRow, type Session, withSession } from './sql.js';
 import { isFollowing, reserveReplica, waitForStreaming } from './streaming.js';

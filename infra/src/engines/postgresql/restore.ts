@@ -7,7 +7,7 @@ import { FIRST_SHARED_SETTINGS, renderSharedConfig } from './configuration.js';
 import { WRITE_BEHIND } from './copy.js';
 import { LAYOUT, majorOf } from './layout.js';
 import { setLogins } from './passwords.js';
-import { renameDirectory } from './primary.js';
+import { renameDirectory } from './start.js';
 import { DAMAGE, inWorkFolder, Sandbox } from './sandbox.js';
 import type { Server } from './server.js';
 import type { Session } from './sql.js';

@@ -1,6 +1,6 @@
 import { randomBytes } from 'node:crypto';
 import { posix } from 'node:path';
-import { DATA_DIRECTORY } from './debian-place.js';
+import { DATA_DIRECTORY } from './transport.js';
 import { capture, type Job, type MachineRunner, type ShortJob } from './machine-runner.js';
 
 const DEFAULT_MODE = 0o644;

@@ -1,5 +1,5 @@
 import { CommandFailed, type Firewall } from '@holdfast/domain';
-import { ROOT_DIRECTORY } from './debian-place.js';
+import { ROOT_DIRECTORY } from './transport.js';
 import type { DebianSoftware } from './debian-software.js';
 import { capture, type MachineRunner } from './machine-runner.js';
 

@@ -14,13 +14,12 @@ import {
 import { DebianFirewall } from './debian-firewall.js';
 import { DebianFiles } from './debian-files.js';
 import { DebianLeases } from './debian-leases.js';
-import { DATA_DIRECTORY } from './debian-place.js';
+import { DATA_DIRECTORY, type Transport } from './transport.js';
 import { DebianServices } from './debian-services.js';
 import { DebianSoftware, type PackageOffers } from './debian-software.js';
 import { EXCHANGE_EXIT_CODES, EXCHANGE_PATH } from './machine-scripts.js';
 import { machineToken } from './fencing.js';
 import { capture, MachineRunner, outputTail } from './machine-runner.js';
-import type { Transport } from './transport.js';
 
 const ASK_MS = 60_000;
 

@@ -1,5 +1,5 @@
 import { CommandFailed, type Machine, type ServiceSpec, type ServiceStatus } from '@holdfast/domain';
-import { ACCOUNT, BASE_ENVIRONMENT, DATA_DIRECTORY, WANTED_DIRECTORY } from './debian-place.js';
+import { ACCOUNT, BASE_ENVIRONMENT, DATA_DIRECTORY, WANTED_DIRECTORY } from './transport.js';
 import { capture, type MachineRunner } from './machine-runner.js';
 import { SERVICE_EXIT_CODES, SERVICES_PATH } from './machine-scripts.js';
 

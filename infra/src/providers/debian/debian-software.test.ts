@@ -1,6 +1,5 @@
 import { describe, expect, it } from '@jest/globals';
-import { ASK_APT, offeredPackages, PackageOffers, withoutCredentials, type OfferedPackage } from './debian-software.js';
-import { packagedSoftware } from './software-table.js';
+import { ASK_APT, offeredPackages, packagedSoftware, PackageOffers, withoutCredentials, type OfferedPackage } from './debian-software.js';
 
 describe('text for logs', () => {
   it('carries no names and passwords of addresses', () => {

@@ -1,5 +1,5 @@
 import { ControlPlaneSuperseded, StaleFencingToken, type FencingOptions } from '@holdfast/domain';
-import { ROOT_DIRECTORY } from './debian-place.js';
+import { ROOT_DIRECTORY } from './transport.js';
 
 /** Prefix of the error line of a rejected command. The machine's highest token follows it. */
 export const STALE_TOKEN_WORDS = 'holdfast-fencing: the machine has seen token';

@@ -1,4 +1,4 @@
-import { ACCOUNT, ROOT_DIRECTORY } from './debian-place.js';
+import { ACCOUNT, ROOT_DIRECTORY } from './transport.js';
 
 /** UDP port on the endpoint's machine. Primaries request leases here, and watchers query the time of the last grant. */
 export const LEASE_PORT = 4747;

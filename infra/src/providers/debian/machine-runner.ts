@@ -1,9 +1,8 @@
 import { randomBytes } from 'node:crypto';
 import { StringDecoder } from 'node:string_decoder';
 import { CommandFailed, MachineUnreachable, type Command, type CommandResult } from '@holdfast/domain';
-import { ACCOUNT, BASE_ENVIRONMENT, DATA_DIRECTORY } from './debian-place.js';
+import { ACCOUNT, BASE_ENVIRONMENT, DATA_DIRECTORY, OutputTail, TransportFailed, type Transport } from './transport.js';
 import { STALE_TOKEN_WORDS, TOKEN_PATH, tokenRefusal } from './fencing.js';
-import { OutputTail, TransportFailed, type Transport } from './transport.js';
 import { preparation, RUNNER_PATH } from './machine-scripts.js';
 import { OWN_CODE_LINE, RUNNER_EXIT_CODES } from './runner-script.js';
 import { CommandNotBegun, framesFor, onePiece, ShortCommands, type ShortCommand } from './short-commands.js';

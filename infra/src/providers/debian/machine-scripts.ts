@@ -1,5 +1,5 @@
 import { createHash } from 'node:crypto';
-import { ACCOUNT, DATA_DIRECTORY, ROOT_DIRECTORY, WANTED_DIRECTORY } from './debian-place.js';
+import { ACCOUNT, DATA_DIRECTORY, ROOT_DIRECTORY, WANTED_DIRECTORY } from './transport.js';
 import { LEASE_SCRIPT } from './lease-script.js';
 import { RUNNER_SCRIPT, SESSION_SCRIPT } from './runner-script.js';
 

@@ -6,9 +6,8 @@ import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
 import type Docker from 'dockerode';
 import { findProgram, runWithRetries, ToolInstallFailed, type Report } from '../../toolchain/command.js';
-import { ASK_APT, BRIDGE, offeredPackages, type OfferedPackage } from '../debian/debian-software.js';
+import { ASK_APT, BRIDGE, offeredPackages, packagedSoftware, SOFTWARE_TABLE, type OfferedPackage, type PackagedSoftware } from '../debian/debian-software.js';
 import { exclusively } from '../debian/exclusively.js';
-import { packagedSoftware, SOFTWARE_TABLE, type PackagedSoftware } from '../debian/software-table.js';
 import { askDocker, connectDocker, follow, unlessStatus } from './docker-api.js';
 import {
   aptSettings, aptSources, DEBIAN_RELEASE, dockerfile, imageOf, MACHINE_IMAGE, ownMirror, PLAIN_IMAGE, readPackageSources, tagImage, UNFINISHED_IMAGE,

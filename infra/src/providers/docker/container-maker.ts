@@ -3,7 +3,7 @@ import { readFile } from 'node:fs/promises';
 import { cpus, networkInterfaces } from 'node:os';
 import { MachineUnreachable, type Clock, type MachineRequest } from '@holdfast/domain';
 import type Docker from 'dockerode';
-import { ROOT_DIRECTORY } from '../debian/debian-place.js';
+import { ROOT_DIRECTORY } from '../debian/transport.js';
 import { exclusively } from '../debian/exclusively.js';
 import { askDocker, statusOf, unlessStatus } from './docker-api.js';
 import type { ImageFacts } from './machine-image.js';

@@ -13,8 +13,7 @@ import {
 import type Docker from 'dockerode';
 import { DebianMachine } from '../debian/debian-machine.js';
 import { exclusively } from '../debian/exclusively.js';
-import { ASK_APT, offeredPackages, PackageOffers } from '../debian/debian-software.js';
-import { packagedSoftware } from '../debian/software-table.js';
+import { ASK_APT, offeredPackages, packagedSoftware, PackageOffers } from '../debian/debian-software.js';
 import { ContainerMaker } from './container-maker.js';
 import { askDocker, connectDocker, DockerTransport, unlessStatus } from './docker-api.js';
 import { requireImage } from './machine-image.js';

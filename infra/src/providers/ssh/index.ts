@@ -1,6 +1,4 @@
 export { SshHosts } from './hosts.js';
-export { faultOfPrivateKey } from './ssh-connection.js';
+export { DEFAULT_SSH_LIMITS, faultOfPrivateKey, fingerprintOf, openConnection, SshConnectFailed, SshTransport, type SshLimits, type SshTarget } from './ssh-transport.js';
 export { NoFreeHost } from './ssh-provider.adapter.js';
-export { DEFAULT_SSH_LIMITS, fingerprintOf, openConnection, SshConnectFailed, type SshLimits, type SshTarget } from './ssh-connection.js';
 export { SshProvider, type SshProviderOptions } from './ssh-provider.adapter.js';
-export { SshTransport } from './ssh-transport.js';

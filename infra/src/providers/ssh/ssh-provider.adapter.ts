@@ -18,10 +18,8 @@ import {
 } from '@holdfast/domain';
 import { DebianMachine } from '../debian/debian-machine.js';
 import { GuardedTransport, MARKER_IS_THERE, markerFor, markerText, parseMarker, READ_MARKER, REPLACE_MARKER, WRITE_MARKER, type HostMarker } from './host-marker.js';
-import { askHost, END_EVERYTHING, GIVE_BACK, offeredVersions, portTakenOn, reaching, restartHost, tellHost, unlessUnreachable } from './inspect-host.js';
-import { SshHosts } from './hosts.js';
-import type { SshLimits } from './ssh-connection.js';
-import type { SshTransport } from './ssh-transport.js';
+import { askHost, END_EVERYTHING, GIVE_BACK, offeredVersions, portTakenOn, reaching, restartHost, SshHosts, tellHost, unlessUnreachable } from './hosts.js';
+import type { SshLimits, SshTransport } from './ssh-transport.js';
 
 export interface SshProviderOptions {
   readonly registry: HostRegistry;

@@ -32,8 +32,7 @@ import { z } from 'zod';
 import { API_DEPENDENCIES, type ApiDependencies } from '../api-dependencies.js';
 import { ClusterLocator } from '../clusters/cluster-locator.js';
 import { ClustersModule } from '../clusters/clusters.module.js';
-import { Context, factOf, type RequestContext } from '../http/request-context.js';
-import { Answers, reason } from '../http/schemas.js';
+import { Answers, Context, factOf, reason, type RequestContext } from '../http/requests.js';
 import { Problem, refused } from '../problems/problem.js';
 import { backupsView, repositoryKind, viewBackups, type BackupsView } from '../views/backups.view.js';
 

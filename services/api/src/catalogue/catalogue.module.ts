@@ -3,7 +3,7 @@ import { Controller, Get, Inject, Module, Query } from '@nestjs/common';
 import { ApiTags } from '@nestjs/swagger';
 import { z } from 'zod';
 import { API_DEPENDENCIES, type ApiDependencies } from '../api-dependencies.js';
-import { Answers } from '../http/schemas.js';
+import { Answers } from '../http/requests.js';
 import { Offers } from './offers.js';
 
 const mode = z.enum(['single', 'primary-replica', 'multi-primary', 'sharded']);

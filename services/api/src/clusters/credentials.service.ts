@@ -3,7 +3,7 @@ import { allEncrypt, authorityReference, credentialsStream, identityIn, loginOf,
 import { z } from 'zod';
 import { allows, SEE_ADMINISTRATOR } from '../access/permissions.js';
 import { EVENT_STORE, SECRETS } from '../api-dependencies.js';
-import { factOf, type RequestContext } from '../http/request-context.js';
+import { factOf, type RequestContext } from '../http/requests.js';
 import { Problem } from '../problems/problem.js';
 import { ClusterLocator, type ExistingHistory } from './cluster-locator.js';
 

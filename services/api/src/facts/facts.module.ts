@@ -9,8 +9,7 @@ import { allows, hiddenStreams, maySee, requireStream, STREAM_NAMES } from '../a
 import { EVENT_STORE, READ_MODELS, type Page, type ReadModels } from '../api-dependencies.js';
 import { ClusterLocator } from '../clusters/cluster-locator.js';
 import { ClustersModule } from '../clusters/clusters.module.js';
-import { Answers, commaList, instant, listOf, pageFields, pageOf } from '../http/schemas.js';
-import { Context, type RequestContext } from '../http/request-context.js';
+import { Answers, commaList, Context, instant, listOf, pageFields, pageOf, type RequestContext } from '../http/requests.js';
 import { malformed, notFound, Problem } from '../problems/problem.js';
 import { factView, viewFact, type FactView } from '../views/fact.view.js';
 import { EventFeed, eventStream } from './event-stream.js';

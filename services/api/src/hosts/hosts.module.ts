@@ -9,8 +9,7 @@ import { ApiBody, ApiTags } from '@nestjs/swagger';
 import { v4 } from 'uuid';
 import { z } from 'zod';
 import { EVENT_STORE, HOST_GATEWAY, type HostGateway } from '../api-dependencies.js';
-import { Answers, reason } from '../http/schemas.js';
-import { Context, type RequestContext } from '../http/request-context.js';
+import { Answers, Context, reason, type RequestContext } from '../http/requests.js';
 import { notFound, Problem } from '../problems/problem.js';
 
 export interface HostRegistration {

@@ -4,8 +4,7 @@ import { decideAnswerMachine, foldMachine, MACHINE_STREAM_PREFIX, machineStream,
 import { v4 } from 'uuid';
 import { z } from 'zod';
 import { EVENT_STORE } from '../api-dependencies.js';
-import { Answers, flag, reason } from '../http/schemas.js';
-import { Context, type RequestContext } from '../http/request-context.js';
+import { Answers, Context, flag, reason, type RequestContext } from '../http/requests.js';
 import { Problem, refused } from '../problems/problem.js';
 
 const PAGE = 500;

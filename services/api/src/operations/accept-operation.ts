@@ -1,33 +1,22 @@
+import { setTimeout as delay } from 'node:timers/promises';
 import {
-  acceptanceFacts,
-  clusterStream,
-  decideOperation,
-  DuplicateFact,
-  makesCluster,
-  operationIdOf,
-  portsOfNode,
-  VersionConflict,
-  type Cluster,
-  type ClusterEvent,
-  type DeployClusterInput,
-  type EventStore,
-  type ExpectedVersion,
-  type OperationContext,
-  type OperationPlan,
-  type OperationRequest,
-  type RecordedFact,
+  acceptanceFacts, clusterStream, decideOperation, DuplicateFact, makesCluster, operationIdOf, portsOfNode, statusWord, VersionConflict, type Cluster,
+  type ClusterEvent, type DeployClusterInput, type EventStore, type ExpectedVersion, type OperationContext, type OperationPlan, type OperationRequest,
+  type OperatorVerb, type RecordedFact,
 } from '@holdfast/domain';
 import { digestOf } from '@holdfast/infra/digest';
 import { operationNamed, planOperation } from '@holdfast/workflows/operations';
+import { Inject, Injectable } from '@nestjs/common';
 import { v4, v5 } from 'uuid';
 import { z } from 'zod';
+import { READ_MODELS, TEMPORAL_GATEWAY, type ReadModels } from '../api-dependencies.js';
 import type { Offers } from '../catalogue/offers.js';
 import { addressToReach, callerAt, clusterIdFor, type ClusterLocator, type ExistingHistory } from '../clusters/cluster-locator.js';
-import type { RequestContext } from '../http/request-context.js';
-import { Problem, refused } from '../problems/problem.js';
+import type { RequestContext } from '../http/requests.js';
+import { Problem, refused, unavailable } from '../problems/problem.js';
+import { AnswerRefused, TemporalUnavailable, type OperationStarter, type TemporalGateway } from '../temporal/temporal-gateway.js';
 import { operationKind } from './operation-request.js';
-import type { OperationAnswers } from './operation-answers.js';
-import type { OperationStarter } from './operation-starter.js';
+import { OperationReader, stateOf, type OperationHistory } from './view-operation.js';
 
 /** The body of a 202 response. It is built only from the acceptance facts, so a retry always gets the same response. */
 export const acceptedOperation = z
@@ -218,3 +207,70 @@ const uniqueIn = ({ kind, context }: OperationOrder): string => {
   const { actor, method, path, idempotencyKey } = context;
   return idempotencyKey === undefined ? v4() : v5(JSON.stringify([kind, actor, method, path, idempotencyKey]), OPERATION_NAMESPACE);
 };
+
+/** A delayed answer expires, because it may no longer reflect the operator's intent. */
+const ANSWER_VALID_MS = 15_000;
+/** How long a request waits for a cancelled operation to finish its undo. */
+const END_WAIT_MS = 20_000;
+const END_INTERVAL_MS = 200;
+
+/** An operator's answer. `step` defaults to the current step for `cancel`, and is required otherwise. */
+export interface GivenAnswer {
+  readonly verb: OperatorVerb;
+  readonly actor: string;
+  readonly step?: string | undefined;
+  readonly reason?: string | undefined;
+}
+
+/** Sends operators' answers to running operations. */
+@Injectable()
+export class OperationAnswers {
+  constructor(
+    @Inject(OperationReader) private readonly reader: OperationReader,
+    @Inject(READ_MODELS) private readonly readModels: ReadModels,
+    @Inject(TEMPORAL_GATEWAY) private readonly temporal: TemporalGateway,
+  ) {}
+
+  /** Returns the step that the answer applied to. Throws a Problem if the answer is refused. */
+  async give(operationId: string, { verb, actor, step: meant, reason }: GivenAnswer): Promise<string> {
+    const operation = await this.reader.read(operationId);
+    if (operation.end !== undefined) throw new Problem(409, 'operation-ended', `Operation ${operationId} has ended: ${stateOf(operation)}.`);
+    if (meant === undefined && verb !== 'cancel') {
+      const at = currentStep(operation);
+      throw new Problem(422, 'step-required', `Say which step is meant: the operation is at ${at}.`, { errors: [{ field: 'step', code: 'step-required', detail: `It is at ${at}.` }] });
+    }
+    const step = meant ?? currentStep(operation);
+    const expiresAt = new Date(Date.now() + ANSWER_VALID_MS).toISOString();
+    try {
+      await this.temporal.answer({ operationId, step, verb, actor, ...(reason === undefined ? {} : { reason }), expiresAt, nonce: v4() });
+    } catch (error) {
+      if (error instanceof AnswerRefused) throw new Problem(409, error.code, error.message, { operationId });
+      if (error instanceof TemporalUnavailable) throw unavailable('temporal-unavailable', error.message);
+      throw error;
+    }
+    return step;
+  }
+
+  /**
+   * Cancels the operation that blocks a failover, and waits until it ends. Returns false if the primary is healthy or already being replaced, or the cluster
+   * is being deleted. Throws a Problem if the operation is past its point of no return or does not end within END_WAIT_MS.
+   */
+  async makeWay(clusterId: string, cluster: Cluster, by: Pick<GivenAnswer, 'actor' | 'reason'>): Promise<boolean> {
+    if (cluster.status === 'absent' || cluster.busyWith === undefined) return false;
+    const { operationId, kind } = cluster.busyWith;
+    const primary = cluster.nodes.find(({ role }) => role === 'primary');
+    const { nodes, lostAt } = await this.readModels.readingsOf(clusterId);
+    const serves = lostAt === undefined && nodes.some(({ nodeId, condition }) => nodeId === primary?.id && condition === 'healthy');
+    if (primary === undefined || serves || operationNamed(kind).takesOver === true || statusWord(cluster) === 'deleting') return false;
+    const { journal } = await this.reader.read(operationId);
+    if (journal.pointOfNoReturnPassed) throw new Problem(409, 'cluster-busy', `${kind} has passed its point of no return, and has to end before a replica can take over.`, { operationId });
+    if (!journal.undoing && !journal.answers.some(({ verb }) => verb === 'cancel')) await this.give(operationId, { ...by, verb: 'cancel' });
+    for (const deadline = performance.now() + END_WAIT_MS; performance.now() < deadline; await delay(END_INTERVAL_MS)) {
+      if ((await this.reader.read(operationId)).end !== undefined) return true;
+    }
+    throw new Problem(409, 'cluster-busy', `${kind} is being undone, so that a replica can take over. Run this again when it has ended.`, { operationId });
+  }
+}
+
+/** Returns the stuck step, otherwise the last step started, otherwise the first step of the plan. */
+const currentStep = ({ journal, accepted }: OperationHistory): string => journal.stuck?.step ?? journal.steps.at(-1)?.name ?? accepted.data.plan.steps[0]?.name ?? '';

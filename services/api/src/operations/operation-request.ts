@@ -2,7 +2,7 @@ import { ALLOWLIST_ENTRIES_MAX, findNode, type Cluster, type OperationRequest } 
 import { canonicalNetworks } from '@holdfast/infra/networks';
 import { isAboutNode, OPERATIONS, type Field, type Operation } from '@holdfast/workflows/operations';
 import { z } from 'zod';
-import { reason } from '../http/schemas.js';
+import { reason } from '../http/requests.js';
 
 /** Names of all operations, for response schemas. */
 export const operationKind = z.enum(OPERATIONS.map(({ name }) => name)).meta({ id: 'OperationKind' });

@@ -11,16 +11,14 @@ import { Offers } from '../catalogue/offers.js';
 import { ClusterLocator } from '../clusters/cluster-locator.js';
 import { ClustersModule } from '../clusters/clusters.module.js';
 import { waitFor } from '../facts/wait-for-position.js';
-import { Context, type RequestContext } from '../http/request-context.js';
-import { Answers, flag, listOf, pageFields, pageOf, reason, validated } from '../http/schemas.js';
+import { Answers, Context, flag, listOf, pageFields, pageOf, reason, validated, type RequestContext } from '../http/requests.js';
 import { notFound, Problem } from '../problems/problem.js';
 import { failoverReport, type FailoverReport } from '../views/cluster.view.js';
 import { operationRow, operationState, operationView, operatorVerb, planAnswer, type OperationRow, type OperationView, type PlanAnswer } from '../views/operation.view.js';
-import { acceptedOperation, OperationAcceptance, OperationPlanner, type AcceptedOperation } from './accept-operation.js';
-import { OperationAnswers } from './operation-answers.js';
+import { acceptedOperation, OperationAcceptance, OperationAnswers, OperationPlanner, type AcceptedOperation } from './accept-operation.js';
 import { OperationReader, reportFailover, viewOperation } from './view-operation.js';
 import { bodyOf, confirmedQuery, pascalCase, planOrderOf, requestOf, type RequestBody } from './operation-request.js';
-import { OperationStarter } from './operation-starter.js';
+import { OperationStarter } from '../temporal/temporal-gateway.js';
 
 /** How far a report looks ahead for the fact that the old primary has rejoined. */
 const REPORT_FACTS_MAX = 1_000;

@@ -6,7 +6,7 @@ import { collectDefaultMetrics, Histogram, Registry } from 'prom-client';
 import { z } from 'zod';
 import { routeKey } from '../access/permissions.js';
 import { EVENT_STORE, READ_MODELS, TEMPORAL_GATEWAY, type ReadModels } from '../api-dependencies.js';
-import { Answers } from '../http/schemas.js';
+import { Answers } from '../http/requests.js';
 import type { TemporalGateway } from '../temporal/temporal-gateway.js';
 
 /** A part that answers later than this counts as unavailable. */

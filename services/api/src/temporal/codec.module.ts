@@ -2,7 +2,7 @@ import { Body, Controller, Get, Inject, Module, Post } from '@nestjs/common';
 import { ApiProduces, ApiTags } from '@nestjs/swagger';
 import { z } from 'zod';
 import { TEMPORAL_GATEWAY } from '../api-dependencies.js';
-import { Answers } from '../http/schemas.js';
+import { Answers } from '../http/requests.js';
 import { Problem } from '../problems/problem.js';
 import type { PayloadJson, TemporalGateway } from './temporal-gateway.js';
 

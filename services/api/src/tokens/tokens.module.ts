@@ -5,10 +5,8 @@ import { Body, Controller, Delete, Get, Inject, Injectable, Module, Param, Post,
 import { ApiTags } from '@nestjs/swagger';
 import type { FastifyRequest } from 'fastify';
 import { z } from 'zod';
-import { bearerIn } from '../access/access.hook.js';
-import { ALL_PERMISSIONS } from '../access/permissions.js';
-import { Context, type RequestContext } from '../http/request-context.js';
-import { Answers, instant, reason } from '../http/schemas.js';
+import { ALL_PERMISSIONS, bearerIn } from '../access/permissions.js';
+import { Answers, Context, instant, reason, type RequestContext } from '../http/requests.js';
 import { notFound, Problem } from '../problems/problem.js';
 
 export interface TokenWish {

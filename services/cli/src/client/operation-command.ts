@@ -1,7 +1,6 @@
 import { setTimeout as delay } from 'node:timers/promises';
 import { InvalidArgumentError, Option } from 'commander';
-import { confirmName } from '../ask.js';
-import type { CliContext } from '../context.js';
+import { confirmName, type CliContext } from '../context.js';
 import { escapeLine, showDuration } from '../output/format.js';
 import { paintState, progressText, renderOperation, renderPlan } from '../output/render-operation.js';
 import { CliFailure, EXIT, type ExitCode } from '../problem.js';

@@ -1,12 +1,11 @@
 import { InvalidArgumentError, Option, type Command } from 'commander';
-import { HoldfastApi, listOptions, pageQuery, type ClusterView, type FailoverReport, type ListOptions } from '../client/holdfast-api.js';
+import { HoldfastApi, listOptions, pageQuery, type ClusterView, type FailoverReport, type ListOptions, type NodeView } from '../client/holdfast-api.js';
+import type { CliContext } from '../context.js';
 import type { Leaf, Running } from '../leaf.js';
 import { addWithOperations } from '../operations/add-with-operations.js';
-import { escapeLine, showTime } from '../output/format.js';
+import { escapeLine, millisecondsOf, renderTable, showBytes, showTime, type Column } from '../output/format.js';
 import { CliFailure, EXIT } from '../problem.js';
 import { showCredentials } from './credentials.js';
-import { alternativeNames, autoFailover, autoReplace, maintainCluster, protectCluster, supportLevel } from './settings.js';
-import { paintClusterStatus, paintHealth, renderCluster } from './render-cluster.js';
 
 export const addClusterCommands = (program: Command, running: Running, verb?: string): Promise<void> => {
   const noun = program.command('clusters').summary('Clusters: deploy, look at, connect to, protect, configure, fail over, repair, stop, start, delete').description('Clusters: deploy, look at, connect to, protect, configure, fail over, repair, stop, start, delete.');
@@ -113,4 +112,235 @@ const renderReport = ({ problem, fencing, loss, kept, oldPrimary = 'unknown', ne
     Phases: report.phases.map(({ name, status, durationMs }) => `${name.padEnd(17)}${String(durationMs ?? '-').padStart(6)} ms${status === 'completed' ? '' : `, ${status}`}`),
   };
   return Object.entries(sections).flatMap(([title, lines = []]) => lines.map((line, at) => `${(at === 0 ? title : '').padEnd(13)}${escapeLine(line)}\n`)).join('');
+};
+
+export const addNodeCommands = (program: Command, running: Running, verb?: string): Promise<void> => {
+  const noun = program.command('nodes').summary('Nodes of a cluster: add, promote, drain, reboot, remove').description('Nodes of a cluster: add, promote, drain, reboot, remove.');
+  return addWithOperations(noun, running, verb, [listNodes, maintainNode]);
+};
+
+const listNodes: Leaf<object> = {
+  usage: 'list <cluster>',
+  summary: "List a cluster's nodes",
+  examples: ['./holdfast nodes list shop', './holdfast nodes list shop --json'],
+  run: async (context, [cluster = '']) => {
+    const api = new HoldfastApi(context);
+    const answer = await api.answer(api.http.GET('/v1/clusters/{cluster}/nodes', { params: { path: { cluster } } }));
+    context.rows(answer.items, nodeColumns, answer);
+  },
+};
+
+const TONES = { running: 'green', deploying: 'yellow', changing: 'yellow', 'failing-over': 'red', stopping: 'yellow', stopped: 'dim', starting: 'yellow', deleting: 'yellow', deleted: 'dim' } as const;
+
+const paintClusterStatus = (context: CliContext, status: string, text = status): string => {
+  const tone = TONES[status as keyof typeof TONES] as (typeof TONES)[keyof typeof TONES] | undefined;
+  return tone === undefined ? text : context.paint(tone, text);
+};
+
+const HEALTH_TONES = { healthy: 'green', degraded: 'red', unknown: 'yellow' } as const;
+
+const paintHealth = (context: CliContext, health: string, text = health): string => {
+  const tone = HEALTH_TONES[health as keyof typeof HEALTH_TONES] as (typeof HEALTH_TONES)[keyof typeof HEALTH_TONES] | undefined;
+  return tone === undefined ? text : context.paint(tone, text);
+};
+
+/** Such as `shard-primary 2, 5461 slots`. */
+const roleOf = ({ role, shard, slots }: NodeView): string => `${role}${shard === undefined ? '' : ` ${shard}`}${slots === undefined ? '' : `, ${slots} slots`}`;
+
+const nodeColumns: readonly Column<NodeView>[] = [
+  { header: 'node', cell: (node) => node.name },
+  { header: 'role', cell: (node) => roleOf(node) },
+  { header: 'status', cell: (node) => [node.status, ...(node.drained === true ? ['drained'] : []), ...(node.maintenance === undefined ? [] : ['in maintenance'])].join(', ') },
+  { header: 'address', cell: (node) => (node.address === undefined ? undefined : `${node.address}:${node.port}`) },
+  { header: 'plan', cell: (node) => node.plan },
+  { header: 'id', cell: (node) => node.id },
+  { header: 'health', cell: (node) => node.health?.condition },
+];
+
+const addressLines = (endpoint: ClusterView['endpoint']): string[] => [
+  `Read-write    ${endpoint === undefined ? '-' : `${endpoint.address}:${endpoint.readWritePort} → ${endpoint.readWriteNode ?? 'nobody'}`}`,
+  `Read-only     ${endpoint === undefined ? '-' : `${endpoint.address}:${endpoint.readOnlyPort} → ${endpoint.readOnlyNodes.join(', ') || 'nobody'}`}`,
+  ...(endpoint?.pooledPort === undefined ? [] : [`Pooled        ${endpoint.address}:${endpoint.pooledPort} → ${endpoint.readWriteNode ?? 'nobody'}`]),
+];
+
+/** Such as `degraded since 12:00:01: pg-3f9a1c: it does not answer …`, and what to do. */
+const healthLines = ({ health }: ClusterView, context: CliContext): string => {
+  if (health === undefined) return '';
+  const since = health.since === undefined ? '' : ` since ${showTime(health.since, context.atTerminal)}`;
+  const seen = `\nHealth        ${paintHealth(context, health.state)}${since}${health.evidence === undefined ? '' : `: ${escapeLine(health.evidence)}`}`;
+  return health.advice === undefined ? seen : `${seen}\nWhat to do    ${escapeLine(health.advice)}`;
+};
+
+type Note = NonNullable<ClusterView['settingsChanged']>[string];
+
+/** ` (token:ana, 2026-12-17 18:00:01.000: live)`. */
+const noteText = (note: Note | undefined, context: CliContext): string =>
+  note === undefined ? '' : ` (${note.by}, ${showTime(note.at, context.atTerminal)}${note.reason === undefined ? '' : `: ${note.reason}`})`;
+
+const failoverLine = ({ autoFailover, leased, maxLossBytes = 0, failoversPerHour, replication, settingsChanged = {} }: ClusterView, context: CliContext): string => {
+  if (autoFailover !== true) return `Failover      only by a person${noteText(settingsChanged['autoFailover'], context)}`;
+  return `Failover      automatic${leased === true ? ', also when the primary’s machine is silent' : ''}, ${failoversPerHour} an hour at most${replication === 'async' ? `, with a known loss of at most ${showBytes(maxLossBytes)}` : ''}`;
+};
+
+const replacementLines = ({ replaceAfterMs, settingsChanged = {} }: ClusterView, context: CliContext): string[] =>
+  replaceAfterMs === undefined ? [] : [`Lost nodes    replaced ${replaceAfterMs === 0 ? 'only by a person' : `after ${Math.ceil(replaceAfterMs / 60_000)} min`}${noteText(settingsChanged['replaceAfterMs'], context)}`];
+
+const maintenanceLines = (cluster: ClusterView, context: CliContext): string[] =>
+  [{ name: 'whole cluster', maintenance: cluster.maintenance }, ...cluster.nodes].flatMap(({ name, maintenance }) =>
+    maintenance === undefined ? [] : [`Maintenance   ${name} until ${showTime(maintenance.until, context.atTerminal)}${noteText(maintenance, context)}`],
+  );
+
+const asideLines = ({ name, aside }: ClusterView): string[] => {
+  if (aside === undefined) return [];
+  const holds = aside.servedUntil === undefined ? 'the copy of a restore in place' : `the data of ${aside.servedUntil}; ./holdfast backups revert ${name} goes back to it, ./holdfast backups accept ${name} destroys it`;
+  return [`Set aside     ${aside.nodes.join(', ')}: ${holds}`];
+};
+
+/** Summary, endpoints, running operation, health with what to do, nodes. */
+const renderCluster = (cluster: ClusterView, context: CliContext, at: string | undefined): string => {
+  const { endpoint, operation, backups } = cluster;
+  const parameters = Object.entries(cluster.parameters);
+  const lines = [
+    ...(at === undefined ? [] : [`As it was at ${at}`]),
+    `Cluster       ${cluster.name} (${cluster.id})`,
+    `Engine        ${cluster.engine} ${cluster.version}, ${cluster.mode}, ${cluster.replication}`,
+    `Machines      ${cluster.provider}/${cluster.region}, ${cluster.plan}`,
+    ...(cluster.seeds === undefined ? addressLines(endpoint) : [`Seeds         ${cluster.seeds.join(', ') || '-'}`]),
+    `Protection    ${cluster.terminationProtection ? 'on: it cannot be deleted' : 'off'}${noteText(cluster.settingsChanged?.['terminationProtection'], context)}`,
+    ...(cluster.autoFailover === undefined ? [] : [failoverLine(cluster, context)]),
+    ...replacementLines(cluster, context),
+    ...(backups === undefined ? [] : [`Backups       ${backups.summary}${backups.failingSince === undefined ? '' : `; FAILING since ${backups.failingSince}: ./holdfast backups show ${cluster.name}`}`]),
+    ...maintenanceLines(cluster, context),
+    ...asideLines(cluster),
+    ...cluster.nodes.flatMap(({ name, address, inspectionPort }) => (inspectionPort === undefined ? [] : [`Inspection    ${address}:${inspectionPort}, until ./holdfast nodes end-inspection ${name}`])),
+    ...(cluster.alternativeNames.length === 0 ? [] : [`Names         ${cluster.alternativeNames.join(', ')}`]),
+    ...(parameters.length === 0 ? [] : [`Parameters    ${parameters.map(([name, value]) => `${name}=${value}`).join(', ')}`]),
+    `Operation     ${operation === undefined ? 'none' : `${operation.kind} (${operation.id})`}`,
+  ].map(escapeLine);
+  const nodes = renderTable(cluster.nodes, nodeColumns, { terminal: context.atTerminal, headers: context.options.headers !== false });
+  return `${lines.join('\n')}\nStatus        ${paintClusterStatus(context, cluster.status)}${healthLines(cluster, context)}\n\n${nodes}`;
+};
+
+/** Throws unless the word is `on` or `off`. */
+const onOrOff = (name: string, word: string): boolean => {
+  if (word === 'on' || word === 'off') return word === 'on';
+  throw new CliFailure(EXIT.refused, { title: 'The command is malformed', code: 'malformed-command', detail: `${name} is on or off, not ${JSON.stringify(word)}.` });
+};
+
+/** Undefined settings are not sent and remain unchanged. */
+const change = async (context: CliContext, cluster: string, settings: Readonly<Record<string, unknown>>): Promise<void> => {
+  const api = new HoldfastApi(context);
+  context.document(await api.answer(api.http.PUT('/v1/clusters/{cluster}/settings', { params: { path: { cluster } }, body: settings })));
+};
+
+/** `0`, `512KiB`, `64MiB`, `1GiB`. */
+const bytesOf = (text: string): number => {
+  const [, amount, unit = ''] = /^(\d+)(KiB|MiB|GiB|)$/.exec(text) ?? [];
+  if (amount === undefined) throw new InvalidArgumentError('Expected a number of bytes, or a size such as 64MiB.');
+  return Number(amount) * 1024 ** ['', 'KiB', 'MiB', 'GiB'].indexOf(unit);
+};
+
+const reasonOption = (): Option => new Option('--reason <text>', 'why; it goes into the facts');
+
+const protectCluster: Leaf<{ reason?: string }> = {
+  usage: 'protect <cluster> <on|off>',
+  summary: 'Turn termination protection on or off: a protected cluster cannot be deleted',
+  examples: ['./holdfast clusters protect shop on', './holdfast clusters protect shop off --reason "moved to the new one"'],
+  options: [reasonOption()],
+  run: async (context, [cluster = '', word = ''], { reason }) => {
+    await change(context, cluster, { terminationProtection: onOrOff('Termination protection', word), reason });
+    context.print(`Termination protection of ${cluster} is ${word}.\n`);
+  },
+};
+
+const autoFailover: Leaf<{ reason?: string; maxLoss?: number; perHour?: number }> = {
+  usage: 'auto-failover <cluster> <on|off>',
+  summary: 'Turn automatic failover on or off, and set its limits: a replica takes over from a primary that is lost',
+  examples: [
+    './holdfast clusters auto-failover shop off --reason "maintenance of the network"',
+    './holdfast clusters auto-failover shop on',
+    './holdfast clusters auto-failover shop on --max-loss 64MiB --per-hour 5',
+  ],
+  options: [
+    new Option('--max-loss <size>', 'asynchronous clusters: how much log an automatic failover may lose, such as 0 or 64MiB').argParser(bytesOf),
+    new Option('--per-hour <number>', 'so many failovers within an hour, then a person is asked').argParser(Number),
+    reasonOption(),
+  ],
+  run: async (context, [cluster = '', word = ''], { maxLoss: maxLossBytes, perHour: failoversPerHour, reason }) => {
+    await change(context, cluster, { autoFailover: onOrOff('Automatic failover', word), maxLossBytes, failoversPerHour, reason });
+    context.print(`Automatic failover of ${cluster} is ${word}.\n`);
+  },
+};
+
+const autoReplace: Leaf<{ reason?: string; after: number }> = {
+  usage: 'auto-replace <cluster> <on|off>',
+  summary: 'Turn automatic replacement on or off: a lost member of a group, or replica of a shard, is replaced by a new node',
+  examples: ['./holdfast clusters auto-replace cache on --after 10m', './holdfast clusters auto-replace cache off --reason "no spare hosts"'],
+  options: [new Option('--after <duration>', 'how long a node must have been silent').argParser(millisecondsOf).default(1_800_000, '30m'), reasonOption()],
+  run: async (context, [cluster = '', word = ''], { after, reason }) => {
+    await change(context, cluster, { replaceAfterMs: onOrOff('Automatic replacement', word) ? Math.max(1, after) : 0, reason });
+    context.print(`Automatic replacement of lost nodes of ${cluster} is ${word}.\n`);
+  },
+};
+
+const alternativeNames: Leaf<{ reason?: string }> = {
+  usage: 'names <cluster> [names...]',
+  summary: 'Set the DNS names and addresses that certificates include in addition to those of the machines',
+  examples: ['./holdfast clusters names shop db.example.com 203.0.113.10', './holdfast clusters names shop     # none'],
+  options: [reasonOption()],
+  run: async (context, [cluster = '', ...names], { reason }) => {
+    await change(context, cluster, { alternativeNames: names, reason });
+    context.print(`Alternative names of ${cluster}: ${names.join(', ') || 'none'}. Certificates that lack one are renewed by themselves.\n`);
+  },
+};
+
+interface Options {
+  readonly for: number;
+  readonly reason?: string;
+}
+
+const options = (): Option[] => [
+  new Option('--for <duration>', 'how long; it ends automatically').argParser(millisecondsOf).default(3_600_000, '1h'),
+  new Option('--reason <text>', 'the reason, for the person on call; required to start maintenance'),
+];
+
+const maintain = async (context: CliContext, { cluster, node }: { readonly cluster: string; readonly node?: string }, word: string, { for: forMs, reason }: Options): Promise<void> => {
+  const isOn = onOrOff('Maintenance', word);
+  const api = new HoldfastApi(context);
+  const body = { forMs: isOn ? forMs : 0, ...(node === undefined ? {} : { node }), ...(reason === undefined ? {} : { reason }) };
+  const view = await api.answer(api.http.PUT('/v1/clusters/{cluster}/maintenance', { params: { path: { cluster } }, body }));
+  context.document(view);
+  const subject = node === undefined ? view : view.nodes.find(({ id, name }) => id === node || name === node);
+  context.print(isOn ? `${node ?? cluster} is in maintenance until ${subject?.maintenance?.until}: no failover or repair begins by itself.\n` : `Maintenance of ${node ?? cluster} is over.\n`);
+};
+
+const maintainCluster: Leaf<Options> = {
+  usage: 'maintenance <cluster> <on|off>',
+  summary: 'Temporarily suspend automatic failover and repair of a cluster',
+  examples: ['./holdfast clusters maintenance shop on --for 2h --reason "new switch"', './holdfast clusters maintenance shop off'],
+  options: options(),
+  run: (context, [cluster = '', word = ''], given) => maintain(context, { cluster }, word, given),
+};
+
+const maintainNode: Leaf<Options & { readonly cluster?: string }> = {
+  usage: 'maintenance <node> <on|off>',
+  summary: 'Let the watcher leave a node alone for a while: it is not repaired, nor replaced where it is the primary',
+  examples: ['./holdfast nodes maintenance pg-3f9a1c on --for 30m --reason "new disk"', './holdfast nodes maintenance pg-3f9a1c off'],
+  options: options(),
+  run: async (context, [node = '', word = ''], given) => {
+    const api = new HoldfastApi(context);
+    const found = await api.answer(api.http.GET('/v1/nodes/{node}', { params: { path: { node } } }));
+    await maintain(context, { cluster: found.cluster.id, node }, word, given);
+  },
+};
+
+const supportLevel: Leaf<{ reason?: string }> = {
+  usage: 'support <cluster> <1|2|3>',
+  summary: 'Set the support level, once a month: remote backups are kept for 7, 14 or 30 days, and 0, 2 or 4 local ones',
+  examples: ['./holdfast clusters support shop 2'],
+  options: [reasonOption()],
+  run: async (context, [cluster = '', level = ''], { reason }) => {
+    await change(context, cluster, { supportLevel: Number(level), reason });
+    context.print(`The support level of ${cluster} is ${level}. It applies to backups that are taken from now on.\n`);
+  },
 };

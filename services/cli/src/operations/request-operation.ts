@@ -1,9 +1,9 @@
-import { Option, InvalidArgumentError, type Command } from 'commander';
-import { isAboutNode, OPERATIONS, type Field, type Operation } from '@holdfast/workflows/operations';
-import { millisecondsOf } from '../output/format.js';
+import { isAboutNode, OPERATIONS, restrictAccess, type Field, type Operation } from '@holdfast/workflows/operations';
+import { InvalidArgumentError, Option, type Command } from 'commander';
 import { HoldfastApi, type AcceptedOperation, type PlanAnswer } from '../client/holdfast-api.js';
 import { operationOptions, requestOperation, type OperationOptions } from '../client/operation-command.js';
 import { addLeaf, type Leaf, type Running } from '../leaf.js';
+import { escapeLine, millisecondsOf } from '../output/format.js';
 
 /** Adds the operation commands of a command group, such as `promote <node>` to `nodes`. */
 export const addOperationsOf = (noun: Command, running: Running): void => {
@@ -15,7 +15,7 @@ export const addOperationsOf = (noun: Command, running: Running): void => {
 type Values = OperationOptions & { readonly cluster?: string } & Readonly<Record<string, unknown>>;
 
 /** The command of one operation, made from its declaration: shows the plan, asks for the name, sends the request, and follows the operation. */
-export const leafOf = (operation: Operation): Leaf<Values> => {
+const leafOf = (operation: Operation): Leaf<Values> => {
   const [noun = '', ...usage] = operation.command.split(' ');
   const argument = operation.command.slice(operation.command.indexOf('<') + 1, -1);
   const aboutNode = isAboutNode(operation);
@@ -98,4 +98,35 @@ const clusterOfNode = async (api: HoldfastApi, node: string, given: string | und
   if (given !== undefined) return given;
   const found = await api.answer(api.http.GET('/v1/nodes/{node}', { params: { path: { node } } }));
   return found.cluster.id;
+};
+
+const listAllowed: Leaf<object> = {
+  usage: 'list <cluster>',
+  summary: 'List the addresses and ranges that may connect to a cluster, one per line',
+  examples: ['./holdfast access list shop', './holdfast access allow shop $(./holdfast access list shop) 203.0.113.5'],
+  run: async (context, [cluster = '']) => {
+    const api = new HoldfastApi(context);
+    const answer = await api.answer(api.http.GET('/v1/clusters/{cluster}/allowlist', { params: { path: { cluster } } }));
+    const { allow, you, youMayConnect, notYetOn } = answer;
+    context.document(answer);
+    context.print(allow.map((network) => `${network}\n`).join(''));
+    if (allow.length === 0) context.say(`Everybody may connect to ${escapeLine(cluster)}.`);
+    if (you !== undefined) context.say(`You would connect from ${you}, which is ${youMayConnect === true ? '' : 'not '}allowed.`);
+    if (notYetOn.length > 0) context.say(`The list is not yet enforced on ${notYetOn.join(', ')}, which did not answer.`);
+  },
+};
+
+/** The same operation with an empty list. */
+const openCluster = (): Leaf<Parameters<ReturnType<typeof leafOf>['run']>[2]> => ({
+  ...leafOf(restrictAccess),
+  usage: 'open <cluster>',
+  summary: 'Remove the allowlist, so that any address can connect',
+  examples: ['./holdfast access open shop --plan-only', './holdfast access open shop --reason "behind a firewall now"'],
+});
+
+export const addAccessCommands = (program: Command, running: Running): void => {
+  const noun = program.command('access').summary('Who may connect to a cluster: allow, list, open').description('Who may connect to a cluster: allow, list, open.');
+  addOperationsOf(noun, running);
+  addLeaf(noun, running, listAllowed);
+  addLeaf(noun, running, openCluster());
 };

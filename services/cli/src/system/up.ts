@@ -6,8 +6,7 @@ import { readConfiguration, refuseWhileRecovering, resolveHome } from '@holdfast
 import { PostgresEventStore } from '@holdfast/infra/event-store-postgres';
 import { ensureNewestPostgresql, ensureTools, missingTools } from '@holdfast/infra/toolchain';
 import { Option, type Command } from 'commander';
-import { agree } from '../ask.js';
-import type { CliContext } from '../context.js';
+import { agree, type CliContext } from '../context.js';
 import { addLeaf, type Leaf, type Running } from '../leaf.js';
 import { CliFailure, EXIT } from '../problem.js';
 import { startMachines } from '../stack/machines.js';

@@ -1,6 +1,6 @@
-import { jest } from '@jest/globals';
 import type { OperationWorkflowInput } from '@holdfast/workflows/contracts';
-import { OperationStarter, type StartWorkflow } from './operation-starter.js';
+import { jest } from '@jest/globals';
+import { OperationStarter, type StartWorkflow } from './temporal-gateway.js';
 
 const input = (operationId: string): OperationWorkflowInput => ({ operationId }) as OperationWorkflowInput;
 const settle = (): Promise<void> => new Promise((resolve) => setTimeout(resolve, 10));
