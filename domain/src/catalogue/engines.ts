@@ -80,7 +80,7 @@ const POSTGRESQL_CAPABILITIES: EngineCapabilities = {
   sharding: 'not-in-engine',
   pointInTimeRecovery: 'works',
   onlineAdd: 'works',
-  allowlist: 'not-built',
+  allowlist: 'works',
   pool: 'works',
 };
 
@@ -106,7 +106,7 @@ const POSTGRESQL_FAMILY: readonly CatalogueEngine[] = [
     title: 'Hydra',
     description: 'Columnar PostgreSQL.',
     versions: ['1'],
-    capabilities: { ...POSTGRESQL_CAPABILITIES, modes: NOTHING_BUILT.modes, encryption: NOTHING_BUILT.encryption, replication: { async: 'not-built', sync: 'not-built' }, pointInTimeRecovery: 'not-built', onlineAdd: 'not-built', pool: 'not-built' },
+    capabilities: { ...POSTGRESQL_CAPABILITIES, modes: NOTHING_BUILT.modes, encryption: NOTHING_BUILT.encryption, replication: { async: 'not-built', sync: 'not-built' }, pointInTimeRecovery: 'not-built', onlineAdd: 'not-built', allowlist: 'not-built', pool: 'not-built' },
     notDeployable: 'No source of these machines has its package: Debian has none in any release. Its makers publish a container image and its sources.',
   },
 ];
@@ -139,6 +139,7 @@ const MYSQL_CAPABILITIES: EngineCapabilities = {
   encryption: { single: 'works', 'primary-replica': 'works', 'multi-primary': 'works', sharded: 'not-in-engine' },
   pointInTimeRecovery: 'works',
   onlineAdd: 'works',
+  allowlist: 'works',
   pool: 'not-built',
 };
 
@@ -191,6 +192,7 @@ const REDIS_CAPABILITIES: EngineCapabilities = {
   sharding: 'works',
   pointInTimeRecovery: 'not-in-engine',
   onlineAdd: 'works',
+  allowlist: 'works',
 };
 
 const NO_KEYDB =

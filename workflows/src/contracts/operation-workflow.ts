@@ -87,7 +87,7 @@ export const SEARCH_ATTRIBUTES = {
   stuck: 'HoldfastStuck',
 } as const;
 
-/** Short and idempotent: run as local activities, so that a step costs few milliseconds (stack.md: 8 ms against 33 ms). */
+/** Short and idempotent: run as local activities, so that a step costs few milliseconds (8 ms against 33 ms). */
 export interface JournalActivities {
   /**
    * Appends to the operation's stream. Each entry carries a key that is unique within the operation; the fact's id is made

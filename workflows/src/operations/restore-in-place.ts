@@ -27,7 +27,7 @@ export const restoreInPlace = operation<typeof RESTORE_POINT, { readonly backup:
   refuse: ({ cluster }) => {
     const { name, mode, aside } = cluster;
     if (mode === 'sharded') return conflict('no-endpoint', `Clients of the sharded cluster ${name} connect to its nodes, so its addresses cannot be kept. Restore it as a new cluster, with --name.`);
-    return aside === undefined ? refuseSwap(cluster) : conflict('restore-not-accepted', `Cluster ${name} has a restore in place that is not accepted. When it has ended, run ./holdfast backups accept ${name}.`);
+    return aside === undefined ? refuseSwap(cluster) : conflict('restore-not-accepted', `Cluster ${name} has a restore in place that is not accepted. ./holdfast backups accept ${name} destroys the data that is set aside; to keep that data instead, first run ./holdfast backups revert ${name}.`);
   },
   runbook: (given) => {
     const { cluster, input: { backup: backupId, backupAt, at }, step, forwardStep } = given;
