@@ -7,8 +7,8 @@ import { DeleteObjectCommand, GetObjectRetentionCommand, ListMultipartUploadsCom
 import { afterAll, beforeAll, expect, it, jest } from '@jest/globals';
 import { backupsStream, operationStream, readBackups, servingPrimaryOf, type ExistingCluster } from '@holdfast/domain';
 import { processIds, readProc, sendSignal } from '@holdfast/infra/processes';
-import { LocalProvider } from '@holdfast/infra/providers/local';
 import { Client } from 'pg';
+import { localProviderOf } from '../chaos/crashes.js';
 import { backupsOf, run } from '../support/backups.js';
 import { clientUrl } from '../support/client-url.js';
 import { holdsSoon } from '../support/holds-soon.js';
@@ -78,8 +78,8 @@ const KILLS = {
   node: async () => {
     const id = String(cluster.nodes.find(({ role }) => role === 'replica')?.id);
     const { processes } = await leftovers(stack, id);
-    signalAll(processes, 'SIGKILL');
-    await new LocalProvider({ rootDirectory: stack.configuration.machinesDirectory, toolsDirectory: stack.configuration.tools }).reboot(id);
+    for (const signal of ['SIGSTOP', 'SIGKILL'] as const) signalAll(processes, signal);
+    await localProviderOf(stack).reboot(id);
     return processes.length > 0;
   },
   worker: async () => {
