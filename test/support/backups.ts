@@ -1,3 +1,4 @@
+import { setTimeout as delay } from 'node:timers/promises';
 import type { BackupsView } from '../../services/api/src/views/backups.view.js';
 import { eventually } from './api-client.js';
 import type { TestStack } from './test-stack.js';
@@ -14,6 +15,7 @@ export const backupsOf = async (stack: TestStack, name: string): Promise<Backups
 /** Waits until the cluster has at least so many backups, all are proven, and nothing runs. Throws when an operation that Holdfast began for them has failed. */
 export const provenBackups = async (stack: TestStack, name: string, count: number): Promise<BackupsView> => {
   const { view, failed } = await eventually(`${name} has ${count} proven backups`, 400_000, async () => {
+    await delay(250);
     const operations = (await stack.api.get(`/operations?cluster=${name}&state=failed`)).body['items'] as unknown as { id: string; actor: string }[];
     const found = { view: await backupsOf(stack, name), failed: operations.find(({ actor }) => actor === 'system:backups') };
     const { items, operationId } = found.view;

@@ -1,6 +1,7 @@
 import { setTimeout as delay } from 'node:timers/promises';
 
-const LOOK_MS = 50;
+/** Longer in long waits, which would otherwise take the processor from the servers. */
+const pauseMs = (waitedMs: number): number => Math.min(Math.max(50, waitedMs / 20), 500);
 const LIMIT_MS = 30_000;
 
 /**
@@ -8,7 +9,7 @@ const LIMIT_MS = 30_000;
  * moment after it has happened. Past the limit the last failure stands.
  */
 export const holdsSoon = async (assertions: () => Promise<void>, limitMs = LIMIT_MS): Promise<void> => {
-  for (const deadline = performance.now() + limitMs; ; await delay(LOOK_MS)) {
+  for (const deadline = performance.now() + limitMs; ; await delay(pauseMs(performance.now() - deadline + limitMs))) {
     try {
       return await assertions();
     } catch (problem) {
