@@ -99,7 +99,7 @@ export class BackupActivitiesOnRepositories implements Omit<BackupActivities, ke
     const { id } = taken;
     const backup = backupOf(await access.record(({ started }) => (started?.backupId === id ? [{ type: 'BackupTaken', data: { backup: taken } }] : [])), id);
     const target = repositoryOf(await access.read(), backup);
-    await tolerating(async () => removeOtherAttempts(access, await access.open(target), cluster, backup));
+    await tolerating(async () => removeOtherAttempts(access, await access.open(target), cluster, { ...backup, ...(proof && { proof }) }));
     await tolerating(() => access.protect(target));
     if (proof) await this.publishProof(context, id, proof);
     const checked = backup.origin === 'last' ? ` ${proof?.detail ?? 'It was read back, but not restored: there was no room for a sandbox.'}` : '';

@@ -97,8 +97,12 @@ export const ensureManifestKey = ({ ports, clusterId }: BackupAccess): Promise<s
 const nameOf = async (access: BackupAccess, backupId: string, text: string): Promise<string> =>
   `${objectPrefix(backupId)}${createHmac('sha256', await ensureManifestKey(access)).update(`${backupId} ${text}`).digest('hex').slice(0, 32)}/${MANIFEST}`;
 
+/** The event store reorders keys. A recorded backup must get the same manifest again, since a second one may be locked before it can be removed. */
+const sortingKeys = (_: string, value: unknown): unknown =>
+  typeof value === 'object' && value !== null && !Array.isArray(value) ? Object.fromEntries(Object.entries(value).sort(([one], [other]) => (one < other ? -1 : 1))) : value;
+
 export const writeManifest = async (access: BackupAccess, repository: BackupRepository, cluster: ExistingCluster, backup: Backup): Promise<string> => {
-  const text = JSON.stringify({ backup, cluster: deploymentLike(cluster, backup) });
+  const text = JSON.stringify({ backup, cluster: deploymentLike(cluster, backup) }, sortingKeys);
   const name = await nameOf(access, backup.id, text);
   if ((await repository.list(name)).length === 0) await repository.writeText(name, text);
   return name;
