@@ -72,7 +72,7 @@ describe('add-node on real servers', () => {
     const at = await address();
     const node = (await readCluster(stack, 'grows')).nodes.find((each) => each.address === at);
     const drain = await stack.api.accepted('POST', `/clusters/grows/nodes/${node?.name}/drain`, { graceMs: 600_000 });
-    await eventually('it gets no new readers', 60_000, async () => (await readCluster(stack, 'grows')).endpoint?.readOnlyNodeIds.length === 1 || undefined);
+    await eventually('it gets no new readers', 60_000, async () => (await readCluster(stack, 'grows')).endpoint?.readOnlyNodeIds.includes(String(node?.id)) === false || undefined);
     // Time for a drain that does not wait to cut the reader off.
     await delay(2_000);
     expect([await address(), (await readCluster(stack, 'grows')).busyWith?.operationId]).toEqual([at, drain]);
