@@ -205,7 +205,9 @@ export const chooseRestorePoint = (subject: BackupSubject, asked: { readonly bac
   const span = spans.findLast(({ from, to }) => from <= at && at <= to);
   if (span !== undefined) return { backup: span.backup, ...(span.from !== span.to && { at }) };
   const nearest = [ends.findLast((to) => to < at), spans.find(({ from }) => from > at)?.from].filter((time) => time !== undefined);
-  return refuse('invalid', 'time-not-restorable', `Cluster ${subject.cluster.name} cannot be restored to ${at}. The nearest possible: ${nearest.join(' and ') || 'none'}.`, { nearest });
+  const isRecent = subject.backups.archiveId !== undefined && Math.abs(subject.now.getTime() - Date.parse(at)) < LISTING_AGE_MS_MAX && ends.every((to) => to < at);
+  const advice = isRecent ? ' The archived log is about a minute behind: try again then.' : '';
+  return refuse('invalid', 'time-not-restorable', `Cluster ${subject.cluster.name} cannot be restored to ${at}. The nearest possible: ${nearest.join(' and ') || 'none'}.${advice}`, { nearest });
 };
 
 /** How to deploy a cluster like the one that the backup was taken of. */

@@ -263,3 +263,8 @@ describe('an inspection', () => {
     expect(domain.restoreCommandFor(cluster, inspection)).toContain(`restore orders --backup b1 --at ${time(1.5)}`);
   });
 });
+
+it('a time that is not archived yet is refused with the advice to wait', () => {
+  const subject = { cluster: existing(...servingCluster()), backups: { ...having(backup(0)), archiveId: 's3' }, reading: {}, now: day(1) };
+  expect([1, 0.5].map((number) => JSON.stringify(domain.chooseRestorePoint(subject, { at: time(number) })).includes('try again'))).toEqual([true, false]);
+});

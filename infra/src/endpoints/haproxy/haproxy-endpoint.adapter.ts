@@ -14,6 +14,8 @@ const START_TIMEOUT_MS = 10_000;
 const START_LOOK_MS = 10;
 const ANSWER_TIMEOUT_MS = 5_000;
 const MANY_ANSWERS_TIMEOUT_MS = 60_000;
+/** So many fit into HAProxy's buffer of 16 kB. With longer input it was seen to reset the connection. */
+const COMMANDS_PER_CONNECTION = 150;
 const STOP_TIMEOUT_MS = 10_000;
 const LOG_LINES = 20;
 const ANSWER_SHOWN_MAX = 500;
@@ -136,8 +138,12 @@ export class HaproxyEndpoint implements EndpointDriver {
   }
 
   /** For more commands than a line can hold. */
-  private askOneByOne(machine: Machine, commands: readonly string[]): Promise<string> {
-    return machine.exchange(SOCKET_FILE, `${['prompt', ...commands, 'quit'].join('\n')}\n`, MANY_ANSWERS_TIMEOUT_MS);
+  private async askOneByOne(machine: Machine, commands: readonly string[]): Promise<string> {
+    let answers = '';
+    for (let from = 0; from < commands.length; from += COMMANDS_PER_CONNECTION) {
+      answers += await machine.exchange(SOCKET_FILE, `${['prompt', ...commands.slice(from, from + COMMANDS_PER_CONNECTION), 'quit'].join('\n')}\n`, MANY_ANSWERS_TIMEOUT_MS);
+    }
+    return answers;
   }
 
   private async stateOn(machine: Machine): Promise<RoutingState | undefined> {

@@ -19,7 +19,7 @@ export const addBackupCommands = async (program: Command, running: Running, verb
   const summary = 'Backups: configure, schedule, create, list, verify, restore, download';
   const noun = program.command('backups').summary(summary).description(`${summary}.`);
   await addWithOperations(noun, running, verb, [show, list, configure, schedule, forget, recoveryFile, download, importBackups]);
-  noun.commands.find((command) => command.name() === 'restore')?.addHelpText('after', '\nWith --inspect, a read-only copy is started instead: see ./holdfast backups inspect --help.');
+  noun.commands.find((command) => command.name() === 'restore')?.addHelpText('after', '\nWith --inspect, a read-only copy is started instead: see ./holdfast backups inspect --help.\nWith --in-place, the cluster keeps its name and addresses: see ./holdfast backups in-place --help.');
 };
 
 const COLUMNS: readonly Column<Backups['items'][number]>[] = [
