@@ -90,12 +90,13 @@ host_id=$HOSTNAME@$(cat /etc/machine-id 2> /dev/null)$(stat -Lc %i /proc/self/ns
 [ "$machine" = control-plane ] || [ ! -d "$files" ] || { mkdir -p "$hosts" && touch "$hosts/$machine=$host_id"; } 2> /dev/null
 borg() (
   cd "$here" || exit
-  export BORG_PASSCOMMAND='cat key' BORG_BASE_DIR=\${cache:-$here/cache} BORG_RSH="\${ssh_bin@Q}/ssh -F ssh_config" BORG_HOST_ID=$host_id
+  # ssh logs to a file, because Borg may notice the closed connection before it has read the reason.
+  export BORG_PASSCOMMAND='cat key' BORG_BASE_DIR=\${cache:-$here/cache} BORG_RSH="\${ssh_bin@Q}/ssh -F ssh_config -E \${tmp@Q}/ssh.log" BORG_HOST_ID=$host_id
   export BORG_RELOCATED_REPO_ACCESS_IS_OK=no BORG_UNKNOWN_UNENCRYPTED_REPO_ACCESS_IS_OK=\${unencrypted:-no} BORG_DELETE_I_KNOW_WHAT_I_AM_DOING=YES
   # Borg tries a lock only 20 times however long it waits, so many short waits get it sooner than a long one.
   SECONDS=0
   until { said=$("$borg_bin/borg" --lock-wait 10 "$@" 2>&1 >&7 | tail -c 20000); } 7>&1; do
-    [[ $said = *'acquire the lock'*'(timeout)'* && $SECONDS -lt $lock_wait ]] || { echo "$said" >&2; exit 1; }
+    [[ $said = *'acquire the lock'*'(timeout)'* && $SECONDS -lt $lock_wait ]] || { echo "$said" >&2; tail -c 1000 "$tmp/ssh.log" >&2 2> /dev/null; exit 1; }
   done
 )
 # tolerate TEXT COMMAND...: a failure with this text counts as success.
