@@ -51,7 +51,7 @@ const READ_TIMEOUT_MS = 120_000;
 /** The end of a node's append-only file. A primary and its replicas write the same bytes there. */
 export interface LogEnd {
   readonly text: string;
-  /** Seconds since 1970, of the last write to the file. */
+  /** Time of the last write, in seconds since 1970. The fraction matters: replicas often stop within the same second. */
   readonly writtenAt: number;
 }
 
@@ -60,7 +60,7 @@ const SCRIPT = `cd "$1/appendonlydir" || exit 1
 ls -v -- *.incr.aof > "$2"
 while read -r file; do tail -c "$3" "$file"; done < "$2" | tail -c "$3" > "$2.end"
 mv "$2.end" "$2"
-stat -c %Y -- *.aof *.rdb 2> /dev/null | sort -n | tail -n 1`;
+LC_ALL=C stat -c %.6Y -- *.aof *.rdb 2> /dev/null | LC_ALL=C sort -n | tail -n 1`;
 
 /** @param folder the current or a former data directory */
 export const readLogEnd = async ({ machine }: EngineNode, folder: string = LAYOUT.data): Promise<LogEnd> => {
