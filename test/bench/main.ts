@@ -11,6 +11,7 @@ import { backupLatency, backups } from './backups.js';
 import { removeAll, type Benchmark } from './benchmark.js';
 import { clustersList } from './clusters-list.js';
 import { deploy } from './deploy.js';
+import { detection } from './detection.js';
 import { renderTable, type Figure } from './figures.js';
 import { docker } from './docker.js';
 import { leases } from './leases.js';
@@ -25,7 +26,7 @@ import { stepOverhead } from './step-overhead.js';
 import { pauses } from './pauses.js';
 import { watch } from './watch.js';
 
-const BENCHMARKS: readonly Benchmark[] = [append, replay, longHistory, stepOverhead, accept, clustersList, deploy, addNode, resync, backups, backupLatency, promote, failover, watch, pauses, resharding, docker, leases];
+const BENCHMARKS: readonly Benchmark[] = [append, replay, longHistory, stepOverhead, accept, clustersList, deploy, addNode, resync, backups, backupLatency, promote, failover, detection, watch, pauses, resharding, docker, leases];
 
 interface Outcome {
   readonly bench: string;
