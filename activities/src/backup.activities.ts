@@ -55,7 +55,7 @@ const DAY_MS = 24 * 60 * 60_000;
 export type Ports = BackupPorts & { readonly watches: WatchRecord };
 
 /** Takes, verifies, restores and deletes backups. */
-export class BackupActivitiesOnRepositories implements Omit<BackupActivities, keyof BackupInspectionActivities | 'adoptSettings' | 'endArchiving' | 'stopReplaced' | 'expectUnrouted'> {
+export class BackupActivitiesOnRepositories implements Omit<BackupActivities, keyof BackupInspectionActivities | 'shutOutClients' | 'adoptSettings' | 'endArchiving' | 'stopReplaced' | 'expectUnrouted'> {
   constructor(
     private readonly clusters: ClusterAccess,
     private readonly ports: Ports,

@@ -42,7 +42,7 @@ export class EndpointActivitiesOnDriver implements Omit<EndpointActivities, keyo
     if ('unlessLost' in change && (await isEndpointLost(open))) return undefined;
     // Workflows from before version 0.2 pass the complete routing.
     const order = 'readOnlyNodeIds' in change ? change : orderFor(open, change);
-    await this.clusters.drivers.endpoint.route(await endpointMachine(open), routingOf(open, order, await checkOf(this.clusters, open)));
+    await this.clusters.drivers.endpoint.route(await endpointMachine(open), routingOf(open, order, await checkOf(this.clusters, open)), { disconnect: 'disconnect' in change });
     return recordRouting(this.clusters, context, open, order, 'writesTo' in change ? 'later' : 'as-needed');
   }
 
@@ -165,7 +165,7 @@ export class AccessActivities implements Pick<MachineActivities, 'enforceAllowli
     const open = await this.clusters.open(context);
     const clients = allowlist ?? open.cluster.allowlist ?? [];
     const { found, silent } = await lookFor(open);
-    const peers = [...new Set([...found, ...silent].flatMap(({ addresses, sources = [] }) => [addresses.peers, addresses.clients, ...sources]))];
+    const peers = addressesAmong([...found, ...silent]);
     await forAll(found, async ({ machine, ports, isEndpoint }) => {
       const hasPool = isEndpoint && open.cluster.pool !== undefined;
       if (isEndpoint) await this.clusters.drivers.endpoint.admit(machine, hasPool ? withPool(machine, clients) : clients);
@@ -178,6 +178,14 @@ export class AccessActivities implements Pick<MachineActivities, 'enforceAllowli
     return { notice: `${silent.map(({ name }) => name).join(', ')} did not answer, and still has the old allowlist. Once it answers, a repair begins by itself.` };
   }
 }
+
+/** Lets the nodes whose machines answer admit only each other and Holdfast, on all their ports. */
+export const admitOnlyPeers = async (open: OpenCluster): Promise<void> => {
+  const { found, silent } = await lookFor(open, placesOf(open.cluster).filter(({ isEndpoint }) => !isEndpoint));
+  await forAll(found, async ({ machine, ports }) => machine.firewall?.restrict(ports, addressesAmong([...found, ...silent])));
+};
+
+const addressesAmong = (places: readonly Place[]): string[] => [...new Set(places.flatMap(({ addresses, sources = [] }) => [addresses.peers, addresses.clients, ...sources]))];
 
 /** A machine of the cluster, with its addresses and ports. */
 interface Place {
@@ -204,8 +212,7 @@ const placesOf = ({ id, name, engine, mode, nodes, endpoint, pool }: ExistingClu
 };
 
 /** Throws MachineUnreachable, so that nothing is enforced, if the endpoint or all nodes are unreachable. */
-const lookFor = async ({ cluster, provider, fencing }: OpenCluster): Promise<{ found: (Place & { readonly machine: Machine })[]; silent: Place[] }> => {
-  const places = placesOf(cluster);
+const lookFor = async ({ cluster, provider, fencing }: OpenCluster, places = placesOf(cluster)): Promise<{ found: (Place & { readonly machine: Machine })[]; silent: Place[] }> => {
   const addresses = places.map((place) => place.addresses.peers);
   const silent: Place[] = [];
   const found = await forAll(places, async (place) => {

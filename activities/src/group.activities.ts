@@ -3,7 +3,7 @@ import type { GroupActivities, StepContext } from '@holdfast/workflows/contracts
 import { engineNode, engineNodes, hasServed, isGone, memberOf, multiPrimaryFor, nodesInReach, type ClusterAccess, type OpenCluster } from './lib/cluster-access.js';
 import { factId } from './lib/cluster-ledger.js';
 import { ConditionNotMet } from './lib/failures.js';
-import { expectMachineSilent } from './lib/lost-node.js';
+import { expectMachineSilent, expectRoutedByFacts } from './lib/lost-node.js';
 import { cancellationSignal, forAll, onEach, untilContent } from './lib/poll.js';
 import { adoptParameters } from './node.activities.js';
 
@@ -84,6 +84,7 @@ export class GroupActivitiesOnDriver implements GroupActivities {
     const { driver, open, credentials } = await groupOf(this.clusters, context);
     const served = memberIds.filter((id) => hasServed(memberOf(open.cluster, id)));
     if (served.length === 0) return;
+    if (context.aside !== true) await expectRoutedByFacts(this.clusters, open);
     const { lastStoppedId } = open.cluster;
     const isComplete = lastStoppedId !== undefined && (await nodesInReach(open, [lastStoppedId])).length > 0;
     const members = withoutSilent || isComplete ? await nodesInReach(open, served) : await engineNodes(open, served);

@@ -1,5 +1,5 @@
 import {
-  allNodesOf, CLIENT_LOGINS, CommandFailed, endpointMachineId, loginOf, LOGINS, poolPasswordReference, portsOfNode, primaryOf, readBackups, SoftwareNotAvailable, traitsOf,
+  allNodesOf, CLIENT_LOGINS, CommandFailed, endpointMachineId, loginOf, LOGINS, poolPasswordReference, primaryOf, readBackups, SoftwareNotAvailable, traitsOf,
   type Configured, type EngineCredentials, type EngineNode, type EventStore, type LoginWithOwnPassword,
   type NodeSettings, type ReplicatedEngine, type ServerParameters,
 } from '@holdfast/domain';
@@ -8,6 +8,7 @@ import { Context } from '@temporalio/activity';
 import { closeInspection } from './backup-inspection.activities.js';
 import { accessFor, type Ports } from './backup.activities.js';
 import type { Certifier } from './certificate.activities.js';
+import { admitOnlyPeers } from './endpoint.activities.js';
 import { CATCH_UP_MS_MAX } from './lib/backup-checks.js';
 import {
   acceptedLogins, backupsFor, claimedNode, engineNode, hasServed, isGone, memberOf, multiPrimaryFor, nodesInReach, shardedFor, type ClusterAccess,
@@ -181,11 +182,15 @@ export class InspectionActivities implements Pick<EngineActivities, 'startInspec
 }
 
 /** What the nodes aside need just before and just after a swap. */
-export class SwapActivities implements Pick<BackupActivities, 'adoptSettings' | 'endArchiving' | 'stopReplaced' | 'expectUnrouted'> {
+export class SwapActivities implements Pick<BackupActivities, 'shutOutClients' | 'adoptSettings' | 'endArchiving' | 'stopReplaced' | 'expectUnrouted'> {
   constructor(
     private readonly clusters: ClusterAccess,
     private readonly store: EventStore,
   ) {}
+
+  async shutOutClients(context: StepContext): Promise<void> {
+    await admitOnlyPeers(await this.clusters.open(context));
+  }
 
   async adoptSettings(context: StepContext): Promise<void> {
     const { secrets } = this.clusters;
@@ -197,7 +202,12 @@ export class SwapActivities implements Pick<BackupActivities, 'adoptSettings' | 
     await forAll(nodes, (node) => adoptParameters(this.clusters, open, node, credentials));
     for (const login of CLIENT_LOGINS.filter((kind) => credentials[kind] !== undefined)) {
       const logins = await acceptedLogins(secrets, loginOf(cluster, login));
-      await forAll(engine.passwords.areReplicated ? [writer] : nodes, (node) => engine.passwords.set(node, LOGINS[login].user, logins, credentials));
+      const { user } = LOGINS[login];
+      // A password that was revoked since may have been used. Twice: an open session can set a password of its own just after the change.
+      for (let round = 1; round <= 2; round += 1) {
+        await forAll(nodes, (node) => engine.passwords.endSessions(node, user, credentials));
+        await forAll(engine.passwords.areReplicated ? [writer] : nodes, (node) => engine.passwords.set(node, user, logins, credentials));
+      }
     }
     if (cluster.pool !== undefined) await engine.admitPool?.(writer, await secrets.ensure(poolPasswordReference(cluster.id)), credentials);
   }
@@ -207,11 +217,11 @@ export class SwapActivities implements Pick<BackupActivities, 'adoptSettings' | 
     const { cluster } = open;
     const credentials = await this.clusters.credentials(context);
     const log = (await readBackups(this.store, cluster.id)).archiveId === undefined ? undefined : backupsFor(this.clusters.drivers, cluster.engine, cluster.mode).log;
+    // Clients that connect directly must not commit here any more.
+    const notShutOut = await problemOf(() => admitOnlyPeers(open));
     const problems = await forAll(cluster.nodes.filter(hasServed), ({ id, role }) =>
       problemOf(async () => {
         const node = await claimedNode(open, id);
-        // Clients that connect directly must not commit here any more. A reversal applies the allowlist again.
-        await node.machine.firewall?.restrict(portsOfNode(cluster.engine, cluster.mode), cluster.nodes.flatMap(({ address, addresses }) => addresses?.peers ?? address ?? []));
         // The endpoint grants its leases to the new primary, and without one this server would not answer.
         await node.machine.leases?.waive();
         // If this fails, the archiver stays and keeps the log, for a reversal.
@@ -221,7 +231,7 @@ export class SwapActivities implements Pick<BackupActivities, 'adoptSettings' | 
         await log?.stop(node, credentials);
       }),
     );
-    const told = problems.filter((problem) => problem !== undefined).join(' ');
+    const told = [...new Set([notShutOut, ...problems])].filter((problem) => problem !== undefined).join(' ');
     return told === '' ? {} : { notice: `${told} The last writes before the swap may be on the replaced nodes alone: see ./holdfast backups show ${cluster.name} before you accept.` };
   }
 
@@ -243,9 +253,12 @@ export class SwapActivities implements Pick<BackupActivities, 'adoptSettings' | 
       const problem = await problemOf(async () => {
         if (await isGone(provider, id)) return;
         const node = await engineNode(open, id);
-        await (cluster.mode === 'multi-primary' ? nodeDriver(this.clusters, open).stop(node, credentials, STOP_TIMEOUT_MS) : engine.stopCleanly(node, credentials, STOP_TIMEOUT_MS).catch(() => engine.halt(node)));
-        // Otherwise it would go on accepting passwords that are revoked later.
-        await backupsFor(this.clusters.drivers, cluster.engine, cluster.mode).inspection?.end(node);
+        try {
+          await (cluster.mode === 'multi-primary' ? nodeDriver(this.clusters, open).stop(node, credentials, STOP_TIMEOUT_MS) : engine.stopCleanly(node, credentials, STOP_TIMEOUT_MS).catch(() => engine.halt(node)));
+        } finally {
+          // Otherwise it would go on accepting passwords that are revoked later.
+          await backupsFor(this.clusters.drivers, cluster.engine, cluster.mode).inspection?.end(node);
+        }
       });
       if (problem !== undefined) told.push(`${memberOf(cluster, id).name} was not stopped, and may serve clients that connect to it directly. ${problem}`);
     }

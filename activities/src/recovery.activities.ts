@@ -7,7 +7,7 @@ import { starts } from './switchover.activities.js';
 import type { WatchRecord } from './journal.activities.js';
 import { interruptBackup } from './lib/backup-access.js';
 import { expectSilent, grantAgain, isLeased, outlastLease, primaryServes } from './lib/leases.js';
-import { isLost, whilePrimaryLives } from './lib/lost-node.js';
+import { expectRoutedByFacts, isLost, whilePrimaryLives } from './lib/lost-node.js';
 import { cancellationSignal, onEach, showProgress } from './lib/poll.js';
 import { ConditionNotMet, presentable } from './lib/failures.js';
 import { claimedNode, engineNode, isGone, memberOf, nodesInReach, type OpenCluster, type ClusterAccess } from './lib/cluster-access.js';
@@ -139,6 +139,7 @@ export class RecoveryActivities implements Recovery {
   async startPrimaryAgain(context: StepContext, nodeId: string, replicaIds: readonly string[], withoutSilent: boolean): Promise<{ notice?: string }> {
     const open = await this.clusters.open(context);
     const credentials = await this.clusters.credentials(context);
+    if (context.aside !== true) await expectRoutedByFacts(this.clusters, open);
     if (withoutSilent && open.cluster.status === 'stopped' && (await isLost(open, nodeId))) return startReplicas(open, nodeId, replicaIds, credentials);
     const node = await claimedNode(open, nodeId);
     const other = (await answeringOf(open, replicaIds, credentials)).find(({ health }) => health.role === 'primary')?.node.name;

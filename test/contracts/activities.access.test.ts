@@ -53,6 +53,14 @@ describe('who may connect', () => {
     await scene.write([{ type: 'AllowlistChanged', data: { clusterId: scene.clusterId, allowlist: listed } }]);
     expect(await scene.failureOf((a, c) => a.inspectBackup(c, { backup: 'b-1', at: '', forMs: 1 }))).toMatchObject({ type: 'cannot-inspect', message: expect.stringContaining('port 5453') });
   });
+  it.each(['shutOutClients', 'endArchiving'] as const)('is nobody but the nodes themselves after %s, also on the port of an inspection', async (activity) => {
+    const scene = new Scene(store, keys);
+    await serving(scene);
+    await scene.run<unknown>((a, c) => a[activity](c));
+    expect([...(scene.world.firewalls.get(scene.id(2)) ?? [])].sort()).toEqual(['127.1.0', '127.2.0'].flatMap((network) => [1, 2, 3].map((at) => `${network}.${at}`)));
+    expect(scene.world.guardedPorts.get(scene.id(2))).toEqual([5432, 5453]);
+    expect(scene.world.firewalls.has(`${scene.clusterId}-endpoint`)).toBe(false);
+  });
   it('is told to a node that was away once it is back', async () => {
     const scene = new Scene(store, keys);
     await serving(scene);
@@ -108,6 +116,11 @@ describe('an old password', () => {
     expect(scene.world.calls.at(-1)).toContain('end inspection');
     expect(await scene.recorded()).toEqual(['InspectionEnded']);
     expect(scene.world.calls.includes('disconnect pool')).toBe(activity === 'revokePasswords');
+  });
+  it('keeps no session on nodes that are about to be swapped in', async () => {
+    const scene = await sceneAt(serving);
+    await scene.run((a, c) => a.adoptSettings(c));
+    expect(scene.world.calls).toContain(`end sessions on ${THIRD.name}`);
   });
   it('is revoked although the pool fails, but not by an attempt that was overtaken', async () => {
     const scene = await sceneAt(serving, 'disconnect pool');

@@ -53,6 +53,7 @@ export const BACKUP_ACTIVITIES: readonly (readonly [keyof AllActivities, (scene:
   ['inspectBackup', backedUp, inspect, ['BackupInspected']],
   ['describeBackupInspection', inspected, (a, c) => a.describeBackupInspection(c), []],
   ['endBackupInspection', inspected, (a, c) => a.endBackupInspection(c), ['BackupInspectionEnded']],
+  ['shutOutClients', serving, (a, c) => a.shutOutClients(c), []],
   ['adoptSettings', serving, (a, c) => a.adoptSettings(c), []],
   ['endArchiving', withBucket, (a, c) => a.endArchiving(c), []],
   ['stopReplaced', inspected, (a, c, id) => a.stopReplaced(c, [id(1), id(2), id(3)]), []],

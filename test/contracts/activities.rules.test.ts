@@ -1,6 +1,6 @@
 import { createPublicKey, generateKeyPairSync } from 'node:crypto';
 import { afterAll, beforeAll, describe, expect, it } from '@jest/globals';
-import { secretReference } from '@holdfast/domain';
+import { secretReference, type EngineNode } from '@holdfast/domain';
 import { PostgresEventStore } from '@holdfast/infra/event-store-postgres';
 import { AnswerSigner } from '@holdfast/infra/temporal';
 import type { AllActivities } from '@holdfast/activities';
@@ -299,6 +299,16 @@ describe('what activities refuse and tolerate', () => {
     await serving(scene);
     scene.world.engineError = Object.assign(new Error('no answer'), { name: 'NodeNotAnswering', nodeName: FIRST.name, logTail: [] });
     expect(await scene.failureOf((a, c, id) => a.releaseReplicas(c, id(1), [id(2)]))).toMatchObject({ type: 'node-not-answering', nonRetryable: false });
+  });
+
+  it('a node gets the version that was recorded for it, not that of its cluster', async () => {
+    const scene = new Scene(store, keys);
+    await serving(scene);
+    await scene.write([{ type: 'NodeReserved', data: { clusterId: scene.clusterId, nodeId: scene.id(4), name: 'pg-000004', ordinal: 4, role: 'replica', plan: 'SMALL-1C-1G', version: '17' } }]);
+    const versions: string[] = [];
+    Object.assign(scene.ports.drivers.engines['postgresql']?.replicated ?? {}, { install: async ({ engineVersion }: EngineNode) => void versions.push(engineVersion) });
+    await scene.run((a, c, id) => a.provisionNode(c, id(4)).then(() => a.installEngine(c, id(4))));
+    expect(versions).toEqual(['17']);
   });
 
   it('an engine and a provider that this worker does not have are refused by name', async () => {

@@ -79,6 +79,17 @@ const routingTo = (world: World): void => {
     await eventually('the other reader is answered', () => staying?.text.endsWith('still here') ?? false);
     expect(await world.harness().driver.inspect(world.machine())).toMatchObject({ routing: { readWrite: { name: 'db-1' }, readOnly: expect.arrayContaining([world.backend(2), world.backend(3)]) } });
   });
+  it('ends the connections to a writer that has no successor only when asked to', async () => {
+    const { driver } = world.harness();
+    const { routing } = await driver.inspect(world.machine());
+    const writer = await world.served('readWrite');
+    await route(world, { readOnly: [] });
+    writer.say('still here');
+    await eventually('it is answered', () => writer.text.endsWith('still here'));
+    await driver.route(world.machine(), { readOnly: [] }, { disconnect: true });
+    await eventually('it is ended', () => writer.closedAt !== undefined);
+    await route(world, routing);
+  });
   it('lets the readers of a server finish that is drained, counts them, and ends them with the next change', async () => {
     const { driver } = world.harness();
     const [leaving, staying] = [world.backend(1), world.backend(2)];

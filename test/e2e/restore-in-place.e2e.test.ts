@@ -166,15 +166,20 @@ describe(`a restore in place of ${CHOSEN}`, () => {
     await write(8);
   }, LIMIT_MS);
 
-  it('is not accepted while the endpoint routes to a node that the facts call replaced', async () => {
+  it('is neither accepted nor taken back by a repair while the endpoint routes to a node that the facts call replaced', async () => {
     const { id, aside } = await readCluster(stack, NAME);
-    const [{ name, address: host = '', port = 0 }] = aside?.nodes as [ClusterNode];
+    // The machine of the first one was lost.
+    const { name, address: host = '', port = 0 } = aside?.nodes.at(-1) as ClusterNode;
     const [{ endpoint }, machine] = [wiring.ports.drivers, await localProviderOf(stack).get(endpointMachineId(id))];
     const { routing } = await endpoint.inspect(machine);
     await endpoint.route(machine, { ...routing, readWrite: { name, host, port } });
     const accept = await stack.api.accepted('POST', `${ROUTE}/accept`, { confirm: NAME });
     expect(await stack.ended(accept, LIMIT_MS)).toBe('failed');
     expect(JSON.stringify((await stack.api.get(`/operations/${accept}`)).body)).toContain('nodes-aside-serve');
+    const repair = await stack.api.accepted('POST', `/clusters/${NAME}/repair`, {});
+    expect(await stack.ended(repair, LIMIT_MS)).toBe('failed');
+    expect(JSON.stringify((await stack.api.get(`/operations/${repair}`)).body)).toContain(`backups revert ${NAME}`);
+    expect((await endpoint.inspect(machine)).routing.readWrite).toMatchObject({ host });
     await endpoint.route(machine, routing);
   }, LIMIT_MS);
 

@@ -1,11 +1,12 @@
-import { endpointMachineId, MachineUnreachable, type EngineCredentials } from '@holdfast/domain';
+import { asideServedUntil, endpointMachineId, MachineUnreachable, type EngineCredentials } from '@holdfast/domain';
 import { Context } from '@temporalio/activity';
-import { isGone, memberOf, nodesInReach, type OpenCluster } from './cluster-access.js';
+import { isGone, memberOf, nodesInReach, type ClusterAccess, type OpenCluster } from './cluster-access.js';
 import { ConditionNotMet } from './failures.js';
 
 /** The same time that a failover allows a hung server: see `neededFailover`. */
 const SILENT_MS = 10_000;
 const LOOK_INTERVAL_MS = 500;
+const ROUTING_ANSWER_MS = 3_000;
 
 /**
  * Reports whether a node appears lost: its machine is gone or stays unreachable, or its server does not respond and is neither starting nor full.
@@ -43,6 +44,27 @@ export const isEndpointLost = async ({ cluster, provider, fencing }: OpenCluster
     }
   }
   return true;
+};
+
+/**
+ * Throws `other-nodes-serve` if the endpoint routes writes to a machine that the facts list as set aside, or not at all. That happens only after a
+ * restore of the event store. Starting the recorded nodes and routing to them would take clients away from the newer data.
+ */
+export const expectRoutedByFacts = async ({ drivers }: ClusterAccess, { cluster, provider, fencing }: OpenCluster): Promise<void> => {
+  const asked = provider
+    .get(endpointMachineId(cluster.id), fencing)
+    .then(async (machine) => (await drivers.endpoint.inspect(machine)).routing.readWrite)
+    .catch((error: unknown) => {
+      if (!(error instanceof MachineUnreachable)) throw error;
+    });
+  // After a power cut the endpoint's machine may still be down, and the servers must not wait for it.
+  const writer = await Promise.race([asked, Context.current().sleep(ROUTING_ANSWER_MS)]);
+  if (writer === undefined || cluster.nodes.some(({ address }) => address === writer.host)) return;
+  const routed = (await provider.list()).find(({ clusterId, address, state }) => clusterId === cluster.id && address === writer.host && state === 'present');
+  if (routed === undefined) return;
+  const canRevert = asideServedUntil(cluster) !== undefined && cluster.aside?.nodes.some(({ id }) => id === routed.machineId) === true;
+  const remedy = canRevert ? `To record that it serves: ./holdfast backups revert ${cluster.name}` : 'To move its data into a new cluster, see docs/disaster-recovery.md.';
+  throw new ConditionNotMet('other-nodes-serve', `Clients write to ${routed.name}, which the facts do not list as serving, as after a recovery of the control plane. Nothing was changed. ${remedy}`, routed.name, true);
 };
 
 /**

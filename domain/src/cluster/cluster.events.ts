@@ -177,7 +177,6 @@ export interface CredentialsRevealed {
 export const credentialsStream = (clusterId: string): string => `credentials-${clusterId}`;
 export const clusterStream = (clusterId: string): string => `cluster-${clusterId}`;
 export const CLUSTER_STREAM_PREFIX = 'cluster-';
-export const OPERATION_STREAM_PREFIX = 'operation-';
 
 /** Makes it a fact about the nodes aside. */
 export const aboutAside = (event: ClusterEvent): ClusterEvent => ({ ...event, data: { ...event.data, aside: true } }) as unknown as ClusterEvent;

@@ -69,6 +69,14 @@ export interface Routing {
   readonly check?: MemberCheck;
 }
 
+/** What happens to existing connections to servers that leave the routing. */
+export interface RouteOptions {
+  /** Read-only connections to this server stay open until the next call. */
+  readonly leaving?: Backend;
+  /** Closes the connections to the read-write backend even if no other one takes its place. */
+  readonly disconnect?: boolean;
+}
+
 /**
  * The addresses clients use, served by a program on a machine of its own so that they work while Holdfast is away.
  * Every call may be repeated, and each sets the whole state.
@@ -80,9 +88,8 @@ export interface EndpointDriver {
   open(machine: Machine, ports: { readWrite: number; readOnly: number }, routing: Routing): Promise<void>;
   /**
    * Changes the routing of new connections, immediately and persistently. Existing connections to servers that are still in use stay open.
-   * Read-only connections to `leaving`, which is no longer in the routing, stay open until the next call.
    */
-  route(machine: Machine, routing: Routing, options?: { readonly leaving?: Backend }): Promise<void>;
+  route(machine: Machine, routing: Routing, options?: RouteOptions): Promise<void>;
   /** How many connections clients have to this server. */
   connectionsTo(machine: Machine, server: Backend): Promise<number>;
   /**

@@ -7,6 +7,8 @@ import ipaddr from 'ipaddr.js';
 export const ADDRESS_UNREACHABLE_CODES: readonly string[] = ['ECONNREFUSED', 'ECONNRESET', 'EPIPE', 'ETIMEDOUT', 'EHOSTUNREACH', 'ENETUNREACH'];
 /** System codes of a failed or lost connection to a host name, such as the event store's. */
 export const HOST_UNREACHABLE_CODES: readonly string[] = [...ADDRESS_UNREACHABLE_CODES, 'ENOTFOUND', 'EAI_AGAIN'];
+/** System codes of a Unix socket that does not exist, is not listened on, or was closed because its program ended. */
+export const SOCKET_UNREACHABLE_CODES: readonly string[] = ['ENOENT', 'ECONNREFUSED', 'ECONNRESET', 'EPIPE'];
 
 interface Network {
   readonly address: ipaddr.IPv4 | ipaddr.IPv6;

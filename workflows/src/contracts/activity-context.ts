@@ -35,6 +35,8 @@ export interface RoutingChange {
   readonly writesTo?: string;
   /** Nodes that get no clients although they serve. */
   readonly without?: readonly string[];
+  /** With `nobody`: also closes the connections to the former writer, which goes on running. */
+  readonly disconnect?: true;
   /** For an undo: do nothing if the endpoint's machine is lost. Its replacement is routed by the facts. */
   readonly unlessLost?: true;
 }

@@ -41,7 +41,9 @@ export interface BackupActivities extends BackupInspectionActivities {
   /** Keeps the backup, those that it builds on, and the log after it until this operation ends. An undeletion also takes over its credentials. */
   claimBackup(context: StepContext, source: RestoreSource): Promise<void>;
   restoreNode(context: StepContext, nodeId: string, source: RestoreSource): Promise<void>;
-  /** Before a swap: gives the nodes whose machines answer the cluster's present parameters and passwords, and admits its pool. */
+  /** Lets the nodes whose machines answer admit no clients, where machines have a firewall. `enforceAllowlist` admits them again. */
+  shutOutClients(context: StepContext): Promise<void>;
+  /** Before a swap: gives the nodes whose machines answer the cluster's present parameters and passwords, ends sessions, and admits its pool. */
   adoptSettings(context: StepContext): Promise<void>;
   /** After a swap: archives the rest of the log, and ends archiving and leases. A broken node gives a notice, not a failure. */
   endArchiving(context: StepContext): Promise<{ notice?: string }>;

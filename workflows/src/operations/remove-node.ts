@@ -1,5 +1,5 @@
 import { MEMBERS_MIN, replicasOf, servingPrimaryOf, shardPrimariesOf, SHARDS_MIN, SYNC_REPLICAS_REQUIRED, traitsOf, type ClusterNode, type Refusal } from '@holdfast/domain';
-import { operation, type Given, type InputOf, type RunbookGiven, type RunbookSummary } from '../lib/operation.js';
+import { operation, type Given, type RunbookGiven, type RunbookSummary } from '../lib/operation.js';
 import { conflict, invalid, namesOf } from '../lib/plan-operation.js';
 import { destroyNodes, evenGroupWarnings, ONLY_READS, shardsOf, shareOfShard } from './common-steps.js';
 
@@ -7,8 +7,6 @@ const INPUT = {
   wholeShard: { type: 'flag', description: 'Sharded cluster: the node’s whole shard is removed; its data moves to the others first.' },
   lost: { type: 'flag', description: 'Its machine is gone for good. Members of a group that are left must serve and no longer count it.' },
 } as const;
-
-export type RemoveNodeInput = InputOf<typeof INPUT>;
 
 export const removeNode = operation({
   name: 'remove-node',

@@ -1,10 +1,11 @@
-import { chooseRestorePoint, eraOf, exchangeNodes, replicasOf, timeOf, type ClusterNode, type ClusterShape, type Refusal } from '@holdfast/domain';
+import { chooseRestorePoint, eraOf, exchangeNodes, replicasOf, timeOf, type ClusterNode, type ClusterShape } from '@holdfast/domain';
 import { NOBODY } from '../contracts/activity-context.js';
 import { operation, type RunbookGiven, type RunbookSummary, type StepTools } from '../lib/operation.js';
 import { conflict, namesOf } from '../lib/plan-operation.js';
 import { GOES_WITH_THE_MACHINE, makeNodes, newNodes, ONLY_READS } from './common-steps.js';
 import { joinReplicas } from './deploy-cluster.js';
 import { RESTORE_POINT } from './restore-backup.js';
+import { refuseWhileInspected } from './stop-cluster.js';
 
 /**
  * Builds a second set of nodes from a backup while the first serves, and swaps the two. Whatever fails before `swap-nodes` removes the new set and leaves the
@@ -27,7 +28,7 @@ export const restoreInPlace = operation<typeof RESTORE_POINT, { readonly backup:
   refuse: ({ cluster }) => {
     const { name, mode, aside } = cluster;
     if (mode === 'sharded') return conflict('no-endpoint', `Clients of the sharded cluster ${name} connect to its nodes, so its addresses cannot be kept. Restore it as a new cluster, with --name.`);
-    return aside === undefined ? refuseSwap(cluster) : conflict('restore-not-accepted', `Cluster ${name} has a restore in place that is not accepted. ./holdfast backups accept ${name} destroys the data that is set aside; to keep that data instead, first run ./holdfast backups revert ${name}.`);
+    return aside === undefined ? refuseWhileInspected(cluster) : conflict('restore-not-accepted', `Cluster ${name} has a restore in place that is not accepted. ./holdfast backups accept ${name} destroys the data that is set aside; to keep that data instead, first run ./holdfast backups revert ${name}.`);
   },
   runbook: (given) => {
     const { cluster, input: { backup: backupId, backupAt, at }, step, forwardStep } = given;
@@ -37,6 +38,7 @@ export const restoreInPlace = operation<typeof RESTORE_POINT, { readonly backup:
 
     makeNodes(aside, nodes, { endpoint: false, source: { clusterId: cluster.id, backupId, backupAt, ...(at !== undefined && { at }) } });
     startCopy(aside);
+    adoptSettings(aside);
     const summary = swapNodes(given);
     return {
       ...summary,
@@ -116,9 +118,8 @@ const startCopy = (given: Given): void => {
   });
 };
 
-export const refuseSwap = ({ nodes }: ClusterShape): Refusal | undefined => {
-  const name = nodes.find(({ inspectionPort }) => inspectionPort !== undefined)?.name;
-  return name === undefined ? undefined : conflict('inspection-runs', `The read-only server on ${name} would go on running. First run ./holdfast nodes end-inspection ${name}`);
+export const adoptSettings = ({ step }: Given): void => {
+  step('adopt-settings', { title: 'Give these servers the present passwords and parameters of the cluster.', deadline: '5m', do: ({ backups }) => backups.adoptSettings(), noUndo: 'They have no clients.' });
 };
 
 const SWAP_PAUSE_MS = 2_000;
@@ -127,12 +128,16 @@ const SWAP_PAUSE_MS = 2_000;
 export const swapNodes = ({ cluster, step, forwardStep }: Given): Pick<RunbookSummary, 'writePauseMs' | 'undo'> & { readonly warnings: readonly string[] } => {
   const { name, nodes, pool } = cluster;
   const replaced = namesOf(nodes).join(', ');
-  step('adopt-settings', { title: 'Give these servers the present passwords and parameters of the cluster.', deadline: '5m', do: ({ aside }) => aside.backups.adoptSettings(), noUndo: 'They have no clients.' });
   step('hold-writes', {
-    title: 'Let new connections to the read-write address wait.',
+    title: 'Close the connections through both addresses, and let new ones wait.',
     deadline: '30s',
     writes: 'paused',
-    do: ({ endpoint }) => (pool === undefined ? endpoint.routeEndpoint({ writesTo: NOBODY }) : endpoint.holdPooledWrites()),
+    do: async ({ endpoint }) => {
+      const told = pool && (await endpoint.holdPooledWrites());
+      // Unlike in a switchover, the servers go on running. A write after the swap's fact would be in no restorable time.
+      await endpoint.routeEndpoint({ writesTo: NOBODY, without: nodes.map(({ id }) => id), disconnect: true });
+      return told;
+    },
     undo: { title: `Lead clients to ${replaced} again.`, do: ({ endpoint }) => endpoint.routeEndpoint({ unlessLost: true }) },
   });
 

@@ -2,7 +2,8 @@ import { asideServedUntil, type ClusterShape } from '@holdfast/domain';
 import { operation } from '../lib/operation.js';
 import { conflict, namesOf } from '../lib/plan-operation.js';
 import { startServers } from './repair-cluster.js';
-import { onNodesAside, refuseSwap, stopServers, swapNodes } from './restore-in-place.js';
+import { adoptSettings, onNodesAside, stopServers, swapNodes } from './restore-in-place.js';
+import { refuseWhileInspected } from './stop-cluster.js';
 
 const INPUT = {
   withoutSilent: { type: 'flag', description: 'Replicas and members whose machines do not answer are not waited for. What only they have is lost.' },
@@ -19,13 +20,17 @@ export const revertRestore = operation({
   confirm: true,
   input: INPUT,
   refuse: ({ cluster }) =>
-    asideServedUntil(cluster) === undefined ? conflict('nothing-aside', `Cluster ${cluster.name} keeps no data that a restore in place has replaced. See ./holdfast backups show ${cluster.name} for the times that can be restored.`) : refuseSwap(cluster),
+    asideServedUntil(cluster) === undefined ? conflict('nothing-aside', `Cluster ${cluster.name} keeps no data that a restore in place has replaced. See ./holdfast backups show ${cluster.name} for the times that can be restored.`) : refuseWhileInspected(cluster),
   runbook: (given) => {
     const { cluster, input } = given;
     const aside = onNodesAside(given);
     const { nodes } = aside.cluster;
-    aside.step('restrict-access', { title: `Tell ${namesOf(nodes).join(', ')} who may connect now.`, nodes, deadline: '5m', do: ({ machines }) => machines.enforceAllowlist(), noUndo: 'They have no clients.' });
+    const names = namesOf(nodes).join(', ');
+    // Clients may still try the former direct URL, or a password that was revoked since.
+    aside.step('shut-out-clients', { title: `Let ${names} admit no clients while they start.`, nodes, deadline: '5m', do: ({ backups }) => backups.shutOutClients(), noUndo: 'Nodes aside have no clients.' });
     startServers({ ...aside, input }, { undo: { title: 'Stop what was started.', skippable: true, do: (tools) => stopServers(tools, aside.cluster) } });
+    adoptSettings(aside);
+    aside.step('restrict-access', { title: `Tell ${names} who may connect now.`, nodes, deadline: '5m', do: ({ machines }) => machines.enforceAllowlist(), noUndo: 'Their servers are stopped again.' });
     const { warnings, ...summary } = swapNodes(given);
     return {
       ...summary,

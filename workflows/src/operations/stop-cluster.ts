@@ -1,4 +1,4 @@
-import type { ClusterNode } from '@holdfast/domain';
+import type { ClusterNode, ClusterShape, Refusal } from '@holdfast/domain';
 import { operation, type RunbookGiven, type StepUndo } from '../lib/operation.js';
 import { conflict, namesOf } from '../lib/plan-operation.js';
 import { closeEndpoint, ONLY_READS, stopNodes } from './common-steps.js';
@@ -16,10 +16,7 @@ export const stopCluster = operation({
   examples: ['shop', 'shop --plan-only', 'shop --confirm shop --wait --reason "no tests at the weekend"'],
   confirm: true,
   input: {},
-  refuse: ({ cluster }) => {
-    const name = cluster.nodes.find(({ inspectionPort }) => inspectionPort !== undefined)?.name;
-    return name === undefined ? undefined : conflict('inspection-runs', `The read-only server on ${name} would go on running. First run ./holdfast nodes end-inspection ${name}`);
-  },
+  refuse: ({ cluster }) => refuseWhileInspected(cluster),
   runbook: (given) => {
     const { cluster, step, forwardStep } = given;
     const { name, nodes, mode } = cluster;
@@ -66,4 +63,10 @@ const stopGroup = ({ cluster: { nodes }, step }: RunbookGiven): void => {
     undo,
   });
   step('stop-last', { title: `Stop ${last.name}.`, nodes: [last], deadline: '5m', do: ({ engine }) => engine.stopNode(last.id), undo });
+};
+
+/** Refuses to stop the servers of a cluster while one of its nodes runs an inspection. */
+export const refuseWhileInspected = ({ nodes }: ClusterShape): Refusal | undefined => {
+  const name = nodes.find(({ inspectionPort }) => inspectionPort !== undefined)?.name;
+  return name === undefined ? undefined : conflict('inspection-runs', `The read-only server on ${name} would go on running. First run ./holdfast nodes end-inspection ${name}`);
 };

@@ -70,8 +70,8 @@ describe('what is said to the running program', () => {
   });
   it('leaves the connections of a server that is drained until the next change', () => {
     const without = state({ readWrite: a, readOnly: [] });
-    expect(commandsFor(without, running({ ...a, enabled: true }, [{ ...b, enabled: true }]), b)).toEqual(['set server read_only/replica1 state drain']);
-    expect(commandsFor(without, running({ ...a, enabled: true }, [b]), b)).toEqual([]);
+    expect(commandsFor(without, running({ ...a, enabled: true }, [{ ...b, enabled: true }]), { leaving: b })).toEqual(['set server read_only/replica1 state drain']);
+    expect(commandsFor(without, running({ ...a, enabled: true }, [b]), { leaving: b })).toEqual([]);
     expect(commandsFor(without, running({ ...a, enabled: true }, [b]))).toEqual(['shutdown sessions server read_only/replica1']);
   });
   it('ends what is left of the old primary when it leads elsewhere after a hold', () => {

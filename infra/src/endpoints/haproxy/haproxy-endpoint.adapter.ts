@@ -1,8 +1,8 @@
 import { setTimeout as delay } from 'node:timers/promises';
 import { isDeepStrictEqual } from 'node:util';
-import type { Backend, EndpointDriver, Machine, MemberCheck, Routing } from '@holdfast/domain';
+import type { Backend, EndpointDriver, Machine, MemberCheck, RouteOptions, Routing } from '@holdfast/domain';
 import { readIfThere } from '../../engine-support/kept-data.js';
-import { inNetworks } from '../../networks/index.js';
+import { inNetworks, SOCKET_UNREACHABLE_CODES } from '../../networks/index.js';
 import {
   asksReplicas, CLIENTS_FILE, CONFIG_FILE, NOWHERE, planSlots, PRIMARY_SLOT, READ_ONLY, READ_STALE, READ_WRITE, readState, renderConfig, replicaSlot,
   rulesOf, sameServer, SOCKET_FILE, WAIT_SCRIPT, WAIT_SCRIPT_FILE, type Ports, type RoutingState,
@@ -19,8 +19,6 @@ const COMMANDS_PER_CONNECTION = 150;
 const STOP_TIMEOUT_MS = 10_000;
 const LOG_LINES = 20;
 const ANSWER_SHOWN_MAX = 500;
-/** Codes of a socket that does not exist, is not listened on, or was closed by the end of HAProxy. */
-const NOBODY_ANSWERS = ['ENOENT', 'ECONNREFUSED', 'ECONNRESET', 'EPIPE'];
 
 /** Thrown when HAProxy does not run, or does not carry out a command. */
 export class EndpointNotServing extends Error {
@@ -47,15 +45,15 @@ export class HaproxyEndpoint implements EndpointDriver {
     await this.settle(machine, state, await this.start(machine));
   }
 
-  async route(machine: Machine, routing: Routing, { leaving }: { readonly leaving?: Backend } = {}): Promise<void> {
+  async route(machine: Machine, routing: Routing, options?: RouteOptions): Promise<void> {
     const before = await this.stateOn(machine);
     if (!before) throw new EndpointNotServing(`The endpoint on ${machine.id} was not opened.`);
     const wanted = askedAs(before, routing);
     const state: RoutingState = { ...planSlots(before.ports, wanted, before), ...(before.checksClients === true ? { checksClients: true } : {}) };
     if (!hasSameRules(before, state)) return this.open(machine, before.ports, wanted);
-    await this.settle(machine, state, (await this.runningServers(machine)) ?? (await this.start(machine)), leaving);
+    await this.settle(machine, state, (await this.runningServers(machine)) ?? (await this.start(machine)), options);
     await this.save(machine, state);
-    await this.settle(machine, state, (await this.runningServers(machine)) ?? (await this.start(machine)), leaving);
+    await this.settle(machine, state, (await this.runningServers(machine)) ?? (await this.start(machine)), options);
   }
 
   async connectionsTo(machine: Machine, server: Backend): Promise<number> {
@@ -115,8 +113,8 @@ export class HaproxyEndpoint implements EndpointDriver {
   }
 
   /** Brings the running program to the wanted state, and checks the result. */
-  private async settle(machine: Machine, state: RoutingState, running: readonly ServerState[], leaving?: Backend): Promise<void> {
-    const commands = commandsFor(state, running, leaving);
+  private async settle(machine: Machine, state: RoutingState, running: readonly ServerState[], options?: RouteOptions): Promise<void> {
+    const commands = commandsFor(state, running, options);
     if (commands.length === 0) return;
     const answer = await this.ask(machine, commands);
     const wrong = differences(state, parseServers(await this.ask(machine, [SHOW_SERVERS])));
@@ -128,7 +126,7 @@ export class HaproxyEndpoint implements EndpointDriver {
     try {
       return parseServers(await this.ask(machine, [SHOW_SERVERS]));
     } catch (problem) {
-      if (NOBODY_ANSWERS.includes((problem as NodeJS.ErrnoException).code ?? '')) return undefined;
+      if (SOCKET_UNREACHABLE_CODES.includes((problem as NodeJS.ErrnoException).code ?? '')) return undefined;
       throw problem;
     }
   }
@@ -229,13 +227,12 @@ export const countSessions = (answer: string, server: Pick<Backend, 'host' | 'po
 /**
  * The commands that bring the running HAProxy to the wanted state. A server that is no longer used is put into maintenance before its
  * connections are closed, so that no new one comes in between.
- * @param leaving a server whose connections are not closed yet
  */
-export const commandsFor = (state: RoutingState, running: readonly ServerState[], leaving?: Backend): string[] => {
+export const commandsFor = (state: RoutingState, running: readonly ServerState[], { leaving, disconnect = false }: RouteOptions = {}): string[] => {
   const changes = wantedServers(state).map(({ backend, slot, wanted }) => {
     const now = running.find((server) => server.backend === backend && server.slot === slot);
     if (!now) throw new Error(`The running HAProxy has no server ${backend}/${slot}.`);
-    const held = slot === PRIMARY_SLOT && wanted === undefined;
+    const held = slot === PRIMARY_SLOT && wanted === undefined && !disconnect;
     if (wanted === undefined && leaving !== undefined && sameServer(now, leaving)) return now.enabled ? [`set server ${backend}/${slot} state drain`] : [];
     return held ? holdOf(`${backend}/${slot}`, now) : changeOf(`${backend}/${slot}`, now, wanted);
   });

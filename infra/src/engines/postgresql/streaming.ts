@@ -1,12 +1,12 @@
 import {
-  PROBE_TIMEOUT_MS, type EngineCredentials, type EngineNode, type LocalTable, type LogPosition, type NodeHealth, type NodeProbe, type OwnHealth,
+  PROBE_TIMEOUT_MS, type EngineCredentials, type EngineNode, type LocalTable, type NodeHealth, type NodeProbe, type OwnHealth,
   type ReplicaView, type ServerAddress,
 } from '@holdfast/domain';
 import { KeptProbe, unreachable } from '../../engine-support/kept-probe.js';
 import { NodeNotAnswering, WrongNodeState } from '../../engine-support/node-errors.js';
 import { waitFor } from '../../engine-support/waiting.js';
 import { slotNameOf } from './layout.js';
-import { lagBytes, parseLsn, segmentSuffix } from './log-position.js';
+import { lagBytes, parseLsn } from './log-position.js';
 import { findRefusal, type Server } from './server.js';
 import { CANNOT_CONNECT_NOW, errorCode, inEachDatabase, isConnectionProblem, oneRow, OWN_APPLICATION_NAME, SQLSTATE, TOO_MANY_CONNECTIONS, withSession, type Session } from './sql.js';
 
@@ -59,20 +59,6 @@ export const isFollowing = async (node: EngineNode, upstream: EngineNode, creden
     if (isConnectionProblem(error)) return false;
     throw error;
   }
-};
-
-/**
- * Whether the upstream still has the log from `position` on. Segments are removed oldest first, so the one that holds the
- * position stands for all after it; its name after the timeline's eight digits is its number.
- */
-export const hasWalFrom = async (session: Session, position: LogPosition): Promise<boolean> => {
-  const { segment_bytes: segmentBytes } = await oneRow<{ segment_bytes: string }>(
-    session,
-    `select setting as segment_bytes from pg_settings where name = 'wal_segment_size'`,
-  );
-  const name = segmentSuffix(parseLsn(position), BigInt(segmentBytes));
-  const rows = await session.query(`select 1 as found from pg_ls_waldir() where substr(name, 9) = $1`, [name]);
-  return rows.length > 0;
 };
 
 /** A slot is free a moment after its sender was told to end. */

@@ -3,6 +3,7 @@ import { backupFor, BackupRefused, clearWorkspace, inWorkspace, marked, requireR
 import { sizeOnDisk } from '../../engine-support/kept-data.js';
 import { fieldOf, ReplicaNotReady, WrongNodeState } from '../../engine-support/node-errors.js';
 import { waitFor } from '../../engine-support/waiting.js';
+import { SOCKET_UNREACHABLE_CODES } from '../../networks/index.js';
 import { rangesOf, slotsIn, viewOf, whyNotAllSlots, withMembers } from './cluster-view.js';
 import { hasReached, parseInfo, positionOf, readState, stateIn } from './info.js';
 import { type Flavour, LAYOUT, pathOn, roleOf, SERVICE } from './layout.js';
@@ -167,7 +168,7 @@ const sandboxInfo = async (node: EngineNode): Promise<string> => {
   try {
     return await node.machine.exchange(pathOn(node, `${WORKSPACE_DATA}/sandbox.sock`), 'INFO\r\nQUIT\r\n', ANSWER_TIMEOUT_MS);
   } catch (error) {
-    if (['ENOENT', 'ECONNREFUSED', 'ECONNRESET', 'EPIPE'].includes(fieldOf(error, 'code'))) return '';
+    if (SOCKET_UNREACHABLE_CODES.includes(fieldOf(error, 'code'))) return '';
     throw error;
   }
 };

@@ -6,6 +6,7 @@ import Docker from 'dockerode';
 import { ToolInstallFailed } from '../../toolchain/command.js';
 import { withoutCredentials } from '../debian/debian-software.js';
 import { TransportFailed, type Transport, type TransportCommand } from '../debian/transport.js';
+import { HOST_UNREACHABLE_CODES, SOCKET_UNREACHABLE_CODES } from '../../networks/index.js';
 
 /** Docker's daemon does not answer. It may be starting again: worth trying again. */
 export class DockerUnavailable extends Error {
@@ -19,7 +20,7 @@ class DockerDiskFull extends Error {
 }
 
 /** System error codes for a daemon that is unreachable or exited during a request. */
-const GONE_CODES = ['ECONNREFUSED', 'ENOENT', 'EACCES', 'ECONNRESET', 'EPIPE', 'ETIMEDOUT', 'EHOSTUNREACH', 'ENOTFOUND'];
+const GONE_CODES = [...SOCKET_UNREACHABLE_CODES, ...HOST_UNREACHABLE_CODES, 'EACCES'];
 
 /** At that socket, else as DOCKER_HOST says, else at Docker's usual one. */
 export const connectDocker = (socketPath?: string): Docker => new Docker(socketPath === undefined ? {} : { socketPath });
