@@ -234,9 +234,10 @@ const secrecy = (context: Context): void => {
     } finally {
       impostor.kill();
     }
-    expect(heard.join('')).toBe('listening\n');
     await once(impostor, 'exit');
     await engine.start(cluster.primary, credentials);
+    // It may have heard a replica that tried to reconnect.
+    expect(heard.join('')).not.toContain(superuser.password);
   }, TEST_TIMEOUT_MS);
 
   it('writes no password to the log, to a command line or to a file that others can read', async () => {

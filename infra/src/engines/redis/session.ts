@@ -68,14 +68,16 @@ export const withSessionAt = async <T>(name: string, { host, port }: Address, lo
   });
   // The running command reports a broken connection. Without this listener, Node would end the process.
   client.on('error', options.onBroken ?? (() => undefined));
+  let isInTlsHandshake = authority !== undefined;
+  client.on('connect', () => (isInTlsHandshake = false));
   const ask = async (command: readonly (string | Buffer)[]): Promise<unknown> => within(options.commandTimeoutMs ?? COMMAND_TIMEOUT_MS, client.sendCommand([...command]));
   try {
     await within(connectTimeout, client.connect());
     return await work({ authority, ask: (...command) => ask(command), text: async (...command) => String(await ask(command)) });
   } catch (error) {
     if (error instanceof NodeNotAnswering || !isConnectionProblem(error)) throw unprovenOr(at, error, errorCode(error));
-    const why = messageOf(error).replace(CLOSED_AT_ONCE, 'it closes each new connection at once, as a server does that has reached its max number of clients');
-    throw new NodeNotAnswering(name, `${host}:${port}`, why, errorCode(error));
+    const isClosedAtOnce = isInTlsHandshake && ['ECONNRESET', 'EPIPE'].includes(errorCode(error));
+    throw new NodeNotAnswering(name, `${host}:${port}`, isClosedAtOnce ? CLOSED_AT_ONCE : messageOf(error), isClosedAtOnce ? FULL : errorCode(error));
   } finally {
     // Not `close`, which waits for the server: a frozen one never answers.
     client.destroy();
@@ -105,9 +107,9 @@ export const messageOf = (error: unknown): string => fieldOf(error, 'message') |
 
 /** Code of the refusal of a running server that has reached `maxclients`. */
 export const FULL = 'MAXCLIENTS';
-/** With TLS, a server at `maxclients` sends no error: it closes the connection before the handshake. */
-const CLOSED_AT_ONCE = 'Client network socket disconnected before secure TLS connection was established';
-const isFull = (error: unknown): boolean => ['max number of clients reached', CLOSED_AT_ONCE].some((known) => messageOf(error).includes(known));
+/** With TLS, a server at `maxclients` sends no error: it closes or resets the connection before the handshake. Node reports both as ECONNRESET. */
+const CLOSED_AT_ONCE = 'it closes each new connection at once, as a server does that has reached its max number of clients';
+const isFull = (error: unknown): boolean => messageOf(error).includes('max number of clients reached');
 
 /** The system's code (`ECONNREFUSED`), else the word that a server's error begins with (`READONLY`), else empty. */
 export const errorCode = (error: unknown): string => isFull(error) ? FULL : fieldOf(error, 'code') || (/^-?([A-Z]{3,})\b/.exec(messageOf(error))?.[1] ?? '');
