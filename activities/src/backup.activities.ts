@@ -273,6 +273,7 @@ const take = async (clusters: ClusterAccess, ports: Ports, context: StepContext,
     ...{ id, repositoryId: target.id, origin: order.origin, startedAt, durationMs: Math.round(performance.now() - began), parts },
     shape: { version, mode, supportLevel, nodes: cluster.nodes.length, ...(mode === 'sharded' && { shards: parts.length }) },
     ...(era > 0 && { era }),
+    ...(order.origin === 'scheduled' && target.schedule && { schedule: target.schedule }),
     ...(parent && parts[0].isIncremental && { parentId: parent.id }),
   };
   const proof = isLast ? await proveLast(ports, driver, jobs) : undefined;

@@ -27,7 +27,7 @@ const TYPES: Readonly<Record<FactType, true>> = {
   ...{ NodeUnhealthy: true, NodeHealthy: true },
   ...{ RepositoryConfigured: true, RepositoryPurged: true, LogArchiveChosen: true, RecoveryFileRevealed: true, BackupsImported: true, BackupObjectsRecovered: true, BackupProblemFound: true, BackupProblemSolved: true },
   ...{ BackupStarted: true, BackupTaken: true, BackupVerified: true, BackupDeleted: true, BackupPurged: true, BackupDownloaded: true, RestoreStarted: true },
-  ...{ BackupScheduleChanged: true, RepositoryForgotten: true, BackupsRetained: true, RetentionDayCounted: true, BackupKeysDestroyed: true },
+  ...{ BackupScheduleChanged: true, RepositoryLoginChanged: true, RepositoryForgotten: true, BackupsRetained: true, RetentionDayCounted: true, BackupKeysDestroyed: true },
   ...{ BackupInspected: true, BackupInspectionEnded: true },
   ...{ TokenCreated: true, TokenRevoked: true },
   ...{ ControlPlaneRecovered: true },

@@ -13,6 +13,8 @@ export class FakeBackups {
   /** While it is set, a purge removes nothing. */
   lockedUntil: string | undefined;
   archiverProblem: string | undefined;
+  /** Repositories refuse this access key. */
+  revokedKeyId: string | undefined;
 
   constructor(
     private readonly world: FakeWorld,
@@ -20,7 +22,7 @@ export class FakeBackups {
   ) {}
 
   readonly ports: ActivityPorts['backups'] = {
-    repositories: { generateKey: async () => 'key', open: ({ clusterId }) => this.open(`${clusterId}/`) },
+    repositories: { generateKey: async () => 'key', open: ({ clusterId, login }) => this.open(`${clusterId}/`, login.accessKeyId) },
     readings: { read: async () => this.reading, write: async (_, fields) => void (this.reading = { ...this.reading, ...fields }) },
     defaultFolder: '/backups',
   };
@@ -57,10 +59,11 @@ export class FakeBackups {
     return this.world.enter(call).then(work).finally(() => this.driver.cleanUp(node));
   }
 
-  private open(root: string): BackupRepository {
+  private open(root: string, keyId = ''): BackupRepository {
     const reached = async (): Promise<Map<string, string>> => {
       await this.world.gate?.('repository');
       if (this.isAway) throw new RepositoryFailed('repository-unreachable', 'It is away.');
+      if (keyId === this.revokedKeyId) throw new RepositoryFailed('repository-refused', 'The key is revoked.');
       return this.objects;
     };
     const list = async (prefix: string): Promise<string[]> => [...(await reached()).keys()].flatMap((key) => (key.startsWith(root + prefix) ? key.slice(root.length) : [])).sort();
@@ -74,7 +77,7 @@ export class FakeBackups {
       check: async () => void (await reached()),
       readText: async (name) => String((await reached()).get(root + name)),
       purge: async (prefix) => this.lockedUntil ?? remove(await list(prefix)),
-      protect: async () => (this.lockedUntil === undefined ? undefined : { uncovered: 0 }),
+      protect: async () => (this.lockedUntil === undefined ? undefined : { uncovered: 0, lockedUntil: this.lockedUntil }),
       removeUnfinished: async () => undefined,
       releaseRemoved: async () => undefined,
       downloadCommand: async () => '',

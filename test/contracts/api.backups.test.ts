@@ -1,21 +1,99 @@
+import { randomUUID } from 'node:crypto';
 import { afterAll, beforeAll, expect, it } from '@jest/globals';
+import { readBackups, recordBackups, repositoryLoginReference, type BackupEvent, type TakenBackup } from '@holdfast/domain';
 import { FakeBackups } from './activities.backup-fakes.js';
 import { FakeWorld } from './activities.fakes.js';
-import { ApiHarness, expectProblem } from './api.harness.js';
+import { ApiHarness, expectProblem, type Reply } from './api.harness.js';
 
 const backups = new FakeBackups(new FakeWorld(), () => new Date());
+const stored = new Map<string, string>();
+const put = async (reference: string, value: string): Promise<void> => void stored.set(reference, value);
+const secrets = { put, get: async (reference: string) => String(stored.get(reference)), ensure: (reference: string) => put(reference, 'key').then(() => 'key') };
 let api: ApiHarness, clusterId: string;
+
+const deploy = async (name: string): Promise<string> => {
+  const { id } = (await api.post('/clusters', { name, engine: 'postgresql', version: '18', nodes: 3 })).body.operation.cluster;
+  await api.facts.deployed(id);
+  return id;
+};
+const record = (id: string, ...events: BackupEvent[]): Promise<unknown> => recordBackups(api.store, { clusterId: id, meta: { actor: 'test', correlationId: 'test' }, newId: randomUUID }, () => events);
+const configure = (name: string, body: object): Promise<Reply> => api.request('PUT', `/clusters/${name}/backup-repository`, { kind: 's3', url: 's3://bucket', ...body });
+const deleteWith = async (permissions: string[], name: string, option: string): Promise<Reply> =>
+  api.request('DELETE', `/clusters/${name}`, { confirm: name, [option]: true }, { authorization: `Bearer ${(await api.newToken({ permissions })).token}` });
+
+/** Returns the id of its repository. */
+const backUp = async (id: string): Promise<string> => {
+  await configure(id, {});
+  const repositoryId = String((await readBackups(api.store, id)).archiveId);
+  const at = new Date().toISOString();
+  const backup: TakenBackup = {
+    ...{ id: 'b-1', repositoryId, origin: 'manual', startedAt: at, durationMs: 1, shape: { version: '18', mode: 'primary-replica', nodes: 3, supportLevel: 1 } },
+    parts: [{ objects: [], isIncremental: false, consistentAt: at, dataBytes: 1, details: {} }],
+  };
+  await record(id, { type: 'BackupTaken', data: { backup } });
+  return repositoryId;
+};
+
 beforeAll(async () => {
-  api = await ApiHarness.open({ backups: backups.ports });
+  api = await ApiHarness.open({ backups: backups.ports, secrets });
   api.project();
-  clusterId = (await api.post('/clusters', { name: 'shop', engine: 'postgresql', version: '18', nodes: 3 })).body.operation.cluster.id;
-  await api.facts.deployed(clusterId);
+  clusterId = await deploy('shop');
 }, 60_000);
 afterAll(() => api.close());
 
 it('a token that may delete clusters cannot delete one without its backups', async () => {
-  const { token } = await api.newToken({ permissions: ['cluster.delete'] });
-  for (const option of ['noBackup', 'skipLastBackup']) expectProblem(await api.request('DELETE', '/clusters/shop', { confirm: 'shop', [option]: true }, { authorization: `Bearer ${token}` }), 403, 'forbidden');
+  for (const option of ['noBackup', 'skipLastBackup', 'hostIsGone']) expectProblem(await deleteWith(['cluster.delete'], 'shop', option), 403, 'forbidden');
+});
+
+it('leaving out the last backup needs backup.destroy unless another can be restored', async () => {
+  const id = await deploy('skipped');
+  const skip = (): Promise<Reply> => deleteWith(['cluster.delete', 'backup.delete'], 'skipped', 'skipLastBackup');
+  const prove = (outcome: 'damaged' | 'proven'): Promise<unknown> => record(id, { type: 'BackupVerified', data: { backupId: 'b-1', proof: { outcome, at: new Date().toISOString(), durationMs: 1, detail: '' } } });
+  expect(expectProblem(await skip(), 403, 'forbidden').detail).toContain('backup.destroy. Cluster skipped has no backup');
+  await backUp(id);
+  await prove('damaged');
+  expectProblem(await skip(), 403, 'forbidden');
+  await prove('proven');
+  expect((await skip()).status).toBe(202);
+});
+
+it('the address that is shown is refused as a new one, and the right one is named', async () => {
+  await deploy('nested');
+  const [{ url }] = (await configure('nested', {})).body.repositories;
+  expect(expectProblem(await configure('nested', { url }), 422, 'nested-repository').detail).toContain('use s3://bucket instead');
+});
+
+it('a local repository without a schedule says how to back up', async () => {
+  await deploy('unscheduled');
+  expect((await configure('unscheduled', { kind: 'local', url: '/backups' })).body.summary).toContain('./holdfast backups create unscheduled');
+});
+
+it('a deleted cluster gets a new login that works, also after an undeletion has failed, and no other repository', async () => {
+  const id = await deploy('gone');
+  const reference = repositoryLoginReference(id, await backUp(id));
+  await api.request('DELETE', '/clusters/gone', { confirm: 'gone' });
+  await record(id, { type: 'BackupsRetained', data: { until: '2999-01-01T00:00:00.000Z', days: 15 } }, { type: 'LogArchiveChosen', data: {} });
+  await api.facts.deleted(id);
+  const { id: operationId, cluster: undone } = (await api.post('/clusters/gone/undelete', {})).body.operation;
+  await api.facts.append(undone.id, { type: 'ClusterDeleted', data: { clusterId: undone.id } }, { type: 'OperationSucceeded', data: { clusterId: undone.id, operationId, kind: 'undelete-cluster', durationMs: 1 } });
+  backups.revokedKeyId = 'revoked';
+  expect((await configure('gone', { login: { accessKeyId: 'revoked' } })).body.code).toBe('repository-refused');
+  expectProblem(await configure('gone', { url: 's3://other', login: { accessKeyId: 'new' } }), 409, 'cluster-deleted');
+  expect(stored.get(reference)).toBe('{}');
+  expect((await configure('gone', { login: { accessKeyId: 'new' } })).body).toMatchObject({ cluster: { id }, repositories: [{ isRetired: false }], items: [{ id: 'b-1' }] });
+  expect(stored.get(reference)).toBe('{"accessKeyId":"new"}');
+});
+
+it('a bucket is not forgotten while the backups that were given up are locked in it', async () => {
+  const id = await deploy('locked');
+  const repositoryId = await backUp(id);
+  await record(id, { type: 'BackupsRetained', data: { until: new Date().toISOString(), days: 0 } }, { type: 'BackupDeleted', data: { backupId: 'b-1', repositoryId, cause: 'expired' } });
+  const forget = (lockedUntil: string): Promise<Reply> => {
+    backups.reading = { lockedUntil: { [repositoryId]: lockedUntil } };
+    return api.post('/clusters/locked/backup-repository/forget', { repositoryId });
+  };
+  expectProblem(await forget('2999-01-01T00:00:00.000Z'), 409, 'backup-retained');
+  expect((await forget('2020-01-01T00:00:00.000Z')).body.repositories).toEqual([]);
 });
 
 it('a running backup shows its bytes and the remaining time', async () => {

@@ -154,6 +154,7 @@ describe('the keeper reports within two minutes', () => {
       await live(2 * MINUTE_MS);
     }
     expect(await problem()).toContain('no longer locked');
+    expect(scene.backups.reading.lockedUntil).toEqual({ [BUCKET.id]: '2099-01-01T00:00:00.000Z' });
   });
 
   it('nodes that another control plane has taken over; it begins and removes nothing', async () => {
@@ -176,6 +177,16 @@ describe('over days, the keeper', () => {
     await accessOf(scene).record(() => [{ type: 'RepositoryConfigured', data: { repository: { id: 'borg', location: { kind: 'borg', url: '/borg' }, schedule: { everyMs: 12 * HOUR_MS, offsetMs: 0 } } } }]);
     await live(DAY_MS, { stepMs: HOUR_MS });
     expect((await state()).backups.map(({ repositoryId, parts }) => [repositoryId, parts[0].details['node']])).toEqual(['bucket', 'borg', 'borg', 'borg', 'bucket'].map((id) => [id, THIRD.name]));
+    expect((await state()).backups.map(({ schedule }) => Number(schedule?.everyMs) / HOUR_MS)).toEqual([24, 12, 12, 12, 24]);
+  });
+
+  it('proves a backup again after a week', async () => {
+    const [backup] = (await state()).backups;
+    await accessOf(scene).record(() => [{ type: 'BackupScheduleChanged', data: { repository: { id: BUCKET.id, location: BUCKET.location } } }]);
+    await live(7 * DAY_MS - HOUR_MS, { stepMs: 7 * DAY_MS - HOUR_MS });
+    expect((await state()).backups).toEqual([backup]);
+    await live(2 * HOUR_MS, { stepMs: HOUR_MS });
+    expect(Date.parse(String((await state()).backups[0]?.proof?.at)) - Date.parse(String(backup?.proof?.at))).toBeGreaterThan(7 * DAY_MS);
   });
 
   it('reports a backup that is overdue because no operation runs', async () => {
@@ -205,7 +216,7 @@ it('a purge waits for locked objects, says so, and keeps the key until they are 
   scene.backups.lockedUntil = '2099-01-01T00:00:00.000Z';
   expect(await scene.run((a, c) => a.retainBackups(c, 0).then(() => a.purgeBackups(c)))).toEqual({ notice: expect.stringContaining('until 2099') });
   const left = (): unknown[] => [scene.backups.objects.size, scene.world.passwords.has(backupKeyReference(scene.clusterId))];
-  expect(left()).toEqual([1, true]);
+  expect([left(), scene.backups.reading.lockedUntil]).toEqual([[1, true], { [BUCKET.id]: scene.backups.lockedUntil }]);
   scene.backups.lockedUntil = undefined;
   await keeper.look(await clusterOf(scene));
   expect(left()).toEqual([0, false]);

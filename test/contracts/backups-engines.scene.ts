@@ -1,6 +1,6 @@
 import { randomUUID } from 'node:crypto';
 import { tmpdir } from 'node:os';
-import type { BackupJob, EngineBackups, EngineCredentials, EngineNode, ReplicatedEngine, RestoreJob, ServerBackup } from '@holdfast/domain';
+import type { BackupJob, CopyProgress, EngineBackups, EngineCredentials, EngineNode, ReplicatedEngine, RestoreJob, ServerBackup } from '@holdfast/domain';
 import { folderRepository, type TestRepository } from '../support/repositories.js';
 import { credentialsOf, never } from './engine.harness.js';
 import { request } from './machine.harness.js';
@@ -24,6 +24,8 @@ type Engine = Pick<ReplicatedEngine, 'install' | 'certify'> & { readonly backups
 export class BackupScene {
   local!: LocalHarness;
   store!: TestRepository;
+  /** What `take` has reported last. */
+  progress: CopyProgress | undefined;
 
   constructor(
     private readonly engine: Engine,
@@ -56,7 +58,7 @@ export class BackupScene {
   }
 
   async take(node: EngineNode): Promise<ServerBackup> {
-    return this.engine.backups.take({ ...(await this.job(node)), prefix: `backups/${randomUUID()}/` });
+    return this.engine.backups.take({ ...(await this.job(node)), prefix: `backups/${randomUUID()}/`, onProgress: (progress) => void (this.progress = progress) });
   }
 
   async verify(node: EngineNode, backup: ServerBackup, more: Partial<RestoreJob> = {}): Promise<string> {

@@ -85,6 +85,8 @@ const fullBackups = (): void => {
     acknowledged = [1, 2, 3, ...writer.acknowledged];
   }, TEST_MS);
 
+  it('reports the size of a first backup with its progress', () => expect(scene.progress?.totalBytes).toBeGreaterThanOrEqual(backup.dataBytes));
+
   it("restores a replica's backup, taken under writes, to a cluster with new passwords", async () => {
     const [primary, replica] = [await scene.installed('new-1'), await scene.installed('new-2')];
     await expect(scene.restore(primary, backup, { node: dyingAtSandbox(primary) })).rejects.toThrow(/dead/);

@@ -30,6 +30,8 @@ describe(`backups of ${flavour} ${version}`, () => {
   }, TEST_MS);
   afterAll(() => scene.close(), TEST_MS);
 
+  it('reports the size of a first backup with its progress', () => expect(scene.progress?.totalBytes).toBeGreaterThanOrEqual(backup.dataBytes));
+
   it('restores keys and users to a cluster with new passwords, which keeps them over a restart', async () => {
     const [first, second] = [await scene.installed('new-1'), await scene.installed('new-2')];
     await scene.restore(first, backup);

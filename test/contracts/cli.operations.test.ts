@@ -168,3 +168,24 @@ describe('an answer to a stuck operation', () => {
     expect(api.seen.at(-1)?.body).toEqual({ step: 'clone' });
   });
 });
+
+describe('backups', () => {
+  it('lists the everyday commands first, and the other kinds of restore among its options', async () => {
+    expect((await api.holdfast(['backups', '--help'])).out.split('Commands:')[1]?.match(/^ {2}[\w-]+/gm)?.slice(0, 4).join('')).toBe('  create  list  show  restore');
+    expect((await api.holdfast(['backups', 'restore', '--help'])).out).toMatch(/^ {2}--inspect .*^ {2}--in-place /ms);
+  });
+
+  it('says why a restore in place takes no name', async () => {
+    const { code, err } = await api.holdfast(['backups', 'restore', 'shop', '--in-place', '--name', 'x']);
+    expect([code, err]).toEqual([2, expect.stringMatching(/unknown option '--name'.*keeps its name.*backups in-place --help/s)]);
+  });
+
+  it('says when a new repository gets no backup, and what to do', async () => {
+    const configure = async (schedule?: object): Promise<string> => {
+      api.on('PUT /v1/clusters/shop/backup-repository', { body: { cluster: { id: 'cl-1', name: 'shop' }, summary: 'none', restorable: [], repositories: [{ kind: 'local', url: '/b', isRetired: false, schedule }] } });
+      return (await api.holdfast(['backups', 'configure', 'shop', 'local', '/b'])).out;
+    };
+    expect(await configure()).toMatch(/No backup was started.*backups create shop --to local.*clusters support shop 2/s);
+    expect(await configure({ words: 'every day', keeps: 'the newest 2', next: [] })).not.toContain('No backup');
+  });
+});

@@ -50,7 +50,7 @@ it('does nothing in a bucket without object lock, or in a folder', async () => {
 it('keeps objects that an intruder destroys, deletes, replaces, or covers with a locked version', async () => {
   const objects = [await put('large'), await put('small')];
   await repository.writeText('unlocked', 'text');
-  expect(await repository.protect((name) => (name === 'unlocked' ? undefined : forDays(7)()))).toEqual({ uncovered: 0 });
+  expect(await repository.protect((name) => (name === 'unlocked' ? undefined : forDays(7)()))).toEqual({ uncovered: 0, lockedUntil: expect.any(String) });
   await destroyVersions(s3, root);
   expect(await stored()).toEqual(['large', 'small']);
   for (const attack of [
@@ -63,7 +63,7 @@ it('keeps objects that an intruder destroys, deletes, replaces, or covers with a
       await attack(root + object.name);
       await expect(expectIntact(object)).rejects.toMatchObject({ name: 'RepositoryFailed' });
     }
-    expect([await repository.protect(forDays(7)), await repository.protect(forDays(7))]).toEqual([{ uncovered: 2 }, { uncovered: 0 }]);
+    expect([await repository.protect(forDays(7)), await repository.protect(forDays(7))]).toMatchObject([{ uncovered: 2 }, { uncovered: 0 }]);
     for (const object of objects) await expectIntact(object);
   }
   // Another worker knows the copies by their ETags.
@@ -90,19 +90,20 @@ it('locks with optional checksums switched off', async () => {
 
 it('removes and purges without delete markers, leaves what is locked, and says until when', async () => {
   await repository.check();
-  for (const name of ['a', 'a-locked', 'b']) await repository.writeText(name, 'text');
-  await repository.protect((name) => (name === 'a-locked' ? forDays(1)() : undefined));
-  await repository.remove(['a', 'a-locked', 'never']);
-  expect(await stored()).toEqual(['a-locked', 'b']);
-  expect((Date.parse(String(await repository.purge(''))) - Date.now()) / DAY_MS).toBeCloseTo(1, 1);
-  expect(await stored()).toEqual(['a-locked']);
+  for (const name of ['log/a', 'log/a-locked', 'log/b']) await repository.writeText(name, 'text');
+  const protection = await repository.protect((name) => (name === 'log/a-locked' ? forDays(1)() : undefined));
+  await repository.remove(['log/a', 'log/a-locked', 'never']);
+  expect(await stored()).toEqual(['log/a-locked', 'log/b']);
+  expect((Date.parse(String(protection?.lockedUntil)) - Date.now()) / DAY_MS).toBeCloseTo(1, 1);
+  expect(await repository.purge('')).toBe(protection?.lockedUntil);
+  expect(await stored()).toEqual(['log/a-locked']);
 });
 
 it('leaves no version once the locks have ended', async () => {
-  for (const name of ['log', 'base']) await repository.writeText(name, 'text');
+  for (const name of ['log/a', 'base/a']) await repository.writeText(name, 'text');
   await repository.protect(() => ({ fromWriteMs: 0, fromNowMs: 5_000 }));
-  await s3.client.send(new DeleteObjectCommand({ Bucket, Key: `${root}base` }));
-  await holdsSoon(async () => expect(await repository.remove(['log']).then(stored)).toEqual(['base', 'base']));
+  await s3.client.send(new DeleteObjectCommand({ Bucket, Key: `${root}base/a` }));
+  await holdsSoon(async () => expect(await repository.remove(['log/a']).then(stored)).toEqual(['base/a', 'base/a']));
   await holdsSoon(async () => expect(await repository.purge('')).toBeUndefined());
   expect(await stored()).toEqual([]);
 });

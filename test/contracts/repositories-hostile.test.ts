@@ -154,7 +154,7 @@ it('purges a versioned bucket, and leaves the versions only if the login may not
   await unrestricted.writeText('log', 'expired');
   await unrestricted.remove(['log']);
   expect(await versions()).toEqual([]);
-  await unrestricted.writeText('text', 'kept');
+  await unrestricted.writeText('log/text', 'kept');
   await restricted.purge('');
   expect(await versions()).toHaveLength(1);
   await unrestricted.purge('');

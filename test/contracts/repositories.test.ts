@@ -243,7 +243,7 @@ it('leaves no transfer, key or object after detach and purge, and spares other c
   await neighbour.writeText('spared', 'spared');
   await newCluster();
   await expectExit(0, 'push', 'log/a', 'one');
-  const transfer = await pausedPut('data');
+  const transfer = await pausedPut('base/b-1/data');
   for (let round = 0; round < 2; round += 1) {
     await repository.detach(machine);
     await repository.purge('');
@@ -252,4 +252,13 @@ it('leaves no transfer, key or object after detach and purge, and spares other c
   expect([...(await storage.raw(access.clusterId)).keys()]).toEqual([]);
   expect([...filesIn(machine.dataDirectory), ...filesIn(workDirectory)].filter(([, bytes]) => bytes.includes(access.key))).toEqual([]);
   expect(await neighbour.readText('spared')).toBe('spared');
+});
+
+it('spares a repository that lies inside the purged one', async () => {
+  await newCluster();
+  const inner = repositories.open({ ...access, clusterId: randomUUID(), location: { ...access.location, url: `${access.location.url}/${access.clusterId}` } });
+  await inner.check();
+  for (const each of [repository, inner]) await each.writeText('base/b-1/manifest.json', 'text');
+  await repository.purge('');
+  expect([await repository.list('base/'), await inner.readText('base/b-1/manifest.json')]).toEqual([[], 'text']);
 });

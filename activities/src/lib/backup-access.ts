@@ -140,6 +140,7 @@ export class BackupAccess {
   /** Locks what is kept, and recovers what an intruder has hidden. Reports whether the repository has object lock. */
   async protect(repository: Repository, isLogKept: (name: string) => boolean = () => false): Promise<boolean> {
     const protection = await (await this.open(repository)).protect(objectLocksOf(await this.read(), repository.id, this.ports.clock.now(), isLogKept));
+    await this.noteLock(repository, protection?.lockedUntil);
     const count = protection?.uncovered ?? 0;
     if (count > 0) await this.record(({ attackedAt }) => (attackedAt === undefined ? [{ type: 'BackupObjectsRecovered', data: { repositoryId: repository.id, count } }] : []));
     return protection !== undefined;
@@ -157,6 +158,7 @@ export class BackupAccess {
       const lockedUntil = await (await this.open(repository)).purge(prefix);
       if (lockedUntil === undefined) await this.record(() => [purged]);
       else lockEnds.push(lockedUntil);
+      await this.noteLock(repository, lockedUntil);
     };
     const isOver = retentionStep(state, this.ports.clock.now()) === 'purge' && state.backups.length === 0;
     await forAll(state.repositories, async (repository) => {
@@ -168,6 +170,14 @@ export class BackupAccess {
     await this.ports.secrets.destroy(backupSecretPrefix(this.clusterId));
     await this.record(({ isDestroyed }) => (isDestroyed === true ? [] : [{ type: 'BackupKeysDestroyed', data: {} }]));
     return undefined;
+  }
+
+  /** The repository cannot be forgotten before that time, even if it no longer answers. */
+  private async noteLock({ id }: Repository, until: string | undefined): Promise<void> {
+    if (until === undefined) return;
+    const { readings } = this.ports.backups;
+    const { lockedUntil } = await readings.read(this.clusterId);
+    if (until > (lockedUntil?.[id] ?? '')) await readings.write(this.clusterId, { lockedUntil: { ...lockedUntil, [id]: until } });
   }
 }
 

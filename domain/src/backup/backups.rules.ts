@@ -3,8 +3,8 @@ import type { ClusterShape } from '../cluster/cluster.shape.js';
 import type { ExistingCluster } from '../cluster/cluster.state.js';
 import type { DeployClusterInput } from '../cluster/deployment.rules.js';
 import { accept, refuse, type Decision, type Refusal } from '../kernel/decision.js';
-import type { Moment, ObjectLock, RepositoryKind } from '../ports/backups.js';
-import { chainOf, currentRepository, findBackup, MANIFEST, repositoryOf, timeOf, type Backup, type BackupEvent, type BackupInspection, type BackupReading, type BackupSchedule, type ClusterBackups, type Repository } from './backups.state.js';
+import type { Moment, ObjectLock, RepositoryKind, RepositoryLocation } from '../ports/backups.js';
+import { chainOf, currentRepository, findBackup, isStale, MANIFEST, repositoryOf, timeOf, type Backup, type BackupEvent, type BackupInspection, type BackupReading, type BackupSchedule, type ClusterBackups, type Proof, type Repository } from './backups.state.js';
 
 const HOUR_MS = 3_600_000;
 const DAY_MS = 24 * HOUR_MS;
@@ -36,13 +36,23 @@ export const repositoryRefusal = ({ cluster, backups }: Pick<BackupSubject, 'clu
     ? undefined
     : refuse('conflict', 'no-repository', `Cluster ${cluster.name} has no ${kind ?? 'backup'} repository. To add one, see ./holdfast backups configure --help.`).refusal;
 
+/** A path from the first part on that is shaped like the id of a repository. */
+const WITHIN_REPOSITORY = /\/cl-[0-9a-f]{16}-[0-9a-f]{8}(?:\/.*)?$/i;
+
+/** Whether its repositories only keep what they have. */
+export const areBackupsClosed = (cluster: ClusterShape, state: ClusterBackups): boolean => cluster.status === 'deleted' || state.retention !== undefined;
+
 /**
  * Configures a repository, or changes its schedule. The log goes to the safest repository with a schedule: without new backups it would grow without a limit.
  * A repository that is retired keeps its backups until they expire.
  */
 export const decideRepository = (cluster: ClusterShape, state: ClusterBackups, repository: Repository, type: 'RepositoryConfigured' | 'BackupScheduleChanged' = 'RepositoryConfigured'): Decision<BackupEvent> => {
-  if (cluster.status === 'deleted' || state.retention !== undefined) return refuse('conflict', 'cluster-deleted', `Cluster ${cluster.name} is deleted.`);
+  if (areBackupsClosed(cluster, state)) return refuse('conflict', 'cluster-deleted', `Cluster ${cluster.name} is deleted.`);
   const { schedule, location } = repository;
+  const nested = [location.url, location.endpoint].find((address) => WITHIN_REPOSITORY.test(address ?? ''));
+  if (nested !== undefined && !state.repositories.some(({ id }) => id === repository.id)) {
+    return refuse('invalid', 'nested-repository', `${nested} is the folder of a repository, or lies in one. Holdfast adds that folder's name by itself: use ${nested.replace(WITHIN_REPOSITORY, '')} instead.`);
+  }
   if (schedule !== undefined && location.kind === 'local' && RETENTION[cluster.supportLevel].snapshots === 0) {
     return refuse('invalid', 'no-snapshots', `Support level 1 keeps no scheduled local backups. Configure a borg or s3 repository, or run ./holdfast clusters support ${cluster.name} 2.`);
   }
@@ -52,13 +62,24 @@ export const decideRepository = (cluster: ClusterShape, state: ClusterBackups, r
   return archive?.id === state.archiveId ? accept(configured) : accept<BackupEvent>(configured, { type: 'LogArchiveChosen', data: { ...(archive && { repositoryId: archive.id }) } });
 };
 
-/** Forgets a lost repository. Refused while the backups of a deleted cluster are still retained. */
-export const decideForget = (state: ClusterBackups, repositoryId: string, now: Date): Decision<BackupEvent> => {
+/** The repository of a deleted cluster that gets a new login. What is given of its location must be as it was. */
+export const chooseForNewLogin = ({ name }: ClusterShape, state: ClusterBackups, given: Partial<RepositoryLocation>): { readonly repository: Repository } | { readonly refusal: Refusal } => {
+  if (state.isImported === true) return refuse('conflict', 'cluster-deleted', `The backups of ${name} were imported, and are read-only. Import them again with the new login.`);
+  const repository = state.repositories.findLast(({ location }) => Object.entries(given).every(([field, value]) => location[field as keyof RepositoryLocation] === value));
+  if (repository !== undefined) return { repository };
+  const known = state.repositories.map(({ location }) => `${location.kind} ${location.url}`).join(', ') || 'none';
+  return refuse('conflict', 'cluster-deleted', `Cluster ${name} is deleted, so only the login of a repository can be replaced, with its address and options unchanged. Its repositories: ${known}.`);
+};
+
+/** Forgets a lost repository. Refused while the backups of a deleted cluster are retained, and while objects are locked: their key is kept only as long as a repository needs it. */
+export const decideForget = ({ backups: state, reading, now }: Omit<BackupSubject, 'cluster'>, repositoryId: string): Decision<BackupEvent> => {
   const repository = state.repositories.find(({ id }) => id === repositoryId);
   if (repository === undefined) return refuse('not-found', 'unknown-repository', `There is no repository ${repositoryId}. The id is the last part of the address that ./holdfast backups show prints.`);
   if (state.retention !== undefined && retentionStep(state, now) !== 'purge') return refuse('conflict', 'backup-retained', `Its backups are retained until ${state.retention.until}.`);
   const isScheduled = state.retention === undefined && repository.isRetired !== true && repository.schedule !== undefined;
   if (isScheduled || state.started?.repositoryId === repositoryId) return refuse('conflict', 'repository-in-use', 'Backups still go there. Configure another repository of its kind, or end its schedule.');
+  const lockedUntil = reading.lockedUntil?.[repositoryId] ?? '';
+  if (lockedUntil > now.toISOString()) return refuse('conflict', 'backup-retained', `Objects there are locked until ${lockedUntil}, and need their key. If the bucket is lost, forget it after that time.`);
   return accept<BackupEvent>({ type: 'RepositoryForgotten', data: { repositoryId } });
 };
 
@@ -89,14 +110,25 @@ export const isBackupDue = (state: ClusterBackups, { id, schedule, isRetired }: 
 export const successorOf = ({ backups }: ClusterBackups, backup: Backup): Backup | undefined =>
   backups.slice(backups.indexOf(backup) + 1).find(({ repositoryId, origin }) => repositoryId === backup.repositoryId && origin === 'scheduled');
 
-/** The newest backup that was never restored, whose restore failed more than a day ago, or whose log up to its successor was not replayed yet. */
+/** The newest backup that was never restored, whose restore failed more than a day ago, or whose log up to its successor was not replayed yet. Otherwise the one to prove again. */
 export const backupToVerify = (state: ClusterBackups, now: Date): Backup | undefined =>
   state.backups.findLast((backup) => {
     const { proof, origin, repositoryId } = backup;
     if (proof?.outcome !== 'proven') return proof === undefined || (proof.outcome === 'failed' && now.getTime() - Date.parse(proof.at) > DAY_MS);
     const next = origin === 'scheduled' && repositoryId === state.archiveId ? successorOf(state, backup) : undefined;
     return next !== undefined && Date.parse(next.startedAt) <= now.getTime() && Date.parse(next.startedAt) - Date.parse(proof.at) > HOUR_MS / 2;
-  });
+  }) ?? backupToProveAgain(state, now);
+
+/** Between two repeated proofs lie at least four hours, and ten times the duration of the first. */
+const REPEAT_PAUSE = { msMin: 4 * HOUR_MS, durations: 10 };
+
+/** The backup with the oldest stale proof. The pause also holds after a jump of the clock, which makes all proofs stale at once. */
+const backupToProveAgain = (state: ClusterBackups, now: Date): Backup | undefined => {
+  const { repeatedProof: last } = state;
+  if (last !== undefined && Math.abs(now.getTime() - Date.parse(last.at)) < Math.max(REPEAT_PAUSE.msMin, REPEAT_PAUSE.durations * last.durationMs)) return undefined;
+  const provenMs = ({ proof }: Backup): number => Date.parse((proof as Proof).at);
+  return state.backups.filter((backup) => isStale(backup.proof, now.getTime()) && isSound(state, backup)).sort((one, other) => provenMs(one) - provenMs(other))[0];
+};
 
 /** What an incremental backup builds on; undefined when it is time for a full one. */
 export const parentFor = (state: ClusterBackups, repositoryId: string, era = 0): Backup | undefined => {
@@ -119,13 +151,18 @@ export const expiredBackups = (state: ClusterBackups): readonly Backup[] => {
     if (backup.origin !== 'scheduled' || (backup.proof?.outcome === 'proven' && later.every(({ proof }) => proof?.outcome !== 'proven'))) return true;
     const { days, snapshots } = RETENTION[backup.shape.supportLevel];
     const times = later.map(({ startedAt }) => Date.parse(startedAt));
-    // Changing the schedule or the repository again and again must not push the snapshots out within minutes.
-    if (location.kind === 'local' && isRetired !== true) return new Set(times.map((time) => Math.floor(time / HOUR_MS))).size < Math.max(snapshots, 1);
+    if (location.kind === 'local' && isRetired !== true) return isSnapshotKept(backup, times, Math.max(snapshots, 1));
     const coveredMs = times.slice(1).reduce((sum, time, before) => sum + Math.max(0, Math.min(time - Number(times[before]), Math.max(schedule.everyMs, DAY_MS) + HOUR_MS)), 0);
     return coveredMs < days * DAY_MS;
   });
   const needed = new Set(kept.flatMap((backup) => chainOf(state, backup)));
   return state.backups.filter((backup) => !needed.has(backup));
+};
+
+/** A snapshot stays until it has `count` successors, and one of them is as many runs of its own schedule away. A later change of the schedule thus cannot push it out sooner. */
+const isSnapshotKept = ({ startedAt, schedule = DEFAULT_SCHEDULE }: Backup, laterTimes: readonly number[], count: number): boolean => {
+  const runsTo = (time: number): number => Math.abs(lastRunOf(schedule, new Date(time)) - lastRunOf(schedule, new Date(startedAt))) / schedule.everyMs;
+  return new Set(laterTimes.map((time) => Math.floor(time / HOUR_MS))).size < count || laterTimes.every((time) => runsTo(time) < count);
 };
 
 /** For a deleted cluster. Days are counted one by one, so a clock that jumps ahead costs one of them at most. */

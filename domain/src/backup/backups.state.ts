@@ -26,6 +26,8 @@ export interface TakenBackup {
   readonly origin: 'manual' | 'scheduled' | 'last';
   readonly startedAt: string;
   readonly durationMs: number;
+  /** Of a scheduled backup: its repository's schedule at that time. Earlier versions did not record it. */
+  readonly schedule?: BackupSchedule;
   /** Of an incremental backup. */
   readonly parentId?: string;
   /** Whose archived log continues it: see `eraOf`. 0 when absent. */
@@ -75,7 +77,9 @@ export type BackupEvent =
   /** Retires another repository of the same kind. */
   | { type: 'RepositoryConfigured'; data: { repository: Repository } }
   | { type: 'BackupScheduleChanged'; data: { repository: Repository } }
-  /** A listing has shown that nothing is left there. */
+  /** Of a deleted cluster, whose repositories cannot be configured any more. */
+  | { type: 'RepositoryLoginChanged'; data: { repositoryId: string } }
+  /** A listing has shown that nothing of Holdfast's is left there. */
   | { type: 'RepositoryPurged'; data: { repositoryId: string } }
   /** A user gave up the repository. Its objects were not touched. */
   | { type: 'RepositoryForgotten'; data: { repositoryId: string } }
@@ -119,6 +123,8 @@ export interface ClusterBackups {
   readonly claims: readonly BackupClaim[];
   /** Of the last backup that was taken, even if it was deleted since. */
   readonly era?: number | undefined;
+  /** The last proof of a backup whose former proof was stale. */
+  readonly repeatedProof?: Pick<Proof, 'at' | 'durationMs'>;
   readonly problem?: { readonly text: string; readonly since: string } | undefined;
   /** When objects were recovered, until a bucket is configured again. */
   readonly attackedAt?: string | undefined;
@@ -132,6 +138,10 @@ export interface ClusterBackups {
 
 export const NO_BACKUPS: ClusterBackups = { repositories: [], backups: [], toPurge: [], unfinishedIn: [], claims: [] };
 const CLAIMS_MAX = 100;
+const PROOF_AGE_MS_MAX = 7 * 86_400_000;
+
+/** Whether the proof is more than a week old. One that lies as far ahead was made by a wrong clock, and its age is unknown. */
+export const isStale = (proof: Proof | undefined, nowMs: number): boolean => proof !== undefined && Math.abs(nowMs - Date.parse(proof.at)) > PROOF_AGE_MS_MAX;
 
 export const evolveBackups = (state: ClusterBackups, { type, data }: BackupEvent, at: string): ClusterBackups => {
   switch (type) {
@@ -142,6 +152,8 @@ export const evolveBackups = (state: ClusterBackups, { type, data }: BackupEvent
       const newLogin = type === 'RepositoryConfigured' && location.kind === 's3' && { attackedAt: undefined };
       return { ...state, ...newLogin, repositories: [...others, data.repository], isRevealed: state.isRevealed === true && type === 'BackupScheduleChanged' };
     }
+    case 'RepositoryLoginChanged':
+      return { ...state, isRevealed: false, ...(repositoryOf(state, data).location.kind === 's3' && { attackedAt: undefined }) };
     case 'RepositoryForgotten':
     case 'RepositoryPurged': {
       const isElsewhere = ({ repositoryId }: Pick<Backup, 'repositoryId'>): boolean => repositoryId !== data.repositoryId;
@@ -153,8 +165,11 @@ export const evolveBackups = (state: ClusterBackups, { type, data }: BackupEvent
       return { ...state, started: { backupId: data.backupId, repositoryId: data.repositoryId } };
     case 'BackupTaken':
       return { ...state, started: undefined, era: data.backup.era, backups: [...state.backups, data.backup], unfinishedIn: state.unfinishedIn.filter((id) => id !== data.backup.repositoryId) };
-    case 'BackupVerified':
-      return { ...state, backups: state.backups.map((backup) => (backup.id === data.backupId ? { ...backup, proof: data.proof } : backup)) };
+    case 'BackupVerified': {
+      const { backupId, proof } = data;
+      const repeated = isStale(findBackup(state, backupId)?.proof, Date.parse(proof.at)) && { repeatedProof: { at: proof.at, durationMs: proof.durationMs } };
+      return { ...state, ...repeated, backups: state.backups.map((backup) => (backup.id === backupId ? { ...backup, proof } : backup)) };
+    }
     case 'BackupDeleted': {
       const { backupId, repositoryId, cause } = data;
       const unfinished = cause === 'unfinished' && { started: undefined, unfinishedIn: [...new Set([...state.unfinishedIn, repositoryId])] };
@@ -191,7 +206,7 @@ export const evolveBackups = (state: ClusterBackups, { type, data }: BackupEvent
 
 export const BACKUPS_STREAM_PREFIX = 'backups-';
 export const backupsStream = (clusterId: string): string => `${BACKUPS_STREAM_PREFIX}${clusterId}`;
-export const BACKUPS_FOLD: StateFold<ClusterBackups> = { name: 'backups', shape: 2, initial: NO_BACKUPS, evolve: (state, fact) => evolveBackups(state, fact as unknown as BackupEvent, fact.at) };
+export const BACKUPS_FOLD: StateFold<ClusterBackups> = { name: 'backups', shape: 3, initial: NO_BACKUPS, evolve: (state, fact) => evolveBackups(state, fact as unknown as BackupEvent, fact.at) };
 
 export const readBackups = async (store: Pick<EventStore, 'readState'>, clusterId: string): Promise<ClusterBackups> => (await store.readState(backupsStream(clusterId), BACKUPS_FOLD))?.state ?? NO_BACKUPS;
 
@@ -264,6 +279,8 @@ export interface BackupReading {
   readonly listedAt?: string;
   /** The repositories in which objects are locked. */
   readonly lockedIds?: readonly string[];
+  /** When the last lock that is known in a repository ends, by its id. */
+  readonly lockedUntil?: Readonly<Record<string, string>>;
   /** The attempt that may use the nodes' work folders. `order` grows within a run. */
   readonly attempt?: { readonly run: string; readonly order: number };
   readonly progress?: { readonly operationId: string; readonly step: string; readonly doneBytes: number; readonly totalBytes?: number; readonly elapsedMs: number };

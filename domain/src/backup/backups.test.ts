@@ -2,7 +2,7 @@ import { acceptedOperation, CLUSTER_ID, existing, servingCluster } from '../clus
 import * as domain from '../index.js';
 import type { Backup, BackupEvent, BackupSubject, ClusterBackups, ClusterEvent, Proof, RecordedFact, Repository } from '../index.js';
 
-const DAY_MS = 86_400_000;
+const [HOUR_MS, DAY_MS] = [3_600_000, 86_400_000];
 const day = (number: number): Date => new Date(Date.UTC(2027, 0, 1, 3) + number * DAY_MS);
 const time = (number: number): string => day(number).toISOString();
 const cluster = existing(...servingCluster());
@@ -42,6 +42,19 @@ describe('expiry', () => {
     const snapshots = (...days: number[]): Backup[] => days.map((number) => backup(number, { ...level(2), repositoryId: 'local' }));
     expect(expired(...snapshots(0, 1, 1.001, 1.002))).toEqual([]);
     expect(domain.expiredBackups({ ...having(...snapshots(0, 1, 2, 3)), repositories: [{ ...LOCAL, isRetired: true }] })).toEqual([]);
+  });
+  it.each([[2, 2], [3, 4]] as const)('at level %i keeps %i daily snapshots for their days when the schedule becomes hourly, and no longer', (supportLevel, count) => {
+    const snapshot = (number: number, everyMs: number): Backup => backup(number, { ...level(supportLevel), repositoryId: 'local', schedule: { everyMs, offsetMs: 3 * HOUR_MS } });
+    let kept = [snapshot(0, DAY_MS)];
+    let hour = 7;
+    for (; kept[0]?.id === 'b0' && hour < 200; hour += 1) {
+      const state = having(...kept, snapshot((hour + 0.01) / 24, HOUR_MS));
+      kept = state.backups.filter((each) => !domain.expiredBackups(state).includes(each));
+    }
+    expect([hour - 1, kept.length]).toEqual([count * 24, count]);
+  });
+  it('keeps the snapshots of yesterday and today when two more follow within a minute', () => {
+    expect(expired(...[0, 1, 1 + 7.99 / 24, 1 + 8.01 / 24].map((number) => backup(number, { ...level(2), repositoryId: 'local' })))).toEqual([]);
   });
   it('does not count the backup that follows a restore in place', () => {
     const snapshots = [0, 1, 1].map((era, number) => backup(number, { era, repositoryId: 'local' }));
@@ -101,6 +114,25 @@ describe('a schedule', () => {
     expect([[], chain.slice(0, 6), chain, [backup(0, proof('failed'))]].map((backups) => domain.parentFor(having(...backups), 's3')?.id)).toEqual([undefined, 'b5', undefined, undefined]);
   });
   it('proves the log between two backups', () => expect(domain.backupToVerify({ ...having(...daily(0, 1, proof('proven'))), archiveId: 's3' }, day(1.1))?.id).toBe('b0'));
+  it.each([
+    ['after a week', 8, 1, [0, 4, 8]],
+    ['when the clock has jumped ahead', 40, 1, [0, 4, 8]],
+    ['when the clock has jumped back', -40, 1, [0, 4, 8]],
+    ['less often when that takes long', 8, HOUR_MS, [0, 10, 20]],
+  ])('proves backups again, the oldest proof first and with pauses, %s', (_, today, durationMs, hours) => {
+    const proven = (number: number): Proof => ({ outcome: 'proven', at: time(number), durationMs, detail: '' });
+    let state = having(backup(0, { origin: 'manual', proof: proven(0.5) }), backup(0.1, { proof: proven(0.1) }), backup(0.2, proof('damaged')), backup(0.3, { proof: proven(0.3) }));
+    expect(domain.backupToVerify(state, day(7))).toBeUndefined();
+    const begun: unknown[] = [];
+    for (let hour = 0; hour < 48; hour += 1) {
+      const now = new Date(day(today).getTime() + hour * HOUR_MS);
+      const due = domain.backupToVerify(state, now);
+      if (due === undefined) continue;
+      begun.push([due.id, hour]);
+      state = after(state, { type: 'BackupVerified', data: { backupId: due.id, proof: { ...proven(0), at: now.toISOString() } } });
+    }
+    expect(begun).toEqual(['b0.1', 'b0.3', 'b0'].map((id, index) => [id, hours[index]]));
+  });
   it('proves each backup, and tries a failed proof again after a day', () => {
     const state = having(backup(0), backup(1, proof('failed')), backup(2, proof('proven')));
     expect([0.5, 2].map((number) => domain.backupToVerify(state, day(number))?.id)).toEqual(['b0', 'b1']);
@@ -130,12 +162,36 @@ describe('a repository', () => {
   });
   it('is forgotten only when nothing goes there and nothing is retained', () => {
     const forget = (id: string, ...events: BackupEvent[]): unknown => {
-      const decision = domain.decideForget(after(having(), ...events), id, day(1));
+      const decision = domain.decideForget({ backups: after(having(), ...events), reading: {}, now: day(1) }, id);
       return decision.accepted ? after(having(), ...decision.events).repositories : decision.refusal.code;
     };
     expect(['local', 's3', 'x'].map((id) => forget(id))).toEqual([[S3], 'repository-in-use', 'unknown-repository']);
     expect(forget('local', { type: 'BackupStarted', data: { backupId: 'b1', repositoryId: 'local' } })).toBe('repository-in-use');
     expect([15, 0].map((days) => forget('s3', { type: 'BackupsRetained', data: { days, until: time(days) } }))).toEqual(['backup-retained', [LOCAL]]);
+  });
+  it('is not forgotten while objects there are locked', () => {
+    const backups = after(having(), { type: 'BackupsRetained', data: { days: 0, until: time(0) } });
+    expect([6.9, 7].map((number) => domain.decideForget({ backups, reading: { lockedUntil: { s3: time(7) } }, now: day(number) }, 's3').accepted)).toEqual([false, true]);
+  });
+  it('is not made inside another, but one that lies there already can be changed', () => {
+    const inner = (location: Partial<Repository['location']>): Repository => ({ ...S3, id: 'inner', location: { ...S3.location, ...location } });
+    const id = domain.newRepositoryId('cl-1f2e3d4c5b6a7988', '70cbb870-0000');
+    for (const url of [`s3://b/x/${id}`, `s3://b/x/${id}/`, `s3://b/x/${id}/log/${id}`]) {
+      expect(domain.decideRepository(cluster, having(), inner({ url }))).toMatchObject({ refusal: { code: 'nested-repository', detail: expect.stringContaining('use s3://b/x instead') } });
+    }
+    expect(() => configure(having(), inner({ endpoint: `https://host/b/${id}` }))).toThrow('nested-repository');
+    expect(configure({ ...having(), repositories: [inner({ url: `s3://b/${id}` })] }, inner({ url: `s3://b/${id}` })).archiveId).toBe('inner');
+  });
+  it('of a deleted cluster gets a new login and nothing else, which ends the report of an attack', () => {
+    const choose = (given: Partial<Repository['location']>, state = having()): unknown => {
+      const chosen = domain.chooseForNewLogin(cluster, state, given);
+      return 'refusal' in chosen ? chosen.refusal.code : chosen.repository;
+    };
+    expect(choose(S3.location)).toBe(S3);
+    const refused = [choose({ ...S3.location, url: 's3://other' }), choose({ ...S3.location, endpoint: 'https://other' }), choose(S3.location, domain.NO_BACKUPS), choose(S3.location, { ...having(), isImported: true })];
+    expect(new Set(refused)).toEqual(new Set(['cluster-deleted']));
+    const attacked = after(having(), { type: 'BackupObjectsRecovered', data: { repositoryId: 's3', count: 1 } });
+    expect(['local', 's3'].map((repositoryId) => after(attacked, { type: 'RepositoryLoginChanged', data: { repositoryId } }).attackedAt)).toEqual([time(0), undefined]);
   });
   it('is there by default only for provider local', () => {
     const refusal = (provider: string, kind?: 's3'): unknown => domain.repositoryRefusal({ cluster: { ...cluster, provider }, backups: domain.NO_BACKUPS }, kind)?.code;

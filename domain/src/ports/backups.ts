@@ -54,7 +54,8 @@ export interface BackupRepository {
   /** Objects that do not exist are ignored. With object lock, those that are locked stay, and so may those beyond some thousands: call it again later. */
   remove(names: readonly string[]): Promise<void>;
   /**
-   * Removes all objects and unfinished uploads with the prefix, and throws if a listing still shows one. The empty prefix removes the cluster's place. Former versions in a bucket stay if the login may not delete them.
+   * Removes all objects and unfinished uploads with the prefix, and throws if a listing still shows one. The empty prefix removes all that Holdfast stores (`base/`, `log/` and test objects),
+   * and the cluster's folder unless something else is in it, such as another repository. Former versions in a bucket stay if the login may not delete them.
    * If locked objects are left, returns when the last of their locks ends.
    */
   purge(prefix: string): Promise<string | undefined>;
@@ -85,6 +86,8 @@ export interface ObjectLock {
 export interface Protection {
   /** How many objects somebody had deleted or replaced. */
   readonly uncovered: number;
+  /** When the last lock that is known ends. */
+  readonly lockedUntil?: string;
 }
 
 export interface StoredObject {

@@ -1,6 +1,6 @@
 import { text } from 'node:stream/consumers';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { type BackupJob, type Command, type EngineNode, MachineUnreachable, type PipedCommand, type RestoreJob, type ServerBackup } from '@holdfast/domain';
+import { type BackupJob, type Command, type EngineNode, MachineUnreachable, type PipedCommand, type RestoreJob, type ServerBackup, type TransferOptions } from '@holdfast/domain';
 import { COPY_TIMEOUT_MS, freeBytesBesideKept, readIfThere } from './kept-data.js';
 import { EngineNodeError, LOG_TAIL_LINES, ServerDidNotStart, WrongNodeState } from './node-errors.js';
 import { waitFor } from './waiting.js';
@@ -72,6 +72,9 @@ export const inWorkspace = async <T>(job: BackupJob, work: () => Promise<T>, cle
 
 /** A command that `clearWorkspace` ends. */
 export const marked = ({ machine }: EngineNode, argv: Command['argv']): PipedCommand => ({ argv, env: { [MARK]: machine.dataDirectory } });
+
+/** Adds the expected size of a transfer to the job's progress, from which the remaining time is estimated. */
+export const expecting = ({ signal, onProgress }: TransferOptions, bytes: number): TransferOptions => ({ signal, onProgress: ({ doneBytes }) => onProgress?.({ doneBytes, totalBytes: Math.max(bytes, doneBytes) }) });
 
 /** Runs a command whose time grows with the data, and returns its output. */
 export const runFor = async ({ node, signal }: BackupJob, argv: Command['argv'], { env, ...input }: Pick<Command, 'env' | 'stdin'> = {}): Promise<string> =>

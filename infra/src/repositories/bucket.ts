@@ -69,7 +69,9 @@ export class Bucket {
 
   async protect(lockOf: (name: string) => ObjectLock | undefined): Promise<Protection | undefined> {
     if (!(await this.locks.areEnabled())) return undefined;
-    return { uncovered: await this.locks.protect(await this.versions(this.root), (key) => lockOf(key.slice(this.root.length))) };
+    const uncovered = await this.locks.protect(await this.versions(this.root), (key) => lockOf(key.slice(this.root.length)));
+    const untilMs = this.locks.lastKnownEnd();
+    return { uncovered, ...(untilMs > 0 && { lockedUntil: new Date(untilMs).toISOString() }) };
   }
 
   async remove(names: readonly string[]): Promise<void> {
@@ -82,11 +84,11 @@ export class Bucket {
   }
 
   /** Returns when the last lock ends, if locked objects are left. */
-  async purge(prefix: string): Promise<string | undefined> {
-    const list = (): Promise<Version[]> => this.versions(this.root + prefix);
-    await this.abortUploads(prefix);
+  async purge(prefixes: readonly string[]): Promise<string | undefined> {
+    const list = async (): Promise<Version[]> => (await Promise.all(prefixes.map((prefix) => this.versions(this.root + prefix)))).flat();
+    await this.abortUploads(...prefixes);
     if (await this.locks.areEnabled()) return this.deleteUnlocked(list);
-    await inBatches(await this.list(prefix), (name) => this.delete({ Key: this.root + name }));
+    for (const prefix of prefixes) await inBatches(await this.list(prefix), (name) => this.delete({ Key: this.root + name }));
     await this.deleteVersions(list);
     return undefined;
   }
@@ -128,12 +130,12 @@ export class Bucket {
   }
 
   /** Lists the uploads of the whole bucket: MinIO takes a prefix for a complete name. */
-  async abortUploads(prefix: string): Promise<void> {
+  async abortUploads(...prefixes: string[]): Promise<void> {
     const uploads = await allPages(async (after) => {
       const page = await this.client.send(new ListMultipartUploadsCommand({ Bucket: this.name, ...after }));
       return { items: page.Uploads ?? [], next: page.IsTruncated === true && { KeyMarker: page.NextKeyMarker, UploadIdMarker: page.NextUploadIdMarker } };
     });
-    for (const { Key, UploadId } of uploads.filter((upload) => upload.Key?.startsWith(this.root + prefix))) {
+    for (const { Key, UploadId } of uploads.filter((upload) => prefixes.some((prefix) => upload.Key?.startsWith(this.root + prefix)))) {
       await this.client.send(new AbortMultipartUploadCommand({ Bucket: this.name, Key, UploadId })).catch(ignoringStatus(404));
     }
   }

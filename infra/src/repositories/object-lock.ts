@@ -50,6 +50,11 @@ export class ObjectLocks {
     return (this.known.get(key)?.untilMs ?? 0) > this.now();
   }
 
+  /** In milliseconds; 0 when no lock is known. */
+  lastKnownEnd(): number {
+    return [...this.known.values()].reduce((lastMs, { untilMs = 0 }) => Math.max(lastMs, untilMs), 0);
+  }
+
   /** Returns how many objects were covered. @param versions all of the repository, newest first for each key */
   async protect(versions: readonly Version[], lockOf: (key: string) => ObjectLock | undefined): Promise<number> {
     const histories = historiesOf(versions, this.known);

@@ -13,7 +13,7 @@ import { ANSWER_BYTES_MAX, LISTING_BYTES_MAX, NAMES_MAX, readAtMost } from './li
 import type { KnownLocks } from './object-lock.js';
 import { checkedName, checkedPrefix, failure, modeOf, PROGRAM, programFailure, programFiles, quoted, readPlace, refuseLinkLocal, type Place } from './place.js';
 import { COMMAND_FAILED } from './program-script.js';
-import { MARKER } from './store-scripts.js';
+import { MARKER, OWN_PREFIXES } from './store-scripts.js';
 
 export interface BackupRepositoriesOptions {
   readonly toolsDirectory: string;
@@ -118,14 +118,18 @@ class Repository implements BackupRepository {
 
   async purge(prefix: string): Promise<string | undefined> {
     checkedPrefix(prefix);
-    const lockedUntil = this.isBucket ? await this.inBucket('Purging', (bucket) => bucket.purge(prefix), REMOVAL_MS) : void (await this.run('Purging', 'purge', prefix));
+    // Borg lists only the archives of the cluster's own two repositories.
+    const prefixes = prefix === '' && this.place.location.kind !== 'borg' ? OWN_PREFIXES : [prefix];
+    const lockedUntil = this.isBucket ? await this.inBucket('Purging', (bucket) => bucket.purge(prefixes), REMOVAL_MS) : void (await this.run('Purging', 'purge', prefix));
     if (lockedUntil !== undefined) return lockedUntil;
-    const [left] = await this.list(prefix);
-    if (left !== undefined) throw failure(this.place.location, 'repository-refused', 'Purging', `${left} is still there; a machine may still be writing`);
+    for (const each of prefixes) {
+      const [left] = await this.list(each);
+      if (left !== undefined) throw failure(this.place.location, 'repository-refused', 'Purging', `${left} is still there; a machine may still be writing`);
+    }
     if (prefix !== '') return undefined;
     knownLocks.delete(this.address);
     await removeFolder(this.cache);
-    if (this.isOnThisComputer) await rmdir(this.folder).catch(ignoring('ENOENT'));
+    if (this.isOnThisComputer) await rmdir(this.folder).catch(ignoring('ENOENT', 'ENOTEMPTY'));
     return undefined;
   }
 
@@ -331,6 +335,6 @@ const handOver = async (path: string): Promise<void> => {
   if (user) await lchown(path, user.uid, user.gid);
 };
 
-const ignoring = (code: string) => (problem: unknown): undefined => {
-  if ((problem as NodeJS.ErrnoException).code !== code) throw problem;
+const ignoring = (...codes: string[]) => (problem: unknown): undefined => {
+  if (!codes.includes(String((problem as NodeJS.ErrnoException).code))) throw problem;
 };

@@ -3,6 +3,9 @@ import type { RepositoryKind } from '@holdfast/domain';
 /** A file beside the clusters' folders. Distinguishes a purged repository from an empty mount point. */
 export const MARKER = '.holdfast-repository';
 
+/** How the names of Holdfast's objects begin. Whatever else lies in a cluster's folder is somebody else's, and is never purged. */
+export const OWN_PREFIXES = ['base/', 'log/', 'check-'];
+
 /**
  * Objects as `zstd | age`. age detects changed and missing bytes. Against swapped objects, the content begins with a hash of cluster,
  * name and version, in a skippable frame (RFC 8878, 3.1.2) that zstd ignores.
@@ -50,7 +53,7 @@ store_abort() { unless_purged 'rm -f .unfinished/$flat*'; }
 store_remove() { unless_purged 'xargs -r rm -f --'; }
 store_purge() {
   if [ -n "$name" ]; then unless_purged 'rm -rf ./$name* .unfinished/$flat* && case $name in */) rm -rf ./$name ;; esac'
-  else unless_purged 'find . -mindepth 1 -delete && if [ -w "$base" ]; then mkdir -p "$base/${MARKER}" && rmdir "$base/$cluster"; fi'; fi
+  else unless_purged 'rm -rf .unfinished base log check-* && if [ -w "$base" ]; then mkdir -p "$base/${MARKER}" && rmdir --ignore-fail-on-non-empty "$base/$cluster"; fi'; fi
 }
 `;
 

@@ -258,7 +258,7 @@ export class BackupKeeper {
       return [{ key: `${id} ${era} ${lastRunOf(schedule, now)}`, request: { kind: backUpCluster.name, input }, reason: hasGap ? 'The archived log has a gap.' : 'The schedule is due.' }];
     });
     const unproven = backupToVerify(state, now);
-    const proofs = unproven ? [{ key: unproven.id, request: { kind: verifyBackup.name, input: { backup: unproven.id } }, reason: 'Every backup is proven, and so is the log after it.' }] : [];
+    const proofs = unproven ? [{ key: unproven.id, request: { kind: verifyBackup.name, input: { backup: unproven.id } }, reason: 'Every backup is proven, with the log after it, and again when its proof is a week old.' }] : [];
     if (era > (state.era ?? 0) && currentRepository(state) !== undefined) {
       // No backup holds the present data, so this comes first, and also without a schedule.
       const first = backups.length > 0 ? backups : [{ key: `era ${era}`, request: { kind: backUpCluster.name, input: {} } }];

@@ -27,7 +27,7 @@ export interface Operation<F extends Fields = Fields, I extends object = object>
   readonly input: F;
   /** Fills in defaults. The result is recorded in the facts. */
   readonly complete?: (input: InputOf<F>) => I;
-  /** As `complete`, from the backups of the route's cluster. It may refuse. */
+  /** As `complete`, from the backups of the route's cluster. It may refuse, or require another permission. */
   readonly withBackups?: (input: InputOf<F>, subject: BackupSubject) => Resolved<I>;
   /** Whether it makes nodes of a cluster that exists: the provider is asked for free machines before the plan is made. */
   readonly makesNodes?: true;
@@ -44,7 +44,13 @@ export interface Operation<F extends Fields = Fields, I extends object = object>
   readonly runbook: (given: RunbookGiven<I>) => RunbookSummary;
 }
 
-export type Resolved<I> = { readonly input: I; readonly refusal?: Refusal | undefined } | { readonly refusal: Refusal };
+/** A permission that only the state of the backups makes necessary. `why` is a sentence. */
+export interface NeededPermission {
+  readonly permission: string;
+  readonly why: string;
+}
+
+export type Resolved<I> = { readonly input: I; readonly refusal?: Refusal | undefined; readonly needs?: NeededPermission | undefined } | { readonly refusal: Refusal };
 
 /** Declares an operation. `I` is what its runbook gets: the fields themselves, or what `complete` makes of them. */
 export const operation = <F extends Fields, I extends object = InputOf<F>>(declaration: Operation<F, I>): Operation => declaration as unknown as Operation;

@@ -1,4 +1,4 @@
-import { allNodesOf, DELETED_DAYS, repositoryRefusal, type ClusterShape } from '@holdfast/domain';
+import { allNodesOf, asideServedUntil, chooseBackup, DELETED_DAYS, repositoryRefusal, type ClusterShape } from '@holdfast/domain';
 import { operation, type InputOf, type RunbookGiven, type RunbookSummary } from '../lib/operation.js';
 import { conflict, invalid, namesOf } from '../lib/plan-operation.js';
 import { CLEAN_UP } from './back-up-cluster.js';
@@ -19,7 +19,7 @@ export const deleteCluster = operation({
   summary: `Deletes a cluster; a last backup is kept for ${DELETED_DAYS} days. Refused under termination protection.`,
   route: 'DELETE /v1/clusters/{cluster}',
   permission: 'cluster.delete',
-  furtherPermission: ({ noBackup, skipLastBackup }) => (noBackup ? 'backup.destroy' : skipLastBackup && 'backup.delete'),
+  furtherPermission: ({ noBackup, skipLastBackup, hostIsGone }) => (noBackup ? 'backup.destroy' : (skipLastBackup ?? hostIsGone) && 'backup.delete'),
   command: 'clusters delete <cluster>',
   examples: ['shop', 'shop --plan-only', 'shop --confirm shop --wait', 'shop --confirm shop --no-backup', 'shop --confirm shop --host-is-gone'],
   confirm: true,
@@ -28,10 +28,15 @@ export const deleteCluster = operation({
   evenWhenStopped: true,
   withBackups: (input, subject) => {
     const refusal = takesLastBackup(subject.cluster, input) && !subject.cluster.terminationProtection ? repositoryRefusal(subject) : undefined;
-    return { input, refusal: refusal && { ...refusal, detail: `${refusal.detail} To delete it for good instead, add --no-backup.` } };
+    const isFinal = hasData(subject.cluster) && !takesLastBackup(subject.cluster, input) && 'refusal' in chooseBackup(subject);
+    const needs = isFinal ? { permission: 'backup.destroy', why: `Cluster ${subject.cluster.name} has no backup that can be restored, so without a last backup it cannot be brought back.` } : undefined;
+    return { input, needs, refusal: refusal && { ...refusal, detail: `${refusal.detail} To delete it for good instead, add --no-backup.` } };
   },
   refuse: ({ cluster, input }) => {
     if (cluster.terminationProtection) return conflict('termination-protected', `Cluster ${cluster.name} is protected from deletion${protectedBy(cluster)}. Switch the protection off first.`);
+    if (asideServedUntil(cluster) !== undefined && takesLastBackup(cluster, input)) {
+      return conflict('restore-not-accepted', `The last backup would lack the data that a restore in place has set aside. Run ./holdfast backups accept ${cluster.name} first; to keep that data instead, run ./holdfast backups revert ${cluster.name} before it.`);
+    }
     if (cluster.status === 'stopped' && takesLastBackup(cluster, input)) return conflict('cluster-stopped', `Cluster ${cluster.name} is stopped, so no last backup can be taken. Start it first, or add --skip-last-backup.`);
     if (input.noBackup && (input.skipLastBackup ?? input.hostIsGone)) return invalid({ field: 'noBackup', code: 'contradicting-options', detail: 'noBackup destroys the earlier backups, which skipLastBackup and hostIsGone keep.' });
     if (input.hostIsGone !== true || cluster.workerHost !== undefined) return undefined;
@@ -85,7 +90,9 @@ export const deleteCluster = operation({
 
 type Input = InputOf<typeof INPUT>;
 
-const takesLastBackup = ({ status }: ClusterShape, { noBackup, skipLastBackup, hostIsGone }: Input): boolean => (status === 'running' || status === 'stopped') && (noBackup ?? skipLastBackup ?? hostIsGone) === undefined;
+const hasData = ({ status }: ClusterShape): boolean => status === 'running' || status === 'stopped';
+
+const takesLastBackup = (cluster: ClusterShape, { noBackup, skipLastBackup, hostIsGone }: Input): boolean => hasData(cluster) && (noBackup ?? skipLastBackup ?? hostIsGone) === undefined;
 
 const dataAtRisk = (cluster: ClusterShape, input: Input): string => {
   if (takesLastBackup(cluster, input) && cluster.mode === 'sharded') return 'What clients write to a server that restarts once the last backup has begun.';

@@ -48,7 +48,7 @@ export { repairCluster } from './repair-cluster.js';
 export { restrictAccess } from './restrict-access.js';
 export { replaceEndpoint } from './replace-endpoint.js';
 export { formerStep } from '../lib/before-version-0.2.js';
-export type { Field, Operation, StepTools } from '../lib/operation.js';
+export type { Field, NeededPermission, Operation, StepTools } from '../lib/operation.js';
 export { retireCredentials } from './retire-credentials.js';
 
 /** Every operation. A new one is a file in this folder, a line here, and a page in `docs/operations`. */

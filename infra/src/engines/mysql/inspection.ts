@@ -10,6 +10,7 @@ import { REMOVE_NOTES, Sandbox } from './backups/sandbox.js';
 import { cleanUp } from './backups/take.js';
 import type { Dialect } from './dialect.js';
 import { LAYOUT, pathOn, pathsOf } from './layout.js';
+import { refusingClear } from './primary.js';
 import { lines, renderServer, type Server } from './server.js';
 import { withSession, type Row, type Session } from './session.js';
 import { readState } from './state.js';
@@ -71,7 +72,7 @@ const renderConfig = (dialect: Dialect, { node, port, folder }: SecondServer): s
 };
 
 /** The server runs these statements before it accepts connections. */
-const renderInitFile = (dialect: Dialect, inspection: SecondServer, statements: readonly string[]): string => {
+export const renderInitFile = (dialect: Dialect, inspection: SecondServer, statements: readonly string[]): string => {
   const { credentials } = inspection;
   const logins = inspectorsOf(inspection);
   const isMariadb = dialect.software === 'mariadb';
@@ -84,6 +85,8 @@ const renderInitFile = (dialect: Dialect, inspection: SecondServer, statements: 
       const [name, by] = [`${escape(login.user)}@'%'`, dialect.identifiedBy(login, credentials)];
       return [`CREATE USER IF NOT EXISTS ${name} ${by}`, `ALTER USER ${name} ${by}`, ...(isMariadb ? [] : [`ALTER USER ${name} DISCARD OLD PASSWORD`])];
     }),
+    // The data may be from before the cluster refused unencrypted connections.
+    ...refusingClear(inspection.node, credentials),
     // The administrator's procedures run as the superuser, whom read_only does not stop.
     'DROP DATABASE IF EXISTS holdfast',
     ...statements,

@@ -307,8 +307,12 @@ const waitUntilShown = async (dialect: Dialect, node: EngineNode, { certificate 
   });
 };
 
-/** Requires TLS for the application and the administrator, except on nodes with a loopback address. */
-export const refuseClear = async (session: Session, node: EngineNode, { application, administrator }: EngineCredentials): Promise<void> => {
-  if (node.onlyEncrypted !== true || isOnLoopback(node)) return;
-  for (const user of [application.user, ...(administrator === undefined ? [] : [administrator.username])]) await session.query(`ALTER USER IF EXISTS ${escape(user)}@'%' REQUIRE SSL`);
+/** The statements that require TLS for the application and the administrator. None on nodes with a loopback address. */
+export const refusingClear = (node: EngineNode, { application, administrator }: EngineCredentials): string[] => {
+  if (node.onlyEncrypted !== true || isOnLoopback(node)) return [];
+  return [application.user, ...(administrator === undefined ? [] : [administrator.username])].map((user) => `ALTER USER IF EXISTS ${escape(user)}@'%' REQUIRE SSL`);
+};
+
+export const refuseClear = async (session: Session, node: EngineNode, credentials: EngineCredentials): Promise<void> => {
+  for (const statement of refusingClear(node, credentials)) await session.query(statement);
 };

@@ -1,5 +1,5 @@
 import type { BackupJob, EngineBackups, EngineCredentials, EngineNode, RestoreJob, ServerBackup } from '@holdfast/domain';
-import { backupFor, BackupRefused, clearWorkspace, inWorkspace, marked, requireResources, restoreOnce, runFor, startSandbox, timeOn, unpack, withinRoom, WORKSPACE, WORKSPACE_DATA } from '../../engine-support/backup-workspace.js';
+import { backupFor, BackupRefused, clearWorkspace, expecting, inWorkspace, marked, requireResources, restoreOnce, runFor, startSandbox, timeOn, unpack, withinRoom, WORKSPACE, WORKSPACE_DATA } from '../../engine-support/backup-workspace.js';
 import { sizeOnDisk } from '../../engine-support/kept-data.js';
 import { fieldOf, ReplicaNotReady, WrongNodeState } from '../../engine-support/node-errors.js';
 import { waitFor } from '../../engine-support/waiting.js';
@@ -48,8 +48,8 @@ export class RedisBackups implements EngineBackups {
         return { ...saved, ...(slots === undefined ? {} : { slots }) };
       }, { commandTimeoutMs: ANSWER_TIMEOUT_MS });
       await node.machine.writeFile(`${WORKSPACE}/${LAYOUT.users}`, furtherUsers(await node.machine.readFile(LAYOUT.users), credentials), { mode: 0o600 });
-      const object = await repository.put(`${job.prefix}snapshot.tar`, marked(node, ['tar', '-cf', '-', '-C', WORKSPACE, SNAPSHOT, LAYOUT.users]), job);
       const dataBytes = await sizeOnDisk(node.machine, `${WORKSPACE}/${SNAPSHOT}`);
+      const object = await repository.put(`${job.prefix}snapshot.tar`, marked(node, ['tar', '-cf', '-', '-C', WORKSPACE, SNAPSHOT, LAYOUT.users]), expecting(job, dataBytes));
       return { objects: [object], isIncremental: false, consistentAt, dataBytes, details: { engine: `${this.engine} ${node.engineVersion}`, ...details } };
     };
     return inWorkspace(job, work, this.cleanUp);

@@ -29,7 +29,7 @@ export const PERMISSIONS = {
   'PUT /v1/clusters/{cluster}/backup-schedule': 'backup.configure',
   'POST /v1/clusters/{cluster}/backups/{backup}/download': 'backup.download',
   'POST /v1/clusters/{cluster}/recovery-file': 'backup.key',
-  /** Also needed to delete a cluster with all its backups at once. */
+  /** Also needed to delete a cluster that cannot be brought back afterwards. */
   'POST /v1/clusters/{cluster}/backup-repository/forget': 'backup.destroy',
   'POST /v1/backups/import': 'backup.import',
   'GET /v1/me/address': 'cluster.read',

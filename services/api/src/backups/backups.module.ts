@@ -3,9 +3,11 @@ import { Body, Controller, Get, Inject, Module, Param, Post, Put } from '@nestjs
 import { ApiTags } from '@nestjs/swagger';
 import {
   accessTo,
+  areBackupsClosed,
   backupKeyReference,
   chainOf,
   chooseBackup,
+  chooseForNewLogin,
   clusterRequested,
   clusterStream,
   currentRepository,
@@ -24,7 +26,10 @@ import {
   type ClusterBackups,
   type Decision,
   type DeployClusterInput,
+  type ExistingCluster,
   type Repository,
+  type RepositoryLocation,
+  type RepositoryLogin,
   type TakenBackup,
 } from '@holdfast/domain';
 import { v4 } from 'uuid';
@@ -96,15 +101,16 @@ export class BackupsController {
   }
 
   @Put('clusters/:cluster/backup-repository')
-  @Answers(200, 'Tests a repository and sends new backups there, daily unless a schedule says otherwise. Backups in a former repository of the kind stay until they expire.', backupsView)
+  @Answers(200, 'Tests a repository and sends new backups there, daily unless a schedule says otherwise. Backups in a former repository of the kind stay until they expire. Of a deleted cluster, only a repository’s login can be replaced.', backupsView)
   async configure(@Context() context: RequestContext, @Param('cluster') name: string, @Body({ schema: repositoryBody }) { login: given = {}, reason: why, ...place }: z.infer<typeof repositoryBody>): Promise<BackupsView> {
     const { secrets, backups } = this.ports;
-    const { cluster } = await this.locator.findOr404(name);
+    const { cluster } = await this.locator.findBackups(name);
     const url = place.url ?? (place.kind === 'local' && cluster.provider === 'local' ? backups.defaultFolder : undefined);
     if (url === undefined) throw new Problem(422, 'no-url', `Specify where the ${place.kind} repository is: url is missing.`);
     if (cluster.status === 'deploying') throw new Problem(409, 'cluster-not-running', `Cluster ${cluster.name} is not deployed yet.`);
     const newId = newRepositoryId(cluster.id, v4());
     await this.record(context, cluster.id, why, async (state) => {
+      if (areBackupsClosed(cluster, state)) return this.replaceLogin(cluster, state, { ...place, url }, given);
       const before = currentRepository(state, place.kind);
       const same = state.repositories.find(({ location: other }) => other.kind === place.kind && other.url === url && other.endpoint === place.endpoint);
       const schedule = place.kind === 'local' && RETENTION[cluster.supportLevel].snapshots === 0 ? undefined : (before?.schedule ?? DEFAULT_SCHEDULE);
@@ -133,11 +139,11 @@ export class BackupsController {
   }
 
   @Post('clusters/:cluster/backup-repository/forget')
-  @Answers(200, 'Gives up a repository that is lost, with the backups there. Nothing in it is removed.', backupsView)
+  @Answers(200, 'Gives up a repository that is lost, with the backups there. Nothing in it is removed. Refused while objects there are locked.', backupsView)
   async forget(@Context() context: RequestContext, @Param('cluster') name: string, @Body({ schema: forgetBody }) body: z.infer<typeof forgetBody>): Promise<BackupsView> {
-    const { cluster } = await this.locator.findBackups(name);
-    await this.record(context, cluster.id, body.reason, (state) => eventsOf(decideForget(state, body.repositoryId, new Date())));
-    return this.show(cluster.id);
+    const subject = await this.locator.findBackups(name);
+    await this.record(context, subject.cluster.id, body.reason, (backups) => eventsOf(decideForget({ ...subject, backups }, body.repositoryId)));
+    return this.show(subject.cluster.id);
   }
 
   @Post('clusters/:cluster/backups/:backup/download')
@@ -185,6 +191,15 @@ export class BackupsController {
       { type: 'BackupsImported', data: {} },
     ]);
     return this.show(clusterId);
+  }
+
+  private async replaceLogin(cluster: ExistingCluster, state: ClusterBackups, place: RepositoryLocation, given: RepositoryLogin): Promise<BackupEvent[]> {
+    const { secrets, backups } = this.ports;
+    const chosen = chooseForNewLogin(cluster, state, place);
+    if ('refusal' in chosen) throw refused(chosen.refusal);
+    await backups.repositories.open({ ...(await accessTo(secrets, cluster.id, chosen.repository)), login: given }).check({ mustExist: true });
+    await secrets.put(repositoryLoginReference(cluster.id, chosen.repository.id), JSON.stringify(given));
+    return [{ type: 'RepositoryLoginChanged', data: { repositoryId: chosen.repository.id } }];
   }
 
   /** Oldest first, and without incremental backups whose parent is gone. */

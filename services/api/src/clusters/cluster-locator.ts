@@ -47,7 +47,7 @@ export class ClusterLocator {
 
   async withBackups(cluster: ExistingCluster): Promise<BackupSubject> {
     const backups = await readBackups(this.store, cluster.id);
-    return { cluster, backups, now: new Date(), reading: backups.backups.length === 0 ? {} : await this.readings.read(cluster.id) };
+    return { cluster, backups, now: new Date(), reading: backups.repositories.length === 0 ? {} : await this.readings.read(cluster.id) };
   }
 
   /** @param at an instant of the past; now when absent */

@@ -5,10 +5,11 @@ import {
   type OperatorVerb, type RecordedFact,
 } from '@holdfast/domain';
 import { digestOf } from '@holdfast/infra/digest';
-import { operationNamed, planOperation } from '@holdfast/workflows/operations';
+import { operationNamed, planOperation, type NeededPermission } from '@holdfast/workflows/operations';
 import { Inject, Injectable } from '@nestjs/common';
 import { v4, v5 } from 'uuid';
 import { z } from 'zod';
+import { allows } from '../access/permissions.js';
 import { READ_MODELS, TEMPORAL_GATEWAY, type ReadModels } from '../api-dependencies.js';
 import type { Offers } from '../catalogue/offers.js';
 import { addressToReach, callerAt, clusterIdFor, type ClusterLocator, type ExistingHistory } from '../clusters/cluster-locator.js';
@@ -50,6 +51,7 @@ export interface PlannedOperation {
   readonly context: OperationContext;
   readonly plan: OperationPlan;
   readonly planHash: string;
+  readonly needs: NeededPermission | undefined;
 }
 
 /** Plans a request against the current state, without accepting it. */
@@ -61,24 +63,25 @@ export class OperationPlanner {
 
   /** Throws the refusal as a problem. @param named the cluster that `target` names, if any @param address the caller's IP address */
   async plan(makeRequest: (cluster: Cluster) => OperationRequest, named: ExistingHistory | undefined, address: string, target: string): Promise<PlannedOperation> {
-    const { request, history } = await this.resolve(makeRequest(named?.cluster ?? { status: 'absent' }), named, target);
+    const { request, history, needs } = await this.resolve(makeRequest(named?.cluster ?? { status: 'absent' }), named, target);
     const cluster = history?.cluster ?? { status: 'absent' };
     const place = makesCluster(request.kind) ? await this.newPlace(request.input as DeployClusterInput, history) : await this.placeOf(request, history);
     const aboutAddresses = Object.values(operationNamed(request.kind).input).some(({ type }) => type === 'networks');
     const caller = aboutAddresses ? await callerAt(address, addressToReach(cluster, request)) : undefined;
     const planned = planOperation(cluster, request, { ...place.context, ...(caller === undefined ? {} : { caller }) });
     if (!planned.planned) throw refused(planned.refusal);
-    return { cluster, request, ...place, plan: planned.plan, planHash: digestOf(planned.plan) };
+    return { cluster, request, ...place, plan: planned.plan, planHash: digestOf(planned.plan), needs };
   }
 
   /** Completes a request from the backups of the cluster that it names. A restore then acts on another cluster: the one that it makes. */
-  private async resolve({ kind, input }: OperationRequest, named: ExistingHistory | undefined, target: string): Promise<{ request: OperationRequest; history: ExistingHistory | undefined }> {
+  private async resolve({ kind, input }: OperationRequest, named: ExistingHistory | undefined, target: string): Promise<{ request: OperationRequest; history: ExistingHistory | undefined; needs?: NeededPermission | undefined }> {
     const { withBackups } = operationNamed(kind);
     if (withBackups === undefined) return { request: { kind, input }, history: named };
     const resolved = withBackups(input, await this.locator.findBackups(target));
     if (resolved.refusal !== undefined) throw refused(resolved.refusal);
-    const request = { kind, input: (resolved as { input: object }).input };
-    return { request, history: makesCluster(kind) ? await this.locator.findByName((request.input as DeployClusterInput).name) : named };
+    const { input: completed, needs } = resolved as { input: object; needs?: NeededPermission };
+    const request = { kind, input: completed };
+    return { request, needs, history: makesCluster(kind) ? await this.locator.findByName((request.input as DeployClusterInput).name) : named };
   }
 
   private async newPlace(input: DeployClusterInput, history: ExistingHistory | undefined): Promise<Pick<PlannedOperation, 'clusterName' | 'context' | 'expected'>> {
@@ -142,7 +145,8 @@ export class OperationAcceptance {
   }
 
   private async append(order: OperationOrder, identity: OperationIdentity, unique: string, planned: PlannedOperation): Promise<AcceptedOperation> {
-    const { cluster, clusterName, expected, request, context, plan, planHash } = planned;
+    const { cluster, clusterName, expected, request, context, plan, planHash, needs } = planned;
+    if (needs !== undefined && !allows(order.context.token, needs.permission)) throw new Problem(403, 'forbidden', `The token does not have the permission ${needs.permission}. ${needs.why}`);
     const decision = decideOperation(cluster, request, context, plan, { ...identity, planHash });
     const mayTakeOver = !decision.accepted && decision.refusal.code === 'cluster-busy' && operationNamed(request.kind).takesOver === true;
     if (!decision.accepted && !mayTakeOver) throw refused(decision.refusal);

@@ -1,4 +1,4 @@
-import { findNode, hasPointInTime, justBefore, nextRunsOf, openInspection, REPOSITORY_KINDS, repositoryOf, restorableRanges, restoreCommandFor, RETENTION, scheduleInWords, timeOf, type Backup, type BackupSubject, type Repository } from '@holdfast/domain';
+import { currentRepository, findNode, hasPointInTime, justBefore, nextRunsOf, openInspection, REPOSITORY_KINDS, repositoryOf, restorableRanges, restoreCommandFor, RETENTION, scheduleInWords, timeOf, type Backup, type BackupSubject, type Repository } from '@holdfast/domain';
 import { z } from 'zod';
 
 export const repositoryKind = z.enum(REPOSITORY_KINDS);
@@ -89,10 +89,17 @@ const summaryOf = (subject: BackupSubject, now: Date): string => {
     range === undefined ? 'none' : range.from === range.to ? `restorable as of ${range.to}` : `restorable from ${range.from} to ${range.to}`,
     range && (proof === undefined ? 'not proven' : `proven ${ageOf(now.getTime() - Date.parse(proof.at))} ago in ${Math.ceil(proof.durationMs / 1000)} s`),
     range && retention && `kept until ${retention.until}`,
-    isUnscheduled && 'no schedule (see ./holdfast backups configure --help)',
+    isUnscheduled && `no schedule (${howToSchedule(subject)})`,
   ]
     .filter(Boolean)
     .join(', ');
+};
+
+const howToSchedule = ({ cluster: { name, supportLevel }, backups }: BackupSubject): string => {
+  const kind = currentRepository(backups)?.location.kind;
+  if (kind === undefined) return 'see ./holdfast backups configure --help';
+  if (kind === 'local' && RETENTION[supportLevel].snapshots === 0) return `at support level ${supportLevel} it needs a borg or s3 repository; to back up by hand: ./holdfast backups create ${name}`;
+  return `to set one: ./holdfast backups schedule ${name} ${kind} --every 1d`;
 };
 
 const ageOf = (ms: number): string => (ms < 2 * 3_600_000 ? `${Math.max(0, Math.floor(ms / 60_000))} min` : `${Math.floor(ms / 3_600_000)} h`);

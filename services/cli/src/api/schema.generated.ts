@@ -198,7 +198,7 @@ export interface paths {
             cookie?: never;
         };
         get?: never;
-        /** Tests a repository and sends new backups there, daily unless a schedule says otherwise. Backups in a former repository of the kind stay until they expire. */
+        /** Tests a repository and sends new backups there, daily unless a schedule says otherwise. Backups in a former repository of the kind stay until they expire. Of a deleted cluster, only a repository’s login can be replaced. */
         put: operations["backups.configure"];
         post?: never;
         delete?: never;
@@ -216,7 +216,7 @@ export interface paths {
         };
         get?: never;
         put?: never;
-        /** Gives up a repository that is lost, with the backups there. Nothing in it is removed. */
+        /** Gives up a repository that is lost, with the backups there. Nothing in it is removed. Refused while objects there are locked. */
         post: operations["backups.forget"];
         delete?: never;
         options?: never;
@@ -3706,7 +3706,7 @@ export interface operations {
             };
         };
         responses: {
-            /** @description Tests a repository and sends new backups there, daily unless a schedule says otherwise. Backups in a former repository of the kind stay until they expire. */
+            /** @description Tests a repository and sends new backups there, daily unless a schedule says otherwise. Backups in a former repository of the kind stay until they expire. Of a deleted cluster, only a repository’s login can be replaced. */
             200: {
                 headers: {
                     [name: string]: unknown;
@@ -3741,7 +3741,7 @@ export interface operations {
             };
         };
         responses: {
-            /** @description Gives up a repository that is lost, with the backups there. Nothing in it is removed. */
+            /** @description Gives up a repository that is lost, with the backups there. Nothing in it is removed. Refused while objects there are locked. */
             200: {
                 headers: {
                     [name: string]: unknown;

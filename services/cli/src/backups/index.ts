@@ -1,5 +1,5 @@
 import { readFileSync, rmSync, writeFileSync } from 'node:fs';
-import { Option, type Command } from 'commander';
+import { Help, Option, type Command } from 'commander';
 import type { components } from '../api/schema.generated.js';
 import { HoldfastApi } from '../client/holdfast-api.js';
 import type { CliContext } from '../context.js';
@@ -14,12 +14,20 @@ type Backups = components['schemas']['Backups'];
 const REPOSITORY_TIMEOUT_MS = 15 * 60_000;
 const SSH_KEY = new Option('--ssh-key <file>', 'ssh://: a private key without a passphrase; the nodes get a copy');
 const REASON = new Option('--reason <text>', 'why; it goes into the facts');
+const FIRST_IN_HELP = ['create', 'list', 'show', 'restore'];
+const KINDS_OF_RESTORE = { inspect: 'starts a read-only copy, and makes no new cluster', 'in-place': 'replaces the data of the cluster, which keeps its name and addresses' };
 
 export const addBackupCommands = async (program: Command, running: Running, verb?: string): Promise<void> => {
-  const summary = 'Backups: configure, schedule, create, list, verify, restore, download';
+  const summary = 'Backups: create, list, show, restore, configure, schedule, verify, download';
   const noun = program.command('backups').summary(summary).description(`${summary}.`);
   await addWithOperations(noun, running, verb, [show, list, configure, schedule, forget, recoveryFile, download, importBackups]);
-  noun.commands.find((command) => command.name() === 'restore')?.addHelpText('after', '\nWith --inspect, a read-only copy is started instead: see ./holdfast backups inspect --help.\nWith --in-place, the cluster keeps its name and addresses: see ./holdfast backups in-place --help.');
+  const named = (name: string): Command | undefined => noun.commands.find((command) => command.name() === name);
+  noun.configureHelp({ visibleCommands: (command) => [...new Set([...FIRST_IN_HELP.flatMap((name) => named(name) ?? []), ...new Help().visibleCommands(command)])] });
+  for (const [name, effect] of Object.entries(KINDS_OF_RESTORE)) {
+    // Only for the help: `run` turns these options into the commands of the same name.
+    named('restore')?.option(`--${name}`, `${effect}; takes the options of ./holdfast backups ${name} instead of these`);
+    named(name)?.showHelpAfterError(`backups restore --${name} ${effect}. For its options, see ./holdfast backups ${name} --help.`);
+  }
 };
 
 const COLUMNS: readonly Column<Backups['items'][number]>[] = [
@@ -52,7 +60,7 @@ const show: Leaf<object> = {
 
 const configure: Leaf<{ endpoint?: string; region?: string; pathStyle?: boolean; checksums: boolean; sshKey?: string; hostKey?: string; reason?: string }> = {
   usage: 'configure <cluster> <s3|borg|local> [url]',
-  summary: 'Test a repository, and back the cluster up to it now and every day',
+  summary: 'Test a repository, and back the cluster up to it now and every day (to a local one only from support level 2); or replace its login',
   examples: [
     'AWS_ACCESS_KEY_ID=… AWS_SECRET_ACCESS_KEY=… ./holdfast backups configure shop s3 s3://bucket/holdfast --endpoint https://s3.example.org',
     './holdfast backups configure shop borg ssh://backup@vault.example.org/srv/borg --ssh-key id_backup --host-key "ssh-ed25519 AAAA…"',
@@ -72,7 +80,16 @@ const configure: Leaf<{ endpoint?: string; region?: string; pathStyle?: boolean;
   run: async (context, [cluster = '', kind, url], { endpoint, region, pathStyle, checksums, sshKey, hostKey, reason }) => {
     const login = loginFor(context, kind, sshKey);
     const body = { kind, url, endpoint, region, pathStyle, hostKey, login, reason, ...(!checksums && { checksums }) };
-    print(context, await new HoldfastApi(context, REPOSITORY_TIMEOUT_MS).send('PUT', `${pathOf(cluster)}/backup-repository`, body));
+    const view = await new HoldfastApi(context, REPOSITORY_TIMEOUT_MS).send<Backups>('PUT', `${pathOf(cluster)}/backup-repository`, body);
+    print(context, view);
+    const { name } = view.cluster;
+    if (view.keptUntil !== undefined) context.print('Done          The login was tested and replaced.\n');
+    else if (view.repositories.some((each) => each.kind === kind && !each.isRetired && each.schedule === undefined)) {
+      context.print(`Next          No backup was started: support level 1 has no schedule for a local repository.
+  by hand     ./holdfast backups create ${name} --to local
+  every day   ./holdfast clusters support ${name} 2 && ./holdfast backups schedule ${name} local --every 1d
+`);
+    }
   },
 };
 

@@ -1,6 +1,6 @@
 import type { BackupJob, EngineNode, ServerBackup, StoredObject } from '@holdfast/domain';
 import { escape } from 'mysql2';
-import { BackupRefused, clearWorkspace, marked, runFor, timeOn, withinRoom, WORKSPACE, WORKSPACE_DATA } from '../../../engine-support/backup-workspace.js';
+import { BackupRefused, clearWorkspace, expecting, marked, runFor, timeOn, withinRoom, WORKSPACE, WORKSPACE_DATA } from '../../../engine-support/backup-workspace.js';
 import { COPY_TIMEOUT_MS, hasRoomBesideKept } from '../../../engine-support/kept-data.js';
 import { ReplicaNotReady } from '../../../engine-support/node-errors.js';
 import { waitFor } from '../../../engine-support/waiting.js';
@@ -53,11 +53,11 @@ const copyMariadb = async (server: Server, job: TakeJob, bytes: number, isReplic
   await runFor(job, ['mkdir', `${WORKSPACE}/scratch`]);
   const backup = await backupCommand({ server, upstream: node, credentials }, WORKSPACE);
   if (isReplica && !(await hasRoomBesideKept(node.machine, bytes))) {
-    const object = await repository.put(name, marked(node, backup), job);
+    const object = await repository.put(name, marked(node, backup), expecting(job, bytes));
     return () => Promise.resolve(object);
   }
   await withinRoom(job, { diskBytes: bytes }, (watched) => runFor(watched, ['sh', '-c', `exec "$@" > ${SPOOL}`, 'sh', ...backup]));
-  return () => repository.put(name, marked(node, ['cat', SPOOL]), job);
+  return () => repository.put(name, marked(node, ['cat', SPOOL]), expecting(job, bytes));
 };
 
 /** A server makes one clone at a time, so this one waits while a new replica is copied. */
@@ -77,7 +77,7 @@ const copyMysql = async (server: Server, job: TakeJob, bytes: number): Promise<S
   const onTimeout = (): Error => new BackupRefused(node.name, 'another copy of its data does not end.');
   await withinRoom(job, { diskBytes: bytes }, (watched) => waitFor(() => clone(watched), { timeoutMs: COPY_TIMEOUT_MS, intervalMs: 1_000, signal: watched.signal, onTimeout }));
   await node.machine.removePath(CLIENT_OPTIONS);
-  return () => repository.put(`${job.prefix}data.tar`, marked(node, ['tar', '--sparse', '-cf', '-', '-C', WORKSPACE_DATA, '.']), job);
+  return () => repository.put(`${job.prefix}data.tar`, marked(node, ['tar', '--sparse', '-cf', '-', '-C', WORKSPACE_DATA, '.']), expecting(job, bytes));
 };
 
 /** CLONE would copy other tables without their rows. */
