@@ -88,7 +88,8 @@ export class GroupActivitiesOnDriver implements GroupActivities {
     const isComplete = lastStoppedId !== undefined && (await nodesInReach(open, [lastStoppedId])).length > 0;
     const members = withoutSilent || isComplete ? await nodesInReach(open, served) : await engineNodes(open, served);
     const lost = served.map((id) => memberOf(open.cluster, id).name).filter((name) => !members.some((node) => node.name === name));
-    await driver.startGroup(members, credentials, cancellationSignal(), { lost });
+    const wrong = open.cluster.nodes.filter(({ differs }) => differs !== undefined).map(({ name }) => name);
+    await driver.startGroup(members, credentials, cancellationSignal(), { lost, wrong });
   }
 }
 
@@ -193,9 +194,9 @@ export const rememberAmong = async (group: OpenGroup, stayingIds: readonly strin
 };
 
 /** The last member in the list gives the copy, so those with wrong data come first while the node joins. */
-export const joinAmong = async ({ open, driver, credentials }: OpenGroup, node: EngineNode, memberIds: readonly string[]): Promise<void> => {
+export const joinAmong = async ({ open, driver, credentials }: OpenGroup, node: EngineNode, memberIds: readonly string[], signal = cancellationSignal()): Promise<void> => {
   const members = await engineNodes(open, memberIds);
   const wrong = members.filter(({ name }) => memberOf(open.cluster, name).differs !== undefined);
-  await driver.joinGroup(node, [...new Set([...wrong, ...members])], credentials, cancellationSignal());
+  await driver.joinGroup(node, [...new Set([...wrong, ...members])], credentials, signal);
   if (wrong.length > 0) await driver.rememberMembers(node, members, credentials);
 };

@@ -3,8 +3,8 @@ import { configuring, notWatched, type FakeServer, type FakeWorld } from './acti
 
 const entering =
   (world: FakeWorld) =>
-  async (text: string): Promise<void> => {
-    await world.enter(text);
+  async (text: string, signal?: AbortSignal): Promise<void> => {
+    await world.enter(text, signal);
     if (world.engineError !== undefined) throw world.engineError;
   };
 
@@ -34,8 +34,8 @@ const resyncing = (world: FakeWorld): Pick<MultiPrimaryEngine, 'compareRows' | '
 /** Every running server is in the one group. */
 export const fakeGroup = (world: FakeWorld): MultiPrimaryEngine => {
   const call = entering(world);
-  const join = async (node: EngineNode, members: readonly EngineNode[]): Promise<void> => {
-    await call(`join ${node.name}`);
+  const join = async (node: EngineNode, members: readonly EngineNode[], _?: unknown, signal?: AbortSignal): Promise<void> => {
+    await call(`join ${node.name}`, signal);
     Object.assign(world.server(node.name), { state: 'running', role: 'primary', hasData: true, remembers: namesOf(members) });
   };
   const leave = setState(world, 'stopped');
@@ -50,7 +50,8 @@ export const fakeGroup = (world: FakeWorld): MultiPrimaryEngine => {
     },
     leaveGroup: leave,
     stop: leave,
-    startGroup: async (members) => {
+    startGroup: async (members, _, __, { wrong = [] } = {}) => {
+      if (wrong.length > 0) await call(`copy from others than ${wrong.join()}`);
       for (const node of members) await join(node, members);
       return { startedFrom: members[0]?.name ?? '', position: '42' };
     },

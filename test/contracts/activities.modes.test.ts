@@ -58,6 +58,12 @@ describe('a group', () => {
     expect(group.world.calls).toEqual([`remember ${FIRST.name}`, `remember ${SECOND.name}`]);
     expect(group.world.server(FIRST.name).remembers).toBe([FIRST.name, SECOND.name].sort().join());
   });
+  it('is started with the knowledge of which members have wrong data', async () => {
+    const group = await scene();
+    await group.write([{ type: 'NodeCompared', data: { clusterId: group.clusterId, nodeId: group.id(3), differs: 'data' } }]);
+    await group.run((a, c, id) => a.startGroup(c, [id(1), id(2), id(3)]));
+    expect(group.world.calls[0]).toBe(`copy from others than ${THIRD.name}`);
+  });
   it('starts only who served', async () => {
     const group = new Scene(store, keys);
     await group.installedAs('multi-primary');

@@ -40,6 +40,8 @@ export interface GroupStartOptions {
    * only they had is lost. A lost member that comes back cannot rejoin with its old data.
    */
   readonly lost?: readonly string[];
+  /** Members known to have wrong data. They join last, are the last choice as donors, and start the group only if no other member has as much. */
+  readonly wrong?: readonly string[];
 }
 
 /**

@@ -27,6 +27,8 @@ export interface Search {
   readonly members: readonly EngineNode[];
   /** Names of members that an operator has declared lost. */
   readonly lost: readonly string[];
+  /** Names of members that are known to have wrong data. */
+  readonly wrong: readonly string[];
   readonly signal: AbortSignal;
   readonly look: (node: EngineNode) => Promise<MemberHealth>;
 }
@@ -34,9 +36,14 @@ export interface Search {
 export interface Found {
   /** A member of the running group; undefined if no group is running. */
   readonly running: { readonly name: string; readonly position: string } | undefined;
-  /** Members whose machines answer. */
+  /** Members whose machines answer, in the order in which they may start the group and join it: those with wrong data last. */
   readonly present: readonly EngineNode[];
-  /** Names of the others. */
+  /**
+   * The list of members for those that join. The last one is the preferred donor, so those with wrong data come first.
+   * Unreachable members stay in a running group. Members declared lost are left out of a new one.
+   */
+  readonly whole: readonly EngineNode[];
+  /** Names of the members whose machines do not answer. */
   readonly missing: readonly string[];
 }
 
@@ -46,20 +53,22 @@ export interface Found {
  * @throws the machine's error if no group is running and a member not declared lost is unreachable: it may have the newest data
  * @throws WrongNodeState if two groups are running
  */
-export const findGroup = async ({ server, members, lost, signal, look }: Search): Promise<Found> => {
+export const findGroup = async ({ server, members, lost, wrong, signal, look }: Search): Promise<Found> => {
   const asked = await Promise.all(members.map((node) => isRunning(server, node)));
-  const present = members.filter((_, at) => typeof asked[at] === 'boolean');
+  const rank = ({ name }: EngineNode): number => Number(wrong.includes(name));
+  const present = members.filter((_, at) => typeof asked[at] === 'boolean').sort((one, other) => rank(one) - rank(other));
   const missing = [...members.filter((node) => !present.includes(node)).map(({ name }) => name), ...lost.filter((name) => !members.some((node) => node.name === name))];
   const serving = await searchUntilSettled(server, present, signal, look);
   const [first] = serving;
+  const whole = (first === undefined ? present : members).toSorted((one, other) => rank(other) - rank(one));
   if (first === undefined) {
     const missed = asked.find((answer, at): answer is MachineUnreachable => typeof answer !== 'boolean' && !lost.includes(members[at]?.name ?? ''));
     if (missed !== undefined) throw missed;
-    return { running: undefined, present, missing };
+    return { running: undefined, present, whole, missing };
   }
   const apart = serving.find(({ node, health }) => !health.members.includes(first.node.name) && !first.health.members.includes(node.name));
   if (apart !== undefined) throw new WrongNodeState(apart.node.name, `it is in another group than ${first.node.name}, and both take writes. Decide which one has the right data, and stop the servers of the other.`);
-  return { running: { name: first.node.name, position: first.health.position }, present, missing };
+  return { running: { name: first.node.name, position: first.health.position }, present, whole, missing };
 };
 
 /** Whether the machine runs the server, or why the machine cannot be asked. */

@@ -201,19 +201,17 @@ export const rememberMembers = async ({ server, node, members, credentials }: Jo
 };
 
 /** See MultiPrimaryEngine. Stops every server before comparing positions, even those without quorum, so that none can still write. */
-export const startGroup = async (server: MemberServer, members: readonly EngineNode[], credentials: EngineCredentials, signal: AbortSignal, { lost = [] }: GroupStartOptions = {}): Promise<GroupStart> => {
-  const { running, present, missing } = await findGroup({ server: server.programs, members, lost, signal, look: (node) => memberHealth(node, credentials) });
-  // Unreachable members stay in a running group. Members declared lost are left out of a newly bootstrapped one.
-  const whole = running ? members : present;
-  const start = running ? { startedFrom: running.name, position: running.position } : await startAnew({ server, members: whole, credentials }, missing, signal);
+export const startGroup = async (server: MemberServer, members: readonly EngineNode[], credentials: EngineCredentials, signal: AbortSignal, { lost = [], wrong = [] }: GroupStartOptions = {}): Promise<GroupStart> => {
+  const { running, present, whole, missing } = await findGroup({ server: server.programs, members, lost, wrong, signal, look: (node) => memberHealth(node, credentials) });
+  const start = running ? { startedFrom: running.name, position: running.position } : await startAnew({ server, members: whole, credentials }, present, missing, signal);
   for (const node of present.filter(({ name }) => name === start.startedFrom)) await endBeginning({ server, node, members: whole, credentials });
   for (const node of present) await joinGroup({ server, node, members: whole, credentials }, signal, running === undefined);
   return { ...start, ...(missing.length > 0 ? { missing } : {}) };
 };
 
-const startAnew = async ({ server, members, credentials }: Omit<Joining, 'node'>, lost: readonly string[], signal: AbortSignal): Promise<GroupStart> => {
+const startAnew = async ({ server, members, credentials }: Omit<Joining, 'node'>, candidates: readonly EngineNode[], lost: readonly string[], signal: AbortSignal): Promise<GroupStart> => {
   await Promise.all(members.map((node) => server.programs.stopInAnyCase(node)));
-  const found = await Promise.all(members.map(async (node) => ({ node, state: await savedState(server.programs, node) })));
+  const found = await Promise.all(candidates.map(async (node) => ({ node, state: await savedState(server.programs, node) })));
   const { node, state } = mostAdvanced(found);
   signal.throwIfAborted();
   const isWhole = lost.length === 0;

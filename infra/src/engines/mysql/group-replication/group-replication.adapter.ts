@@ -251,22 +251,20 @@ export const rememberMembers = async ({ server, node, members, credentials }: Jo
  * See MultiPrimaryEngine. Stops every server before comparing positions, even those without quorum, so that none can still write.
  * Each is then started read-only outside the group, to read its position.
  */
-export const startGroup = async (server: MemberServer, members: readonly EngineNode[], credentials: EngineCredentials, signal: AbortSignal, { lost = [] }: GroupStartOptions = {}): Promise<GroupStart> => {
-  const { running, present, missing } = await findGroup({ server: server.programs, members, lost, signal, look: (node) => memberHealth(node, credentials) });
-  // Unreachable members stay in a running group. Members declared lost are left out of a newly bootstrapped one.
-  const whole = running ? members : present;
-  const start = running ? { startedFrom: running.name, position: running.position } : await startAnew({ server, members: whole, credentials }, missing, signal);
+export const startGroup = async (server: MemberServer, members: readonly EngineNode[], credentials: EngineCredentials, signal: AbortSignal, { lost = [], wrong = [] }: GroupStartOptions = {}): Promise<GroupStart> => {
+  const { running, present, whole, missing } = await findGroup({ server: server.programs, members, lost, wrong, signal, look: (node) => memberHealth(node, credentials) });
+  const start = running ? { startedFrom: running.name, position: running.position } : await startAnew({ server, members: whole, credentials }, present, missing, signal);
   // The bootstrapping member comes first, so that it rejoins automatically from then on.
   const inOrder = [...present].sort((one, other) => Number(other.name === start.startedFrom) - Number(one.name === start.startedFrom));
   for (const node of inOrder) await joinGroup({ server, node, members: whole, credentials }, signal);
   return { ...start, ...(missing.length > 0 ? { missing } : {}) };
 };
 
-const startAnew = async ({ server, members, credentials }: Omit<Joining, 'node'>, lost: readonly string[], signal: AbortSignal): Promise<GroupStart> => {
-  const known = await Promise.all(members.map(membershipOf));
+const startAnew = async ({ server, members, credentials }: Omit<Joining, 'node'>, candidates: readonly EngineNode[], lost: readonly string[], signal: AbortSignal): Promise<GroupStart> => {
+  const known = await Promise.all(candidates.map(membershipOf));
   await Promise.all(members.map((node) => server.programs.stopInAnyCase(node)));
   const found: Found[] = [];
-  for (const [at, node] of members.entries()) {
+  for (const [at, node] of candidates.entries()) {
     const { stage, identity } = known[at] ?? {};
     // A node that was never in sync cannot bootstrap the group.
     if (stage !== 'member' && stage !== 'held') continue;
