@@ -8,7 +8,7 @@ import type { Certifier } from './certificate.activities.js';
 import { isGone, memberOf, type ClusterAccess, type OpenCluster } from './lib/cluster-access.js';
 import { ConditionNotMet } from './lib/failures.js';
 import { grantLeases, waiveLease } from './lib/leases.js';
-import { isEndpointLost } from './lib/lost-node.js';
+import { isEndpointLost, whileEndpointLives } from './lib/lost-node.js';
 import { forAll } from './lib/poll.js';
 import { PAUSE_NOTICES, restorePool, withPool } from './pool.activities.js';
 
@@ -28,10 +28,15 @@ export class EndpointActivitiesOnDriver implements Omit<EndpointActivities, keyo
   async openEndpoint(context: StepContext): Promise<Told> {
     const open = await this.clusters.open(context);
     const order = orderFor(open, {});
-    const machine = await endpointMachine(open);
-    const { allowlist, pool } = open.cluster;
-    if (allowlist !== undefined) await this.clusters.drivers.endpoint.admit(machine, pool === undefined ? allowlist : withPool(machine, allowlist));
-    await this.clusters.drivers.endpoint.open(machine, traitsOf(open.cluster.engine).endpointPorts, routingOf(open, order, await checkOf(this.clusters, open)));
+    const { allowlist, pool, status } = open.cluster;
+    const start = async (): Promise<void> => {
+      const machine = await endpointMachine(open);
+      if (allowlist !== undefined) await this.clusters.drivers.endpoint.admit(machine, pool === undefined ? allowlist : withPool(machine, allowlist));
+      await this.clusters.drivers.endpoint.open(machine, traitsOf(open.cluster.engine).endpointPorts, routingOf(open, order, await checkOf(this.clusters, open)));
+    };
+    // The watcher replaces only the endpoints of running clusters.
+    if (status !== 'running') await start();
+    else if (!(await whileEndpointLives(open, start))) return recordPending(this.clusters, context, open, order);
     const told = await recordRouting(this.clusters, context, open, order, 'as-needed');
     const notice = pool && (await restorePool(this.certifier, open));
     return notice === undefined ? told : { notice: `${told?.notice ?? ''} ${notice}`.trim() };
@@ -39,10 +44,12 @@ export class EndpointActivitiesOnDriver implements Omit<EndpointActivities, keyo
 
   async routeEndpoint(context: StepContext, change: RoutingChange | RoutingOrder = {}): Promise<Told> {
     const open = await this.clusters.open(context);
-    if ('unlessLost' in change && (await isEndpointLost(open))) return undefined;
     // Workflows from before version 0.2 pass the complete routing.
     const order = 'readOnlyNodeIds' in change ? change : orderFor(open, change);
-    await this.clusters.drivers.endpoint.route(await endpointMachine(open), routingOf(open, order, await checkOf(this.clusters, open)));
+    const route = async (): Promise<void> => this.clusters.drivers.endpoint.route(await endpointMachine(open), routingOf(open, order, await checkOf(this.clusters, open)));
+    // The next step relies on a routing that takes clients away, so that one cannot be left for later.
+    if (order.readWriteNodeId === undefined || ('without' in change && change.unlessLost !== true)) await route();
+    else if (!(await whileEndpointLives(open, route))) return recordPending(this.clusters, context, open, order);
     return recordRouting(this.clusters, context, open, order, 'writesTo' in change ? 'later' : 'as-needed');
   }
 
@@ -122,15 +129,22 @@ const recordRouting = async (
   open: OpenCluster,
   { readWriteNodeId, readOnlyNodeIds, hasSuccessor = readOnlyNodeIds.length > 0 }: RoutingOrder,
   leases: 'as-needed' | 'later' | 'waived',
+  isPending = leases === 'waived' && open.cluster.endpoint?.isPending === true,
 ): Promise<Told> => {
   if (readWriteNodeId === undefined) return undefined;
   const isNeeded = open.cluster.mode === 'primary-replica' && hasSuccessor;
   const { isLeased, notice } = leases === 'as-needed' ? await grantLeases(open, readWriteNodeId, isNeeded) : { isLeased: false };
-  const data = { clusterId: context.clusterId, readWriteNodeId, readOnlyNodeIds: [...readOnlyNodeIds], ...(isLeased ? { leasedNodeId: readWriteNodeId } : {}) };
+  const data = { clusterId: context.clusterId, readWriteNodeId, readOnlyNodeIds: [...readOnlyNodeIds], ...(isLeased ? { leasedNodeId: readWriteNodeId } : {}), ...(isPending && { isPending }) };
   await ledger.record(context, [{ type: 'EndpointRouted', data }]);
   // Waive only after recording, so that a failover never relies on a lease that is not enforced.
   if (!isLeased && leases !== 'later') await waiveLease(open, readWriteNodeId);
   return notice === undefined ? undefined : { notice };
+};
+
+/** Records a routing that the lost endpoint does not have, so that the watcher starts replace-endpoint even if the machine comes back. See decision 0087. */
+const recordPending = async (clusters: ClusterAccess, context: StepContext, open: OpenCluster, order: RoutingOrder): Promise<Told> => {
+  await recordRouting(clusters, context, open, order, 'later', true);
+  return { notice: `The endpoint's machine does not answer. It is brought up to date or replaced after this operation; during maintenance, run ./holdfast clusters replace-endpoint ${open.cluster.name}.` };
 };
 
 const endpointMachine = ({ cluster, provider, fencing }: OpenCluster): Promise<Machine> => provider.get(endpointMachineId(cluster.id), fencing);
@@ -164,7 +178,7 @@ export class AccessActivities implements Pick<MachineActivities, 'enforceAllowli
   async enforceAllowlist(context: StepContext, allowlist?: readonly string[]): Promise<{ readonly notice?: string }> {
     const open = await this.clusters.open(context);
     const clients = allowlist ?? open.cluster.allowlist ?? [];
-    const { found, silent } = await lookFor(open);
+    const { found, silent } = await lookFor(open, allowlist !== undefined);
     const peers = [...new Set([...found, ...silent].flatMap(({ addresses, sources = [] }) => [addresses.peers, addresses.clients, ...sources]))];
     await forAll(found, async ({ machine, ports, isEndpoint }) => {
       const hasPool = isEndpoint && open.cluster.pool !== undefined;
@@ -203,8 +217,12 @@ const placesOf = ({ id, name, engine, mode, nodes, endpoint, pool }: ExistingClu
   return [...ofNodes, { id: endpointMachineId(id), name: `${name}-endpoint`, addresses: addressesOf(endpoint), ports: [endpoint.readWritePort, endpoint.readOnlyPort, ...(pool ? [pool.port] : [])], isEndpoint: true }];
 };
 
-/** Throws MachineUnreachable, so that nothing is enforced, if the endpoint or all nodes are unreachable. */
-const lookFor = async ({ cluster, provider, fencing }: OpenCluster): Promise<{ found: (Place & { readonly machine: Machine })[]; silent: Place[] }> => {
+/**
+ * Throws MachineUnreachable, so that nothing is enforced, if all nodes are unreachable, or if the endpoint is and the list is new.
+ * The recorded list does not wait for a lost endpoint: its replacement gets the list.
+ */
+const lookFor = async (open: OpenCluster, isNewList: boolean): Promise<{ found: (Place & { readonly machine: Machine })[]; silent: Place[] }> => {
+  const { cluster, provider, fencing } = open;
   const places = placesOf(cluster);
   const addresses = places.map((place) => place.addresses.peers);
   const silent: Place[] = [];
@@ -213,9 +231,9 @@ const lookFor = async ({ cluster, provider, fencing }: OpenCluster): Promise<{ f
       const machine = await provider.get(place.id, fencing);
       return [{ ...place, machine, sources: (await machine.firewall?.sourcesTowards(addresses)) ?? [] }];
     } catch (error) {
-      if (!(error instanceof MachineUnreachable) || place.isEndpoint) throw error;
+      if (!(error instanceof MachineUnreachable) || (place.isEndpoint && (isNewList || !(await isEndpointLost(open))))) throw error;
       silent.push(place);
-      if (silent.length === places.filter(({ isEndpoint }) => !isEndpoint).length) throw error;
+      if (!place.isEndpoint && places.every((other) => other.isEndpoint || silent.includes(other))) throw error;
       return [];
     }
   });

@@ -1,4 +1,4 @@
-import { ADDITION, DEFAULT_PLAN, endpointMachineId, findNode, MachineGone, MachineUnreachable, portsOfNode, traitsOf, type Machine, type MachineAddresses, type Provider } from '@holdfast/domain';
+import { DEFAULT_PLAN, endpointMachineId, findNode, MachineGone, MachineUnreachable, outlivesUndo, portsOfNode, traitsOf, type Machine, type MachineAddresses, type Provider } from '@holdfast/domain';
 import type { MachineActivities, StepContext } from '@holdfast/workflows/contracts';
 import { Context } from '@temporalio/activity';
 import { memberOf, sizeOf, type ClusterAccess, type OpenCluster } from './lib/cluster-access.js';
@@ -52,10 +52,8 @@ export class MachineActivitiesOnProviders implements Omit<MachineActivities, 'en
 
   async destroyNode(context: StepContext, nodeId: string): Promise<void> {
     const { cluster, provider } = await this.clusters.openProvider(context);
-    const node = findNode(cluster, nodeId);
-    // It may be the only replica with the last commits: see `dismissNewReplica`.
-    if (node?.returning === true && cluster.busyWith?.kind === ADDITION) return;
-    await provider.destroy(nodeId, takenBack(context, node?.status !== 'reserved'));
+    if (outlivesUndo(cluster, nodeId)) return;
+    await provider.destroy(nodeId, takenBack(context, findNode(cluster, nodeId)?.status !== 'reserved'));
   }
 
   async destroyEndpoint(context: StepContext): Promise<void> {

@@ -3,6 +3,7 @@ import type { EngineActivities, StepContext } from '@holdfast/workflows/contract
 import { claimedNode, engineNode, memberOf, nodesInReach, shardedFor, type ClusterAccess, type OpenCluster } from './lib/cluster-access.js';
 import { ConditionNotMet, presentable } from './lib/failures.js';
 import { groupOf, joinAmong, rememberAmong, type OpenGroup } from './group.activities.js';
+import { isEndpointLost, whileEndpointLives } from './lib/lost-node.js';
 import { cancellationSignal } from './lib/poll.js';
 import { adoptParameters } from './node.activities.js';
 import { listed } from './resync.activities.js';
@@ -70,11 +71,16 @@ export class NodeResyncActivities implements Resync {
     const mode = await modeOf(this.clusters, context);
     const member = memberOf(mode.open.cluster, nodeId);
     if (member.status !== 'fenced') return;
-    try {
+    const join = async (signal: AbortSignal): Promise<void> => {
       await expectInReach(mode.open, [member]);
       const node = await claimedNode(mode.open, nodeId);
-      await mode.join(node, await mode.sourceOf(member));
+      await mode.join(node, await mode.sourceOf(member), signal);
       await adoptParameters(this.clusters, mode.open, node, mode.credentials);
+    };
+    try {
+      if (how === undefined || mode.open.cluster.mode === 'sharded') await join(cancellationSignal());
+      // The replacement of the endpoint must not wait for a copy, which may take hours.
+      else if ((await isEndpointLost(mode.open)) || !(await whileEndpointLives(mode.open, join))) return;
     } catch (error) {
       // A failover, repair or replacement needs the lock. The node stays fenced, which the cluster's health reports.
       if (how === 'if-possible' && error instanceof ConditionNotMet) return;
@@ -116,7 +122,7 @@ interface Mode {
   compareRows(node: EngineNode, source: EngineNode): Promise<RowComparison | undefined>;
   /** Throws ConditionNotMet unless the cluster can do without the member. */
   expectSpare(member: ClusterNode, source: EngineNode, allowNoReplica: boolean): Promise<void>;
-  join(node: EngineNode, source: EngineNode): Promise<void>;
+  join(node: EngineNode, source: EngineNode, signal: AbortSignal): Promise<void>;
 }
 
 const modeOf = async (clusters: ClusterAccess, context: StepContext): Promise<Mode> => {
@@ -150,9 +156,9 @@ const inShards = (open: OpenCluster, driver: ShardedEngine, credentials: EngineC
       const meanwhile = `shard ${member.shard} cannot fail over${open.cluster.replication === 'sync' ? ' and refuses writes' : ''}`;
       throw new ConditionNotMet('last-replica', `No other replica follows ${primary.name}: while ${member.name} is aligned, ${meanwhile}. Add a replica first, or accept that (--allow-no-replica).`, member.name, true);
     },
-    join: async (node, primary) => {
+    join: async (node, primary, signal) => {
       await driver.start(node, credentials);
-      await driver.attachReplica(node, primary, credentials, cancellationSignal());
+      await driver.attachReplica(node, primary, credentials, signal);
     },
   };
 };
@@ -188,11 +194,11 @@ const inGroup = (group: OpenGroup): Mode => {
       if (length * 2 > nodes.length) return;
       throw new ConditionNotMet('quorum-at-risk', `Without ${member.name} only ${length} of ${nodes.length} members take writes, which is no majority. Repair the cluster first.`, member.name, true);
     },
-    join: async (node) => {
+    join: async (node, _, signal) => {
       await expectInReach(open, nodes);
       // A replacement that was undone has taken it from the lists.
       await rememberAmong(group, ids);
-      await joinAmong(group, node, ids);
+      await joinAmong(group, node, ids, signal);
     },
   };
 };

@@ -1,4 +1,4 @@
-import { SYNC_REPLICAS_REQUIRED, type EngineNode, type MoveOptions, type Shard, type ShardedEngine, type ShardNodeHealth } from '@holdfast/domain';
+import { ADDITION, SYNC_REPLICAS_REQUIRED, type ClusterNode, type EngineNode, type MoveOptions, type Shard, type ShardedEngine, type ShardNodeHealth } from '@holdfast/domain';
 import type { ShardActivities, ShardOrder, StepContext } from '@holdfast/workflows/contracts';
 import { Context } from '@temporalio/activity';
 import { expectSilent } from './lib/leases.js';
@@ -44,13 +44,13 @@ export class ShardActivitiesOnDriver implements ShardActivities {
   }
 
   /**
-   * Moves nothing if the machine is gone, or if the node is empty and has no open slots. That covers a new shard that never joined,
+   * Moves nothing if the machine is gone and no replica has its slots, or if the node is empty and has no open slots. That covers a new shard that never joined,
    * and one that an earlier attempt drained without recording it.
    */
   async drainShard(context: StepContext, primaryId: string, otherPrimaryIds: readonly string[]): Promise<void> {
     const { driver, open, credentials } = await shardsOf(this.clusters, context);
-    if (await isGone(open.provider, primaryId)) return;
-    const primary = await engineNode(open, primaryId);
+    const primary = (await isGone(open.provider, primaryId)) ? await electedAfter({ driver, open, credentials }, primaryId) : await engineNode(open, primaryId);
+    if (primary === undefined) return;
     const seen = await driver.shardHealth(primary, credentials);
     const isDrained = seen.reachable && seen.role === 'empty' && seen.slotsInMotion === 0;
     if (!isDrained) await driver.drainShard(primary, await engineNodes(open, otherPrimaryIds), credentials, moveOptions());
@@ -66,13 +66,21 @@ export class ShardActivitiesOnDriver implements ShardActivities {
   /** Forgets the nodes one at a time in the given order, asking each for its cluster node id. Unreachable nodes of `otherIds` are skipped. */
   async forgetNodes(context: StepContext, nodeIds: readonly string[], otherIds: readonly string[], how?: 'even-if-silent'): Promise<void> {
     const { driver, open, credentials } = await shardsOf(this.clusters, context);
+    const record = (type: 'NodeFenced' | 'NodeReturning', nodes: readonly ClusterNode[]): Promise<void> =>
+      this.clusters.ledger.record(context, nodes.map(({ id: nodeId }) => ({ type, data: { clusterId: context.clusterId, nodeId } })));
+    const isUndo = how === undefined && open.cluster.busyWith?.kind === ADDITION;
+    const added = open.cluster.nodes.filter(({ id, role }) => isUndo && role === 'shard-replica' && nodeIds.includes(id));
+    if (nodeIds.length === 1 && added[0] !== undefined && (await mayHaveOnlyCopy({ driver, open, credentials }, added[0]))) {
+      // A copy that is not known to be complete is fenced, so it takes over only if the servers elect it.
+      return record('NodeReturning', added.filter(({ status }) => status === 'configured'));
+    }
     const others = await nodesInReach(open, otherIds);
     const lost = await Promise.all(nodeIds.map(async (id) => (how === undefined ? isGone(open.provider, id) : (await nodesInReach(open, [id])).length === 0)));
     for (const nodeId of nodeIds.filter((_, index) => lost[index] === false)) await driver.forgetNode(await engineNode(open, nodeId), others, credentials);
-    if (!lost.includes(true)) return;
     // Also keep unreachable nodes, which may come back.
     const kept = otherIds.map((id) => memberOf(open.cluster, id)).map(({ address, port }) => `${address}:${port}`);
-    await driver.forgetLostNodes(others, kept, credentials);
+    if (lost.includes(true)) await driver.forgetLostNodes(others, kept, credentials);
+    await record('NodeFenced', added.filter(({ status, returning }) => status === 'active' || returning));
   }
 
   async expectReplicaLost(context: StepContext, lostId: string, primaryId: string): Promise<void> {
@@ -128,6 +136,30 @@ export class ShardActivitiesOnDriver implements ShardActivities {
     }, VERIFY_LIMITS);
   }
 }
+
+/** Reports whether the replica's shard may need it: it may have data, and its primary is not seen to serve. */
+const mayHaveOnlyCopy = async ({ driver, open, credentials }: OpenShards, { id, shard }: ClusterNode): Promise<boolean> => {
+  if (await isGone(open.provider, id)) return false;
+  const roleOf = async (nodeIds: readonly string[]): Promise<ServingShardNode['role'] | undefined> => {
+    const [node] = await nodesInReach(open, nodeIds);
+    const seen = node && (await driver.shardHealth(node, credentials));
+    return seen?.reachable === true ? seen.role : undefined;
+  };
+  const own = await roleOf([id]);
+  // A paused primary still reports that role until it learns of the election.
+  if (own === 'empty' || own === 'primary') return own === 'primary';
+  return (await roleOf(open.cluster.nodes.filter((node) => node.role === 'shard-primary' && node.shard === shard).map((node) => node.id))) !== 'primary';
+};
+
+/** Returns the replica that serves the slots of a primary that is gone, if any. Throws while a replica has them and is not elected yet. */
+const electedAfter = async ({ driver, open, credentials }: OpenShards, primaryId: string): Promise<EngineNode | undefined> => {
+  const { name, shard } = memberOf(open.cluster, primaryId);
+  const replicas = await nodesInReach(open, open.cluster.nodes.filter((node) => node.role === 'shard-replica' && node.shard === shard).map(({ id }) => id));
+  const seen = await Promise.all(replicas.map((node) => driver.shardHealth(node, credentials)));
+  const elected = replicas[seen.findIndex((health) => health.reachable && health.role === 'primary')];
+  if (elected !== undefined || !seen.some((health) => health.reachable && health.slotCount > 0)) return elected;
+  throw new ConditionNotMet('not-the-primary', `${name} is gone, and its slots can be moved only when the servers have elected one of its replicas.`, name, false);
+};
 
 /** A replica that a resync has fenced may be empty, so it counts only if the servers have elected it. */
 const successorsAmong = async ({ driver, open, credentials }: OpenShards, replicaIds: readonly string[]): Promise<EngineNode[]> => {

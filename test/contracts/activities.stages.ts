@@ -65,7 +65,7 @@ const toolsFor = (scene: Scene, step: string): StepTools => {
   const activities = new Proxy({}, { get: (_, name: string) => (...args: unknown[]) => scene.run((all, context) => (all as unknown as Record<string, (...args: unknown[]) => Promise<unknown>>)[name]?.(context, ...args) ?? Promise.reject(new Error(name)), step) });
   const record: StepTools['record'] = (...facts) => scene.run((all, context) => all.recordFacts(context, facts.map(({ type, ...data }) => ({ type, data: { clusterId: scene.clusterId, ...data } }) as unknown as ClusterEvent)), step);
   const each: StepTools['each'] = (items, work) => Promise.all(items.map(work));
-  return { ...Object.fromEntries(['machines', 'engine', 'endpoint'].map((name) => [name, activities])), record, each, patched: () => true } as unknown as StepTools;
+  return { ...Object.fromEntries(['machines', 'engine', 'endpoint', 'group', 'shards'].map((name) => [name, activities])), record, each, patched: () => true } as unknown as StepTools;
 };
 
 const isPrimaryLost = (error: unknown): boolean => error instanceof ApplicationFailure && error.type === 'primary-lost';
@@ -74,7 +74,8 @@ const isPrimaryLost = (error: unknown): boolean => error instanceof ApplicationF
 export const run = async (scene: Scene, kind: string, input: object, before: (step: ListedStep) => Promise<void> = async () => undefined): Promise<'succeeded' | 'undone'> => {
   const results = new Map<string, unknown>();
   const operation = operationNamed(kind);
-  const { steps } = readRunbook(operation, givenOf(operation, await clusterOf(scene), input), results);
+  const cluster = await clusterOf(scene);
+  const { steps } = readRunbook(operation, givenOf(operation, { ...cluster, ...(cluster.allowlist && { restricted: true }) }, input), results);
   const begun: ListedStep[] = [];
   for (const step of steps) {
     const { name, afterPointOfNoReturn } = step.planned;

@@ -1,9 +1,10 @@
 import { generateKeyPairSync } from 'node:crypto';
 import { setTimeout as delay } from 'node:timers/promises';
 import { afterAll, beforeAll, describe, expect, it } from '@jest/globals';
-import { primaryOf } from '@holdfast/domain';
+import { endpointMachineId, primaryOf } from '@holdfast/domain';
 import { PostgresEventStore } from '@holdfast/infra/event-store-postgres';
 import { AnswerSigner } from '@holdfast/infra/temporal';
+import { NOBODY } from '@holdfast/workflows/contracts';
 import { startEventStoreServer, type EventStoreServer } from '../support/event-store-server.js';
 import { FIRST, Scene, SECOND, THIRD } from './activities.harness.js';
 import { clusterOf, run } from './activities.stages.js';
@@ -82,6 +83,122 @@ describe('an undone add-node', () => {
     expect(world.server(FIRST.name).sync).toBe(`1 of ${nodes.map(({ name }) => name).sort().join()}`);
     expect(world.calls.findLast((call) => call.startsWith('confirming'))).toBe(`confirming ${nodes[3]?.name} true`);
   }, TEST_MS);
+});
+
+describe('an undone add-node of a shard', () => {
+  const sharded = async (): Promise<Scene> => {
+    const scene = new Scene(store, { signer: new AnswerSigner(privateKey), publicKey });
+    await scene.servingAs('sharded');
+    return scene;
+  };
+  /** Undoes the addition of a replica to shard 1 when its copy is complete. */
+  const undoneAfter = async (meanwhile: (scene: Scene, added: string) => void): Promise<Scene> => {
+    const scene = await sharded();
+    const outcome = await run(scene, 'add-node', { shard: 1 }, async (step) => {
+      if (step.planned.name !== 'verify') return;
+      meanwhile(scene, (await clusterOf(scene)).nodes[6]?.name ?? '');
+      Object.assign(step, { do: () => Promise.reject(new Error('It is cancelled.')) });
+    });
+    expect(outcome).toBe('undone');
+    return scene;
+  };
+
+  it('destroys the new replica while the primary serves', async () => {
+    const scene = await undoneAfter(() => undefined);
+    expect([(await clusterOf(scene)).nodes.length, scene.world.machines.has(scene.id(7))]).toEqual([6, false]);
+  });
+
+  it.each(['its primary is lost', 'it was elected, although its primary does not know yet'])('keeps the new replica if %s', async (how) => {
+    const scene = await undoneAfter(({ world, id }, added) => {
+      if (how === 'its primary is lost') world.machines.delete(id(1));
+      else world.takesShard(added);
+    });
+    const added = (await clusterOf(scene)).nodes[6];
+    expect([added?.status, scene.world.machines.has(scene.id(7)), scene.world.server(added?.name ?? '').hasData]).toEqual(['active', true, true]);
+  });
+
+  it('keeps the new replica if the undo that looks at its shard is skipped', async () => {
+    const scene = await sharded();
+    await run(scene, 'add-node', { shard: 1 }, async (step) => {
+      if (step.planned.name === 'attach-replica') Object.assign(step, { undo: undefined });
+      if (step.planned.name === 'verify') Object.assign(step, { do: () => Promise.reject(new Error('It is cancelled.')) });
+    });
+    expect([(await clusterOf(scene)).nodes[6]?.status, scene.world.machines.has(scene.id(7))]).toEqual(['active', true]);
+  });
+
+  it('keeps a replica fenced whose copy was not recorded as complete when its primary was lost', async () => {
+    const scene = await sharded();
+    scene.world.gate = async (call) => {
+      if (!call.startsWith('attach')) return;
+      scene.world.takesShard(call.slice('attach '.length), FIRST.name);
+      scene.world.machines.delete(scene.id(1));
+      throw new Error('The primary is lost.');
+    };
+    expect(await run(scene, 'add-node', { shard: 1 })).toBe('undone');
+    expect([(await clusterOf(scene)).nodes[6]?.status, scene.world.machines.has(scene.id(7))]).toEqual(['fenced', true]);
+  });
+
+  it('takes the slots of a new shard whose primary is gone from its replica, once that is elected', async () => {
+    const scene = await sharded();
+    const drain: Parameters<Scene['failureOf']>[0] = (a, c, id) => a.drainShard(c, id(1), [id(3), id(5)]);
+    scene.world.machines.delete(scene.id(1));
+    scene.world.server(SECOND.name).slots = 4000;
+    expect(await scene.failureOf(drain)).toMatchObject({ type: 'not-the-primary', nonRetryable: false });
+    scene.world.takesShard(SECOND.name);
+    await scene.run(drain);
+    expect(scene.world.server(SECOND.name).slots).toBe(0);
+  });
+});
+
+describe('an operation whose endpoint is lost frees its cluster:', () => {
+  const lose = ({ world, clusterId }: Scene): void => void world.machines.delete(endpointMachineId(clusterId));
+
+  it.each([
+    ['add-node', 'catch-up', 'undone'],
+    ['add-node', 'publish', 'succeeded'],
+    ['remove-node', 'publish', 'succeeded'],
+    ['promote-node', 'fence-primary', 'undone'],
+    ['promote-node', 'switch-endpoint', 'succeeded'],
+    ['stop-cluster', 'stop-nodes', 'undone'],
+  ])('%s with an allowlist, in %s, is %s, and the facts say what the endpoint lacks', async (kind, at, outcome) => {
+    const scene = await during(kind);
+    await scene.write([{ type: 'AllowlistChanged', data: { clusterId: scene.clusterId, allowlist: ['203.0.113.0/24'] } }]);
+    const ended = await run(scene, kind, { nodeId: scene.id(2) }, async (step) => {
+      if (step.planned.name !== at) return;
+      lose(scene);
+      if (outcome === 'undone') Object.assign(step, { do: () => Promise.reject(new Error('It is cancelled.')) });
+    });
+    const cluster = await clusterOf(scene);
+    expect([ended, cluster.endpoint?.isPending ?? cluster.withFormerRules?.includes(endpointMachineId(cluster.id))]).toEqual([outcome, true]);
+
+    await scene.nextOperation('replace-endpoint');
+    scene.world.machines.set(endpointMachineId(cluster.id), { address: '127.1.0.9', state: 'present' });
+    await run(scene, 'replace-endpoint', {});
+    const { endpoint, withFormerRules } = await clusterOf(scene);
+    expect([endpoint?.isPending, withFormerRules, scene.world.endpoint.routing?.readWrite?.name]).toEqual([undefined, undefined, primaryOf(cluster)?.name]);
+  }, TEST_MS);
+
+  it('but no step takes clients for gone that the endpoint may still lead to a node', async () => {
+    const scene = await during('promote-node');
+    lose(scene);
+    for (const change of [{ writesTo: NOBODY }, { without: [scene.id(2)] }]) expect(await scene.failureOf((a, c) => a.routeEndpoint(c, change))).toMatchObject({ type: 'machine-unreachable' });
+  });
+
+  it.each(['before', 'during'])('a cancelled resync leaves its member fenced if that happens %s the copy', async (when) => {
+    const scene = new Scene(store, { signer: new AnswerSigner(privateKey), publicKey });
+    await scene.servingAs('multi-primary');
+    await scene.run((a, c, id) => a.fenceNode(c, id(3), true, false));
+    const copies: (AbortSignal | undefined)[] = [];
+    scene.world.gate = async (call, signal) => {
+      if (!call.startsWith('join')) return;
+      copies.push(signal);
+      lose(scene);
+      await delay(TEST_MS, undefined, { signal });
+    };
+    if (when === 'before') lose(scene);
+    await scene.run((a, c, id) => a.returnNode(c, id(3), 'if-possible'));
+    expect([(await clusterOf(scene)).nodes[2]?.status, copies.map((signal) => signal?.aborted)]).toEqual(['fenced', when === 'before' ? [] : [true]]);
+  }, 30_000);
 });
 
 describe('an undone remove-node', () => {

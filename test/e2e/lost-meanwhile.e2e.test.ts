@@ -2,9 +2,11 @@ import { afterAll, beforeAll, describe, expect, it } from '@jest/globals';
 import { clusterStream, primaryOf, replicasOf, type ClusterNode } from '@holdfast/domain';
 import { localCrashes } from '../chaos/crashes.js';
 import { eventually } from '../support/api-client.js';
+import { holdsSoon } from '../support/holds-soon.js';
 import { loseMachine } from '../support/lose-machine.js';
+import { onRedisServer } from '../support/servers/redis-asker.js';
 import { TestStack } from '../support/test-stack.js';
-import { leftovers, readCluster, stepStarted, writeThroughEndpoint } from '../support/truth.js';
+import { leftovers, readCluster, stepStarted, targetOf, writeThroughEndpoint } from '../support/truth.js';
 
 const BACK_MS = 180_000;
 
@@ -39,6 +41,32 @@ describe('a node that is lost while an operation changes its cluster', () => {
     const report = await writer.stop();
     expect(report.missingIds).toEqual([]);
     console.log(`${kind}, lost in ${step}: longest gap ${report.longestGapMs} ms.`);
+    await stack.succeeded(await stack.api.accepted('DELETE', `/clusters/${name}`, { confirm: name, noBackup: true }));
+  }, 400_000);
+
+  it.each(['before', 'after'])('and was the primary of a shard whose only replica is being replaced: an undo %s the election keeps the new replica, which takes over', async (when) => {
+    const name = `meanwhile-shard-${when}`;
+    await stack.deploy(name, { engine: 'valkey', version: '9', mode: 'sharded', nodes: 6, shards: 3 });
+    const ask = async (node: ClusterNode, ...command: string[]): Promise<unknown> => onRedisServer(await targetOf(stack, await readCluster(stack, name), node), (send) => send(...command));
+    const [primary, replica, second, , third] = (await readCluster(stack, name)).nodes as [ClusterNode, ClusterNode, ClusterNode, ClusterNode, ClusterNode];
+    // The key is in slot 3300, of the first shard.
+    await ask(primary, 'SET', 'b', 'kept');
+    // An open slot in another shard holds the operation in its verification.
+    await ask(second, 'CLUSTER', 'SETSLOT', '8000', 'MIGRATING', String(await ask(third, 'CLUSTER', 'MYID')));
+    await loseMachine(stack, replica, 'local');
+    const operation = await stack.api.accepted('POST', `/clusters/${name}/nodes`, { replace: replica.name });
+    await stepStarted(stack, operation, 'verify', BACK_MS);
+    const added = (await readCluster(stack, name)).nodes.at(-1) as ClusterNode;
+    await loseMachine(stack, primary, 'local');
+    if (when === 'after') await eventually('it is elected', BACK_MS, async () => ((await ask(added, 'ROLE')) as string[])[0] === 'master' || undefined);
+    await stack.api.post(`/operations/${operation}/cancel`, {});
+    expect(['cancelled', 'failed']).toContain(await stack.ended(operation, BACK_MS));
+    expect((await readCluster(stack, name)).nodes.map(({ id }) => id)).toContain(added.id);
+    await eventually('its takeover is recorded', BACK_MS, async () => {
+      const { nodes, busyWith } = await readCluster(stack, name);
+      return (busyWith === undefined && nodes.at(-1)?.role === 'shard-primary') || undefined;
+    });
+    await holdsSoon(async () => expect(await ask(added, 'GET', 'b')).toBe('kept'));
     await stack.succeeded(await stack.api.accepted('DELETE', `/clusters/${name}`, { confirm: name, noBackup: true }));
   }, 400_000);
 

@@ -1,7 +1,8 @@
 import { describe, expect, it } from '@jest/globals';
-import { failing, nthOf } from './fakes/behaviours.js';
+import { Context } from '@temporalio/activity';
+import { failing, faltering, hanging, nthOf } from './fakes/behaviours.js';
 import { endData, journalOf, undone } from './fakes/fake-world.js';
-import { Harness, runWithoutTemporal } from './harness.js';
+import { Harness, reached, runWithoutTemporal } from './harness.js';
 import { requestFor } from './scenes.js';
 
 const TIMEOUT_MS = 120_000;
@@ -40,3 +41,30 @@ it('a failover whose successor is destroyed in its promotion is undone, with and
     expect(journalOf(world.log).pointOfNoReturnPassed).toBe(false);
   }
 }, TIMEOUT_MS);
+
+describe.each([
+  ['accept-restore', 'destroy-machines'],
+  ['restore-in-place', 'end-archiving'],
+  ['restore-in-place', 'stop-replaced'],
+])('the cleanup of %s in %s is skipped for a failover although it is not stuck', (kind, step) => {
+  const request = requestFor(kind);
+  const inStep = (call: { step: string }): boolean => call.step === step;
+
+  it.each([['hangs', hanging(inStep)], ['is retried', faltering(inStep, 'machine-unreachable')]])('while a call %s', async (_, behaviour) => {
+    const started = await harness.start(request, { behaviour });
+    await reached(started, step, 1);
+    expect(await started.refusalOf('retry', step)).toBe('answer-not-allowed');
+    await started.answer('skip', step, { actor: 'system:watcher' });
+    expect(await started.result()).toBe('succeeded');
+    expect([started.world.of('OperationStuck'), started.world.of('StepSkipped')]).toMatchObject([[], [{ step }]]);
+  }, TIMEOUT_MS);
+
+  it('without Temporal', async () => {
+    const world = await runWithoutTemporal(request, [], (call, own) => {
+      if (!inStep(call)) return undefined;
+      own.append([{ key: 'skip', event: { type: 'OperatorAnswered', data: { operationId: '', clusterId: '', step, verb: 'skip', actor: 'system:watcher' } } }]);
+      return Context.current().sleep(TIMEOUT_MS);
+    });
+    expect([world.end?.type, world.of('StepSkipped')]).toMatchObject(['OperationSucceeded', [{ step, actor: 'system:watcher' }]]);
+  });
+});

@@ -1,11 +1,15 @@
+import { setTimeout as delay } from 'node:timers/promises';
 import { endpointMachineId, MachineUnreachable, type EngineCredentials } from '@holdfast/domain';
 import { Context } from '@temporalio/activity';
 import { isGone, memberOf, nodesInReach, type OpenCluster } from './cluster-access.js';
 import { ConditionNotMet } from './failures.js';
+import { cancellationSignal } from './poll.js';
 
 /** The same time that a failover allows a hung server: see `neededFailover`. */
 const SILENT_MS = 10_000;
 const LOOK_INTERVAL_MS = 500;
+/** How often the endpoint is checked while work goes on. Quick work is never delayed by a check. */
+const ENDPOINT_INTERVAL_MS = 2_000;
 
 /**
  * Reports whether a node appears lost: its machine is gone or stays unreachable, or its server does not respond and is neither starting nor full.
@@ -43,6 +47,24 @@ export const isEndpointLost = async ({ cluster, provider, fencing }: OpenCluster
     }
   }
   return true;
+};
+
+/**
+ * Runs the work, and returns true when it is done. If the work fails or lasts and the endpoint's machine is lost, aborts it without waiting and
+ * returns false: the machine can be replaced only once the operation has ended.
+ */
+export const whileEndpointLives = async (open: OpenCluster, work: (signal: AbortSignal) => Promise<unknown>): Promise<boolean> => {
+  const lost = new AbortController();
+  const working = work(AbortSignal.any([cancellationSignal(), lost.signal])).then(() => true);
+  const ended = working.catch(() => false);
+  for (;;) {
+    const end = await Promise.race([ended, delay(ENDPOINT_INTERVAL_MS, undefined, { ref: false })]);
+    // A check that fails or is cancelled decides nothing: the outcome of the work is reported.
+    if (end !== true && (await isEndpointLost(open).catch(() => false))) break;
+    if (end !== undefined) return working;
+  }
+  lost.abort();
+  return false;
 };
 
 /**

@@ -108,8 +108,11 @@ export type ClusterNodeEvent =
   | { type: 'InspectionEnded'; data: NodeData }
   | { type: 'NodeRemoved'; data: NodeData }
   | { type: 'EndpointProvisioned'; data: ProvisionedMachine & { clusterId: string; machineId: string; readWritePort: number; readOnlyPort: number } }
-  /** `leasedNodeId`: the primary, if it can serve only while it holds a lease from the endpoint's machine. See `MachineLeases`. */
-  | { type: 'EndpointRouted'; data: { clusterId: string; readWriteNodeId: string; readOnlyNodeIds: readonly string[]; leasedNodeId?: string } }
+  /**
+   * `leasedNodeId`: the primary, if it can serve only while it holds a lease from the endpoint's machine. See `MachineLeases`.
+   * `isPending`: the machine was lost and does not have this routing yet.
+   */
+  | { type: 'EndpointRouted'; data: { clusterId: string; readWriteNodeId: string; readOnlyNodeIds: readonly string[]; leasedNodeId?: string; isPending?: true } }
   | { type: 'EndpointClosed'; data: { clusterId: string } };
 
 export type OperationBoundaryEvent =

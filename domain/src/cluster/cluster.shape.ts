@@ -77,6 +77,8 @@ export interface ClusterEndpoint {
   readonly readOnlyNodeIds: readonly string[];
   /** The node that needs a lease to serve, if any. The lease allows a failover while the node's machine is unreachable. */
   readonly leasedNodeId?: string;
+  /** An operation went on without the machine, which does not have this routing yet. See decision 0087. */
+  readonly isPending?: true;
 }
 
 /** The pooled read-write address, on the endpoint's machine. */

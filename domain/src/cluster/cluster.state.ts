@@ -253,7 +253,7 @@ const evolveEndpoint = (
     }
     case 'EndpointRouted': {
       if (cluster.endpoint === undefined) return cluster;
-      const { leasedNodeId: _, ...endpoint } = cluster.endpoint;
+      const { leasedNodeId: _, isPending: ___, ...endpoint } = cluster.endpoint;
       const { clusterId: __, ...routed } = event.data;
       return { ...cluster, endpoint: { ...endpoint, ...routed } };
     }

@@ -27,7 +27,16 @@ describe('recording what an operation did', () => {
     given(...busy()).when(record(fenced, 'op-1')).thenRefused('conflict', 'lock-not-held');
   });
   it('releases no replica that may have confirmed commits', () => {
-    given(...busy({ type: 'NodeReturning', data: about(3) })).when(record({ type: 'NodeReleased', data: about(3) })).thenAccepted();
+    given(...servingCluster(), acceptedOperation('op-2', 'add-node'), { type: 'NodeReturning', data: about(3) }).when(record({ type: 'NodeReleased', data: about(3) })).thenAccepted();
+  });
+  it('releases a replica that add-node has attached to a shard only once it is fenced, or if the shard has no data', () => {
+    const shards = servingCluster({ mode: 'sharded', shards: 3, replicasPerShard: 1, nodes: 6 });
+    const adding = [...shards, acceptedOperation('op-2', 'add-node')];
+    const released: ClusterEvent = { type: 'NodeReleased', data: about(6) };
+    given(...adding).when(record(released)).thenAccepted();
+    given(...adding, { type: 'NodeFenced', data: about(6) }).when(record(released)).thenAccepted(released);
+    given(...adding, { type: 'NodeConfigured', data: about(5) }).when(record(released)).thenAccepted(released);
+    given(...shards, acceptedOperation('op-2', 'deploy-cluster')).when(record(released)).thenAccepted(released);
   });
   it('needs a cluster', () => {
     given().when(record(fenced)).thenRefused('not-found', 'unknown-cluster');

@@ -1,7 +1,7 @@
 import { accept, refuse, type Decision } from '../kernel/decision.js';
 import { aboutAside, withinAside, type ClusterEvent } from './cluster.events.js';
 import { eraOf, exchangeNodes, type ClusterNode, type NodeRole } from './cluster.shape.js';
-import { findNode, isBackupWork, type Cluster, type ExistingCluster } from './cluster.state.js';
+import { ADDITION, findNode, isBackupWork, type Cluster, type ExistingCluster } from './cluster.state.js';
 import { loginOf } from './logins.js';
 
 /**
@@ -21,8 +21,7 @@ export const decideRecord = (cluster: Cluster, operationId: string, event: Clust
   if (cluster.busyWith?.operationId !== operationId) {
     return refuse('conflict', 'lock-not-held', `Operation ${operationId} does not hold the lock of cluster ${cluster.name}.`);
   }
-  // The undo of add-node keeps a replica that may alone have the last commits. See decision 0066.
-  if (event.type === 'NodeReleased' && cluster.nodes.some(({ id, returning }) => id === event.data.nodeId && returning)) return accept();
+  if (event.type === 'NodeReleased' && outlivesUndo(cluster, event.data.nodeId)) return accept();
   if (needsNode(event) && findNode(cluster, event.data.nodeId) === undefined) {
     return refuse('conflict', 'unknown-node', `Cluster ${cluster.name} has no node ${event.data.nodeId}.`);
   }
@@ -30,6 +29,18 @@ export const decideRecord = (cluster: Cluster, operationId: string, event: Clust
     return refuse('conflict', 'second-primary', `Cluster ${cluster.name} has another primary; two would split its data.`);
   }
   return accept(event);
+};
+
+/**
+ * Reports whether the undo of add-node must neither destroy nor release this node, because it may have the only copy of some data. That holds until the
+ * undo has found another copy and recorded `NodeFenced`, so skipping that part of the undo keeps the node. See decision 0066.
+ */
+export const outlivesUndo = ({ nodes, busyWith }: ExistingCluster, nodeId: string): boolean => {
+  const node = nodes.find(({ id }) => id === nodeId);
+  if (node === undefined || busyWith?.kind !== ADDITION) return false;
+  // A new shard's primary is active only once it has slots.
+  const shardHasData = nodes.some(({ role, shard, status }) => role === 'shard-primary' && shard === node.shard && status === 'active');
+  return node.returning === true || (node.role === 'shard-replica' && node.status === 'active' && shardHasData);
 };
 
 /** Final safety check, independent of plans and workflows: the facts never record two primaries. */
@@ -73,6 +84,7 @@ const isRecorded = (cluster: ExistingCluster, event: ClusterEvent): boolean => {
       return (
         cluster.endpoint?.readWriteNodeId === event.data.readWriteNodeId &&
         cluster.endpoint.leasedNodeId === event.data.leasedNodeId &&
+        cluster.endpoint.isPending === event.data.isPending &&
         cluster.endpoint.readOnlyNodeIds.join() === event.data.readOnlyNodeIds.join()
       );
     case 'NodesSwapped':

@@ -16,6 +16,8 @@ export interface PlannedStep {
   readonly afterPointOfNoReturn: boolean;
   /** Whether clients can write while it runs. */
   readonly writes: 'possible' | 'paused' | 'none';
+  /** A cleanup that can be skipped while it runs. The watcher skips it for a failover or a new endpoint. */
+  readonly dispensable?: true;
 }
 
 /** The steps of an operation, computed in advance. The workflow runs exactly these steps. */

@@ -164,7 +164,7 @@ class Run {
     }
   }
 
-  /** Returns when the journal says that the step is completed, or that the operation is to be undone. */
+  /** Returns when the journal says that the step is completed or skipped, or that the operation is to be undone. */
   private async doStep({ planned, skippable, do: work }: ListedStep, journal: OperationJournal): Promise<void> {
     const { name, afterPointOfNoReturn, whenOverdue, deadlineMs } = planned;
     let attempt = (journal.steps.find((step) => step.name === name)?.attempt ?? 0) + 1;
@@ -173,6 +173,7 @@ class Run {
     const begunAt = Date.now();
     const isOverdue = (): boolean => whenOverdue === 'undo' && Date.now() - begunAt >= deadlineMs;
     const isCancelled = async (): Promise<boolean> => !afterPointOfNoReturn && isUndoing(this.inputAt(await this.parts.readJournal()));
+    const skippedBy = async (): Promise<string | undefined> => (skippable ? (await this.parts.readJournal()).answers.find(({ verb, step }) => verb === 'skip' && step === name)?.actor : undefined);
     const told = new Set<string>();
     const late = { code: 'deadline-exceeded', message: `The step took longer than its deadline of ${deadlineMs / 1000} s.` };
     let stuck: Promise<void> | undefined;
@@ -180,7 +181,7 @@ class Run {
     const mustStop = async (): Promise<boolean> => {
       const problem = journal.stuck?.problem ?? (whenOverdue === 'ask' && Date.now() - begunAt >= deadlineMs ? late : undefined);
       if (problem !== undefined) await (stuck ??= this.append(name, entry('stuck', 'OperationStuck', { undoing: false, problem, answers: [] })));
-      return isOverdue() || isCancelled();
+      return isOverdue() || (await skippedBy()) !== undefined || isCancelled();
     };
     for (let failures = 0; ; failures += 1) {
       const end = await this.attempt(name, work, mustStop);
@@ -189,7 +190,10 @@ class Run {
         const result = 'result' in end ? end.result : { notice: end.problem.message };
         return this.append(name, entry('completed', 'StepCompleted', { durationMs: Date.now() - begunAt, ...(result === undefined ? {} : { result }) }));
       }
-      if ((await mustStop()) && !isOverdue()) return;
+      const mustEnd = await mustStop();
+      const actor = await skippedBy();
+      if (actor !== undefined) return this.append(name, entry('skipped', 'StepSkipped', { actor }));
+      if (mustEnd && !isOverdue()) return;
       const problem = isOverdue() ? late : end.problem;
       const failed = entry('failed', 'StepFailed', { attempt, problem });
       if (problem.code === SUCCESSOR_GONE || (!afterPointOfNoReturn && (end.isFinal || isOverdue()))) {

@@ -154,6 +154,11 @@ describe('another machine for the endpoint that nobody asked for', () => {
     expect(await lookAt(2, 'add-node', { actor: 'user:ann', minute: 1 })).toEqual([]);
     expect(await lookAt(2, 'delete-cluster', { actor: 'user:ann', minute: -1 })).toEqual([]);
   });
+  it('begins for a machine that answers again, if an operation went on without it', async () => {
+    const { endpoint } = withEndpoint('add-node');
+    const missed = { ...idle, ...(endpoint && { endpoint: { ...endpoint, isPending: true as const } }) };
+    expect(await watch(missed)(0, 'healthy', undefined, [{ ...lost, condition: 'healthy' }])).toEqual(['replace-endpoint']);
+  });
   it('is not cancelled by a failover', async () => {
     const begun = await watch(withEndpoint('replace-endpoint'))(0, 'unreachable');
     await new Promise(setImmediate);
@@ -183,6 +188,7 @@ const plan = {
   steps: [
     { name: 'start-primary', nodes: ['pg-1'] },
     { name: 'mend-replicas', nodes: ['pg-2', 'pg-3'] },
+    { name: 'clean-up', nodes: ['pg-4'], dispensable: true },
   ],
 } as unknown as OperationPlan;
 const at = (name: string, more: Partial<OperationJournal> = {}): OperationJournal => ({ ...EMPTY_JOURNAL, steps: [{ name, status: 'running', attempt: 1 }], ...more });
@@ -200,9 +206,12 @@ describe('an operation that keeps a replica from taking over', () => {
   it('is left alone past its point of no return', () => {
     expect(answerThatMakesWay(at('mend-replicas', { pointOfNoReturnPassed: true }), plan, 'pg-1')).toBeUndefined();
   });
-  it.each([['destroy-machines', 'skip'], ['mend-replicas', undefined]])('stuck in %s past its point of no return is answered with %s', (step, verb) => {
+  it.each([['clean-up', 'skip'], ['mend-replicas', undefined]])('stuck in %s past its point of no return is answered with %s', (step, verb) => {
     const journal = at(step, { pointOfNoReturnPassed: true, ...stuckWith('retry', 'skip') });
     expect(answerThatMakesWay({ ...journal, ...(journal.stuck && { stuck: { ...journal.stuck, step } }) }, plan, 'pg-1')?.verb).toBe(verb);
+  });
+  it.each([['clean-up', 9_000, undefined], ['clean-up', 10_000, 'skip'], ['mend-replicas', 60_000, undefined]])('that has been running %s for %d ms past its point of no return is answered with %s', (step, ms, verb) => {
+    expect(answerThatMakesWay(at(step, { pointOfNoReturnPassed: true }), plan, 'pg-1', ms)?.verb).toBe(verb);
   });
   it('leaves as it is what cannot be undone, where a person might say so', () => {
     expect(answerThatMakesWay(at('mend-replicas', { undoing: true }), plan, 'pg-1')).toBeUndefined();

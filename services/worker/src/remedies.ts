@@ -27,6 +27,7 @@ const REPLACEMENTS_PER_DAY_MAX = 3;
 /** Why an operation begins for a cluster that is healthy. */
 const REASONS: Readonly<Record<string, string>> = {
   [failOverCluster.name]: 'The servers of a shard have chosen another primary.',
+  [replaceEndpoint.name]: 'Its endpoint has missed a change of routing.',
   [renewCertificates.name]: 'Its certificates are old, or lack an address by which clients come.',
 };
 
@@ -48,7 +49,7 @@ export class Remedies {
   constructor(private readonly parts: RemedyParts) {
     this.all = [
       // Highest priority: without the endpoint, the addresses are down and the primary gets no leases.
-      new Remedy(replaceEndpoint.name, (cluster, readings) => lostEndpoint(cluster, readings) && {}, { min: 60_000, max: HOUR_MS }, (cluster, readings, now) => {
+      new Remedy(replaceEndpoint.name, (cluster, readings) => (lostEndpoint(cluster, readings) ?? cluster.endpoint?.isPending) && {}, { min: 60_000, max: HOUR_MS }, (cluster, readings, now) => {
         const lost = lostEndpoint(cluster, readings);
         return lost !== undefined && now.getTime() - Date.parse(lost.since) >= ENDPOINT_LOST_MS;
       }),
@@ -294,7 +295,9 @@ const makeWay = async (store: EventStore, send: (signed: SignedAnswer) => Promis
   const facts = (await store.readStream(operationStream(operationId))) as RecordedFact<OperationEvent>[];
   // Ignore this actor's earlier answers, which may not have reached the operation.
   const journal = facts.filter((fact) => fact.type !== 'OperatorAnswered' || fact.meta.actor !== actor).reduce((state, fact) => evolveJournal(state, fact as OperationEvent), EMPTY_JOURNAL);
-  const given = accepted && answerThatMakesWay(journal, accepted.data.plan, primary);
+  const begun = facts.find(({ type, data }) => type === 'StepStarted' && 'step' in data && data.step === journal.steps.at(-1)?.name);
+  const stepMs = begun === undefined ? 0 : (await store.now()).getTime() - Date.parse(begun.at);
+  const given = accepted && answerThatMakesWay(journal, accepted.data.plan, primary, stepMs);
   if (given === undefined) return undefined;
   const { verb, step } = given;
   // A fixed nonce, so that a repeat records no second fact.
@@ -307,15 +310,19 @@ const makeWay = async (store: EventStore, send: (signed: SignedAnswer) => Promis
   return verb;
 };
 
-/** Steps past the point of no return whose work the reaper or the urgent operation makes up for. */
-const DISPENSABLE_STEPS = ['destroy-machine', 'destroy-machines', 'confirm-routing'];
+/** A cleanup whose machines answer usually ends within this time. Skipping it would leave work for a person. */
+const CLEANUP_MS = 10_000;
 
-/** Returns undefined if the operation has to go on. A step that works only on the primary may have stopped it, and gets its deadline. */
-export const answerThatMakesWay = ({ pointOfNoReturnPassed, undoing, stuck, steps }: OperationJournal, plan: OperationPlan, primary: string): { verb: OperatorVerb; step: string } | undefined => {
-  if (pointOfNoReturnPassed) return stuck?.answers.includes('skip') === true && DISPENSABLE_STEPS.includes(stuck.step) ? { verb: 'skip', step: stuck.step } : undefined;
+/**
+ * Returns undefined if the operation has to go on. A step that works only on the primary may have stopped it, and gets its deadline.
+ * @param stepMs how long ago the latest step first began
+ */
+export const answerThatMakesWay = ({ pointOfNoReturnPassed, undoing, stuck, steps }: OperationJournal, plan: OperationPlan, primary: string, stepMs = 0): { verb: OperatorVerb; step: string } | undefined => {
+  const step = steps.at(-1)?.name ?? plan.steps[0]?.name ?? '';
+  const { nodes, dispensable } = plan.steps.find(({ name }) => name === step) ?? {};
+  const isOverdue = stuck !== undefined || (stepMs >= CLEANUP_MS && steps.at(-1)?.status === 'running');
+  if (pointOfNoReturnPassed) return dispensable === true && isOverdue ? { verb: 'skip', step } : undefined;
   // Skip a stuck undo if that is allowed, since it may need the lost primary.
   if (undoing) return stuck?.answers.includes('skip') === true ? { verb: 'skip', step: stuck.step } : undefined;
-  const step = steps.at(-1)?.name ?? plan.steps[0]?.name ?? '';
-  const nodes = plan.steps.find(({ name }) => name === step)?.nodes;
   return stuck === undefined && nodes?.join() === primary ? undefined : { verb: 'cancel', step };
 };

@@ -35,7 +35,7 @@ export interface RoutingChange {
   readonly writesTo?: string;
   /** Nodes that get no clients although they serve. */
   readonly without?: readonly string[];
-  /** For an undo: do nothing if the endpoint's machine is lost. Its replacement is routed by the facts. */
+  /** Goes on without a lost endpoint even with `without`. Any routing that takes no clients away does so anyway: see decision 0087. */
   readonly unlessLost?: true;
 }
 

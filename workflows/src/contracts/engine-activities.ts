@@ -125,7 +125,7 @@ export interface EngineActivities extends CredentialCalls {
   fenceNode(context: StepContext, nodeId: string, needsCopy: boolean, allowNoReplica: boolean): Promise<void>;
   /** Stops the fenced node, and moves its data aside if it needs a copy. */
   withdrawNode(context: StepContext, nodeId: string, needsCopy: boolean, allowNoReplica: boolean): Promise<{ notice?: string }>;
-  /** Lets a fenced node join its group or shard again. Fact NodeUnfenced. With `if-possible` it stays fenced where its machine or its source is lost. */
+  /** Lets a fenced node join its group or shard again. Fact NodeUnfenced. With `if-possible` it stays fenced where its machine, its source or the endpoint is lost. */
   returnNode(context: StepContext, nodeId: string, how?: 'if-possible'): Promise<void>;
 
   /**
@@ -222,7 +222,10 @@ export interface ShardActivities {
   drainShard(context: StepContext, primaryId: string, otherPrimaryIds: readonly string[]): Promise<void>;
   /** Rebalances the slots over these primaries. Fact SlotsSpread. */
   spreadSlots(context: StepContext, primaryIds: readonly string[]): Promise<void>;
-  /** Makes `otherIds` forget the nodes permanently, including nodes whose machines are gone. */
+  /**
+   * Makes `otherIds` forget the nodes permanently, including nodes whose machines are gone. In the undo of add-node it records NodeFenced, which allows
+   * the new replicas to be destroyed, and keeps a replica whose primary does not serve (NodeReturning if its copy may be incomplete).
+   */
   forgetNodes(context: StepContext, nodeIds: readonly string[], otherIds: readonly string[], how?: 'even-if-silent'): Promise<void>;
   /** Throws `machine-answers`, `not-the-primary`, and `node-still-in-shard` unless the servers count the replica as failed. */
   expectReplicaLost(context: StepContext, lostId: string, primaryId: string): Promise<void>;

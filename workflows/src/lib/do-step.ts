@@ -50,7 +50,7 @@ class StepRun {
       if (this.asked === undefined) await this.begin(before);
       before = [];
       const startedAt = now();
-      const end = await operation.try(step.name, this.listed.do, this.limit(), { summary: step.title, roundFailed: (problem) => this.roundFailed(problem) });
+      const end: AttemptEnd<unknown> = this.isAnsweredEarly() ? { ended: 'stopped' } : await operation.try(step.name, this.listed.do, this.limit(), { summary: step.title, roundFailed: (problem) => this.roundFailed(problem) });
       const result = end.ended === 'done' ? end.result : this.withoutPrimary(end);
       if (end.ended === 'done' || result !== undefined) {
         if (this.asked !== undefined) operation.notices.answered(step.name);
@@ -114,8 +114,19 @@ class StepRun {
     this.attempt += 1;
     this.roundsFailed = 0;
     this.lastProblem = undefined;
+    this.offerSkip();
     this.operation.notices.stepStarted(this.step, this.attempt);
     await this.operation.append(this.step.name, ...entries, this.started());
+  }
+
+  /** A dispensable step can be skipped although it is not stuck. */
+  private offerSkip(): void {
+    if (this.step.dispensable === true) this.operation.answers.ask(this.step.name, ['skip']);
+  }
+
+  /** Reports whether a dispensable step has an answer that is not carried out yet. Neither an attempt nor a new question may override it. */
+  private isAnsweredEarly(): boolean {
+    return this.step.dispensable === true && !this.operation.answers.isOpen(this.step.name);
   }
 
   private limit(): { deadlineMs: number; timerSummary: string; onLate?: () => Promise<void> } {
@@ -127,7 +138,7 @@ class StepRun {
   /** Asks a person, once for each sort of problem until it is answered. */
   private async ask(problem: StepProblem): Promise<void> {
     const { operation, step } = this;
-    if (this.asked?.code === problem.code) return;
+    if (this.asked?.code === problem.code || this.isAnsweredEarly()) return;
     this.asked = problem;
     this.questions += 1;
     const leaves: OperatorVerb[] = operation.committed ? [] : ['abort', 'cancel'];
@@ -155,6 +166,7 @@ class StepRun {
     // Any other problem still needs an answer.
     if (asked.code !== HOST_AWAY) return this.ask(asked.code === 'deadline-exceeded' ? this.overdueProblem() : asked);
     operation.answers.withdraw();
+    this.offerSkip();
     this.attempt += 1;
     operation.notices.stepStarted(step, this.attempt);
     await operation.append(step.name, this.started());

@@ -106,8 +106,9 @@ export interface ForwardStep<R> {
   /**
    * Whether an operator may skip the step. Only for steps whose result is unused and whose facts other facts do not depend on; otherwise the cluster
    * could end up without a primary. Past the point of no return, the step is skipped automatically if the new primary is lost.
+   * `by-watcher`: a cleanup past the point of no return. It can be skipped while it runs, which the watcher does for a failover or a new endpoint.
    */
-  readonly skippable?: true;
+  readonly skippable?: true | 'by-watcher';
 }
 
 /** A step before the point of no return says how it is undone, or why it need not be. */

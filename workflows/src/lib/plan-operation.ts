@@ -95,7 +95,7 @@ export const readRunbook = (operation: Operation, given: Given, results: Readonl
     const forward = isForward({ undo, noUndo });
     return {
       do: step.do,
-      skippable: step.skippable === true,
+      skippable: step.skippable !== undefined,
       ...(undo === undefined ? {} : { undo }),
       planned: {
         name,
@@ -106,6 +106,7 @@ export const readRunbook = (operation: Operation, given: Given, results: Readonl
         undo: undo === undefined ? { none: noUndo ?? 'Past the point of no return: it is tried until it is done.' } : { how: undo.title },
         afterPointOfNoReturn: forward,
         writes: step.writes ?? summary.writes ?? 'possible',
+        ...(step.skippable === 'by-watcher' && { dispensable: true }),
       },
     };
   });

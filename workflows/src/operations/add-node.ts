@@ -207,7 +207,7 @@ const addMember = (given: RunbookGiven, plan: string, lost?: ClusterNode): Runbo
     nodes: [added],
     deadline: '2m',
     do: async ({ endpoint, record }) => {
-      await (lost ? endpoint.routeEndpoint({ without: [lost.id] }) : endpoint.routeEndpoint());
+      await (lost ? endpoint.routeEndpoint({ without: [lost.id], unlessLost: true }) : endpoint.routeEndpoint());
       await record({ type: 'NodeAdded', nodeId: added.id });
     },
   });
@@ -221,7 +221,7 @@ const addMember = (given: RunbookGiven, plan: string, lost?: ClusterNode): Runbo
   };
 };
 
-/** Adds one replica to a shard. */
+/** Adds one replica to a shard. The undo keeps it if it may have the shard's only copy: see decision 0066. */
 const addReplicaToShard = (given: RunbookGiven, shard: number, plan: string, lost?: ClusterNode): RunbookSummary => {
   const { cluster, step } = given;
   const [primary] = shardPrimariesOf(cluster).filter((node) => node.shard === shard) as [ClusterNode];
@@ -243,7 +243,7 @@ const addReplicaToShard = (given: RunbookGiven, shard: number, plan: string, los
     nodes: [primary, added],
     deadline: '12h',
     do: ({ shards }) => shards.attachReplica(added.id, primary.id),
-    undo: { title: `Let every node forget ${added.name}.`, do: ({ shards }) => shards.forgetNodes([added.id], cluster.nodes.map(({ id }) => id)), ...(lost && { skippable: true }) },
+    undo: { title: `Let every node forget ${added.name}. It stays if ${primary.name} does not serve.`, do: ({ shards }) => shards.forgetNodes([added.id], cluster.nodes.map(({ id }) => id)), ...(lost && { skippable: true }) },
   });
   // It may have come back during the copy.
   expectLost('check-again');

@@ -74,7 +74,7 @@ export const destroyNodes = ({ cluster, forwardStep }: Pick<RunbookGiven, 'clust
     deadline: '15m',
     do: ({ machines, each }) => each(nodes, ({ id }) => machines.destroyNode(id)),
     // `doctor` reports any leftover machine once its node is released.
-    skippable: true,
+    skippable: 'by-watcher',
   });
   forwardStep('publish', {
     title: `Record that ${names} ${nodes.length === 1 ? 'is' : 'are'} gone.`,

@@ -45,6 +45,8 @@ export const replaceEndpoint = operation({
         await endpoint.installEndpoint();
         return isStopped ? {} : endpoint.openEndpoint();
       },
+      // If the new machine is lost too, only another run replaces it.
+      skippable: true,
     });
     return {
       nodesTouched: cluster.nodes,

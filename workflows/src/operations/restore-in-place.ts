@@ -133,7 +133,7 @@ export const swapNodes = ({ cluster, step, forwardStep }: Given): Pick<RunbookSu
     deadline: '30s',
     writes: 'paused',
     do: ({ endpoint }) => (pool === undefined ? endpoint.routeEndpoint({ writesTo: NOBODY }) : endpoint.holdPooledWrites()),
-    undo: { title: `Lead clients to ${replaced} again.`, do: ({ endpoint }) => endpoint.routeEndpoint({ unlessLost: true }) },
+    undo: { title: `Lead clients to ${replaced} again.`, do: ({ endpoint }) => endpoint.routeEndpoint() },
   });
 
   // Point of no return: this one fact tells the endpoint, the watcher and the backups which nodes are the cluster.
@@ -143,19 +143,19 @@ export const swapNodes = ({ cluster, step, forwardStep }: Given): Pick<RunbookSu
     writes: 'paused',
     do: async ({ record, endpoint }) => {
       await record({ type: 'NodesSwapped', era: eraOf(cluster) + 1, replacedIds: nodes.map(({ id }) => id) });
-      return endpoint.routeEndpoint({ unlessLost: true });
+      return endpoint.routeEndpoint();
     },
   });
-  forwardStep('end-archiving', { title: 'Archive the rest of the log of the replaced nodes, if it is archived.', nodes, deadline: '5m', do: ({ aside }) => aside.backups.endArchiving(), skippable: true });
+  forwardStep('end-archiving', { title: 'Archive the rest of the log of the replaced nodes, if it is archived.', nodes, deadline: '5m', do: ({ aside }) => aside.backups.endArchiving(), skippable: 'by-watcher' });
   forwardStep('stop-replaced', {
     title: `Stop ${replaced}. The data stays there.`,
     nodes,
     deadline: '10m',
     do: ({ aside }) => aside.backups.stopReplaced(writersFirst(cluster).map(({ id }) => id)),
-    skippable: true,
+    skippable: 'by-watcher',
   });
-  // The swap passes over an endpoint that is lost, since only a step that records nothing may be skipped.
-  forwardStep('confirm-routing', { title: 'Make sure that both addresses lead to the nodes that serve now.', deadline: '1m', do: ({ endpoint }) => endpoint.routeEndpoint(), skippable: true });
+  // The swap goes on without an endpoint that is lost, which may be back by now.
+  forwardStep('confirm-routing', { title: 'Make sure that both addresses lead to the nodes that serve now.', deadline: '1m', do: ({ endpoint }) => endpoint.routeEndpoint(), skippable: 'by-watcher' });
   return {
     writePauseMs: SWAP_PAUSE_MS,
     warnings: [

@@ -90,7 +90,7 @@ const alignReplica = ({ cluster, input, step }: RunbookGiven<Input>, replicas: r
     title: 'Let replicas serve whose data is complete. One that is half aligned stays out of service until a repair has finished it.',
     do: async ({ engine, endpoint }: StepTools) => {
       await engine.settleReplicas(differences().map(({ nodeId }) => nodeId));
-      await endpoint.routeEndpoint({ unlessLost: true });
+      await endpoint.routeEndpoint();
     },
   };
   const covered = { noUndo: 'What is aligned stays so; the undo of withdraw-replica-1 covers every replica.' };
@@ -174,7 +174,7 @@ const alignNode = ({ cluster, input, step }: RunbookGiven<Input>, nodes: readonl
       title: 'Let it join again, if the others serve.',
       do: ifAny(async ({ engine, endpoint }, { nodeId }) => {
         await engine.returnNode(nodeId, 'if-possible');
-        if (hasEndpoint) await endpoint.routeEndpoint({ unlessLost: true });
+        if (hasEndpoint) await endpoint.routeEndpoint();
       }),
       // The node stays fenced until the next resync.
       skippable: true,

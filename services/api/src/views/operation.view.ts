@@ -13,6 +13,7 @@ const plannedStep = z
     undo,
     afterPointOfNoReturn: z.boolean(),
     writes: z.enum(['possible', 'paused', 'none']),
+    dispensable: z.literal(true).optional().meta({ description: 'A cleanup that can be skipped while it runs. The watcher skips it for a failover or a new endpoint.' }),
   })
   .meta({ id: 'PlannedStep' });
 

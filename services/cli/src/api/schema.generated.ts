@@ -2761,6 +2761,11 @@ export interface components {
         PlannedStep: {
             afterPointOfNoReturn: boolean;
             deadlineMs: number;
+            /**
+             * @description A cleanup that can be skipped while it runs. The watcher skips it for a failover or a new endpoint.
+             * @enum {boolean}
+             */
+            dispensable?: true;
             name: string;
             nodes: string[];
             title: string;
