@@ -1,12 +1,16 @@
+import { setTimeout as delay } from 'node:timers/promises';
 import { asideServedUntil, endpointMachineId, MachineUnreachable, type EngineCredentials } from '@holdfast/domain';
 import { Context } from '@temporalio/activity';
 import { isGone, memberOf, nodesInReach, type ClusterAccess, type OpenCluster } from './cluster-access.js';
 import { ConditionNotMet } from './failures.js';
+import { cancellationSignal } from './poll.js';
 
 /** The same time that a failover allows a hung server: see `neededFailover`. */
 const SILENT_MS = 10_000;
 const LOOK_INTERVAL_MS = 500;
 const ROUTING_ANSWER_MS = 3_000;
+/** How often the endpoint is checked while work goes on. Quick work is never delayed by a check. */
+const ENDPOINT_INTERVAL_MS = 2_000;
 
 /**
  * Reports whether a node appears lost: its machine is gone or stays unreachable, or its server does not respond and is neither starting nor full.
@@ -65,6 +69,24 @@ export const expectRoutedByFacts = async ({ drivers }: ClusterAccess, { cluster,
   const canRevert = asideServedUntil(cluster) !== undefined && cluster.aside?.nodes.some(({ id }) => id === routed.machineId) === true;
   const remedy = canRevert ? `To record that it serves: ./holdfast backups revert ${cluster.name}` : 'To move its data into a new cluster, see docs/disaster-recovery.md.';
   throw new ConditionNotMet('other-nodes-serve', `Clients write to ${routed.name}, which the facts do not list as serving, as after a recovery of the control plane. Nothing was changed. ${remedy}`, routed.name, true);
+};
+
+/**
+ * Runs the work, and returns true when it is done. If the work fails or lasts and the endpoint's machine is lost, aborts it without waiting and
+ * returns false: the machine can be replaced only once the operation has ended.
+ */
+export const whileEndpointLives = async (open: OpenCluster, work: (signal: AbortSignal) => Promise<unknown>): Promise<boolean> => {
+  const lost = new AbortController();
+  const working = work(AbortSignal.any([cancellationSignal(), lost.signal])).then(() => true);
+  const ended = working.catch(() => false);
+  for (;;) {
+    const end = await Promise.race([ended, delay(ENDPOINT_INTERVAL_MS, undefined, { ref: false })]);
+    // A check that fails or is cancelled decides nothing: the outcome of the work is reported.
+    if (end !== true && (await isEndpointLost(open).catch(() => false))) break;
+    if (end !== undefined) return working;
+  }
+  lost.abort();
+  return false;
 };
 
 /**

@@ -37,7 +37,7 @@ export interface RoutingChange {
   readonly without?: readonly string[];
   /** With `nobody`: also closes the connections to the former writer, which goes on running. */
   readonly disconnect?: true;
-  /** For an undo: do nothing if the endpoint's machine is lost. Its replacement is routed by the facts. */
+  /** Goes on without a lost endpoint even with `without`. Any routing that takes no clients away does so anyway: see decision 0091. */
   readonly unlessLost?: true;
 }
 
