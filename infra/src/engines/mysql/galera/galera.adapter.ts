@@ -205,7 +205,9 @@ export const startGroup = async (server: MemberServer, members: readonly EngineN
   const { running, present, whole, missing } = await findGroup({ server: server.programs, members, lost, wrong, signal, look: (node) => memberHealth(node, credentials) });
   const start = running ? { startedFrom: running.name, position: running.position } : await startAnew({ server, members: whole, credentials }, present, missing, signal);
   for (const node of present.filter(({ name }) => name === start.startedFrom)) await endBeginning({ server, node, members: whole, credentials });
-  for (const node of present) await joinGroup({ server, node, members: whole, credentials }, signal, running === undefined);
+  // A position says nothing about rows: if the first member's are wrong, the others keep what a transfer would replace.
+  const isCovered = running === undefined && !wrong.includes(start.startedFrom);
+  for (const node of present) await joinGroup({ server, node, members: whole, credentials }, signal, isCovered);
   return { ...start, ...(missing.length > 0 ? { missing } : {}) };
 };
 
