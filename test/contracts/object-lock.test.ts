@@ -70,6 +70,17 @@ it('keeps objects that an intruder destroys, deletes, replaces, or covers with a
   expect(new Set((await versionsIn(s3, root)).map(({ ETag }) => ETag)).size).toBe(3);
 });
 
+it('finds the original of an object whose versions are on two pages of the listing', async () => {
+  const object = await put('small');
+  const write = (name: string): Promise<unknown> => s3.client.send(new PutObjectCommand({ Bucket, Key: root + name, Body: 'ransom' }));
+  for (let batch = 0; batch < 37; batch += 1) await Promise.all(Array.from({ length: 27 }, (_, at) => write(`log/${batch}-${at}`)));
+  // The thousandth version, and so the last of the first page.
+  await write('small');
+  expect(await repository.protect((name) => (name === 'small' ? forDays(7)() : undefined))).toEqual({ uncovered: 1 });
+  await expectIntact(object);
+  expect(await lockOf('small')).toEqual(['COMPLIANCE', 7]);
+});
+
 it("extends a lock that runs short, never shortens one, and goes by the bucket's clock", async () => {
   await put('small');
   for (const [lock, days] of [[forDays(1), 1], [forDays(1, 4), 4], [forDays(1, 5), 4], [forDays(7, 4), 7], [forDays(1), 7]] as const) {

@@ -140,6 +140,35 @@ describe('an answer is refused as too long', () => {
   });
 });
 
+describe('objects are locked', () => {
+  const versionOf = (name: string): string => `<Version><Key>holdfast/c/${name}</Key><VersionId>1</VersionId><ETag>e</ETag><IsLatest>true</IsLatest><LastModified>${new Date().toISOString()}</LastModified></Version>`;
+  /** A bucket with a backup, an old log, so many pages of 3 MB, and a new log. Returns what was locked, in order, and the error if there was one. */
+  const protectBeside = async (pages: number): Promise<string[]> => {
+    const locked: string[] = [];
+    const repository = await bucketBehind((request, response) => {
+      const { pathname, searchParams: asked } = new URL(String(request.url), 'http://bucket');
+      if (request.method === 'PUT') locked.push(pathname.replace(`/${BUCKET}/holdfast/c/`, ''));
+      if (asked.has('object-lock')) return void response.end('<ObjectLockConfiguration><ObjectLockEnabled>Enabled</ObjectLockEnabled></ObjectLockConfiguration>');
+      if (!asked.has('versions')) return void request.resume().on('end', () => response.end('<Retention></Retention>'));
+      const page = Number(asked.get('key-marker'));
+      const isBase = asked.get('prefix') === 'holdfast/c/base/';
+      const names = isBase ? ['base/b/data'] : page === 0 ? ['base/b/data', 'log/a'] : page > pages ? ['log/z'] : [`log/f${page}${'0'.repeat(3_000_000)}`];
+      response.end(`<ListVersionsResult><IsTruncated>${!isBase && page <= pages}</IsTruncated><NextKeyMarker>${page + 1}</NextKeyMarker>${names.map(versionOf).join('')}</ListVersionsResult>`);
+    });
+    await repository.protect((name) => (name.startsWith('log/f') ? undefined : { fromWriteMs: 60_000, fromNowMs: 0 })).catch((error: unknown) => locked.push(String(error)));
+    return locked;
+  };
+
+  it('although the listing of the log is longer than what is kept in memory', async () => {
+    const [first, ...rest] = await protectBeside(40);
+    expect([first, ...rest.sort()]).toEqual(['base/b/data', 'log/a', 'log/z']);
+  });
+
+  it('as far as they are listed when the listing has no end, the backups first', async () => {
+    expect(await protectBeside(Infinity)).toEqual(['base/b/data', 'log/a', expect.stringContaining('is longer than')]);
+  });
+});
+
 it('purges a versioned bucket, and leaves the versions only if the login may not delete them', async () => {
   const s3 = await startS3();
   stops.push(() => s3.stop());

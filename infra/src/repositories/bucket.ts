@@ -2,7 +2,7 @@ import { addAbortSignal, type Readable } from 'node:stream';
 import { AbortMultipartUploadCommand, DeleteObjectCommand, GetObjectCommand, ListMultipartUploadsCommand, ListObjectsV2Command, ListObjectVersionsCommand, S3Client } from '@aws-sdk/client-s3';
 import { getSignedUrl } from '@aws-sdk/s3-request-presigner';
 import type { ObjectLock, Protection, RepositoryFailed } from '@holdfast/domain';
-import { ANSWER_BYTES_MAX, inBatches, LISTING_BYTES_MAX, NAMES_MAX, readAtMost } from './limits.js';
+import { ANSWER_BYTES_MAX, inBatches, LISTING_BYTES_MAX, ListingTooLong, NAMES_MAX, readAtMost, STREAMED_BYTES_MAX } from './limits.js';
 import { ignoringStatus, ObjectLocks, OBJECTS_PER_CALL, statusOf, type KnownLocks, type Version } from './object-lock.js';
 import { DEFAULT_REGION, failure, usesPathStyle, type Place } from './place.js';
 
@@ -67,9 +67,22 @@ export class Bucket {
     return names.sort();
   }
 
+  /** The backups have a listing of their own and come first, so that they are locked however long the log is. */
   async protect(lockOf: (name: string) => ObjectLock | undefined): Promise<Protection | undefined> {
     if (!(await this.locks.areEnabled())) return undefined;
-    return { uncovered: await this.locks.protect(await this.versions(this.root), (key) => lockOf(key.slice(this.root.length))) };
+    const backups = `${this.root}base/`;
+    const problems: unknown[] = [];
+    let uncovered = 0;
+    for (const prefix of [backups, this.root]) {
+      const isInPart = (key: string): boolean => key.startsWith(backups) === (prefix === backups);
+      try {
+        uncovered += await this.locks.protect(pagesOf(this.versionsPage(prefix), STREAMED_BYTES_MAX), isInPart, (key) => lockOf(key.slice(this.root.length)));
+      } catch (problem) {
+        problems.push(problem);
+      }
+    }
+    if (problems.length > 0) throw problems[0];
+    return { uncovered };
   }
 
   async remove(names: readonly string[]): Promise<void> {
@@ -119,12 +132,16 @@ export class Bucket {
     return undefined;
   }
 
-  private versions(Prefix: string): Promise<Version[]> {
-    return allPages(async (after) => {
+  private versions(prefix: string): Promise<Version[]> {
+    return allPages(this.versionsPage(prefix));
+  }
+
+  private versionsPage(Prefix: string): ReadPage<Version> {
+    return async (after) => {
       const page = await this.client.send(new ListObjectVersionsCommand({ Bucket: this.name, Prefix, ...after }));
       const items = [...(page.Versions ?? []), ...(page.DeleteMarkers ?? [])].map(({ Key, VersionId, ETag, IsLatest, LastModified, Size }: Version) => ({ Key, VersionId, ETag, IsLatest, LastModified, Size }));
       return { items, next: page.IsTruncated === true && { KeyMarker: page.NextKeyMarker, VersionIdMarker: page.NextVersionIdMarker } };
-    });
+    };
   }
 
   /** Lists the uploads of the whole bucket: MinIO takes a prefix for a complete name. */
@@ -143,17 +160,25 @@ const expectNone = ([left]: readonly Version[]): void => {
   if (left !== undefined) throw new VersionLeft(`A version of ${left.Key} is still there; a machine may still be writing`);
 };
 
-/** `read` gets the `next` of the page before. Throws when the listing exceeds the limits. */
-const allPages = async <T>(read: (after: object) => Promise<{ items: T[]; next: object | false }>): Promise<T[]> => {
-  const all: T[] = [];
-  let bytes = 0;
+/** Gets the `next` of the page before. */
+type ReadPage<T> = (after: object) => Promise<{ items: T[]; next: object | false }>;
+
+/** Throws ListingTooLong when the listing exceeds the limits. */
+async function* pagesOf<T>(read: ReadPage<T>, bytesMax: number): AsyncGenerator<T[]> {
+  let [count, bytes] = [0, 0];
   for (let after: object | false = {}; after !== false; ) {
     const { items, next } = await read(after);
+    count += items.length;
     bytes += JSON.stringify(items).length;
-    if (all.length + items.length > NAMES_MAX || bytes > LISTING_BYTES_MAX) throw new Error(`The answer is longer than ${NAMES_MAX} names or ${LISTING_BYTES_MAX} bytes.`);
+    if (count > NAMES_MAX || bytes > bytesMax) throw new ListingTooLong(`The answer is longer than ${NAMES_MAX} names or ${bytesMax} bytes.`);
     // Copied, since a substring keeps its whole response in memory.
-    for (const item of structuredClone(items)) all.push(item);
+    yield structuredClone(items);
     after = next;
   }
+}
+
+const allPages = async <T>(read: ReadPage<T>): Promise<T[]> => {
+  const all: T[] = [];
+  for await (const page of pagesOf(read, LISTING_BYTES_MAX)) for (const item of page) all.push(item);
   return all;
 };

@@ -1,8 +1,12 @@
 // A repository's answers are not trusted: one server or node must not exhaust a worker that serves all clusters.
 export const NAMES_MAX = 1_000_000;
 export const LISTING_BYTES_MAX = 100 * 2 ** 20;
+/** For a listing of versions that is processed page by page: room for NAMES_MAX versions of the log, of about 320 bytes each. */
+export const STREAMED_BYTES_MAX = 350 * 2 ** 20;
 /** For a text, and for one response of S3. */
 export const ANSWER_BYTES_MAX = 4 * 2 ** 20;
+
+export class ListingTooLong extends Error {}
 
 /** Throws, and closes the stream, when it is longer. */
 export const readAtMost = async (stream: AsyncIterable<Buffer>, bytesMax: number): Promise<Buffer> => {

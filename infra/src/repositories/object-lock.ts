@@ -7,7 +7,7 @@ import {
   HeadObjectCommand, PutObjectRetentionCommand, S3ServiceException, UploadPartCopyCommand, type CompletedPart, type ObjectLockRetention, type ObjectVersion, type S3Client,
 } from '@aws-sdk/client-s3';
 import { MANIFEST, type ObjectLock } from '@holdfast/domain';
-import { inBatches } from './limits.js';
+import { inBatches, ListingTooLong } from './limits.js';
 
 /** A lock may fall this far short of `fromNowMs` before it is extended, since each extension is a request. */
 const SLACK_MS = 2 * 86_400_000;
@@ -25,6 +25,13 @@ interface History {
   readonly key: string;
   readonly original: Version;
   readonly others: readonly Version[];
+}
+
+/** An object whose lock is missing or runs short. */
+interface Due {
+  readonly original: Version;
+  readonly lock: ObjectLock;
+  readonly isManifest: boolean;
 }
 
 export const statusOf = (problem: unknown): number | undefined => (problem instanceof S3ServiceException ? problem.$metadata.httpStatusCode : undefined);
@@ -50,24 +57,35 @@ export class ObjectLocks {
     return (this.known.get(key)?.untilMs ?? 0) > this.now();
   }
 
-  /** Returns how many objects were covered. @param versions all of the repository, newest first for each key */
-  async protect(versions: readonly Version[], lockOf: (key: string) => ObjectLock | undefined): Promise<number> {
-    const histories = historiesOf(versions, this.known);
-    for (const key of this.known.keys()) if (!histories.has(key)) this.known.delete(key);
-    const due = [...histories.values()].flatMap(({ key, original }) => {
-      const [lock, { versionId, untilMs = 0 } = {}] = [lockOf(key), this.known.get(key)];
-      return lock === undefined || this.extensionOf(original, lock, versionId === original.VersionId ? untilMs : 0) === undefined ? [] : [{ original, lock, rank: key.includes('/log/') ? 2 : Number(key.endsWith(MANIFEST)) }];
-    });
-    // A node can add any number of logs and manifests, which must not crowd out the backups. The newest are the most likely to have no lock at all.
-    due.sort((one, other) => one.rank - other.rank || Number(other.original.LastModified) - Number(one.original.LastModified));
-    const covered = [...histories.values()].filter((history) => this.isCovered(history));
+  /**
+   * Protects one part of the repository, and returns how many of its objects were covered. If the listing is too long, protects its beginning and then throws.
+   * @param pages the versions of at least that part, newest first for each key
+   */
+  async protect(pages: AsyncIterable<readonly Version[]>, isInPart: (key: string) => boolean, lockOf: (key: string) => ObjectLock | undefined): Promise<number> {
+    const unlisted = new Set([...this.known.keys()].filter(isInPart));
+    const covered: History[] = [];
+    let due: Due[] = [];
     // One object that fails must not leave the others unprotected.
     const refusals: unknown[] = [];
+    try {
+      for await (const versions of byWholeKeys(pages)) {
+        const histories = [...historiesOf(versions, this.known).values()].filter(({ key }) => isInPart(key));
+        for (const history of histories) {
+          unlisted.delete(history.key);
+          if (this.isCovered(history)) covered.push(history);
+        }
+        due = [...due, ...histories.flatMap((history) => this.dueOf(history, lockOf(history.key)))].sort(byUrgency).slice(0, OBJECTS_PER_CALL);
+      }
+    } catch (problem) {
+      if (!(problem instanceof ListingTooLong)) throw problem;
+      refusals.push(problem);
+    }
+    for (const key of unlisted) this.known.delete(key);
     const note = (problem: unknown): void => {
       if ((statusOf(problem) ?? 503) >= 500) throw problem;
       if (statusOf(problem) !== 404) refusals.push(problem);
     };
-    await inBatches(due.slice(0, OBJECTS_PER_CALL), ({ original, lock }) => this.lock(original, lock).catch(note));
+    await inBatches(due, ({ original, lock }) => this.lock(original, lock).catch(note));
     await inBatches(covered, (history) => this.uncover(history).catch(note));
     if (refusals.length > 0) throw refusals[0];
     return covered.length;
@@ -88,6 +106,12 @@ export class ObjectLocks {
   /** The service's time, which the client has learnt from its answers. A lock that was set by a wrong clock could not be taken back. */
   private now(): number {
     return Date.now() + this.client.config.systemClockOffset;
+  }
+
+  private dueOf({ key, original }: History, lock: ObjectLock | undefined): Due[] {
+    const { versionId, untilMs = 0 } = this.known.get(key) ?? {};
+    if (lock === undefined || this.extensionOf(original, lock, versionId === original.VersionId ? untilMs : 0) === undefined) return [];
+    return [{ original, lock, isManifest: key.endsWith(MANIFEST) }];
   }
 
   private extensionOf({ LastModified }: Version, { fromWriteMs, fromNowMs }: ObjectLock, lockedUntilMs: number): number | undefined {
@@ -162,6 +186,22 @@ export class ObjectLocks {
   private about({ Key, VersionId }: Version): { Bucket: string; Key: string | undefined; VersionId: string | undefined } {
     return { Bucket: this.bucket, Key, VersionId };
   }
+}
+
+/** A node can add any number of manifests, which must not crowd out the backups. The newest objects are the most likely to have no lock at all. */
+const byUrgency = (one: Due, other: Due): number => Number(one.isManifest) - Number(other.isManifest) || Number(other.original.LastModified) - Number(one.original.LastModified);
+
+/** Holds a key's versions back until a page lacks that key. Its original comes last, and a newer version must not be taken for it. */
+async function* byWholeKeys(pages: AsyncIterable<readonly Version[]>): AsyncGenerator<Version[]> {
+  let held = new Map<string | undefined, Version[]>();
+  for await (const page of pages) {
+    if (page.length === 0) continue;
+    const listed = new Map(page.map(({ Key }) => [Key, held.get(Key) ?? []]));
+    for (const version of page) listed.get(version.Key)?.push(version);
+    yield [...held].flatMap(([key, versions]) => (listed.has(key) ? [] : versions));
+    held = listed;
+  }
+  yield [...held.values()].flat();
 }
 
 const historiesOf = (versions: readonly Version[], known: KnownLocks): Map<string, History> => {
