@@ -54,7 +54,7 @@ export const createActivities = (ports: ActivityPorts): AllActivities => {
     ...methodsOf<Omit<BackupActivities, keyof BackupInspectionActivities | keyof SwapActivities>>(new BackupActivitiesOnRepositories(clusters, ports)),
     ...methodsOf<Pick<BackupActivities, keyof SwapActivities>>(new SwapActivities(clusters, store)),
     ...methodsOf<GroupActivities>(new GroupActivitiesOnDriver(clusters)),
-    ...methodsOf<ShardActivities>(new ShardActivitiesOnDriver(clusters)),
+    ...methodsOf<ShardActivities>(new ShardActivitiesOnDriver(clusters, watches)),
     ...methodsOf<Omit<EndpointActivities, keyof PoolActivities>>(new EndpointActivitiesOnDriver(clusters, certifier)),
     ...methodsOf<PoolActivities>(new PoolActivitiesOnDriver(certifier)),
     ...methodsOf<Pick<EngineActivities, keyof InspectionActivities>>(new InspectionActivities(clusters)),

@@ -7,7 +7,7 @@ import { starts } from './switchover.activities.js';
 import type { WatchRecord } from './journal.activities.js';
 import { interruptBackup } from './lib/backup-access.js';
 import { expectSilent, grantAgain, isLeased, outlastLease, primaryServes } from './lib/leases.js';
-import { isLost, whilePrimaryLives } from './lib/lost-node.js';
+import { expectNoRival, isLost, whilePrimaryLives } from './lib/lost-node.js';
 import { cancellationSignal, onEach, showProgress } from './lib/poll.js';
 import { ConditionNotMet, presentable } from './lib/failures.js';
 import { claimedNode, engineNode, isGone, memberOf, nodesInReach, type OpenCluster, type ClusterAccess } from './lib/cluster-access.js';
@@ -69,8 +69,8 @@ export class RecoveryActivities implements Recovery {
     const open = await this.clusters.open(context);
     const credentials = await this.clusters.credentials(context);
     const readings = await this.watches.kept(open.cluster.id);
-    const { successor, candidates } = await recordingRefusal(this.clusters, context, { readings }, () => chooseSuccessor(open, readings, { primaryId, replicaIds, allowed }, credentials));
-    return { successorId: memberOf(open.cluster, successor.name).id, findings: { candidates } };
+    const { successor, candidates, ...doubt } = await recordingRefusal(this.clusters, context, { readings }, () => chooseSuccessor(open, readings, { primaryId, replicaIds, allowed }, credentials));
+    return { successorId: memberOf(open.cluster, successor.name).id, findings: { candidates }, ...doubt };
   }
 
   async promoteSuccessor(context: StepContext, successorId: string, otherIds: readonly string[]): Promise<{ nodeId: string }> {
@@ -316,7 +316,7 @@ const candidateOf = ({ id: nodeId, differs }: ClusterNode, health: NodeHealth | 
   return { nodeId, verdict, position: presentable(position), ...(logBytes === undefined ? {} : { logBytes }) };
 };
 
-const chooseSuccessor = async (open: OpenCluster, readings: readonly NodeReading[], search: Omit<Search, 'enough'>, credentials: EngineCredentials): Promise<{ successor: EngineNode; candidates: readonly FailoverCandidate[] }> => {
+const chooseSuccessor = async (open: OpenCluster, readings: readonly NodeReading[], search: Omit<Search, 'enough'>, credentials: EngineCredentials): Promise<{ successor: EngineNode; candidates: readonly FailoverCandidate[]; notice?: string }> => {
   const { fit, witnesses, candidates } = await successorsOf(open, readings, { ...search, enough: 'all' }, credentials);
   const differing = witnesses.filter(({ node }) => memberOf(open.cluster, node.name).differs !== undefined);
   const successor = await mostAdvanced(open, [...fit, ...witnesses.filter((each) => !differing.includes(each))], credentials);
@@ -326,7 +326,11 @@ const chooseSuccessor = async (open: OpenCluster, readings: readonly NodeReading
     const sentence = `The last commits may be only on ${node.name}, whose data differs. Bring the primary back, or let ${successor.name} take over without them (--allow-data-loss).`;
     throw new NoSuccessor(new ConditionNotMet('data-at-risk', sentence, node.name, true), candidates);
   }
-  return { successor, candidates: candidates.map((found) => (found.verdict === 'answers' ? { ...found, verdict: found.nodeId === successor.machine.id ? 'most-advanced' : 'not-ahead' } : found)) };
+  const others = [...fit, ...(search.allowed.dataLoss ? [] : witnesses)].map(({ node }) => node).filter((node) => node !== successor);
+  const doubt = await expectNoRival(open, open.engine, [successor, ...others], search.allowed.dataLoss, credentials).catch((error: unknown) => {
+    throw error instanceof ConditionNotMet ? new NoSuccessor(error, candidates) : error;
+  });
+  return { successor, ...doubt, candidates: candidates.map((found) => (found.verdict === 'answers' ? { ...found, verdict: found.nodeId === successor.machine.id ? 'most-advanced' : 'not-ahead' } : found)) };
 };
 
 /** Users of a synchronous cluster expect no loss. If no replica was confirming commits, the watcher's loss limit also applies to manual failovers. */

@@ -1,8 +1,9 @@
-import { SYNC_REPLICAS_REQUIRED, type EngineNode, type MoveOptions, type Shard, type ShardedEngine, type ShardNodeHealth } from '@holdfast/domain';
-import type { ShardActivities, ShardOrder, StepContext } from '@holdfast/workflows/contracts';
+import { replicasBehind, SUCCESSOR_GONE, SYNC_REPLICAS_REQUIRED, type EngineNode, type MoveOptions, type NodeReading, type Shard, type ShardedEngine, type ShardNodeHealth } from '@holdfast/domain';
+import type { FailoverAllowances, ShardActivities, ShardOrder, StepContext } from '@holdfast/workflows/contracts';
 import { Context } from '@temporalio/activity';
+import type { WatchRecord } from './journal.activities.js';
 import { expectSilent } from './lib/leases.js';
-import { expectMachineSilent } from './lib/lost-node.js';
+import { expectMachineSilent, expectNoRival } from './lib/lost-node.js';
 import { cancellationSignal, untilContent } from './lib/poll.js';
 import { ConditionNotMet } from './lib/failures.js';
 import { claimedNode, engineNode, engineNodes, isGone, memberOf, nodesInReach, shardedFor, type ClusterAccess, type OpenCluster } from './lib/cluster-access.js';
@@ -15,7 +16,10 @@ const TAKE_OVER_TIMEOUT_MS = 20_000;
 
 /** Manages shards and their slots. */
 export class ShardActivitiesOnDriver implements ShardActivities {
-  constructor(private readonly clusters: ClusterAccess) {}
+  constructor(
+    private readonly clusters: ClusterAccess,
+    private readonly watches: WatchRecord,
+  ) {}
 
   async startEmptyNode(context: StepContext, nodeId: string): Promise<void> {
     const { driver, open, credentials } = await shardsOf(this.clusters, context);
@@ -94,27 +98,38 @@ export class ShardActivitiesOnDriver implements ShardActivities {
     await driver.failOverWithinShard(await claimedNode(open, replicaId), await engineNode(open, primaryId), credentials, TAKE_OVER_TIMEOUT_MS);
   }
 
-  async expectShardLost(context: StepContext, primaryId: string, primaryIsOff: boolean, replicaIds: readonly string[] = []): Promise<void> {
-    const { driver, open, credentials } = await shardsOf(this.clusters, context);
-    await expectSilent(open, primaryId, primaryIsOff, async (primary) => {
-      const health = await driver.shardHealth(primary, credentials);
-      return health.reachable && health.role === 'primary';
-    });
+  async expectShardLost(context: StepContext, primaryId: string, primaryIsOff: boolean, replicaIds: readonly string[] = [], allowsLoss = false): Promise<void> {
+    const shards = await shardsOf(this.clusters, context);
+    const answering = await answeringAmong(shards, replicaIds);
+    const isElected = answering.some(({ health }) => health.role === 'primary');
+    // After an election the old primary has lost its slots, whether or not its machine is off.
+    await expectSilent(shards.open, primaryId, primaryIsOff || isElected, (primary) => servesShard(shards, primary));
     // Operations of earlier versions pass no replicas.
-    if (replicaIds.length === 0) return;
-    const seen = await Promise.all((await successorsAmong({ driver, open, credentials }, replicaIds)).map(async (node) => ({ name: node.name, health: await driver.shardHealth(node, credentials) })));
-    const answering = seen.flatMap(({ name, health }) => (health.reachable ? [{ name, health }] : []));
-    const { name } = memberOf(open.cluster, primaryId);
+    if (isElected || replicaIds.length === 0) return;
+    const { name } = memberOf(shards.open.cluster, primaryId);
     if (answering.length === 0) throw new ConditionNotMet('no-replica-answers', `No replica of the shard answers: no node can take over from ${name}.`, name, true);
-    const follower = answering.some(({ health }) => health.role === 'primary') ? undefined : answering.find(({ health }) => health.streaming);
-    if (follower !== undefined) throw new ConditionNotMet('primary-connected', `${follower.name} is still connected to ${name}, which hangs or comes back.`, name, false);
+    await fitToBeForced(shards, answering, await this.watches.kept(context.clusterId), allowsLoss);
   }
 
-  async replaceShardPrimary(context: StepContext, replicaIds: readonly string[], primaryId?: string): Promise<{ nodeId: string; notice?: string }> {
-    const { driver, open, credentials } = await shardsOf(this.clusters, context);
+  async replaceShardPrimary(context: StepContext, replicaIds: readonly string[], primaryId?: string, allowed?: FailoverAllowances): Promise<{ nodeId: string; notice?: string }> {
+    const shards = await shardsOf(this.clusters, context);
+    const { driver, open, credentials } = shards;
     const [lost] = primaryId === undefined ? [] : await nodesInReach(open, [primaryId]);
-    const serving = memberOf(open.cluster, await driver.replaceLostPrimary(lost, await successorsAmong({ driver, open, credentials }, replicaIds), credentials));
-    return { nodeId: serving.id, ...(serving.id === primaryId ? { notice: `${serving.name} serves its shard again: nothing was changed.` } : {}) };
+    const answering = await answeringAmong(shards, replicaIds);
+    const elected = answering.filter(({ health }) => health.role === 'primary').map(({ node }) => node);
+    // The preflight's checks are repeated: an elected replica may have been lost since, or another one restarted.
+    const checkAgain = async (): Promise<Successors> => {
+      if (elected.length > 0 || (lost !== undefined && (await servesShard(shards, lost)))) return { nodes: elected };
+      if (answering.length === 0) throw new ConditionNotMet('no-replica-answers', 'No replica of the shard answers. Bring one of them back, or the primary.', undefined, false);
+      if (primaryId !== undefined && lost === undefined && allowed?.primaryIsOff !== true) await expectSilent(open, primaryId, false, (primary) => servesShard(shards, primary));
+      return fitToBeForced(shards, answering, await this.watches.kept(context.clusterId), allowed?.dataLoss === true);
+    };
+    const { nodes, ...doubt } = await checkAgain().catch((error: unknown) => {
+      // This code ends the operation despite its point of no return, so that consent can be given to a new one.
+      throw error instanceof ConditionNotMet && error.final ? new ConditionNotMet(SUCCESSOR_GONE, error.message, error.node, true) : error;
+    });
+    const serving = memberOf(open.cluster, await driver.replaceLostPrimary(lost, nodes, credentials));
+    return { nodeId: serving.id, ...(serving.id === primaryId ? { notice: `${serving.name} serves its shard again: nothing was changed.` } : doubt) };
   }
 
   async verifyShards(context: StepContext, ...orders: (readonly ShardOrder[])[]): Promise<void> {
@@ -129,11 +144,45 @@ export class ShardActivitiesOnDriver implements ShardActivities {
   }
 }
 
+const servesShard = async ({ driver, credentials }: OpenShards, node: EngineNode): Promise<boolean> => {
+  const health = await driver.shardHealth(node, credentials);
+  return health.reachable && health.role === 'primary';
+};
+
+interface Answering {
+  readonly node: EngineNode;
+  readonly health: ServingShardNode;
+}
+
 /** A replica that a resync has fenced may be empty, so it counts only if the servers have elected it. */
-const successorsAmong = async ({ driver, open, credentials }: OpenShards, replicaIds: readonly string[]): Promise<EngineNode[]> => {
-  const nodes = await nodesInReach(open, replicaIds);
-  const counts = await Promise.all(nodes.map(async (node) => memberOf(open.cluster, node.name).status !== 'fenced' || driver.shardHealth(node, credentials).then((seen) => seen.reachable && seen.role === 'primary')));
-  return nodes.filter((_, index) => counts[index]);
+const answeringAmong = async ({ driver, open, credentials }: OpenShards, replicaIds: readonly string[]): Promise<Answering[]> => {
+  const seen = await Promise.all((await nodesInReach(open, replicaIds)).map(async (node) => ({ node, health: await driver.shardHealth(node, credentials) })));
+  return seen.flatMap(({ node, health }) => (health.reachable && (health.role === 'primary' || memberOf(open.cluster, node.name).status !== 'fenced') ? [{ node, health }] : []));
+};
+
+interface Successors {
+  readonly nodes: readonly EngineNode[];
+  readonly notice?: string;
+}
+
+/**
+ * Returns the replicas of which the most advanced may take over without an election. Unless a loss is accepted, one of them must have followed the primary
+ * until it was lost: a primary that returns copies its successor and keeps nothing. A restarted replica wins against that one only if it certainly has more.
+ */
+const fitToBeForced = async ({ driver, open, credentials }: OpenShards, answering: readonly Answering[], readings: readonly NodeReading[], allowsLoss: boolean): Promise<Successors> => {
+  const follower = answering.find(({ health }) => health.streaming)?.node.name;
+  if (follower !== undefined) throw new ConditionNotMet('primary-connected', `${follower} is still connected to the primary of its shard, which hangs or comes back.`, follower, false);
+  const behind = replicasBehind(open.cluster, readings);
+  const sound = answering.filter(({ node }) => memberOf(open.cluster, node.name).differs === undefined);
+  const current = sound.filter(({ node }) => !behind.includes(node.machine.id));
+  const hasFollowed = current.some(({ health }) => health.isUnlinked !== true);
+  if (!hasFollowed && !allowsLoss) {
+    const names = answering.map(({ node }) => node.name);
+    const sentence = `Every replica that answers (${names.join(', ')}) had stopped to follow before the primary was lost, has not been connected since it started, or a resync has found that it differs. Bring the primary back, or accept the loss (--allow-data-loss).`;
+    throw new ConditionNotMet('data-at-risk', sentence, names[0], true);
+  }
+  const nodes = (hasFollowed ? current : sound.length > 0 ? sound : answering).map(({ node }) => node);
+  return { nodes, ...(await expectNoRival(open, driver, nodes, allowsLoss, credentials)) };
 };
 
 /** Records the slot counts that the servers report. A primary that was demoted meanwhile reports its shard's count. */

@@ -32,6 +32,8 @@ export interface FakeServer {
   state: 'installed' | 'running' | 'stopped';
   role: 'primary' | 'replica';
   isAhead?: true;
+  /** It has not been connected since its start, and its data cannot be compared. */
+  isRestarted?: true;
   wrongTables?: string[];
   hasData: boolean;
   /** How it became a replica again; a repeated call answers the same. */
@@ -325,6 +327,7 @@ export const fakeEngine = (world: FakeWorld): ReplicatedEngine => {
     unfence: start,
     stopCleanly: stop,
     hasMore: async (node) => of(node).isAhead === true,
+    findRival: async (nodes) => nodes.slice(1).find((node) => of(node).isRestarted)?.name,
     findDivergence: async (node, primary) => (of(node).upstream === primary.name ? undefined : { problem: 'it does not follow', needsCopy: false }),
     compareRows: async (node) => ({ different: of(node).wrongTables ?? [], skipped: [] }),
     setConfirming: (node, confirms) => call(`confirming ${node.name} ${confirms}`),

@@ -338,6 +338,16 @@ describe('a failover', () => {
     expect(await scene.failureOf(find(false))).toMatchObject({ type: 'data-at-risk', message: expect.stringContaining('had stopped to follow before') });
     expect(await scene.run(find(true))).toMatchObject({ successorId: scene.id(2) });
   });
+  it('does not guess between replicas that cannot be compared: a synchronous cluster needs consent, and the report says so', async () => {
+    const [careful, other] = [new Scene(store, keys), await lost()];
+    await syncServing(careful);
+    careful.world.server(FIRST.name).state = 'stopped';
+    for (const { world } of [careful, other]) world.server(THIRD.name).isRestarted = true;
+    const find = (dataLoss: boolean): Call => (a, c, id) => a.findSuccessors(c, id(1), [id(2), id(3)], { ...ALLOWED, dataLoss });
+    const doubt = expect.stringContaining(`${THIRD.name} may have writes`);
+    expect(await careful.failureOf(find(false))).toMatchObject({ type: 'data-at-risk', nonRetryable: true, message: doubt });
+    expect([await careful.run(find(true)), await other.run(find(false))]).toMatchObject([{ successorId: careful.id(2), notice: doubt }, { successorId: other.id(2), notice: doubt }]);
+  });
   it('of a synchronous cluster promises what it can: while no replica confirmed commits, a loss that is unknown or above the limit must be accepted', async () => {
     const scene = new Scene(store, keys);
     await syncServing(scene);

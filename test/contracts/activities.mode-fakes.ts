@@ -148,6 +148,7 @@ const shardHealth = (world: FakeWorld, node: EngineNode): ShardNodeHealth => {
     // By address, as the engines of the Redis family know each other.
     ...(upstream === undefined ? {} : { primaryName: addressOf(world, upstream) }),
     streaming: upstream !== undefined && world.servers.get(upstream)?.state === 'running',
+    isUnlinked: server.isRestarted === true,
     replayLagBytes: 0,
     position: '42',
     knownAddresses: [],

@@ -169,6 +169,37 @@ describe('shards', () => {
     expect(await shards.failureOf(lost)).toMatchObject({ type: 'no-replica-answers', nonRetryable: true });
     expect(shards.world.calls).toEqual([]);
   });
+  it.each<[string, (shards: Scene) => unknown]>([
+    ['has not been connected since its start', ({ world }) => (world.server(SECOND.name).isRestarted = true)],
+    ['differs', (shards) => shards.write([{ type: 'NodeCompared', data: { clusterId: shards.clusterId, nodeId: shards.id(2), differs: 'data' } }])],
+    ['had stopped to follow before', (shards) => (shards.readings = [
+      { nodeId: shards.id(1), condition: 'unreachable', evidence: '', since: '2027-01-01T01:00:00Z' },
+      { nodeId: shards.id(2), condition: 'replication-broken', evidence: '', since: '2027-01-01T00:00:00Z' },
+    ])],
+  ])('are forced onto a replica that %s only if the loss is accepted', async (_, disturb) => {
+    const shards = await scene();
+    shards.world.server(FIRST.name).state = 'stopped';
+    await disturb(shards);
+    const force = (dataLoss: boolean): Ask => (a, c, id) => a.replaceShardPrimary(c, [id(2)], id(1), { primaryIsOff: false, dataLoss });
+    const message = expect.stringContaining('--allow-data-loss');
+    expect(await shards.failureOf((a, c, id) => a.expectShardLost(c, id(1), false, [id(2)]))).toMatchObject({ type: 'data-at-risk', nonRetryable: true, message });
+    expect(await shards.failureOf(force(false))).toMatchObject({ type: 'successor-gone', nonRetryable: true, message });
+    expect(shards.world.calls).toEqual([]);
+    await shards.run((a, c, id) => a.expectShardLost(c, id(1), false, [id(2)], true));
+    expect(await shards.run(force(true))).toEqual({ nodeId: shards.id(2) });
+  });
+  it('record an election although the machine of the lost primary is silent, and force no takeover then', async () => {
+    const shards = await scene();
+    shards.world.server(FIRST.name).state = 'stopped';
+    shards.world.lost.set(shards.id(1), 'machine');
+    const lost: Ask = (a, c, id) => a.expectShardLost(c, id(1), false, [id(2)]);
+    const replace: Ask = (a, c, id) => a.replaceShardPrimary(c, [id(2)], id(1), { primaryIsOff: false, dataLoss: false });
+    expect([await shards.failureOf(lost), await shards.failureOf(replace)]).toMatchObject([{ type: 'machine-unreachable' }, { type: 'successor-gone' }]);
+    expect(shards.world.calls).toEqual([]);
+    Object.assign(shards.world.server(SECOND.name), { upstream: undefined, slots: 4000 });
+    await shards.run(lost);
+    expect(await shards.run(replace)).toEqual({ nodeId: shards.id(2) });
+  });
   it('forget and drain nothing that is gone or empty', async () => {
     const shards = await scene();
     shards.world.machines.delete(shards.id(5));

@@ -84,6 +84,8 @@ const onLocalMachines = async (flavour: RedisFlavour, version: string): Promise<
     cutPower,
     freeze: async (node) => {
       const pid = await pidOf(node);
+      // A write that a busy disk has delayed would get the time of the thaw.
+      await eventually('its log is written', async () => String(await ask(node, ['INFO', 'persistence'])).includes('aof_buffer_length:0'), RESTART_MS_MAX);
       process.kill(pid, 'SIGSTOP');
       return () => void process.kill(pid, 'SIGCONT');
     },

@@ -1,6 +1,7 @@
 import type { RedisFlavour } from '@holdfast/infra/engines/redis';
 import { redisHarness } from './engine-redis.harness.js';
 import { redisSpecifics } from './engine-redis.specifics.js';
+import { redisSuccessors } from './engine-redis.successors.js';
 import { redisUncleanStops } from './engine-redis.unclean-stop.js';
 import { replicatedEngineContract } from './engine.contract.js';
 import { successors } from './engine.contract-successors.js';
@@ -30,5 +31,6 @@ for (const [flavour, version] of chosen) {
   replicatedEngineContract(`${flavour} ${version}`, () => onLocalMachines(flavour, version));
   redisSpecifics(`${flavour} ${version}`, () => onLocalMachines(flavour, version));
   redisUncleanStops(`${flavour} ${version}`, () => onLocalMachines(flavour, version));
+  redisSuccessors(`${flavour} ${version}`, () => onLocalMachines(flavour, version));
   successors(`${flavour} ${version}`, () => onLocalMachines(flavour, version));
 }

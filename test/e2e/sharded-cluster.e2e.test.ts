@@ -1,5 +1,7 @@
 import { afterAll, beforeAll, describe, expect, it } from '@jest/globals';
 import type { ExistingCluster } from '@holdfast/domain';
+import { LocalProvider } from '@holdfast/infra/providers/local';
+import { eventually } from '../support/api-client.js';
 import { isMaintained, renewsCertificates } from '../support/is-maintained.js';
 import { connectToShards, type ShardClient } from '../support/servers/shard-client.js';
 import { keysOnPrimaries, shardsAreWhole, slotsOfShards } from '../support/servers/shards-truth.js';
@@ -104,6 +106,34 @@ describe(`a sharded cluster of ${ENGINE}`, () => {
   }, 240_000);
 
   it('is maintained, stopped and started, and loses nothing', () => isMaintained(stack, NAME), 400_000);
+
+  it('forces no shard onto a replica that has just started with old data, and loses nothing when the primary returns', async () => {
+    const before = await readCluster(stack, NAME);
+    const provider = new LocalProvider({ rootDirectory: stack.configuration.machinesDirectory, toolsDirectory: stack.configuration.tools });
+    /** Kills a server of shard 1. Its machine cannot start it until the returned function is called. */
+    const keepDown = async (role: string): Promise<() => Promise<unknown>> => {
+      const machine = await provider.get(String(before.nodes.find((node) => node.shard === 1 && node.role === role)?.id));
+      const move = (from: string, to: string): Promise<unknown> => machine.run({ argv: ['mv', from, to], timeoutMs: 60_000 });
+      await move('start-server.sh', 'away');
+      process.kill(Number((await machine.serviceStatus('redis')).pid), 'SIGKILL');
+      return () => move('away', 'start-server.sh');
+    };
+    const startReplica = await keepDown('shard-replica');
+    const keys = Array.from({ length: 60 }, (_, at) => `late:${at}`);
+    for (const key of keys) await client.write(key, key);
+    const startPrimary = await keepDown('shard-primary');
+    await startReplica();
+    const failover = await eventually('a failover has ended', 120_000, async () =>
+      Object.values((await readCluster(stack, NAME)).operations).find(({ id, kind, outcome }) => kind === 'fail-over-cluster' && outcome !== undefined && !(id in before.operations)));
+    await startPrimary();
+    expect((await stack.api.get(`/operations/${failover.id}`)).body['problem']).toMatchObject({ code: 'data-at-risk' });
+    await eventually('the shard is whole again', 120_000, async () => {
+      const { body } = await stack.api.get(`/clusters/${NAME}`);
+      return (JSON.stringify(body['health']) === '{"state":"healthy"}' && (await readCluster(stack, NAME)).busyWith === undefined) || undefined;
+    });
+    expect(newestIn(await shardsAreWhole(stack, NAME), 'shard-primary', 1)).toBe(newestIn(before, 'shard-primary', 1));
+    for (const key of keys) expect(await client.read(key)).toBe(key);
+  }, 300_000);
 
   it('is deleted, and leaves no process and no file', async () => {
     const { nodes } = await readCluster(stack, NAME);

@@ -1,4 +1,4 @@
-import { endpointMachineId, MachineUnreachable, type EngineCredentials } from '@holdfast/domain';
+import { endpointMachineId, MachineUnreachable, type EngineCredentials, type EngineNode, type ReplicatedEngine } from '@holdfast/domain';
 import { Context } from '@temporalio/activity';
 import { isGone, memberOf, nodesInReach, type OpenCluster } from './cluster-access.js';
 import { ConditionNotMet } from './failures.js';
@@ -28,6 +28,18 @@ export const expectMachineSilent = async (open: OpenCluster, nodeId: string): Pr
   const [node] = await nodesInReach(open, [nodeId]);
   if (node === undefined) return;
   throw new ConditionNotMet('machine-answers', `The machine of ${node.name} answers, so the node is not replaced. If its server does not serve: ./holdfast clusters resync ${open.cluster.name}`, node.name, true);
+};
+
+/**
+ * Checks that the most advanced of a lost primary's replicas is known for certain. If not, throws `data-at-risk` in a synchronous cluster
+ * unless a loss is accepted, and returns a notice otherwise.
+ */
+export const expectNoRival = async ({ cluster }: OpenCluster, engine: Pick<ReplicatedEngine, 'findRival'>, replicas: readonly EngineNode[], allowsLoss: boolean, credentials: EngineCredentials): Promise<{ notice?: string }> => {
+  const rival = await engine.findRival?.(replicas, credentials);
+  if (rival === undefined) return {};
+  const doubt = `${rival} may have writes that the most likely successor lacks: their data cannot be compared, as happens after a restart.`;
+  if (cluster.replication !== 'sync' || allowsLoss) return { notice: doubt };
+  throw new ConditionNotMet('data-at-risk', `${doubt} Bring the primary back, or accept the loss (--allow-data-loss).`, rival, true);
 };
 
 /** Reports whether the endpoint's machine is gone or stays unreachable. */

@@ -69,6 +69,10 @@ describe('replicas that lack what was written last', () => {
     expect(replicasBehind(cluster, [{ ...primary, condition: 'healthy' }, old])).toEqual([stale.nodeId]);
     expect(replicasBehind(cluster, [])).toEqual([]);
   });
+  it('are judged by the primary of their own shard', () => {
+    const shards = existing(...servingCluster({ mode: 'sharded', nodes: 6 }));
+    expect(replicasBehind(shards, seen('healthy', 'replication-broken', 'unreachable', 'replication-broken'))).toEqual([node(2).nodeId]);
+  });
 });
 
 describe('a repair of a group', () => {

@@ -291,10 +291,15 @@ const whatHoldsFailover = (cluster: ExistingCluster, readings: readonly NodeRead
   return `${kind} is cancelled, and a replica takes over. Past its point of no return, or where a person began it after the loss, it has to end first: ./holdfast operations show ${operationId}`;
 };
 
-/** Returns the ids of replicas whose replication broke before the primary was lost. If the primary is not known to be lost, returns all broken replicas. */
+/** Returns the ids of replicas whose replication broke before their primary was lost. If that primary is not known to be lost, all its broken replicas count. */
 export const replicasBehind = ({ nodes }: Pick<ExistingCluster, 'nodes'>, readings: readonly NodeReading[]): readonly string[] => {
-  const seen = readings.find(({ nodeId }) => nodes.some(({ id, role }) => id === nodeId && role === 'primary'));
-  return readings.filter((reading) => reading.condition === 'replication-broken' && (seen === undefined || seen.condition === 'healthy' || stoppedBefore(reading, seen))).map(({ nodeId }) => nodeId);
+  const isBehind = (reading: NodeReading): boolean => {
+    const own = nodes.find(({ id }) => id === reading.nodeId);
+    const primary = nodes.find(({ role, shard }) => role === 'primary' || (role === 'shard-primary' && shard === own?.shard));
+    const seen = readings.find(({ nodeId }) => nodeId === primary?.id);
+    return seen === undefined || seen.condition === 'healthy' || stoppedBefore(reading, seen);
+  };
+  return readings.filter((reading) => reading.condition === 'replication-broken' && isBehind(reading)).map(({ nodeId }) => nodeId);
 };
 
 const silentPrimary = ({ mode, status, nodes }: ExistingCluster, readings: readonly NodeReading[]): NodeReading | undefined => {

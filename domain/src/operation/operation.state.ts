@@ -106,7 +106,7 @@ export interface OperationJournal {
   readonly answers: readonly { readonly verb: OperatorVerb; readonly actor: string; readonly step: string }[];
 }
 
-/** Code of the problem that a replica was destroyed during its promotion. Nothing irreversible is left, so the point of no return no longer holds. */
+/** Code of the problem that a replica was destroyed during its promotion, or is no longer fit to take over. Nothing irreversible is left, so the point of no return no longer holds. */
 export const SUCCESSOR_GONE = 'successor-gone';
 
 export const EMPTY_JOURNAL: OperationJournal = { steps: [], pointOfNoReturnPassed: false, undoing: false, resumes: 0, interrupted: false, answers: [] };

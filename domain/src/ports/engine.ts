@@ -301,6 +301,8 @@ export interface ReplicatedEngine {
    * true only for the one whose log comes from the newer primary: a failover has discarded the rest of the older primary's log.
    */
   hasMore(replica: EngineNode, other: EngineNode, credentials: EngineCredentials): Promise<boolean>;
+  /** Only for engines whose `hasMore` may have to estimate (Valkey, Redis). Returns the name of a replica that may have more than the one that `hasMore` prefers. */
+  findRival?(replicas: readonly EngineNode[], credentials: EngineCredentials): Promise<string | undefined>;
   /** Stops the server, by force if a clean shutdown fails. It stays stopped after a reboot. */
   halt(node: EngineNode): Promise<void>;
   /** Starts a stopped node in its configured role. */

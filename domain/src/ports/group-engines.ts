@@ -117,6 +117,8 @@ export type ShardNodeHealth =
       readonly primaryName?: string;
       /** On a replica: its link is up and its first copy is done. */
       readonly streaming: boolean;
+      /** On a replica: it has not been connected to a primary since it started, so its data may be of any age. */
+      readonly isUnlinked?: boolean;
       /** On a replica: bytes it is behind its primary's offset; 0 on others. */
       readonly replayLagBytes: number;
       readonly position: LogPosition;
@@ -205,6 +207,8 @@ export interface ShardedEngine {
    * If `lost` serves the slots again, changes nothing and returns its name. `lost` is undefined if its machine is unreachable.
    */
   replaceLostPrimary(lost: EngineNode | undefined, replicas: readonly EngineNode[], credentials: EngineCredentials): Promise<string>;
+  /** As `ReplicatedEngine.findRival`. */
+  findRival?(replicas: readonly EngineNode[], credentials: EngineCredentials): Promise<string | undefined>;
   /** Clean stop. Throws when it does not stop in time. */
   stop(node: EngineNode, credentials: EngineCredentials, timeoutMs: number): Promise<void>;
   /** Starts a stopped node in its previous role. Returns when it responds. */

@@ -229,12 +229,15 @@ export interface ShardActivities {
   /** A replica takes its shard over from a primary that serves. */
   takeShardOver(context: StepContext, replicaId: string, primaryId: string): Promise<void>;
   /**
-   * Throws `primary-serves` if the node still serves its shard, `machine-unreachable` unless an unreachable machine is declared off,
-   * `no-replica-answers`, and `primary-connected` while a replica is still connected. Within a minute that connection ends or the primary recovers.
+   * Throws `primary-serves` if the node still serves its shard. Unless the servers have elected a replica, also throws `machine-unreachable` if an unreachable machine
+   * is not declared off, `no-replica-answers`, `data-at-risk`, and `primary-connected` while a replica is still connected. Within a minute that connection ends or the primary recovers.
    */
-  expectShardLost(context: StepContext, primaryId: string, primaryIsOff: boolean, replicaIds?: readonly string[]): Promise<void>;
-  /** Promotes a replica in place of a shard's lost primary. Returns the node that serves the shard: the old primary, if it came back first. */
-  replaceShardPrimary(context: StepContext, replicaIds: readonly string[], primaryId?: string): Promise<{ nodeId: string; notice?: string }>;
+  expectShardLost(context: StepContext, primaryId: string, primaryIsOff: boolean, replicaIds?: readonly string[], allowsLoss?: boolean): Promise<void>;
+  /**
+   * Promotes a replica in place of a shard's lost primary. Returns the node that serves the shard: the old primary, if it came back first.
+   * Throws `successor-gone` if a takeover now needs a consent that was not given.
+   */
+  replaceShardPrimary(context: StepContext, replicaIds: readonly string[], primaryId?: string, allowed?: FailoverAllowances): Promise<{ nodeId: string; notice?: string }>;
   /**
    * Throws `verification-failed` unless all slots are served, each primary has slots, and each replica streams from its primary.
    * If several layouts are given, one must match.

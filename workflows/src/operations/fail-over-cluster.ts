@@ -1,5 +1,6 @@
 import { confirmsCommits, replicasOf, servingPrimaryOf, shardPrimariesOf, traitsOf, type ClusterNode, type ClusterShape } from '@holdfast/domain';
 import { NOBODY } from '../contracts/activity-context.js';
+import type { FailoverAllowances } from '../contracts/engine-activities.js';
 import { operation, type InputOf, type RunbookGiven, type RunbookSummary } from '../lib/operation.js';
 import { conflict, invalid, namesOf, notFound } from '../lib/plan-operation.js';
 import { ONLY_READS } from './common-steps.js';
@@ -44,6 +45,8 @@ export const failOverCluster = operation({
   runbook: (given) => (given.input.shard === undefined ? replacePrimary(given) : replaceShardPrimary(given, given.input.shard)),
 });
 
+const allowancesOf = (input: Input): FailoverAllowances => ({ primaryIsOff: input.primaryIsOff === true, dataLoss: input.allowDataLoss === true });
+
 /**
  * Fences the old primary, then promotes the most advanced replica, so that there are never two primaries. If a check fails in between,
  * the failover is undone and an operator decides. Writes were already unavailable.
@@ -53,7 +56,7 @@ const replacePrimary = ({ cluster, input, step, forwardStep }: RunbookGiven<Inpu
   const replicas = replicasOf(cluster).filter(({ status, returning }) => status === 'active' || returning);
   // The activities look up returning replicas themselves.
   const replicaIds = replicas.filter(({ status }) => status === 'active').map(({ id }) => id);
-  const allowed = { primaryIsOff: input.primaryIsOff === true, dataLoss: input.allowDataLoss === true };
+  const allowed = allowancesOf(input);
 
   step('preflight', {
     title: `Check that ${old.name} does not serve, and who of ${namesOf(replicas).join(', ')} answers.`,
@@ -163,12 +166,13 @@ const replaceShardPrimary = ({ cluster, input, step, forwardStep }: RunbookGiven
   const [old] = shardPrimariesOf(cluster).filter((node) => node.shard === shard) as [ClusterNode];
   const replicas = cluster.nodes.filter((node) => mayServeShard(node, shard));
   const replicaIds = replicas.map(({ id }) => id);
+  const allowed = allowancesOf(input);
   step('preflight', {
     title: `Check that ${old.name} does not serve, and that a replica of shard ${shard} answers and is no longer connected to it.`,
     nodes: [old, ...replicas],
     deadline: '2m',
     writes: 'none',
-    do: ({ shards }) => shards.expectShardLost(old.id, input.primaryIsOff === true, replicaIds),
+    do: ({ shards }) => shards.expectShardLost(old.id, allowed.primaryIsOff, replicaIds, allowed.dataLoss),
     noUndo: ONLY_READS,
   });
 
@@ -178,7 +182,7 @@ const replaceShardPrimary = ({ cluster, input, step, forwardStep }: RunbookGiven
     nodes: replicas,
     deadline: '5m',
     writes: 'none',
-    do: ({ shards }) => shards.replaceShardPrimary(replicaIds, old.id),
+    do: ({ shards }) => shards.replaceShardPrimary(replicaIds, old.id, allowed),
   });
   forwardStep('publish', {
     title: 'Record who is the primary of the shard.',
@@ -193,7 +197,7 @@ const replaceShardPrimary = ({ cluster, input, step, forwardStep }: RunbookGiven
     nodesTouched: [old, ...replicas],
     whenLate: 'undo',
     writes: 'none',
-    dataAtRisk: `Writes that ${old.name} acknowledged and had not sent when it stopped.`,
+    dataAtRisk: allowed.dataLoss ? `Every write that the replicas lack, however old their data is. ${old.name} does not keep these writes when it comes back.` : `Writes that ${old.name} acknowledged and had not sent when it stopped.`,
     warnings: [`${old.name} becomes a replica by itself when its machine comes back. Where it does not, replace it: ./holdfast nodes add ${cluster.name} --replace ${old.name}.`],
     undo: `Promote ${old.name} again, once it is back as a replica.`,
   };

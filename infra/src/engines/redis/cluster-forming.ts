@@ -6,6 +6,7 @@ import { waitFor } from '../../engine-support/waiting.js';
 import { parseInfo } from './info.js';
 import { addressIn, addressTextOf, rangesOf, shardHealth, SLOT_COUNT, slotsIn, viewOf, whyNotAllSlots } from './cluster-view.js';
 import { LAYOUT } from './layout.js';
+import { mostAdvanced } from './most-advanced.js';
 import { messageOf, type Session, withSession, withSessionAt } from './session.js';
 import { adoptSettings, waitUntilLinked } from './replica.js';
 import type { Server } from './server.js';
@@ -254,4 +255,33 @@ const isDoneIn = async (timeoutMs: number, replica: EngineNode, primary: EngineN
     if (performance.now() > deadline) return false;
     await sleep(POLL_MS);
   }
+};
+
+const TAKEOVER_TIMEOUT_MS = 10_000;
+
+/**
+ * A takeover needs no votes, so it works even if most primaries are lost. The servers resolve slot ownership by epoch, so a former
+ * primary that returns becomes a replica.
+ */
+export const replaceLostPrimary = async (lost: EngineNode | undefined, replicas: readonly EngineNode[], credentials: EngineCredentials): Promise<string> => {
+  const seen = await Promise.all(replicas.map(async (node) => ({ node, health: await shardHealth(node, credentials) })));
+  const answering = seen.flatMap(({ node, health }) => (health.reachable ? [{ node, health }] : []));
+  const successor = answering.find(({ health }) => health.role === 'primary');
+  if (successor !== undefined) return successor.node.name;
+  // Checked after the replicas: a paused primary still reports that role until it learns of the takeover.
+  const former = lost && (await shardHealth(lost, credentials));
+  if (lost !== undefined && former?.reachable === true && former.role === 'primary') return lost.name;
+  const follower = answering.find(({ health }) => health.streaming);
+  if (follower !== undefined) throw new ReplicaNotReady(follower.node.name, 'it still gets changes from the primary of its shard, which may serve clients.');
+  const node = await mostAdvanced(answering.map((each) => each.node), credentials);
+  if (node === undefined) throw new ReplicaNotReady(replicas.map(({ name }) => name).join(', '), 'no replica of the shard answers.');
+  await withSession(node, credentials.superuser, (session) => session.ask('CLUSTER', 'FAILOVER', 'TAKEOVER'));
+  await waitFor(
+    async () => {
+      const health = await shardHealth(node, credentials);
+      return health.reachable && health.role === 'primary' ? true : undefined;
+    },
+    { timeoutMs: TAKEOVER_TIMEOUT_MS, onTimeout: () => new ReplicaNotReady(node.name, 'it does not take its shard over.') },
+  );
+  return node.name;
 };

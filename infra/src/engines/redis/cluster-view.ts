@@ -126,6 +126,7 @@ const lookAt = async (session: Session): Promise<ShardNodeHealth> => {
     slotsInMotion: view.migrating.length + view.importing.length,
     ...(view.me.role === 'replica' && serving ? { primaryName: addressIn(serving) } : {}),
     streaming: state.role === 'replica' && state.linkUp,
+    ...(view.me.role === 'replica' && !(state.role === 'replica' && state.hasLinked) && { isUnlinked: true }),
     replayLagBytes: state.role === 'replica' ? Math.max(0, state.receivedOffset - state.offset) : 0,
     position: positionOf(state),
     knownAddresses: view.members.filter(({ handshake, host }) => !handshake && host !== '').map(addressIn).sort(),

@@ -36,6 +36,12 @@ export interface ReplicationState {
   /** Size of the replication backlog. A full copy resets it. */
   readonly historyBytes: number;
   readonly linkUp: boolean;
+  /** On a replica: it has been connected to an upstream since the server started. If not, it has only what its files held. */
+  readonly hasLinked: boolean;
+  /** On a replica that has linked: when its connection ended, in seconds before `time`; 0 while it is up. */
+  readonly linkDownSeconds: number;
+  /** The server's clock, in seconds since 1970. */
+  readonly time: number;
   readonly syncing: boolean;
   /** Bytes received of a running full copy. */
   readonly copiedBytes: number;
@@ -65,6 +71,9 @@ export const stateIn = (info: ReadonlyMap<string, string>): ReplicationState => 
     ...(replica && host !== undefined ? { upstream: { host, port: number('master_port') } } : {}),
     historyBytes: number('repl_backlog_histlen'),
     linkUp: info.get('master_link_status') === 'up',
+    hasLinked: info.get('master_link_down_since_seconds') !== '-1',
+    linkDownSeconds: number('master_link_down_since_seconds'),
+    time: number('server_time_usec') / 1e6,
     syncing: info.get('master_sync_in_progress') === '1',
     copiedBytes: number('master_sync_read_bytes'),
     loadedBytes: number('loading_loaded_bytes'),

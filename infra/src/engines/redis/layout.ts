@@ -41,6 +41,10 @@ export const LAYOUT = {
   closed: 'closed-after-unclean-stop',
   /** Exists while a closed primary may reopen without Holdfast. */
   opensByItself: 'opens-by-itself',
+  /** Its timestamp is that of the log before the last start of the server. */
+  lastWrite: 'last-write',
+  /** See `termOf`. */
+  term: 'term',
   /** The machine's boot id at the last start of the server. */
   boot: 'boot',
   /** Hard links to the node's log while the node gets a copy of another's data. */
@@ -95,6 +99,17 @@ export const isReplicaOf = (role: Role | undefined, upstream: EngineNode): boole
 
 export const saveRole = async ({ machine }: EngineNode, role: Role): Promise<void> => {
   await machine.writeFile(LAYOUT.role, renderRole(role), { mode: 0o600 });
+};
+
+/** Grows with each promotion. A replica has the term of the primary that it was last told to follow. Always 0 in a sharded cluster. */
+export const termOf = async ({ machine }: EngineNode): Promise<number> => Number((await readIfThere(machine, LAYOUT.term)) ?? 0);
+
+export const saveTerm = ({ machine }: EngineNode, term: number): Promise<void> => machine.writeFile(LAYOUT.term, String(term));
+
+/** Makes the node a replica of the upstream from its next start on. */
+export const saveUpstream = async (node: EngineNode, upstream: EngineNode): Promise<void> => {
+  await saveTerm(node, await termOf(upstream));
+  await saveRole(node, { role: 'replica', upstream: addressOf(upstream) });
 };
 
 /** The command that gives a running server the upstream; `undefined` makes it a primary. */

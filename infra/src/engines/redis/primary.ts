@@ -3,7 +3,7 @@ import { NodeNotAnswering, ReplicaNotReady, StopTimedOut, WrongNodeState } from 
 import { waitFor } from '../../engine-support/waiting.js';
 import { renderRequired, renderSync, replicasRequired, syncSettings } from './configuration.js';
 import { type ConnectedReplica, hasReached, isClosed, parseClients, positionOf, readState } from './info.js';
-import { LAYOUT, NOBODY, replicaOf, roleOf, saveRole } from './layout.js';
+import { LAYOUT, NOBODY, replicaOf, roleOf, saveRole, saveTerm, termOf } from './layout.js';
 import type { Server } from './server.js';
 import { type Address, isConnectionProblem, type Session, withSession, withSessionAt } from './session.js';
 
@@ -35,7 +35,11 @@ export const promote = async (node: EngineNode, credentials: EngineCredentials):
     if (state.role === 'replica') await session.ask(...replicaOf(undefined));
     if ((await readState(session)).role !== 'primary') throw new ReplicaNotReady(node.name, 'it is still a replica.');
   });
-  if ((await roleOf(node))?.role !== 'primary') await saveRole(node, { role: 'primary' });
+  const role = (await roleOf(node))?.role;
+  // A fenced primary keeps its term, since its replicas are not told to follow it again.
+  // The time puts the new term above those that this replica has missed.
+  if (role === 'replica') await saveTerm(node, Math.max((await termOf(node)) + 1, Date.now()));
+  if (role !== 'primary') await saveRole(node, { role: 'primary' });
 };
 
 /** A replica that streams applies a write within milliseconds. */

@@ -1,10 +1,10 @@
 import type { Configured, EngineCredentials, EngineNode, KeptData, MoveOptions, NodeProbe, NodeSettings, RowComparison, ServerAddress, ServerIdentity, Shard, ShardedEngine, ShardNodeHealth } from '@holdfast/domain';
 import { RedisBackups } from './backups.js';
 import { certify } from './settings.js';
-import { attachReplica, failOverWithinShard, forgetLostNodes, forgetNode, formCluster, joinCluster } from './cluster-forming.js';
-import { replaceLostPrimary } from './log-end.js';
+import { attachReplica, failOverWithinShard, forgetLostNodes, forgetNode, formCluster, joinCluster, replaceLostPrimary } from './cluster-forming.js';
 import { probe, shardHealth } from './cluster-view.js';
 import { FLAVOURS, type RedisFlavour, roleOf } from './layout.js';
+import { findRival } from './most-advanced.js';
 import { saveRequired } from './primary.js';
 import { compareRows, configure } from './redis.adapter.js';
 import { discardShardData } from './replica.js';
@@ -95,6 +95,10 @@ export class RedisShardedEngine implements ShardedEngine {
 
   replaceLostPrimary(lost: EngineNode | undefined, replicas: readonly EngineNode[], credentials: EngineCredentials): Promise<string> {
     return replaceLostPrimary(lost, replicas, credentials);
+  }
+
+  findRival(replicas: readonly EngineNode[], credentials: EngineCredentials): Promise<string | undefined> {
+    return findRival(replicas, credentials);
   }
 
   stop(node: EngineNode, credentials: EngineCredentials, timeoutMs: number): Promise<void> {

@@ -5,7 +5,7 @@ import type {
 import { RedisBackups } from './backups.js';
 import { health, parseInfo, probe } from './info.js';
 import { FLAVOURS, LAYOUT, type RedisFlavour } from './layout.js';
-import { hasMore } from './log-end.js';
+import { findRival, hasMore } from './most-advanced.js';
 import { fence, prepareSwitchover, promote, setSyncPolicy, startAsPrimary, unfence, waitForPosition } from './primary.js';
 import { cloneFrom, condemnData, findDivergence, followUpstream, rejoinAsReplica, requireRoomForCopy, waitUntilCaughtUp, type Copy } from './replica.js';
 import { Server } from './server.js';
@@ -114,6 +114,10 @@ export class RedisEngine implements ReplicatedEngine {
 
   hasMore(replica: EngineNode, other: EngineNode, credentials: EngineCredentials): Promise<boolean> {
     return hasMore(replica, other, credentials);
+  }
+
+  findRival(replicas: readonly EngineNode[], credentials: EngineCredentials): Promise<string | undefined> {
+    return findRival(replicas, credentials);
   }
 
   halt(node: EngineNode): Promise<void> {

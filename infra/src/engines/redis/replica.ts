@@ -4,8 +4,8 @@ import { EngineNodeError, NotEnoughDisk, ReplicaNotReady, WrongNodeState } from 
 import { waitFor, whileChanging } from '../../engine-support/waiting.js';
 import { parseClusterNodes } from './cluster-view.js';
 import { hasReached, isOfHistory, parseInfo, positionOf, readState, type ReplicationState } from './info.js';
-import { isReplicaOf, LAYOUT, pathOn, replicaOf, roleOf, saveRole, SERVICE } from './layout.js';
-import { leadOf, readLogEnd } from './log-end.js';
+import { isReplicaOf, LAYOUT, pathOn, replicaOf, roleOf, saveTerm, saveUpstream, SERVICE, termOf } from './layout.js';
+import { leadOf, readLogEnd } from './most-advanced.js';
 import { adoptParameters } from './settings.js';
 import { endClients } from './primary.js';
 import type { Server } from './server.js';
@@ -47,6 +47,7 @@ export const cloneFrom = async (copy: Copy): Promise<void> => {
     await server.stopInAnyCase(node);
     await machine.removePath(LAYOUT.data);
     await reserveReplica(upstream, node.name, credentials);
+    await saveTerm(node, await termOf(upstream));
     await server.startAs(node, { role: 'replica', upstream: addressOf(upstream) }, credentials);
   }
   try {
@@ -93,7 +94,7 @@ export const followUpstream = async (server: Server, node: EngineNode, upstream:
   if (role?.role !== 'replica') throw new WrongNodeState(node.name, role === undefined ? 'it has no data yet.' : 'it is a primary, and must rejoin to become a replica.');
   await reserveReplica(upstream, node.name, credentials);
   // The file comes first, so that the server follows the new upstream after a restart too.
-  await saveRole(node, { role: 'replica', upstream: addressOf(upstream) });
+  await saveUpstream(node, upstream);
   await server.startWhole(node, credentials);
   await withSession(node, credentials.superuser, (session) => pointTo(session, upstream));
   await adoptSettings(node, upstream, credentials);
@@ -228,7 +229,7 @@ const requirePrimary = async (upstream: EngineNode, credentials: EngineCredentia
 
 /** The file comes first, so that the node is a replica after a restart too. */
 const turnTo = async ({ server, node, upstream, credentials }: Copy): Promise<void> => {
-  await saveRole(node, { role: 'replica', upstream: addressOf(upstream) });
+  await saveUpstream(node, upstream);
   await server.start(node, credentials);
   await withSession(node, credentials.superuser, async (session) => {
     await pointTo(session, upstream);

@@ -186,8 +186,7 @@ has_successor() {
 }
 
 close() {
-  last=$(ls -t ${LAYOUT.data}/appendonlydir/*.aof 2> /dev/null | head -n 1)
-  touch -r "\${last:-${LAYOUT.running}}" ${LAYOUT.closed}
+  touch -r ${LAYOUT.lastWrite} ${LAYOUT.closed}
   sync ${LAYOUT.closed} .
 }
 
@@ -199,6 +198,10 @@ open_by_itself() {
   echo 'holdfast: nobody reopened this primary; it opens with its own data, since the machine was not restarted'
   kill -s TERM $$
 }
+
+# The server changes the time of its log when it truncates a partial command.
+last=$(ls -t ${LAYOUT.data}/appendonlydir/*.aof 2> /dev/null | head -n 1)
+touch -r "\${last:-${LAYOUT.running}}" ${LAYOUT.lastWrite} 2> /dev/null || rm -f ${LAYOUT.lastWrite}
 
 read -r boot < /proc/sys/kernel/random/boot_id
 { read -r last_boot < ${LAYOUT.boot}; } 2> /dev/null

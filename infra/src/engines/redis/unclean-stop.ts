@@ -3,7 +3,7 @@ import { ReplicaNotReady, WrongNodeState } from '../../engine-support/node-error
 import { waitFor, whileWriting } from '../../engine-support/waiting.js';
 import { isClosed, parseInfo, readState, type ReplicationState } from './info.js';
 import { isReplicaOf, LAYOUT, replicaOf, roleOf, saveRole } from './layout.js';
-import { type LogEnd, leadOf, readLogEnd } from './log-end.js';
+import { hasMore, type LogEnd, leadOf, readLogEnd, readReplicaEnd, timeOf } from './most-advanced.js';
 import { applyRequired, refuseWrites } from './primary.js';
 import { isPointedTo, keepFormerData, pointTo, setAside, waitUntilCaughtUp } from './replica.js';
 import type { Server } from './server.js';
@@ -57,7 +57,6 @@ const isAnswering = async (server: Server, replica: EngineNode, primary: EngineN
 
 interface Newer {
   readonly replica: EngineNode;
-  readonly state: ReplicationState;
   /** Bytes of log that the primary lacks; Infinity if only timestamps show that the replica received writes until the end. */
   readonly lead: number;
 }
@@ -69,14 +68,11 @@ const newestOf = async (primary: EngineNode, replicas: readonly EngineNode[], cr
   for (const replica of replicas) {
     if (await replica.machine.fileExists(LAYOUT.unfinished)) continue;
     const state = await stateAtRest(replica, credentials, signal);
-    const lead = leadOver(own, await readLogEnd(replica), state);
-    if (lead > 0 && (newest === undefined || isNewer({ replica, state, lead }, newest))) newest = { replica, state, lead };
+    const lead = leadOver(own, await readReplicaEnd(replica, state), state);
+    if (lead > 0 && (newest === undefined || (await hasMore(replica, newest.replica, credentials)))) newest = { replica, lead };
   }
   return newest;
 };
-
-/** Offsets are comparable only within one replication history, which a restart loses. */
-const isNewer = (one: Newer, other: Newer): boolean => (one.state.replid === other.state.replid ? one.state.offset > other.state.offset : one.lead > other.lead);
 
 /** Returns the replica's state once its connection to the primary has closed and all received data is in its file. */
 const stateAtRest = (replica: EngineNode, credentials: EngineCredentials, signal: AbortSignal): Promise<ReplicationState> =>
@@ -92,11 +88,7 @@ const stateAtRest = (replica: EngineNode, credentials: EngineCredentials, signal
   );
 
 /** Takes the time of the last write from the marker file: the log's own time changes when the server truncates a partial command. */
-const readOwnEnd = async (node: EngineNode): Promise<LogEnd> => {
-  const end = await readLogEnd(node);
-  const { stdout } = await node.machine.run({ argv: ['stat', '-c', '%Y', LAYOUT.closed], timeoutMs: SETTLE_TIMEOUT_MS });
-  return { ...end, writtenAt: Number(stdout) };
-};
+const readOwnEnd = async (node: EngineNode): Promise<LogEnd> => ({ ...(await readLogEnd(node)), writtenAt: await timeOf(node, LAYOUT.closed) });
 
 const leadOver = (own: LogEnd, theirs: LogEnd, state: ReplicationState): number => {
   const lead = leadOf(theirs.text, own.text);

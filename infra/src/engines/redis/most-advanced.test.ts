@@ -1,5 +1,5 @@
 import { describe, expect, it } from '@jest/globals';
-import { leadOf } from './log-end.js';
+import { leadOf } from './most-advanced.js';
 
 const command = (...words: string[]): string => `*${words.length}\r\n${words.map((word) => `$${word.length}\r\n${word}\r\n`).join('')}`;
 const logOf = (first: number, last: number): string => Array.from({ length: last - first + 1 }, (_, at) => command('SET', `key:${first + at}`, 'x')).join('');
