@@ -316,10 +316,7 @@ export const fakeEngine = (world: FakeWorld): ReplicatedEngine => {
       endSessions: (node) => call(`end sessions on ${node.name}`),
     },
     tablesLostBySwitchover: async () => world.localTables,
-    prepareSwitchover: async (primary) => {
-      await call('prepare');
-      of(primary);
-    },
+    prepareSwitchover: (primary) => call('prepare').then(() => void of(primary)),
     fence: async (node) => {
       await stop(node);
       return '0/42';
