@@ -32,6 +32,8 @@ export interface FakeServer {
   state: 'installed' | 'running' | 'stopped';
   role: 'primary' | 'replica';
   isAhead?: true;
+  /** It has not been connected since its start, and its data cannot be compared. */
+  isRestarted?: true;
   wrongTables?: string[];
   hasData: boolean;
   /** How it became a replica again; a repeated call answers the same. */
@@ -314,10 +316,7 @@ export const fakeEngine = (world: FakeWorld): ReplicatedEngine => {
       endSessions: (node) => call(`end sessions on ${node.name}`),
     },
     tablesLostBySwitchover: async () => world.localTables,
-    prepareSwitchover: async (primary) => {
-      await call('prepare');
-      of(primary);
-    },
+    prepareSwitchover: (primary) => call('prepare').then(() => void of(primary)),
     fence: async (node) => {
       await stop(node);
       return '0/42';
@@ -325,6 +324,7 @@ export const fakeEngine = (world: FakeWorld): ReplicatedEngine => {
     unfence: start,
     stopCleanly: stop,
     hasMore: async (node) => of(node).isAhead === true,
+    findRival: async (nodes) => nodes.slice(1).find((node) => of(node).isRestarted)?.name,
     findDivergence: async (node, primary) => (of(node).upstream === primary.name ? undefined : { problem: 'it does not follow', needsCopy: false }),
     compareRows: async (node) => ({ different: of(node).wrongTables ?? [], skipped: [] }),
     setConfirming: (node, confirms) => call(`confirming ${node.name} ${confirms}`),
