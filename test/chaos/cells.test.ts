@@ -7,7 +7,7 @@ const failures = failureCells().map(failureName);
 const sceneOf = (name: string): string => name.split('/').slice(0, 3).join('/');
 
 describe('the kill matrix', () => {
-  it('has a cell for the worker at every step of the scenes' operations, and each cell once', () => {
+  it('has a cell for the worker at every step of the operations in the scenes, and each cell once', () => {
     expect(new Set(kills).size).toBe(kills.length);
     expect(kills).toContain('postgresql/primary-replica/local/promote-node/fence-primary/worker');
     expect(kills).toContain('postgresql/primary-replica/local/deploy-cluster/join-replicas/event-store');
