@@ -4,7 +4,7 @@ import { adoptParameters } from './node.activities.js';
 import { cancellationSignal, forAll, onEach, showProgress, untilContent } from './lib/poll.js';
 import { isLost, whilePrimaryLives } from './lib/lost-node.js';
 import { ConditionNotMet } from './lib/failures.js';
-import { claimedNode, engineNode, engineNodes, isGone, memberOf, type ClusterAccess, type OpenCluster } from './lib/cluster-access.js';
+import { claimedNode, engineNode, engineNodes, isGone, memberOf, nodesInReach, type ClusterAccess, type OpenCluster } from './lib/cluster-access.js';
 
 /** Six times the default reconnect interval of a PostgreSQL replica (5 s). */
 const VERIFY_LIMITS = { timeoutMs: 30_000, intervalMs: 250 };
@@ -89,16 +89,22 @@ export class ReplicationActivities implements Replication {
     await (before === undefined ? whilePrimaryLives(open, primaryId, credentials, verify) : verify());
   }
 
-  async repointReplicas(context: StepContext, upstreamId: string, replicaIds: readonly string[]): Promise<void> {
+  async repointReplicas(context: StepContext, upstreamId: string, replicaIds: readonly string[]): Promise<{ leftOutIds?: readonly string[]; notice?: string }> {
     const open = await this.clusters.open(context);
     const credentials = await this.clusters.credentials(context);
+    // Waiting for one replica would keep the others, and the former primary, from confirming commits.
+    const replicas = await nodesInReach(open, replicaIds.filter((id) => memberOf(open.cluster, id).status !== 'fenced'));
     await whilePrimaryLives(open, upstreamId, credentials, async () => {
-      const [upstream, replicas] = await Promise.all([engineNode(open, upstreamId), engineNodes(open, replicaIds)]);
+      const upstream = await engineNode(open, upstreamId);
       await onEach(replicas, async (node) => {
         await node.machine.assertFencingToken();
         await open.engine.followUpstream(node, upstream, credentials);
       });
     });
+    const leftOut = replicaIds.map((id) => memberOf(open.cluster, id)).filter(({ name }) => !replicas.some((node) => node.name === name));
+    if (leftOut.length === 0) return {};
+    const notice = `Left out, because fenced or on a machine that does not answer: ${leftOut.map(({ name }) => name).join(', ')}. A repair attaches such a node; if it is gone for good, remove it with --lost.`;
+    return { leftOutIds: leftOut.map(({ id }) => id), notice };
   }
 
   async rejoinAsReplica(context: StepContext, nodeId: string, upstreamId: string): Promise<{ notice?: string }> {

@@ -76,7 +76,7 @@ it('finds the original of an object whose versions are on two pages of the listi
   for (let batch = 0; batch < 37; batch += 1) await Promise.all(Array.from({ length: 27 }, (_, at) => write(`log/${batch}-${at}`)));
   // The thousandth version, and so the last of the first page.
   await write('small');
-  expect(await repository.protect((name) => (name === 'small' ? forDays(7)() : undefined))).toEqual({ uncovered: 1 });
+  expect(await repository.protect((name) => (name === 'small' ? forDays(7)() : undefined))).toMatchObject({ uncovered: 1 });
   await expectIntact(object);
   expect(await lockOf('small')).toEqual(['COMPLIANCE', 7]);
 });

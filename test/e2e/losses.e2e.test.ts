@@ -52,6 +52,9 @@ describe('what is lost', () => {
     const report = await writer.stop();
     if (replication === 'sync') expect(report.missingIds).toEqual([]);
     console.log(`${engine}: longest gap ${report.longestGapMs} ms, ${report.missingIds.length} of ${report.acknowledgedCount} acknowledged writes lost (${replication}).`);
+    // A switchover does not wait for the lost node.
+    const spare = (await readCluster(stack, name)).nodes.find(({ role, status }) => role === 'replica' && status === 'active') as ClusterNode;
+    await stack.succeeded(await stack.api.accepted('POST', `/clusters/${name}/nodes/${spare.name}/promote`, { confirm: spare.name }));
     await stack.succeeded(await stack.api.accepted('DELETE', `/clusters/${name}/nodes/${old.name}`, { confirm: old.name, lost: true }));
     await stack.succeeded(await stack.api.accepted('POST', `/clusters/${name}/nodes`, {}));
     await serversSayWhatFactsSay(stack, name);

@@ -126,6 +126,7 @@ describe(`a sharded cluster of ${ENGINE}`, () => {
     const failover = await eventually('a failover has ended', 120_000, async () =>
       Object.values((await readCluster(stack, NAME)).operations).find(({ id, kind, outcome }) => kind === 'fail-over-cluster' && outcome !== undefined && !(id in before.operations)));
     await startPrimary();
+    expect(await stack.ended(failover.id, 60_000)).toBe('failed');
     expect((await stack.api.get(`/operations/${failover.id}`)).body['problem']).toMatchObject({ code: 'data-at-risk' });
     await eventually('the shard is whole again', 120_000, async () => {
       const { body } = await stack.api.get(`/clusters/${NAME}`);

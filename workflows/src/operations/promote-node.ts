@@ -124,15 +124,16 @@ export const switchOver = ({ cluster, input, node: candidate, step, forwardStep 
       await record({ type: 'NodePromoted', nodeId: candidate.id, demotedId: old.id });
     },
   });
-  if (others.length > 0) {
-    forwardStep('repoint-replicas', {
-      title: `Let ${others.map(({ name }) => name).join(', ')} follow ${candidate.name}.`,
-      nodes: [candidate, ...others],
-      deadline: '5m',
-      do: ({ engine }) => engine.repointReplicas(candidate.id, otherIds),
-      skippable: true,
-    });
-  }
+  const repointed =
+    others.length === 0
+      ? undefined
+      : forwardStep('repoint-replicas', {
+          title: `Let ${others.map(({ name }) => name).join(', ')} follow ${candidate.name}.`,
+          nodes: [candidate, ...others],
+          deadline: '5m',
+          do: ({ engine }) => engine.repointReplicas(candidate.id, otherIds),
+          skippable: true,
+        });
   forwardStep('rejoin-old-primary', {
     title: `Make ${old.name} a replica of ${candidate.name}.`,
     nodes: [old, candidate],
@@ -148,7 +149,7 @@ export const switchOver = ({ cluster, input, node: candidate, step, forwardStep 
     do: async ({ engine, patched }) => {
       // If the old primary failed to rejoin, commits must not wait for it.
       if (cluster.replication === 'sync' && patched('switchover-confirmed-by-followers')) await engine.confirmByFollowers(candidate.id);
-      await engine.verifyReplication(candidate.id, [...otherIds, old.id]);
+      await engine.verifyReplication(candidate.id, [...otherIds.filter((id) => repointed?.result?.leftOutIds?.includes(id) !== true), old.id]);
     },
     skippable: true,
   });
