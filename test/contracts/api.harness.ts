@@ -4,7 +4,7 @@ import { SecretNotFound } from '@holdfast/domain';
 import { ApiTokens, type NewToken } from '@holdfast/infra/access';
 import { PostgresEventStore } from '@holdfast/infra/event-store-postgres';
 import { PostgresReadModels } from '@holdfast/infra/read-models';
-import { migrateReadModels, runProjector } from '@holdfast/projector';
+import { runProjector } from '@holdfast/projector';
 import type { OperationWorkflowInput } from '@holdfast/workflows/contracts';
 import { pino } from 'pino';
 import { NO_REPOSITORIES } from '../support/no-repositories.js';
@@ -65,7 +65,7 @@ export class ApiHarness {
   private static async openOn(server: EventStoreServer, store: PostgresEventStore, changes: Partial<ApiDependencies>): Promise<ApiHarness> {
     const tokens = new ApiTokens(store);
     // On a busy machine a server that has just started may take longer than a connection waits.
-    await eventually('the tables are there', SEEN_MS, () => Promise.all([store.migrate(), tokens.migrate(), tokens.migrate(), migrateReadModels(store.pool)]));
+    await eventually('the tables are there', SEEN_MS, () => store.migrate().then(() => true));
     const { token } = await createToken(tokens, { name: 'admin' });
     const started: OperationWorkflowInput[] = [];
     const log: string[] = [];

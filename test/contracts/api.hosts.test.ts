@@ -31,7 +31,6 @@ describe('hosts over the API, on a real sshd', () => {
       },
     });
     secrets = new PostgresSecrets(api.store.pool, randomBytes(32));
-    await secrets.migrate();
   }, 120_000);
   afterAll(async () => {
     await api.close();

@@ -1,6 +1,5 @@
 import { createApi } from '@holdfast/api';
 import { tokenStream } from '@holdfast/domain';
-import { ApiTokens } from '@holdfast/infra/access';
 import { afterAll, beforeAll, describe, expect, it } from '@jest/globals';
 import { ApiHarness, expectProblem } from './api.harness.js';
 
@@ -94,14 +93,6 @@ describe('a token', () => {
     await api.store.pool.query(`update access.api_tokens set created_at = created_at - interval '11 minutes'`);
     await api.newToken();
     expectProblem(await api.post('/tokens', { name: 'repeated' }, key), 409, 'token-shown-once');
-  });
-
-  it('of a time when names were not unique keeps working, under a name of its own', async () => {
-    const [older, newer] = [await api.newToken({ name: 'twin' }), await api.newToken({ name: 'twin-2' })];
-    await api.store.pool.query(`drop index access.api_tokens_actor; update access.api_tokens set actor = 'token:twin' where actor = 'token:twin-2'`);
-    await Promise.all([new ApiTokens(api.store).migrate(), new ApiTokens(api.store).migrate()]);
-    expect([await api.tokens.find(older.id), await api.tokens.find(newer.id)]).toMatchObject([{ name: 'twin' }, { name: `twin-${newer.id}` }]);
-    expect(await status(newer)).toBe(200);
   });
 });
 

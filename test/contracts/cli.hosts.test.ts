@@ -44,7 +44,6 @@ describe('hosts on the command line, over the real API and a real sshd', () => {
       supplies: { ssh: async (ports) => provider.supply(await freePorts(ports.length)) },
     });
     secrets = new PostgresSecrets(api.store.pool, randomBytes(32));
-    await secrets.migrate();
     provider = new SshProvider({ registry: new EventStoreHostRegistry(api.store, secrets, { actor: 'test', correlationId: 'test' }), limits: LIMITS });
     await api.app.listen(0, '127.0.0.1');
     url = await api.app.getUrl();

@@ -5,7 +5,7 @@ import { clusterStream, nextNodes, operationStream, type ClusterEvent, type NewF
 import { planOperation } from '@holdfast/workflows/operations';
 import { PostgresEventStore } from '@holdfast/infra/event-store-postgres';
 import { PostgresReadModels, READ_MODEL_NAMES } from '@holdfast/infra/read-models';
-import { advance, migrateReadModels, PROJECTIONS, rebuildProjections, runProjector, type Projection } from '@holdfast/projector';
+import { advance, PROJECTIONS, rebuildProjections, runProjector, type Projection } from '@holdfast/projector';
 import { startEventStoreServer, type EventStoreServer } from '../support/event-store-server.js';
 
 const toFact = (event: ClusterEvent | OperationEvent, correlationId: string): NewFact => ({
@@ -115,7 +115,6 @@ describe('read models', () => {
     store = PostgresEventStore.connect(server.url);
     readModels = new PostgresReadModels(store.pool);
     await store.migrate();
-    await Promise.all([migrateReadModels(store.pool), migrateReadModels(store.pool)]);
   }, 120_000);
   afterAll(async () => {
     await store.close();

@@ -5,8 +5,8 @@ import { dirname, join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it } from '@jest/globals';
 import type { Pool } from 'pg';
 import { SecretNotFound } from '@holdfast/domain';
-import { ApiTokens } from '@holdfast/infra/access';
-import { createPool, PostgresEventStore } from '@holdfast/infra/event-store-postgres';
+import { migrate } from '@holdfast/infra/migrations';
+import { createPool } from '@holdfast/infra/event-store-postgres';
 import { PostgresSecrets, SecretsKeyReplaced } from '@holdfast/infra/secrets';
 import { checkPayloadKeys, PayloadKeyMissing } from '@holdfast/infra/temporal';
 import { startEventStoreServer, type EventStoreServer } from '../support/event-store-server.js';
@@ -21,30 +21,12 @@ describe('secrets on PostgreSQL', () => {
     server = await startEventStoreServer();
     pool = createPool(server.url);
     secrets = new PostgresSecrets(pool, key);
-    await Promise.all([secrets.migrate(), secrets.migrate()]);
+    await migrate(pool);
   }, 60_000);
   afterAll(async () => {
     await pool.end();
     await server.stop();
   });
-
-  it.each(['secrets.secrets', 'access.api_tokens'])('lets a process start while a backup reads %s', async (table) => {
-    const store = PostgresEventStore.connect(server.url);
-    const start = async (): Promise<void> => {
-      for (const part of [store, secrets, new ApiTokens(store)]) await part.migrate();
-    };
-    await start();
-    const backup = await pool.connect();
-    try {
-      // The lock that pg_dump takes. A start that waits for it outlasts this session, and the commit fails.
-      await backup.on('error', () => undefined).query(`begin; set local idle_in_transaction_session_timeout = '20s'; lock table ${table} in access share mode`);
-      await start();
-      await expect(backup.query('commit')).resolves.toMatchObject({ command: 'COMMIT' });
-    } finally {
-      backup.release(true);
-      await store.close();
-    }
-  }, 60_000);
 
   it('lets no process start that lacks the key of payloads in use, and tells what to copy', async () => {
     const folder = mkdtempSync(join(tmpdir(), 'holdfast-keys-'));
@@ -134,13 +116,6 @@ describe('secrets on PostgreSQL', () => {
     await secrets.put(reference, 'brought');
     await secrets.activateNext(reference);
     expect(await secrets.get(reference)).toBe('brought');
-  });
-
-  it('adds the next value to a table of the version before', async () => {
-    await pool.query('alter table secrets.secrets drop column next_wrapped_key, drop column next_ciphertext');
-    await Promise.all([secrets.migrate(), secrets.migrate()]);
-    const current = await secrets.ensure('cluster/g/application');
-    expect(await secrets.prepareNext('cluster/g/application')).not.toBe(current);
   });
 
   it.each([

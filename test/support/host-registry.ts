@@ -30,7 +30,6 @@ export const startRegistry = async (): Promise<TestRegistry> => {
   await store.migrate();
   const key = randomBytes(32);
   const secrets = new PostgresSecrets(pool, key);
-  await secrets.migrate();
   const ledger = new HostLedger(store);
   const registry = new EventStoreHostRegistry(store, secrets, META);
   const stranger = new EventStoreHostRegistry(store, { ...secretsOf(secrets), ensure: async () => 'another installation' }, META);

@@ -56,37 +56,8 @@ const ID_BYTES = 8;
 const SECRET_BYTES = 32;
 /** How long a repeated request returns the same secret. */
 const REPEATABLE_MINUTES = 10;
-/** Any fixed number: processes that start at once create the table one after the other. */
-const SCHEMA_LOCK = 0x68666163;
 
-/**
- * Names became unique later than the table: of several tokens with one name all but the oldest get their id appended.
- * `repeat_salt` and the creator's token together give the secret again; it is cleared after REPEATABLE_MINUTES.
- */
-const SCHEMA = `
-  create schema if not exists access;
-  create table if not exists access.api_tokens (
-    id text primary key,
-    actor text not null check (actor <> ''),
-    hash bytea not null check (octet_length(hash) = 32),
-    permissions text[],
-    created_at timestamptz not null default now(),
-    expires_at timestamptz,
-    revoked_at timestamptz
-  );
-  -- Even an ALTER that changes nothing would wait for a backup of the control plane, and block all readers meanwhile.
-  do $$ begin
-    if not exists (select from pg_attribute where attrelid = 'access.api_tokens'::regclass and attname = 'repeat_salt') then
-      alter table access.api_tokens
-        add column if not exists created_by text,
-        add column if not exists content_hash text,
-        add column if not exists repeat_salt bytea;
-    end if;
-  end $$;
-  update access.api_tokens newer set actor = actor || '-' || id
-    where exists (select 1 from access.api_tokens older where older.actor = newer.actor and (older.created_at, older.id) < (newer.created_at, newer.id));
-  create unique index if not exists api_tokens_actor on access.api_tokens (actor);`;
-
+/** `repeat_salt` and the creator's token together give the secret again, so it is cleared after REPEATABLE_MINUTES. */
 const FORGET_SALTS = `update access.api_tokens set repeat_salt = null where repeat_salt is not null and created_at < now() - interval '${REPEATABLE_MINUTES} minutes'`;
 
 /**
@@ -95,16 +66,6 @@ const FORGET_SALTS = `update access.api_tokens set repeat_salt = null where repe
  */
 export class ApiTokens {
   constructor(private readonly database: TokenDatabase) {}
-
-  /** Creates the table if it does not exist. The event store must have its tables already. */
-  async migrate(): Promise<void> {
-    await this.database
-      .transaction(async (client) => {
-        await client.query('select pg_advisory_xact_lock($1)', [SCHEMA_LOCK]);
-        await client.query(SCHEMA);
-      })
-      .catch(rethrow);
-  }
 
   /** Returns the token, which is not stored. */
   async create({ name, permissions, expiresAt }: NewToken, meta: FactMetadata, request?: RepeatableRequest): Promise<TokenCreation> {

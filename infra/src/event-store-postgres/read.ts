@@ -140,7 +140,7 @@ export const readStream = async (pool: Pool, upcasters: Upcasters, stream: strin
 };
 
 /** The condition of the index `operation_bounds`. */
-export const IS_OPERATION_BOUND = "type in ('OperationAccepted', 'OperationSucceeded', 'OperationFailed', 'OperationCancelled', 'OperationUndone')";
+const IS_OPERATION_BOUND = "type in ('OperationAccepted', 'OperationSucceeded', 'OperationFailed', 'OperationCancelled', 'OperationUndone')";
 const READ_OPERATION_BOUNDS = {
   name: 'read-operation-bounds',
   text: `select ${COLUMNS} from event_store.events where data ->> 'operationId' = $1 and ${IS_OPERATION_BOUND} order by events.tx, events.global_position`,

@@ -236,7 +236,7 @@ export const LIVE_SCHEMA = 'read_models';
 export const READ_MODEL_NAMES = ['clusters', 'nodes', 'operations', 'audit'] as const;
 export type ReadModelName = (typeof READ_MODEL_NAMES)[number];
 
-/** Increment when the tables or the meaning of a column change. Tables of another version are rebuilt from the facts. */
+/** Increment when the tables or the meaning of a column change. Tables of an older version are rebuilt from the facts. */
 export const READ_MODELS_VERSION = 2;
 
 /** The lock under which processes that start at the same time make the tables. Any fixed number. */
@@ -271,7 +271,7 @@ export const createTables = (schema: string): string => `
   insert into ${schema}.checkpoints (name, position) values ${READ_MODEL_NAMES.map((name) => `('${name}', '')`).join(', ')};
 `;
 
-/** Creates the live tables if they do not exist. Safe to call from several processes at once. */
+/** Creates the live tables if they do not exist. Part of `migrate`, which is what processes call. */
 export const migrateReadModels = async (pool: Pool): Promise<void> => {
   const client = await pool.connect();
   try {
@@ -287,11 +287,11 @@ export const migrateReadModels = async (pool: Pool): Promise<void> => {
   }
 };
 
-/** Whether the live tables were made by another version of this program. */
-export const areReadModelsOutdated = async (pool: Pick<Pool, 'query'>): Promise<boolean> => {
-  if (!(await exists(pool, 'generation'))) return true;
+/** The version of the live tables; 0 if they are from before there were versions. */
+export const readModelsVersion = async (pool: Pick<Pool, 'query'>): Promise<number> => {
+  if (!(await exists(pool, 'generation'))) return 0;
   const { rows } = await pool.query<{ version: number }>(`select version from ${LIVE_SCHEMA}.generation`);
-  return rows[0]?.version !== READ_MODELS_VERSION;
+  return rows[0]?.version ?? 0;
 };
 
 const exists = async (database: Pick<Pool, 'query'>, table: string): Promise<boolean> => {

@@ -4,18 +4,6 @@ import type { Pool, PoolClient } from 'pg';
 
 export { KeyFileError, loadOrCreateKeyFile } from '../configuration/index.js';
 
-const SCHEMA = `
-  create schema if not exists secrets;
-  create table if not exists secrets.secrets (
-    reference text primary key, key_id text not null, version int not null, wrapped_key bytea not null, ciphertext bytea not null,
-    created_at timestamptz not null default now());
-  -- Even an ALTER that changes nothing would wait for a backup of the control plane, and block all readers meanwhile.
-  do $$ begin
-    if not exists (select from pg_attribute where attrelid = 'secrets.secrets'::regclass and attname = 'next_ciphertext') then
-      alter table secrets.secrets add column if not exists next_wrapped_key bytea, add column if not exists next_ciphertext bytea;
-    end if;
-  end $$;`;
-
 /** The key file is not the one with which the secrets in the database were sealed. */
 export class SecretsKeyReplaced extends Error {
   override readonly name = 'SecretsKeyReplaced';
@@ -37,11 +25,6 @@ export class PostgresSecrets implements Secrets {
     private readonly pool: Pool,
     private readonly installationKey: Buffer,
   ) {}
-
-  async migrate(): Promise<void> {
-    // The lock keeps two starting processes from creating the schema at the same time.
-    await this.pool.query(`begin; select pg_advisory_xact_lock(7400002); ${SCHEMA} commit`);
-  }
 
   async ensure(reference: string, make = async () => generate()): Promise<string> {
     const known = await this.find(reference);

@@ -63,10 +63,7 @@ export const checkPayloadKeys = async (pool: Pool, file: string): Promise<void> 
   const client = await pool.connect();
   let failed = true;
   try {
-    await client.query(`
-      begin; select pg_advisory_xact_lock(${LOCK});
-      create schema if not exists secrets;
-      create table if not exists secrets.payload_keys (ordinal bigint generated always as identity primary key, id text not null unique, at timestamptz not null default now())`);
+    await client.query(`begin; select pg_advisory_xact_lock(${LOCK})`);
     const { rows } = await client.query<{ id: string }>('select id from secrets.payload_keys order by ordinal desc limit 1');
     const [newest] = rows;
     if (newest !== undefined && !byId.has(newest.id)) {

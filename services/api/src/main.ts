@@ -6,6 +6,7 @@ import { ApiTokens } from '@holdfast/infra/access';
 import { readConfiguration, refuseWhileRecovering, type Configuration } from '@holdfast/infra/configuration';
 import { PostgresEventStore } from '@holdfast/infra/event-store-postgres';
 import { EventStoreHostRegistry } from '@holdfast/infra/hosts';
+import { DatabaseTooNew } from '@holdfast/infra/migrations';
 import { SshHosts, SshProvider } from '@holdfast/infra/providers/ssh';
 import { PostgresBackupReadings, PostgresReadModels } from '@holdfast/infra/read-models';
 import { createBackupRepositories } from '@holdfast/infra/repositories';
@@ -45,7 +46,7 @@ const stopping = new AbortController();
 for (const signal of ['SIGTERM', 'SIGINT'] as const) process.once(signal, () => stopping.abort());
 
 // The API listens at once; /readyz reports what it waits for.
-const tables = makeTables(dependencies, logger, stopping.signal);
+const tables = makeTables(logger, stopping.signal);
 await app.listen({ host: configuration.api.host, port: configuration.api.port });
 if (!stopping.signal.aborted) await new Promise((resolve) => stopping.signal.addEventListener('abort', resolve, { once: true }));
 logger.info('The API stops.');
@@ -78,16 +79,15 @@ function dependenciesOf({ keys, tools, home, backupsDirectory, temporal: { ui } 
 }
 
 /** Creates the tables that this process uses; retries until the database is available. */
-async function makeTables({ tokens }: ApiDependencies, log: Logger, signal: AbortSignal): Promise<void> {
+async function makeTables(log: Logger, signal: AbortSignal): Promise<void> {
   while (!signal.aborted) {
     try {
       await store.migrate();
-      await Promise.all([tokens.migrate(), secrets.migrate()]);
       await checkPayloadKeys(store.pool, configuration.keys.codec);
       return;
     } catch (error) {
-      if (error instanceof PayloadKeyMissing) {
-        // Keys are read only at startup, so retrying cannot help.
+      if (error instanceof PayloadKeyMissing || error instanceof DatabaseTooNew) {
+        // Only another key file or another program can help.
         log.fatal(error.message);
         process.exit(1);
       }

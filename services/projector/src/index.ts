@@ -1,4 +1,3 @@
-export { migrateReadModels } from '@holdfast/infra/read-models';
 export type { Projection } from './projection.js';
 export { rebuildProjections, runProjector, type RebuildResult } from './projector.js';
 export { advance } from './projection.js';

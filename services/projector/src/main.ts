@@ -3,7 +3,7 @@ import { fileURLToPath } from 'node:url';
 import { pino } from 'pino';
 import { readConfiguration } from '@holdfast/infra/configuration';
 import { createPool, PostgresEventStore } from '@holdfast/infra/event-store-postgres';
-import { migrateReadModels } from '@holdfast/infra/read-models';
+import { DatabaseTooNew, migrate } from '@holdfast/infra/migrations';
 import { rebuildProjections, runProjector } from './projector.js';
 
 /** The projector; with the argument `rebuild` it rebuilds all read models once, and prints what it did as JSON. */
@@ -16,11 +16,15 @@ for (const signal of ['SIGTERM', 'SIGINT'] as const) process.once(signal, () => 
 const pool = createPool(eventStoreUrl, 4);
 const store = PostgresEventStore.connect(eventStoreUrl, { maxConnections: 4 });
 if (process.argv[2] === 'rebuild') {
-  await migrateReadModels(pool);
+  await migrate(pool);
   process.stdout.write(`${JSON.stringify(await rebuildProjections(pool, store))}\n`);
 } else {
   logger.info('projector starts');
-  await runProjector(pool, store, logger, stop.signal);
+  await runProjector(pool, store, logger, stop.signal).catch((error: unknown) => {
+    if (!(error instanceof DatabaseTooNew)) throw error;
+    logger.fatal(error.message);
+    process.exit(1);
+  });
   logger.info('projector stopped');
 }
 await Promise.all([pool.end(), store.close()]);

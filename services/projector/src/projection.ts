@@ -1,7 +1,8 @@
 import type { Pool, PoolClient } from 'pg';
 import { EventStoreUnavailable, type EventStore, type Position, type RecordedFact } from '@holdfast/domain';
+import { DatabaseTooNew } from '@holdfast/infra/migrations';
 import { HOST_UNREACHABLE_CODES } from '@holdfast/infra/networks';
-import { LIVE_SCHEMA, type ReadModelName } from '@holdfast/infra/read-models';
+import { LIVE_SCHEMA, READ_MODELS_VERSION, type ReadModelName } from '@holdfast/infra/read-models';
 
 /** One read model: how facts change its tables. Runs in the transaction that also moves its checkpoint. */
 export interface Projection {
@@ -28,6 +29,8 @@ const LOCK_WAIT_MS = 1_000;
 interface Checkpoint {
   position: Position;
   problem: string | null;
+  /** Of the tables, which a newer projector may have replaced while this one runs. */
+  version: number;
 }
 
 /**
@@ -55,9 +58,11 @@ const applyBatch = async (pool: Pool, store: EventStore, projection: Projection,
   let broken = false;
   try {
     await client.query(`begin; set local lock_timeout = ${LOCK_WAIT_MS}`);
-    const { rows } = await client.query<Checkpoint>(`select position, problem from ${schema}.checkpoints where name = $1 for update skip locked`, [
-      projection.name,
-    ]);
+    const { rows } = await client.query<Checkpoint>(
+      `select position, problem, (select version from ${schema}.generation) from ${schema}.checkpoints where name = $1 for update skip locked`,
+      [projection.name],
+    );
+    refuseNewer(rows[0]?.version ?? 0);
     const progress = await applyAfter(client, store, projection, schema, rows[0], limit);
     await client.query('commit');
     return progress;
@@ -68,6 +73,15 @@ const applyBatch = async (pool: Pool, store: EventStore, projection: Projection,
   } finally {
     client.release(broken);
   }
+};
+
+/** Throws DatabaseTooNew for read models that a newer program has built. */
+export const refuseNewer = (version: number): void => {
+  if (version <= READ_MODELS_VERSION) return;
+  throw new DatabaseTooNew(
+    `A newer Holdfast has built the read models of version ${version}; this one knows ${READ_MODELS_VERSION}. ` +
+      'Start the newer Holdfast, or stop it everywhere and rebuild the read models with this one: ./holdfast projections rebuild',
+  );
 };
 
 const rollBack = async (client: PoolClient): Promise<boolean> => {

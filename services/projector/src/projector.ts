@@ -1,10 +1,11 @@
 import { setTimeout as delay } from 'node:timers/promises';
 import { POSITION_START, type EventStore } from '@holdfast/domain';
 import { whileLocked } from '@holdfast/infra/event-store-postgres';
-import { areReadModelsOutdated, createTables, LIVE_SCHEMA, migrateReadModels } from '@holdfast/infra/read-models';
+import { DatabaseTooNew, migrate } from '@holdfast/infra/migrations';
+import { createTables, LIVE_SCHEMA, READ_MODELS_VERSION, readModelsVersion } from '@holdfast/infra/read-models';
 import type { Pool } from 'pg';
 import type { Logger } from 'pino';
-import { advance, type Progress, type Projection } from './projection.js';
+import { advance, refuseNewer, type Progress, type Projection } from './projection.js';
 import { PROJECTIONS } from './projections.js';
 
 const RETRY_MS = 500;
@@ -25,8 +26,8 @@ interface Running {
 export const runProjector = async (pool: Pool, store: EventStore, logger: Logger, signal: AbortSignal): Promise<void> => {
   const running = { pool, store, logger, signal };
   await untilDone(running, async () => {
-    await migrateReadModels(pool);
-    if (await rebuildOutdated(pool, store)) logger.info('read models of another version were rebuilt');
+    await migrate(pool);
+    if (await rebuildOutdated(pool, store)) logger.info('read models of an older version were rebuilt');
   });
   const followers = PROJECTIONS.map((projection) => ({ projection, facts: new Notify(signal) }));
   const notifyAll = (): void => followers.forEach(({ facts }) => facts.notify());
@@ -58,12 +59,13 @@ const catchUp = async ({ pool, store, signal }: Running, projection: Projection)
   }
 };
 
-/** Retries while the database is down. Returns undefined if the signal is aborted. */
+/** Retries while the database is down. Returns undefined if the signal is aborted. Throws DatabaseTooNew. */
 const untilDone = async <T>({ logger, signal }: Running, work: () => Promise<T>): Promise<T | undefined> => {
   while (!signal.aborted) {
     try {
       return await work();
     } catch (error) {
+      if (error instanceof DatabaseTooNew) throw error;
       logger.warn({ problem: error instanceof Error ? error.message : String(error) }, 'read models cannot be kept up to date; trying again');
       await delay(RETRY_MS, undefined, { signal }).catch(() => undefined); // Only the signal ends it early.
     }
@@ -126,7 +128,7 @@ export const rebuildProjections = async (pool: Pool, store: EventStore): Promise
 };
 
 /**
- * Rebuilds the read models if the live tables belong to another version, and reports whether they did. This version cannot use those
+ * Rebuilds the read models if the live tables belong to an older version, and reports whether they did. This version cannot use those
  * tables, so a read model that fails is swapped in partly built; the others are complete.
  */
 const rebuildOutdated = async (pool: Pool, store: EventStore): Promise<boolean> => {
@@ -134,6 +136,13 @@ const rebuildOutdated = async (pool: Pool, store: EventStore): Promise<boolean> 
   // Another process may have done it meanwhile.
   await alone(pool, async (lost) => ((await areReadModelsOutdated(pool)) ? new Rebuild(pool, store, lost, 'as-far-as-possible').run() : undefined));
   return true;
+};
+
+/** Throws DatabaseTooNew for newer tables: projectors of two versions would otherwise rebuild them in turn. */
+const areReadModelsOutdated = async (pool: Pool): Promise<boolean> => {
+  const version = await readModelsVersion(pool);
+  refuseNewer(version);
+  return version < READ_MODELS_VERSION;
 };
 
 const alone = async (pool: Pool, work: (lost: AbortSignal) => Promise<void>): Promise<void> => {

@@ -6,22 +6,6 @@ import {
 import type { OperationEnd, OperationWorkflowInput } from '@holdfast/workflows/contracts';
 import type { Pool, PoolClient } from 'pg';
 
-/** Advisory lock key of this schema's creation: "disp" in ASCII. */
-const SCHEMA_LOCK = 0x64697370;
-
-const SCHEMA = `
-  create schema if not exists dispatcher;
-  create table if not exists dispatcher.checkpoint (
-    id smallint primary key check (id = 1),
-    position text not null
-  );
-  create table if not exists dispatcher.dispatched_operations (
-    operation_id text primary key,
-    cluster_id text not null,
-    accepted_at text not null,
-    state text not null check (state in ('accepted', 'started'))
-  );`;
-
 /** An operation that has not ended; `started` once Temporal has taken its workflow. */
 export interface OpenOperation {
   readonly operationId: string;
@@ -31,13 +15,6 @@ export interface OpenOperation {
 /** Tracks open operations in the event store's database. The rows and the checkpoint are updated in one transaction. */
 export class DispatchTable {
   constructor(private readonly pool: Pool) {}
-
-  async migrate(): Promise<void> {
-    await this.inTransaction(async (client) => {
-      await client.query('select pg_advisory_xact_lock($1)', [SCHEMA_LOCK]);
-      await client.query(SCHEMA);
-    });
-  }
 
   async checkpoint(): Promise<Position> {
     const { rows } = await this.pool.query<{ position: string }>('select position from dispatcher.checkpoint');

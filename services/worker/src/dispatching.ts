@@ -33,11 +33,6 @@ export class Dispatching {
     this.table = new DispatchTable(parts.store.pool);
   }
 
-  /** Creates the tables if they do not exist. */
-  async migrate(): Promise<void> {
-    await this.table.migrate();
-  }
-
   /** Runs until the signal is aborted. */
   async run(signal: AbortSignal): Promise<void> {
     const { store, logger } = this.parts;

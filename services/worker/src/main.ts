@@ -1,8 +1,9 @@
 import { dirname, join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { readConfiguration, refuseWhileRecovering } from '@holdfast/infra/configuration';
+import { DatabaseTooNew } from '@holdfast/infra/migrations';
 import { notifiersFor } from '@holdfast/infra/notifiers';
-import { NodeReadings, PostgresBackupReadings } from '@holdfast/infra/read-models';
+import { NodeReadings } from '@holdfast/infra/read-models';
 import { checkPayloadKeys, PayloadKeyMissing } from '@holdfast/infra/temporal';
 import { pino } from 'pino';
 import { keepBackups } from './backup-keeper.js';
@@ -28,9 +29,9 @@ const { store, secrets, client, dataConverter, ports, activities, providers, wor
 const stopping = new AbortController();
 for (const signal of ['SIGTERM', 'SIGINT'] as const) process.once(signal, () => stopping.abort());
 
-/** Exits instead of retrying, since keys are read only at startup. */
-const endWithoutKey = (error: unknown): never => {
-  if (!(error instanceof PayloadKeyMissing)) throw error;
+/** Exits instead of retrying, since only another key file or another program can help. */
+const exitIfPermanent = (error: unknown): never => {
+  if (!(error instanceof PayloadKeyMissing || error instanceof DatabaseTooNew)) throw error;
   logger.fatal(error.message);
   process.exit(1);
 };
@@ -42,9 +43,7 @@ const watcher = new Watcher({ store, secrets, operations, direct, readings: new 
 const ready = new AbortController();
 // The event store may start after the worker. Wait until its tables exist.
 await repeat({ name: 'Making the tables', intervalMs: SCHEMA_RETRY_MS, signal: AbortSignal.any([stopping.signal, ready.signal]), logger }, async () => {
-  await store.migrate();
-  await Promise.all([secrets.migrate(), dispatching.migrate(), new PostgresBackupReadings(store.pool).migrate()]);
-  await checkPayloadKeys(store.pool, configuration.keys.codec).catch(endWithoutKey);
+  await store.migrate().then(() => checkPayloadKeys(store.pool, configuration.keys.codec)).catch(exitIfPermanent);
   ready.abort();
 });
 

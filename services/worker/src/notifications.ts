@@ -12,10 +12,6 @@ const RETRY_MS_MAX = 5 * 60_000;
 /** Older notifications are dropped, so that one which is always refused does not block its channel for ever. */
 const AGE_MS_MAX = 24 * 60 * 60_000;
 
-const SCHEMA = `
-  create schema if not exists notifications;
-  create table if not exists notifications.checkpoints (channel text primary key, position text not null);`;
-
 /** Reports the end of operations, and problems with backups, on each channel, in order and at least once. Each channel has its own checkpoint, so one that fails does not delay another. */
 export class Notifications {
   constructor(
@@ -32,7 +28,6 @@ export class Notifications {
     const rhythm = { name: 'Sending notifications', intervalMs: RETRY_MS_MIN, logger };
     await repeat({ ...rhythm, signal }, async () => {
       await whileLocked(store.pool, SENDER_LOCK, async (lost) => {
-        await store.pool.query(SCHEMA);
         const sending = AbortSignal.any([signal, lost]);
         await Promise.all(notifiers.map((notifier) => repeat({ ...rhythm, signal: sending }, () => this.follow(notifier, sending))));
       });

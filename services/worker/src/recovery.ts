@@ -43,9 +43,8 @@ class Recovery {
 
   /** Changes no cluster. */
   async compare(): Promise<{ differences: readonly RecoveryDifference[]; confirmation: string }> {
-    const { store, secrets, providers } = this.wiring;
+    const { store, providers } = this.wiring;
     await store.migrate();
-    await secrets.migrate();
     this.epoch = await readEpoch(store);
     for (const stream of await store.listStreams(CLUSTER_STREAM_PREFIX)) {
       const cluster = (await store.readState(stream, CLUSTER_FOLD))?.state;

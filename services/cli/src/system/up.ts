@@ -152,7 +152,6 @@ export const ensureAdminToken = async ({ env, repository }: StackPlaces): Promis
   try {
     const tokens = new ApiTokens(store);
     await store.migrate();
-    await tokens.migrate();
     if (existsSync(tokenFile) && (await tokens.authenticate(readFileSync(tokenFile, 'utf8').trim())) !== undefined) return 'kept';
     writeSecretFile(tokenFile, `${await createAdministrator(tokens)}\n`);
     return 'made';

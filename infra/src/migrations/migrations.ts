@@ -1,0 +1,138 @@
+/** One change to the tables. Its version is its place in the list, from 1. It runs in one transaction. */
+export interface Migration {
+  /**
+   * Whether a program that does not know this migration must not start after it. False for a new table, an index, or a column
+   * with a default. True when something that the previous release uses is dropped, renamed or changes its meaning.
+   */
+  readonly breaksOlderPrograms: boolean;
+  readonly sql: string;
+}
+
+/** All tables except the read models, which are rebuilt from the facts. Append to this list; never change a released entry. */
+export const MIGRATIONS: readonly Migration[] = [
+  // `tx` is the writing transaction. It tells a reader which facts may still be joined by others of a lower position.
+  {
+    breaksOlderPrograms: false,
+    sql: `
+      create schema if not exists event_store;
+      create table event_store.events (
+        global_position bigint generated always as identity primary key,
+        tx xid8 not null default pg_current_xact_id(),
+        stream text not null,
+        version bigint not null,
+        event_id uuid not null,
+        type text not null,
+        schema_version int not null,
+        data jsonb not null,
+        meta jsonb not null,
+        at timestamptz not null default clock_timestamp(),
+        constraint stream_version unique (stream, version),
+        constraint event_id unique (event_id)
+      );
+      create index events_order on event_store.events (tx, global_position);
+
+      create function event_store.refuse_change() returns trigger language plpgsql as
+        $$ begin raise exception 'Facts are never changed.' using errcode = 'insufficient_privilege'; end $$;
+      create trigger never_changed before update or delete on event_store.events for each row execute function event_store.refuse_change();
+      create trigger never_truncated before truncate on event_store.events execute function event_store.refuse_change();`,
+  },
+  // Snapshots. The condition of `operation_bounds` is IS_OPERATION_BOUND of the event store.
+  {
+    breaksOlderPrograms: false,
+    sql: `
+      create index operation_bounds on event_store.events ((data ->> 'operationId')) where type in ('OperationAccepted', 'OperationSucceeded', 'OperationFailed', 'OperationCancelled', 'OperationUndone');
+      create index stream_beginnings on event_store.events (stream collate "C") where version = 0;
+      create table event_store.stream_states (
+        stream text not null,
+        name text not null,
+        shape int not null,
+        version bigint not null,
+        event_id uuid not null,
+        at timestamptz not null,
+        began_at timestamptz not null,
+        state json not null,
+        primary key (stream, name, shape, version)
+      );`,
+  },
+  // What the watchers say of nodes, and who watches which cluster until when: see infra/src/read-models/node-readings.ts.
+  {
+    breaksOlderPrograms: false,
+    sql: `
+      create schema node_health;
+      create table node_health.watchers (worker text primary key, until timestamptz not null);
+      create table node_health.leases (cluster_id text primary key, worker text not null, until timestamptz not null);
+      create table node_health.readings (
+        node_id text primary key,
+        cluster_id text not null,
+        condition text not null,
+        evidence text not null,
+        since timestamptz not null,
+        announced text not null
+      );
+      create index readings_of_cluster on node_health.readings (cluster_id);`,
+  },
+  // The size of each node's log.
+  {
+    breaksOlderPrograms: false,
+    sql: `
+      alter table node_health.readings add column log_bytes bigint`,
+  },
+  // These tables once had no version, so each may exist already, in any of its earlier forms.
+  // Names of tokens were not always unique: of several tokens with one name, all but the oldest get their id appended.
+  {
+    breaksOlderPrograms: false,
+    sql: `
+      create schema if not exists access;
+      create table if not exists access.api_tokens (
+        id text primary key,
+        actor text not null check (actor <> ''),
+        hash bytea not null check (octet_length(hash) = 32),
+        permissions text[],
+        created_at timestamptz not null default now(),
+        expires_at timestamptz,
+        revoked_at timestamptz
+      );
+      -- Even an ALTER that changes nothing would wait for a backup of the control plane, and block all readers meanwhile.
+      do $$ begin
+        if not exists (select from pg_attribute where attrelid = 'access.api_tokens'::regclass and attname = 'repeat_salt') then
+          alter table access.api_tokens
+            add column if not exists created_by text,
+            add column if not exists content_hash text,
+            add column if not exists repeat_salt bytea;
+        end if;
+      end $$;
+      update access.api_tokens newer set actor = actor || '-' || id
+        where exists (select 1 from access.api_tokens older where older.actor = newer.actor and (older.created_at, older.id) < (newer.created_at, newer.id));
+      create unique index if not exists api_tokens_actor on access.api_tokens (actor);
+
+      create schema if not exists secrets;
+      create table if not exists secrets.secrets (
+        reference text primary key, key_id text not null, version int not null, wrapped_key bytea not null, ciphertext bytea not null,
+        created_at timestamptz not null default now());
+      -- Even an ALTER that changes nothing would wait for a backup of the control plane, and block all readers meanwhile.
+      do $$ begin
+        if not exists (select from pg_attribute where attrelid = 'secrets.secrets'::regclass and attname = 'next_ciphertext') then
+          alter table secrets.secrets add column if not exists next_wrapped_key bytea, add column if not exists next_ciphertext bytea;
+        end if;
+      end $$;
+      create table if not exists secrets.payload_keys (ordinal bigint generated always as identity primary key, id text not null unique, at timestamptz not null default now());
+
+      create schema if not exists backups;
+      create table if not exists backups.readings (cluster_id text primary key, reading jsonb not null);
+
+      create schema if not exists dispatcher;
+      create table if not exists dispatcher.checkpoint (
+        id smallint primary key check (id = 1),
+        position text not null
+      );
+      create table if not exists dispatcher.dispatched_operations (
+        operation_id text primary key,
+        cluster_id text not null,
+        accepted_at text not null,
+        state text not null check (state in ('accepted', 'started'))
+      );
+
+      create schema if not exists notifications;
+      create table if not exists notifications.checkpoints (channel text primary key, position text not null);`,
+  },
+];
