@@ -79,9 +79,9 @@ module.exports = {
     },
     {
       name: 'adapters-apart',
-      comment: 'Adapters do not know each other, so that each can be exchanged; they share only the folders of SHARED_INFRA.',
+      comment: 'Adapters do not know each other, so that each can be exchanged; they share only the folders of SHARED_INFRA. `storage` chooses between the event stores.',
       severity: 'error',
-      from: { path: ADAPTER },
+      from: { path: ADAPTER, pathNot: '^infra/src/storage/' },
       to: { path: '^infra/src/', pathNot: [`^infra/src/$1/`, `^infra/src/(${SHARED_INFRA.join('|')})/`] },
     },
     {

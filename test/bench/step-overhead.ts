@@ -80,7 +80,7 @@ export const stepOverhead: Benchmark = {
       installRuntime(logger);
       const wiring = wire(stack.configuration);
       const stop = new AbortController();
-      await wiring.store.migrate();
+      await wiring.storage.migrate();
       const bundle = { code: readFileSync(workflowBundle(BUNDLE_ENTRY), 'utf8') };
       const { activities, client, dataConverter, workerHost } = wiring;
       const working = runTemporalWorker({ address: stack.configuration.temporal.address, client, activities, bundle, dataConverter, logger, workerHost }, stop.signal);

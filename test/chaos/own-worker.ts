@@ -18,10 +18,10 @@ export class OwnWorker {
     await stack.stopPart('worker');
     const logger = pino({ level: 'silent' });
     installRuntime(logger);
-    const { ports, store, client, dataConverter, providers, workerHost } = wire(stack.configuration);
+    const { ports, storage, store, client, dataConverter, providers, workerHost } = wire(stack.configuration);
     const activities = faults.aroundActivities(createActivities({ ...ports, drivers: faults.around(ports.drivers) }));
     const stopping = new AbortController();
-    const dispatching = new Dispatching({ store, client, providers, logger });
+    const dispatching = new Dispatching({ store, pool: storage.pool, client, providers, logger });
     const running = Promise.all([
       runTemporalWorker({ address: stack.configuration.temporal.address, client, activities, bundle: readWorkflowBundle(stack.configuration.temporal.encrypt), dataConverter, logger, workerHost }, stopping.signal),
       dispatching.run(stopping.signal),

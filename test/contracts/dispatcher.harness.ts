@@ -117,12 +117,12 @@ export class DispatcherScene {
     if (network !== undefined) url.port = String(network.port);
     const store = PostgresEventStore.connect(url.href, { maxConnections: 6 });
     const started = await eventually('tables', WAIT_MS, async () => {
-      const trial = new Dispatching({ store, client, providers: [], logger: pino({ level: 'silent' }) });
+      const trial = new Dispatching({ store, pool: store.pool, client, providers: [], logger: pino({ level: 'silent' }) });
       await trial.migrate();
       return true as const;
     });
     if (!started) throw new Error('The tables were not made.');
-    const run = this.run((signal, logger) => new Dispatching({ store, client, providers: [], logger }).run(signal));
+    const run = this.run((signal, logger) => new Dispatching({ store, pool: store.pool, client, providers: [], logger }).run(signal));
     return {
       log: run.log,
       stop: async () => {

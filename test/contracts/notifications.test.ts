@@ -63,7 +63,7 @@ const runUntil = async (assertions: (log: string) => unknown, aheadMs = 0): Prom
   const notifiers = notifiersOf({ ...ADDRESSES, HOLDFAST_SMTP_URL: `smtp://${hostOf(smtp)}`, HOLDFAST_WEBHOOK_URL: `http://${hostOf(webhook)}/secret-path`, HOLDFAST_WEBHOOK_SECRET: `whsec_${KEY.toString('base64')}` });
   let log = '';
   const stop = new AbortController();
-  const workers = [1, 2].map(() => new Notifications(store, notifiers, { now: () => new Date(Date.now() + aheadMs) }, pino({}, { write: (line) => void (log += line) })).run(stop.signal));
+  const workers = [1, 2].map(() => new Notifications({ store, pool: store.pool }, notifiers, { now: () => new Date(Date.now() + aheadMs) }, pino({}, { write: (line) => void (log += line) })).run(stop.signal));
   try {
     await holdsSoon(async () => void (await assertions(log)));
   } finally {

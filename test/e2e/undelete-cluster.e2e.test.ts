@@ -93,7 +93,7 @@ describe(`a cluster of ${CHOSEN}`, () => {
   it('leaves no object and no key: at once with --no-backup, else after 15 days', async () => {
     await run(stack, `clusters delete ${NAME} --confirm ${NAME} --no-backup --wait`);
     await stack.stopPart('worker');
-    const { ports, store } = wire(stack.configuration);
+    const { ports, storage } = wire(stack.configuration);
     const keptAfter = async (days: number[]): Promise<string[]> => {
       for (const day of days) await new BackupKeeper({ ...ports, clock: { now: () => new Date(Date.now() + day * DAY_MS) } }, firstId, console).look(await readClusterById(stack, firstId));
       return readdirSync(stack.configuration.backupsDirectory).filter((name) => name.startsWith('cl-'));
@@ -101,9 +101,9 @@ describe(`a cluster of ${CHOSEN}`, () => {
     try {
       expect(await keptAfter([31, ...ids(0, 14)])).toEqual([expect.stringContaining(firstId)]);
       expect(await keptAfter([15])).toEqual([]);
-      expect((await store.pool.query(`select reference from secrets.secrets where reference not like 'installation/%'`)).rows).toEqual([]);
+      expect((await storage.pool.query(`select reference from secrets.secrets where reference not like 'installation/%'`)).rows).toEqual([]);
     } finally {
-      await store.close();
+      await storage.close();
     }
   }, LIMIT_MS);
 });

@@ -14,8 +14,10 @@ export interface Configuration {
   /** Programs installed by `./holdfast up`. Absolute. */
   readonly tools: string;
   readonly keys: KeyFiles;
-  /** postgresql:// of the event store and the read models, with its password: never to be logged. */
+  /** Where the facts are, with the password: never to be logged. */
   readonly eventStoreUrl: string;
+  /** postgresql:// of Holdfast's database, which holds everything else, with the password: never to be logged. */
+  readonly databaseUrl: string;
   readonly temporal: { readonly address: string; readonly namespace: string; readonly encrypt: boolean; /** Address of its web UI, where it is known. */ readonly ui?: string };
   readonly api: { readonly host: string; readonly port: number; readonly url: string };
   /** File with the token that the command line uses. */
@@ -62,6 +64,7 @@ export const readConfiguration = (env: NodeJS.ProcessEnv, repository: string): C
   const keys = join(home, 'keys');
   const host = env['HOLDFAST_API_HOST'] ?? '127.0.0.1';
   const apiPort = port('HOLDFAST_API_PORT', env, DEFAULT_PORTS.api);
+  const databaseUrl = externalDatabaseUrl(env) ?? embeddedStoreUrl(home, port('HOLDFAST_EVENT_STORE_PORT', env, DEFAULT_PORTS.eventStore));
   return {
     home,
     installation: existsSync(join(home, 'installation')) ? readFileSync(join(home, 'installation'), 'utf8').trim() : digestOf(home),
@@ -72,7 +75,8 @@ export const readConfiguration = (env: NodeJS.ProcessEnv, repository: string): C
       answerSigning: join(keys, 'answer-signing.key'),
       answerVerifying: join(keys, 'answer-signing.pub'),
     },
-    eventStoreUrl: env['HOLDFAST_EVENT_STORE_URL'] || embeddedStoreUrl(home, port('HOLDFAST_EVENT_STORE_PORT', env, DEFAULT_PORTS.eventStore)),
+    eventStoreUrl: env['HOLDFAST_EVENT_STORE_URL'] || databaseUrl,
+    databaseUrl,
     temporal: {
       address: env['TEMPORAL_ADDRESS'] ?? `127.0.0.1:${port('HOLDFAST_TEMPORAL_PORT', env, DEFAULT_PORTS.temporal)}`,
       namespace: env['TEMPORAL_NAMESPACE'] ?? 'default',
@@ -102,6 +106,15 @@ export const refuseWhileRecovering = (home: string): void => {
 
 /** Folder of the embedded event store; its generated password lies there once it was initialised. */
 export const embeddedStoreDirectory = (home: string): string => join(home, 'event-store');
+
+/** Reports whether a URL of an event store names KurrentDB. Any other names PostgreSQL. */
+export const isKurrentDbUrl = (url: string): boolean => /^esdb(?:\+discover)?:\/\//.test(url);
+
+/** Returns undefined if Holdfast's database is the embedded PostgreSQL. */
+export const externalDatabaseUrl = ({ HOLDFAST_DATABASE_URL: database, HOLDFAST_EVENT_STORE_URL: eventStore }: NodeJS.ProcessEnv): string | undefined => {
+  if (database && isKurrentDbUrl(database)) throw new ConfigurationError('HOLDFAST_DATABASE_URL must name PostgreSQL. KurrentDB goes into HOLDFAST_EVENT_STORE_URL.');
+  return database || (eventStore && !isKurrentDbUrl(eventStore) ? eventStore : undefined);
+};
 
 const embeddedStoreUrl = (home: string, storePort: number): string => {
   const file = join(embeddedStoreDirectory(home), 'password');

@@ -3,7 +3,7 @@ import cors from '@fastify/cors';
 import helmet from '@fastify/helmet';
 import rateLimit from '@fastify/rate-limit';
 import { ApiTokens } from '@holdfast/infra/access';
-import { PostgresEventStore } from '@holdfast/infra/event-store-postgres';
+import { openStorage } from '@holdfast/infra/storage';
 import { PostgresReadModels } from '@holdfast/infra/read-models';
 import { Global, Module, type DynamicModule, type LoggerService, type Type } from '@nestjs/common';
 import { NestFactory } from '@nestjs/core';
@@ -258,12 +258,12 @@ const simplify = (schema: Record<string, unknown>, io: 'input' | 'output'): void
 
 /** The OpenAPI document, made without a database: adapters connect at their first call, and none is made. */
 export const describeApi = async (): Promise<OpenAPIObject> => {
-  const store = PostgresEventStore.connect('postgresql://127.0.0.1/nowhere');
+  const storage = openStorage({ eventStoreUrl: 'postgresql://127.0.0.1/nowhere', databaseUrl: 'postgresql://127.0.0.1/nowhere' });
   const nothing = (): Promise<never> => Promise.reject(new Error('This API is only described.'));
   const app = await createApi({
-    store,
-    readModels: new PostgresReadModels(store.pool),
-    tokens: new ApiTokens(store),
+    store: storage.store,
+    readModels: new PostgresReadModels(storage.pool),
+    tokens: new ApiTokens(storage),
     secrets: { get: nothing, put: nothing, ensure: nothing },
     backups: {} as ApiDependencies['backups'],
     versionSources: {},
@@ -277,6 +277,6 @@ export const describeApi = async (): Promise<OpenAPIObject> => {
     return buildDocument(app);
   } finally {
     await app.close();
-    await store.close();
+    await storage.close();
   }
 };

@@ -4,12 +4,12 @@ import { setTimeout as delay } from 'node:timers/promises';
 import { pino, type Logger } from 'pino';
 import { ApiTokens } from '@holdfast/infra/access';
 import { readConfiguration, refuseWhileRecovering, type Configuration } from '@holdfast/infra/configuration';
-import { PostgresEventStore } from '@holdfast/infra/event-store-postgres';
 import { EventStoreHostRegistry } from '@holdfast/infra/hosts';
 import { SshHosts, SshProvider } from '@holdfast/infra/providers/ssh';
 import { PostgresBackupReadings, PostgresReadModels } from '@holdfast/infra/read-models';
 import { createBackupRepositories } from '@holdfast/infra/repositories';
 import { loadOrCreateKeyFile, PostgresSecrets } from '@holdfast/infra/secrets';
+import { openStorage } from '@holdfast/infra/storage';
 import { checkPayloadKeys, CodecEndpoint, connectTemporal, createDataConverter, EncryptionCodec, loadOrCreateCodecKeys, loadOrCreateSigningKeys, PayloadKeyMissing } from '@holdfast/infra/temporal';
 import { DockerProvider } from '@holdfast/infra/providers/docker';
 import { listSoftware } from '@holdfast/infra/toolchain';
@@ -29,13 +29,14 @@ const logger = pino({ name: 'api', redact: ['req.headers.authorization', 'header
 const configuration = readConfiguration(process.env, repository);
 refuseWhileRecovering(configuration.home);
 
-const store = PostgresEventStore.connect(configuration.eventStoreUrl, { maxConnections: DATABASE_CONNECTIONS, queryTimeoutMs: DATABASE_TIMEOUT_MS });
+const storage = openStorage(configuration, { maxConnections: DATABASE_CONNECTIONS, queryTimeoutMs: DATABASE_TIMEOUT_MS });
+const { store, pool } = storage;
 const temporal = connectTemporal({
   address: configuration.temporal.address,
   namespace: configuration.temporal.namespace,
   dataConverter: createDataConverter(configuration.keys.codec, configuration.temporal.encrypt),
 });
-const secrets = new PostgresSecrets(store.pool, loadOrCreateKeyFile(configuration.keys.secrets));
+const secrets = new PostgresSecrets(pool, loadOrCreateKeyFile(configuration.keys.secrets));
 const dockerMachines = new DockerProvider({ installation: configuration.installation });
 const sshHosts = new SshProvider({ registry: new EventStoreHostRegistry(store, secrets, { actor: 'system:api', correlationId: 'ssh' }) });
 const dependencies = dependenciesOf(configuration, temporal);
@@ -51,7 +52,7 @@ if (!stopping.signal.aborted) await new Promise((resolve) => stopping.signal.add
 logger.info('The API stops.');
 await app.close();
 await tables;
-await store.close();
+await storage.close();
 // Temporal's client cannot abort a pending connection attempt.
 process.exit(0);
 
@@ -61,9 +62,9 @@ function dependenciesOf({ keys, tools, home, backupsDirectory, temporal: { ui } 
     store,
     secrets,
     logger,
-    readModels: new PostgresReadModels(store.pool),
-    backups: { repositories: createBackupRepositories({ toolsDirectory: tools, workDirectory: join(home, 'repositories'), home, defaultFolder: backupsDirectory }), readings: new PostgresBackupReadings(store.pool), defaultFolder: backupsDirectory },
-    tokens: new ApiTokens(store),
+    readModels: new PostgresReadModels(pool),
+    backups: { repositories: createBackupRepositories({ toolsDirectory: tools, workDirectory: join(home, 'repositories'), home, defaultFolder: backupsDirectory }), readings: new PostgresBackupReadings(pool), defaultFolder: backupsDirectory },
+    tokens: new ApiTokens(storage),
     versionSources: {
       local: async (software) => (await listSoftware(software, tools)).map(({ version }) => version),
       ssh: (software) => sshHosts.softwareVersions(software),
@@ -81,9 +82,9 @@ function dependenciesOf({ keys, tools, home, backupsDirectory, temporal: { ui } 
 async function makeTables({ tokens }: ApiDependencies, log: Logger, signal: AbortSignal): Promise<void> {
   while (!signal.aborted) {
     try {
-      await store.migrate();
+      await storage.migrate();
       await Promise.all([tokens.migrate(), secrets.migrate()]);
-      await checkPayloadKeys(store.pool, configuration.keys.codec);
+      await checkPayloadKeys(pool, configuration.keys.codec);
       return;
     } catch (error) {
       if (error instanceof PayloadKeyMissing) {

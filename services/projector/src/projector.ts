@@ -1,6 +1,6 @@
 import { setTimeout as delay } from 'node:timers/promises';
 import { POSITION_START, type EventStore } from '@holdfast/domain';
-import { whileLocked } from '@holdfast/infra/event-store-postgres';
+import { whileLocked } from '@holdfast/infra/storage';
 import { areReadModelsOutdated, createTables, LIVE_SCHEMA, migrateReadModels } from '@holdfast/infra/read-models';
 import type { Pool } from 'pg';
 import type { Logger } from 'pino';

@@ -21,7 +21,7 @@ import {
   type Repository,
 } from '@holdfast/domain';
 import { digestOf } from '@holdfast/infra/digest';
-import { whileLocked, type PostgresEventStore } from '@holdfast/infra/event-store-postgres';
+import { whileLocked, type Storage } from '@holdfast/infra/storage';
 import { presentEpoch } from '@holdfast/infra/providers';
 import { backUpCluster, endBackupInspection, planOperation, verifyBackup } from '@holdfast/workflows/operations';
 import type { Logger } from 'pino';
@@ -45,7 +45,7 @@ const LATE_MS = 2 * 60 * 60_000;
 type Log = Pick<Logger, 'warn'>;
 
 /** Maintains backups until `stopping` is aborted. One worker at a time handles this computer's clusters, and one handles the clusters tied to no computer. */
-export const keepBackups = async (ports: BackupPorts & { readonly store: PostgresEventStore }, workerHost: string, logger: Log, stopping: AbortSignal): Promise<void> => {
+export const keepBackups = async (ports: BackupPorts & Pick<Storage, 'pool'>, workerHost: string, logger: Log, stopping: AbortSignal): Promise<void> => {
   const rhythm = { name: 'Keeping backups', intervalMs: TICK_MS, logger };
   const keep = async (host: string | undefined, signal: AbortSignal): Promise<void> => {
     const keepers = new Map<string, BackupKeeper>();
@@ -60,7 +60,7 @@ export const keepBackups = async (ports: BackupPorts & { readonly store: Postgre
   await Promise.all(
     [workerHost, undefined].map((host) =>
       repeat({ ...rhythm, signal: stopping }, async () => {
-        await whileLocked(ports.store.pool, host === undefined ? KEEPER_LOCK : Number.parseInt(host.slice(0, 7), 16), (lost) => keep(host, AbortSignal.any([stopping, lost])));
+        await whileLocked(ports.pool, host === undefined ? KEEPER_LOCK : Number.parseInt(host.slice(0, 7), 16), (lost) => keep(host, AbortSignal.any([stopping, lost])));
       }),
     ),
   );

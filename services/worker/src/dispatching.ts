@@ -1,6 +1,6 @@
 import { factId } from '@holdfast/activities';
 import { CLUSTER_STREAM_PREFIX, machineStream, POSITION_START, type Clock, type EventStore, type MachineListing, type Provider, type UnknownMachine } from '@holdfast/domain';
-import { whileLocked, type PostgresEventStore } from '@holdfast/infra/event-store-postgres';
+import { whileLocked, type Storage } from '@holdfast/infra/storage';
 import { readStandings, reap, type ReaperReport } from '@holdfast/infra/providers';
 import { NodeReadings } from '@holdfast/infra/read-models';
 import type { Client } from '@temporalio/client';
@@ -15,7 +15,8 @@ const LEADER_LOCK = 0x6c656164;
 const STANDBY_INTERVAL_MS = 500;
 
 export interface DispatchingParts {
-  readonly store: PostgresEventStore;
+  readonly store: EventStore;
+  readonly pool: Storage['pool'];
   readonly client: Client;
   readonly providers: readonly Provider[];
   readonly logger: Logger;
@@ -30,7 +31,7 @@ export class Dispatching {
   private readonly table: DispatchTable;
 
   constructor(private readonly parts: DispatchingParts) {
-    this.table = new DispatchTable(parts.store.pool);
+    this.table = new DispatchTable(parts.pool);
   }
 
   /** Creates the tables if they do not exist. */
@@ -40,9 +41,9 @@ export class Dispatching {
 
   /** Runs until the signal is aborted. */
   async run(signal: AbortSignal): Promise<void> {
-    const { store, logger } = this.parts;
+    const { pool, logger } = this.parts;
     const dispatching = repeat({ name: 'Dispatching', intervalMs: STANDBY_INTERVAL_MS, signal, logger }, async () => {
-      await whileLocked(store.pool, LEADER_LOCK, (lost) => this.dispatch(signal, lost));
+      await whileLocked(pool, LEADER_LOCK, (lost) => this.dispatch(signal, lost));
     });
     await Promise.all([dispatching, this.reaperOf(({ workerHost }) => workerHost !== undefined).run(signal)]);
   }
@@ -53,12 +54,12 @@ export class Dispatching {
   }
 
   private async dispatch(signal: AbortSignal, lost: AbortSignal): Promise<void> {
-    const { store, client, logger } = this.parts;
+    const { store, pool, client, logger } = this.parts;
     logger.info('This worker dispatches.');
-    lost.addEventListener('abort', () => logger.warn({ err: lost.reason as unknown }, 'This worker lost the event store and stops dispatching.'), { once: true });
+    lost.addEventListener('abort', () => logger.warn({ err: lost.reason as unknown }, 'This worker lost the database and stops dispatching.'), { once: true });
     const starter = new OperationStarter(client);
     const dispatcher = new Dispatcher(store, this.table, starter, logger);
-    const reconciler = new Reconciler(store, this.table, client, starter, new NodeReadings(store.pool), logger);
+    const reconciler = new Reconciler(store, this.table, client, starter, new NodeReadings(pool), logger);
     const leading = AbortSignal.any([signal, lost]);
     await Promise.all([dispatcher.run(leading), reconciler.run(leading), this.reaperOf(({ workerHost }) => workerHost === undefined).run(leading)]);
   }

@@ -23,7 +23,8 @@ const configuration = readConfiguration(process.env, repository);
 refuseWhileRecovering(configuration.home);
 const bundle = readWorkflowBundle(configuration.temporal.encrypt);
 installRuntime(logger);
-const { store, secrets, client, dataConverter, ports, activities, providers, workerHost, close } = wire(configuration);
+const { storage, secrets, client, dataConverter, ports, activities, providers, workerHost, close } = wire(configuration);
+const { store, pool } = storage;
 
 const stopping = new AbortController();
 for (const signal of ['SIGTERM', 'SIGINT'] as const) process.once(signal, () => stopping.abort());
@@ -35,26 +36,26 @@ const endWithoutKey = (error: unknown): never => {
   process.exit(1);
 };
 
-const dispatching = new Dispatching({ store, client, providers, logger });
+const dispatching = new Dispatching({ store, pool, client, providers, logger });
 const operations = new OperationStarter(client);
 const direct = new DirectRuns({ store, activities, operations, logger });
-const watcher = new Watcher({ store, secrets, operations, direct, readings: new NodeReadings(store.pool), engines: ports.drivers.engines, providers: ports.drivers.providers, clock: ports.clock, logger, workerHost });
+const watcher = new Watcher({ store, secrets, operations, direct, readings: new NodeReadings(pool), engines: ports.drivers.engines, providers: ports.drivers.providers, clock: ports.clock, logger, workerHost });
 const ready = new AbortController();
 // The event store may start after the worker. Wait until its tables exist.
 await repeat({ name: 'Making the tables', intervalMs: SCHEMA_RETRY_MS, signal: AbortSignal.any([stopping.signal, ready.signal]), logger }, async () => {
-  await store.migrate();
-  await Promise.all([secrets.migrate(), dispatching.migrate(), new PostgresBackupReadings(store.pool).migrate()]);
-  await checkPayloadKeys(store.pool, configuration.keys.codec).catch(endWithoutKey);
+  await storage.migrate();
+  await Promise.all([secrets.migrate(), dispatching.migrate(), new PostgresBackupReadings(pool).migrate()]);
+  await checkPayloadKeys(pool, configuration.keys.codec).catch(endWithoutKey);
   ready.abort();
 });
 
 await Promise.all([
   runTemporalWorker({ address: configuration.temporal.address, client, activities, bundle, dataConverter, logger, workerHost }, stopping.signal),
-  new Notifications(store, notifiersFor(configuration.notifications), ports.clock, logger).run(stopping.signal),
+  new Notifications(storage, notifiersFor(configuration.notifications), ports.clock, logger).run(stopping.signal),
   dispatching.run(stopping.signal),
   direct.watchTemporal(client, stopping.signal),
   watcher.run(stopping.signal),
-  keepBackups({ ...ports, store }, workerHost, logger, stopping.signal),
+  keepBackups({ ...ports, pool }, workerHost, logger, stopping.signal),
 ]);
 logger.info('The worker stops.');
 await close();

@@ -1,5 +1,5 @@
 import { clusterStream, operationStream, PositionLost, type Clock, type ClusterEvent, type EventStore, type Notification, type Notifier, type Position, type RecordedFact } from '@holdfast/domain';
-import { whileLocked, type PostgresEventStore } from '@holdfast/infra/event-store-postgres';
+import { whileLocked, type Storage } from '@holdfast/infra/storage';
 import type { Logger } from 'pino';
 import { KEEPER } from './backup-keeper.js';
 import { END_TYPES, isEnd } from './dispatch-table.js';
@@ -19,7 +19,7 @@ const SCHEMA = `
 /** Reports the end of operations, and problems with backups, on each channel, in order and at least once. Each channel has its own checkpoint, so one that fails does not delay another. */
 export class Notifications {
   constructor(
-    private readonly store: PostgresEventStore,
+    private readonly storage: Pick<Storage, 'store' | 'pool'>,
     private readonly notifiers: readonly Notifier[],
     private readonly clock: Clock,
     private readonly logger: Pick<Logger, 'warn'>,
@@ -27,12 +27,12 @@ export class Notifications {
 
   /** Runs until the signal is aborted. */
   async run(signal: AbortSignal): Promise<void> {
-    const { store, notifiers, logger } = this;
+    const { storage: { pool }, notifiers, logger } = this;
     if (notifiers.length === 0) return;
     const rhythm = { name: 'Sending notifications', intervalMs: RETRY_MS_MIN, logger };
     await repeat({ ...rhythm, signal }, async () => {
-      await whileLocked(store.pool, SENDER_LOCK, async (lost) => {
-        await store.pool.query(SCHEMA);
+      await whileLocked(pool, SENDER_LOCK, async (lost) => {
+        await pool.query(SCHEMA);
         const sending = AbortSignal.any([signal, lost]);
         await Promise.all(notifiers.map((notifier) => repeat({ ...rhythm, signal: sending }, () => this.follow(notifier, sending))));
       });
@@ -40,8 +40,8 @@ export class Notifications {
   }
 
   private async follow(notifier: Notifier, signal: AbortSignal): Promise<void> {
-    const { store } = this;
-    const { rows } = await store.pool.query<{ position: Position }>('select position from notifications.checkpoints where channel = $1', [notifier.channel]);
+    const { store, pool } = this.storage;
+    const { rows } = await pool.query<{ position: Position }>('select position from notifications.checkpoints where channel = $1', [notifier.channel]);
     // A new channel does not report the past.
     const after = rows[0]?.position ?? (await this.save(notifier, await store.head()));
     try {
@@ -74,7 +74,7 @@ export class Notifications {
   }
 
   private async save({ channel }: Notifier, position: Position): Promise<Position> {
-    await this.store.pool.query('insert into notifications.checkpoints values ($1, $2) on conflict (channel) do update set position = $2', [channel, position]);
+    await this.storage.pool.query('insert into notifications.checkpoints values ($1, $2) on conflict (channel) do update set position = $2', [channel, position]);
     return position;
   }
 }

@@ -43,8 +43,8 @@ class Recovery {
 
   /** Changes no cluster. */
   async compare(): Promise<{ differences: readonly RecoveryDifference[]; confirmation: string }> {
-    const { store, secrets, providers } = this.wiring;
-    await store.migrate();
+    const { storage, store, secrets, providers } = this.wiring;
+    await storage.migrate();
     await secrets.migrate();
     this.epoch = await readEpoch(store);
     for (const stream of await store.listStreams(CLUSTER_STREAM_PREFIX)) {

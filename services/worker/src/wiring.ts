@@ -1,7 +1,7 @@
 import { createHash } from 'node:crypto';
 import { join } from 'node:path';
 import { createActivities, type ActivityPorts, type AllActivities, type Drivers } from '@holdfast/activities';
-import type { Provider } from '@holdfast/domain';
+import type { EventStore, Provider } from '@holdfast/domain';
 import { X509Issuer } from '@holdfast/infra/certificates';
 import type { Configuration } from '@holdfast/infra/configuration';
 import { HaproxyEndpoint } from '@holdfast/infra/endpoints/haproxy';
@@ -9,7 +9,6 @@ import { PgbouncerPool } from '@holdfast/infra/endpoints/pgbouncer';
 import { GaleraEngine, GroupReplicationEngine, MARIADB, MYSQL, MysqlEngine } from '@holdfast/infra/engines/mysql';
 import { PostgresqlEngine } from '@holdfast/infra/engines/postgresql';
 import { RedisEngine, RedisShardedEngine } from '@holdfast/infra/engines/redis';
-import { PostgresEventStore } from '@holdfast/infra/event-store-postgres';
 import { EventStoreHostRegistry } from '@holdfast/infra/hosts';
 import { inEpoch } from '@holdfast/infra/providers';
 import { DockerProvider } from '@holdfast/infra/providers/docker';
@@ -18,12 +17,13 @@ import { SshProvider } from '@holdfast/infra/providers/ssh';
 import { NodeReadings, PostgresBackupReadings } from '@holdfast/infra/read-models';
 import { createBackupRepositories } from '@holdfast/infra/repositories';
 import { loadOrCreateKeyFile, PostgresSecrets } from '@holdfast/infra/secrets';
+import { openStorage, type Storage } from '@holdfast/infra/storage';
 import { AnswerVerifier, connectTemporal, createDataConverter } from '@holdfast/infra/temporal';
 import { unprivilegedUser } from '@holdfast/infra/toolchain';
 import type { Client } from '@temporalio/client';
 import type { DataConverter } from '@temporalio/common';
 
-/** Connections of a worker to the event store; activities hold one for milliseconds. */
+/** Connections of a worker to the database; activities hold one for milliseconds. */
 const DATABASE_CONNECTIONS = 18;
 
 /** Metadata for host facts. The facts themselves name the machine. */
@@ -31,7 +31,8 @@ const SSH_PROVIDER = { actor: 'system:provider', correlationId: 'ssh' };
 
 /** What a worker process is made of. */
 export interface Wiring {
-  readonly store: PostgresEventStore;
+  readonly storage: Storage;
+  readonly store: EventStore;
   readonly secrets: PostgresSecrets;
   readonly client: Client;
   readonly dataConverter: DataConverter;
@@ -48,8 +49,9 @@ export interface Wiring {
 /** Connects activities to adapters; a new engine or provider is one line here. Opens no connection yet. */
 export const wire = (configuration: Configuration): Wiring => {
   const { keys, temporal } = configuration;
-  const store = PostgresEventStore.connect(configuration.eventStoreUrl, { maxConnections: DATABASE_CONNECTIONS });
-  const secrets = new PostgresSecrets(store.pool, loadOrCreateKeyFile(keys.secrets));
+  const storage = openStorage(configuration, { maxConnections: DATABASE_CONNECTIONS });
+  const { store, pool } = storage;
+  const secrets = new PostgresSecrets(pool, loadOrCreateKeyFile(keys.secrets));
   const dataConverter = createDataConverter(keys.codec, temporal.encrypt);
   const workerHost = workerHostOf(configuration);
   const ssh = new SshProvider({ registry: new EventStoreHostRegistry(store, secrets, SSH_PROVIDER) });
@@ -71,10 +73,11 @@ export const wire = (configuration: Configuration): Wiring => {
     pool: new PgbouncerPool(),
   } satisfies Drivers;
   const repositories = createBackupRepositories({ toolsDirectory: configuration.tools, workDirectory: join(configuration.home, 'repositories'), home: configuration.home, defaultFolder: configuration.backupsDirectory });
-  const backups = { repositories, readings: new PostgresBackupReadings(store.pool), defaultFolder: configuration.backupsDirectory };
-  const ports = { store, secrets, backups, certificates: new X509Issuer(), clock: { now: () => new Date() }, signatures: new AnswerVerifier(keys.answerVerifying), drivers, watches: new NodeReadings(store.pool) };
+  const backups = { repositories, readings: new PostgresBackupReadings(pool), defaultFolder: configuration.backupsDirectory };
+  const ports = { store, secrets, backups, certificates: new X509Issuer(), clock: { now: () => new Date() }, signatures: new AnswerVerifier(keys.answerVerifying), drivers, watches: new NodeReadings(pool) };
   const client = connectTemporal({ ...temporal, dataConverter });
   return {
+    storage,
     store,
     secrets,
     client,
@@ -83,7 +86,7 @@ export const wire = (configuration: Configuration): Wiring => {
     activities: createActivities(ports),
     workerHost,
     providers: Object.values(drivers.providers),
-    close: () => Promise.all([ssh.close(), client.connection.close(), store.close()]),
+    close: () => Promise.all([ssh.close(), client.connection.close(), storage.close()]),
   };
 };
 

@@ -84,15 +84,15 @@ export interface OrphanMachine extends MachineListing {
 /** Machines that no cluster has, and those in quarantine. Throws EventStoreUnavailable. */
 export const findOrphanMachines = async (places: StackPlaces): Promise<{ known: number; orphans: readonly OrphanMachine[] }> => {
   const machines = [...(await listMachines(places)), ...(await listOwnHosts(places))];
-  const [{ PostgresEventStore }, { readStandings }] = await Promise.all([import('@holdfast/infra/event-store-postgres'), import('@holdfast/infra/providers')]);
-  const store = PostgresEventStore.connect(readConfiguration(places.env, places.repository).eventStoreUrl, { maxConnections: 1 });
+  const [{ openStorage }, { readStandings }] = await Promise.all([import('@holdfast/infra/storage'), import('@holdfast/infra/providers')]);
+  const storage = openStorage(readConfiguration(places.env, places.repository), { maxConnections: 1 });
   try {
-    const standings = await readStandings(store, machines);
+    const standings = await readStandings(storage.store, machines);
     const judged = machines.map((machine) => ({ ...machine, standing: standings.get(machine.machineId) ?? 'unknown' }));
     const orphans = judged.filter(({ standing, state }) => state === 'quarantined' || standing === 'released' || standing === 'unknown');
     return { known: machines.length - orphans.length, orphans };
   } finally {
-    await store.close();
+    await storage.close();
   }
 };
 
@@ -105,22 +105,23 @@ const LIMITS = { connectMs: 5_000, keepAliveMs: 5_000, keepAliveCountMax: 2, idl
 /** Runs `work` with the SSH provider. Needs the event store. Throws EventStoreUnavailable. */
 const onOwnHosts = async <T>({ env, repository }: StackPlaces, work: (provider: Provider) => Promise<T>): Promise<T> => {
   // Reread the configuration: the event store's password may have just been created.
-  const { eventStoreUrl, keys } = readConfiguration(env, repository);
-  const [{ PostgresEventStore }, { EventStoreHostRegistry }, { SshProvider: Ssh }, { PostgresSecrets }, { inEpoch }] = await Promise.all([
-    import('@holdfast/infra/event-store-postgres'),
+  const configuration = readConfiguration(env, repository);
+  const [{ openStorage }, { EventStoreHostRegistry }, { SshProvider: Ssh }, { PostgresSecrets }, { inEpoch }] = await Promise.all([
+    import('@holdfast/infra/storage'),
     import('@holdfast/infra/hosts'),
     import('@holdfast/infra/providers/ssh'),
     import('@holdfast/infra/secrets'),
     import('@holdfast/infra/providers'),
   ]);
-  const store = PostgresEventStore.connect(eventStoreUrl, { maxConnections: 2 });
-  const secrets = new PostgresSecrets(store.pool, loadOrCreateKeyFile(keys.secrets));
+  const storage = openStorage(configuration, { maxConnections: 2 });
+  const { store, pool } = storage;
+  const secrets = new PostgresSecrets(pool, loadOrCreateKeyFile(configuration.keys.secrets));
   const provider = new Ssh({ registry: new EventStoreHostRegistry(store, secrets, ACTOR), limits: LIMITS });
   try {
     return await work(inEpoch(provider, store));
   } finally {
     await provider.close();
-    await store.close();
+    await storage.close();
   }
 };
 

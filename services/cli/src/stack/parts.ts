@@ -13,7 +13,7 @@ const READY_MS = 60_000;
 export const partNamed = (name: PartName, places: StackPlaces): Part | undefined => {
   switch (name) {
     case 'event-store':
-      return places.elsewhere.eventStore ? undefined : new EventStorePart(places);
+      return places.elsewhere.database ? undefined : new EventStorePart(places);
     case 'temporal':
       return places.elsewhere.temporal ? undefined : temporalPart(places);
     case 'api':

@@ -1,5 +1,5 @@
 import { join } from 'node:path';
-import { DEFAULT_PORTS, port, readConfiguration, type Configuration } from '@holdfast/infra/configuration';
+import { DEFAULT_PORTS, externalDatabaseUrl, port, readConfiguration, type Configuration } from '@holdfast/infra/configuration';
 
 export interface StackPorts {
   readonly api: number;
@@ -19,8 +19,8 @@ export interface StackPlaces {
   readonly configuration: Configuration;
   /** The caller's environment, with home and tools made explicit, so that all processes use the same paths. */
   readonly env: NodeJS.ProcessEnv;
-  /** Whether the environment configures an external Temporal or event store. */
-  readonly elsewhere: { readonly temporal: boolean; readonly eventStore: boolean };
+  /** Whether the environment configures an external Temporal or PostgreSQL. */
+  readonly elsewhere: { readonly temporal: boolean; readonly database: boolean };
 }
 
 /** Throws ConfigurationError. */
@@ -41,7 +41,7 @@ export const stackPlaces = (env: NodeJS.ProcessEnv, repository: string): StackPl
     namespace: configuration.temporal.namespace,
     configuration,
     env: { ...inherited, HOLDFAST_HOME: configuration.home, HOLDFAST_TOOLS: configuration.tools },
-    elsewhere: { temporal: env['TEMPORAL_ADDRESS'] !== undefined, eventStore: env['HOLDFAST_EVENT_STORE_URL'] !== undefined },
+    elsewhere: { temporal: env['TEMPORAL_ADDRESS'] !== undefined, database: externalDatabaseUrl(env) !== undefined },
   };
 };
 

@@ -98,8 +98,8 @@ export class Stack {
   }
 
   private elsewhere(name: PartName): PartStatus {
-    const { eventStoreUrl, temporal } = this.places.configuration;
-    return { name, state: 'elsewhere', address: name === 'temporal' ? temporal.address : withoutPassword(eventStoreUrl) };
+    const { databaseUrl, temporal } = this.places.configuration;
+    return { name, state: 'elsewhere', address: name === 'temporal' ? temporal.address : withoutPassword(databaseUrl) };
   }
 
   private async startAndTell(name: PartName): Promise<void> {

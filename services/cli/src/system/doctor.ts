@@ -260,16 +260,16 @@ const OPEN_MS_MAX = 10_000;
 /** Checks for a long-running transaction in the event store's database that keeps new facts from being read. */
 const checkReaders = async ({ env, repository }: StackPlaces, parts: readonly PartStatus[]): Promise<readonly Finding[]> => {
   if (!answersFacts(parts)) return [];
-  const { findOpenWriter, PostgresEventStore } = await import('@holdfast/infra/event-store-postgres');
-  const store = PostgresEventStore.connect(readConfiguration(env, repository).eventStoreUrl, { maxConnections: 1 });
+  const { findOpenWriter, openStorage } = await import('@holdfast/infra/storage');
+  const storage = openStorage(readConfiguration(env, repository), { maxConnections: 1 });
   try {
-    const writer = await findOpenWriter(store.pool, OPEN_MS_MAX);
+    const writer = await findOpenWriter(storage.pool, OPEN_MS_MAX);
     if (writer === undefined) return [];
     return [bad('facts', `new ones are stored, and not read: ${writer.what} has had a transaction open in the event store's database since ${writer.since.toISOString()}`, `End it there: ${writer.end};`)];
   } catch {
     return []; // The event store's own finding tells why.
   } finally {
-    await store.close();
+    await storage.close();
   }
 };
 

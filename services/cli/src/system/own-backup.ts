@@ -137,7 +137,7 @@ const backUp = async (places: StackPlaces, { to, recipient }: Target, origin: Or
 export const runScript = async ({ env, repository, tools }: StackPlaces, what: string, script: string, ...args: readonly string[]): Promise<void> => {
   const programs = await Promise.all([findSoftware('age', 'any', tools), findSoftware('postgresql', '18', tools)]);
   // Reread the configuration: the event store's password may have been created after this process started.
-  const url = new URL(readConfiguration(env, repository).eventStoreUrl);
+  const url = new URL(readConfiguration(env, repository).databaseUrl);
   const password = url.searchParams.get('password') ?? decodeURIComponent(url.password);
   url.password = '';
   url.searchParams.delete('password');

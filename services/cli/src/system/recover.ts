@@ -40,7 +40,7 @@ export const recoverCommand: Leaf<{ identity?: string; confirm?: string; discard
     const { home, elsewhere } = stack.places;
     if ((backup === undefined) !== (identity === undefined)) throw refused('malformed-command', 'Give the backup and --identity together.');
     // The former control plane's workers and workflows may still be there.
-    if (elsewhere.eventStore || elsewhere.temporal) throw refused('recovery-needs-own-parts', 'A recovery uses the embedded event store and Temporal. Unset HOLDFAST_EVENT_STORE_URL and TEMPORAL_ADDRESS.');
+    if (elsewhere.database || elsewhere.temporal) throw refused('recovery-needs-own-parts', 'A recovery uses the embedded event store and Temporal. Unset HOLDFAST_EVENT_STORE_URL and TEMPORAL_ADDRESS.');
     await runAlone(home, LOCK_MS, async () => {
       if (backup !== undefined && identity !== undefined) await restore(context, stack, resolve(backup), resolve(identity));
       if (!existsSync(recoveryFolder(home))) throw refused('nothing-restored', `No recovery is in progress in ${home}. To begin one: ./holdfast recover BACKUP --identity FILE`);

@@ -3,7 +3,7 @@ import { chmodSync, existsSync, mkdirSync, readFileSync, renameSync, writeFileSy
 import { dirname } from 'node:path';
 import { ApiTokens } from '@holdfast/infra/access';
 import { readConfiguration, refuseWhileRecovering, resolveHome } from '@holdfast/infra/configuration';
-import { PostgresEventStore } from '@holdfast/infra/event-store-postgres';
+import { openStorage } from '@holdfast/infra/storage';
 import { ensureNewestPostgresql, ensureTools, missingTools } from '@holdfast/infra/toolchain';
 import { Option, type Command } from 'commander';
 import { agree, type CliContext } from '../context.js';
@@ -147,17 +147,17 @@ const ADMIN_NAME = 'admin';
  */
 export const ensureAdminToken = async ({ env, repository }: StackPlaces): Promise<'kept' | 'made'> => {
   // Reread the configuration: the event store's password may have been created after this process started.
-  const { tokenFile, eventStoreUrl } = readConfiguration(env, repository);
-  const store = PostgresEventStore.connect(eventStoreUrl, { maxConnections: 2 });
+  const { tokenFile, ...urls } = readConfiguration(env, repository);
+  const storage = openStorage(urls, { maxConnections: 2 });
   try {
-    const tokens = new ApiTokens(store);
-    await store.migrate();
+    const tokens = new ApiTokens(storage);
+    await storage.migrate();
     await tokens.migrate();
     if (existsSync(tokenFile) && (await tokens.authenticate(readFileSync(tokenFile, 'utf8').trim())) !== undefined) return 'kept';
     writeSecretFile(tokenFile, `${await createAdministrator(tokens)}\n`);
     return 'made';
   } finally {
-    await store.close();
+    await storage.close();
   }
 };
 
