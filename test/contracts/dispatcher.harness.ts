@@ -116,7 +116,7 @@ export class DispatcherScene {
     const url = new URL(this.server.url);
     if (network !== undefined) url.port = String(network.port);
     const store = PostgresEventStore.connect(url.href, { maxConnections: 6 });
-    const run = this.run((signal, logger) => new Dispatching({ store, client, providers: [], logger }).run(signal));
+    const run = this.run((signal, logger) => new Dispatching({ store, pool: store.pool, client, providers: [], logger }).run(signal));
     return {
       log: run.log,
       stop: async () => {

@@ -1,8 +1,8 @@
 import { setTimeout as delay } from 'node:timers/promises';
 import { POSITION_START, type EventStore } from '@holdfast/domain';
-import { whileLocked } from '@holdfast/infra/event-store-postgres';
 import { DatabaseTooNew, migrate } from '@holdfast/infra/migrations';
 import { createTables, LIVE_SCHEMA, READ_MODELS_VERSION, readModelsVersion } from '@holdfast/infra/read-models';
+import { whileLocked } from '@holdfast/infra/storage';
 import type { Pool } from 'pg';
 import type { Logger } from 'pino';
 import { advance, refuseNewer, type Progress, type Projection } from './projection.js';
