@@ -43,7 +43,7 @@ export interface RepeatableRequest {
 /** `name-taken`: another token has the name, or had it. `key-reused`: the repeat asks for something else. `shown-once`: it comes too late to see the secret. */
 export type TokenCreation = { readonly id: string; readonly token: string } | { readonly refused: 'name-taken' | 'key-reused' | 'shown-once' };
 
-/** The event store's PostgreSQL, in which tokens and the facts about them are written together. */
+/** Holdfast's database. See `Storage.transaction` for how tokens and the facts about them are written together. */
 export interface TokenDatabase {
   readonly pool: Pool;
   transaction<T>(work: (client: PoolClient, appendFacts: (stream: string, facts: readonly NewFact[]) => Promise<void>) => Promise<T>): Promise<T>;
@@ -61,8 +61,8 @@ const REPEATABLE_MINUTES = 10;
 const FORGET_SALTS = `update access.api_tokens set repeat_salt = null where repeat_salt is not null and created_at < now() - interval '${REPEATABLE_MINUTES} minutes'`;
 
 /**
- * API tokens in the event store's PostgreSQL; of each secret only the SHA-256 is stored. That a token was created or revoked is a fact,
- * committed together with the change. All methods throw EventStoreUnavailable while the database is down.
+ * API tokens in Holdfast's database; of each secret only the SHA-256 is stored. That a token was created or revoked is a fact,
+ * without which the change is not committed. All methods throw EventStoreUnavailable while the database is down.
  */
 export class ApiTokens {
   constructor(private readonly database: TokenDatabase) {}

@@ -113,6 +113,7 @@ export const isKurrentDbUrl = (url: string): boolean => /^esdb(?:\+discover)?:\/
 /** Returns undefined if Holdfast's database is the embedded PostgreSQL. */
 export const externalDatabaseUrl = ({ HOLDFAST_DATABASE_URL: database, HOLDFAST_EVENT_STORE_URL: eventStore }: NodeJS.ProcessEnv): string | undefined => {
   if (database && isKurrentDbUrl(database)) throw new ConfigurationError('HOLDFAST_DATABASE_URL must name PostgreSQL. KurrentDB goes into HOLDFAST_EVENT_STORE_URL.');
+  if (database === 'embedded') return undefined;
   return database || (eventStore && !isKurrentDbUrl(eventStore) ? eventStore : undefined);
 };
 

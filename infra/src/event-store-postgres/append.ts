@@ -1,5 +1,6 @@
-import { DuplicateFact, VersionConflict, type AppendResult, type ExpectedVersion, type NewFact, type Position } from '@holdfast/domain';
+import { DuplicateFact, VersionConflict, type AppendResult, type ExpectedVersion, type NewFact, type Position, type RecordedFact } from '@holdfast/domain';
 import type { Pool, PoolClient, QueryConfig } from 'pg';
+import { toJsonb } from '../event-store-support/index.js';
 import { codeOf, constraintOf, query, UNIQUE_VIOLATION } from './pool.js';
 import { positionOf, type PlaceRow } from './read.js';
 
@@ -99,24 +100,15 @@ const lastOf = (rows: readonly AppendedRow[]): { version: number; position: Posi
   return { version: Number(last.version), position: positionOf(last) };
 };
 
-const NUL = '\u0000';
-const HALF_PAIR = /[\ud800-\udbff](?![\udc00-\udfff])|(?<![\ud800-\udbff])[\udc00-\udfff]/g;
-/** The Unicode replacement character. */
-const REPLACEMENT = '\ufffd';
-/** Matches JSON escapes of U+0000 and surrogates. A false positive only costs a second pass. */
-const MAYBE = /\\u(0000|d[89a-f])/;
+const IMPORT = `
+  insert into event_store.events (stream, version, event_id, type, schema_version, data, meta, at)
+  select fact ->> 'stream', (fact ->> 'version')::bigint, (fact ->> 'id')::uuid, fact ->> 'type', (fact ->> 'schemaVersion')::int, fact -> 'data', fact -> 'meta', (fact ->> 'at')::timestamptz
+  from jsonb_array_elements($1) with ordinality as facts (fact, ordinal) order by ordinal`;
 
-/**
- * Returns JSON that jsonb accepts. Replaces U+0000 and lone surrogates, which can occur in truncated command output, with U+FFFD:
- * otherwise the fact could never be stored.
- */
-export const toJsonb = (value: object): string => {
-  const json = JSON.stringify(value);
-  return MAYBE.test(json) ? JSON.stringify(value, replace) : json;
+/** As EventStoreAdapter.importFacts says. */
+export const importFacts = async (pool: Pool, facts: readonly RecordedFact[]): Promise<void> => {
+  await pool.query(IMPORT, [toJsonb(facts)]);
 };
-
-const replace = (_key: string, value: unknown): unknown =>
-  typeof value === 'string' ? value.replaceAll(NUL, REPLACEMENT).replace(HALF_PAIR, REPLACEMENT) : value;
 
 /** An open transaction that may write facts. Newer facts are not read until it ends, which stalls lists, events and the watcher. */
 export interface OpenWriter {

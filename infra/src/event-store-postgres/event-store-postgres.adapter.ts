@@ -1,24 +1,27 @@
+import { setTimeout as delay } from 'node:timers/promises';
 import {
-  EventStoreUnavailable, POSITION_START, type AppendResult, type EventStore, type ExpectedVersion, type FactPage, type NewFact, type Position,
+  EventStoreUnavailable, POSITION_START, type AppendResult, type ExpectedVersion, type FactPage, type NewFact, type Position,
   type ReadAllOptions, type RecordedFact, type StateFold, type StreamState, type SubscribeOptions,
 } from '@holdfast/domain';
 import type { Pool, PoolClient } from 'pg';
+import { StreamStates, type EventStoreAdapter } from '../event-store-support/index.js';
 import { migrate } from '../migrations/index.js';
-import { append, appendWithin } from './append.js';
-import { createPool, toPortError } from './pool.js';
-import { expectReached, listStreams, readAll, readHead, readOperationBounds, readStream, StreamStates, type Upcasters } from './read.js';
+import { append, appendWithin, importFacts } from './append.js';
+import { createPool, sqlOn, toPortError } from './pool.js';
+import { expectReached, listStreams, readAll, readHead, readNewest, readOperationBounds, readStream, type Upcasters } from './read.js';
 
 const RECONNECT_DELAY_MS = 250;
 const DEFAULT_BATCH = 500;
 /** How often a subscription that gets nothing new asks whether its position is still there. */
 const CHECK_INTERVAL_MS = 1_000;
+const SETTLE_MS_MAX = 30_000;
 
 /**
  * The event store on PostgreSQL. The global order is (writing transaction, row); readers stop before the oldest transaction that
  * is still open, so that a fact committed late with a lower place is never skipped. (event-driven.io, "How Postgres sequences
  * issues can impact your messaging guarantees".)
  */
-export class PostgresEventStore implements EventStore {
+export class PostgresEventStore implements EventStoreAdapter {
   private readonly announcer: Announcer;
   private readonly states: StreamStates;
 
@@ -28,7 +31,7 @@ export class PostgresEventStore implements EventStore {
     private readonly upcasters: Upcasters = {},
   ) {
     this.announcer = new Announcer(pool);
-    this.states = new StreamStates(pool, (stream, options) => readStream(pool, upcasters, stream, options));
+    this.states = new StreamStates(sqlOn(pool), (stream, options) => readStream(pool, upcasters, stream, options));
   }
 
   /** Connects lazily; `migrate` or the first call finds out whether the server answers. */
@@ -118,6 +121,24 @@ export class PostgresEventStore implements EventStore {
 
   async head(): Promise<Position> {
     return (await this.guard(() => readHead(this.pool))) ?? POSITION_START;
+  }
+
+  async settledHead(): Promise<Position> {
+    const newest = await this.guard(() => readNewest(this.pool));
+    for (const end = performance.now() + SETTLE_MS_MAX; performance.now() < end; await delay(POLL_MS)) {
+      const head = await this.head();
+      if (head >= newest) return head;
+    }
+    throw new EventStoreUnavailable("An open transaction in the event store's database keeps its newest facts from being read. See: ./holdfast doctor");
+  }
+
+  async identity(): Promise<string> {
+    const { rows } = await this.guard(() => this.pool.query<{ id: string }>('select id from event_store.identity'));
+    return String(rows[0]?.id);
+  }
+
+  importFacts(facts: readonly RecordedFact[]): Promise<void> {
+    return this.guard(() => importFacts(this.pool, facts));
   }
 
   async now(): Promise<Date> {

@@ -1,6 +1,7 @@
 import { setTimeout as delay } from 'node:timers/promises';
 import { EventStoreUnavailable } from '@holdfast/domain';
 import { Pool, type PoolClient, type QueryConfig, type QueryResultRow } from 'pg';
+import type { Sql } from '../event-store-support/index.js';
 import { HOST_UNREACHABLE_CODES } from '../networks/index.js';
 
 const CONNECT_TIMEOUT_MS = 2_000;
@@ -63,15 +64,32 @@ export const constraintOf = (error: unknown): string => {
   return typeof constraint === 'string' ? constraint : '';
 };
 
+/** How messages name a server. */
+const EVENT_STORE = { name: 'The event store', setting: 'HOLDFAST_EVENT_STORE_URL' };
+export const DATABASE = { name: "Holdfast's database", setting: 'HOLDFAST_DATABASE_URL' };
+
+/** Its statements throw as `toPortError` says. */
+export const sqlOn =
+  (pool: Pool, server = EVENT_STORE): Sql =>
+  async <Row extends object>(text: string, values: unknown[] = []) => {
+    try {
+      // A text with several statements gives a result for each.
+      const results = [await pool.query<Row>(text, values)].flat();
+      return results.flatMap(({ rows }) => rows);
+    } catch (error) {
+      throw toPortError(error, server);
+    }
+  };
+
 /** Connection trouble becomes EventStoreUnavailable; anything else stays what it is. Never holds the password. */
-export const toPortError = (error: unknown): unknown => {
+export const toPortError = (error: unknown, { name, setting } = EVENT_STORE): unknown => {
   const code = codeOf(error);
   const message = error instanceof Error ? error.message : String(error);
   if (REFUSED.has(code) || (code === '' && NO_PASSWORD.test(message))) {
-    return new EventStoreUnavailable(`The event store refuses the user, password or database (${message}). Check HOLDFAST_EVENT_STORE_URL.`);
+    return new EventStoreUnavailable(`${name} refuses the user, password or database (${message}). Check ${setting}.`);
   }
   if (HOST_UNREACHABLE_CODES.includes(code) || UNAVAILABLE.test(code) || (code === '' && LOST.test(message))) {
-    return new EventStoreUnavailable(`The event store cannot be reached (${message}).`);
+    return new EventStoreUnavailable(`${name} cannot be reached (${message}).`);
   }
   return error;
 };

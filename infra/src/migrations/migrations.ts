@@ -135,4 +135,32 @@ export const MIGRATIONS: readonly Migration[] = [
       create schema if not exists notifications;
       create table if not exists notifications.checkpoints (channel text primary key, position text not null);`,
   },
+  // Which event store belongs to this database (infra/src/storage/bound-store.ts), and the index of KurrentDB (infra/src/event-store-kurrentdb/fact-index.ts).
+  {
+    breaksOlderPrograms: false,
+    sql: `
+      create table event_store.identity (id uuid primary key);
+      insert into event_store.identity values (gen_random_uuid());
+      create table event_store.binding (store_id uuid, generation int not null);
+      insert into event_store.binding values ((select id from event_store.identity where exists (select from event_store.events)), 0);
+      create table event_store.moved_positions (position text primary key, stream text not null, version bigint not null);
+
+      create schema kurrentdb;
+      create table kurrentdb.indexes (id bigint generated always as identity primary key, store_id uuid not null unique, position text collate "C" not null);
+      create table kurrentdb.facts (
+        index_id bigint not null references kurrentdb.indexes on delete cascade,
+        position text collate "C" not null,
+        stream text collate "C" not null,
+        version bigint not null,
+        event_id uuid not null,
+        type text not null,
+        operation_id text,
+        writer text,
+        primary key (index_id, position)
+      );
+      create index facts_by_id on kurrentdb.facts (event_id);
+      create index facts_by_stream on kurrentdb.facts (index_id, stream, version);
+      create index stream_beginnings on kurrentdb.facts (index_id, stream) where version = 0;
+      create index operation_bounds on kurrentdb.facts (operation_id) where operation_id is not null;`,
+  },
 ];

@@ -32,6 +32,10 @@ refuseWhileRecovering(configuration.home);
 
 const storage = openStorage(configuration, { maxConnections: DATABASE_CONNECTIONS, queryTimeoutMs: DATABASE_TIMEOUT_MS });
 const { store, pool } = storage;
+void storage.whenWrong().then(({ message }) => {
+  logger.fatal(message);
+  process.exit(1);
+});
 const temporal = connectTemporal({
   address: configuration.temporal.address,
   namespace: configuration.temporal.namespace,

@@ -76,6 +76,7 @@ const GROUPS: readonly { readonly words: readonly string[]; readonly load: () =>
   { words: ['service'], load: async () => (await import('./system/up.js')).addServiceCommands },
   { words: ['control-plane'], load: async () => (await import('./system/own-backup.js')).addControlPlaneCommands },
   { words: ['recover'], load: async () => single((await import('./system/recover.js')).recoverCommand) },
+  { words: ['event-store'], load: async () => (await import('./system/event-store.js')).addEventStoreCommands },
   { words: ['catalogue'], load: async () => (await import('./catalogue/index.js')).addCatalogueCommands },
   { words: ['clusters'], load: async () => (await import('./clusters/index.js')).addClusterCommands },
   { words: ['nodes'], load: async () => (await import('./clusters/index.js')).addNodeCommands },
@@ -106,6 +107,7 @@ const addCommands = async (program: Command, running: Running, argv: readonly st
 
 /** Errors whose messages say what to do. They are matched by name, because most commands need not load the modules that define them. */
 const KNOWN: Readonly<Record<string, readonly [exitCode: 1 | 2, code: string, title: string]>> = {
+  CopyRefused: [EXIT.refused, 'copy-refused', 'The facts cannot be copied'],
   ConfigurationError: [EXIT.refused, 'malformed-configuration', 'The configuration is malformed'],
   RecoveryNotConfirmed: [EXIT.refused, 'recovery-not-confirmed', 'The recovery is not confirmed'],
   PortInUse: [EXIT.failed, 'port-in-use', 'A port is in use'],

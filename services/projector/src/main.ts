@@ -15,6 +15,10 @@ for (const signal of ['SIGTERM', 'SIGINT'] as const) process.once(signal, () => 
 
 const storage = openStorage(configuration, { maxConnections: 12 });
 const { store, pool } = storage;
+void storage.whenWrong().then(({ message }) => {
+  logger.fatal(message);
+  process.exit(1);
+});
 if (process.argv[2] === 'rebuild') {
   await migrate(pool);
   process.stdout.write(`${JSON.stringify(await rebuildProjections(pool, store))}\n`);

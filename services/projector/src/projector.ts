@@ -1,5 +1,5 @@
 import { setTimeout as delay } from 'node:timers/promises';
-import { POSITION_START, type EventStore } from '@holdfast/domain';
+import { POSITION_START, PositionLost, type EventStore } from '@holdfast/domain';
 import { DatabaseTooNew, migrate } from '@holdfast/infra/migrations';
 import { createTables, LIVE_SCHEMA, READ_MODELS_VERSION, readModelsVersion } from '@holdfast/infra/read-models';
 import { whileLocked } from '@holdfast/infra/storage';
@@ -27,7 +27,7 @@ export const runProjector = async (pool: Pool, store: EventStore, logger: Logger
   const running = { pool, store, logger, signal };
   await untilDone(running, async () => {
     await migrate(pool);
-    if (await rebuildOutdated(pool, store)) logger.info('read models of an older version were rebuilt');
+    if (await rebuildOutdated(pool, store)) logger.info('read models of an older version or another event store were rebuilt');
   });
   const followers = PROJECTIONS.map((projection) => ({ projection, facts: new Notify(signal) }));
   const notifyAll = (): void => followers.forEach(({ facts }) => facts.notify());
@@ -52,9 +52,19 @@ const follow = async (running: Running, projection: Projection, facts: Notify): 
   }
 };
 
-const catchUp = async ({ pool, store, signal }: Running, projection: Projection): Promise<Progress> => {
+const catchUp = async ({ pool, store, signal, logger }: Running, projection: Projection): Promise<Progress> => {
+  const isLost = (error: unknown): 'lost' => {
+    if (!(error instanceof PositionLost)) throw error;
+    return 'lost';
+  };
   for (;;) {
-    const progress = await advance(pool, store, projection);
+    const progress = await advance(pool, store, projection).catch(isLost);
+    if (progress === 'lost') {
+      logger.warn({ readModel: projection.name }, 'the event store was restored without the database; read models are rebuilt');
+      // Another follower may have done it meanwhile.
+      await alone(pool, async (lost) => ((await advance(pool, store, projection).catch(isLost)) === 'lost' ? new Rebuild(pool, store, lost, 'as-far-as-possible').run() : undefined));
+      continue;
+    }
     if (progress !== 'advanced' || signal.aborted) return progress;
   }
 };

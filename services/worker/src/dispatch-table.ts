@@ -12,7 +12,7 @@ export interface OpenOperation {
   readonly clusterId: string;
 }
 
-/** Tracks open operations in the event store's database. The rows and the checkpoint are updated in one transaction. */
+/** Tracks open operations in Holdfast's database. The rows and the checkpoint are updated in one transaction. */
 export class DispatchTable {
   constructor(private readonly pool: Pool) {}
 
@@ -27,6 +27,10 @@ export class DispatchTable {
       for (const fact of facts) await takeOver(client, fact);
       await client.query('insert into dispatcher.checkpoint (id, position) values (1, $1) on conflict (id) do update set position = $1', [next]);
     });
+  }
+
+  async clear(): Promise<void> {
+    await this.pool.query('delete from dispatcher.dispatched_operations; delete from dispatcher.checkpoint');
   }
 
   /** In the order of their acceptance. */

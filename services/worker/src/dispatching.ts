@@ -1,5 +1,5 @@
 import { factId } from '@holdfast/activities';
-import { CLUSTER_STREAM_PREFIX, machineStream, POSITION_START, type Clock, type EventStore, type MachineListing, type Provider, type UnknownMachine } from '@holdfast/domain';
+import { CLUSTER_STREAM_PREFIX, machineStream, POSITION_START, PositionLost, type Clock, type EventStore, type MachineListing, type Provider, type UnknownMachine } from '@holdfast/domain';
 import { whileLocked, type Storage } from '@holdfast/infra/storage';
 import { readStandings, reap, type ReaperReport } from '@holdfast/infra/providers';
 import { NodeReadings } from '@holdfast/infra/read-models';
@@ -89,10 +89,16 @@ class Dispatcher {
 
   private async follow(signal: AbortSignal): Promise<void> {
     const after = await this.table.checkpoint();
-    for await (const page of this.store.subscribe({ after, types: FOLLOWED_TYPES, streamPrefix: CLUSTER_STREAM_PREFIX, signal })) {
-      if (page.facts.length === 0) continue;
-      await this.table.follow(page.facts, page.next);
-      this.arrived.abort();
+    try {
+      for await (const page of this.store.subscribe({ after, types: FOLLOWED_TYPES, streamPrefix: CLUSTER_STREAM_PREFIX, signal })) {
+        if (page.facts.length === 0) continue;
+        await this.table.follow(page.facts, page.next);
+        this.arrived.abort();
+      }
+    } catch (error) {
+      // The facts are older than the database. Following them again starts only operations that have no end and no workflow.
+      if (error instanceof PositionLost) await this.table.clear();
+      throw error;
     }
   }
 

@@ -26,6 +26,10 @@ const bundle = readWorkflowBundle(configuration.temporal.encrypt);
 installRuntime(logger);
 const { storage, secrets, client, dataConverter, ports, activities, providers, workerHost, close } = wire(configuration);
 const { store, pool } = storage;
+void storage.whenWrong().then(({ message }) => {
+  logger.fatal(message);
+  process.exit(1);
+});
 
 const stopping = new AbortController();
 for (const signal of ['SIGTERM', 'SIGINT'] as const) process.once(signal, () => stopping.abort());

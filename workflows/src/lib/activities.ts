@@ -1,4 +1,5 @@
 import type { StepProblem } from '@holdfast/domain';
+import type { Duration } from '@temporalio/common';
 import {
   ActivityCancellationType, ActivityFailure, ApplicationFailure, CancellationScope, CancelledFailure, isCancellation, patched, proxyActivities, sleep,
   TimeoutFailure,
@@ -74,7 +75,7 @@ const callInRounds = async (name: string, startToCloseTimeout: string, context: 
     try {
       const answer = await unbound[name]?.executeWithOptions(
         {
-          startToCloseTimeout,
+          startToCloseTimeout: startToCloseTimeout as Duration,
           heartbeatTimeout: HEARTBEAT_TIMEOUT_MS,
           // Not the SDK's default: an undo must not begin while the activity that it undoes may still act.
           cancellationType: ActivityCancellationType.WAIT_CANCELLATION_COMPLETED,

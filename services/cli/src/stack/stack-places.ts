@@ -1,5 +1,6 @@
 import { join } from 'node:path';
 import { DEFAULT_PORTS, externalDatabaseUrl, port, readConfiguration, type Configuration } from '@holdfast/infra/configuration';
+import type { Storage } from '@holdfast/infra/storage';
 
 export interface StackPorts {
   readonly api: number;
@@ -43,6 +44,16 @@ export const stackPlaces = (env: NodeJS.ProcessEnv, repository: string): StackPl
     env: { ...inherited, HOLDFAST_HOME: configuration.home, HOLDFAST_TOOLS: configuration.tools },
     elsewhere: { temporal: env['TEMPORAL_ADDRESS'] !== undefined, database: externalDatabaseUrl(env) !== undefined },
   };
+};
+
+/** Opens the event store and the database for the time of `work`. Rereads the configuration: the embedded database's password may be new. */
+export const withStorage = async <T>({ env, repository }: StackPlaces, work: (storage: Storage) => Promise<T>): Promise<T> => {
+  const storage = (await import('@holdfast/infra/storage')).openStorage(readConfiguration(env, repository), { maxConnections: 3 });
+  try {
+    return await work(storage);
+  } finally {
+    await storage.close();
+  }
 };
 
 /** Exists while the control plane's own backup is scheduled. */

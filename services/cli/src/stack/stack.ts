@@ -136,4 +136,4 @@ const allDone = async (works: readonly Promise<void>[]): Promise<void> => {
   if (failed !== undefined) throw failed.reason;
 };
 
-const withoutPassword = (url: string): string => url.replace(/:[^:@/]*@/, ':…@');
+export const withoutPassword = (url: string): string => url.replace(/(\/\/[^:@/]*):.*@/, '$1:…@').replace(/([?&]password=)[^&]*/, '$1…');

@@ -13,7 +13,7 @@ import { readiness } from '../stack/parts.js';
 import { describeHolder, findPortHolder } from '../stack/processes.js';
 import { SERVICE } from '../stack/service.js';
 import type { StackPlaces } from '../stack/stack-places.js';
-import { Stack } from '../stack/stack.js';
+import { Stack, withoutPassword } from '../stack/stack.js';
 import { findSupervisors } from '../stack/supervisor.js';
 import { scheduleStatus } from './own-backup.js';
 
@@ -257,17 +257,21 @@ const checkCluster = async (api: HoldfastApi, cluster: string): Promise<Finding>
 /** Every process follows the facts in their order, and waits for a transaction that may still write earlier ones. */
 const OPEN_MS_MAX = 10_000;
 
-/** Checks for a long-running transaction in the event store's database that keeps new facts from being read. */
+/** Checks that an event store outside the database answers, and that no long-running transaction keeps new facts from being read. */
 const checkReaders = async ({ env, repository }: StackPlaces, parts: readonly PartStatus[]): Promise<readonly Finding[]> => {
   if (!answersFacts(parts)) return [];
-  const { findOpenWriter, openStorage } = await import('@holdfast/infra/storage');
-  const storage = openStorage(readConfiguration(env, repository), { maxConnections: 1 });
+  const { openStorage } = await import('@holdfast/infra/storage');
+  const configuration = readConfiguration(env, repository);
+  const isApart = configuration.eventStoreUrl !== configuration.databaseUrl;
+  const storage = openStorage(configuration, { maxConnections: 1 });
   try {
-    const writer = await findOpenWriter(storage.pool, OPEN_MS_MAX);
+    const writer = await storage.findOpenWriter(OPEN_MS_MAX);
+    if (writer === undefined && isApart) return await storage.store.head().then(() => [good('facts', `${withoutPassword(configuration.eventStoreUrl)} answers`)]);
     if (writer === undefined) return [];
     return [bad('facts', `new ones are stored, and not read: ${writer.what} has had a transaction open in the event store's database since ${writer.since.toISOString()}`, `End it there: ${writer.end};`)];
-  } catch {
-    return []; // The event store's own finding tells why.
+  } catch (problem) {
+    // Otherwise the finding of the part `event-store` tells why.
+    return isApart ? [bad('facts', problem instanceof Error ? problem.message : String(problem), 'See docs/event-stores.md')] : [];
   } finally {
     await storage.close();
   }

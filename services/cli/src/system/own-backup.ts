@@ -8,9 +8,9 @@ import { addLeaf, type Leaf, type Running } from '../leaf.js';
 import { millisecondsOf, showDuration } from '../output/format.js';
 import { CliFailure, EXIT } from '../problem.js';
 import { runAlone } from '../stack/processes.js';
-import { scheduleFile, stackPlaces, type StackPlaces } from '../stack/stack-places.js';
+import { scheduleFile, stackPlaces, withStorage, type StackPlaces } from '../stack/stack-places.js';
 
-/** Describes a backup, which is an age-encrypted tar archive of manifest.json, event-store.dump, keys/ and worker-host. */
+/** Describes a backup, which is an age-encrypted tar archive of manifest.json, event-store.dump, keys/ and worker-host, and in format 2 facts.jsonl. */
 export interface Manifest {
   readonly format: number;
   readonly takenAt: string;
@@ -29,7 +29,9 @@ interface Schedule extends Target {
   readonly keep: number;
 }
 
-export const FORMAT = 1;
+/** Format 2 is written when the facts are not in Holdfast's database. */
+export const FORMATS = { together: 1, apart: 2 };
+export const FACTS_FILE = 'facts.jsonl';
 const HOUR_MS = 3_600_000;
 const RETRY_MS = 60_000;
 /** How long a backup may be overdue before the schedule counts as failing. */
@@ -103,7 +105,7 @@ type Origin = 'manual' | 'scheduled';
 
 const prefixOf = ({ configuration }: StackPlaces, origin: Origin): string => `holdfast-${configuration.installation}-${origin}-`;
 
-const PACK = 'umask 077; tar -c -C "$1" manifest.json event-store.dump -C "$2" --dereference keys worker-host | age --recipient "$3" > "$4" && sync "$4" && mv "$4" "$5" && sync "${5%/*}/"';
+const PACK = 'umask 077; tar -c -C "$1" manifest.json event-store.dump $6 -C "$2" --dereference keys worker-host | age --recipient "$3" > "$4" && sync "$4" && mv "$4" "$5" && sync "${5%/*}/"';
 
 /** Returns the file, which gets its name only when it is complete and on the disk. */
 const backUp = async (places: StackPlaces, { to, recipient }: Target, origin: Origin): Promise<string> => {
@@ -122,10 +124,13 @@ const backUp = async (places: StackPlaces, { to, recipient }: Target, origin: Or
     clear();
     try {
       mkdirSync(work, { mode: 0o700 });
-      await runScript(places, 'Dumping the event store', 'pg_dump --no-password --format=custom --dbname="$STORE" --file="$1/event-store.dump" && psql -XAtw -o "$1/next" -c "select pg_current_xact_id()" "$STORE"', work);
-      const manifest: Manifest = { format: FORMAT, takenAt, installation, nextTransaction: readFileSync(join(work, 'next'), 'utf8').trim() };
+      // The facts come first, so that the dump has every secret that they name.
+      const isApart = await withStorage(places, (storage) => storage.exportFacts(join(work, FACTS_FILE)));
+      const exclusion = isApart ? '--exclude-table-data=event_store.events --exclude-table-data=kurrentdb.*' : '';
+      await runScript(places, 'Dumping the event store', 'set -f; pg_dump --no-password --format=custom $2 --dbname="$STORE" --file="$1/event-store.dump" && psql -XAtw -o "$1/next" -c "select pg_current_xact_id()" "$STORE"', work, exclusion);
+      const manifest: Manifest = { format: isApart ? FORMATS.apart : FORMATS.together, takenAt, installation, nextTransaction: readFileSync(join(work, 'next'), 'utf8').trim() };
       writeFileSync(join(work, 'manifest.json'), JSON.stringify(manifest));
-      await runScript(places, `Writing ${file}`, PACK, work, home, recipient, draft, file);
+      await runScript(places, `Writing ${file}`, PACK, work, home, recipient, draft, file, isApart ? FACTS_FILE : '');
       return file;
     } finally {
       clear();
@@ -133,7 +138,7 @@ const backUp = async (places: StackPlaces, { to, recipient }: Target, origin: Or
   });
 };
 
-/** Runs a bash script with age and PostgreSQL's clients in its PATH. `$STORE` is the event store's address, without the password. */
+/** Runs a bash script with age and PostgreSQL's clients in its PATH. `$STORE` is the address of Holdfast's database, without the password. */
 export const runScript = async ({ env, repository, tools }: StackPlaces, what: string, script: string, ...args: readonly string[]): Promise<void> => {
   const programs = await Promise.all([findSoftware('age', 'any', tools), findSoftware('postgresql', '18', tools)]);
   // Reread the configuration: the event store's password may have been created after this process started.

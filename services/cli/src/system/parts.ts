@@ -10,7 +10,7 @@ import { CliFailure, EXIT } from '../problem.js';
 import { destroyMachines, giveHostsBack, stopMachines } from '../stack/machines.js';
 import { PART_NAMES, readFrom, tailLog, type PartStatus } from '../stack/part.js';
 import { hasLostSupervisor, isService, isShutdown } from '../stack/service.js';
-import { Stack } from '../stack/stack.js';
+import { Stack, withoutPassword } from '../stack/stack.js';
 
 export const downCommand: Leaf<{ clusters?: boolean }> = {
   usage: 'down',
@@ -78,8 +78,11 @@ export const statusCommand: Leaf<{ exitStatus?: boolean }> = {
   options: [new Option('--exit-status', 'end with 1 unless every part runs')],
   run: async (context, _args, options) => {
     const stack = new Stack(context.env, context.repository);
-    const parts = await stack.status();
-    context.rows<PartStatus>(
+    const { eventStoreUrl, databaseUrl } = stack.places.configuration;
+    // The part `event-store` is Holdfast's database, which need not hold the facts.
+    const facts = eventStoreUrl === databaseUrl ? [] : [{ name: 'facts', state: 'elsewhere', address: withoutPassword(eventStoreUrl) } as const];
+    const parts: Listed[] = [...facts, ...(await stack.status())];
+    context.rows<Listed>(
       parts,
       [
         { header: 'name', cell: (part) => part.name },
@@ -95,7 +98,9 @@ export const statusCommand: Leaf<{ exitStatus?: boolean }> = {
   },
 };
 
-const isUp = (part: PartStatus): boolean => part.state === 'running' || part.state === 'elsewhere';
+type Listed = Omit<PartStatus, 'name'> & { readonly name: string };
+
+const isUp = (part: Listed): boolean => part.state === 'running' || part.state === 'elsewhere';
 
 const LOGS = [...PART_NAMES, 'supervisor'] as const;
 const FOLLOW_MS = 300;

@@ -9,8 +9,9 @@ import { Option } from 'commander';
 import type { CliContext } from '../context.js';
 import type { Leaf } from '../leaf.js';
 import { runAlone } from '../stack/processes.js';
+import { withStorage } from '../stack/stack-places.js';
 import { checkEntrance, makeHome, Stack } from '../stack/stack.js';
-import { FORMAT, refused, runScript, type Manifest } from './own-backup.js';
+import { FACTS_FILE, FORMATS, refused, runScript, type Manifest } from './own-backup.js';
 import { installTools } from './up.js';
 
 const LIMIT_MS = 3_600_000;
@@ -37,10 +38,10 @@ export const recoverCommand: Leaf<{ identity?: string; confirm?: string; discard
   ],
   run: async (context, [backup], { identity, confirm, discard }) => {
     const stack = new Stack(context.env, context.repository);
-    const { home, elsewhere } = stack.places;
+    const { home, elsewhere, configuration } = stack.places;
     if ((backup === undefined) !== (identity === undefined)) throw refused('malformed-command', 'Give the backup and --identity together.');
     // The former control plane's workers and workflows may still be there.
-    if (elsewhere.database || elsewhere.temporal) throw refused('recovery-needs-own-parts', 'A recovery uses the embedded event store and Temporal. Unset HOLDFAST_EVENT_STORE_URL and TEMPORAL_ADDRESS.');
+    if (elsewhere.database || elsewhere.temporal || configuration.eventStoreUrl !== configuration.databaseUrl) throw refused('recovery-needs-own-parts', 'A recovery uses the embedded event store and Temporal. Unset HOLDFAST_EVENT_STORE_URL, HOLDFAST_DATABASE_URL and TEMPORAL_ADDRESS.');
     await runAlone(home, LOCK_MS, async () => {
       if (backup !== undefined && identity !== undefined) await restore(context, stack, resolve(backup), resolve(identity));
       if (!existsSync(recoveryFolder(home))) throw refused('nothing-restored', `No recovery is in progress in ${home}. To begin one: ./holdfast recover BACKUP --identity FILE`);
@@ -71,12 +72,13 @@ const restore = async (context: CliContext, stack: Stack, backup: string, identi
     // With --ignore-zeros tar reads to the end, so that age authenticates the whole file.
     await runScript(places, `Opening ${backup}`, 'age --decrypt --identity "$1" "$2" | tar -x --ignore-zeros --no-same-owner -C "$3"', identity, backup, work);
     const manifest = JSON.parse(readFileSync(join(work, 'manifest.json'), 'utf8')) as Manifest;
-    if (manifest.format !== FORMAT) throw refused('unknown-format', `${backup} has format ${manifest.format}. Use the version of Holdfast that wrote it.`);
+    if (!Object.values(FORMATS).includes(manifest.format)) throw refused('unknown-format', `${backup} has format ${manifest.format}. Use the version of Holdfast that wrote it.`);
     for (const name of ['keys', 'worker-host']) renameSync(join(work, name), join(home, name));
     writeFileSync(join(home, 'installation'), manifest.installation);
     await startStoreAbove(stack, BigInt(manifest.nextTransaction));
     const script = 'pg_restore --single-transaction --no-owner --no-acl --dbname="$STORE" "$1/event-store.dump" && sync "$1/manifest.json" "$2"/{keys/*,keys,worker-host,installation,.}';
     await runScript(places, 'Restoring the event store', script, work, home);
+    if (manifest.format === FORMATS.apart) await withStorage(places, (storage) => storage.importFacts(join(work, FACTS_FILE)));
     renameSync(join(work, 'manifest.json'), restoredFile(home));
   } catch (error) {
     await removeRestored(stack);

@@ -1,4 +1,4 @@
-import { toJsonb } from './append.js';
+import { toJsonb } from './index.js';
 
 describe('JSON for a jsonb', () => {
   it('is plain JSON wherever that can be stored', () => {

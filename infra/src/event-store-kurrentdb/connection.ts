@@ -1,0 +1,140 @@
+import { setTimeout as delay } from 'node:timers/promises';
+import {
+  AccessDeniedError, CancelledError, DeadlineExceededError, EventStoreDBClient, NotLeaderError, StreamNotFoundError, TimeoutError, UnavailableError, UnknownError,
+  type AllStreamRecordedEvent, type ResolvedEvent, type StreamingRead,
+} from '@eventstore/db-client';
+import { EventStoreUnavailable, messageOf } from '@holdfast/domain';
+import { ConfigurationError } from '../configuration/index.js';
+
+const RETRY_DELAY_MS = 100;
+const URL_PARTS = /^(?<scheme>esdb(?:\+discover)?):\/\/(?<login>[^:@/]+:[^:@]+@)?(?<hosts>[\w.-]+(?::\d+)?(?:,[\w.-]+(?::\d+)?)*)\/?(?:\?(?<query>[^@]*))?$/;
+/** The client prints the whole URL, with its password, when it meets any other option. */
+const OPTIONS = ['tls', 'tlsCAFile', 'userCertFile', 'userKeyFile', 'connectionName', 'keepAliveInterval', 'keepAliveTimeout', 'gossipTimeout', 'streamPrefix'];
+const EXAMPLE = 'esdb://user:password@host:2113?tlsCAFile=ca.crt';
+
+/** An event as the server returns it. */
+export type StoredEvent = AllStreamRecordedEvent;
+
+/**
+ * Calls to the leader of a KurrentDB cluster. Reads go there too, because a follower may lack a fact whose append was acknowledged.
+ * The client's own reconnection is not used: it stays with a leader that hangs, and a failed discovery can end the process.
+ */
+export class Connection {
+  /** Keeps this installation's streams apart from others on the server. */
+  readonly streamPrefix: string;
+  private readonly seeds: string[];
+  private readonly urlOf: (host?: string) => string;
+  private client: EventStoreDBClient;
+  private isClosed = false;
+
+  /** Throws ConfigurationError. Connects at the first call. */
+  constructor(
+    url: string,
+    private readonly timeoutMs: number,
+  ) {
+    const { scheme, login = '', hosts, query = '' } = URL_PARTS.exec(url)?.groups ?? {};
+    if (hosts === undefined) throw new ConfigurationError(`The URL of KurrentDB is malformed. Write it like ${EXAMPLE}, with special characters of the password percent-encoded.`);
+    const given = [...new URLSearchParams(query)];
+    const [unknown] = given.find(([name]) => !OPTIONS.includes(name)) ?? [];
+    if (unknown !== undefined) throw new ConfigurationError(`The URL of KurrentDB has the option ${unknown}. Holdfast knows ${OPTIONS.join(', ')}.`);
+    const { streamPrefix = 'holdfast', ...options } = Object.fromEntries([['maxDiscoverAttempts', '1'], ['gossipTimeout', '1'], ...given]) as Record<string, string>;
+    if (!/^\w{1,64}$/.test(streamPrefix)) throw new ConfigurationError('streamPrefix in the URL of KurrentDB must be 1 to 64 letters, digits or underscores.');
+    const rest = Object.entries(options).map((option) => option.join('=')).join('&');
+    this.streamPrefix = streamPrefix;
+    this.seeds = hosts.split(',');
+    this.urlOf = (host) => `${host === undefined ? scheme : 'esdb'}://${login}${host ?? hosts}?${rest}`;
+    this.client = createClient(this.urlOf());
+  }
+
+  /**
+   * Runs `work`, which must be safe to repeat. Follows the leader, and retries for a quarter of the time limit.
+   * Throws EventStoreUnavailable; an append may still have had its effect then.
+   */
+  async call<T>(work: (client: EventStoreDBClient, options: { requiresLeader: true; deadline: number }, late: AbortSignal) => Promise<T>): Promise<T> {
+    const start = performance.now();
+    for (let attempt = 1; ; attempt += 1) {
+      const { client } = this;
+      const deadline = Math.max(1, Math.round(this.timeoutMs - (performance.now() - start)));
+      try {
+        if (this.isClosed) throw new Error('The connection to KurrentDB was closed.');
+        return await within(deadline, (late) => work(client, { requiresLeader: true, deadline }, late));
+      } catch (error) {
+        if (error instanceof AccessDeniedError) throw this.unavailable(`refuses the user (${error.message}). Check the user and password in its URL, and that the user may read $all.`);
+        if (!isTransient(error)) throw error;
+        this.reconnect(client, error, attempt);
+        if (/certificate|altnames/i.test(error.message)) throw this.unavailable(`has a certificate that is not accepted (${error.message}). Check tlsCAFile and the host name in its URL.`);
+        if (attempt > 2 && performance.now() - start > this.timeoutMs / 4) throw this.unavailable(`cannot be reached (${error.message}). Check that it runs and has a leader.`);
+        if (error instanceof NoAnswer || error instanceof DeadlineExceededError) throw this.unavailable(`cannot be reached (no answer within ${this.timeoutMs} ms).`);
+        if (attempt > 1) await delay(RETRY_DELAY_MS);
+      }
+    }
+  }
+
+  /** Returns the events of a read; none if the stream does not exist. */
+  read(begin: (client: EventStoreDBClient, options: { requiresLeader: true }) => StreamingRead<ResolvedEvent>): Promise<StoredEvent[]> {
+    return this.call(async (client, options, late) => {
+      const reading = begin(client, options);
+      // The client sets no deadline on reads. A read that never began has nothing to cancel.
+      late.addEventListener('abort', () => void reading.cancel().catch(() => undefined));
+      const events: StoredEvent[] = [];
+      try {
+        for await (const { event } of reading) events.push(event as StoredEvent);
+      } catch (error) {
+        if (!(error instanceof StreamNotFoundError)) throw error;
+      }
+      return events;
+    });
+  }
+
+  close(): void {
+    this.isClosed = true;
+    closeChannel(this.client);
+  }
+
+  /** A failed discovery does not say why it failed, so a seed is then asked directly. */
+  private reconnect(failed: EventStoreDBClient, error: Error, attempt: number): void {
+    if (failed !== this.client || this.isClosed) return;
+    const seed = error.message.startsWith('Failed to discover') ? this.seeds[attempt % this.seeds.length] : undefined;
+    this.client = createClient(this.urlOf(error instanceof NotLeaderError ? `${error.leader.address}:${error.leader.port}` : seed));
+    closeChannel(failed);
+  }
+
+  private unavailable(problem: string): EventStoreUnavailable {
+    return new EventStoreUnavailable(`The event store, KurrentDB at ${this.seeds.join(',')}, ${problem}`);
+  }
+}
+
+/** Without `supports`, each append is a call of its own, with its own deadline and its own answer from a node that does not lead. */
+const createClient = (url: string): EventStoreDBClient => {
+  try {
+    return Object.assign(EventStoreDBClient.connectionString(url), { handleError: async () => undefined, supports: async () => false });
+  } catch (error) {
+    // The client's messages about syntax quote the password.
+    const problem = messageOf(error).includes('esdb') ? 'an option has a wrong value.' : messageOf(error);
+    throw new ConfigurationError(`The URL of KurrentDB cannot be used: ${problem} An example: ${EXAMPLE}`);
+  }
+};
+
+/** Calls in progress go on. `dispose` would cancel them, and the client reports a cancelled read as complete. */
+const closeChannel = (client: EventStoreDBClient): void => {
+  const opening = (client as unknown as { getChannel(): Promise<{ close(): void }> }).getChannel();
+  // After a failed discovery there is no channel.
+  opening.then((channel) => channel.close()).catch(() => undefined);
+};
+
+class NoAnswer extends Error {}
+
+const within = <T>(ms: number, work: (late: AbortSignal) => Promise<T>): Promise<T> =>
+  new Promise((resolve, reject) => {
+    const late = new AbortController();
+    const timer = setTimeout(() => {
+      reject(new NoAnswer());
+      late.abort();
+    }, ms);
+    work(late.signal).then(resolve, reject).finally(() => clearTimeout(timer));
+  });
+
+const isTransient = (error: unknown): error is Error =>
+  [NotLeaderError, UnavailableError, TimeoutError, DeadlineExceededError, CancelledError, NoAnswer].some((kind) => error instanceof kind) ||
+  (error instanceof UnknownError && /No leader info|RST_STREAM/.test(error.message)) ||
+  /^Failed to discover|^Channel has been shut down/.test(messageOf(error));

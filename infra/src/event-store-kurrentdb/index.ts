@@ -1,0 +1,1 @@
+export { KurrentDbEventStore } from './event-store-kurrentdb.adapter.js';
