@@ -9,6 +9,8 @@ export interface TcpRelay {
   cut(): void;
   /** Nothing comes through any more, and nobody is told; also for new connections. */
   fallSilent(): void;
+  /** New connections work again. */
+  recover(): void;
   close(): Promise<void>;
 }
 
@@ -39,6 +41,10 @@ export const startRelay = async (port: number, host = '127.0.0.1'): Promise<TcpR
     connections: () => count,
     cut: drop,
     fallSilent: () => void (isSilent = true),
+    recover: () => {
+      isSilent = false;
+      drop();
+    },
     close: async () => {
       drop();
       await new Promise((resolve) => server.close(resolve));

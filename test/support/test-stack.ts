@@ -4,7 +4,9 @@ import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { readConfiguration, type Configuration } from '@holdfast/infra/configuration';
+import type { EventStore } from '@holdfast/domain';
 import { PostgresEventStore } from '@holdfast/infra/event-store-postgres';
+import { openStorage, type Storage } from '@holdfast/infra/storage';
 import { loadOrCreateKeyFile, PostgresSecrets } from '@holdfast/infra/secrets';
 import { ensureAdminToken } from '../../services/cli/src/system/up.js';
 import { destroyMachines } from '../../services/cli/src/stack/machines.js';
@@ -29,7 +31,8 @@ export class TestStack {
     private readonly stack: Stack,
     readonly configuration: Configuration,
     readonly api: TestApi,
-    readonly store: PostgresEventStore,
+    /** With the pool of Holdfast's database. */
+    readonly store: EventStore & Pick<Storage, 'pool'>,
     readonly secrets: PostgresSecrets,
   ) {}
 
@@ -55,7 +58,10 @@ export class TestStack {
     // Read again: the event store has its password only now.
     const configuration = readConfiguration(stack.places.env, REPOSITORY);
     const token = readFileSync(configuration.tokenFile, 'utf8').trim();
-    const store = PostgresEventStore.connect(configuration.eventStoreUrl, { maxConnections: 4 });
+    const storage = openStorage(configuration, { maxConnections: 4 });
+    // An installation of an earlier version lacks the tables that the storage's own store needs.
+    const facts = configuration.eventStoreUrl === configuration.databaseUrl ? new PostgresEventStore(storage.pool) : storage.store;
+    const store = Object.assign(facts, { pool: storage.pool, close: () => storage.close() });
     const secrets = new PostgresSecrets(store.pool, loadOrCreateKeyFile(configuration.keys.secrets));
     return new TestStack(stack, configuration, new TestApi(configuration.api.url, token), store, secrets);
   }

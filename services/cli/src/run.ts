@@ -107,6 +107,7 @@ const addCommands = async (program: Command, running: Running, argv: readonly st
 
 /** Errors whose messages say what to do. They are matched by name, because most commands need not load the modules that define them. */
 const KNOWN: Readonly<Record<string, readonly [exitCode: 1 | 2, code: string, title: string]>> = {
+  EventStoreUnavailable: [EXIT.failed, 'event-store-unavailable', 'The event store cannot be used'],
   CopyRefused: [EXIT.refused, 'copy-refused', 'The facts cannot be copied'],
   ConfigurationError: [EXIT.refused, 'malformed-configuration', 'The configuration is malformed'],
   RecoveryNotConfirmed: [EXIT.refused, 'recovery-not-confirmed', 'The recovery is not confirmed'],
