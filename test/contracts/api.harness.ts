@@ -4,6 +4,7 @@ import { SecretNotFound } from '@holdfast/domain';
 import { ApiTokens, type NewToken } from '@holdfast/infra/access';
 import { PostgresEventStore } from '@holdfast/infra/event-store-postgres';
 import { PostgresReadModels } from '@holdfast/infra/read-models';
+import { checkTables } from '@holdfast/infra/migrations';
 import { runProjector } from '@holdfast/projector';
 import type { OperationWorkflowInput } from '@holdfast/workflows/contracts';
 import { pino } from 'pino';
@@ -136,6 +137,7 @@ const createToken = async (tokens: ApiTokens, wish: NewToken): Promise<{ id: str
 const closedOutside = (store: PostgresEventStore, tokens: ApiTokens): Omit<ApiDependencies, 'logger' | 'startWorkflow'> => ({
   store,
   tokens,
+  checkDatabase: () => checkTables(store.pool),
   readModels: new PostgresReadModels(store.pool),
   secrets: {
     put: async () => undefined,

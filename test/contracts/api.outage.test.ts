@@ -17,7 +17,7 @@ const parts = async (): Promise<[number, Record<string, boolean>]> => {
 describe('while Temporal is away', () => {
   it('commands are accepted, and readiness says what is missing', async () => {
     expect((await api.post('/clusters', { name: 'patient', ...DEPLOYMENT })).status).toBe(202);
-    expect(await parts()).toEqual([200, { 'event-store': true, 'read-models': false, temporal: false }]);
+    expect(await parts()).toEqual([200, { 'event-store': true, database: true, 'read-models': false, temporal: false }]);
   });
 });
 

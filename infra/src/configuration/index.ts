@@ -27,6 +27,10 @@ export interface Configuration {
   /** The repository of clusters of provider `local` that have no other. */
   readonly backupsDirectory: string;
   readonly notifications: NotificationSettings;
+  /** Where a worker or projector serves health and metrics. Port 0 is any free one; the process writes where it listens to `addressFile`. */
+  readonly monitoring: { readonly host: string; readonly port: number; readonly addressFile: string | undefined } | undefined;
+  /** From SIGTERM to the exit of a service. */
+  readonly shutdownGraceMs: number;
 }
 
 /** Where the end of operations is reported; see docs/notifications.md. The addresses may hold secrets: never to be logged. */
@@ -89,6 +93,8 @@ export const readConfiguration = (env: NodeJS.ProcessEnv, repository: string): C
     machinesDirectory: path(env['HOLDFAST_MACHINES'] ?? join(home, 'local')),
     backupsDirectory: path(env['HOLDFAST_BACKUPS'] || join(home, 'backups')),
     notifications: { ...webhook(env), ...mail(env) },
+    monitoring: monitoring(env),
+    shutdownGraceMs: shutdownGraceSeconds(env) * 1000,
   };
 };
 
@@ -127,6 +133,19 @@ const temporalUi = (env: NodeJS.ProcessEnv): { ui?: string } => {
   if (named !== undefined && !URL.canParse(named)) throw new ConfigurationError(`HOLDFAST_TEMPORAL_UI_URL is ${JSON.stringify(named)}; use an address such as https://temporal.example.org.`);
   if (named !== undefined) return { ui: named.replace(/\/+$/, '') };
   return env['TEMPORAL_ADDRESS'] === undefined ? { ui: `http://127.0.0.1:${port('HOLDFAST_TEMPORAL_UI_PORT', env, DEFAULT_PORTS.temporalUi)}` } : {};
+};
+
+const monitoring = ({ HOLDFAST_MONITORING_ADDRESS: address, HOLDFAST_MONITORING_FILE: addressFile }: NodeJS.ProcessEnv): Configuration['monitoring'] => {
+  if (!address) return undefined;
+  const [, host, number] = /^(\[[\da-f:.]+\]|[\w.-]+):(\d+)$/i.exec(address) ?? [];
+  if (host === undefined || Number(number) > 65535) throw new ConfigurationError(`HOLDFAST_MONITORING_ADDRESS is ${JSON.stringify(address)}; use a host and a port, such as 0.0.0.0:9464.`);
+  return { host: host.replace(/^\[|\]$/g, ''), port: Number(number), addressFile };
+};
+
+const shutdownGraceSeconds = ({ HOLDFAST_SHUTDOWN_GRACE_SECONDS: text }: NodeJS.ProcessEnv): number => {
+  const seconds = Number(text || 40);
+  if (Number.isInteger(seconds) && seconds >= 3 && seconds <= 3600) return seconds;
+  throw new ConfigurationError(`HOLDFAST_SHUTDOWN_GRACE_SECONDS is ${JSON.stringify(text)}; use a whole number from 3 to 3600.`);
 };
 
 const WEBHOOK_KEY_BYTES_MIN = 24;

@@ -30,7 +30,9 @@ export const migrate = async (pool: Pool, migrations = MIGRATIONS): Promise<void
 
 /** Throws unless this program can use the tables as they are. Changes nothing. */
 export const checkTables = async (pool: Pool): Promise<void> => {
-  const version = await readVersion(pool, MIGRATIONS);
+  const version = await readVersion(pool, MIGRATIONS).catch((error: unknown) => {
+    throw error instanceof DatabaseTooNew ? error : new Error(`The database cannot be read (${error instanceof Error ? error.message : String(error)}).`, { cause: error });
+  });
   if (version < MIGRATIONS.length) throw new Error(`The tables are of version ${version} and have not yet been migrated to ${MIGRATIONS.length}. If this lasts, see the log.`);
 };
 

@@ -48,6 +48,15 @@ export interface OperationRow {
   endedAt?: string;
 }
 
+/** The operations of one kind in one state. */
+export interface OperationCount {
+  kind: string;
+  state: OperationStateWord;
+  count: number;
+  /** Since the first of them was accepted. */
+  oldestSeconds: number;
+}
+
 /** A fact as the audit trail keeps it. */
 export interface AuditRow {
   id: string;
@@ -124,6 +133,11 @@ export class PostgresReadModels {
     );
     const { items, nextCursor } = pageOf(rows, filter.limit, (row) => [row.accepted_position]);
     return { items: items.map(operationRow), ...(nextCursor === undefined ? {} : { nextCursor }) };
+  }
+
+  async countOperations(): Promise<readonly OperationCount[]> {
+    const text = `select kind, state, count(*)::int, extract(epoch from now() - min(accepted_at))::float8 as "oldestSeconds" from ${LIVE_SCHEMA}.operations group by kind, state`;
+    return (await this.pool.query<OperationCount>(text)).rows;
   }
 
   /** Newest first. `cluster` is an id or a name; `hiddenStreams` are beginnings of the names of streams that are left out. */

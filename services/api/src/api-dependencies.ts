@@ -1,6 +1,6 @@
 import type { BackupReadings, BackupRepositories, ClusterReadings, EventStore, FactMetadata, HostCheck, Position, RegisteredHost, Secrets } from '@holdfast/domain';
 import type { ApiTokens } from '@holdfast/infra/access';
-import type { ReadModelName } from '@holdfast/infra/read-models';
+import type { OperationCount, ReadModelName } from '@holdfast/infra/read-models';
 import type { Logger } from 'pino';
 import type { RateLimits } from './access/permissions.js';
 import type { SupplySource, VersionSource } from './catalogue/offers.js';
@@ -20,6 +20,8 @@ export interface HostGateway {
 export interface ApiDependencies {
   readonly store: EventStore;
   readonly readModels: ReadModels;
+  /** Throws unless the database answers, and its tables fit this program. */
+  readonly checkDatabase: () => Promise<void>;
   readonly tokens: ApiTokens;
   readonly secrets: Pick<Secrets, 'get' | 'put' | 'ensure'>;
   readonly backups: { readonly repositories: BackupRepositories; readonly readings: BackupReadings; readonly defaultFolder: string };
@@ -69,6 +71,7 @@ export interface ReadModels {
   audit(filter: PageRequest & { readonly cluster?: string; readonly actor?: string; readonly since?: Date; readonly types?: readonly string[]; /** Beginnings of the names of streams that are left out. */ readonly hiddenStreams: readonly string[] }): Promise<Page<FactView>>;
   /** Id of the cluster to which the node belongs, by the node's id or name; the newest if a name was used twice. */
   clusterOfNode(idOrName: string): Promise<string | undefined>;
+  countOperations(): Promise<readonly OperationCount[]>;
   /** Returns the read models that have stopped at a fact that they cannot apply. */
   failed(): Promise<readonly { readonly name: string; readonly problem: string }[]>;
 }

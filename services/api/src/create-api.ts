@@ -1,3 +1,4 @@
+import { setTimeout as delay } from 'node:timers/promises';
 import 'reflect-metadata';
 import cors from '@fastify/cors';
 import helmet from '@fastify/helmet';
@@ -46,7 +47,7 @@ export const createApi = async (dependencies: ApiDependencies, more: readonly Ty
     frameworkErrors: (error: Error, request: FastifyRequest, reply: FastifyReply) => sendProblem(error, request, reply),
     // A HEAD route would need a permission of its own.
     exposeHeadRoutes: false,
-    // Event streams never end by themselves.
+    // Closes what is left after drainOnClose.
     forceCloseConnections: true,
   });
   const server = adapter.getInstance();
@@ -114,7 +115,25 @@ const addHooks = async (app: NestFastifyApplication, server: FastifyInstance, de
   addAccessHook(server, dependencies.tokens, dependencies.rateLimits);
   app.get(Metrics).observe(server);
   logRequests(server);
-  server.addHook('preClose', () => app.get(EventFeed).close());
+  drainOnClose(server, app.get(EventFeed));
+};
+
+/** How long requests in progress may take at shutdown. Only an event stream to a client that does not read needs all of it. */
+const DRAIN_MS = 5_000;
+const DRAIN_POLL_MS = 20;
+
+/** At shutdown, ends the event streams and lets requests in progress finish. Fastify answers 503 to new ones meanwhile. */
+const drainOnClose = (server: FastifyInstance, feed: EventFeed): void => {
+  let inProgress = 0;
+  server.server.on('request', (_, response) => {
+    inProgress += 1;
+    response.once('close', () => (inProgress -= 1));
+  });
+  server.addHook('preClose', async () => {
+    const end = performance.now() + DRAIN_MS;
+    await feed.close();
+    while (inProgress > 0 && performance.now() < end) await delay(DRAIN_POLL_MS);
+  });
 };
 
 /** Logs one line for each answered request, without headers and bodies, which may hold secrets. */
@@ -261,6 +280,7 @@ export const describeApi = async (): Promise<OpenAPIObject> => {
   const storage = openStorage({ eventStoreUrl: 'postgresql://127.0.0.1/nowhere', databaseUrl: 'postgresql://127.0.0.1/nowhere' });
   const nothing = (): Promise<never> => Promise.reject(new Error('This API is only described.'));
   const app = await createApi({
+    checkDatabase: nothing,
     store: storage.store,
     readModels: new PostgresReadModels(storage.pool),
     tokens: new ApiTokens(storage),

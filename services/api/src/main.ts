@@ -5,7 +5,8 @@ import { pino, type Logger } from 'pino';
 import { ApiTokens } from '@holdfast/infra/access';
 import { readConfiguration, refuseWhileRecovering, type Configuration } from '@holdfast/infra/configuration';
 import { EventStoreHostRegistry } from '@holdfast/infra/hosts';
-import { DatabaseTooNew } from '@holdfast/infra/migrations';
+import { checkTables, DatabaseTooNew } from '@holdfast/infra/migrations';
+import { stopOnSignals } from '@holdfast/infra/monitoring';
 import { SshHosts, SshProvider } from '@holdfast/infra/providers/ssh';
 import { PostgresBackupReadings, PostgresReadModels } from '@holdfast/infra/read-models';
 import { createBackupRepositories } from '@holdfast/infra/repositories';
@@ -29,6 +30,7 @@ const repository = join(dirname(fileURLToPath(import.meta.url)), '..', '..', '..
 const logger = pino({ name: 'api', redact: ['req.headers.authorization', 'headers.authorization'] });
 const configuration = readConfiguration(process.env, repository);
 refuseWhileRecovering(configuration.home);
+const stopping = stopOnSignals(configuration.shutdownGraceMs, logger);
 
 const storage = openStorage(configuration, { maxConnections: DATABASE_CONNECTIONS, queryTimeoutMs: DATABASE_TIMEOUT_MS });
 const { store, pool } = storage;
@@ -43,13 +45,10 @@ const sshHosts = new SshProvider({ registry: new EventStoreHostRegistry(store, s
 const dependencies = dependenciesOf(configuration, temporal);
 const app = await createApi(dependencies);
 
-const stopping = new AbortController();
-for (const signal of ['SIGTERM', 'SIGINT'] as const) process.once(signal, () => stopping.abort());
-
 // The API listens at once; /readyz reports what it waits for.
-const tables = makeTables(logger, stopping.signal);
+const tables = makeTables(logger, stopping);
 await app.listen({ host: configuration.api.host, port: configuration.api.port });
-if (!stopping.signal.aborted) await new Promise((resolve) => stopping.signal.addEventListener('abort', resolve, { once: true }));
+if (!stopping.aborted) await new Promise((resolve) => stopping.addEventListener('abort', resolve, { once: true }));
 logger.info('The API stops.');
 await app.close();
 await tables;
@@ -63,6 +62,7 @@ function dependenciesOf({ keys, tools, home, backupsDirectory, temporal: { ui } 
     store,
     secrets,
     logger,
+    checkDatabase: () => checkTables(pool),
     readModels: new PostgresReadModels(pool),
     backups: { repositories: createBackupRepositories({ toolsDirectory: tools, workDirectory: join(home, 'repositories'), home, defaultFolder: backupsDirectory }), readings: new PostgresBackupReadings(pool), defaultFolder: backupsDirectory },
     tokens: new ApiTokens(storage),

@@ -3,15 +3,14 @@ import { fileURLToPath } from 'node:url';
 import { pino } from 'pino';
 import { readConfiguration } from '@holdfast/infra/configuration';
 import { DatabaseTooNew, migrate } from '@holdfast/infra/migrations';
+import { serveMonitoring, stopOnSignals } from '@holdfast/infra/monitoring';
 import { openStorage } from '@holdfast/infra/storage';
-import { rebuildProjections, runProjector } from './projector.js';
+import { monitorProjector, rebuildProjections, runProjector } from './projector.js';
 
 /** The projector; with the argument `rebuild` it rebuilds all read models once, and prints what it did as JSON. */
 const repository = join(dirname(fileURLToPath(import.meta.url)), '..', '..', '..');
 const logger = pino({ name: 'projector' });
 const configuration = readConfiguration(process.env, repository);
-const stop = new AbortController();
-for (const signal of ['SIGTERM', 'SIGINT'] as const) process.once(signal, () => stop.abort());
 
 const storage = openStorage(configuration, { maxConnections: 12 });
 const { store, pool } = storage;
@@ -19,8 +18,10 @@ if (process.argv[2] === 'rebuild') {
   await migrate(pool);
   process.stdout.write(`${JSON.stringify(await rebuildProjections(pool, store))}\n`);
 } else {
+  const stopping = stopOnSignals(configuration.shutdownGraceMs, logger);
+  await serveMonitoring(configuration.monitoring, { ...monitorProjector(pool, store), stopping });
   logger.info('projector starts');
-  await runProjector(pool, store, logger, stop.signal).catch((error: unknown) => {
+  await runProjector(pool, store, logger, stopping).catch((error: unknown) => {
     if (!(error instanceof DatabaseTooNew)) throw error;
     logger.fatal(error.message);
     process.exit(1);

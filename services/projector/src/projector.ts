@@ -1,10 +1,12 @@
 import { setTimeout as delay } from 'node:timers/promises';
 import { POSITION_START, type EventStore } from '@holdfast/domain';
-import { DatabaseTooNew, migrate } from '@holdfast/infra/migrations';
-import { createTables, LIVE_SCHEMA, READ_MODELS_VERSION, readModelsVersion } from '@holdfast/infra/read-models';
+import { checkTables, DatabaseTooNew, migrate } from '@holdfast/infra/migrations';
+import { createRegistry, within, type Monitored } from '@holdfast/infra/monitoring';
+import { createTables, LIVE_SCHEMA, PostgresReadModels, READ_MODELS_VERSION, readModelsVersion } from '@holdfast/infra/read-models';
 import { whileLocked } from '@holdfast/infra/storage';
 import type { Pool } from 'pg';
 import type { Logger } from 'pino';
+import { Gauge } from 'prom-client';
 import { advance, refuseNewer, type Progress, type Projection } from './projection.js';
 import { PROJECTIONS } from './projections.js';
 
@@ -71,6 +73,38 @@ const untilDone = async <T>({ logger, signal }: Running, work: () => Promise<T>)
     }
   }
   return undefined;
+};
+
+const LAG_MS_MAX = 2_500;
+
+/** The projector's readiness checks and metrics. */
+export const monitorProjector = (pool: Pool, store: EventStore): Omit<Monitored, 'stopping'> => {
+  const readModels = new PostgresReadModels(pool);
+  const checks = {
+    'event-store': async () => void (await store.head()),
+    database: () => checkTables(pool),
+    'read-models': async () => {
+      if (await areReadModelsOutdated(pool)) throw new Error('They are of an older version, and are being rebuilt.');
+      const failed = await readModels.failed();
+      if (failed.length > 0) throw new Error(failed.map(({ name, problem }) => `${name} has stopped: ${problem}`).join(' '));
+      return 'None has stopped.';
+    },
+  };
+  const lagSeconds = async ({ name }: Projection): Promise<number> => {
+    const [next] = (await store.readAll({ after: await readModels.position(name), limit: 1 })).facts;
+    return next === undefined ? 0 : Math.max(0, (await store.now()).getTime() - Date.parse(next.at)) / 1000;
+  };
+  const registry = createRegistry(checks);
+  new Gauge({
+    name: 'holdfast_projector_lag_seconds',
+    help: 'Age of the oldest fact that a read model has not applied; NaN while it cannot be read.',
+    labelNames: ['read_model'],
+    registers: [registry],
+    async collect() {
+      await Promise.all(PROJECTIONS.map(async (projection) => this.set({ read_model: projection.name }, await within(LAG_MS_MAX, lagSeconds(projection)).catch(() => NaN))));
+    },
+  });
+  return { checks, metrics: () => registry.metrics() };
 };
 
 /** Wakes one waiting task. A notification that comes while no task is waiting is kept for the next wait; several count as one. */

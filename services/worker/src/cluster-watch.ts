@@ -58,6 +58,7 @@ export interface WatchParts extends RemedyParts {
   readonly engines: EngineRegistry;
   readonly providers: ProviderRegistry;
   readonly admission: Admission;
+  readonly onProbe?: (condition: NodeCondition, seconds: number) => void;
   /** Names this process among all workers. */
   readonly worker: string;
   /** Reports whether this process has stalled since `time`. If so, a timeout may not be the server's fault. */
@@ -236,7 +237,9 @@ export class ClusterWatch {
 
   /** Like `ask`, but sanitizes the evidence: server messages are untrusted, and end up in facts, logs and terminals. */
   private async find(cluster: ExistingCluster, node: ClusterNode): Promise<NodeFinding | undefined> {
+    const begun = performance.now();
     const finding = await this.ask(cluster, node);
+    this.parts.onProbe?.(finding?.condition ?? 'unknown', (performance.now() - begun) / 1000);
     return finding && { ...finding, evidence: presentable(finding.evidence).slice(0, EVIDENCE_CHARACTERS_MAX).replace(/[\ud800-\udbff]$/, '') };
   }
 

@@ -38,6 +38,8 @@ export class DirectRuns {
   private readonly urgent = new Map<string, string>();
   private missed = 0;
   private answered = 0;
+  /** The number of operations that run here now. */
+  running = 0;
 
   constructor(private readonly parts: DirectRunParts) {}
 
@@ -103,7 +105,8 @@ export class DirectRuns {
       }
       const input = await changeRunner(store, record.input, before, 'watcher', 'Temporal does not run the operation, which cannot wait.');
       logger.warn({ clusterId, operationId }, 'An operation runs without Temporal.');
-      await runDirectly(input, { activities, logger, signal, acceptedAt: record.acceptedAt, readJournal: async () => (await readJournal(store, operationId)).journal });
+      this.running += 1;
+      await runDirectly(input, { activities, logger, signal, acceptedAt: record.acceptedAt, readJournal: async () => (await readJournal(store, operationId)).journal }).finally(() => (this.running -= 1));
     }
   }
 }

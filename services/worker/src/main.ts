@@ -1,11 +1,15 @@
+import { once } from 'node:events';
+import { createServer, type AddressInfo } from 'node:net';
 import { dirname, join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { readConfiguration, refuseWhileRecovering } from '@holdfast/infra/configuration';
-import { DatabaseTooNew } from '@holdfast/infra/migrations';
+import { checkTables, DatabaseTooNew } from '@holdfast/infra/migrations';
+import { createRegistry, serveMonitoring, stopOnSignals } from '@holdfast/infra/monitoring';
 import { notifiersFor } from '@holdfast/infra/notifiers';
 import { NodeReadings } from '@holdfast/infra/read-models';
-import { checkPayloadKeys, PayloadKeyMissing } from '@holdfast/infra/temporal';
+import { checkPayloadKeys, PayloadKeyMissing, withinCallTimeout } from '@holdfast/infra/temporal';
 import { pino } from 'pino';
+import { Gauge, Histogram } from 'prom-client';
 import { keepBackups } from './backup-keeper.js';
 import { DirectRuns } from './direct-runs.js';
 import { Dispatching } from './dispatching.js';
@@ -23,12 +27,12 @@ const logger = pino({ name: 'worker' });
 const configuration = readConfiguration(process.env, repository);
 refuseWhileRecovering(configuration.home);
 const bundle = readWorkflowBundle(configuration.temporal.encrypt);
-installRuntime(logger);
+const stopping = stopOnSignals(configuration.shutdownGraceMs, logger);
+// The SDK's exporter can only listen by itself, so /metrics fetches from it.
+const exporterAddress = configuration.monitoring && (await freeLoopbackAddress());
+installRuntime(logger, exporterAddress);
 const { storage, secrets, client, dataConverter, ports, activities, providers, workerHost, close } = wire(configuration);
 const { store, pool } = storage;
-
-const stopping = new AbortController();
-for (const signal of ['SIGTERM', 'SIGINT'] as const) process.once(signal, () => stopping.abort());
 
 /** Exits instead of retrying, since only another key file or another program can help. */
 const exitIfPermanent = (error: unknown): never => {
@@ -40,21 +44,49 @@ const exitIfPermanent = (error: unknown): never => {
 const dispatching = new Dispatching({ store, pool, client, providers, logger });
 const operations = new OperationStarter(client);
 const direct = new DirectRuns({ store, activities, operations, logger });
-const watcher = new Watcher({ store, secrets, operations, direct, readings: new NodeReadings(pool), engines: ports.drivers.engines, providers: ports.drivers.providers, clock: ports.clock, logger, workerHost });
+const watcher = new Watcher({ store, secrets, operations, direct, readings: new NodeReadings(pool), engines: ports.drivers.engines, providers: ports.drivers.providers, clock: ports.clock, logger, workerHost, onProbe: (condition, seconds) => probes.observe({ condition }, seconds) });
+
+let temporalProblem: Error | undefined = new Error('The worker has not begun to take tasks from Temporal.');
+const checks = {
+  'event-store': async () => void (await store.head()),
+  database: () => checkTables(pool),
+  temporal: async () => {
+    await withinCallTimeout(client, () => client.workflowService.getSystemInfo({}));
+    if (temporalProblem !== undefined) throw temporalProblem;
+  },
+};
+const registry = createRegistry(checks);
+const registers = [registry];
+const probes = new Histogram({ name: 'holdfast_watcher_probe_duration_seconds', help: 'Probes of nodes, by what they found.', labelNames: ['condition'], buckets: [0.005, 0.025, 0.1, 0.5, 1, 2.5, 10], registers });
+const watched = new Gauge({ name: 'holdfast_watcher_clusters', help: 'Clusters that this worker watches.', registers, collect: (): void => watched.set(watcher.watched) });
+const directRuns = new Gauge({ name: 'holdfast_direct_runs', help: 'Urgent operations that this worker runs without Temporal.', registers, collect: (): void => directRuns.set(direct.running) });
+const metrics = async (): Promise<string> => (await Promise.all([registry.metrics(), fetch(`http://${exporterAddress}/metrics`).then((response) => response.text())])).join('\n');
+await serveMonitoring(configuration.monitoring, { checks, metrics, stopping });
+
 const ready = new AbortController();
 // The event store may start after the worker. Wait until its tables exist.
-await repeat({ name: 'Making the tables', intervalMs: SCHEMA_RETRY_MS, signal: AbortSignal.any([stopping.signal, ready.signal]), logger }, async () => {
+await repeat({ name: 'Making the tables', intervalMs: SCHEMA_RETRY_MS, signal: AbortSignal.any([stopping, ready.signal]), logger }, async () => {
   await storage.migrate().then(() => checkPayloadKeys(pool, configuration.keys.codec)).catch(exitIfPermanent);
   ready.abort();
 });
 
 await Promise.all([
-  runTemporalWorker({ address: configuration.temporal.address, client, activities, bundle, dataConverter, logger, workerHost }, stopping.signal),
-  new Notifications(storage, notifiersFor(configuration.notifications), ports.clock, logger).run(stopping.signal),
-  dispatching.run(stopping.signal),
-  direct.watchTemporal(client, stopping.signal),
-  watcher.run(stopping.signal),
-  keepBackups({ ...ports, pool }, workerHost, logger, stopping.signal),
+  runTemporalWorker({ address: configuration.temporal.address, client, activities, bundle, dataConverter, logger, workerHost, shutdownGraceMs: configuration.shutdownGraceMs, onState: (problem) => (temporalProblem = problem) }, stopping),
+  new Notifications(storage, notifiersFor(configuration.notifications), ports.clock, logger).run(stopping),
+  dispatching.run(stopping),
+  direct.watchTemporal(client, stopping),
+  watcher.run(stopping),
+  keepBackups({ ...ports, pool }, workerHost, logger, stopping),
 ]);
 logger.info('The worker stops.');
 await close();
+// A check of backups may still be waiting for a repository.
+process.exit(0);
+
+async function freeLoopbackAddress(): Promise<string> {
+  const server = createServer().listen(0, '127.0.0.1');
+  await once(server, 'listening');
+  const { port } = server.address() as AddressInfo;
+  await once(server.close(), 'close');
+  return `127.0.0.1:${port}`;
+}

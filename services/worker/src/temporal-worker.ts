@@ -30,9 +30,6 @@ const TIMES = {
   /** Cancellations arrive in heartbeat responses, so heartbeats are not throttled beyond the interceptor's interval. */
   maxHeartbeatThrottleInterval: '2s',
   defaultHeartbeatThrottleInterval: '2s',
-  /** `down` kills the worker after 45 s. Activities may finish during the grace time; then they are cancelled and retried elsewhere. */
-  shutdownGraceTime: '20s',
-  shutdownForceTime: '40s',
 } as const satisfies Partial<WorkerOptions>;
 
 export interface TemporalWorkerParts {
@@ -44,34 +41,50 @@ export interface TemporalWorkerParts {
   readonly logger: Logger;
   /** The worker also polls this computer's task queue, for machines that only local workers can reach. */
   readonly workerHost: string | undefined;
+  /** See `Configuration.shutdownGraceMs`. */
+  readonly shutdownGraceMs?: number;
+  /** Called without a problem when the worker begins to poll, and with one when it cannot. */
+  readonly onState?: (problem: Error | undefined) => void;
 }
 
-/** Forwards the SDK's log and disables its signal handlers. Call once per process, before any use of the SDK's native code. */
-export const installRuntime = (logger: Logger): void => {
+/**
+ * Forwards the SDK's log and disables its signal handlers. Call once per process, before any use of the SDK's native code.
+ * @param exporterAddress host and port of the SDK's Prometheus exporter
+ */
+export const installRuntime = (logger: Logger, exporterAddress?: string): void => {
+  const metrics = exporterAddress === undefined ? {} : { metrics: { prometheus: { bindAddress: exporterAddress, countersTotalSuffix: true, unitSuffix: true, useSecondsForDurations: true } } };
   Runtime.install({
     shutdownSignals: [],
     logger: new DefaultLogger('INFO', ({ level, message, meta }) => {
       const write = level === 'ERROR' ? 'error' : level === 'WARN' ? 'warn' : level === 'INFO' ? 'info' : 'debug';
       logger[write]({ ...meta }, message);
     }),
-    telemetryOptions: { logging: { forward: {}, filter: { core: 'WARN', other: 'ERROR' } } },
+    telemetryOptions: { ...metrics, logging: { forward: {}, filter: { core: 'WARN', other: 'ERROR' } } },
   });
 };
 
 /** Processes Temporal tasks until the signal is aborted. Reconnects after an outage. */
 export const runTemporalWorker = async (parts: TemporalWorkerParts, signal: AbortSignal): Promise<void> => {
   const { logger } = parts;
-  await repeat({ name: 'Working for Temporal', intervalMs: RECONNECT_MS, signal, logger }, () => workOnce(parts, signal));
+  await repeat({ name: 'Working for Temporal', intervalMs: RECONNECT_MS, signal, logger }, () =>
+    workOnce(parts, signal).catch((error: unknown) => {
+      parts.onState?.(error as Error);
+      throw error;
+    }),
+  );
 };
 
-const workOnce = async ({ address, client, activities, bundle, dataConverter, logger, workerHost }: TemporalWorkerParts, signal: AbortSignal): Promise<void> => {
+const workOnce = async ({ address, client, activities, bundle, dataConverter, logger, workerHost, shutdownGraceMs = 40_000, onState }: TemporalWorkerParts, signal: AbortSignal): Promise<void> => {
   const connection = await NativeConnection.connect({ address });
   try {
     await ensureSearchAttributes(client, WANTED_ATTRIBUTES);
-    const common = { ...SLOTS, ...TIMES, connection, namespace: client.options.namespace, activities, dataConverter, interceptors: { activity: [ownCallsOnly, activityInterceptors] } };
+    // Activities may finish during the first half of the grace period. Then they are cancelled, and retried by another worker.
+    const shutdown = { shutdownGraceTime: shutdownGraceMs / 2, shutdownForceTime: shutdownGraceMs };
+    const common = { ...SLOTS, ...TIMES, ...shutdown, connection, namespace: client.options.namespace, activities, dataConverter, interceptors: { activity: [ownCallsOnly, activityInterceptors] } };
     const workers = [await Worker.create({ ...common, taskQueue: TASK_QUEUE, workflowBundle: bundle })];
     if (workerHost !== undefined) workers.push(await Worker.create({ ...common, taskQueue: taskQueueOf(workerHost) }));
     logger.info({ taskQueues: workers.map(({ options }) => options.taskQueue) }, 'Works for Temporal.');
+    onState?.(undefined);
     await runTogether(workers, signal);
   } finally {
     await connection.close();

@@ -11,7 +11,7 @@ import { pause, repeat } from './repeat.js';
 const LEASE_INTERVAL_MS = 1_000;
 const RETRY_MS = 500;
 
-export interface WatcherParts extends RemedyParts {
+export interface WatcherParts extends RemedyParts, Pick<WatchParts, 'onProbe'> {
   readonly readings: NodeReadings;
   readonly secrets: Pick<Secrets, 'get'>;
   readonly engines: EngineRegistry;
@@ -41,13 +41,17 @@ export class Watcher {
     this.parts = { ...parts, admission: new Admission(parts.providers), worker: randomUUID(), stoodStillSince: noticeStandstills() };
   }
 
+  /** The number of clusters that this worker watches. */
+  get watched(): number {
+    return this.watches.size;
+  }
+
   /** Runs until the signal is aborted, then releases its leases so that other workers can take over immediately. */
   async run(signal: AbortSignal): Promise<void> {
     const { logger, readings, worker } = this.parts;
-    await Promise.all([repeat({ name: 'Following clusters for the watcher', intervalMs: RETRY_MS, signal, logger }, () => this.follow(signal)), this.keepLeases(signal)]);
-    await this.watchOnly(new Set());
-    // If the database is down, the leases expire anyway.
-    await readings.release(worker).catch(() => undefined);
+    // The release does not wait for the watches, which may be waiting for a silent node. If the database is down, the leases expire anyway.
+    const handOver = (): Promise<unknown> => Promise.all([this.watchOnly(new Set()), readings.release(worker).catch(() => undefined)]);
+    await Promise.all([repeat({ name: 'Following clusters for the watcher', intervalMs: RETRY_MS, signal, logger }, () => this.follow(signal)), this.keepLeases(signal).then(handOver)]);
   }
 
   /** Keeps `clusters` up to date with the facts. */

@@ -1,80 +1,56 @@
-import type { EventStore } from '@holdfast/domain';
+import { currentRepository, readBackups, timeOf } from '@holdfast/domain';
+import { createRegistry, runChecks, within, type Checks } from '@holdfast/infra/monitoring';
+import { OPERATIONS } from '@holdfast/workflows/operations';
 import { Controller, Get, Inject, Module, Res } from '@nestjs/common';
 import { ApiProduces, ApiTags } from '@nestjs/swagger';
 import type { FastifyInstance, FastifyReply } from 'fastify';
-import { collectDefaultMetrics, Histogram, Registry } from 'prom-client';
+import { Counter, Gauge, Histogram, Registry } from 'prom-client';
 import { z } from 'zod';
 import { routeKey } from '../access/permissions.js';
-import { EVENT_STORE, READ_MODELS, TEMPORAL_GATEWAY, type ReadModels } from '../api-dependencies.js';
+import { API_DEPENDENCIES, type ApiDependencies } from '../api-dependencies.js';
 import { Answers } from '../http/requests.js';
-import type { TemporalGateway } from '../temporal/temporal-gateway.js';
 
-/** A part that answers later than this counts as unavailable. */
-const PROBE_MS = 2_000;
+/** What the API depends on. */
+const PARTS = ['event-store', 'database', 'read-models', 'temporal'] as const;
 
-export interface PartHealth {
-  readonly name: 'event-store' | 'read-models' | 'temporal';
-  readonly ok: boolean;
-  /** A sentence that says what is wrong. */
-  readonly detail: string;
-}
+const checksOf = (dependencies: ApiDependencies): Checks<(typeof PARTS)[number]> => ({
+  'event-store': async () => void (await dependencies.store.head()),
+  database: () => dependencies.checkDatabase(),
+  'read-models': () => checkLag(dependencies),
+  temporal: () => dependencies.temporal.check(),
+});
 
-/** Checks each part that the API depends on. */
-class HealthProbe {
-  constructor(
-    private readonly store: EventStore,
-    private readonly readModels: ReadModels,
-    private readonly temporal: TemporalGateway,
-  ) {}
-
-  async parts(): Promise<PartHealth[]> {
-    return Promise.all([
-      part('event-store', 'It answers.', async () => void (await this.store.head())),
-      part('read-models', 'They have seen every fact.', () => this.checkLag()),
-      part('temporal', 'It answers.', () => this.temporal.check()),
-    ]);
-  }
-
-  private async checkLag(): Promise<void> {
-    const failed = await this.readModels.failed();
-    if (failed.length > 0) throw new Error(`Lists are no longer current. ${failed.map(({ name, problem }) => `${name} has stopped: ${problem}`).join(' ')}`);
-    const head = await this.store.head();
-    const seen = await this.readModels.position();
-    if (seen < head) throw new Error(`Lists are behind: seen ${seen === '' ? 'nothing' : seen}, newest ${head}.`);
-  }
-}
-
-const part = async (name: PartHealth['name'], fine: string, probe: () => Promise<void>): Promise<PartHealth> => {
-  let timer: NodeJS.Timeout | undefined;
-  const late = new Promise<never>((_, reject) => {
-    timer = setTimeout(() => reject(new Error(`No answer within ${PROBE_MS} ms.`)), PROBE_MS);
-  });
-  try {
-    await Promise.race([probe(), late]);
-    return { name, ok: true, detail: fine };
-  } catch (error) {
-    return { name, ok: false, detail: error instanceof Error ? error.message : String(error) };
-  } finally {
-    clearTimeout(timer);
-  }
+const checkLag = async ({ store, readModels }: ApiDependencies): Promise<string> => {
+  const failed = await readModels.failed();
+  if (failed.length > 0) throw new Error(`Lists are no longer current. ${failed.map(({ name, problem }) => `${name} has stopped: ${problem}`).join(' ')}`);
+  const head = await store.head();
+  const seen = await readModels.position();
+  if (seen < head) throw new Error(`Lists are behind: seen ${seen === '' ? 'nothing' : seen}, newest ${head}.`);
+  return 'They have seen every fact.';
 };
 
 /** Seconds; finest around 25 ms, the limit for accepting a command. */
 const BUCKETS = [0.002, 0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1, 2.5, 10];
+/** Prometheus gives up a scrape after ten seconds by default. */
+const INSTALLATION_MS_MAX = 8_000;
+const CLUSTERS_PER_PAGE = 200;
+const OPEN_STATES = ['accepted', 'running', 'stuck'];
+const OUTCOMES = ['succeeded', 'failed', 'cancelled', 'undone'];
 
-/** Metrics of this process in Prometheus' format. */
+/** Metrics of this process, and of the whole installation. docs/monitoring.md lists them. */
 export class Metrics {
-  readonly registry = new Registry();
-  private readonly durations = new Histogram({
-    name: 'holdfast_http_request_duration_seconds',
-    help: 'How long requests took, by route and status.',
-    labelNames: ['route', 'status'] as const,
-    buckets: BUCKETS,
-    registers: [this.registry],
-  });
+  private readonly registry: Registry;
+  private readonly durations: Histogram;
 
-  constructor() {
-    collectDefaultMetrics({ register: this.registry });
+  constructor(private readonly sources: ApiDependencies) {
+    this.registry = createRegistry(checksOf(sources));
+    this.durations = new Histogram({
+      name: 'holdfast_http_request_duration_seconds',
+      help: 'How long requests took, by route and status.',
+      labelNames: ['route', 'status'],
+      buckets: BUCKETS,
+      registers: [this.registry],
+    });
   }
 
   /** Measures requests with a known route, so that unknown paths do not create labels. */
@@ -84,13 +60,65 @@ export class Metrics {
       if (url !== undefined) this.durations.observe({ route: routeKey(request.method, url), status: String(reply.statusCode) }, reply.elapsedTime / 1000);
     });
   }
+
+  /** In Prometheus' text format. While the installation's metrics cannot be read, they are left out instead of being reported as zero. */
+  async text(): Promise<string> {
+    const installation = within(INSTALLATION_MS_MAX, readInstallation(this.sources)).catch((error: unknown) => {
+      this.sources.logger.warn({ err: error }, 'The metrics of operations, clusters and backups cannot be read.');
+      return '';
+    });
+    return (await Promise.all([this.registry.metrics(), installation])).join('\n');
+  }
 }
+
+/** Uses a new registry for each scrape, so that the series of a deleted cluster disappear. */
+const readInstallation = async (sources: ApiDependencies): Promise<string> => {
+  const registry = new Registry();
+  await Promise.all([readOperations(sources, registry), readClusters(sources, registry)]);
+  return registry.metrics();
+};
+
+const gauge = (registry: Registry, name: string, help: string, ...labelNames: string[]): Gauge => new Gauge({ name, help, labelNames, registers: [registry] });
+
+const readOperations = async ({ readModels }: ApiDependencies, registry: Registry): Promise<void> => {
+  const open = gauge(registry, 'holdfast_operations_open', 'Operations that have not ended.', 'state');
+  const oldest = gauge(registry, 'holdfast_operations_oldest_age_seconds', 'Time since the oldest operation in this state was accepted; 0 if there is none.', 'state');
+  const ended = new Counter({ name: 'holdfast_operations_ended_total', help: 'Operations that have ended, failovers included.', labelNames: ['kind', 'outcome'], registers: [registry] });
+  const groups = await readModels.countOperations();
+  for (const state of OPEN_STATES) {
+    const inState = groups.filter((group) => group.state === state);
+    open.set({ state }, inState.reduce((sum, { count }) => sum + count, 0));
+    oldest.set({ state }, Math.max(0, ...inState.map(({ oldestSeconds }) => oldestSeconds)));
+  }
+  // Every series starts at 0. Otherwise `increase` would miss the first failover.
+  for (const { name: kind } of OPERATIONS) for (const outcome of OUTCOMES) ended.inc({ kind, outcome }, 0);
+  for (const { kind, state, count } of groups) if (OUTCOMES.includes(state)) ended.inc({ kind, outcome: state }, count);
+};
+
+const readClusters = async ({ store, readModels }: ApiDependencies, registry: Registry): Promise<void> => {
+  const health = gauge(registry, 'holdfast_cluster_health', 'Is 1 for the present health of each cluster that should be serving: healthy, degraded or unknown.', 'cluster', 'health');
+  const newest = gauge(registry, 'holdfast_backup_newest_timestamp_seconds', 'The time that the newest backup holds; 0 if the cluster has a repository and no backup.', 'cluster');
+  const failing = gauge(registry, 'holdfast_backup_failing', 'Whether backups, their proofs or the archiving of the log have a problem.', 'cluster');
+  let cursor: string | undefined;
+  do {
+    const page = await readModels.clusters({ limit: CLUSTERS_PER_PAGE, deleted: false, ...(cursor === undefined ? {} : { cursor }) });
+    // One after the other, which leaves the pool's connections to requests.
+    for (const { id, name: cluster, health: word } of page.items) {
+      if (word !== undefined) health.set({ cluster, health: word }, 1);
+      const state = await readBackups(store, id);
+      if (currentRepository(state) === undefined) continue;
+      newest.set({ cluster }, Math.max(0, ...state.backups.map((backup) => Date.parse(timeOf(backup)) / 1000)));
+      failing.set({ cluster }, Number(state.problem !== undefined));
+    }
+    cursor = page.nextCursor;
+  } while (cursor !== undefined);
+};
 
 const alive = z.object({ status: z.literal('alive') }).meta({ id: 'Alive' });
 const readiness = z
   .object({
     ready: z.boolean().meta({ description: 'Commands are accepted; they are also while Temporal is away.' }),
-    parts: z.array(z.object({ name: z.enum(['event-store', 'read-models', 'temporal']), ok: z.boolean(), detail: z.string() })),
+    parts: z.array(z.object({ name: z.enum(PARTS), ok: z.boolean(), detail: z.string() })),
   })
   .meta({ id: 'Readiness' });
 
@@ -98,7 +126,7 @@ const readiness = z
 @Controller()
 class SystemController {
   constructor(
-    @Inject(HealthProbe) private readonly probe: HealthProbe,
+    @Inject(API_DEPENDENCIES) private readonly dependencies: ApiDependencies,
     @Inject(Metrics) private readonly numbers: Metrics,
   ) {}
 
@@ -111,30 +139,23 @@ class SystemController {
   @Get('readyz')
   @Answers(200, 'Each part that the API depends on; 503 while commands cannot be accepted.', readiness)
   async ready(@Res({ passthrough: true }) reply: FastifyReply): Promise<z.infer<typeof readiness>> {
-    const parts = await this.probe.parts();
-    const ready = parts.every((part) => part.ok || part.name !== 'event-store');
+    const parts = await runChecks(checksOf(this.dependencies));
+    const ready = parts.every((part) => part.ok || part.name === 'read-models' || part.name === 'temporal');
     void reply.status(ready ? 200 : 503);
     return { ready, parts };
   }
 
   @Get('metrics')
   @ApiProduces('text/plain')
-  @Answers(200, 'Numbers about this process in Prometheus’ format.')
+  @Answers(200, 'Metrics of this process and of the installation, in Prometheus’ format.')
   async metrics(@Res({ passthrough: true }) reply: FastifyReply): Promise<string> {
-    void reply.type(this.numbers.registry.contentType);
-    return this.numbers.registry.metrics();
+    void reply.type(Registry.PROMETHEUS_CONTENT_TYPE);
+    return this.numbers.text();
   }
 }
 
 @Module({
   controllers: [SystemController],
-  providers: [
-    Metrics,
-    {
-      provide: HealthProbe,
-      inject: [EVENT_STORE, READ_MODELS, TEMPORAL_GATEWAY],
-      useFactory: (store: EventStore, readModels: ReadModels, temporal: TemporalGateway) => new HealthProbe(store, readModels, temporal),
-    },
-  ],
+  providers: [{ provide: Metrics, inject: [API_DEPENDENCIES], useFactory: (dependencies: ApiDependencies) => new Metrics(dependencies) }],
 })
 export class SystemModule {}

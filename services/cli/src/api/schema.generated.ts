@@ -24,7 +24,7 @@ export interface paths {
             path?: never;
             cookie?: never;
         };
-        /** Numbers about this process in Prometheus’ format. */
+        /** Metrics of this process and of the installation, in Prometheus’ format. */
         get: operations["system.metrics"];
         put?: never;
         post?: never;
@@ -2827,7 +2827,7 @@ export interface components {
             parts: {
                 detail: string;
                 /** @enum {string} */
-                name: "event-store" | "read-models" | "temporal";
+                name: "event-store" | "database" | "read-models" | "temporal";
                 ok: boolean;
             }[];
             /** @description Commands are accepted; they are also while Temporal is away. */
@@ -3245,7 +3245,7 @@ export interface operations {
         };
         requestBody?: never;
         responses: {
-            /** @description Numbers about this process in Prometheus’ format. */
+            /** @description Metrics of this process and of the installation, in Prometheus’ format. */
             200: {
                 headers: {
                     [name: string]: unknown;

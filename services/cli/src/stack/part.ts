@@ -112,7 +112,8 @@ export interface ProcessPartSpec {
   readonly env: NodeJS.ProcessEnv;
   /** Ports it listens on, with the variables that choose them. */
   readonly ports: readonly { readonly port: number; readonly variable: string }[];
-  readonly address?: string;
+  /** A function if the process chooses its port. */
+  readonly address?: string | ((identity: ProcessIdentity) => string | undefined);
   /** Polled until it returns true. */
   isReady(identity: ProcessIdentity): Promise<boolean>;
   readonly readyTimeoutMs: number;
@@ -131,8 +132,9 @@ export class ProcessPart extends Part {
   }
 
   protected async look(): Promise<PartStatus> {
-    const { name, address } = this.spec;
+    const { name, address: named } = this.spec;
     const identity = this.find();
+    const address = typeof named === 'function' ? identity && named(identity) : named;
     const place = address === undefined ? {} : { address };
     if (identity === undefined) return { name, state: 'stopped', ...place };
     return { name, state: (await this.spec.isReady(identity)) ? 'running' : 'not-answering', pid: identity.pid, ...place };

@@ -1,9 +1,10 @@
+import { existsSync, readFileSync } from 'node:fs';
 import { connect } from 'node:net';
 import { join } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
 import { embeddedStoreDirectory } from '@holdfast/infra/configuration';
 import { EmbeddedPostgres, locatePostgres, locateTemporal, pythonDirectory, ToolInstallFailed, unprivilegedUser } from '@holdfast/infra/toolchain';
-import { checkPorts, markStart, Part, PartNotReady, ProcessPart, tailLog, type PartName, type PartStatus } from './part.js';
+import { checkPorts, markStart, Part, PartNotReady, ProcessPart, tailLog, type PartName, type PartStatus, type ProcessPartSpec } from './part.js';
 import { ageMs, identifyProcess, type ProcessIdentity } from './processes.js';
 import type { StackPlaces } from './stack-places.js';
 
@@ -169,8 +170,8 @@ export const accepts = (port: number): Promise<boolean> =>
     socket.once('connect', answer(true)).once('error', answer(false)).once('timeout', answer(false));
   });
 
-/** A worker lets running steps come to an end first. */
-const SERVICE_STOP_MS = 45_000;
+/** A service exits by itself within its grace period, and is killed this much later. */
+const KILL_AFTER_GRACE_MS = 5_000;
 const PROBE_MS = 2_000;
 const SETTLED_MS = 1_500;
 
@@ -184,24 +185,36 @@ const apiPart = (places: StackPlaces): ProcessPart => {
   });
 };
 
-/** A service without a port. It counts as ready after SETTLED_MS, because a service that cannot work exits at startup and logs the reason. */
-const workingPart = (name: 'worker' | 'projector', places: StackPlaces): ProcessPart =>
-  servicePart(name, places, { ports: [], isReady: async (identity) => ageMs(identity) > SETTLED_MS });
+/**
+ * A service that listens only for monitoring: on a free loopback port, or else the worker on HOLDFAST_MONITORING_ADDRESS and the projector on the next port.
+ * It must also have lived for SETTLED_MS, because a service that cannot work exits at startup and logs the reason.
+ */
+const workingPart = (name: 'worker' | 'projector', places: StackPlaces): ProcessPart => {
+  const { host = '127.0.0.1', port: first = 0 } = places.configuration.monitoring ?? {};
+  const port = first !== 0 && name === 'projector' ? first + 1 : first;
+  const file = join(places.home, 'run', `${name}.monitoring.json`);
+  const address = ({ pid }: ProcessIdentity): string | undefined => {
+    const written = existsSync(file) ? (JSON.parse(readFileSync(file, 'utf8')) as { pid: number; url: string }) : undefined;
+    return written?.pid === pid ? written.url : undefined;
+  };
+  return servicePart(name, places, {
+    address,
+    env: { ...places.env, HOLDFAST_MONITORING_ADDRESS: `${host.includes(':') ? `[${host}]` : host}:${port}`, HOLDFAST_MONITORING_FILE: file },
+    ports: [],
+    isReady: async (identity) => ageMs(identity) > SETTLED_MS && address(identity) !== undefined && answersOk(`${address(identity)}/healthz`),
+  });
+};
 
-const servicePart = (
-  name: PartName,
-  places: StackPlaces,
-  own: { address?: string; ports: readonly { port: number; variable: string }[]; isReady(identity: ProcessIdentity): Promise<boolean> },
-): ProcessPart =>
+const servicePart = (name: PartName, places: StackPlaces, own: Pick<ProcessPartSpec, 'address' | 'ports' | 'isReady'> & { env?: NodeJS.ProcessEnv }): ProcessPart =>
   new ProcessPart({
+    env: places.env,
     ...own,
     name,
     home: places.home,
     cwd: places.home,
-    env: places.env,
     argv: [process.execPath, '--enable-source-maps', '--disable-warning=ExperimentalWarning', join(places.repository, 'services', name, 'dist', 'main.js')],
     readyTimeoutMs: READY_MS,
-    stopTimeoutMs: SERVICE_STOP_MS,
+    stopTimeoutMs: places.configuration.shutdownGraceMs + KILL_AFTER_GRACE_MS,
   });
 
 /** Where this machine reaches its own API, whatever address others use. */
@@ -215,7 +228,7 @@ const answersOk = async (url: string): Promise<boolean> => {
   }
 };
 
-/** The API gives each of its parts two seconds. */
+/** The API gives each of its checks 2.5 seconds. */
 const READY_PROBE_MS = 5_000;
 const READY_POLL_MS = 100;
 
@@ -223,27 +236,40 @@ const READY_POLL_MS = 100;
 const READ_MODELS_MS = 10_000;
 
 /**
- * Waits until the API's dependencies are ready, and throws on timeout with those that are not. Returns a message if only the read
+ * Waits until the services' dependencies are ready, and throws on timeout with those that are not. Returns a message if only the read
  * models are behind: commands are accepted then.
  */
 export const waitUntilReady = async (places: StackPlaces): Promise<string | undefined> => {
   const begun = Date.now();
   for (;;) {
     const missing = (await readiness(places)).filter((part) => !part.ok);
-    const sentence = missing.map(({ name, detail }) => `${name}: ${detail}`).join(' ');
+    const sentence = [...new Set(missing.map(({ name, detail }) => `${name}: ${detail}`))].join(' ');
     if (missing.length === 0) return undefined;
     if (missing.every(({ name }) => name === 'read-models') && Date.now() > begun + READ_MODELS_MS) return sentence;
-    if (Date.now() > begun + READY_MS) throw new Error(`The API is not ready after ${READY_MS / 1000} s: ${sentence} See: ./holdfast doctor`);
+    if (Date.now() > begun + READY_MS) throw new Error(`Holdfast is not ready after ${READY_MS / 1000} s: ${sentence} See: ./holdfast doctor`);
     await delay(READY_POLL_MS);
   }
 };
 
-/** Returns the state of each dependency of the API, or one failed entry for the API if it does not respond. */
-export const readiness = async (places: StackPlaces): Promise<readonly { readonly name: string; readonly ok: boolean; readonly detail: string }[]> => {
-  try {
-    const response = await fetch(`${localApi(places)}/readyz`, { signal: AbortSignal.timeout(READY_PROBE_MS) });
-    return ((await response.json()) as { parts: { name: string; ok: boolean; detail: string }[] }).parts;
-  } catch (problem) {
-    return [{ name: 'api', ok: false, detail: problem instanceof Error ? problem.message : String(problem) }];
-  }
+/** The result of one check of a service's /readyz. */
+export interface Dependency {
+  readonly service: PartName;
+  readonly name: string;
+  readonly ok: boolean;
+  readonly detail: string;
+}
+
+/** Returns the checks of the API, the worker and the projector. A service that does not respond has one failed entry with its own name. */
+export const readiness = async (places: StackPlaces): Promise<readonly Dependency[]> => {
+  const services = (['api', 'worker', 'projector'] as const).map(async (service): Promise<Dependency[]> => {
+    try {
+      const url = service === 'api' ? localApi(places) : (await workingPart(service, places).status()).address;
+      if (url === undefined) throw new Error('It does not run.');
+      const response = await fetch(`${url}/readyz`, { signal: AbortSignal.timeout(READY_PROBE_MS) });
+      return ((await response.json()) as { parts: Dependency[] }).parts.map((part) => ({ ...part, service }));
+    } catch (problem) {
+      return [{ service, name: service, ok: false, detail: problem instanceof Error ? problem.message : String(problem) }];
+    }
+  });
+  return (await Promise.all(services)).flat();
 };

@@ -61,12 +61,12 @@ const checkOwnBackup = (places: StackPlaces): Finding => {
   return status.isFailing ? bad(what, status.text, 'See: ./holdfast logs supervisor') : good(what, status.text);
 };
 
-/** Checks the API's dependencies, such as read models and Temporal. Returns nothing if the API is down, which `checkParts` reports. */
+/** Checks the services' dependencies, such as read models and Temporal. Returns nothing for a service that is down, which `checkParts` reports. */
 const checkReadiness = async ({ places }: Stack): Promise<readonly Finding[]> => {
   const parts = await readiness(places);
-  return parts.flatMap(({ name, ok, detail }) => {
-    if (name === 'read-models') return [ok ? good('lists', detail) : bad('lists', detail, 'If it persists: ./holdfast projections rebuild, then ./holdfast logs projector')];
-    return ok || name === 'api' ? [] : [bad(`${name}, seen by the API`, detail, `See: ./holdfast logs ${name}`)];
+  return parts.flatMap(({ service, name, ok, detail }) => {
+    if (name === 'read-models') return service !== 'api' ? [] : [ok ? good('lists', detail) : bad('lists', detail, 'If it persists: ./holdfast projections rebuild, then ./holdfast logs projector')];
+    return ok || name === service ? [] : [bad(`${name}, seen by the ${service === 'api' ? 'API' : service}`, detail, `See: ./holdfast logs ${service}`)];
   });
 };
 
