@@ -83,7 +83,7 @@ export const stepOverhead: Benchmark = {
       await wiring.storage.migrate();
       const bundle = { code: readFileSync(workflowBundle(BUNDLE_ENTRY), 'utf8') };
       const { activities, client, dataConverter, workerHost } = wiring;
-      const working = runTemporalWorker({ address: stack.configuration.temporal.address, client, activities, bundle, dataConverter, logger, workerHost }, stop.signal);
+      const working = runTemporalWorker({ client, activities, bundle, dataConverter, logger, workerHost }, stop.signal);
       try {
         return await measure(wiring, context);
       } finally {

@@ -23,7 +23,7 @@ export class OwnWorker {
     const stopping = new AbortController();
     const dispatching = new Dispatching({ store, pool: storage.pool, client, providers, logger });
     const running = Promise.all([
-      runTemporalWorker({ address: stack.configuration.temporal.address, client, activities, bundle: readWorkflowBundle(stack.configuration.temporal.encrypt), dataConverter, logger, workerHost }, stopping.signal),
+      runTemporalWorker({ client, activities, bundle: readWorkflowBundle(stack.configuration.temporal.encrypt), dataConverter, logger, workerHost }, stopping.signal),
       dispatching.run(stopping.signal),
     ]);
     return new OwnWorker(stopping, running, async () => {

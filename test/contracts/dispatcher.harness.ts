@@ -17,9 +17,8 @@ import { planOperation } from '@holdfast/workflows/operations';
 import { X509Issuer } from '@holdfast/infra/certificates';
 import { PostgresEventStore } from '@holdfast/infra/event-store-postgres';
 import { NodeReadings } from '@holdfast/infra/read-models';
-import { connectTemporal, createDataConverter, verifySignedAnswer } from '@holdfast/infra/temporal';
+import { connectTemporal, createDataConverter, verifySignedAnswer, type TemporalClient } from '@holdfast/infra/temporal';
 import { Dispatching, DispatchTable, OperationStarter, Reconciler, runTemporalWorker } from '@holdfast/worker';
-import type { Client } from '@temporalio/client';
 import { DefaultLogger, Runtime } from '@temporalio/worker';
 import { pino, type Logger } from 'pino';
 import { NO_REPOSITORIES } from '../support/no-repositories.js';
@@ -50,7 +49,7 @@ export interface Running {
 /** The real event store, the real Temporal, the real workflows, worker and dispatcher; only machines and servers are in memory. */
 export class DispatcherScene {
   readonly world = new FakeWorld();
-  readonly client: Client;
+  readonly client: TemporalClient;
   private readonly folder = mkdtempSync(join(tmpdir(), 'holdfast-dispatcher-'));
   private readonly running = new Set<Running>();
   /** The computer of each machine that was made on one. */
@@ -95,7 +94,7 @@ export class DispatcherScene {
       watches: new NodeReadings(store.pool),
     });
     const bundle = { code: readFileSync(workflowBundle(), 'utf8') };
-    return this.run((signal, logger) => runTemporalWorker({ address: this.temporal.address, client, activities, bundle, dataConverter, logger, workerHost }, signal));
+    return this.run((signal, logger) => runTemporalWorker({ client, activities, bundle, dataConverter, logger, workerHost }, signal));
   }
 
   providerOf(workerHost: string | undefined): Provider {
@@ -129,7 +128,7 @@ export class DispatcherScene {
   /** One look of a reconciler. @param failingMsMax after which a workflow that no worker can go on with is told */
   async reconcile(failingMsMax: number): Promise<void> {
     const { store, client } = this;
-    await new Reconciler(store, new DispatchTable(store.pool), client, new OperationStarter(client), { watchedMsAgo: async () => undefined }, pino({ level: 'silent' }), failingMsMax).reconcile();
+    await new Reconciler(store, new DispatchTable(store.pool), client, new OperationStarter(client), { watchedMsAgo: async () => undefined }, pino({ level: 'silent' }), undefined, failingMsMax).reconcile();
   }
 
   /** Accepts as the API does, and starts nothing. */

@@ -1,8 +1,7 @@
 import { afterAll, beforeAll, describe, expect, it, jest } from '@jest/globals';
 import { clusterStream, endpointMachineId } from '@holdfast/domain';
-import { connectTemporal } from '@holdfast/infra/temporal';
+import { connectTemporal, type TemporalClient } from '@holdfast/infra/temporal';
 import { TASK_QUEUE, workflowIdOf } from '@holdfast/workflows/contracts';
-import type { Client } from '@temporalio/client';
 import type proto from '@temporalio/proto';
 import { NativeConnection, Worker } from '@temporalio/worker';
 import { eventually } from '../support/api-client.js';
@@ -17,7 +16,7 @@ const TEST_MS = 300_000;
 /** Payloads are in clear, as on one machine. */
 describe('whoever reaches the port of Temporal, and has no key of this installation,', () => {
   let scene: DispatcherScene;
-  let stranger: Client;
+  let stranger: TemporalClient;
   let worker: Running;
   let deployed: Accepted & { replica: { nodeId: string; confirm: string } };
 

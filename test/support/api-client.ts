@@ -14,7 +14,7 @@ const REQUEST_MS = 60_000;
 export class TestApi {
   constructor(
     readonly url: string,
-    private readonly token: string,
+    readonly token: string,
   ) {}
 
   async request(method: string, path: string, body?: unknown, headers: Record<string, string> = {}): Promise<Answer> {

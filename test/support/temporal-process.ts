@@ -26,9 +26,9 @@ export class TemporalProcess {
     return `127.0.0.1:${this.port}`;
   }
 
-  async start(): Promise<void> {
+  async start(namespace = 'default'): Promise<void> {
     const file = join(this.folder, 'temporal.db');
-    const child = spawn(temporalProgram(), ['server', 'start-dev', '--headless', '--ip', '127.0.0.1', '--port', String(this.port), '--db-filename', file, '--log-level', 'never'], {
+    const child = spawn(temporalProgram(), ['server', 'start-dev', '--headless', '--ip', '127.0.0.1', '--port', String(this.port), '--db-filename', file, '--log-level', 'never', '--namespace', namespace], {
       stdio: 'ignore',
     });
     this.child = child;

@@ -100,9 +100,13 @@ export class TestStack {
 
   /** The real command line, as a program, with its output not going to a terminal. */
   cli(...argv: string[]): Promise<CliResult> {
+    return this.cliWith({}, ...argv);
+  }
+
+  cliWith(changes: NodeJS.ProcessEnv, ...argv: string[]): Promise<CliResult> {
     return new Promise((resolve, reject) => {
       const child = spawn(process.execPath, [join(REPOSITORY, 'services', 'cli', 'dist', 'main.js'), ...argv], {
-        env: this.env,
+        env: { ...this.env, ...changes },
         stdio: ['ignore', 'pipe', 'pipe'],
         timeout: CLI_TIMEOUT_MS,
       });

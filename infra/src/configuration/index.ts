@@ -18,7 +18,17 @@ export interface Configuration {
   readonly eventStoreUrl: string;
   /** postgresql:// of Holdfast's database, which holds everything else, with the password: never to be logged. */
   readonly databaseUrl: string;
-  readonly temporal: { readonly address: string; readonly namespace: string; readonly encrypt: boolean; /** Address of its web UI, where it is known. */ readonly ui?: string };
+  readonly temporal: {
+    readonly address: string;
+    readonly namespace: string;
+    /** Temporal's standard variables for TLS, the API key and gRPC headers: never to be logged. */
+    readonly variables: Readonly<Record<string, string>>;
+    readonly encrypt: boolean;
+    /** Whether each operation stays with the build of the worker that began it. */
+    readonly versioning: boolean;
+    /** Address of its web UI, where it is known. */
+    readonly ui?: string;
+  };
   readonly api: { readonly host: string; readonly port: number; readonly url: string };
   /** File with the token that the command line uses. */
   readonly tokenFile: string;
@@ -83,7 +93,9 @@ export const readConfiguration = (env: NodeJS.ProcessEnv, repository: string): C
     databaseUrl,
     temporal: {
       address: env['TEMPORAL_ADDRESS'] ?? `127.0.0.1:${port('HOLDFAST_TEMPORAL_PORT', env, DEFAULT_PORTS.temporal)}`,
-      namespace: env['TEMPORAL_NAMESPACE'] ?? 'default',
+      namespace: env['TEMPORAL_NAMESPACE'] || 'default',
+      variables: temporalVariables(env),
+      versioning: yesOrNo('HOLDFAST_WORKER_VERSIONING', env, false),
       // The embedded Temporal is local, and its users can read the key anyway.
       encrypt: yesOrNo('HOLDFAST_ENCRYPT_PAYLOADS', env, env['TEMPORAL_ADDRESS'] !== undefined),
       ...temporalUi(env),
@@ -127,6 +139,10 @@ const embeddedStoreUrl = (home: string, storePort: number): string => {
   const login = existsSync(file) ? `holdfast:${readFileSync(file, 'utf8').trim()}@` : '';
   return `postgresql://${login}127.0.0.1:${storePort}/holdfast`;
 };
+
+/** The embedded Temporal needs none of them. An empty variable counts as unset, as a compose file passes it. */
+const temporalVariables = (env: NodeJS.ProcessEnv): Record<string, string> =>
+  Object.fromEntries(Object.entries(env['TEMPORAL_ADDRESS'] === undefined ? {} : env).flatMap(([name, value]) => (value && /^TEMPORAL_(TLS|API_KEY$|GRPC_META_)/.test(name) ? [[name, value]] : [])));
 
 const temporalUi = (env: NodeJS.ProcessEnv): { ui?: string } => {
   const named = env['HOLDFAST_TEMPORAL_UI_URL'];

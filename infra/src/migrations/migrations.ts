@@ -135,4 +135,9 @@ export const MIGRATIONS: readonly Migration[] = [
       create schema if not exists notifications;
       create table if not exists notifications.checkpoints (channel text primary key, position text not null);`,
   },
+  // Which build each worker runs: see services/worker/src/versions.ts.
+  {
+    breaksOlderPrograms: false,
+    sql: 'create table dispatcher.workers (worker text primary key, build_id text not null, until timestamptz not null)',
+  },
 ];

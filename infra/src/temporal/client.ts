@@ -1,24 +1,9 @@
-import { Client, Connection, WorkflowExecutionAlreadyStartedError, type WorkflowStartOptions } from '@temporalio/client';
-import type { DataConverter } from '@temporalio/common';
+import { WorkflowExecutionAlreadyStartedError, type Client, type WorkflowStartOptions } from '@temporalio/client';
 import proto from '@temporalio/proto';
+import { GRPC, hasStatus, TemporalProblem } from './connection.js';
 
-/** Where Temporal is, and how payloads are read: see `createDataConverter`. */
-export interface TemporalPlace {
-  /** host:port */
-  readonly address: string;
-  readonly namespace: string;
-  readonly dataConverter: DataConverter;
-}
-
-const CONNECT_TIMEOUT_MS = 3_000;
-/** gRPC's default backoff grows to two minutes, during which a recovered Temporal would still appear to be down. */
-const RECONNECT_MS_MAX = 2_000;
 /** Longer than any answer of a healthy server; callers try again themselves. */
 export const CALL_TIMEOUT_MS = 5_000;
-
-/** Connects lazily, so that a process can start while Temporal is down. Close it with `client.connection.close()`. */
-export const connectTemporal = ({ address, namespace, dataConverter }: TemporalPlace): Client =>
-  new Client({ connection: Connection.lazy({ address, connectTimeout: CONNECT_TIMEOUT_MS, channelArgs: { 'grpc.max_reconnect_backoff_ms': RECONNECT_MS_MAX } }), namespace, dataConverter });
 
 /** Limits the calls to `CALL_TIMEOUT_MS`. By default the client retries an unreachable server for minutes. */
 export const withinCallTimeout = <R>(client: Client, calls: () => Promise<R>): Promise<R> => client.withDeadline(Date.now() + CALL_TIMEOUT_MS, calls);
@@ -55,33 +40,53 @@ export type WantedAttributes = Readonly<Record<string, 'Keyword' | 'Bool'>>;
 
 const TYPES = { Keyword: IndexedValueType.INDEXED_VALUE_TYPE_KEYWORD, Bool: IndexedValueType.INDEXED_VALUE_TYPE_BOOL } as const;
 
-/** A search attribute of this name exists with another type; Temporal cannot change it. */
-export class SearchAttributeConflict extends Error {
-  override readonly name = 'SearchAttributeConflict';
-}
-
-/** Makes the search attributes that the namespace lacks. Needs Temporal; throws what its client throws, and SearchAttributeConflict. */
-export const ensureSearchAttributes = async (client: Client, wanted: WantedAttributes): Promise<void> => {
-  const { namespace } = client.options;
-  const { operatorService } = client.connection;
-  await withinCallTimeout(client, async () => {
-    const missing = missingAmong(wanted, (await operatorService.listSearchAttributes({ namespace })).customAttributes);
-    if (Object.keys(missing).length === 0) return;
+/**
+ * Registers the search attributes that the namespace lacks. Throws what the client throws, and TemporalProblem if one has another type,
+ * or is missing and this client may not register it.
+ */
+export const ensureSearchAttributes = (client: Client, wanted: WantedAttributes): Promise<void> =>
+  withinCallTimeout(client, async () => {
+    const { namespace } = client.options;
+    const missing = await findMissing(client, wanted);
+    if (missing.length === 0) return;
     try {
-      await operatorService.addSearchAttributes({ namespace, searchAttributes: missing });
+      await client.connection.operatorService.addSearchAttributes({ namespace, searchAttributes: Object.fromEntries(missing.map(([name, type]) => [name, TYPES[type]])) });
     } catch (error) {
-      // Another process was faster.
-      const left = missingAmong(wanted, (await operatorService.listSearchAttributes({ namespace })).customAttributes);
-      if (Object.keys(left).length > 0) throw error;
+      // Another process may have been faster.
+      const left = await findMissing(client, wanted);
+      if (left.length === 0) return;
+      if (!isForbidden(error)) throw error;
+      const command = `temporal operator search-attribute create --namespace ${namespace} ${left.map(([name, type]) => `--name ${name} --type ${type}`).join(' ')}`;
+      throw new TemporalProblem(`Namespace ${namespace} lacks search attributes that Holdfast is not permitted to register; add them to the namespace in Temporal Cloud, or run as an administrator: ${command}`, true);
     }
   });
+
+const isForbidden = (error: unknown): boolean => hasStatus(error, GRPC.permissionDenied, GRPC.unauthenticated, GRPC.unimplemented);
+
+const findMissing = async (client: Client, wanted: WantedAttributes): Promise<[string, WantedAttributes[string]][]> => {
+  const { namespace } = client.options;
+  const entries = Object.entries(wanted);
+  try {
+    const { customAttributes: existing } = await client.connection.operatorService.listSearchAttributes({ namespace });
+    for (const [name, type] of entries) {
+      if (existing[name] === undefined || Number(existing[name]) === Number(TYPES[type])) continue;
+      throw new TemporalProblem(`Namespace ${namespace} has a search attribute ${name} that is not a ${type}; use another namespace, or run: temporal operator search-attribute remove --namespace ${namespace} --name ${name}`, true);
+    }
+    return entries.filter(([name]) => existing[name] === undefined);
+  } catch (error) {
+    if (!isForbidden(error)) throw error;
+    const found = await Promise.all(entries.map(([name, type]) => isSearchable(client, `${name} = ${type === 'Bool' ? 'true' : "'none'"}`)));
+    return entries.filter((_, index) => !found[index]);
+  }
 };
 
-const missingAmong = (wanted: WantedAttributes, existing: Readonly<Record<string, number>>): Record<string, number> => {
-  const missing: Record<string, number> = {};
-  for (const [name, type] of Object.entries(wanted)) {
-    if (existing[name] === undefined) missing[name] = TYPES[type];
-    else if (existing[name] !== Number(TYPES[type])) throw new SearchAttributeConflict(`Temporal has a search attribute ${name} that is not a ${type}.`);
+/** Temporal Cloud has no operator service for its users. Any client may run a query, which is invalid if its attribute does not exist. */
+const isSearchable = async (client: Client, query: string): Promise<boolean> => {
+  try {
+    await client.workflowService.countWorkflowExecutions({ namespace: client.options.namespace, query });
+    return true;
+  } catch (error) {
+    if (hasStatus(error, GRPC.invalidArgument)) return false;
+    throw error;
   }
-  return missing;
 };

@@ -12,10 +12,9 @@ import { PostgresBackupReadings, PostgresReadModels } from '@holdfast/infra/read
 import { createBackupRepositories } from '@holdfast/infra/repositories';
 import { loadOrCreateKeyFile, PostgresSecrets } from '@holdfast/infra/secrets';
 import { openStorage } from '@holdfast/infra/storage';
-import { checkPayloadKeys, CodecEndpoint, connectTemporal, createDataConverter, EncryptionCodec, loadOrCreateCodecKeys, loadOrCreateSigningKeys, PayloadKeyMissing } from '@holdfast/infra/temporal';
+import { checkPayloadKeys, CodecEndpoint, connectTemporal, createDataConverter, EncryptionCodec, loadOrCreateCodecKeys, loadOrCreateSigningKeys, PayloadKeyMissing, type TemporalClient } from '@holdfast/infra/temporal';
 import { DockerProvider } from '@holdfast/infra/providers/docker';
 import { listSoftware } from '@holdfast/infra/toolchain';
-import type { Client } from '@temporalio/client';
 import type { ApiDependencies } from './api-dependencies.js';
 import { createApi } from './create-api.js';
 import { startWith, TemporalClientGateway } from './temporal/temporal-gateway.js';
@@ -34,11 +33,7 @@ const stopping = stopOnSignals(configuration.shutdownGraceMs, logger);
 
 const storage = openStorage(configuration, { maxConnections: DATABASE_CONNECTIONS, queryTimeoutMs: DATABASE_TIMEOUT_MS });
 const { store, pool } = storage;
-const temporal = connectTemporal({
-  address: configuration.temporal.address,
-  namespace: configuration.temporal.namespace,
-  dataConverter: createDataConverter(configuration.keys.codec, configuration.temporal.encrypt),
-});
+const temporal = connectTemporal({ ...configuration.temporal, dataConverter: createDataConverter(configuration.keys.codec, configuration.temporal.encrypt) });
 const secrets = new PostgresSecrets(pool, loadOrCreateKeyFile(configuration.keys.secrets));
 const dockerMachines = new DockerProvider({ installation: configuration.installation });
 const sshHosts = new SshProvider({ registry: new EventStoreHostRegistry(store, secrets, { actor: 'system:api', correlationId: 'ssh' }) });
@@ -48,6 +43,7 @@ const app = await createApi(dependencies);
 // The API listens at once; /readyz reports what it waits for.
 const tables = makeTables(logger, stopping);
 await app.listen({ host: configuration.api.host, port: configuration.api.port });
+void dependencies.temporal.check().catch((error: unknown) => logger.warn((error as Error).message));
 if (!stopping.aborted) await new Promise((resolve) => stopping.addEventListener('abort', resolve, { once: true }));
 logger.info('The API stops.');
 await app.close();
@@ -56,7 +52,7 @@ await storage.close();
 // Temporal's client cannot abort a pending connection attempt.
 process.exit(0);
 
-function dependenciesOf({ keys, tools, home, backupsDirectory, temporal: { ui } }: Configuration, client: Client): ApiDependencies {
+function dependenciesOf({ keys, tools, home, backupsDirectory, temporal: { ui } }: Configuration, client: TemporalClient): ApiDependencies {
   const codec = new CodecEndpoint(new EncryptionCodec(loadOrCreateCodecKeys(keys.codec)));
   return {
     store,

@@ -2,9 +2,9 @@ import { AsyncLocalStorage } from 'node:async_hooks';
 import { once } from 'node:events';
 import { outsideTemporal, toApplicationFailure, type AllActivities } from '@holdfast/activities';
 import { SUCCESSOR_GONE, type EventStore, type OperationEvent, type OperationJournal, type StepProblem } from '@holdfast/domain';
+import { checkTemporal, type TemporalClient } from '@holdfast/infra/temporal';
 import { PRIMARY_LOST, type FailureDetail, type OperationWorkflowInput, type StepContext } from '@holdfast/workflows/contracts';
 import { activityTools, endOf, fencingTokenOf, formerStep, givenOf, interruptedReason, isUndoing, operationNamed, readRunbook, type ListedStep, type StepTools } from '@holdfast/workflows/operations';
-import type { Client } from '@temporalio/client';
 import { ApplicationFailure, CancelledFailure, msToNumber, type Duration } from '@temporalio/common';
 import type { Logger } from 'pino';
 import { changeRunner, readJournal, readOperation } from './dispatch-table.js';
@@ -48,9 +48,10 @@ export class DirectRuns {
   }
 
   /** Probes Temporal until the signal is aborted. Looks up a nonexistent workflow, which also tests Temporal's database. */
-  async watchTemporal(client: Client, signal: AbortSignal): Promise<void> {
+  async watchTemporal(client: TemporalClient, signal: AbortSignal): Promise<void> {
     let probe: Promise<unknown> | undefined;
     let problem: unknown;
+    const tell = (err: unknown): void => this.parts.logger.warn({ err }, 'Temporal does not answer. Failovers and repairs run without it; other operations wait.');
     while (!signal.aborted) {
       probe ??= lookAtRun(client, 'holdfast/probe')
         .then(() => (this.missed = 0), (error: unknown) => (problem = error))
@@ -58,7 +59,7 @@ export class DirectRuns {
       await pause(PROBE_INTERVAL_MS, signal);
       this.missed += 1;
       this.answered = this.isTemporalAway ? 0 : this.answered + 1;
-      if (this.missed === MISSED_INTERVALS_MAX) this.parts.logger.warn({ err: problem }, 'Temporal does not answer. Failovers and repairs run without it; other operations wait.');
+      if (this.missed === MISSED_INTERVALS_MAX) void checkTemporal(client).then(() => tell(problem), tell);
       if (this.answered === ANSWERED_INTERVALS_MIN) for (const { stopping } of this.runs.values()) stopping.abort();
     }
     await probe;

@@ -132,9 +132,9 @@ export const readJournal = async (store: EventStore, operationId: string): Promi
 };
 
 /** Fences the previous runner, and returns the input for the next run. Throws VersionConflict if the journal has grown since `before`. */
-export const changeRunner = async (store: EventStore, input: OperationWorkflowInput, before: JournalRecord, runner: Runner, cause: string): Promise<OperationWorkflowInput> => {
+export const changeRunner = async (store: EventStore, input: OperationWorkflowInput, before: JournalRecord, runner: Runner, cause: string, actor = 'system:watcher'): Promise<OperationWorkflowInput> => {
   const { operationId, clusterId } = input;
   const event: OperationEvent = { type: 'RunnerChanged', data: { operationId, clusterId, runner, cause } };
-  await store.append(operationStream(operationId), before.last?.version ?? 'no-stream', [{ id: randomUUID(), ...event, schemaVersion: 1, meta: { actor: 'system:watcher', reason: cause, correlationId: operationId } }]);
+  await store.append(operationStream(operationId), before.last?.version ?? 'no-stream', [{ id: randomUUID(), ...event, schemaVersion: 1, meta: { actor, reason: cause, correlationId: operationId } }]);
   return { ...input, resume: { direction: 'forward', journal: evolveJournal(before.journal, event), cause } };
 };

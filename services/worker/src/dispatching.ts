@@ -9,6 +9,7 @@ import { DispatchTable, END_TYPES, readOperation, type OpenOperation } from './d
 import { isTemporalAway, OperationStarter } from './workflow-run.js';
 import { Reconciler } from './reconciler.js';
 import { pause, repeat } from './repeat.js';
+import type { WorkerVersions } from './versions.js';
 
 /** Advisory lock of the one dispatcher at work: "lead" in ASCII. */
 const LEADER_LOCK = 0x6c656164;
@@ -19,6 +20,7 @@ export interface DispatchingParts {
   readonly pool: Storage['pool'];
   readonly client: Client;
   readonly providers: readonly Provider[];
+  readonly versions?: WorkerVersions;
   readonly logger: Logger;
 }
 
@@ -54,7 +56,7 @@ export class Dispatching {
     lost.addEventListener('abort', () => logger.warn({ err: lost.reason as unknown }, 'This worker lost the database and stops dispatching.'), { once: true });
     const starter = new OperationStarter(client);
     const dispatcher = new Dispatcher(store, this.table, starter, logger);
-    const reconciler = new Reconciler(store, this.table, client, starter, new NodeReadings(pool), logger);
+    const reconciler = new Reconciler(store, this.table, client, starter, new NodeReadings(pool), logger, this.parts.versions);
     const leading = AbortSignal.any([signal, lost]);
     await Promise.all([dispatcher.run(leading), reconciler.run(leading), this.reaperOf(({ workerHost }) => workerHost === undefined).run(leading)]);
   }

@@ -7,7 +7,7 @@ import { checkTables, DatabaseTooNew } from '@holdfast/infra/migrations';
 import { createRegistry, serveMonitoring, stopOnSignals } from '@holdfast/infra/monitoring';
 import { notifiersFor } from '@holdfast/infra/notifiers';
 import { NodeReadings } from '@holdfast/infra/read-models';
-import { checkPayloadKeys, PayloadKeyMissing, withinCallTimeout } from '@holdfast/infra/temporal';
+import { checkPayloadKeys, checkTemporal, PayloadKeyMissing } from '@holdfast/infra/temporal';
 import { pino } from 'pino';
 import { Gauge, Histogram } from 'prom-client';
 import { keepBackups } from './backup-keeper.js';
@@ -17,6 +17,7 @@ import { Notifications } from './notifications.js';
 import { OperationStarter } from './workflow-run.js';
 import { repeat } from './repeat.js';
 import { installRuntime, readWorkflowBundle, runTemporalWorker } from './temporal-worker.js';
+import { buildIdOf, WorkerVersions } from './versions.js';
 import { wire } from './wiring.js';
 import { Watcher } from './watcher.js';
 
@@ -41,18 +42,22 @@ const exitIfPermanent = (error: unknown): never => {
   process.exit(1);
 };
 
-const dispatching = new Dispatching({ store, pool, client, providers, logger });
+let temporalProblem: Error | undefined = new Error('The worker has not begun to take tasks from Temporal.');
+const onState = (problem: Error | undefined): void => void (temporalProblem = problem);
+const buildId = configuration.temporal.versioning ? buildIdOf(repository) : undefined;
+const versions = new WorkerVersions({ pool, client, buildId, logger, isWorking: () => temporalProblem === undefined && !direct.isTemporalAway });
+const dispatching = new Dispatching({ store, pool, client, providers, versions, logger });
 const operations = new OperationStarter(client);
 const direct = new DirectRuns({ store, activities, operations, logger });
 const watcher = new Watcher({ store, secrets, operations, direct, readings: new NodeReadings(pool), engines: ports.drivers.engines, providers: ports.drivers.providers, clock: ports.clock, logger, workerHost, onProbe: (condition, seconds) => probes.observe({ condition }, seconds) });
 
-let temporalProblem: Error | undefined = new Error('The worker has not begun to take tasks from Temporal.');
 const checks = {
   'event-store': async () => void (await store.head()),
   database: () => checkTables(pool),
   temporal: async () => {
-    await withinCallTimeout(client, () => client.workflowService.getSystemInfo({}));
+    await checkTemporal(client);
     if (temporalProblem !== undefined) throw temporalProblem;
+    versions.check();
   },
 };
 const registry = createRegistry(checks);
@@ -71,7 +76,8 @@ await repeat({ name: 'Making the tables', intervalMs: SCHEMA_RETRY_MS, signal: A
 });
 
 await Promise.all([
-  runTemporalWorker({ address: configuration.temporal.address, client, activities, bundle, dataConverter, logger, workerHost, shutdownGraceMs: configuration.shutdownGraceMs, onState: (problem) => (temporalProblem = problem) }, stopping),
+  runTemporalWorker({ client, activities, bundle, dataConverter, logger, workerHost, buildId, shutdownGraceMs: configuration.shutdownGraceMs, onState }, stopping).then(() => versions.leave()),
+  versions.run(stopping),
   new Notifications(storage, notifiersFor(configuration.notifications), ports.clock, logger).run(stopping),
   dispatching.run(stopping),
   direct.watchTemporal(client, stopping),

@@ -8,6 +8,7 @@ import type { Logger } from 'pino';
 import { changeRunner, readJournal, readOperation, type DispatchTable, type JournalRecord, type OpenOperation } from './dispatch-table.js';
 import { isTemporalAway, lookAtRun, type ClosedRun, type FailingRun, type OperationStarter, type RefusedRun } from './workflow-run.js';
 import { repeat } from './repeat.js';
+import type { WorkerVersions } from './versions.js';
 
 const INTERVAL_MS = 2_000;
 const ACTOR = 'system:reconciler';
@@ -35,6 +36,7 @@ export class Reconciler {
     private readonly starter: OperationStarter,
     private readonly watches: Pick<NodeReadings, 'watchedMsAgo'>,
     private readonly logger: Pick<Logger, 'info' | 'warn'>,
+    private readonly versions?: Pick<WorkerVersions, 'isGone'>,
     private readonly failingMsMax = FAILING_MS_MAX,
   ) {}
 
@@ -63,6 +65,7 @@ export class Reconciler {
     const run = await lookAtRun(this.client, workflowIdOf(operation.operationId));
     const before = await readJournal(this.store, operation.operationId);
     if (before.journal.runner?.isPending === true) return this.afterWatcher(operation, before);
+    if (run.pinnedTo !== undefined && this.versions?.isGone(run.pinnedTo) === true) return this.leaveBuild(operation, before, run.pinnedTo);
     if (run.state === 'open') return;
     if (run.state === 'failing') return this.tellFailing(operation, run);
     // Read after checking the run: a run that ended normally recorded its outcome before it closed.
@@ -84,6 +87,15 @@ export class Reconciler {
     const silentMs = before.journal.runner?.name === 'watcher' ? await this.watches.watchedMsAgo(clusterId) : Date.now() - Date.parse(before.last?.at ?? '');
     if (silentMs !== undefined && silentMs < HANDOVER_MS_MAX) return;
     await this.starter.instead(await changeRunner(this.store, record.input, before, 'temporal', 'Nobody went on with the operation after a watcher had run it.'));
+  }
+
+  /** Continues the operation from its journal on the current build, which may be unable to replay its history. The old run is fenced, in case its worker was only paused. */
+  private async leaveBuild({ operationId, clusterId }: OpenOperation, before: JournalRecord, buildId: string): Promise<void> {
+    const record = await readOperation(this.store, clusterId, operationId);
+    if (record === undefined || record.ended !== undefined) return;
+    const cause = `No worker of build ${buildId}, on which the operation ran, is left.`;
+    await this.starter.instead(await changeRunner(this.store, record.input, before, 'temporal', cause, ACTOR));
+    this.logger.warn({ operationId, clusterId, cause }, 'Operation moved to the current build.');
   }
 
   /** Marks the operation as stuck, once per run. An operator must decide whether to run another Holdfast version or end the operation. */

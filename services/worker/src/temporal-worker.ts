@@ -2,13 +2,13 @@ import { existsSync, readFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { activityInterceptors, ownCallsOnly, type AllActivities } from '@holdfast/activities';
-import { ensureSearchAttributes } from '@holdfast/infra/temporal';
+import { CALL_TIMEOUT_MS, checkTemporal, ensureSearchAttributes, TemporalProblem, type TemporalClient } from '@holdfast/infra/temporal';
 import { TASK_QUEUE, taskQueueOf } from '@holdfast/workflows/contracts';
-import type { Client } from '@temporalio/client';
 import { DefaultLogger, NativeConnection, Runtime, Worker, type WorkerOptions } from '@temporalio/worker';
 import type { Logger } from 'pino';
 import { WANTED_ATTRIBUTES } from './workflow-run.js';
 import { repeat } from './repeat.js';
+import { DEPLOYMENT } from './versions.js';
 
 /** Delay between attempts to connect to Temporal. */
 const RECONNECT_MS = 1_000;
@@ -33,14 +33,15 @@ const TIMES = {
 } as const satisfies Partial<WorkerOptions>;
 
 export interface TemporalWorkerParts {
-  readonly address: string;
-  readonly client: Client;
+  readonly client: TemporalClient;
   readonly activities: AllActivities;
   readonly bundle: { readonly code: string };
   readonly dataConverter: NonNullable<WorkerOptions['dataConverter']>;
   readonly logger: Logger;
   /** The worker also polls this computer's task queue, for machines that only local workers can reach. */
   readonly workerHost: string | undefined;
+  /** Turns worker versioning on. */
+  readonly buildId?: string | undefined;
   /** See `Configuration.shutdownGraceMs`. */
   readonly shutdownGraceMs?: number;
   /** Called without a problem when the worker begins to poll, and with one when it cannot. */
@@ -65,26 +66,38 @@ export const installRuntime = (logger: Logger, exporterAddress?: string): void =
 
 /** Processes Temporal tasks until the signal is aborted. Reconnects after an outage. */
 export const runTemporalWorker = async (parts: TemporalWorkerParts, signal: AbortSignal): Promise<void> => {
-  const { logger } = parts;
-  await repeat({ name: 'Working for Temporal', intervalMs: RECONNECT_MS, signal, logger }, () =>
-    workOnce(parts, signal).catch((error: unknown) => {
-      parts.onState?.(error as Error);
-      throw error;
-    }),
-  );
+  const { logger, onState } = parts;
+  let told: string | undefined;
+  await repeat({ name: 'Working for Temporal', intervalMs: RECONNECT_MS, signal, logger }, async () => {
+    try {
+      await workOnce(parts, signal, () => {
+        told = undefined;
+        onState?.(undefined);
+      });
+    } catch (error) {
+      onState?.(error as Error);
+      if (!(error instanceof TemporalProblem)) throw error;
+      if (error.message !== told) logger.warn(error.message);
+      told = error.message;
+    }
+  });
 };
 
-const workOnce = async ({ address, client, activities, bundle, dataConverter, logger, workerHost, shutdownGraceMs = 40_000, onState }: TemporalWorkerParts, signal: AbortSignal): Promise<void> => {
-  const connection = await NativeConnection.connect({ address });
+const workOnce = async (parts: TemporalWorkerParts, signal: AbortSignal, onPolling: () => void): Promise<void> => {
+  const { client, activities, bundle, dataConverter, logger, workerHost, buildId, shutdownGraceMs = 40_000 } = parts;
+  await checkTemporal(client, CALL_TIMEOUT_MS);
+  await ensureSearchAttributes(client, WANTED_ATTRIBUTES);
+  const connection = await NativeConnection.connect(client.access());
   try {
-    await ensureSearchAttributes(client, WANTED_ATTRIBUTES);
     // Activities may finish during the first half of the grace period. Then they are cancelled, and retried by another worker.
     const shutdown = { shutdownGraceTime: shutdownGraceMs / 2, shutdownForceTime: shutdownGraceMs };
     const common = { ...SLOTS, ...TIMES, ...shutdown, connection, namespace: client.options.namespace, activities, dataConverter, interceptors: { activity: [ownCallsOnly, activityInterceptors] } };
-    const workers = [await Worker.create({ ...common, taskQueue: TASK_QUEUE, workflowBundle: bundle })];
+    const version = buildId === undefined ? {} : ({ workerDeploymentOptions: { useWorkerVersioning: true, version: { deploymentName: DEPLOYMENT, buildId }, defaultVersioningBehavior: 'PINNED' } } as const);
+    const workers = [await Worker.create({ ...common, ...version, taskQueue: TASK_QUEUE, workflowBundle: bundle })];
+    // This queue has no version: its computer may not run the operation's build, and no other computer can do the work.
     if (workerHost !== undefined) workers.push(await Worker.create({ ...common, taskQueue: taskQueueOf(workerHost) }));
-    logger.info({ taskQueues: workers.map(({ options }) => options.taskQueue) }, 'Works for Temporal.');
-    onState?.(undefined);
+    logger.info({ taskQueues: workers.map(({ options }) => options.taskQueue), buildId }, 'Works for Temporal.');
+    onPolling();
     await runTogether(workers, signal);
   } finally {
     await connection.close();

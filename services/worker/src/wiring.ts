@@ -18,9 +18,8 @@ import { NodeReadings, PostgresBackupReadings } from '@holdfast/infra/read-model
 import { createBackupRepositories } from '@holdfast/infra/repositories';
 import { loadOrCreateKeyFile, PostgresSecrets } from '@holdfast/infra/secrets';
 import { openStorage, type Storage } from '@holdfast/infra/storage';
-import { AnswerVerifier, connectTemporal, createDataConverter } from '@holdfast/infra/temporal';
+import { AnswerVerifier, connectTemporal, createDataConverter, type TemporalClient } from '@holdfast/infra/temporal';
 import { unprivilegedUser } from '@holdfast/infra/toolchain';
-import type { Client } from '@temporalio/client';
 import type { DataConverter } from '@temporalio/common';
 
 /** Connections of a worker to the database; activities hold one for milliseconds. */
@@ -34,7 +33,7 @@ export interface Wiring {
   readonly storage: Storage;
   readonly store: EventStore;
   readonly secrets: PostgresSecrets;
-  readonly client: Client;
+  readonly client: TemporalClient;
   readonly dataConverter: DataConverter;
   /** What the activities act through. */
   readonly ports: ActivityPorts;

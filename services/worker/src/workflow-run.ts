@@ -1,4 +1,4 @@
-import { ensureSearchAttributes, PayloadRefused, startAgain, startInstead, startOnce, withinCallTimeout, type StartOrder, type WantedAttributes } from '@holdfast/infra/temporal';
+import { ensureSearchAttributes, GRPC, hasStatus, PayloadRefused, startAgain, startInstead, startOnce, withinCallTimeout, type StartOrder, type WantedAttributes } from '@holdfast/infra/temporal';
 import { ANSWER_UPDATE, operationStart, SEARCH_ATTRIBUTES, workflowIdOf, type OperationWorkflowInput, type SignedAnswer } from '@holdfast/workflows/contracts';
 import { isGrpcServiceError, ServiceError, type Client } from '@temporalio/client';
 import { decodeOptionalFailureToOptionalError, loadDataConverter } from '@temporalio/common/lib/internal-non-workflow/index.js';
@@ -11,9 +11,6 @@ export const WANTED_ATTRIBUTES: WantedAttributes = {
   [SEARCH_ATTRIBUTES.step]: 'Keyword',
   [SEARCH_ATTRIBUTES.stuck]: 'Bool',
 };
-
-/** gRPC's INVALID_ARGUMENT. */
-const INVALID_ARGUMENT = 3;
 
 /** Starts operation workflows and sends them answers. Recreates the search attributes if Temporal's database was lost or replaced. */
 export class OperationStarter {
@@ -52,17 +49,12 @@ export class OperationStarter {
 }
 
 /** Reports whether Temporal rejected the call as invalid, so that a retry cannot help. */
-export const isRefusedCall = (error: unknown): boolean => {
-  const cause = error instanceof ServiceError ? error.cause : error;
-  return isGrpcServiceError(cause) && cause.code === (INVALID_ARGUMENT as typeof cause.code);
-};
+export const isRefusedCall = (error: unknown): boolean => hasStatus(error, GRPC.invalidArgument);
 
 /** Temporal cannot be reached, or does not serve. */
 export const isTemporalAway = (error: unknown): boolean => (error instanceof ServiceError || isGrpcServiceError(error)) && !isRefusedCall(error);
 
 const { HistoryEventFilterType, WorkflowExecutionStatus, WorkflowTaskFailedCause } = proto.temporal.api.enums.v1;
-/** gRPC's NOT_FOUND. */
-const NOT_FOUND = 5;
 
 /** A run that is over. */
 export interface ClosedRun {
@@ -90,8 +82,8 @@ export interface FailingRun {
   readonly message: string;
 }
 
-/** `lost`: Temporal has no workflow of this id. */
-export type RunState = { readonly state: 'open' } | { readonly state: 'lost' } | FailingRun | RefusedRun | ClosedRun;
+/** `lost`: Temporal has no workflow of this id. `pinnedTo`: the only build that may continue a run that is not closed. */
+export type RunState = ({ readonly state: 'open' } | { readonly state: 'lost' } | FailingRun | RefusedRun | ClosedRun) & { readonly pinnedTo?: string | undefined };
 
 /** How many recent events are searched for a task failure. Temporal records only the first failed attempt as an event. */
 const LAST_EVENTS = 50;
@@ -116,9 +108,12 @@ export const lookAtRun = async (client: Client, workflowId: string): Promise<Run
       const completed = Number(status) === Number(WorkflowExecutionStatus.WORKFLOW_EXECUTION_STATUS_COMPLETED);
       return { state: 'closed', runId, completed, sentence: `The operation's workflow ${how}${await whoAndWhy(client, workflowId, runId)}.` };
     }
-    return (pendingWorkflowTask?.attempt ?? 1) <= 1 ? { state: 'open' } : await lookAtTasks(client, workflowId, runId);
+    const { versioningOverride, deploymentVersion } = workflowExecutionInfo?.versioningInfo ?? {};
+    const pinnedTo = (versioningOverride == null ? deploymentVersion : versioningOverride.pinned?.version)?.buildId ?? undefined;
+    return { ...((pendingWorkflowTask?.attempt ?? 1) <= 1 ? { state: 'open' } : await lookAtTasks(client, workflowId, runId)), pinnedTo };
   } catch (error) {
-    if (isGrpcServiceError(error) && error.code === (NOT_FOUND as typeof error.code)) return { state: 'lost' };
+    // A missing namespace has the same code, and means that Temporal cannot be used.
+    if (hasStatus(error, GRPC.notFound) && !/Namespace \S+ is not found/.test(String(error))) return { state: 'lost' };
     throw error;
   }
 };

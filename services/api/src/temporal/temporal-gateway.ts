@@ -1,4 +1,4 @@
-import { startOnce, type AnswerSigner, type CodecEndpoint } from '@holdfast/infra/temporal';
+import { checkTemporal, startOnce, TemporalProblem, type AnswerSigner, type CodecEndpoint, type TemporalClient } from '@holdfast/infra/temporal';
 import { ANSWER_UPDATE, operationStart, workflowIdOf, type OperationWorkflowInput, type OperatorAnswer, type SignedAnswer } from '@holdfast/workflows/contracts';
 import { Logger } from '@nestjs/common';
 import { isGrpcServiceError, ServiceError, WorkflowNotFoundError, WorkflowUpdateFailedError, WorkflowUpdateRPCTimeoutOrCancelledError, type Client } from '@temporalio/client';
@@ -39,13 +39,11 @@ export class TemporalUnavailable extends Error {
 
 /** A worker accepts an answer within milliseconds; after this time no worker is assumed to be running. */
 const ANSWER_TIMEOUT_MS = 10_000;
-/** Temporal answers within milliseconds when it is available. */
-const CHECK_TIMEOUT_MS = 2_000;
 
 /** Reaches running operations through Temporal's client. */
 export class TemporalClientGateway implements TemporalGateway {
   constructor(
-    private readonly client: Client,
+    private readonly client: TemporalClient,
     private readonly signer: AnswerSigner,
     private readonly codec: CodecEndpoint,
   ) {}
@@ -65,8 +63,8 @@ export class TemporalClientGateway implements TemporalGateway {
     }
   }
 
-  async check(): Promise<void> {
-    await this.client.withDeadline(Date.now() + CHECK_TIMEOUT_MS, () => this.client.workflowService.getSystemInfo({}));
+  check(): Promise<void> {
+    return checkTemporal(this.client);
   }
 
   decode(payloads: readonly PayloadJson[]): Promise<PayloadJson[]> {
@@ -87,6 +85,7 @@ const explain = (error: unknown, { operationId, expiresAt }: OperatorAnswer): un
   if (error instanceof WorkflowUpdateRPCTimeoutOrCancelledError) {
     return new TemporalUnavailable(`No worker has taken the answer within ${ANSWER_TIMEOUT_MS / 1000} s; it may still be taken until ${expiresAt}.`, { cause: error });
   }
+  if (error instanceof TemporalProblem) return new TemporalUnavailable(`Nothing was answered. ${error.message}`, { cause: error });
   if (error instanceof ServiceError || isGrpcServiceError(error)) return new TemporalUnavailable('Temporal cannot be reached, so nothing was answered.', { cause: error });
   return error;
 };

@@ -2,7 +2,7 @@ import { existsSync, readFileSync } from 'node:fs';
 import { connect } from 'node:net';
 import { join } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
-import { embeddedStoreDirectory } from '@holdfast/infra/configuration';
+import { ConfigurationError, embeddedStoreDirectory } from '@holdfast/infra/configuration';
 import { EmbeddedPostgres, locatePostgres, locateTemporal, pythonDirectory, ToolInstallFailed, unprivilegedUser } from '@holdfast/infra/toolchain';
 import { checkPorts, markStart, Part, PartNotReady, ProcessPart, tailLog, type PartName, type PartStatus, type ProcessPartSpec } from './part.js';
 import { ageMs, identifyProcess, type ProcessIdentity } from './processes.js';
@@ -241,6 +241,8 @@ const READ_MODELS_MS = 10_000;
  */
 export const waitUntilReady = async (places: StackPlaces): Promise<string | undefined> => {
   const begun = Date.now();
+  const problem = await findTemporalProblem(places);
+  if (problem?.needsPerson === true) throw new ConfigurationError(problem.message);
   for (;;) {
     const missing = (await readiness(places)).filter((part) => !part.ok);
     const sentence = [...new Set(missing.map(({ name, detail }) => `${name}: ${detail}`))].join(' ');
@@ -248,6 +250,20 @@ export const waitUntilReady = async (places: StackPlaces): Promise<string | unde
     if (missing.every(({ name }) => name === 'read-models') && Date.now() > begun + READ_MODELS_MS) return sentence;
     if (Date.now() > begun + READY_MS) throw new Error(`Holdfast is not ready after ${READY_MS / 1000} s: ${sentence} See: ./holdfast doctor`);
     await delay(READY_POLL_MS);
+  }
+};
+
+/** Asks a Temporal that the environment names, as the services would. Returns undefined if it can be used, and for the embedded one. */
+export const findTemporalProblem = async ({ elsewhere, configuration }: StackPlaces): Promise<{ message: string; needsPerson?: boolean } | undefined> => {
+  if (!elsewhere.temporal) return undefined;
+  // Loaded when it is needed: the SDK would slow down every command.
+  const { CALL_TIMEOUT_MS, checkTemporal, connectTemporal } = await import('@holdfast/infra/temporal');
+  try {
+    const client = connectTemporal({ ...configuration.temporal, dataConverter: {} });
+    await checkTemporal(client, CALL_TIMEOUT_MS).finally(() => client.connection.close());
+    return undefined;
+  } catch (problem) {
+    return problem as Error;
   }
 };
 

@@ -9,7 +9,7 @@ import type { Leaf } from '../leaf.js';
 import { EXIT } from '../problem.js';
 import { findOrphanMachines, machineFolders, type OrphanMachine } from '../stack/machines.js';
 import type { PartStatus } from '../stack/part.js';
-import { readiness } from '../stack/parts.js';
+import { findTemporalProblem, readiness } from '../stack/parts.js';
 import { describeHolder, findPortHolder } from '../stack/processes.js';
 import { SERVICE } from '../stack/service.js';
 import type { StackPlaces } from '../stack/stack-places.js';
@@ -63,11 +63,12 @@ const checkOwnBackup = (places: StackPlaces): Finding => {
 
 /** Checks the services' dependencies, such as read models and Temporal. Returns nothing for a service that is down, which `checkParts` reports. */
 const checkReadiness = async ({ places }: Stack): Promise<readonly Finding[]> => {
-  const parts = await readiness(places);
-  return parts.flatMap(({ service, name, ok, detail }) => {
+  const temporal = await findTemporalProblem(places);
+  const findings = (await readiness(places)).filter(({ detail }) => detail !== temporal?.message).flatMap(({ service, name, ok, detail }) => {
     if (name === 'read-models') return service !== 'api' ? [] : [ok ? good('lists', detail) : bad('lists', detail, 'If it persists: ./holdfast projections rebuild, then ./holdfast logs projector')];
     return ok || name === service ? [] : [bad(`${name}, seen by the ${service === 'api' ? 'API' : service}`, detail, `See: ./holdfast logs ${service}`)];
   });
+  return temporal === undefined ? findings : [bad('access to Temporal', temporal.message, 'After a change of settings: ./holdfast down, then ./holdfast up. See docs/temporal.md'), ...findings];
 };
 
 /** Operations that wait for a person or retry a step, with the reason. */
