@@ -100,7 +100,7 @@ describe('monitoring', () => {
   it.each<[string, () => NodeJS.ProcessEnv, string]>([
     ['certificate', () => ({ TEMPORAL_TLS_SERVER_CA_CERT_PATH: temporal.file('other-authority.crt') }), 'has a certificate from an authority that is not trusted here; set'],
     ['API key', () => ({ TEMPORAL_API_KEY: 'key-that-is-wrong' }), `refuses the API key for namespace ${NAMESPACE}; check`],
-    ['namespace', () => ({ TEMPORAL_NAMESPACE: 'absent' }), 'has no namespace absent; correct'],
+    ['namespace', () => ({ TEMPORAL_NAMESPACE: 'absent' }), 'has no namespace absent; run'],
   ])('a wrong %s shows in the log, in /readyz, in doctor and in up', async (_, wrong, sentence) => {
     const worker = await ServiceProcess.start('worker', { ...stack.env, ...wrong(), HOLDFAST_HOME: otherHome, HOLDFAST_EVENT_STORE_URL: stack.configuration.eventStoreUrl });
     await worker.says(sentence);

@@ -101,14 +101,15 @@ const TLS_PROBLEMS: readonly (readonly [RegExp, string])[] = [
 const explain = (error: unknown, { access, options: { namespace } }: TemporalClient): TemporalProblem => {
   const { address = '', apiKey, tls } = access();
   const needsPerson = (what: string): TemporalProblem => new TemporalProblem(`Temporal at ${address} ${what}.`, true);
-  if (hasStatus(error, GRPC.notFound)) return needsPerson(`has no namespace ${namespace}; correct TEMPORAL_NAMESPACE, or run: temporal operator namespace create --namespace ${namespace}`);
+  if (hasStatus(error, GRPC.notFound)) return needsPerson(`has no namespace ${namespace}; run "temporal operator namespace create --namespace ${namespace}", or correct TEMPORAL_NAMESPACE`);
   if (hasStatus(error, GRPC.unauthenticated, GRPC.permissionDenied)) {
     return needsPerson(`${apiKey === undefined ? 'refuses access without an API key' : 'refuses the API key'} for namespace ${namespace}; check TEMPORAL_NAMESPACE, and set TEMPORAL_API_KEY to a key that may write there`);
   }
   const details = isGrpcServiceError(error) ? error.details : String(error);
   const known = TLS_PROBLEMS.find(([pattern]) => pattern.test(details));
   if (known !== undefined) return needsPerson(known[1]);
-  const reason = details.replace(/^.*Last error: (Error: )?/s, '').replace(/\.?\s*Resolution note:.*$/s, '').replace(/^Deadline exceeded.*/s, 'no answer in time').trim();
+  // Without times, so that the same problem is logged once.
+  const reason = details.replace(/^.*Last error: (Error: )?/s, '').replace(/ \(\d{4}-[\dT:.-]+Z\)|\.?\s*Resolution note:.*$/gs, '').replace(/^Deadline exceeded.*/s, 'no answer in time').trim();
   const doubt = /ECONNREFUSED|resolution failed|no answer/.test(reason) ? '' : tls ? ', and that it accepts the client certificate' : ', and set TEMPORAL_TLS=true if it uses TLS';
   return new TemporalProblem(`Temporal at ${address} cannot be reached (${reason}); check that it runs there${doubt}.`, false);
 };

@@ -242,7 +242,7 @@ const READ_MODELS_MS = 10_000;
 export const waitUntilReady = async (places: StackPlaces): Promise<string | undefined> => {
   const begun = Date.now();
   const problem = await findTemporalProblem(places);
-  if (problem?.needsPerson === true) throw new ConfigurationError(problem.message);
+  if (problem?.needsPerson === true) throw new ConfigurationError(`${problem.message} After a change of settings, run ./holdfast down before ./holdfast up.`);
   for (;;) {
     const missing = (await readiness(places)).filter((part) => !part.ok);
     const sentence = [...new Set(missing.map(({ name, detail }) => `${name}: ${detail}`))].join(' ');
