@@ -135,6 +135,11 @@ export const MIGRATIONS: readonly Migration[] = [
       create schema if not exists notifications;
       create table if not exists notifications.checkpoints (channel text primary key, position text not null);`,
   },
+  // Which build each worker runs: see services/worker/src/versions.ts.
+  {
+    breaksOlderPrograms: false,
+    sql: 'create table dispatcher.workers (worker text primary key, build_id text not null, until timestamptz not null)',
+  },
   // Which event store belongs to this database (infra/src/storage/bound-store.ts), and the index of KurrentDB (infra/src/event-store-kurrentdb/fact-index.ts).
   {
     breaksOlderPrograms: false,

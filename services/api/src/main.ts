@@ -5,16 +5,16 @@ import { pino, type Logger } from 'pino';
 import { ApiTokens } from '@holdfast/infra/access';
 import { readConfiguration, refuseWhileRecovering, type Configuration } from '@holdfast/infra/configuration';
 import { EventStoreHostRegistry } from '@holdfast/infra/hosts';
-import { DatabaseTooNew } from '@holdfast/infra/migrations';
+import { checkTables, DatabaseTooNew } from '@holdfast/infra/migrations';
+import { stopOnSignals } from '@holdfast/infra/monitoring';
 import { SshHosts, SshProvider } from '@holdfast/infra/providers/ssh';
 import { PostgresBackupReadings, PostgresReadModels } from '@holdfast/infra/read-models';
 import { createBackupRepositories } from '@holdfast/infra/repositories';
 import { loadOrCreateKeyFile, PostgresSecrets } from '@holdfast/infra/secrets';
 import { openStorage } from '@holdfast/infra/storage';
-import { checkPayloadKeys, CodecEndpoint, connectTemporal, createDataConverter, EncryptionCodec, loadOrCreateCodecKeys, loadOrCreateSigningKeys, PayloadKeyMissing } from '@holdfast/infra/temporal';
+import { checkPayloadKeys, CodecEndpoint, connectTemporal, createDataConverter, EncryptionCodec, loadOrCreateCodecKeys, loadOrCreateSigningKeys, PayloadKeyMissing, type TemporalClient } from '@holdfast/infra/temporal';
 import { DockerProvider } from '@holdfast/infra/providers/docker';
 import { listSoftware } from '@holdfast/infra/toolchain';
-import type { Client } from '@temporalio/client';
 import type { ApiDependencies } from './api-dependencies.js';
 import { createApi } from './create-api.js';
 import { startWith, TemporalClientGateway } from './temporal/temporal-gateway.js';
@@ -29,6 +29,7 @@ const repository = join(dirname(fileURLToPath(import.meta.url)), '..', '..', '..
 const logger = pino({ name: 'api', redact: ['req.headers.authorization', 'headers.authorization'] });
 const configuration = readConfiguration(process.env, repository);
 refuseWhileRecovering(configuration.home);
+const stopping = stopOnSignals(configuration.shutdownGraceMs, logger);
 
 const storage = openStorage(configuration, { maxConnections: DATABASE_CONNECTIONS, queryTimeoutMs: DATABASE_TIMEOUT_MS });
 const { store, pool } = storage;
@@ -36,24 +37,18 @@ void storage.whenWrong().then(({ message }) => {
   logger.fatal(message);
   process.exit(1);
 });
-const temporal = connectTemporal({
-  address: configuration.temporal.address,
-  namespace: configuration.temporal.namespace,
-  dataConverter: createDataConverter(configuration.keys.codec, configuration.temporal.encrypt),
-});
+const temporal = connectTemporal({ ...configuration.temporal, dataConverter: createDataConverter(configuration.keys.codec, configuration.temporal.encrypt) });
 const secrets = new PostgresSecrets(pool, loadOrCreateKeyFile(configuration.keys.secrets));
 const dockerMachines = new DockerProvider({ installation: configuration.installation });
 const sshHosts = new SshProvider({ registry: new EventStoreHostRegistry(store, secrets, { actor: 'system:api', correlationId: 'ssh' }) });
 const dependencies = dependenciesOf(configuration, temporal);
 const app = await createApi(dependencies);
 
-const stopping = new AbortController();
-for (const signal of ['SIGTERM', 'SIGINT'] as const) process.once(signal, () => stopping.abort());
-
 // The API listens at once; /readyz reports what it waits for.
-const tables = makeTables(logger, stopping.signal);
+const tables = makeTables(logger, stopping);
 await app.listen({ host: configuration.api.host, port: configuration.api.port });
-if (!stopping.signal.aborted) await new Promise((resolve) => stopping.signal.addEventListener('abort', resolve, { once: true }));
+void dependencies.temporal.check().catch((error: unknown) => logger.warn((error as Error).message));
+if (!stopping.aborted) await new Promise((resolve) => stopping.addEventListener('abort', resolve, { once: true }));
 logger.info('The API stops.');
 await app.close();
 await tables;
@@ -61,12 +56,13 @@ await storage.close();
 // Temporal's client cannot abort a pending connection attempt.
 process.exit(0);
 
-function dependenciesOf({ keys, tools, home, backupsDirectory, temporal: { ui } }: Configuration, client: Client): ApiDependencies {
+function dependenciesOf({ keys, tools, home, backupsDirectory, temporal: { ui } }: Configuration, client: TemporalClient): ApiDependencies {
   const codec = new CodecEndpoint(new EncryptionCodec(loadOrCreateCodecKeys(keys.codec)));
   return {
     store,
     secrets,
     logger,
+    checkDatabase: () => checkTables(pool),
     readModels: new PostgresReadModels(pool),
     backups: { repositories: createBackupRepositories({ toolsDirectory: tools, workDirectory: join(home, 'repositories'), home, defaultFolder: backupsDirectory }), readings: new PostgresBackupReadings(pool), defaultFolder: backupsDirectory },
     tokens: new ApiTokens(storage),
