@@ -35,7 +35,7 @@ export interface FactPage {
   readonly next: Position;
 }
 
-/** How the facts of a stream become a state. */
+/** How the facts of a stream become a state. A state must not contain positions, which change when the facts move to another store. */
 export interface StateFold<S> {
   readonly name: string;
   /** Increment when the state's structure or a fact's meaning changes. Stored states with a lower number are discarded. */

@@ -7,9 +7,10 @@ import { EventStoreUnavailable, messageOf } from '@holdfast/domain';
 import { ConfigurationError } from '../configuration/index.js';
 
 const RETRY_DELAY_MS = 100;
+const KEEP_ALIVE_TIMEOUT_MS = 10_000;
 const URL_PARTS = /^(?<scheme>esdb(?:\+discover)?):\/\/(?<login>[^:@/]+:[^:@]+@)?(?<hosts>[\w.-]+(?::\d+)?(?:,[\w.-]+(?::\d+)?)*)\/?(?:\?(?<query>[^@]*))?$/;
 /** The client prints the whole URL, with its password, when it meets any other option. */
-const OPTIONS = ['tls', 'tlsCAFile', 'userCertFile', 'userKeyFile', 'connectionName', 'keepAliveInterval', 'keepAliveTimeout', 'gossipTimeout', 'streamPrefix'];
+const OPTIONS = ['tls', 'tlsCAFile', 'userCertFile', 'userKeyFile', 'connectionName', 'keepAliveInterval', 'gossipTimeout', 'streamPrefix'];
 const EXAMPLE = 'esdb://user:password@host:2113?tlsCAFile=ca.crt';
 
 /** An event as the server returns it. */
@@ -104,10 +105,15 @@ export class Connection {
   }
 }
 
+let clientsCreated = 0;
+
 /** Without `supports`, each append is a call of its own, with its own deadline and its own answer from a node that does not lead. */
 const createClient = (url: string): EventStoreDBClient => {
+  // gRPC shares a connection between clients with equal options. A new client would inherit a dead one, or a backoff of up to two minutes.
+  clientsCreated += 1;
+  const unshared = `${url}&keepAliveTimeout=${KEEP_ALIVE_TIMEOUT_MS + (clientsCreated % 1_000)}`;
   try {
-    return Object.assign(EventStoreDBClient.connectionString(url), { handleError: async () => undefined, supports: async () => false });
+    return Object.assign(EventStoreDBClient.connectionString(unshared), { handleError: async () => undefined, supports: async () => false });
   } catch (error) {
     // The client's messages about syntax quote the password.
     const problem = messageOf(error).includes('esdb') ? 'an option has a wrong value.' : messageOf(error);
@@ -118,8 +124,8 @@ const createClient = (url: string): EventStoreDBClient => {
 /** Calls in progress go on. `dispose` would cancel them, and the client reports a cancelled read as complete. */
 const closeChannel = (client: EventStoreDBClient): void => {
   const opening = (client as unknown as { getChannel(): Promise<{ close(): void }> }).getChannel();
-  // After a failed discovery there is no channel.
-  opening.then((channel) => channel.close()).catch(() => undefined);
+  // Calls that wait for the channel begin first: an append on a closed one would end the process. After a failed discovery there is none.
+  opening.then((channel) => setImmediate(() => channel.close())).catch(() => undefined);
 };
 
 class NoAnswer extends Error {}

@@ -178,7 +178,7 @@ export class KurrentDbEventStore implements EventStoreAdapter {
   private async listen(prefix: string, wake: () => void, signal: AbortSignal): Promise<void> {
     const filter = streamNameFilter({ prefixes: [this.nameOf(prefix)] });
     while (!signal.aborted) {
-      const subscribing = this.connection.call(async (client, options) => client.subscribeToAll({ ...options, fromPosition: END, filter }));
+      const subscribing = this.connection.call(async (client, options) => client.subscribeToAll({ ...options, fromPosition: END, filter }).on('error', wake));
       // Whatever is wrong with the server, the reads report it.
       await subscribing.then((subscription) => untilEnded(subscription.on('confirmation', wake).on('data', wake), signal)).catch(() => undefined);
       await pause(RECONNECT_DELAY_MS, signal);
