@@ -40,6 +40,16 @@ describe('dispatcher and reconciler', () => {
     expect(starts).toEqual([...starts].sort((a, b) => a - b));
   }, TEST_MS);
 
+  it('follows the facts from their beginning when its checkpoint is ahead of them, and starts nothing twice', async () => {
+    const earlier = await scene.deployed();
+    await dispatcher.stop();
+    await scene.store.pool.query(`update dispatcher.checkpoint set position = '0000ffffffffffff-0000000000000001'`);
+    const accepted = await scene.acceptDeployment();
+    dispatcher = await scene.startDispatcher();
+    await scene.ended(accepted, 'OperationSucceeded');
+    expect(await runsOf(earlier)).toHaveLength(1);
+  }, TEST_MS);
+
   it('starts again what is accepted after Temporal was away for a while', async () => {
     await scene.temporal.kill();
     const accepted = await scene.acceptDeployment();

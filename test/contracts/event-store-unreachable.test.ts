@@ -55,7 +55,7 @@ describe.each(['PostgreSQL', 'KurrentDB'])('an API host that cannot reach %s', (
   it('answers 503, is not ready, stays alive, and goes on when the network is back', async () => {
     const [one, other] = [connected, cutOff] as [TestApi, TestApi];
     const create = (api: TestApi, name: string): ReturnType<TestApi['post']> => api.post('/tokens', { name }, { 'idempotency-key': `key-of-${name}` });
-    const created = (api: TestApi, name: string): Promise<true> => eventually(`${name} is created`, WAIT_MS, async () => (expect((await create(api, name)).status).toBe(201), true));
+    const created = (api: TestApi, name: string): Promise<boolean> => eventually(`${name} is created`, WAIT_MS, async () => (expect((await create(api, name)).status).toBe(201), true));
     network.fallSilent();
     const refused = await create(other, 'during');
     expect([refused.status, refused.body['code'], refused.headers.has('retry-after')]).toEqual([503, 'event-store-unavailable', true]);

@@ -196,7 +196,7 @@ export class KurrentDbEventStore implements EventStoreAdapter {
 }
 
 const factOf = (stream: string, event: StoredEvent): RecordedFact => {
-  const { at, schemaVersion, meta } = event.metadata as Envelope;
+  const { at, schemaVersion, meta } = event.metadata as unknown as Envelope;
   return { id: event.id, type: event.type, schemaVersion, data: event.data as object, meta, stream, version: Number(event.revision), position: positionOf(event), at };
 };
 
