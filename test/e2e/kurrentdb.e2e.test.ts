@@ -57,8 +57,8 @@ beforeAll(async () => {
 }, TEST_MS);
 afterAll(async () => {
   await stopWriters();
-  await stack.stop();
   await kurrentDb.stop();
+  await stack.stop();
   rmSync(folder, { recursive: true });
 }, TEST_MS);
 
