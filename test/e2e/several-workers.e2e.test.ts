@@ -50,7 +50,7 @@ const release = (): void => {
   frozen = undefined;
 };
 const promote = async (): Promise<string> => {
-  const [{ name }] = replicasOf(await readCluster(stack, NAME)) as [ClusterNode];
+  const [{ name }] = replicasOf(await readCluster(stack, NAME)).filter(({ status }) => status === 'active') as [ClusterNode];
   const operation = await stack.api.accepted('POST', `/clusters/${NAME}/nodes/${name}/promote`, { confirm: name });
   await stack.succeeded(operation);
   return operation;
@@ -119,7 +119,7 @@ describe('workers', () => {
   let next: ServiceProcess;
 
   it('at SIGTERM one turns unready, hands its cluster over and exits, and another completes its operation', async () => {
-    const first = await startWorker();
+    const first = await startWorker({ HOLDFAST_SHUTDOWN_GRACE_SECONDS: '16' });
     await stack.stopPart('worker');
     const operation = await holdAddition();
     await eventually('the first watches', PATIENCE_MS, async () => (await metricsAt(first.url)).includes('holdfast_watcher_clusters 1\n') || undefined);
@@ -188,7 +188,7 @@ describe('at SIGTERM', () => {
   const openEvents = (api: ServiceProcess): Promise<Response> => fetch(`${api.url}/v1/events`, { headers: { authorization: `Bearer ${stack.api.token}` } });
 
   it('the API ends its event streams in good order', async () => {
-    const api = await (await ServiceProcess.start('api', stack.env)).ready();
+    const api = await (await ServiceProcess.start('api', { ...stack.env, HOLDFAST_SHUTDOWN_GRACE_SECONDS: '40' })).ready();
     const events = await openEvents(api);
     expect(await Promise.all([api.end('SIGTERM'), events.text()])).toEqual([0, expect.stringContaining('retry:')]);
     expect(api.log).not.toContain(GAVE_UP);
