@@ -50,7 +50,7 @@ const release = (): void => {
   frozen = undefined;
 };
 const promote = async (): Promise<string> => {
-  const [{ name }] = replicasOf(await readCluster(stack, NAME)).filter(({ status }) => status === 'active') as [ClusterNode];
+  const [{ name }] = replicasOf(await readCluster(stack, NAME)) as [ClusterNode];
   const operation = await stack.api.accepted('POST', `/clusters/${NAME}/nodes/${name}/promote`, { confirm: name });
   await stack.succeeded(operation);
   return operation;
@@ -178,9 +178,11 @@ describe('workers', () => {
   }, LIMIT_MS);
 
   it('go on when versioning is turned off again', async () => {
-    await next.end('SIGTERM');
+    await Promise.all([stack.stopPart('worker'), ServiceProcess.killAll()]);
     await startWorker({ HOLDFAST_WORKER_VERSIONING: 'no' });
-    expect(await runOf(await promote())).toEqual({ builds: [undefined], failedTasks: 0 });
+    const operation = await stack.api.accepted('POST', '/clusters', { name: `${NAME}-2`, engine: 'postgresql', version: '18', nodes: 1, provider: 'local' });
+    await stack.succeeded(operation);
+    expect(await runOf(operation)).toEqual({ builds: [undefined], failedTasks: 0 });
   }, LIMIT_MS);
 });
 
