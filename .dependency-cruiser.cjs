@@ -7,7 +7,7 @@ const OUTSIDE = '^(?!(domain|workflows|activities|infra|services|test)/)';
 /** An adapter is a folder of infra/src, or of a family: engines/postgresql, providers/local. Used with $1 on the other side. */
 const ADAPTER = '^infra/src/((?:engines|providers|endpoints|backups)/[^/]+|[^/]+)/';
 /** What adapters share. */
-const SHARED_INFRA = ['engine-support', 'toolchain', 'configuration', 'digest', 'networks', 'processes', 'read-models', 'providers/debian'];
+const SHARED_INFRA = ['engine-support', 'event-store-support', 'toolchain', 'configuration', 'digest', 'migrations', 'networks', 'processes', 'read-models', 'providers/debian'];
 
 const npm = (...names) => `(^|/)node_modules/(${names.map((name) => name.replace('/', '\\/')).join('|')})(/|$)`;
 
@@ -79,9 +79,9 @@ module.exports = {
     },
     {
       name: 'adapters-apart',
-      comment: 'Adapters do not know each other, so that each can be exchanged; they share only the folders of SHARED_INFRA.',
+      comment: 'Adapters do not know each other, so that each can be exchanged; they share only the folders of SHARED_INFRA. `storage` chooses between the event stores.',
       severity: 'error',
-      from: { path: ADAPTER },
+      from: { path: ADAPTER, pathNot: '^infra/src/storage/' },
       to: { path: '^infra/src/', pathNot: [`^infra/src/$1/`, `^infra/src/(${SHARED_INFRA.join('|')})/`] },
     },
     {

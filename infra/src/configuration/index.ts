@@ -14,9 +14,21 @@ export interface Configuration {
   /** Programs installed by `./holdfast up`. Absolute. */
   readonly tools: string;
   readonly keys: KeyFiles;
-  /** postgresql:// of the event store and the read models, with its password: never to be logged. */
+  /** Where the facts are, with the password: never to be logged. */
   readonly eventStoreUrl: string;
-  readonly temporal: { readonly address: string; readonly namespace: string; readonly encrypt: boolean; /** Address of its web UI, where it is known. */ readonly ui?: string };
+  /** postgresql:// of Holdfast's database, which holds everything else, with the password: never to be logged. */
+  readonly databaseUrl: string;
+  readonly temporal: {
+    readonly address: string;
+    readonly namespace: string;
+    /** Temporal's standard variables for TLS, the API key and gRPC headers: never to be logged. */
+    readonly variables: Readonly<Record<string, string>>;
+    readonly encrypt: boolean;
+    /** Whether each operation stays with the build of the worker that began it. */
+    readonly versioning: boolean;
+    /** Address of its web UI, where it is known. */
+    readonly ui?: string;
+  };
   readonly api: { readonly host: string; readonly port: number; readonly url: string };
   /** File with the token that the command line uses. */
   readonly tokenFile: string;
@@ -25,6 +37,10 @@ export interface Configuration {
   /** The repository of clusters of provider `local` that have no other. */
   readonly backupsDirectory: string;
   readonly notifications: NotificationSettings;
+  /** Where a worker or projector serves health and metrics. Port 0 is any free one; the process writes where it listens to `addressFile`. */
+  readonly monitoring: { readonly host: string; readonly port: number; readonly addressFile: string | undefined } | undefined;
+  /** From SIGTERM to the exit of a service. */
+  readonly shutdownGraceMs: number;
 }
 
 /** Where the end of operations is reported; see docs/notifications.md. The addresses may hold secrets: never to be logged. */
@@ -62,6 +78,7 @@ export const readConfiguration = (env: NodeJS.ProcessEnv, repository: string): C
   const keys = join(home, 'keys');
   const host = env['HOLDFAST_API_HOST'] ?? '127.0.0.1';
   const apiPort = port('HOLDFAST_API_PORT', env, DEFAULT_PORTS.api);
+  const databaseUrl = externalDatabaseUrl(env) ?? embeddedStoreUrl(home, port('HOLDFAST_EVENT_STORE_PORT', env, DEFAULT_PORTS.eventStore));
   return {
     home,
     installation: existsSync(join(home, 'installation')) ? readFileSync(join(home, 'installation'), 'utf8').trim() : digestOf(home),
@@ -72,10 +89,13 @@ export const readConfiguration = (env: NodeJS.ProcessEnv, repository: string): C
       answerSigning: join(keys, 'answer-signing.key'),
       answerVerifying: join(keys, 'answer-signing.pub'),
     },
-    eventStoreUrl: env['HOLDFAST_EVENT_STORE_URL'] || embeddedStoreUrl(home, port('HOLDFAST_EVENT_STORE_PORT', env, DEFAULT_PORTS.eventStore)),
+    eventStoreUrl: env['HOLDFAST_EVENT_STORE_URL'] || databaseUrl,
+    databaseUrl,
     temporal: {
       address: env['TEMPORAL_ADDRESS'] ?? `127.0.0.1:${port('HOLDFAST_TEMPORAL_PORT', env, DEFAULT_PORTS.temporal)}`,
-      namespace: env['TEMPORAL_NAMESPACE'] ?? 'default',
+      namespace: env['TEMPORAL_NAMESPACE'] || 'default',
+      variables: temporalVariables(env),
+      versioning: yesOrNo('HOLDFAST_WORKER_VERSIONING', env, false),
       // The embedded Temporal is local, and its users can read the key anyway.
       encrypt: yesOrNo('HOLDFAST_ENCRYPT_PAYLOADS', env, env['TEMPORAL_ADDRESS'] !== undefined),
       ...temporalUi(env),
@@ -85,6 +105,8 @@ export const readConfiguration = (env: NodeJS.ProcessEnv, repository: string): C
     machinesDirectory: path(env['HOLDFAST_MACHINES'] ?? join(home, 'local')),
     backupsDirectory: path(env['HOLDFAST_BACKUPS'] || join(home, 'backups')),
     notifications: { ...webhook(env), ...mail(env) },
+    monitoring: monitoring(env),
+    shutdownGraceMs: shutdownGraceSeconds(env) * 1000,
   };
 };
 
@@ -103,17 +125,44 @@ export const refuseWhileRecovering = (home: string): void => {
 /** Folder of the embedded event store; its generated password lies there once it was initialised. */
 export const embeddedStoreDirectory = (home: string): string => join(home, 'event-store');
 
+/** Reports whether a URL of an event store names KurrentDB. Any other names PostgreSQL. */
+export const isKurrentDbUrl = (url: string): boolean => /^esdb(?:\+discover)?:\/\//.test(url);
+
+/** Returns undefined if Holdfast's database is the embedded PostgreSQL. */
+export const externalDatabaseUrl = ({ HOLDFAST_DATABASE_URL: database, HOLDFAST_EVENT_STORE_URL: eventStore }: NodeJS.ProcessEnv): string | undefined => {
+  if (database && isKurrentDbUrl(database)) throw new ConfigurationError('HOLDFAST_DATABASE_URL must name PostgreSQL. KurrentDB goes into HOLDFAST_EVENT_STORE_URL.');
+  if (database === 'embedded') return undefined;
+  return database || (eventStore && !isKurrentDbUrl(eventStore) ? eventStore : undefined);
+};
+
 const embeddedStoreUrl = (home: string, storePort: number): string => {
   const file = join(embeddedStoreDirectory(home), 'password');
   const login = existsSync(file) ? `holdfast:${readFileSync(file, 'utf8').trim()}@` : '';
   return `postgresql://${login}127.0.0.1:${storePort}/holdfast`;
 };
 
+/** The embedded Temporal needs none of them. An empty variable counts as unset, as a compose file passes it. */
+const temporalVariables = (env: NodeJS.ProcessEnv): Record<string, string> =>
+  Object.fromEntries(Object.entries(env['TEMPORAL_ADDRESS'] === undefined ? {} : env).flatMap(([name, value]) => (value && /^TEMPORAL_(TLS|API_KEY$|GRPC_META_)/.test(name) ? [[name, value]] : [])));
+
 const temporalUi = (env: NodeJS.ProcessEnv): { ui?: string } => {
   const named = env['HOLDFAST_TEMPORAL_UI_URL'];
   if (named !== undefined && !URL.canParse(named)) throw new ConfigurationError(`HOLDFAST_TEMPORAL_UI_URL is ${JSON.stringify(named)}; use an address such as https://temporal.example.org.`);
   if (named !== undefined) return { ui: named.replace(/\/+$/, '') };
   return env['TEMPORAL_ADDRESS'] === undefined ? { ui: `http://127.0.0.1:${port('HOLDFAST_TEMPORAL_UI_PORT', env, DEFAULT_PORTS.temporalUi)}` } : {};
+};
+
+const monitoring = ({ HOLDFAST_MONITORING_ADDRESS: address, HOLDFAST_MONITORING_FILE: addressFile }: NodeJS.ProcessEnv): Configuration['monitoring'] => {
+  if (!address) return undefined;
+  const [, host, number] = /^(\[[\da-f:.]+\]|[\w.-]+):(\d+)$/i.exec(address) ?? [];
+  if (host === undefined || Number(number) > 65535) throw new ConfigurationError(`HOLDFAST_MONITORING_ADDRESS is ${JSON.stringify(address)}; use a host and a port, such as 0.0.0.0:9464.`);
+  return { host: host.replace(/^\[|\]$/g, ''), port: Number(number), addressFile };
+};
+
+const shutdownGraceSeconds = ({ HOLDFAST_SHUTDOWN_GRACE_SECONDS: text }: NodeJS.ProcessEnv): number => {
+  const seconds = Number(text || 40);
+  if (Number.isInteger(seconds) && seconds >= 3 && seconds <= 3600) return seconds;
+  throw new ConfigurationError(`HOLDFAST_SHUTDOWN_GRACE_SECONDS is ${JSON.stringify(text)}; use a whole number from 3 to 3600.`);
 };
 
 const WEBHOOK_KEY_BYTES_MIN = 24;

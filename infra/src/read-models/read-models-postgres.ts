@@ -48,6 +48,15 @@ export interface OperationRow {
   endedAt?: string;
 }
 
+/** The operations of one kind in one state. */
+export interface OperationCount {
+  kind: string;
+  state: OperationStateWord;
+  count: number;
+  /** Since the first of them was accepted. */
+  oldestSeconds: number;
+}
+
 /** A fact as the audit trail keeps it. */
 export interface AuditRow {
   id: string;
@@ -124,6 +133,11 @@ export class PostgresReadModels {
     );
     const { items, nextCursor } = pageOf(rows, filter.limit, (row) => [row.accepted_position]);
     return { items: items.map(operationRow), ...(nextCursor === undefined ? {} : { nextCursor }) };
+  }
+
+  async countOperations(): Promise<readonly OperationCount[]> {
+    const text = `select kind, state, count(*)::int, extract(epoch from now() - min(accepted_at))::float8 as "oldestSeconds" from ${LIVE_SCHEMA}.operations group by kind, state`;
+    return (await this.pool.query<OperationCount>(text)).rows;
   }
 
   /** Newest first. `cluster` is an id or a name; `hiddenStreams` are beginnings of the names of streams that are left out. */
@@ -236,7 +250,7 @@ export const LIVE_SCHEMA = 'read_models';
 export const READ_MODEL_NAMES = ['clusters', 'nodes', 'operations', 'audit'] as const;
 export type ReadModelName = (typeof READ_MODEL_NAMES)[number];
 
-/** Increment when the tables or the meaning of a column change. Tables of another version are rebuilt from the facts. */
+/** Increment when the tables or the meaning of a column change. Tables of an older version are rebuilt from the facts. */
 export const READ_MODELS_VERSION = 2;
 
 /** The lock under which processes that start at the same time make the tables. Any fixed number. */
@@ -271,7 +285,7 @@ export const createTables = (schema: string): string => `
   insert into ${schema}.checkpoints (name, position) values ${READ_MODEL_NAMES.map((name) => `('${name}', '')`).join(', ')};
 `;
 
-/** Creates the live tables if they do not exist. Safe to call from several processes at once. */
+/** Creates the live tables if they do not exist. Part of `migrate`, which is what processes call. */
 export const migrateReadModels = async (pool: Pool): Promise<void> => {
   const client = await pool.connect();
   try {
@@ -287,11 +301,11 @@ export const migrateReadModels = async (pool: Pool): Promise<void> => {
   }
 };
 
-/** Whether the live tables were made by another version of this program. */
-export const areReadModelsOutdated = async (pool: Pick<Pool, 'query'>): Promise<boolean> => {
-  if (!(await exists(pool, 'generation'))) return true;
+/** The version of the live tables; 0 if they are from before there were versions. */
+export const readModelsVersion = async (pool: Pick<Pool, 'query'>): Promise<number> => {
+  if (!(await exists(pool, 'generation'))) return 0;
   const { rows } = await pool.query<{ version: number }>(`select version from ${LIVE_SCHEMA}.generation`);
-  return rows[0]?.version !== READ_MODELS_VERSION;
+  return rows[0]?.version ?? 0;
 };
 
 const exists = async (database: Pick<Pool, 'query'>, table: string): Promise<boolean> => {

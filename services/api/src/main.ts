@@ -4,16 +4,17 @@ import { setTimeout as delay } from 'node:timers/promises';
 import { pino, type Logger } from 'pino';
 import { ApiTokens } from '@holdfast/infra/access';
 import { readConfiguration, refuseWhileRecovering, type Configuration } from '@holdfast/infra/configuration';
-import { PostgresEventStore } from '@holdfast/infra/event-store-postgres';
 import { EventStoreHostRegistry } from '@holdfast/infra/hosts';
+import { checkTables, DatabaseTooNew } from '@holdfast/infra/migrations';
+import { stopOnSignals } from '@holdfast/infra/monitoring';
 import { SshHosts, SshProvider } from '@holdfast/infra/providers/ssh';
 import { PostgresBackupReadings, PostgresReadModels } from '@holdfast/infra/read-models';
 import { createBackupRepositories } from '@holdfast/infra/repositories';
 import { loadOrCreateKeyFile, PostgresSecrets } from '@holdfast/infra/secrets';
-import { checkPayloadKeys, CodecEndpoint, connectTemporal, createDataConverter, EncryptionCodec, loadOrCreateCodecKeys, loadOrCreateSigningKeys, PayloadKeyMissing } from '@holdfast/infra/temporal';
+import { openStorage } from '@holdfast/infra/storage';
+import { checkPayloadKeys, CodecEndpoint, connectTemporal, createDataConverter, EncryptionCodec, loadOrCreateCodecKeys, loadOrCreateSigningKeys, PayloadKeyMissing, type TemporalClient } from '@holdfast/infra/temporal';
 import { DockerProvider } from '@holdfast/infra/providers/docker';
 import { listSoftware } from '@holdfast/infra/toolchain';
-import type { Client } from '@temporalio/client';
 import type { ApiDependencies } from './api-dependencies.js';
 import { createApi } from './create-api.js';
 import { startWith, TemporalClientGateway } from './temporal/temporal-gateway.js';
@@ -28,42 +29,43 @@ const repository = join(dirname(fileURLToPath(import.meta.url)), '..', '..', '..
 const logger = pino({ name: 'api', redact: ['req.headers.authorization', 'headers.authorization'] });
 const configuration = readConfiguration(process.env, repository);
 refuseWhileRecovering(configuration.home);
+const stopping = stopOnSignals(configuration.shutdownGraceMs, logger);
 
-const store = PostgresEventStore.connect(configuration.eventStoreUrl, { maxConnections: DATABASE_CONNECTIONS, queryTimeoutMs: DATABASE_TIMEOUT_MS });
-const temporal = connectTemporal({
-  address: configuration.temporal.address,
-  namespace: configuration.temporal.namespace,
-  dataConverter: createDataConverter(configuration.keys.codec, configuration.temporal.encrypt),
+const storage = openStorage(configuration, { maxConnections: DATABASE_CONNECTIONS, queryTimeoutMs: DATABASE_TIMEOUT_MS });
+const { store, pool } = storage;
+void storage.whenWrong().then(({ message }) => {
+  logger.fatal(message);
+  process.exit(1);
 });
-const secrets = new PostgresSecrets(store.pool, loadOrCreateKeyFile(configuration.keys.secrets));
+const temporal = connectTemporal({ ...configuration.temporal, dataConverter: createDataConverter(configuration.keys.codec, configuration.temporal.encrypt) });
+const secrets = new PostgresSecrets(pool, loadOrCreateKeyFile(configuration.keys.secrets));
 const dockerMachines = new DockerProvider({ installation: configuration.installation });
 const sshHosts = new SshProvider({ registry: new EventStoreHostRegistry(store, secrets, { actor: 'system:api', correlationId: 'ssh' }) });
 const dependencies = dependenciesOf(configuration, temporal);
 const app = await createApi(dependencies);
 
-const stopping = new AbortController();
-for (const signal of ['SIGTERM', 'SIGINT'] as const) process.once(signal, () => stopping.abort());
-
 // The API listens at once; /readyz reports what it waits for.
-const tables = makeTables(dependencies, logger, stopping.signal);
+const tables = makeTables(logger, stopping);
 await app.listen({ host: configuration.api.host, port: configuration.api.port });
-if (!stopping.signal.aborted) await new Promise((resolve) => stopping.signal.addEventListener('abort', resolve, { once: true }));
+void dependencies.temporal.check().catch((error: unknown) => logger.warn((error as Error).message));
+if (!stopping.aborted) await new Promise((resolve) => stopping.addEventListener('abort', resolve, { once: true }));
 logger.info('The API stops.');
 await app.close();
 await tables;
-await store.close();
+await storage.close();
 // Temporal's client cannot abort a pending connection attempt.
 process.exit(0);
 
-function dependenciesOf({ keys, tools, home, backupsDirectory, temporal: { ui } }: Configuration, client: Client): ApiDependencies {
+function dependenciesOf({ keys, tools, home, backupsDirectory, temporal: { ui } }: Configuration, client: TemporalClient): ApiDependencies {
   const codec = new CodecEndpoint(new EncryptionCodec(loadOrCreateCodecKeys(keys.codec)));
   return {
     store,
     secrets,
     logger,
-    readModels: new PostgresReadModels(store.pool),
-    backups: { repositories: createBackupRepositories({ toolsDirectory: tools, workDirectory: join(home, 'repositories'), home, defaultFolder: backupsDirectory }), readings: new PostgresBackupReadings(store.pool), defaultFolder: backupsDirectory },
-    tokens: new ApiTokens(store),
+    checkDatabase: () => checkTables(pool),
+    readModels: new PostgresReadModels(pool),
+    backups: { repositories: createBackupRepositories({ toolsDirectory: tools, workDirectory: join(home, 'repositories'), home, defaultFolder: backupsDirectory }), readings: new PostgresBackupReadings(pool), defaultFolder: backupsDirectory },
+    tokens: new ApiTokens(storage),
     versionSources: {
       local: async (software) => (await listSoftware(software, tools)).map(({ version }) => version),
       ssh: (software) => sshHosts.softwareVersions(software),
@@ -78,16 +80,15 @@ function dependenciesOf({ keys, tools, home, backupsDirectory, temporal: { ui } 
 }
 
 /** Creates the tables that this process uses; retries until the database is available. */
-async function makeTables({ tokens }: ApiDependencies, log: Logger, signal: AbortSignal): Promise<void> {
+async function makeTables(log: Logger, signal: AbortSignal): Promise<void> {
   while (!signal.aborted) {
     try {
-      await store.migrate();
-      await Promise.all([tokens.migrate(), secrets.migrate()]);
-      await checkPayloadKeys(store.pool, configuration.keys.codec);
+      await storage.migrate();
+      await checkPayloadKeys(pool, configuration.keys.codec);
       return;
     } catch (error) {
-      if (error instanceof PayloadKeyMissing) {
-        // Keys are read only at startup, so retrying cannot help.
+      if (error instanceof PayloadKeyMissing || error instanceof DatabaseTooNew) {
+        // Only another key file or another program can help.
         log.fatal(error.message);
         process.exit(1);
       }

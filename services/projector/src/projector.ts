@@ -1,10 +1,13 @@
 import { setTimeout as delay } from 'node:timers/promises';
-import { POSITION_START, type EventStore } from '@holdfast/domain';
-import { whileLocked } from '@holdfast/infra/event-store-postgres';
-import { areReadModelsOutdated, createTables, LIVE_SCHEMA, migrateReadModels } from '@holdfast/infra/read-models';
+import { POSITION_START, PositionLost, type EventStore } from '@holdfast/domain';
+import { checkTables, DatabaseTooNew, migrate } from '@holdfast/infra/migrations';
+import { createRegistry, within, type Monitored } from '@holdfast/infra/monitoring';
+import { createTables, LIVE_SCHEMA, PostgresReadModels, READ_MODELS_VERSION, readModelsVersion } from '@holdfast/infra/read-models';
+import { whileLocked } from '@holdfast/infra/storage';
 import type { Pool } from 'pg';
 import type { Logger } from 'pino';
-import { advance, type Progress, type Projection } from './projection.js';
+import { Gauge } from 'prom-client';
+import { advance, refuseNewer, type Progress, type Projection } from './projection.js';
 import { PROJECTIONS } from './projections.js';
 
 const RETRY_MS = 500;
@@ -25,8 +28,8 @@ interface Running {
 export const runProjector = async (pool: Pool, store: EventStore, logger: Logger, signal: AbortSignal): Promise<void> => {
   const running = { pool, store, logger, signal };
   await untilDone(running, async () => {
-    await migrateReadModels(pool);
-    if (await rebuildOutdated(pool, store)) logger.info('read models of another version were rebuilt');
+    await migrate(pool);
+    if (await rebuildOutdated(pool, store)) logger.info('read models of an older version or another event store were rebuilt');
   });
   const followers = PROJECTIONS.map((projection) => ({ projection, facts: new Notify(signal) }));
   const notifyAll = (): void => followers.forEach(({ facts }) => facts.notify());
@@ -51,24 +54,67 @@ const follow = async (running: Running, projection: Projection, facts: Notify): 
   }
 };
 
-const catchUp = async ({ pool, store, signal }: Running, projection: Projection): Promise<Progress> => {
+const catchUp = async ({ pool, store, signal, logger }: Running, projection: Projection): Promise<Progress> => {
+  const isLost = (error: unknown): 'lost' => {
+    if (!(error instanceof PositionLost)) throw error;
+    return 'lost';
+  };
   for (;;) {
-    const progress = await advance(pool, store, projection);
+    const progress = await advance(pool, store, projection).catch(isLost);
+    if (progress === 'lost') {
+      logger.warn({ readModel: projection.name }, 'the event store was restored without the database; read models are rebuilt');
+      // Another follower may have done it meanwhile.
+      await alone(pool, async (lost) => ((await advance(pool, store, projection).catch(isLost)) === 'lost' ? new Rebuild(pool, store, lost, 'as-far-as-possible').run() : undefined));
+      continue;
+    }
     if (progress !== 'advanced' || signal.aborted) return progress;
   }
 };
 
-/** Retries while the database is down. Returns undefined if the signal is aborted. */
+/** Retries while the database is down. Returns undefined if the signal is aborted. Throws DatabaseTooNew. */
 const untilDone = async <T>({ logger, signal }: Running, work: () => Promise<T>): Promise<T | undefined> => {
   while (!signal.aborted) {
     try {
       return await work();
     } catch (error) {
+      if (error instanceof DatabaseTooNew) throw error;
       logger.warn({ problem: error instanceof Error ? error.message : String(error) }, 'read models cannot be kept up to date; trying again');
       await delay(RETRY_MS, undefined, { signal }).catch(() => undefined); // Only the signal ends it early.
     }
   }
   return undefined;
+};
+
+const LAG_MS_MAX = 2_500;
+
+/** The projector's readiness checks and metrics. */
+export const monitorProjector = (pool: Pool, store: EventStore): Omit<Monitored, 'stopping'> => {
+  const readModels = new PostgresReadModels(pool);
+  const checks = {
+    'event-store': async () => void (await store.head()),
+    database: () => checkTables(pool),
+    'read-models': async () => {
+      if (await areReadModelsOutdated(pool)) throw new Error('They are of an older version, and are being rebuilt.');
+      const failed = await readModels.failed();
+      if (failed.length > 0) throw new Error(failed.map(({ name, problem }) => `${name} has stopped: ${problem}`).join(' '));
+      return 'None has stopped.';
+    },
+  };
+  const lagSeconds = async ({ name }: Projection): Promise<number> => {
+    const [next] = (await store.readAll({ after: await readModels.position(name), limit: 1 })).facts;
+    return next === undefined ? 0 : Math.max(0, (await store.now()).getTime() - Date.parse(next.at)) / 1000;
+  };
+  const registry = createRegistry(checks);
+  new Gauge({
+    name: 'holdfast_projector_lag_seconds',
+    help: 'Age of the oldest fact that a read model has not applied; NaN while it cannot be read.',
+    labelNames: ['read_model'],
+    registers: [registry],
+    async collect() {
+      await Promise.all(PROJECTIONS.map(async (projection) => this.set({ read_model: projection.name }, await within(LAG_MS_MAX, lagSeconds(projection)).catch(() => NaN))));
+    },
+  });
+  return { checks, metrics: () => registry.metrics() };
 };
 
 /** Wakes one waiting task. A notification that comes while no task is waiting is kept for the next wait; several count as one. */
@@ -126,7 +172,7 @@ export const rebuildProjections = async (pool: Pool, store: EventStore): Promise
 };
 
 /**
- * Rebuilds the read models if the live tables belong to another version, and reports whether they did. This version cannot use those
+ * Rebuilds the read models if the live tables belong to an older version, and reports whether they did. This version cannot use those
  * tables, so a read model that fails is swapped in partly built; the others are complete.
  */
 const rebuildOutdated = async (pool: Pool, store: EventStore): Promise<boolean> => {
@@ -134,6 +180,13 @@ const rebuildOutdated = async (pool: Pool, store: EventStore): Promise<boolean> 
   // Another process may have done it meanwhile.
   await alone(pool, async (lost) => ((await areReadModelsOutdated(pool)) ? new Rebuild(pool, store, lost, 'as-far-as-possible').run() : undefined));
   return true;
+};
+
+/** Throws DatabaseTooNew for newer tables: projectors of two versions would otherwise rebuild them in turn. */
+const areReadModelsOutdated = async (pool: Pool): Promise<boolean> => {
+  const version = await readModelsVersion(pool);
+  refuseNewer(version);
+  return version < READ_MODELS_VERSION;
 };
 
 const alone = async (pool: Pool, work: (lost: AbortSignal) => Promise<void>): Promise<void> => {

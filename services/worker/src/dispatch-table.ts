@@ -6,38 +6,15 @@ import {
 import type { OperationEnd, OperationWorkflowInput } from '@holdfast/workflows/contracts';
 import type { Pool, PoolClient } from 'pg';
 
-/** Advisory lock key of this schema's creation: "disp" in ASCII. */
-const SCHEMA_LOCK = 0x64697370;
-
-const SCHEMA = `
-  create schema if not exists dispatcher;
-  create table if not exists dispatcher.checkpoint (
-    id smallint primary key check (id = 1),
-    position text not null
-  );
-  create table if not exists dispatcher.dispatched_operations (
-    operation_id text primary key,
-    cluster_id text not null,
-    accepted_at text not null,
-    state text not null check (state in ('accepted', 'started'))
-  );`;
-
 /** An operation that has not ended; `started` once Temporal has taken its workflow. */
 export interface OpenOperation {
   readonly operationId: string;
   readonly clusterId: string;
 }
 
-/** Tracks open operations in the event store's database. The rows and the checkpoint are updated in one transaction. */
+/** Tracks open operations in Holdfast's database. The rows and the checkpoint are updated in one transaction. */
 export class DispatchTable {
   constructor(private readonly pool: Pool) {}
-
-  async migrate(): Promise<void> {
-    await this.inTransaction(async (client) => {
-      await client.query('select pg_advisory_xact_lock($1)', [SCHEMA_LOCK]);
-      await client.query(SCHEMA);
-    });
-  }
 
   async checkpoint(): Promise<Position> {
     const { rows } = await this.pool.query<{ position: string }>('select position from dispatcher.checkpoint');
@@ -50,6 +27,10 @@ export class DispatchTable {
       for (const fact of facts) await takeOver(client, fact);
       await client.query('insert into dispatcher.checkpoint (id, position) values (1, $1) on conflict (id) do update set position = $1', [next]);
     });
+  }
+
+  async clear(): Promise<void> {
+    await this.pool.query('delete from dispatcher.dispatched_operations; delete from dispatcher.checkpoint');
   }
 
   /** In the order of their acceptance. */
@@ -155,9 +136,9 @@ export const readJournal = async (store: EventStore, operationId: string): Promi
 };
 
 /** Fences the previous runner, and returns the input for the next run. Throws VersionConflict if the journal has grown since `before`. */
-export const changeRunner = async (store: EventStore, input: OperationWorkflowInput, before: JournalRecord, runner: Runner, cause: string): Promise<OperationWorkflowInput> => {
+export const changeRunner = async (store: EventStore, input: OperationWorkflowInput, before: JournalRecord, runner: Runner, cause: string, actor = 'system:watcher'): Promise<OperationWorkflowInput> => {
   const { operationId, clusterId } = input;
   const event: OperationEvent = { type: 'RunnerChanged', data: { operationId, clusterId, runner, cause } };
-  await store.append(operationStream(operationId), before.last?.version ?? 'no-stream', [{ id: randomUUID(), ...event, schemaVersion: 1, meta: { actor: 'system:watcher', reason: cause, correlationId: operationId } }]);
+  await store.append(operationStream(operationId), before.last?.version ?? 'no-stream', [{ id: randomUUID(), ...event, schemaVersion: 1, meta: { actor, reason: cause, correlationId: operationId } }]);
   return { ...input, resume: { direction: 'forward', journal: evolveJournal(before.journal, event), cause } };
 };

@@ -1,5 +1,6 @@
 import { join } from 'node:path';
-import { DEFAULT_PORTS, port, readConfiguration, type Configuration } from '@holdfast/infra/configuration';
+import { DEFAULT_PORTS, externalDatabaseUrl, port, readConfiguration, type Configuration } from '@holdfast/infra/configuration';
+import type { Storage } from '@holdfast/infra/storage';
 
 export interface StackPorts {
   readonly api: number;
@@ -19,8 +20,8 @@ export interface StackPlaces {
   readonly configuration: Configuration;
   /** The caller's environment, with home and tools made explicit, so that all processes use the same paths. */
   readonly env: NodeJS.ProcessEnv;
-  /** Whether the environment configures an external Temporal or event store. */
-  readonly elsewhere: { readonly temporal: boolean; readonly eventStore: boolean };
+  /** Whether the environment configures an external Temporal or PostgreSQL. */
+  readonly elsewhere: { readonly temporal: boolean; readonly database: boolean };
 }
 
 /** Throws ConfigurationError. */
@@ -41,8 +42,18 @@ export const stackPlaces = (env: NodeJS.ProcessEnv, repository: string): StackPl
     namespace: configuration.temporal.namespace,
     configuration,
     env: { ...inherited, HOLDFAST_HOME: configuration.home, HOLDFAST_TOOLS: configuration.tools },
-    elsewhere: { temporal: env['TEMPORAL_ADDRESS'] !== undefined, eventStore: env['HOLDFAST_EVENT_STORE_URL'] !== undefined },
+    elsewhere: { temporal: env['TEMPORAL_ADDRESS'] !== undefined, database: externalDatabaseUrl(env) !== undefined },
   };
+};
+
+/** Opens the event store and the database for the time of `work`. Rereads the configuration: the embedded database's password may be new. */
+export const withStorage = async <T>({ env, repository }: StackPlaces, work: (storage: Storage) => Promise<T>): Promise<T> => {
+  const storage = (await import('@holdfast/infra/storage')).openStorage(readConfiguration(env, repository), { maxConnections: 3 });
+  try {
+    return await work(storage);
+  } finally {
+    await storage.close();
+  }
 };
 
 /** Exists while the control plane's own backup is scheduled. */

@@ -98,8 +98,8 @@ export class Stack {
   }
 
   private elsewhere(name: PartName): PartStatus {
-    const { eventStoreUrl, temporal } = this.places.configuration;
-    return { name, state: 'elsewhere', address: name === 'temporal' ? temporal.address : withoutPassword(eventStoreUrl) };
+    const { databaseUrl, temporal } = this.places.configuration;
+    return { name, state: 'elsewhere', address: name === 'temporal' ? temporal.address : withoutPassword(databaseUrl) };
   }
 
   private async startAndTell(name: PartName): Promise<void> {
@@ -136,4 +136,4 @@ const allDone = async (works: readonly Promise<void>[]): Promise<void> => {
   if (failed !== undefined) throw failed.reason;
 };
 
-const withoutPassword = (url: string): string => url.replace(/:[^:@/]*@/, ':…@');
+export const withoutPassword = (url: string): string => url.replace(/(\/\/[^:@/]*):.*@/, '$1:…@').replace(/([?&]password=)[^&]*/, '$1…');

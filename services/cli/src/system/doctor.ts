@@ -9,11 +9,11 @@ import type { Leaf } from '../leaf.js';
 import { EXIT } from '../problem.js';
 import { findOrphanMachines, machineFolders, type OrphanMachine } from '../stack/machines.js';
 import type { PartStatus } from '../stack/part.js';
-import { readiness } from '../stack/parts.js';
+import { findTemporalProblem, readiness } from '../stack/parts.js';
 import { describeHolder, findPortHolder } from '../stack/processes.js';
 import { SERVICE } from '../stack/service.js';
 import type { StackPlaces } from '../stack/stack-places.js';
-import { Stack } from '../stack/stack.js';
+import { Stack, withoutPassword } from '../stack/stack.js';
 import { findSupervisors } from '../stack/supervisor.js';
 import { scheduleStatus } from './own-backup.js';
 
@@ -61,13 +61,14 @@ const checkOwnBackup = (places: StackPlaces): Finding => {
   return status.isFailing ? bad(what, status.text, 'See: ./holdfast logs supervisor') : good(what, status.text);
 };
 
-/** Checks the API's dependencies, such as read models and Temporal. Returns nothing if the API is down, which `checkParts` reports. */
+/** Checks the services' dependencies, such as read models and Temporal. Returns nothing for a service that is down, which `checkParts` reports. */
 const checkReadiness = async ({ places }: Stack): Promise<readonly Finding[]> => {
-  const parts = await readiness(places);
-  return parts.flatMap(({ name, ok, detail }) => {
-    if (name === 'read-models') return [ok ? good('lists', detail) : bad('lists', detail, 'If it persists: ./holdfast projections rebuild, then ./holdfast logs projector')];
-    return ok || name === 'api' ? [] : [bad(`${name}, seen by the API`, detail, `See: ./holdfast logs ${name}`)];
+  const temporal = await findTemporalProblem(places);
+  const findings = (await readiness(places)).filter(({ detail }) => detail !== temporal?.message).flatMap(({ service, name, ok, detail }) => {
+    if (name === 'read-models') return service !== 'api' ? [] : [ok ? good('lists', detail) : bad('lists', detail, 'If it persists: ./holdfast projections rebuild, then ./holdfast logs projector')];
+    return ok || name === service ? [] : [bad(`${name}, seen by the ${service === 'api' ? 'API' : service}`, detail, `See: ./holdfast logs ${service}`)];
   });
+  return temporal === undefined ? findings : [bad('access to Temporal', temporal.message, 'After a change of settings: ./holdfast down, then ./holdfast up. See docs/temporal.md'), ...findings];
 };
 
 /** Operations that wait for a person or retry a step, with the reason. */
@@ -257,19 +258,23 @@ const checkCluster = async (api: HoldfastApi, cluster: string): Promise<Finding>
 /** Every process follows the facts in their order, and waits for a transaction that may still write earlier ones. */
 const OPEN_MS_MAX = 10_000;
 
-/** Checks for a long-running transaction in the event store's database that keeps new facts from being read. */
+/** Checks that an event store outside the database answers, and that no long-running transaction keeps new facts from being read. */
 const checkReaders = async ({ env, repository }: StackPlaces, parts: readonly PartStatus[]): Promise<readonly Finding[]> => {
   if (!answersFacts(parts)) return [];
-  const { findOpenWriter, PostgresEventStore } = await import('@holdfast/infra/event-store-postgres');
-  const store = PostgresEventStore.connect(readConfiguration(env, repository).eventStoreUrl, { maxConnections: 1 });
+  const { openStorage } = await import('@holdfast/infra/storage');
+  const configuration = readConfiguration(env, repository);
+  const isApart = configuration.eventStoreUrl !== configuration.databaseUrl;
+  const storage = openStorage(configuration, { maxConnections: 1 });
   try {
-    const writer = await findOpenWriter(store.pool, OPEN_MS_MAX);
+    const writer = await storage.findOpenWriter(OPEN_MS_MAX);
+    if (writer === undefined && isApart) return await storage.store.head().then(() => [good('facts', `${withoutPassword(configuration.eventStoreUrl)} answers`)]);
     if (writer === undefined) return [];
     return [bad('facts', `new ones are stored, and not read: ${writer.what} has had a transaction open in the event store's database since ${writer.since.toISOString()}`, `End it there: ${writer.end};`)];
-  } catch {
-    return []; // The event store's own finding tells why.
+  } catch (problem) {
+    // Otherwise the finding of the part `event-store` tells why.
+    return isApart ? [bad('facts', problem instanceof Error ? problem.message : String(problem), 'See docs/event-stores.md')] : [];
   } finally {
-    await store.close();
+    await storage.close();
   }
 };
 
