@@ -1,15 +1,58 @@
-# One image for every service; docker-compose.yml says which of them a container runs.
-FROM node:24-bookworm
+# One image for all of Holdfast's services and its command line; see docs/production.md.
+# A change of the sources repeats only the stage `build`, and `tools` if it touches what that stage copies.
+ARG BASE_IMAGE=node:24-bookworm-slim
 
-RUN apt-get update \
-  && DEBIAN_FRONTEND=noninteractive apt-get install -y --no-install-recommends haproxy python3 python3-pip \
-  && rm -rf /var/lib/apt/lists/*
-
+FROM ${BASE_IMAGE} AS system
+RUN apt-get -q -o Acquire::Retries=3 update \
+ && DEBIAN_FRONTEND=noninteractive apt-get -q -y -o Acquire::Retries=3 install --no-install-recommends \
+      age borgbackup ca-certificates curl haproxy openssh-client openssl pv rclone tini zstd \
+ && apt-get clean && rm -rf /var/lib/apt/lists/*
 WORKDIR /opt/holdfast
-ENV CI=true HOLDFAST_TOOLS=/opt/holdfast/tools
 
+FROM system AS packages
+COPY .npmrc package.json package-lock.json ./
+COPY activities/package.json activities/
+COPY domain/package.json domain/
+COPY infra/package.json infra/
+COPY services/api/package.json services/api/
+COPY services/cli/package.json services/cli/
+COPY services/projector/package.json services/projector/
+COPY services/worker/package.json services/worker/
+COPY test/package.json test/
+COPY workflows/package.json workflows/
+# Not `npm ci`: see docs/decisions/0009-npm-install.md.
+RUN npm install --no-save --ignore-scripts --fetch-retries=5 --loglevel=error && npm cache clean --force
+
+# Temporal's package has a library for each platform.
+FROM packages AS runtime-packages
+RUN rm -r test && npm prune --omit=dev --no-save --ignore-scripts --loglevel=error \
+ && find node_modules/@temporalio/core-bridge/releases -mindepth 1 -maxdepth 1 ! -name "$(uname -m)-unknown-linux-gnu" -exec rm -r {} +
+
+# PostgreSQL 18, for the backup of the control plane and for `holdfast psql`. The programs of backups are Debian's.
+FROM packages AS tools
+COPY domain/src domain/src
+COPY infra/src/processes infra/src/processes
+COPY infra/src/toolchain infra/src/toolchain
+RUN node --import=tsx --conditions=holdfast-source --input-type=module --eval " \
+      import { ensureNewestPostgresql, ensureTools } from '@holdfast/infra/toolchain'; \
+      for (const ensure of [ensureTools, ensureNewestPostgresql]) await ensure('/opt/holdfast/tools', console.log);" \
+ && rm tools/python/bin/temporal \
+ && for name in age borg rclone ssh; do mkdir -p tools/backup/$name && ln -s /usr/bin tools/backup/$name/bin; done
+
+FROM packages AS build
 COPY . .
-# Packages, build, and the programs that nodes of the `local` provider run.
-RUN ./holdfast install --yes
+RUN node scripts/build.mjs domain workflows activities infra api worker projector cli && node scripts/bundle-workflows.mjs \
+ && mkdir /built && tar -c --exclude=./node_modules --exclude=./test --exclude=src . | tar -x -C /built
 
-CMD ["node_modules/node/bin/node", "services/api/dist/main.js"]
+FROM system
+# A new volume takes its owner from the folder that it is mounted on.
+RUN install -d -o node -g node /var/lib/holdfast /backups && install -d -o node -g node -m 0700 /var/lib/holdfast-private \
+ && ln -s deploy/container.sh holdfast && ln -s /opt/holdfast/holdfast /usr/local/bin/holdfast
+COPY --from=runtime-packages /opt/holdfast ./
+COPY --from=tools /opt/holdfast/tools tools
+COPY --from=build /built ./
+ENV HOLDFAST_HOME=/var/lib/holdfast HOLDFAST_TOOLS=/opt/holdfast/tools HOLDFAST_TOKEN_FILE=/var/lib/holdfast-private/admin-token \
+    HOLDFAST_PARTS=none HOLDFAST_PROVIDERS=ssh HOLDFAST_API_HOST=0.0.0.0 HOLDFAST_MONITORING_ADDRESS=0.0.0.0:7410
+USER 1000:1000
+ENTRYPOINT ["tini", "--", "holdfast"]
+CMD ["help"]

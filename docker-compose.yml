@@ -1,187 +1,210 @@
-# The smallest form of Holdfast for more than one machine: Temporal with its web UI, PostgreSQL, and the services, each in a
-# container of its own. On one machine ./holdfast up needs none of this.
-#
-#   docker compose up --build                         everything; the API at http://127.0.0.1:7400
-#   docker compose exec api ./holdfast clusters list  the command line, with the first administrator's token
-#   docker compose --profile kurrentdb up             KurrentDB beside it (its adapter is not built yet; the store is PostgreSQL)
-#
-# Machines of the provider `local` are processes of the worker's container, with addresses that only lead to them from inside it.
-#
-# Checked with docker-compose 1.29's `config` only (which knows no `name:`): it was never started, since no image registry is reachable
-# where Holdfast is developed. Set the passwords in a file .env before anybody else can reach the machine.
-
+# Holdfast with PostgreSQL and Temporal. docs/production.md says how to install, back up and upgrade it, and what was tested.
+# It needs Compose 2.24.4 or newer. The files in deploy/ add Docker machines, TLS, KurrentDB, and servers of your own.
 name: holdfast
 
-x-holdfast: &holdfast
-  build: .
-  image: holdfast:local
+x-service: &service
   restart: unless-stopped
-  environment: &holdfast-environment
-    HOLDFAST_HOME: /var/lib/holdfast
-    HOLDFAST_TOOLS: /opt/holdfast/tools
-    HOLDFAST_API_HOST: 0.0.0.0
-    HOLDFAST_API_URL: http://api:7400
-    HOLDFAST_EVENT_STORE_URL: postgresql://holdfast:${HOLDFAST_DATABASE_PASSWORD:-holdfast}@postgresql:5432/holdfast
-    TEMPORAL_ADDRESS: temporal:7233
-    TEMPORAL_NAMESPACE: default
-    # The page that may ask the API to decode payloads.
-    HOLDFAST_TEMPORAL_UI_PORT: ${HOLDFAST_TEMPORAL_UI_PORT:-7402}
-  volumes:
-    # Keys and machines: the API signs answers with what the worker verifies, and both read the same secrets.
-    - holdfast-state:/var/lib/holdfast
+  security_opt: [no-new-privileges:true]
+  logging:
+    driver: json-file
+    options: { max-size: 20m, max-file: "5" }
 
-x-temporal-database: &temporal-database
-  DB: postgres12
-  DB_PORT: "5432"
-  POSTGRES_SEEDS: temporal-postgresql
-  POSTGRES_USER: temporal
-  POSTGRES_PWD: ${TEMPORAL_DATABASE_PASSWORD:-temporal}
-  SQL_PASSWORD: ${TEMPORAL_DATABASE_PASSWORD:-temporal}
+x-image: &image
+  <<: *service
+  image: ${HOLDFAST_IMAGE:-holdfast:local}
+  pull_policy: never
+  read_only: true
+  tmpfs: [/tmp]
+  cap_drop: [ALL]
+
+x-holdfast: &holdfast
+  <<: *image
+  environment: &environment
+    HOLDFAST_DATABASE_URL: postgresql://holdfast:${HOLDFAST_DATABASE_PASSWORD:?put it into the file .env as docs/production.md says}@postgresql/holdfast
+    HOLDFAST_API_URL: http://gateway:7400
+    HOLDFAST_TEMPORAL_UI_URL: ${HOLDFAST_TEMPORAL_UI_URL:-http://127.0.0.1:${HOLDFAST_TEMPORAL_UI_PORT:-7402}}
+    TEMPORAL_ADDRESS: temporal:7233
+    TEMPORAL_NAMESPACE: holdfast
+  # Further settings of docs/configuration.md, such as webhooks and mail.
+  env_file: [{ path: holdfast.env, required: false }]
+  depends_on:
+    setup: { condition: service_completed_successfully }
+
+x-ready: &ready
+  test: [CMD, holdfast, container, ready]
+  interval: 5s
+  timeout: 5s
+  start_period: 2m
+
+x-postgresql: &postgresql
+  <<: *service
+  image: postgres:18
+  shm_size: 256m
+  stop_grace_period: 1m
+  healthcheck:
+    # Over TCP: while the image creates the database, a temporary server answers on the socket.
+    test: [CMD-SHELL, pg_isready --host=127.0.0.1 --username=$$POSTGRES_USER]
+    interval: 2s
+    timeout: 5s
+    start_period: 2m
+
+x-temporal-tools: &temporal-tools
+  <<: *service
+  image: temporalio/admin-tools:1.32.0
+  restart: "no"
+  entrypoint: [/bin/sh, -euc]
 
 services:
-  # Facts and read models.
-  postgresql:
-    image: postgres:18
-    restart: unless-stopped
-    environment:
-      POSTGRES_USER: holdfast
-      POSTGRES_PASSWORD: ${HOLDFAST_DATABASE_PASSWORD:-holdfast}
-      POSTGRES_DB: holdfast
-      POSTGRES_INITDB_ARGS: --data-checksums
-    volumes:
-      - event-store:/var/lib/postgresql
-    healthcheck:
-      test: [CMD-SHELL, pg_isready -U holdfast]
-      interval: 5s
-      timeout: 5s
-      retries: 30
-
-  # Makes the first administrator's token, once. The services make their keys themselves.
   setup:
     <<: *holdfast
-    command: [./holdfast, install, --token, --yes]
-    restart: on-failure:5
+    build: .
+    command: [container, setup]
+    restart: "no"
+    volumes: [home:/var/lib/holdfast, private:/var/lib/holdfast-private]
     depends_on:
       postgresql: { condition: service_healthy }
+      temporal-namespace: { condition: service_completed_successfully }
 
   api:
     <<: *holdfast
-    command: [node_modules/node/bin/node, services/api/dist/main.js]
-    ports:
-      - 127.0.0.1:${HOLDFAST_API_PORT:-7400}:7400
-    depends_on:
-      setup: { condition: service_completed_successfully }
-    healthcheck:
-      test: [CMD-SHELL, "node -e \"fetch('http://127.0.0.1:7400/readyz').then((answer) => process.exit(answer.ok ? 0 : 1), () => process.exit(1))\""]
-      interval: 5s
-      timeout: 5s
-      retries: 30
+    command: [container, api]
+    environment:
+      <<: *environment
+      HOLDFAST_TRUSTED_PROXIES: uniquelocal
+    volumes: [home:/var/lib/holdfast, private:/var/lib/holdfast-private:ro]
+    deploy: { replicas: "${HOLDFAST_APIS:-1}" }
+    healthcheck: *ready
 
   worker:
     <<: *holdfast
-    command: [node_modules/node/bin/node, services/worker/dist/main.js]
-    depends_on:
-      setup: { condition: service_completed_successfully }
-      temporal-namespace: { condition: service_completed_successfully }
+    command: [container, worker]
+    volumes: [home:/var/lib/holdfast]
+    deploy: { replicas: "${HOLDFAST_WORKERS:-1}" }
+    # Longer than HOLDFAST_SHUTDOWN_GRACE_SECONDS, for which a worker finishes its steps.
+    stop_grace_period: 1m
+    healthcheck: *ready
 
   projector:
     <<: *holdfast
-    command: [node_modules/node/bin/node, services/projector/dist/main.js]
-    depends_on:
-      setup: { condition: service_completed_successfully }
+    command: [container, projector]
+    healthcheck: *ready
 
+  # Holds the published port, so that the API can be scaled.
+  gateway:
+    <<: *image
+    command: [container, gateway]
+    ports: ["127.0.0.1:${HOLDFAST_API_PORT:-7400}:7400"]
+    depends_on: [api]
+    healthcheck: *ready
+
+  # Takes the scheduled backups of the control plane, and is where commands are run: docker compose exec admin holdfast …
+  admin:
+    <<: *holdfast
+    command: [container, admin]
+    volumes:
+      - home:/var/lib/holdfast
+      - private:/var/lib/holdfast-private
+      - ${HOLDFAST_BACKUP_FOLDER:-backups}:/backups
+
+  # Facts, secrets and read models.
+  postgresql:
+    <<: *postgresql
+    environment:
+      POSTGRES_USER: holdfast
+      POSTGRES_PASSWORD: ${HOLDFAST_DATABASE_PASSWORD}
+    # A worker opens up to about 25 connections, an API 15.
+    command: [postgres, -c, max_connections=300]
+    volumes: [postgresql:/var/lib/postgresql]
+
+  # A second server, because an open transaction anywhere in the first delays the reading of new facts.
   temporal-postgresql:
-    image: postgres:18
-    restart: unless-stopped
+    <<: *postgresql
     environment:
       POSTGRES_USER: temporal
-      POSTGRES_PASSWORD: ${TEMPORAL_DATABASE_PASSWORD:-temporal}
-    volumes:
-      - temporal:/var/lib/postgresql
-    healthcheck:
-      test: [CMD-SHELL, pg_isready -U temporal]
-      interval: 5s
-      timeout: 5s
-      retries: 30
+      POSTGRES_PASSWORD: ${TEMPORAL_DATABASE_PASSWORD:?put it into the file .env as docs/production.md says}
+    command: [postgres, -c, max_connections=200]
+    volumes: [temporal-postgresql:/var/lib/postgresql]
+    networks: [temporal-database]
 
-  # Temporal's two schemas, brought up to date at each start.
+  # Creates or updates Temporal's two schemas.
   temporal-schema:
-    image: temporalio/admin-tools:1.31.0
-    restart: on-failure:5
-    environment: *temporal-database
-    depends_on:
-      temporal-postgresql: { condition: service_healthy }
-    entrypoint: [/bin/sh, -euc]
+    <<: *temporal-tools
+    environment:
+      SQL_PLUGIN: postgres12
+      SQL_HOST: temporal-postgresql
+      SQL_PORT: "5432"
+      SQL_USER: temporal
+      SQL_PASSWORD: ${TEMPORAL_DATABASE_PASSWORD}
     command:
       - |
         for database in temporal temporal_visibility; do
-          folder=$${database#temporal_}
-          tool="temporal-sql-tool --plugin postgres12 --ep temporal-postgresql -u temporal -p 5432 --db $$database"
-          $$tool create
-          $$tool setup-schema -v 0.0
-          $$tool update-schema -d /etc/temporal/schema/postgresql/v12/$$folder/versioned
+          temporal-sql-tool --db $$database create
+          temporal-sql-tool --db $$database setup-schema -v 0.0
+          temporal-sql-tool --db $$database update-schema -d /etc/temporal/schema/postgresql/v12/$${database#temporal_}/versioned
         done
+    networks: [temporal-database]
+    depends_on:
+      temporal-postgresql: { condition: service_healthy }
 
   temporal:
-    image: temporalio/server:1.31.0
-    restart: unless-stopped
+    <<: *service
+    image: temporalio/server:1.32.0
     environment:
-      <<: *temporal-database
+      DB: postgres12
+      DB_PORT: "5432"
+      POSTGRES_SEEDS: temporal-postgresql
+      POSTGRES_USER: temporal
+      POSTGRES_PWD: ${TEMPORAL_DATABASE_PASSWORD}
       BIND_ON_IP: 0.0.0.0
+      # All roles are in this container, whose address can change at a restart.
+      TEMPORAL_BROADCAST_ADDRESS: 127.0.0.1
+      LOG_LEVEL: warn
+    volumes: [./deploy/temporal.yaml:/etc/temporal/config/dynamicconfig/docker.yaml:ro]
+    networks: [default, temporal-database]
     depends_on:
       temporal-schema: { condition: service_completed_successfully }
     healthcheck:
-      test: [CMD, nc, -z, localhost, "7233"]
-      interval: 5s
+      test: [CMD, nc, -z, 127.0.0.1, "7233"]
+      interval: 2s
       timeout: 3s
-      retries: 60
+      start_period: 2m
 
-  # The namespace, and what Holdfast's workflows are searched by.
+  # Creates the namespace. The server accepts connections some time before it serves them.
   temporal-namespace:
-    image: temporalio/admin-tools:1.31.0
-    restart: on-failure:5
+    <<: *temporal-tools
     environment:
       TEMPORAL_ADDRESS: temporal:7233
-    depends_on:
-      temporal: { condition: service_healthy }
-    entrypoint: [/bin/sh, -euc]
+      TEMPORAL_NAMESPACE: holdfast
     command:
       - |
-        temporal operator namespace describe -n default || temporal operator namespace create -n default --retention 30d
-        for attribute in HoldfastCluster=Keyword HoldfastOperation=Keyword HoldfastStep=Keyword HoldfastStuck=Bool; do
-          name=$${attribute%=*}
-          temporal operator search-attribute list -n default | grep -qw "$$name" ||
-            temporal operator search-attribute create -n default --name "$$name" --type "$${attribute#*=}"
+        for attempt in $$(seq 60); do
+          temporal operator namespace describe && exit
+          temporal operator namespace create --retention 30d || sleep 2
         done
-
-  # Payloads are encrypted; the page asks the API to decode them for whoever may.
-  temporal-ui:
-    image: temporalio/ui:2.49.1
-    restart: unless-stopped
-    environment:
-      TEMPORAL_ADDRESS: temporal:7233
-      TEMPORAL_CODEC_ENDPOINT: http://127.0.0.1:${HOLDFAST_API_PORT:-7400}/v1/codec
-      TEMPORAL_DISABLE_WRITE_ACTIONS: "true"
-    ports:
-      - 127.0.0.1:${HOLDFAST_TEMPORAL_UI_PORT:-7402}:8080
+        exit 1
     depends_on:
       temporal: { condition: service_healthy }
 
-  kurrentdb:
-    image: kurrentplatform/kurrentdb:25.1
-    profiles: [kurrentdb]
-    restart: unless-stopped
+  # It has no login, so it is started only on request: docker compose up --detach temporal-ui
+  temporal-ui:
+    <<: *service
+    image: temporalio/ui:2.54.1
+    profiles: [ui]
     environment:
-      KURRENTDB_CLUSTER_SIZE: "1"
-      KURRENTDB_RUN_PROJECTIONS: None
-      KURRENTDB_INSECURE: "true"
-    ports:
-      - 127.0.0.1:2113:2113
-    volumes:
-      - kurrentdb:/var/lib/kurrentdb
+      TEMPORAL_ADDRESS: temporal:7233
+      TEMPORAL_DEFAULT_NAMESPACE: holdfast
+      TEMPORAL_CODEC_ENDPOINT: http://127.0.0.1:${HOLDFAST_API_PORT:-7400}/v1/codec
+      TEMPORAL_DISABLE_WRITE_ACTIONS: "true"
+    ports: ["127.0.0.1:${HOLDFAST_TEMPORAL_UI_PORT:-7402}:8080"]
+
+networks:
+  temporal-database: { internal: true }
 
 volumes:
-  holdfast-state:
-  event-store:
-  temporal:
-  kurrentdb:
+  # Keys that the API and the workers share, and the id of this computer.
+  home:
+  # The API's signing key and the first administrator's token.
+  private:
+  backups:
+  postgresql:
+  temporal-postgresql:

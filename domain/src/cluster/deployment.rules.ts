@@ -62,6 +62,8 @@ export interface Offer {
   readonly engineVersions: readonly string[];
   /** Absent: as many machines as are wanted. */
   readonly machines?: MachineSupply;
+  /** Why this installation does not allow the provider; absent if it does. */
+  readonly notAllowed?: string;
 }
 
 /** Returns all validation errors of a deployment. */
@@ -69,7 +71,7 @@ export const deploymentFaults = (input: DeployClusterInput, offer: Offer): Fault
   ...nameFaults(input.name),
   ...engineFaults(input, offer),
   ...sizeFaults(input),
-  ...placeFaults(input),
+  ...placeFaults(input, offer),
   ...[alternativeNamesFault(input.alternativeNames ?? [])].filter((found) => found !== undefined),
 ];
 
@@ -172,13 +174,15 @@ const shardFaults = ({ mode, nodes, shards, replicasPerShard }: DeployClusterInp
   return faults;
 };
 
-const placeFaults = (input: DeployClusterInput): Fault[] => {
+const placeFaults = (input: DeployClusterInput, { notAllowed }: Offer): Fault[] => {
   const faults = [...planFaults('plan', input.plan)];
   const provider = findProvider(input.provider);
   if (provider === undefined) {
     faults.push(fault('provider', 'unknown-provider', `There is no provider ${input.provider}. Known: ${PROVIDERS.map((known) => known.id).join(', ')}.`));
   } else if (provider.notDeployable !== undefined) {
     faults.push(fault('provider', 'provider-not-deployable', `${provider.title} cannot be used: ${provider.notDeployable}`));
+  } else if (notAllowed !== undefined) {
+    faults.push(fault('provider', 'provider-not-allowed', `Provider ${provider.id} cannot be used: ${notAllowed}`));
   } else if (!provider.regions.includes(input.region)) {
     faults.push(fault('region', 'unknown-region', `${provider.title} has no region ${input.region}. Known: ${provider.regions.join(', ')}.`));
   }

@@ -25,6 +25,12 @@ export interface Configuration {
   /** The repository of clusters of provider `local` that have no other. */
   readonly backupsDirectory: string;
   readonly notifications: NotificationSettings;
+  /** The providers that new clusters may use. */
+  readonly providers: readonly string[];
+  /** The services that `up` and the supervisor run on this computer. */
+  readonly parts: readonly string[];
+  /** Addresses and networks whose X-Forwarded-For header the API believes. */
+  readonly trustedProxies: readonly string[];
 }
 
 /** Where the end of operations is reported; see docs/notifications.md. The addresses may hold secrets: never to be logged. */
@@ -85,6 +91,9 @@ export const readConfiguration = (env: NodeJS.ProcessEnv, repository: string): C
     machinesDirectory: path(env['HOLDFAST_MACHINES'] ?? join(home, 'local')),
     backupsDirectory: path(env['HOLDFAST_BACKUPS'] || join(home, 'backups')),
     notifications: { ...webhook(env), ...mail(env) },
+    providers: someOf('HOLDFAST_PROVIDERS', env, ['local', 'docker', 'ssh']),
+    parts: someOf('HOLDFAST_PARTS', env, ['api', 'worker', 'projector']),
+    trustedProxies: listOf(env['HOLDFAST_TRUSTED_PROXIES']),
   };
 };
 
@@ -136,6 +145,16 @@ const mail = ({ HOLDFAST_SMTP_URL: url, HOLDFAST_MAIL_FROM: from = '', HOLDFAST_
 const path = (text: string): string => {
   const expanded = text.startsWith('~/') ? join(homedir(), text.slice(2)) : text;
   return isAbsolute(expanded) ? expanded : resolve(expanded);
+};
+
+const listOf = (text = ''): string[] => text.split(/[\s,]+/).filter((word) => word !== '');
+
+/** Returns all known names if the variable is not set. */
+const someOf = (name: string, env: NodeJS.ProcessEnv, known: readonly string[]): readonly string[] => {
+  if (env[name] === 'none') return [];
+  const given = listOf(env[name]);
+  if (given.some((word) => !known.includes(word))) throw new ConfigurationError(`${name} is ${JSON.stringify(env[name])}; list some of ${known.join(',')}, or say none.`);
+  return given.length === 0 ? known : given;
 };
 
 const yesOrNo = (name: string, env: NodeJS.ProcessEnv, fallback: boolean): boolean => {

@@ -1,4 +1,4 @@
-export { debianSuite, unpackPackage } from './apt.js';
+export { debianSuite, unpackFromSource, unpackPackage } from './apt.js';
 export * from './command.js';
 export * from './software.js';
 export { installFolder, writeStarter } from './install-folder.js';

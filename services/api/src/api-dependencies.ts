@@ -27,6 +27,10 @@ export interface ApiDependencies {
   readonly versionSources: Readonly<Record<string, VersionSource>>;
   /** By the provider's id; only providers with a limited number of machines. */
   readonly supplies?: Readonly<Record<string, SupplySource>>;
+  /** The providers that new clusters may use; by default all. */
+  readonly allowedProviders?: readonly string[];
+  /** Addresses and networks whose X-Forwarded-For header names the client; by default none. */
+  readonly trustedProxies?: readonly string[];
   readonly startWorkflow: StartWorkflow;
   readonly temporal: TemporalGateway;
   readonly hosts: HostGateway;

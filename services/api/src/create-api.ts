@@ -40,6 +40,7 @@ export const createApi = async (dependencies: ApiDependencies, more: readonly Ty
     loggerInstance: dependencies.logger,
     bodyLimit: BODY_LIMIT_BYTES,
     genReqId: correlationIdOf,
+    trustProxy: dependencies.trustedProxies?.join(',') || false,
     // One line for each request, see logRequests.
     logController: new LogController({ disableRequestLogging: true }),
     // Errors before routing, such as a URL that cannot be decoded.

@@ -69,6 +69,8 @@ function dependenciesOf({ keys, tools, home, backupsDirectory, temporal: { ui } 
       ssh: (software) => sshHosts.softwareVersions(software),
       docker: (software) => dockerMachines.softwareVersions(software),
     },
+    allowedProviders: configuration.providers,
+    trustedProxies: configuration.trustedProxies,
     supplies: { ssh: (ports) => sshHosts.supply(ports) },
     hosts: { secrets, check: (host, meta, agreedKey) => new SshHosts(new EventStoreHostRegistry(store, secrets, meta)).check(host, undefined, agreedKey) },
     startWorkflow: startWith(client),

@@ -122,6 +122,8 @@ const PULL_MS = 180_000;
 const DEBOOTSTRAP_MS = 600_000;
 
 /** An image of Debian to build on: the official one, or one made here. */
+export const debianImage = (socketPath: string, tools: string, report: Report): Promise<string> => baseImage(connectDocker(socketPath), tools, report);
+
 const baseImage = async (docker: Docker, tools: string, report: Report): Promise<string> => {
   for (const known of [OFFICIAL, IMPORTED]) if (await unlessStatus([404], () => docker.getImage(known).inspect())) return known;
   try {

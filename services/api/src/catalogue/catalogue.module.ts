@@ -94,11 +94,14 @@ class CatalogueController {
   @Get('providers')
   @Answers(200, 'Lists where machines can come from, with prices.', providerList)
   providers(@Query({ schema: searchQuery }) query: Search): z.infer<typeof providerList> {
-    const items = PROVIDERS.filter((provider) => found(query, provider.id, provider.title)).map((provider) => ({
-      ...{ id: provider.id, title: provider.title, regions: [...provider.regions], deployable: provider.notDeployable === undefined },
-      ...(provider.notDeployable === undefined ? {} : { notDeployable: provider.notDeployable }),
-      prices: Object.fromEntries(PLANS.map(({ id }) => [id, priceOf(provider.pricePerHourMicroUsd[id] ?? 0)])),
-    }));
+    const items = PROVIDERS.filter((provider) => found(query, provider.id, provider.title)).map((provider) => {
+      const notDeployable = provider.notDeployable ?? this.offers.whyNotAllowed(provider.id);
+      return {
+        ...{ id: provider.id, title: provider.title, regions: [...provider.regions], deployable: notDeployable === undefined },
+        ...(notDeployable === undefined ? {} : { notDeployable }),
+        prices: Object.fromEntries(PLANS.map(({ id }) => [id, priceOf(provider.pricePerHourMicroUsd[id] ?? 0)])),
+      };
+    });
     return { items };
   }
 
@@ -125,7 +128,7 @@ const found = ({ search }: Search, ...texts: string[]): boolean => search === un
 
 @Module({
   controllers: [CatalogueController],
-  providers: [{ provide: Offers, inject: [API_DEPENDENCIES], useFactory: ({ versionSources, supplies }: ApiDependencies) => new Offers(versionSources, supplies) }],
+  providers: [{ provide: Offers, inject: [API_DEPENDENCIES], useFactory: ({ versionSources, supplies, allowedProviders }: ApiDependencies) => new Offers(versionSources, supplies, undefined, allowedProviders) }],
   exports: [Offers],
 })
 export class CatalogueModule {}

@@ -27,7 +27,14 @@ export class Offers {
     private readonly sources: Readonly<Record<string, VersionSource>>,
     private readonly supplies: Readonly<Record<string, SupplySource>> = {},
     private readonly now: () => number = () => performance.now(),
+    private readonly allowed?: readonly string[],
   ) {}
+
+  /** Returns the reason if HOLDFAST_PROVIDERS leaves the provider out. */
+  whyNotAllowed(provider: string): string | undefined {
+    if (this.allowed === undefined || this.allowed.includes(provider)) return undefined;
+    return `This installation does not allow it (HOLDFAST_PROVIDERS). Allowed providers: ${this.allowed.join(', ') || 'none'}.`;
+  }
 
   /**
    * The offer for a deployment. For an unknown or unsupported engine or provider it holds the catalogue's versions, so that the rules report
@@ -36,6 +43,8 @@ export class Offers {
   async offerFor({ provider, engine, mode }: Pick<DeployClusterInput, 'provider' | 'engine' | 'mode'>): Promise<Offer> {
     const known = findEngine(engine);
     if (known === undefined) return { engineVersions: [] };
+    const notAllowed = this.whyNotAllowed(provider);
+    if (notAllowed !== undefined) return { engineVersions: known.versions, notAllowed };
     if (known.notDeployable !== undefined || findProvider(provider)?.notDeployable !== undefined || this.sources[provider] === undefined) {
       return { engineVersions: known.versions };
     }
@@ -56,7 +65,7 @@ export class Offers {
 
   /** Versions of an engine by usable provider. A provider that does not answer has none; a deployment on it reports why. */
   async versionsByProvider(engine: string): Promise<Record<string, readonly string[]>> {
-    const names = Object.keys(this.sources).filter((name) => findProvider(name)?.notDeployable === undefined);
+    const names = Object.keys(this.sources).filter((name) => (findProvider(name)?.notDeployable ?? this.whyNotAllowed(name)) === undefined);
     return Object.fromEntries(await Promise.all(names.map(async (name) => [name, await this.versions(name, engine).catch(() => [])] as const)));
   }
 

@@ -17,12 +17,15 @@ export const partNamed = (name: PartName, places: StackPlaces): Part | undefined
     case 'temporal':
       return places.elsewhere.temporal ? undefined : temporalPart(places);
     case 'api':
-      return apiPart(places);
+      return runsHere(name, places) ? apiPart(places) : undefined;
     case 'worker':
     case 'projector':
-      return workingPart(name, places);
+      return runsHere(name, places) ? workingPart(name, places) : undefined;
   }
 };
+
+/** See HOLDFAST_PARTS. */
+export const runsHere = (name: 'api' | 'worker' | 'projector', { configuration }: StackPlaces): boolean => configuration.parts.includes(name);
 
 const EVENT_STORE = 'event-store';
 const EVENT_STORE_STOP_MS = 20_000;
@@ -227,6 +230,7 @@ const READ_MODELS_MS = 10_000;
  * models are behind: commands are accepted then.
  */
 export const waitUntilReady = async (places: StackPlaces): Promise<string | undefined> => {
+  if (!runsHere('api', places)) return undefined;
   const begun = Date.now();
   for (;;) {
     const missing = (await readiness(places)).filter((part) => !part.ok);
@@ -241,7 +245,7 @@ export const waitUntilReady = async (places: StackPlaces): Promise<string | unde
 /** Returns the state of each dependency of the API, or one failed entry for the API if it does not respond. */
 export const readiness = async (places: StackPlaces): Promise<readonly { readonly name: string; readonly ok: boolean; readonly detail: string }[]> => {
   try {
-    const response = await fetch(`${localApi(places)}/readyz`, { signal: AbortSignal.timeout(READY_PROBE_MS) });
+    const response = await fetch(`${runsHere('api', places) ? localApi(places) : places.configuration.api.url}/readyz`, { signal: AbortSignal.timeout(READY_PROBE_MS) });
     return ((await response.json()) as { parts: { name: string; ok: boolean; detail: string }[] }).parts;
   } catch (problem) {
     return [{ name: 'api', ok: false, detail: problem instanceof Error ? problem.message : String(problem) }];

@@ -98,6 +98,8 @@ export class Stack {
   }
 
   private elsewhere(name: PartName): PartStatus {
+    if (name === 'worker' || name === 'projector') return { name, state: 'elsewhere' };
+    if (name === 'api') return { name, state: 'elsewhere', address: this.places.configuration.api.url };
     const { eventStoreUrl, temporal } = this.places.configuration;
     return { name, state: 'elsewhere', address: name === 'temporal' ? temporal.address : withoutPassword(eventStoreUrl) };
   }

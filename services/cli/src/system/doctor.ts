@@ -8,8 +8,8 @@ import type { CliContext } from '../context.js';
 import type { Leaf } from '../leaf.js';
 import { EXIT } from '../problem.js';
 import { findOrphanMachines, machineFolders, type OrphanMachine } from '../stack/machines.js';
-import type { PartStatus } from '../stack/part.js';
-import { readiness } from '../stack/parts.js';
+import type { PartName, PartStatus } from '../stack/part.js';
+import { readiness, runsHere } from '../stack/parts.js';
 import { describeHolder, findPortHolder } from '../stack/processes.js';
 import { SERVICE } from '../stack/service.js';
 import type { StackPlaces } from '../stack/stack-places.js';
@@ -61,11 +61,12 @@ const checkOwnBackup = (places: StackPlaces): Finding => {
   return status.isFailing ? bad(what, status.text, 'See: ./holdfast logs supervisor') : good(what, status.text);
 };
 
-/** Checks the API's dependencies, such as read models and Temporal. Returns nothing if the API is down, which `checkParts` reports. */
+/** Checks the API's dependencies, such as read models and Temporal. If this computer's own API is down, `checkParts` reports that. */
 const checkReadiness = async ({ places }: Stack): Promise<readonly Finding[]> => {
   const parts = await readiness(places);
   return parts.flatMap(({ name, ok, detail }) => {
     if (name === 'read-models') return [ok ? good('lists', detail) : bad('lists', detail, 'If it persists: ./holdfast projections rebuild, then ./holdfast logs projector')];
+    if (name === 'api' && !runsHere(name, places)) return [bad(name, `${places.configuration.api.url} does not answer: ${detail}`, 'Check HOLDFAST_API_URL, and the log of the API.')];
     return ok || name === 'api' ? [] : [bad(`${name}, seen by the API`, detail, `See: ./holdfast logs ${name}`)];
   });
 };
@@ -113,7 +114,7 @@ const PROBE_MS = 20_000;
 export const checkInstallation = async (places: StackPlaces): Promise<readonly Finding[]> => [
   good('platform', `${process.platform} ${process.arch}, Node ${process.version}, ${process.getuid?.() === 0 ? 'root' : 'not root'}`),
   await checkProgram('Python 3', 'python3', ['--version'], 'Run: apt-get install python3 python3-pip'),
-  await checkProgram('Temporal', locateTemporal(places.tools, places.env), ['--version'], 'Run: ./holdfast up'),
+  ...(places.elsewhere.temporal ? [] : [await checkProgram('Temporal', locateTemporal(places.tools, places.env), ['--version'], 'Run: ./holdfast up')]),
   await checkProgram('PostgreSQL', within(locatePostgres(places.tools), 'postgres'), ['--version'], 'Run: ./holdfast up'),
   await checkProgram('HAProxy', locateHaproxy(places.tools), ['-v'], 'Run: ./holdfast up'),
   checkHome(places),
@@ -184,7 +185,7 @@ const checkPart = ({ name, state, pid, address, restarts }: PartStatus): Finding
       return note(name, `${found}; it died at ${restarts.diedAt} and was started again: ${restarts.reason ?? 'its log does not say why'}`, `See: ./holdfast logs ${name}`);
     }
     case 'elsewhere':
-      return good(name, `${address ?? ''}, set by the environment`);
+      return good(name, `${address ?? 'runs elsewhere'}, set by the environment`);
     case 'crash-loop':
       return bad(name, `ended ${restarts?.count} times in a row, last at ${restarts?.diedAt}: ${restarts?.reason ?? 'its log does not say why'}`, `See: ./holdfast logs ${name}`);
     case 'not-answering':
@@ -212,7 +213,7 @@ const checkPorts = ({ ports }: StackPlaces, parts: readonly PartStatus[]): reado
 /** Reports whether the API accepts the token. The token is not tried if the API is down. */
 const checkToken = async (context: CliContext, { configuration: { tokenFile } }: StackPlaces, parts: readonly PartStatus[]): Promise<Finding> => {
   if (!existsSync(tokenFile)) return note('token', `${tokenFile} does not exist`, 'Run: ./holdfast up, or set HOLDFAST_TOKEN_FILE.');
-  if (parts.find(({ name }) => name === 'api')?.state !== 'running') return good('token', `${tokenFile} (not tried: the API does not run)`);
+  if (!isUp('api', parts)) return good('token', `${tokenFile} (not tried: the API does not run)`);
   try {
     const api = new HoldfastApi(context);
     await api.answer(api.http.GET('/v1/clusters', { params: { query: { limit: '1' } } }));
@@ -224,7 +225,7 @@ const checkToken = async (context: CliContext, { configuration: { tokenFile } }:
 
 /** One finding for each cluster that is not healthy, or one for all. Returns nothing if the API is unavailable, which is reported separately. */
 const checkClusters = async (context: CliContext, parts: readonly PartStatus[]): Promise<readonly Finding[]> => {
-  if (parts.find(({ name }) => name === 'api')?.state !== 'running') return [];
+  if (!isUp('api', parts)) return [];
   const api = new HoldfastApi(context);
   const findings: Finding[] = [];
   let count = 0;
@@ -259,7 +260,7 @@ const OPEN_MS_MAX = 10_000;
 
 /** Checks for a long-running transaction in the event store's database that keeps new facts from being read. */
 const checkReaders = async ({ env, repository }: StackPlaces, parts: readonly PartStatus[]): Promise<readonly Finding[]> => {
-  if (!answersFacts(parts)) return [];
+  if (!isUp('event-store', parts)) return [];
   const { findOpenWriter, PostgresEventStore } = await import('@holdfast/infra/event-store-postgres');
   const store = PostgresEventStore.connect(readConfiguration(env, repository).eventStoreUrl, { maxConnections: 1 });
   try {
@@ -273,10 +274,10 @@ const checkReaders = async ({ env, repository }: StackPlaces, parts: readonly Pa
   }
 };
 
-const answersFacts = (parts: readonly PartStatus[]): boolean => parts.some(({ name, state }) => name === 'event-store' && (state === 'running' || state === 'elsewhere'));
+const isUp = (part: PartName, parts: readonly PartStatus[]): boolean => parts.some(({ name, state }) => name === part && (state === 'running' || state === 'elsewhere'));
 
 const checkOrphans = async (places: StackPlaces, parts: readonly PartStatus[]): Promise<readonly Finding[]> => {
-  if (!answersFacts(parts)) {
+  if (!isUp('event-store', parts)) {
     return [note('machines', 'not checked: the event store does not answer', 'Run: ./holdfast up')];
   }
   try {

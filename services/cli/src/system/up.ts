@@ -10,6 +10,7 @@ import { agree, type CliContext } from '../context.js';
 import { addLeaf, type Leaf, type Running } from '../leaf.js';
 import { CliFailure, EXIT } from '../problem.js';
 import { startMachines } from '../stack/machines.js';
+import { runsHere } from '../stack/parts.js';
 import { checkService, installService, SERVICE, uninstallService } from '../stack/service.js';
 import { stackPlaces, type StackPlaces } from '../stack/stack-places.js';
 import { Stack } from '../stack/stack.js';
@@ -45,7 +46,7 @@ export const bringUp = async (context: CliContext): Promise<Stack> => {
     if (parts.status === 'rejected') throw parts.reason;
     if (machines.status === 'rejected') throw machines.reason;
   }
-  await ensureAdminToken(places);
+  if (runsHere('api', places)) await ensureAdminToken(places);
   return stack;
 };
 
@@ -121,7 +122,7 @@ const installServiceCommand: Leaf<{ user?: string; docker?: boolean }> = {
     await installTools(context, places.tools);
     await stack.stop();
     await installService(places, runsAs, { docker });
-    await ensureAdminToken(places);
+    if (runsHere('api', places)) await ensureAdminToken(places);
     context.document({ service: SERVICE, user: runsAs, home: places.home, tokenFile: places.configuration.tokenFile });
     context.print(`${SERVICE} runs the parts as ${runsAs}, and starts them at every boot.\nNext: ./holdfast status   or   journalctl --unit ${SERVICE}\n`);
   },
