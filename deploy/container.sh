@@ -52,9 +52,11 @@ case ${2:-} in
     ;;
   # With HOLDFAST_PARTS=none, the supervisor only takes the scheduled backups of the control plane.
   admin) exec flock --no-fork "$HOLDFAST_HOME/run/supervisor.lock" node "$root/services/cli/dist/stack/supervise.js" ;;
+  # Temporal's volume is as new as the home, so no former workflow can be there.
+  recover) unset TEMPORAL_ADDRESS && shift && run cli "$@" ;;
   ready) exec curl --silent --show-error --fail-with-body --noproxy '*' "$(cat "$ready_url_file")" ;;
   *)
-    echo 'Usage: holdfast container setup|api|worker|projector|gateway|admin|ready' >&2
+    echo 'Usage: holdfast container setup|api|worker|projector|gateway|admin|recover|ready' >&2
     exit 2
     ;;
 esac

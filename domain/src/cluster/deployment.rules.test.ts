@@ -51,6 +51,10 @@ describe('a deployment', () => {
     expect(faultsOf(changes)).toEqual([expected]);
   });
 
+  it('is refused on a provider that the installation does not allow', () => {
+    expect(deploymentFaults(deployInput({}), { ...OFFER, notAllowed: 'Use ssh.' })).toEqual([{ field: 'provider', code: 'provider-not-allowed', detail: 'Provider local cannot be used: Use ssh.' }]);
+  });
+
   it('is told all its faults at once', () => {
     expect(faultsOf({ name: '', engine: 'oracle', nodes: 0, plan: 'HUGE', provider: 'moon' }).map(([field]) => field)).toEqual([
       'name',

@@ -28,3 +28,15 @@ describe('where state lies', () => {
     expect([configuration.home, configuration.tools]).toEqual(['/srv/state', '/srv/tools']);
   });
 });
+
+describe('lists of providers and parts', () => {
+  it('hold everything by default, and nothing for none', () => {
+    expect(readConfiguration({ HOLDFAST_PARTS: 'none' }, '/')).toMatchObject({ providers: ['local', 'docker', 'ssh'], parts: [] });
+  });
+  it('hold what is listed', () => {
+    expect(readConfiguration({ HOLDFAST_PROVIDERS: 'ssh, docker', HOLDFAST_PARTS: 'worker' }, '/')).toMatchObject({ providers: ['ssh', 'docker'], parts: ['worker'] });
+  });
+  it('refuse an unknown name', () => {
+    expect(() => readConfiguration({ HOLDFAST_PARTS: 'workers' }, '/')).toThrow('HOLDFAST_PARTS is "workers"; list some of api,worker,projector, or say none.');
+  });
+});

@@ -9,12 +9,14 @@ import { Option } from 'commander';
 import type { CliContext } from '../context.js';
 import type { Leaf } from '../leaf.js';
 import { runAlone } from '../stack/processes.js';
+import type { StackPlaces } from '../stack/stack-places.js';
 import { checkEntrance, makeHome, Stack } from '../stack/stack.js';
 import { FORMAT, refused, runScript, type Manifest } from './own-backup.js';
 import { installTools } from './up.js';
 
 const LIMIT_MS = 3_600_000;
 const LOCK_MS = 5_000;
+const CONNECT_MS = 30_000;
 /** None of these may be in a home before a restore. Machines and backups of clusters may. */
 const STATE = ['event-store', 'temporal', 'keys', 'worker-host', 'installation'];
 
@@ -37,17 +39,18 @@ export const recoverCommand: Leaf<{ identity?: string; confirm?: string; discard
   ],
   run: async (context, [backup], { identity, confirm, discard }) => {
     const stack = new Stack(context.env, context.repository);
-    const { home, elsewhere } = stack.places;
+    const { home, elsewhere, configuration } = stack.places;
     if ((backup === undefined) !== (identity === undefined)) throw refused('malformed-command', 'Give the backup and --identity together.');
+    if (configuration.eventStoreUrl !== configuration.databaseUrl) throw refused('recovery-needs-own-parts', 'A recovery restores the facts into the database. Unset HOLDFAST_EVENT_STORE_URL.');
     // The former control plane's workers and workflows may still be there.
-    if (elsewhere.database || elsewhere.temporal) throw refused('recovery-needs-own-parts', 'A recovery uses the embedded event store and Temporal. Unset HOLDFAST_EVENT_STORE_URL and TEMPORAL_ADDRESS.');
+    if (elsewhere.temporal) throw refused('recovery-needs-own-parts', 'A recovery must not use the former Temporal namespace. Unset TEMPORAL_ADDRESS, and use an empty namespace afterwards.');
     await runAlone(home, LOCK_MS, async () => {
       if (backup !== undefined && identity !== undefined) await restore(context, stack, resolve(backup), resolve(identity));
       if (!existsSync(recoveryFolder(home))) throw refused('nothing-restored', `No recovery is in progress in ${home}. To begin one: ./holdfast recover BACKUP --identity FILE`);
       if (discard !== true) return compare(context, stack, confirm);
       await removeRestored(stack);
       context.document({ discarded: true });
-      context.print(`What was restored into ${home} is removed.\n`);
+      context.print(`What was restored into ${home} is removed.${elsewhere.database ? ' Drop the database yourself.' : ''}\n`);
     });
   },
 };
@@ -59,6 +62,7 @@ const restore = async (context: CliContext, stack: Stack, backup: string, identi
   const { places } = stack;
   const { home, tools } = places;
   const work = recoveryFolder(home);
+  if (places.elsewhere.database) await requireEmptyDatabase(places);
   if (existsSync(work)) await removeRestored(stack);
   const present = STATE.filter((name) => existsSync(join(home, name)));
   if (present.length > 0) throw refused('home-not-empty', `${home} holds an installation (${present.join(', ')}). Set HOLDFAST_HOME to an empty folder.`);
@@ -74,7 +78,7 @@ const restore = async (context: CliContext, stack: Stack, backup: string, identi
     if (manifest.format !== FORMAT) throw refused('unknown-format', `${backup} has format ${manifest.format}. Use the version of Holdfast that wrote it.`);
     for (const name of ['keys', 'worker-host']) renameSync(join(work, name), join(home, name));
     writeFileSync(join(home, 'installation'), manifest.installation);
-    await startStoreAbove(stack, BigInt(manifest.nextTransaction));
+    await (places.elsewhere.database ? advanceServerTo : startStoreAbove)(stack, BigInt(manifest.nextTransaction));
     const script = 'pg_restore --single-transaction --no-owner --no-acl --dbname="$STORE" "$1/event-store.dump" && sync "$1/manifest.json" "$2"/{keys/*,keys,worker-host,installation,.}';
     await runScript(places, 'Restoring the event store', script, work, home);
     renameSync(join(work, 'manifest.json'), restoredFile(home));
@@ -94,10 +98,39 @@ const startStoreAbove = async (stack: Stack, transaction: bigint): Promise<void>
   await stack.startPart('event-store');
 };
 
+const askDatabase = async ({ configuration }: StackPlaces, sql: string): Promise<string> => {
+  const { default: pg } = await import('pg');
+  const client = new pg.Client({ connectionString: configuration.databaseUrl, connectionTimeoutMillis: CONNECT_MS });
+  await client.connect();
+  try {
+    return String((await client.query<unknown[]>({ text: sql, rowMode: 'array' })).rows[0]?.[0]);
+  } finally {
+    await client.end();
+  }
+};
+
+/** A database with tables may still be used by the former control plane. A recovery never drops anything on a server that is not its own. */
+const requireEmptyDatabase = async (places: StackPlaces): Promise<void> => {
+  const tables = await askDatabase(places, "select count(*) from pg_tables where schemaname not in ('pg_catalog', 'information_schema')");
+  if (tables !== '0') throw refused('database-not-empty', `The database holds ${tables} tables. Create an empty database, and set HOLDFAST_DATABASE_URL to it.`);
+};
+
+/** Takes some minutes, and stays below the age at which autovacuum freezes all tables of the server. */
+const EMPTY_TRANSACTIONS_MAX = 100_000_000n;
+
+/** Like `startStoreAbove`, for a server that Holdfast cannot stop: uses up the missing numbers with empty transactions. */
+const advanceServerTo = async ({ places }: Stack, transaction: bigint): Promise<void> => {
+  const missing = transaction - BigInt(await askDatabase(places, 'select pg_current_xact_id()'));
+  if (missing > EMPTY_TRANSACTIONS_MAX) {
+    throw refused('server-behind', `The database's server is ${missing} transactions behind the backup. Stop it, run pg_resetwal --epoch=${(transaction >> 32n) + 1n} on its data directory, start it, and repeat this command.`);
+  }
+  await askDatabase(places, `do $$ begin while pg_current_xact_id() <= '${transaction}'::xid8 loop commit; end loop; end $$`);
+};
+
 /** The recovery folder is removed last: while it exists, nothing can start on the partial state. */
 const removeRestored = async (stack: Stack): Promise<void> => {
   const { home } = stack.places;
-  await stack.stopPart('event-store');
+  await stack.part('event-store')?.stop();
   for (const path of [restoredFile(home), ...STATE.map((name) => join(home, name)), recoveryFolder(home)]) rmSync(path, { recursive: true, force: true });
 };
 
@@ -106,7 +139,7 @@ const compare = async (context: CliContext, stack: Stack, confirm: string | unde
   const { home, env, repository } = stack.places;
   if (!existsSync(restoredFile(home))) throw refused('restore-incomplete', 'The restore was interrupted. Repeat it: ./holdfast recover BACKUP --identity FILE');
   const { takenAt } = JSON.parse(readFileSync(restoredFile(home), 'utf8')) as Manifest;
-  await stack.startPart('event-store');
+  await stack.part('event-store')?.start();
   const args = ['--disable-warning=ExperimentalWarning', join(repository, 'services', 'worker', 'dist', 'recovery.js'), takenAt, confirm ?? ''];
   const { stdout } = await promisify(execFile)(process.execPath, args, { env, timeout: LIMIT_MS, maxBuffer: 64 * 1024 ** 2 });
   const report = JSON.parse(stdout) as RecoveryReport;
