@@ -111,7 +111,9 @@ export class Stack {
   }
 
   private async stopAndTell(name: PartName): Promise<void> {
-    if ((await this.part(name)?.stop()) === 'stopped') this.report(`${name} stopped`);
+    // Also a service that was taken out of HOLDFAST_PARTS while it ran.
+    const part = partNamed(name, { ...this.places, configuration: { ...this.places.configuration, parts: PART_NAMES } });
+    if ((await part?.stop()) === 'stopped') this.report(`${name} stopped`);
   }
 }
 
