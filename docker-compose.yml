@@ -174,12 +174,11 @@ services:
     <<: *temporal-tools
     environment:
       TEMPORAL_ADDRESS: temporal:7233
-      TEMPORAL_NAMESPACE: holdfast
     command:
       - |
         for attempt in $$(seq 60); do
-          temporal operator namespace describe && exit
-          temporal operator namespace create --retention 30d || sleep 2
+          temporal operator namespace describe --namespace holdfast && exit
+          temporal operator namespace create --namespace holdfast --retention 30d || sleep 2
         done
         exit 1
     depends_on:
