@@ -141,6 +141,8 @@ const drainOnClose = (server: FastifyInstance, feed: EventFeed): void => {
 const logRequests = (server: FastifyInstance): void => {
   server.addHook('onResponse', async (request, reply) => {
     const { method, id, url, ip, token } = request;
+    // Load balancers ask every second.
+    if (reply.statusCode === 200 && (url === '/healthz' || url === '/readyz')) return;
     request.log.info({ method, url, status: reply.statusCode, durationMs: Math.round(reply.elapsedTime * 10) / 10, actor: token?.actor, ip, correlationId: id }, 'request');
   });
 };
