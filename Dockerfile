@@ -42,7 +42,7 @@ RUN node --import=tsx --conditions=holdfast-source --input-type=module --eval " 
 FROM packages AS build
 COPY . .
 RUN node scripts/build.mjs domain workflows activities infra api worker projector cli && node scripts/bundle-workflows.mjs \
- && mkdir /built && tar -c --exclude=./node_modules --exclude=./test --exclude=src . | tar -x -C /built
+ && mkdir /built && tar -c --mode=a+rX --exclude=./node_modules --exclude=./test --exclude=src . | tar -x -C /built
 
 FROM system
 # A new volume takes its owner from the folder that it is mounted on.

@@ -3,6 +3,7 @@ import { randomBytes } from 'node:crypto';
 import { appendFileSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
+import { setTimeout as delay } from 'node:timers/promises';
 import { afterAll, beforeAll, describe, expect, it } from '@jest/globals';
 import { startWriter, type Writer } from '../../services/cli/src/demo/write-gap.js';
 import { eventually, TestApi, type Json } from '../support/api-client.js';
@@ -29,6 +30,8 @@ let api: TestApi;
 let writer: Writer | undefined;
 let installation: string | undefined;
 
+/** Like `eventually`, with pauses: most attempts here start several programs. */
+const until = <T>(what: string, attempt: () => Promise<T | undefined>): Promise<T> => eventually(what, WAIT_MS, () => delay(500).then(attempt));
 const shell = (script: string): Promise<string> => runShell(script, { cwd: clone, env });
 const follow = (heading: string): Promise<string> =>
   shell(page.take(heading)).catch(async (problem: unknown) => {
@@ -42,7 +45,7 @@ const signIn = async (): Promise<void> => {
 
 /** Waits until no operation runs and the watcher finds every node healthy. */
 const healthyShop = (): Promise<Json> =>
-  eventually('shop is healthy', WAIT_MS, async () => {
+  until('shop is healthy', async () => {
     const { body } = await api.get('/clusters/shop');
     if (String(body['health']?.['state']) === 'healthy' && body['operation'] === undefined) return body;
     throw new Error(JSON.stringify(body));
@@ -144,7 +147,7 @@ describe('docker-compose.yml', () => {
       const [id] = await containersOf(service);
       const exitCode = await shell(`docker compose stop ${service} >&2; docker inspect --format '{{.State.ExitCode}}' ${id}; docker start ${id} >&2`);
       expect(`${service} ${exitCode}`).toMatch(/ (?:0|143)$/);
-      await eventually(`${service} is ready`, WAIT_MS, async () => (/^(?:healthy)?$/.test(await shell(`docker compose ps --format '{{.Health}}' ${service}`)) ? true : undefined));
+      await until(`${service} is ready`, async () => (/^(?:healthy)?$/.test(await shell(`docker compose ps --format '{{.Health}}' ${service}`)) ? true : undefined));
     }
     await promote();
   }, TEST_MS);
@@ -158,7 +161,7 @@ describe('docker-compose.yml', () => {
     await shell(`docker kill ${first.join(' ')}`);
     for (let request = 0; request < 10; request++) expect((await api.get('/clusters/shop')).status).toBe(200);
     await shell(`docker kill ${containerOf(primary)}`);
-    await eventually('the failover', WAIT_MS, async () => (nodeOf((await api.get('/clusters/shop')).body, 'primary')['id'] === primary['id'] ? undefined : true));
+    await until('the failover', async () => (nodeOf((await api.get('/clusters/shop')).body, 'primary')['id'] === primary['id'] ? undefined : true));
     await shell(`docker start ${containerOf(primary)}`);
     await follow('More workers and APIs');
     await healthyShop();
@@ -170,7 +173,7 @@ describe('docker-compose.yml', () => {
     await follow('Upgrading');
     await healthyShop();
     const operation = await api.accepted('POST', '/clusters/shop/nodes', {});
-    const machine = await eventually('the new machine', WAIT_MS, async () => {
+    const machine = await until('the new machine', async () => {
       const added = (await api.get('/clusters/shop')).body['nodes']?.[2];
       return added && shell(`docker pause ${containerOf(added)}`);
     });
@@ -184,7 +187,7 @@ describe('docker-compose.yml', () => {
   }, TEST_MS);
 
   it('can be monitored', async () => {
-    await eventually('doctor finds nothing', WAIT_MS, () => holdfast('doctor'));
+    await until('doctor finds nothing', () => holdfast('doctor'));
     expect(await follow('Monitoring')).toContain('holdfast_');
     const port = Number(env['HOLDFAST_MONITORING_ADDRESS']?.split(':')[1]);
     for (const own of [port, port + 1]) expect((await fetch(`http://127.0.0.1:${own}/metrics`)).status).toBe(200);
@@ -193,7 +196,7 @@ describe('docker-compose.yml', () => {
   it('takes scheduled backups, and is recovered from one after all its volumes are lost', async () => {
     await follow('Backing up the control plane');
     await shell(`rm ${folder}/backups/*.tar.age; docker compose restart admin`);
-    await eventually('a scheduled backup', WAIT_MS, () => shell(`ls ${folder}/backups/*.tar.age`));
+    await until('a scheduled backup', () => shell(`ls ${folder}/backups/*.tar.age`));
     const publicKey = (): Promise<string> => shell('docker compose exec api openssl pkey -pubout -in /var/lib/holdfast/keys/answer-signing.key');
     const before = await publicKey();
     await shell('docker compose down --volumes');
