@@ -33,6 +33,10 @@ const stopping = stopOnSignals(configuration.shutdownGraceMs, logger);
 
 const storage = openStorage(configuration, { maxConnections: DATABASE_CONNECTIONS, queryTimeoutMs: DATABASE_TIMEOUT_MS });
 const { store, pool } = storage;
+void storage.whenWrong().then(({ message }) => {
+  logger.fatal(message);
+  process.exit(1);
+});
 const temporal = connectTemporal({ ...configuration.temporal, dataConverter: createDataConverter(configuration.keys.codec, configuration.temporal.encrypt) });
 const secrets = new PostgresSecrets(pool, loadOrCreateKeyFile(configuration.keys.secrets));
 const dockerMachines = new DockerProvider({ installation: configuration.installation });

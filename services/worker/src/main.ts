@@ -34,6 +34,10 @@ const exporterAddress = configuration.monitoring && (await freeLoopbackAddress()
 installRuntime(logger, exporterAddress);
 const { storage, secrets, client, dataConverter, ports, activities, providers, workerHost, close } = wire(configuration);
 const { store, pool } = storage;
+void storage.whenWrong().then(({ message }) => {
+  logger.fatal(message);
+  process.exit(1);
+});
 
 /** Exits instead of retrying, since only another key file or another program can help. */
 const exitIfPermanent = (error: unknown): never => {

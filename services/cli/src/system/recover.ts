@@ -9,9 +9,9 @@ import { Option } from 'commander';
 import type { CliContext } from '../context.js';
 import type { Leaf } from '../leaf.js';
 import { runAlone } from '../stack/processes.js';
-import type { StackPlaces } from '../stack/stack-places.js';
+import { withStorage, type StackPlaces } from '../stack/stack-places.js';
 import { checkEntrance, makeHome, Stack } from '../stack/stack.js';
-import { FORMAT, refused, runScript, type Manifest } from './own-backup.js';
+import { FACTS_FILE, FORMATS, refused, runScript, type Manifest } from './own-backup.js';
 import { installTools } from './up.js';
 
 const LIMIT_MS = 3_600_000;
@@ -75,12 +75,13 @@ const restore = async (context: CliContext, stack: Stack, backup: string, identi
     // With --ignore-zeros tar reads to the end, so that age authenticates the whole file.
     await runScript(places, `Opening ${backup}`, 'age --decrypt --identity "$1" "$2" | tar -x --ignore-zeros --no-same-owner -C "$3"', identity, backup, work);
     const manifest = JSON.parse(readFileSync(join(work, 'manifest.json'), 'utf8')) as Manifest;
-    if (manifest.format !== FORMAT) throw refused('unknown-format', `${backup} has format ${manifest.format}. Use the version of Holdfast that wrote it.`);
+    if (!Object.values(FORMATS).includes(manifest.format)) throw refused('unknown-format', `${backup} has format ${manifest.format}. Use the version of Holdfast that wrote it.`);
     for (const name of ['keys', 'worker-host']) renameSync(join(work, name), join(home, name));
     writeFileSync(join(home, 'installation'), manifest.installation);
     await (places.elsewhere.database ? advanceServerTo : startStoreAbove)(stack, BigInt(manifest.nextTransaction));
     const script = 'pg_restore --single-transaction --no-owner --no-acl --dbname="$STORE" "$1/event-store.dump" && sync "$1/manifest.json" "$2"/{keys/*,keys,worker-host,installation,.}';
     await runScript(places, 'Restoring the event store', script, work, home);
+    if (manifest.format === FORMATS.apart) await withStorage(places, (storage) => storage.importFacts(join(work, FACTS_FILE)));
     renameSync(join(work, 'manifest.json'), restoredFile(home));
   } catch (error) {
     await removeRestored(stack);
