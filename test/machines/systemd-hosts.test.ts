@@ -83,8 +83,7 @@ afterAll(async () => {
 describe('Holdfast on two hosts with systemd', () => {
   it('runs the API, a worker and the projector on the first, with TLS', async () => {
     await onBoth(page.take('On every host'));
-    // The second host installs its packages meanwhile, which only saves time.
-    await Promise.all([on(first, page.take('The first host')), on(second, '/opt/holdfast/holdfast --yes help')]);
+    await on(first, page.take('The first host'));
     expect(await runningOn(first)).toEqual(['api', 'worker', 'projector']);
     expect(await on(first, "ps -o user= -p $(pgrep -d , -f 'dist/mai[n].js') | sort -u")).toBe('holdfast');
     await shell(`cat server.crt server.key | docker exec -i ${first.name} sh -c 'cat > /etc/haproxy/api.pem'`);
