@@ -50,7 +50,7 @@ const healthyShop = (): Promise<Json> =>
     if (String(body['health']?.['state']) === 'healthy' && body['operation'] === undefined) return body;
     throw new Error(JSON.stringify(body));
   });
-const nodeOf = (cluster: Json, role: string): Json => cluster['nodes']?.find((node) => String(node['role']) === role) as Json;
+const nodeOf = (cluster: Json, role: string): Json => Array.from<Json>(cluster['nodes'] ?? []).find((node) => String(node['role']) === role) as Json;
 const containerOf = (node: Json): string => `holdfast.${installation}.${String(node['id'])}`;
 const promote = async (): Promise<void> => {
   const name = String(nodeOf(await healthyShop(), 'replica')['name']);
@@ -116,7 +116,7 @@ describe('docker-compose.yml', () => {
   it.each(['local', 'docker'])('refuses provider %s, and says what is allowed', async (provider) => {
     await expect(holdfast(`clusters deploy inside --engine postgresql --provider ${provider}`)).rejects.toThrow(/does not allow it \(HOLDFAST_PROVIDERS\)\. Allowed providers: ssh\./);
     const { body } = await api.get('/catalogue/providers');
-    expect(body['items']?.filter((item) => item['deployable']).map((item) => item['id'])).toEqual(['ssh']);
+    expect(Array.from<Json>(body['items'] ?? []).filter((item) => item['deployable']).map((item) => item['id'])).toEqual(['ssh']);
   }, TEST_MS);
 
   it('deploys a cluster on servers over SSH', async () => {
