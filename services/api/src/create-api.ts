@@ -41,6 +41,7 @@ export const createApi = async (dependencies: ApiDependencies, more: readonly Ty
     loggerInstance: dependencies.logger,
     bodyLimit: BODY_LIMIT_BYTES,
     genReqId: correlationIdOf,
+    trustProxy: dependencies.trustedProxies?.join(',') || false,
     // One line for each request, see logRequests.
     logController: new LogController({ disableRequestLogging: true }),
     // Errors before routing, such as a URL that cannot be decoded.
@@ -140,6 +141,8 @@ const drainOnClose = (server: FastifyInstance, feed: EventFeed): void => {
 const logRequests = (server: FastifyInstance): void => {
   server.addHook('onResponse', async (request, reply) => {
     const { method, id, url, ip, token } = request;
+    // Load balancers ask every second.
+    if (reply.statusCode === 200 && (url === '/healthz' || url === '/readyz')) return;
     request.log.info({ method, url, status: reply.statusCode, durationMs: Math.round(reply.elapsedTime * 10) / 10, actor: token?.actor, ip, correlationId: id }, 'request');
   });
 };

@@ -18,12 +18,15 @@ export const partNamed = (name: PartName, places: StackPlaces): Part | undefined
     case 'temporal':
       return places.elsewhere.temporal ? undefined : temporalPart(places);
     case 'api':
-      return apiPart(places);
+      return runsHere(name, places) ? apiPart(places) : undefined;
     case 'worker':
     case 'projector':
-      return workingPart(name, places);
+      return runsHere(name, places) ? workingPart(name, places) : undefined;
   }
 };
+
+/** See HOLDFAST_PARTS. */
+export const runsHere = (name: PartName, { configuration }: StackPlaces): boolean => configuration.parts.includes(name);
 
 const EVENT_STORE = 'event-store';
 const EVENT_STORE_STOP_MS = 20_000;
@@ -244,7 +247,7 @@ export const waitUntilReady = async (places: StackPlaces): Promise<string | unde
   const problem = await findTemporalProblem(places);
   if (problem?.needsPerson === true) throw new ConfigurationError(`${problem.message} After a change of settings, run ./holdfast down before ./holdfast up.`);
   for (;;) {
-    const missing = (await readiness(places)).filter((part) => !part.ok);
+    const missing = (await readiness(places)).filter((part) => !part.ok && runsHere(part.service, places));
     const sentence = [...new Set(missing.map(({ name, detail }) => `${name}: ${detail}`))].join(' ');
     if (missing.length === 0) return undefined;
     if (missing.every(({ name }) => name === 'read-models') && Date.now() > begun + READ_MODELS_MS) return sentence;
@@ -275,11 +278,12 @@ export interface Dependency {
   readonly detail: string;
 }
 
-/** Returns the checks of the API, the worker and the projector. A service that does not respond has one failed entry with its own name. */
+/** Returns the checks of the API, and of this computer's worker and projector. A service that does not respond has one failed entry with its own name. */
 export const readiness = async (places: StackPlaces): Promise<readonly Dependency[]> => {
-  const services = (['api', 'worker', 'projector'] as const).map(async (service): Promise<Dependency[]> => {
+  const apiUrl = runsHere('api', places) ? localApi(places) : places.configuration.api.url;
+  const services = (['api', 'worker', 'projector'] as const).filter((service) => service === 'api' || runsHere(service, places)).map(async (service): Promise<Dependency[]> => {
     try {
-      const url = service === 'api' ? localApi(places) : (await workingPart(service, places).status()).address;
+      const url = service === 'api' ? apiUrl : (await workingPart(service, places).status()).address;
       if (url === undefined) throw new Error('It does not run.');
       const response = await fetch(`${url}/readyz`, { signal: AbortSignal.timeout(READY_PROBE_MS) });
       return ((await response.json()) as { parts: Dependency[] }).parts.map((part) => ({ ...part, service }));

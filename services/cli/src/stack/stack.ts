@@ -98,6 +98,8 @@ export class Stack {
   }
 
   private elsewhere(name: PartName): PartStatus {
+    if (name === 'worker' || name === 'projector') return { name, state: 'elsewhere' };
+    if (name === 'api') return { name, state: 'elsewhere', address: this.places.configuration.api.url };
     const { databaseUrl, temporal } = this.places.configuration;
     return { name, state: 'elsewhere', address: name === 'temporal' ? temporal.address : withoutPassword(databaseUrl) };
   }
@@ -109,7 +111,9 @@ export class Stack {
   }
 
   private async stopAndTell(name: PartName): Promise<void> {
-    if ((await this.part(name)?.stop()) === 'stopped') this.report(`${name} stopped`);
+    // Also a service that was taken out of HOLDFAST_PARTS while it ran.
+    const part = partNamed(name, { ...this.places, configuration: { ...this.places.configuration, parts: PART_NAMES } });
+    if ((await part?.stop()) === 'stopped') this.report(`${name} stopped`);
   }
 }
 
