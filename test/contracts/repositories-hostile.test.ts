@@ -155,7 +155,7 @@ describe('objects are locked', () => {
       const names = isBase ? ['base/b/data'] : page === 0 ? ['base/b/data', 'log/a'] : page > pages ? ['log/z'] : [`log/f${page}${'0'.repeat(3_000_000)}`];
       response.end(`<ListVersionsResult><IsTruncated>${!isBase && page <= pages}</IsTruncated><NextKeyMarker>${page + 1}</NextKeyMarker>${names.map(versionOf).join('')}</ListVersionsResult>`);
     });
-    await repository.protect((name) => (name.startsWith('log/f') ? undefined : { fromWriteMs: 86_400_000, fromNowMs: 0 })).catch((error: unknown) => locked.push(String(error)));
+    await repository.protect((name) => (name.startsWith('log/f') ? undefined : { fromWriteMs: 86_400_000, fromNowMs: 0 }), async ({ lockedUntil }) => void locked.push(`until ${lockedUntil}`)).catch((error: unknown) => locked.push(String(error)));
     return locked;
   };
 
@@ -165,7 +165,7 @@ describe('objects are locked', () => {
   });
 
   it('as far as they are listed when the listing has no end, the backups first', async () => {
-    expect(await protectBeside(Infinity)).toEqual(['base/b/data', 'log/a', expect.stringContaining('is longer than')]);
+    expect(await protectBeside(Infinity)).toEqual(['base/b/data', 'log/a', expect.stringMatching(/^until \d{4}-/), expect.stringContaining('is longer than')]);
   });
 });
 

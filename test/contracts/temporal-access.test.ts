@@ -60,6 +60,7 @@ it.each<[string, () => NodeJS.ProcessEnv, string]>([
   ['the key of another certificate', () => ({ TEMPORAL_TLS_CLIENT_KEY_PATH: temporal.file('other-client.crt.key') }), 'key values mismatch'],
   ['a file that is missing', () => ({ TEMPORAL_TLS_SERVER_CA_CERT_PATH: temporal.file('absent.crt') }), 'absent.crt'],
   ['a file that is no certificate', () => ({ TEMPORAL_TLS_SERVER_CA_CERT_PATH: temporal.file('haproxy.cfg') }), 'PEM files'],
+  ['a key with a line break, without quoting it,', () => ({ TEMPORAL_API_KEY: 'key\n' }), 'TEMPORAL_API_KEY holds a character that is not printable'],
   ['not verifying the server', () => ({ TEMPORAL_TLS_DISABLE_HOST_VERIFICATION: 'true' }), 'is not supported'],
 ])('refuses %s before it connects', (_, changes, sentence) => {
   expect(() => connect(changes())).toThrow(ConfigurationError);

@@ -35,7 +35,7 @@ import {
   type FactMetadata,
   type LogArchiving,
   type Machine,
-  type Repository,
+  type Protection, type Repository,
   type Secrets,
 } from '@holdfast/domain';
 import type { StepContext } from '@holdfast/workflows/contracts';
@@ -139,10 +139,12 @@ export class BackupAccess {
 
   /** Locks what is kept, and recovers what an intruder has hidden. Reports whether the repository has object lock. */
   async protect(repository: Repository, isLogKept: (name: string) => boolean = () => false): Promise<boolean> {
-    const protection = await (await this.open(repository)).protect(objectLocksOf(await this.read(), repository.id, this.ports.clock.now(), isLogKept));
-    await this.noteLock(repository, protection?.lockedUntil);
-    const count = protection?.uncovered ?? 0;
-    if (count > 0) await this.record(({ attackedAt }) => (attackedAt === undefined ? [{ type: 'BackupObjectsRecovered', data: { repositoryId: repository.id, count } }] : []));
+    const note = async ({ lockedUntil, uncovered: count }: Protection): Promise<void> => {
+      await this.noteLock(repository, lockedUntil);
+      if (count > 0) await this.record(({ attackedAt }) => (attackedAt === undefined ? [{ type: 'BackupObjectsRecovered', data: { repositoryId: repository.id, count } }] : []));
+    };
+    const protection = await (await this.open(repository)).protect(objectLocksOf(await this.read(), repository.id, this.ports.clock.now(), isLogKept), note);
+    if (protection !== undefined) await note(protection);
     return protection !== undefined;
   }
 

@@ -148,7 +148,7 @@ export const expiredBackups = (state: ClusterBackups): readonly Backup[] => {
     const { location, isRetired, schedule = DEFAULT_SCHEDULE } = repositoryOf(state, backup);
     const later = state.backups.slice(index + 1).filter((other) => other.origin === 'scheduled' && !outOfTurn.has(other) && repositoryOf(state, other).location.kind === location.kind && other.proof?.outcome !== 'damaged');
     if (backup.id === state.inspection?.backupId) return true;
-    if (backup.origin !== 'scheduled' || (backup.proof?.outcome === 'proven' && later.every(({ proof }) => proof?.outcome !== 'proven'))) return true;
+    if (backup.origin !== 'scheduled' || ((backup.wasProven ?? backup.proof?.outcome === 'proven') && later.every(({ proof }) => proof?.outcome !== 'proven'))) return true;
     const { days, snapshots } = RETENTION[backup.shape.supportLevel];
     const times = later.map(({ startedAt }) => Date.parse(startedAt));
     if (location.kind === 'local' && isRetired !== true) return isSnapshotKept(backup, times, Math.max(snapshots, 1));

@@ -48,6 +48,8 @@ export interface Proof {
 
 export interface Backup extends TakenBackup {
   readonly proof?: Proof;
+  /** Its last proof could not be completed, and an earlier one succeeded. */
+  readonly wasProven?: true;
 }
 
 /** A read-only copy of the cluster as it was at `at`. The node's machine removes it at `until`. */
@@ -168,7 +170,7 @@ export const evolveBackups = (state: ClusterBackups, { type, data }: BackupEvent
     case 'BackupVerified': {
       const { backupId, proof } = data;
       const repeated = isStale(findBackup(state, backupId)?.proof, Date.parse(proof.at)) && { repeatedProof: { at: proof.at, durationMs: proof.durationMs } };
-      return { ...state, ...repeated, backups: state.backups.map((backup) => (backup.id === backupId ? { ...backup, proof } : backup)) };
+      return { ...state, ...repeated, backups: state.backups.map((backup) => (backup.id === backupId ? withProof(backup, proof) : backup)) };
     }
     case 'BackupDeleted': {
       const { backupId, repositoryId, cause } = data;
@@ -206,6 +208,9 @@ export const evolveBackups = (state: ClusterBackups, { type, data }: BackupEvent
 
 export const BACKUPS_STREAM_PREFIX = 'backups-';
 export const backupsStream = (clusterId: string): string => `${BACKUPS_STREAM_PREFIX}${clusterId}`;
+const withProof = ({ wasProven, ...backup }: Backup, proof: Proof): Backup =>
+  proof.outcome === 'failed' && (wasProven ?? backup.proof?.outcome === 'proven') ? { ...backup, proof, wasProven: true } : { ...backup, proof };
+
 export const BACKUPS_FOLD: StateFold<ClusterBackups> = { name: 'backups', shape: 3, initial: NO_BACKUPS, evolve: (state, fact) => evolveBackups(state, fact as unknown as BackupEvent, fact.at) };
 
 export const readBackups = async (store: Pick<EventStore, 'readState'>, clusterId: string): Promise<ClusterBackups> => (await store.readState(backupsStream(clusterId), BACKUPS_FOLD))?.state ?? NO_BACKUPS;

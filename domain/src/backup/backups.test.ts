@@ -38,6 +38,11 @@ describe('expiry', () => {
     expect(expired(backup(0), backup(1, { parentId: 'b0' }), ...daily(2, 8))).toEqual([]);
     expect(expired(...daily(0, 1, proof('proven')), ...daily(2, 10))).toEqual(['b0', 'b2']);
   });
+  it('leaves the newest proven one when further proofs of it fail, but not when it is damaged', () => {
+    const expiredAfter = (...outcomes: Proof['outcome'][]): string[] =>
+      domain.expiredBackups(after(having(backup(0, proof('proven')), ...daily(1, 9)), ...outcomes.map((outcome) => ({ type: 'BackupVerified', data: { backupId: 'b0', proof: proof(outcome).proof as Proof } }) as const))).map(({ id }) => id);
+    expect([expiredAfter('failed', 'failed'), expiredAfter('failed', 'damaged', 'failed')]).toEqual([['b1'], ['b0', 'b1']]);
+  });
   it('is not hastened by changes of the schedule or the repository', () => {
     const snapshots = (...days: number[]): Backup[] => days.map((number) => backup(number, { ...level(2), repositoryId: 'local' }));
     expect(expired(...snapshots(0, 1, 1.001, 1.002))).toEqual([]);

@@ -64,8 +64,9 @@ export interface BackupRepository {
   /**
    * In a bucket with object lock: locks objects so that no login can destroy them, and brings back those that were deleted or replaced. An object is then what was
    * first stored under its name. To be called regularly. Elsewhere it does nothing, and returns undefined.
+   * @param beforeFailing gets what was achieved, if some objects could not be protected
    */
-  protect(lockOf: (name: string) => ObjectLock | undefined): Promise<Protection | undefined>;
+  protect(lockOf: (name: string) => ObjectLock | undefined, beforeFailing?: (done: Protection) => Promise<void>): Promise<Protection | undefined>;
   /** Frees the repository of the locks of removed machines: those whose ids have the prefix and are not in the list. Only Borg in a folder needs it. */
   releaseRemoved(idPrefix: string, machineIds: readonly string[]): Promise<void>;
   /** A shell pipeline of standard tools that prints the object's content, given the key in the file `backup.key`. For S3 it holds an address that is signed for an hour. */

@@ -68,7 +68,7 @@ export class Bucket {
   }
 
   /** The backups have a listing of their own and come first, so that they are locked however long the log is. */
-  async protect(lockOf: (name: string) => ObjectLock | undefined): Promise<Protection | undefined> {
+  async protect(lockOf: (name: string) => ObjectLock | undefined, beforeFailing?: (done: Protection) => Promise<void>): Promise<Protection | undefined> {
     if (!(await this.locks.areEnabled())) return undefined;
     const backups = `${this.root}base/`;
     const problems: unknown[] = [];
@@ -81,9 +81,11 @@ export class Bucket {
         problems.push(problem);
       }
     }
-    if (problems.length > 0) throw problems[0];
     const untilMs = this.locks.lastKnownEnd();
-    return { uncovered, ...(untilMs > 0 && { lockedUntil: new Date(untilMs).toISOString() }) };
+    const protection = { uncovered, ...(untilMs > 0 && { lockedUntil: new Date(untilMs).toISOString() }) };
+    if (problems.length === 0) return protection;
+    await beforeFailing?.(protection);
+    throw problems[0];
   }
 
   async remove(names: readonly string[]): Promise<void> {

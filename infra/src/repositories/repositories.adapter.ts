@@ -108,8 +108,8 @@ class Repository implements BackupRepository {
     else if (this.place.location.kind === 'local') await this.run('Removing unfinished uploads', 'abort', prefix);
   }
 
-  async protect(lockOf: (name: string) => ObjectLock | undefined): Promise<Protection | undefined> {
-    return this.isBucket ? this.inBucket('Locking objects', (bucket) => bucket.protect(lockOf), REMOVAL_MS) : undefined;
+  async protect(lockOf: (name: string) => ObjectLock | undefined, beforeFailing?: (done: Protection) => Promise<void>): Promise<Protection | undefined> {
+    return this.isBucket ? this.inBucket('Locking objects', (bucket) => bucket.protect(lockOf, beforeFailing), REMOVAL_MS) : undefined;
   }
 
   async releaseRemoved(idPrefix: string, machineIds: readonly string[]): Promise<void> {

@@ -39,6 +39,9 @@ const readAccess = (variables: Readonly<Record<string, string>>): ClientConnectC
   if (!['true', '1', 'false', '0'].includes(isOn)) throw new ConfigurationError(`TEMPORAL_TLS is ${JSON.stringify(isOn)}; say true or false.`);
   if (!['false', '0'].includes(isUnverified)) throw new ConfigurationError('TEMPORAL_TLS_DISABLE_HOST_VERIFICATION is not supported; set TEMPORAL_TLS_SERVER_NAME to a name in the certificate instead.');
   if (has('CLIENT_CERT') !== has('CLIENT_KEY')) throw new ConfigurationError('A client certificate for Temporal needs its key: set both TEMPORAL_TLS_CLIENT_CERT_PATH and TEMPORAL_TLS_CLIENT_KEY_PATH.');
+  // gRPC would quote the value in its error.
+  const [garbled] = Object.entries(variables).find(([name, value]) => /^TEMPORAL_(API_KEY|GRPC_META_)/.test(name) && /[^ -~]/.test(value)) ?? [];
+  if (garbled !== undefined) throw new ConfigurationError(`${garbled} holds a character that is not printable ASCII, such as a line break at its end. Remove it.`);
   try {
     const { connectionOptions } = loadClientConnectConfig({ disableFile: true, overrideEnvVars: variables });
     const { serverRootCACertificate: authority, clientCertPair: pair } = typeof connectionOptions.tls === 'object' ? (connectionOptions.tls ?? {}) : {};
