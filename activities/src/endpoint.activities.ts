@@ -48,7 +48,7 @@ export class EndpointActivitiesOnDriver implements Omit<EndpointActivities, keyo
     const order = 'readOnlyNodeIds' in change ? change : orderFor(open, change);
     const route = async (): Promise<void> => this.clusters.drivers.endpoint.route(await endpointMachine(open), routingOf(open, order, await checkOf(this.clusters, open)), { disconnect: 'disconnect' in change });
     // The next step relies on a routing that takes clients away, so that one cannot be left for later.
-    if (order.readWriteNodeId === undefined || ('without' in change && change.unlessLost !== true)) await route();
+    if (takesClientsAway(change)) await route();
     else if (!(await whileEndpointLives(open, route))) return recordPending(this.clusters, context, open, order);
     return recordRouting(this.clusters, context, open, order, 'writesTo' in change ? 'later' : 'as-needed');
   }
@@ -105,6 +105,9 @@ interface RoutingOrder {
   /** Whether a replica could take over: also one that is drained. Unknown to workflows of versions before 0.2. */
   readonly hasSuccessor?: boolean;
 }
+
+const takesClientsAway = (change: RoutingChange | RoutingOrder): boolean =>
+  'readOnlyNodeIds' in change ? change.readWriteNodeId === undefined : change.writesTo === NOBODY || (change.without !== undefined && change.unlessLost !== true);
 
 /**
  * The only place that decides routing. Writes go to the primary, or to the first member of a group to avoid write conflicts between

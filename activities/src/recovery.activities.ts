@@ -7,7 +7,7 @@ import { starts } from './switchover.activities.js';
 import type { WatchRecord } from './journal.activities.js';
 import { interruptBackup } from './lib/backup-access.js';
 import { expectSilent, grantAgain, isLeased, outlastLease, primaryServes } from './lib/leases.js';
-import { expectNoRival, expectRoutedByFacts, isLost, whilePrimaryLives } from './lib/lost-node.js';
+import { expectNoRival, expectRoutedByFacts, isLost, whileEndpointLives, whilePrimaryLives } from './lib/lost-node.js';
 import { cancellationSignal, onEach, showProgress } from './lib/poll.js';
 import { ConditionNotMet, presentable } from './lib/failures.js';
 import { claimedNode, engineNode, isGone, memberOf, nodesInReach, type OpenCluster, type ClusterAccess } from './lib/cluster-access.js';
@@ -59,7 +59,8 @@ export class RecoveryActivities implements Recovery {
 
   async unhaltPrimary(context: StepContext, nodeId: string): Promise<void> {
     const open = await this.clusters.open(context);
-    await grantAgain(open, nodeId);
+    // Without a lease the primary serves nobody, until the endpoint's replacement grants one.
+    await whileEndpointLives(open, () => grantAgain(open, nodeId));
     const [inReach] = (await isGone(open.provider, nodeId)) ? [] : await nodesInReach(open, [nodeId]);
     // A server that does not start must not keep the cluster locked: the next failover replaces it.
     if (inReach !== undefined) await starts(open, inReach, await this.clusters.credentials(context));

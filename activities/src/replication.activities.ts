@@ -93,7 +93,9 @@ export class ReplicationActivities implements Replication {
     const open = await this.clusters.open(context);
     const credentials = await this.clusters.credentials(context);
     // Waiting for one replica would keep the others, and the former primary, from confirming commits.
-    const replicas = await nodesInReach(open, replicaIds.filter((id) => memberOf(open.cluster, id).status !== 'fenced'));
+    const inReach = await nodesInReach(open, replicaIds.filter((id) => memberOf(open.cluster, id).status !== 'fenced'));
+    const healths = await Promise.all(inReach.map((node) => open.engine.health(node, credentials)));
+    const replicas = inReach.filter((_, at) => healths[at]?.reachable === true || healths[at]?.because === 'full');
     await whilePrimaryLives(open, upstreamId, credentials, async () => {
       const upstream = await engineNode(open, upstreamId);
       await onEach(replicas, async (node) => {
@@ -103,7 +105,7 @@ export class ReplicationActivities implements Replication {
     });
     const leftOut = replicaIds.map((id) => memberOf(open.cluster, id)).filter(({ name }) => !replicas.some((node) => node.name === name));
     if (leftOut.length === 0) return {};
-    const notice = `Left out, because fenced or on a machine that does not answer: ${leftOut.map(({ name }) => name).join(', ')}. A repair attaches such a node; if it is gone for good, remove it with --lost.`;
+    const notice = `Left out, because fenced or not answering: ${leftOut.map(({ name }) => name).join(', ')}. A repair attaches such a node; if it is gone for good, remove it with --lost.`;
     return { leftOutIds: leftOut.map(({ id }) => id), notice };
   }
 

@@ -166,13 +166,16 @@ const mayHaveOnlyCopy = async ({ driver, open, credentials }: OpenShards, { id, 
   return (await roleOf(open.cluster.nodes.filter((node) => node.role === 'shard-primary' && node.shard === shard).map((node) => node.id))) !== 'primary';
 };
 
-/** Returns the replica that serves the slots of a primary that is gone, if any. Throws while a replica has them and is not elected yet. */
+/** Returns the replica that serves the slots of a primary that is gone, if any. Throws while a replica has them, or may have them, and is not elected yet. */
 const electedAfter = async ({ driver, open, credentials }: OpenShards, primaryId: string): Promise<EngineNode | undefined> => {
   const { name, shard } = memberOf(open.cluster, primaryId);
-  const replicas = await nodesInReach(open, open.cluster.nodes.filter((node) => node.role === 'shard-replica' && node.shard === shard).map(({ id }) => id));
+  const recorded = open.cluster.nodes.filter((node) => node.role === 'shard-replica' && node.shard === shard);
+  const replicas = await nodesInReach(open, recorded.map(({ id }) => id));
   const seen = await Promise.all(replicas.map((node) => driver.shardHealth(node, credentials)));
   const elected = replicas[seen.findIndex((health) => health.reachable && health.role === 'primary')];
-  if (elected !== undefined || !seen.some((health) => health.reachable && health.slotCount > 0)) return elected;
+  const silent = recorded.filter(({ name, status }) => status === 'active' && seen[replicas.findIndex((node) => node.name === name)]?.reachable !== true);
+  const mayComeBack = (await Promise.all(silent.map(({ id }) => isGone(open.provider, id)))).includes(false);
+  if (elected !== undefined || !(mayComeBack || seen.some((health) => health.reachable && health.slotCount > 0))) return elected;
   throw new ConditionNotMet('not-the-primary', `${name} is gone, and its slots can be moved only when the servers have elected one of its replicas.`, name, false);
 };
 

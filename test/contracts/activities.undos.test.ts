@@ -7,7 +7,7 @@ import { AnswerSigner } from '@holdfast/infra/temporal';
 import { NOBODY } from '@holdfast/workflows/contracts';
 import { startEventStoreServer, type EventStoreServer } from '../support/event-store-server.js';
 import { FIRST, Scene, SECOND, THIRD } from './activities.harness.js';
-import { clusterOf, run } from './activities.stages.js';
+import { clusterOf, promoted, run } from './activities.stages.js';
 
 const { privateKey, publicKey } = generateKeyPairSync('ed25519');
 const TEST_MS = 90_000;
@@ -144,14 +144,36 @@ describe('an undone add-node of a shard', () => {
     scene.world.machines.delete(scene.id(1));
     scene.world.server(SECOND.name).slots = 4000;
     expect(await scene.failureOf(drain)).toMatchObject({ type: 'not-the-primary', nonRetryable: false });
+    scene.world.silent.add(scene.id(2));
+    expect(await scene.failureOf(drain)).toMatchObject({ type: 'not-the-primary', nonRetryable: false });
+    scene.world.silent.clear();
     scene.world.takesShard(SECOND.name);
     await scene.run(drain);
     expect(scene.world.server(SECOND.name).slots).toBe(0);
   });
 });
 
+it.each(['machine', 'server'] as const)('a switchover leaves out a replica whose %s is lost', async (what) => {
+  const scene = new Scene(store, keys);
+  await promoted(scene);
+  scene.world.lost.set(scene.id(3), what);
+  expect(await scene.run((a, c, id) => a.repointReplicas(c, id(2), [id(3)]))).toEqual({ leftOutIds: [scene.id(3)], notice: expect.stringContaining(THIRD.name) });
+});
+
 describe('an operation whose endpoint is lost frees its cluster:', () => {
   const lose = ({ world, clusterId }: Scene): void => void world.machines.delete(endpointMachineId(clusterId));
+
+  it('the undo of a failover needs it neither for a lease nor to route to a primary that stays fenced', async () => {
+    const scene = new Scene(store, keys);
+    await scene.serving();
+    scene.world.leases = { required: new Set(), grantedMsAgo: 0 };
+    await scene.run((a, c) => a.routeEndpoint(c));
+    await scene.write([{ type: 'NodeFenced', data: { clusterId: scene.clusterId, nodeId: scene.id(1) } }]);
+    expect((await clusterOf(scene)).endpoint?.leasedNodeId).toBe(scene.id(1));
+    lose(scene);
+    expect(await scene.run((a, c, id) => a.unhaltPrimary(c, id(1)).then(() => a.routeEndpoint(c)))).toEqual({ notice: expect.stringContaining('does not answer') });
+    expect(await scene.failureOf((a, c) => a.routeEndpoint(c, { writesTo: NOBODY }))).toMatchObject({ type: 'machine-unreachable' });
+  });
 
   it.each([
     ['add-node', 'catch-up', 'undone'],

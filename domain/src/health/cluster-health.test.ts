@@ -13,6 +13,11 @@ const switchedOff: ClusterEvent = { type: 'SettingsChanged', data: { clusterId: 
 const cluster = existing(...servingCluster());
 const inMaintenance = (subjectId: string): ClusterEvent => ({ type: 'MaintenanceBegan', data: { clusterId: CLUSTER_ID, subjectId, until: after(60_000).toISOString() } });
 
+it('a cluster whose endpoint has missed a routing is degraded', () => {
+  const pending = { ...cluster, endpoint: { isPending: true } } as ExistingCluster;
+  expect(healthOfCluster(pending, { nodes: seen('healthy', 'healthy', 'healthy') })).toMatchObject({ state: 'degraded', evidence: expect.stringContaining('replace-endpoint orders') });
+});
+
 describe('a repair', () => {
   it('begins when a node is back that does not know who may connect', () => {
     const missed = existing(...servingCluster(), { type: 'AllowlistEnforced', data: { clusterId: CLUSTER_ID, missing: [node(3).nodeId] } });

@@ -34,9 +34,12 @@ export const healthOfCluster = (cluster: ExistingCluster, readings: ClusterReadi
   }
   const unknown = found.filter(({ condition }) => condition === 'unknown');
   if (unknown.length > 0) return { state: 'unknown', ...told(unknown), advice: readings.lostAt === undefined ? 'Nodes are checked every second. If this lasts: ./holdfast logs worker' : 'Start the worker: ./holdfast up' };
-  const warnings = [...found.flatMap(({ evidence }) => evidence ?? []), ...whyUnconfirmed(cluster), ...whyDiffering(cluster)];
+  const warnings = [...found.flatMap(({ evidence }) => evidence ?? []), ...whyPending(cluster), ...whyUnconfirmed(cluster), ...whyDiffering(cluster)];
   return warnings.length === 0 ? { state: 'healthy' } : { state: 'degraded', evidence: warnings.join(' ') };
 };
+
+const whyPending = ({ name, endpoint }: ExistingCluster): string[] =>
+  endpoint?.isPending === true ? [`The endpoint has missed a change of its routing, so clients may not reach the primary. Unless that begins by itself, run ./holdfast clusters replace-endpoint ${name}`] : [];
 
 /** No warning for a single node: it has no replica by its owner's choice. */
 const whyUnconfirmed = ({ replication, unconfirmed, nodes }: ExistingCluster): string[] =>

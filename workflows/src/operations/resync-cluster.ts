@@ -167,7 +167,7 @@ const alignNode = ({ cluster, input, step }: RunbookGiven<Input>, nodes: readonl
     deadline: '1h',
     do: ifAny(async ({ engine, endpoint }, { nodeId, needsCopy }) => {
       await engine.fenceNode(nodeId, needsCopy, input.allowNoReplica === true);
-      if (hasEndpoint) await endpoint.routeEndpoint();
+      if (hasEndpoint) await endpoint.routeEndpoint({ without: [nodeId] });
       return engine.withdrawNode(nodeId, needsCopy, input.allowNoReplica === true);
     }),
     undo: {
