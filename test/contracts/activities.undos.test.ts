@@ -154,7 +154,7 @@ describe('an undone add-node of a shard', () => {
 });
 
 it.each(['machine', 'server'] as const)('a switchover leaves out a replica whose %s is lost', async (what) => {
-  const scene = new Scene(store, keys);
+  const scene = new Scene(store, { signer: new AnswerSigner(privateKey), publicKey });
   await promoted(scene);
   scene.world.lost.set(scene.id(3), what);
   expect(await scene.run((a, c, id) => a.repointReplicas(c, id(2), [id(3)]))).toEqual({ leftOutIds: [scene.id(3)], notice: expect.stringContaining(THIRD.name) });
@@ -164,7 +164,7 @@ describe('an operation whose endpoint is lost frees its cluster:', () => {
   const lose = ({ world, clusterId }: Scene): void => void world.machines.delete(endpointMachineId(clusterId));
 
   it('the undo of a failover needs it neither for a lease nor to route to a primary that stays fenced', async () => {
-    const scene = new Scene(store, keys);
+    const scene = new Scene(store, { signer: new AnswerSigner(privateKey), publicKey });
     await scene.serving();
     scene.world.leases = { required: new Set(), grantedMsAgo: 0 };
     await scene.run((a, c) => a.routeEndpoint(c));

@@ -14,7 +14,7 @@ const cluster = existing(...servingCluster());
 const inMaintenance = (subjectId: string): ClusterEvent => ({ type: 'MaintenanceBegan', data: { clusterId: CLUSTER_ID, subjectId, until: after(60_000).toISOString() } });
 
 it('a cluster whose endpoint has missed a routing is degraded', () => {
-  const pending = { ...cluster, endpoint: { isPending: true } } as ExistingCluster;
+  const pending = { ...cluster, nodes: cluster.nodes.map((each) => ({ ...each, address: '127.0.0.1', port: 5432 })), endpoint: { isPending: true } } as unknown as ExistingCluster;
   expect(healthOfCluster(pending, { nodes: seen('healthy', 'healthy', 'healthy') })).toMatchObject({ state: 'degraded', evidence: expect.stringContaining('replace-endpoint orders') });
 });
 
