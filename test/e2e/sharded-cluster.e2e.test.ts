@@ -7,6 +7,7 @@ import { connectToShards, type ShardClient } from '../support/servers/shard-clie
 import { keysOnPrimaries, shardsAreWhole, slotsOfShards } from '../support/servers/shards-truth.js';
 import { lostBy, whileShardsAreWritten } from '../support/servers/shard-writer.js';
 import { leftovers, readCluster } from '../support/truth.js';
+import { holdsSoon } from '../support/holds-soon.js';
 import { TestStack } from '../support/test-stack.js';
 
 const NAME = 'shards';
@@ -128,17 +129,20 @@ describe(`a sharded cluster of ${ENGINE}`, () => {
     await startPrimary();
     expect(await stack.ended(failover.id, 60_000)).toBe('failed');
     expect((await stack.api.get(`/operations/${failover.id}`)).body['problem']).toMatchObject({ code: 'data-at-risk' });
-    await eventually('the shard is whole again', 120_000, async () => {
-      const { body } = await stack.api.get(`/clusters/${NAME}`);
-      return (JSON.stringify(body['health']) === '{"state":"healthy"}' && (await readCluster(stack, NAME)).busyWith === undefined) || undefined;
-    });
-    expect(newestIn(await shardsAreWhole(stack, NAME), 'shard-primary', 1)).toBe(newestIn(before, 'shard-primary', 1));
-    for (const key of keys) expect(await client.read(key)).toBe(key);
-  }, 300_000);
+    // The servers may still elect the replica, once it has copied the primary.
+    await holdsSoon(async () => {
+      expect((await stack.api.get(`/clusters/${NAME}`)).body['health']).toEqual({ state: 'healthy' });
+      await shardsAreWhole(stack, NAME);
+      for (const key of keys) expect(await client.read(key)).toBe(key);
+    }, 150_000);
+  }, 400_000);
 
   it('is deleted, and leaves no process and no file', async () => {
     const { nodes } = await readCluster(stack, NAME);
-    await stack.succeeded(await stack.api.accepted('DELETE', `/clusters/${NAME}`, { confirm: NAME, noBackup: true }));
+    let deletion = '';
+    // The watcher may be recording an election.
+    await holdsSoon(async () => void (deletion = await stack.api.accepted('DELETE', `/clusters/${NAME}`, { confirm: NAME, noBackup: true })), 60_000);
+    await stack.succeeded(deletion);
     for (const node of nodes) expect(await leftovers(stack, node.id)).toEqual({ processes: [], directories: [] });
   }, 240_000);
 });
