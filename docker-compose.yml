@@ -1,5 +1,5 @@
 # Holdfast with PostgreSQL and Temporal. docs/production.md says how to install, back up and upgrade it, and what was tested.
-# It needs Compose 2.24.4 or newer. The files in deploy/ add Docker machines, TLS, KurrentDB, and servers of your own.
+# It needs Compose 2.26 or newer. The files in deploy/ add Docker machines, TLS, KurrentDB, and servers of your own.
 name: holdfast
 
 x-service: &service
