@@ -173,7 +173,7 @@ describe('docker-compose.yml', () => {
     await follow('Upgrading');
     await healthyShop();
     const operation = await api.accepted('POST', '/clusters/shop/nodes', {});
-    const machine = await until('the new machine', async () => {
+    const machine = await until<string>('the new machine', async () => {
       const added = (await api.get('/clusters/shop')).body['nodes']?.[2];
       return added && shell(`docker pause ${containerOf(added)}`);
     });
@@ -217,7 +217,7 @@ describe('docker-compose.yml', () => {
   it('can be combined with the files for KurrentDB and for servers of your own', async () => {
     appendFileSync(join(clone, '.env'), 'HOLDFAST_DATABASE_URL=postgresql://db.example.org/holdfast\nTEMPORAL_ADDRESS=temporal.example.org:7233\n');
     const servicesWith = async (name: string): Promise<Json> =>
-      (JSON.parse(await shell(`docker compose -f docker-compose.yml -f deploy/compose.docker.yml -f deploy/compose.${name}.yml --profile ui config --format json`)) as Json)['services'] as Json;
+      (JSON.parse(await shell(`docker compose -f docker-compose.yml -f deploy/compose.docker.yml -f deploy/compose.${name}.yml --profile ui config --format json`)) as Json)['services'];
     const [withKurrentDb, withOwn] = [await servicesWith('kurrentdb'), await servicesWith('own-servers')];
     const ours = ['setup', 'api', 'worker', 'projector', 'admin'];
     for (const name of ours) {
