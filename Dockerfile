@@ -45,8 +45,8 @@ RUN node scripts/build.mjs domain workflows activities infra api worker projecto
  && mkdir /built && tar -c --mode=a+rX --exclude=./node_modules --exclude=./test --exclude=src . | tar -x -C /built
 
 FROM system
-# A new volume takes its owner from the folder that it is mounted on.
-RUN install -d -o node -g node /var/lib/holdfast /backups && install -d -o node -g node -m 0700 /var/lib/holdfast-private \
+# A new volume takes its owner from the folder that it is mounted on. /backups belongs to root, so that no backup is written into a volume.
+RUN install -d -o node -g node /var/lib/holdfast && install -d /backups && install -d -o node -g node -m 0700 /var/lib/holdfast-private \
  && ln -s deploy/container.sh holdfast && ln -s /opt/holdfast/holdfast /usr/local/bin/holdfast
 COPY --from=runtime-packages /opt/holdfast ./
 COPY --from=tools /opt/holdfast/tools tools

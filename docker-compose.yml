@@ -27,6 +27,8 @@ x-holdfast: &holdfast
     TEMPORAL_NAMESPACE: holdfast
   # Further settings of docs/configuration.md, such as webhooks and mail.
   env_file: [{ path: holdfast.env, required: false }]
+  # Longer than HOLDFAST_SHUTDOWN_GRACE_SECONDS, within which a service exits by itself.
+  stop_grace_period: 1m
   depends_on:
     setup: { condition: service_completed_successfully }
 
@@ -80,8 +82,6 @@ services:
     command: [container, worker]
     volumes: [home:/var/lib/holdfast]
     deploy: { replicas: "${HOLDFAST_WORKERS:-1}" }
-    # Longer than HOLDFAST_SHUTDOWN_GRACE_SECONDS, for which a worker finishes its steps.
-    stop_grace_period: 1m
     healthcheck: *ready
 
   projector:
@@ -104,7 +104,11 @@ services:
     volumes:
       - home:/var/lib/holdfast
       - private:/var/lib/holdfast-private
-      - ${HOLDFAST_BACKUP_FOLDER:-backups}:/backups
+      - ${HOLDFAST_BACKUP_FOLDER:-no-backup-folder}:/backups
+    # Healthy while the supervisor holds its lock.
+    healthcheck:
+      <<: *ready
+      test: [CMD, flock, --nonblock, --conflict-exit-code, "0", /var/lib/holdfast/run/supervisor.lock, "false"]
 
   # Facts, secrets and read models.
   postgresql:
@@ -204,6 +208,7 @@ volumes:
   home:
   # The API's signing key and the first administrator's token.
   private:
-  backups:
+  # Cannot be written: `down --volumes` would delete the backups together with the database.
+  no-backup-folder:
   postgresql:
   temporal-postgresql:

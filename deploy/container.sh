@@ -18,7 +18,7 @@ setup() {
   mkdir -p "$HOLDFAST_HOME/keys" "$HOLDFAST_HOME/run" "$HOLDFAST_HOME/log"
   # By default the id is derived from the home's path, which is the same in every container.
   [ -s "$HOLDFAST_HOME/installation" ] || openssl rand -hex 4 >"$HOLDFAST_HOME/installation"
-  # The shared home has only a link to the API's private key, so workers cannot read it. A recovery leaves the key itself there.
+  # The shared home has only a link to the API's private key, so workers cannot read it directly. A recovery leaves the key itself there.
   if [ ! -L "$signing_key" ]; then
     if [ -f "$signing_key" ]; then cp "$signing_key" "$private_key"; else openssl genpkey -algorithm ed25519 -out "$private_key"; fi
     sync "$private_key"
@@ -52,8 +52,11 @@ case ${2:-} in
     ;;
   # With HOLDFAST_PARTS=none, the supervisor only takes the scheduled backups of the control plane.
   admin) exec flock --no-fork "$HOLDFAST_HOME/run/supervisor.lock" node "$root/services/cli/dist/stack/supervise.js" ;;
-  # Temporal's volume is as new as the home, so no former workflow can be there.
-  recover) unset TEMPORAL_ADDRESS && shift && run cli "$@" ;;
+  # The volume of the bundled Temporal is as new as the home, so no former workflow can be there. compose.own-servers.yml says "no".
+  recover)
+    [ "${NAMESPACE_IS_EMPTY:-yes}" != yes ] || unset TEMPORAL_ADDRESS
+    shift && run cli "$@"
+    ;;
   ready) exec curl --silent --show-error --fail-with-body --noproxy '*' "$(cat "$ready_url_file")" ;;
   *)
     echo 'Usage: holdfast container setup|api|worker|projector|gateway|admin|recover|ready' >&2

@@ -4,7 +4,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it } from '@jest/globals';
 import { stackPlaces } from '../../services/cli/src/stack/stack-places.js';
-import { checkInstallation } from '../../services/cli/src/system/doctor.js';
+import { checkInstallation, forCompose } from '../../services/cli/src/system/doctor.js';
 import { REPOSITORY_ROOT } from '../support/repository-root.js';
 
 /** Needs root, for a disk of its own. */
@@ -28,4 +28,12 @@ describe('the doctor', () => {
     expect(disks).toHaveLength(2);
     expect(disks).toContainEqual(expect.objectContaining({ verdict: 'bad', found: `0.0 GiB free for ${small}/local`, advice: expect.stringContaining('HOLDFAST_MACHINES') }));
   }, 60_000);
+
+  it.each([
+    ['After a change: ./holdfast down, then ./holdfast up. See docs/temporal.md', 'After a change: docker compose up --detach. See docs/temporal.md'],
+    ['See: ./holdfast logs supervisor', 'See: docker compose logs admin'],
+    ['./holdfast projections rebuild, then ./holdfast logs projector', 'docker compose exec admin holdfast projections rebuild, then docker compose logs projector'],
+  ])('gives advice that works with Compose: %s', (advice, expected) => {
+    expect(forCompose({ what: 'part', verdict: 'bad', found: 'a problem', advice }).advice).toBe(expected);
+  });
 });

@@ -64,6 +64,14 @@ class Refused extends NodeReadings {
 
 const credentials = credentialsOf();
 
+it('knows whether any worker is alive, also without clusters', async () => {
+  const readings = new NodeReadings(store.pool);
+  expect(await readings.hasWatcher()).toBe(false);
+  await readings.lease('killed', []);
+  expect(await readings.hasWatcher()).toBe(true);
+  await eventually('its lease expires', SEEN_MS, async () => ((await readings.hasWatcher()) ? undefined : true));
+}, SEEN_MS);
+
 describe('workers that watch', () => {
   it('share the clusters, and each is watched by one of them', async () => {
     const scenes = await Promise.all(['a', 'b', 'c', 'd'].map(newScene));

@@ -45,7 +45,8 @@ const switchTo = async (target: string): Promise<void> => {
 /** The rows of all read models once they have seen every fact, without positions. */
 const readModels = (): Promise<string[][]> =>
   eventually('the read models are current', PATIENCE_MS, async () => {
-    if (!(await fetch(`${stack.api.url}/readyz`)).ok) return undefined;
+    const { parts } = (await (await fetch(`${stack.api.url}/readyz`)).json()) as { parts: { name: string; ok: boolean }[] };
+    if (!parts.some(({ name, ok }) => name === 'read-models' && ok)) return undefined;
     const tables = await Promise.all(READ_MODEL_NAMES.map((name) => stack.store.pool.query<{ row: string }>(`select to_jsonb(whole)::text as row from read_models.${name} whole order by whole`)));
     return tables.map(({ rows }) => rows.map(({ row }) => row.replaceAll(/\b[0-9a-f]{16}-[0-9a-f]{16}\b/g, '')));
   });

@@ -194,6 +194,7 @@ describe('docker-compose.yml', () => {
   }, TEST_MS);
 
   it('takes scheduled backups, and is recovered from one after all its volumes are lost', async () => {
+    await shell('docker compose exec admin test ! -w /backups');
     await follow('Backing up the control plane');
     await shell(`rm ${folder}/backups/*.tar.age; docker compose restart admin`);
     await until('a scheduled backup', () => shell(`ls ${folder}/backups/*.tar.age`));

@@ -75,6 +75,11 @@ export class NodeReadings {
     return new Set(held);
   }
 
+  /** Reports whether any worker has renewed its leases within LEASE_MS. */
+  async hasWatcher(): Promise<boolean> {
+    return (await this.pool.query('select from node_health.watchers where until > now()')).rows.length > 0;
+  }
+
   /** Releases all leases at worker shutdown. */
   async release(worker: string): Promise<void> {
     await this.pool.query('delete from node_health.watchers where worker = $1 or until < now()', [worker]);

@@ -19,7 +19,7 @@ interface SecretRow {
   next_ciphertext: Buffer | null;
 }
 
-/** Secrets in the event store's database, sealed with a key that is not in it. */
+/** Secrets in Holdfast's database, sealed with a key that is not in it. */
 export class PostgresSecrets implements Secrets {
   constructor(
     private readonly pool: Pool,

@@ -15,6 +15,8 @@ export interface CommandOptions {
   readonly timeoutMs: number;
   readonly env?: Readonly<Record<string, string>>;
   readonly cwd?: string;
+  /** Only root can name another user. */
+  readonly runAs?: { readonly uid: number; readonly gid: number } | undefined;
 }
 
 export interface Output {
@@ -32,6 +34,7 @@ export const runProgram = (argv: readonly [string, ...string[]], options: Comman
   new Promise((resolve) => {
     const [program, ...rest] = argv;
     const child = spawn(program, rest, {
+      ...options.runAs,
       cwd: options.cwd,
       env: { ...process.env, ...options.env },
       stdio: ['ignore', 'pipe', 'pipe'],

@@ -26,7 +26,7 @@ interface Watch {
 }
 
 /**
- * Watches the nodes of clusters: see ClusterWatch. Workers share the clusters by leases in the event store's database; those of a worker that
+ * Watches the nodes of clusters: see ClusterWatch. Workers share the clusters by leases in Holdfast's database; those of a worker that
  * dies are watched by the others within LEASE_MS and a second. Needs no Temporal.
  */
 export class Watcher {

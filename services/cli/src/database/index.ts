@@ -8,6 +8,8 @@ import { readCredentials, whoseOptions, type Credentials, type Whose } from '../
 import type { CliContext } from '../context.js';
 import { CliFailure, EXIT, type ExitCode } from '../problem.js';
 import { addLeaf, type Leaf, type Running } from '../leaf.js';
+import { refuseToolsAsRoot } from '../stack/service.js';
+import { stackPlaces } from '../stack/stack-places.js';
 
 type Purpose = 'session' | 'dump';
 
@@ -53,6 +55,7 @@ const locate = async ({ engine, version }: Credentials, { programs }: Client, pu
     const own = findProgram(program, context.env);
     if (own !== undefined && (family === 'redis' || (await fits(own, engine, version, purpose)))) return own;
   }
+  refuseToolsAsRoot(stackPlaces(context.env, context.repository));
   const { tools } = context.configuration();
   const folders = [
     () => (family === 'postgresql' ? findSoftware('postgresql', purpose === 'session' ? 'any' : version, tools, context.say) : findSoftware(engine, version, tools, context.say)),

@@ -29,6 +29,22 @@ export class ServiceFailure extends Error {
 export const isService = ({ home, env }: StackPlaces): boolean =>
   env['HOLDFAST_SERVICE'] === undefined && existsSync(UNIT_FILE) && readFileSync(UNIT_FILE, 'utf8').split('\n').includes(homeLine(home));
 
+/** Under root, returns the service's user if the installed programs are in the service's home. That user can replace them, so root must not run them. */
+export const ownerOfTools = (places: StackPlaces): RunAs | undefined => {
+  const { home, tools } = places;
+  if (process.getuid?.() !== 0 || !tools.startsWith(`${home}/`) || !existsSync(home) || !isService(places)) return undefined;
+  const { uid, gid } = statSync(home);
+  return uid === 0 ? undefined : { uid, gid };
+};
+
+/** Called before an installed program is run with the caller's rights. Throws ServiceFailure. */
+export const refuseToolsAsRoot = (places: StackPlaces): void => {
+  const owner = ownerOfTools(places);
+  if (owner === undefined) return;
+  const user = textOf('id', '-nu', String(owner.uid));
+  throw new ServiceFailure(`The user ${user} can replace the programs in ${places.tools}, so root does not run them. Repeat the command as that user: runuser -u ${user} -- ./holdfast …`);
+};
+
 /** Resolves when all parts are ready. */
 export const startService = (): Promise<void> => systemctl(['start', SERVICE], START_MS);
 
@@ -78,7 +94,7 @@ export const installService = async (places: StackPlaces, user: string, { docker
   const { home, tools } = places;
   const ids = user === 'root' ? { uid: 0, gid: 0 } : (unprivilegedUser(user) ?? { uid: 0, gid: 0 });
   // More programs are installed there when a cluster needs them.
-  if (tools.startsWith(`${home}/`) && existsSync(tools)) giveFolder(tools, ids);
+  if (tools.startsWith(`${home}/`) && existsSync(tools) && ownerOfTools(places)?.uid !== ids.uid) giveFolder(tools, ids);
   giveHome(home, ids);
   mkdirSync(ENVIRONMENT_FOLDER, { recursive: true });
   // The file may contain the password of an event store; systemd reads it as root.

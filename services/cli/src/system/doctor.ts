@@ -1,6 +1,8 @@
 import { accessSync, constants, existsSync, statfsSync, statSync } from 'node:fs';
 import { freemem } from 'node:os';
 import { dirname, join } from 'node:path';
+import { setTimeout as delay } from 'node:timers/promises';
+import { messageOf } from '@holdfast/domain';
 import { firstClosedFolder, readConfiguration, refuseWhileRecovering } from '@holdfast/infra/configuration';
 import { locateHaproxy, locatePostgres, locateTemporal, runProgram } from '@holdfast/infra/toolchain';
 import { HoldfastApi } from '../client/holdfast-api.js';
@@ -11,8 +13,8 @@ import { findOrphanMachines, machineFolders, type OrphanMachine } from '../stack
 import type { PartName, PartStatus } from '../stack/part.js';
 import { findTemporalProblem, readiness, runsHere } from '../stack/parts.js';
 import { describeHolder, findPortHolder } from '../stack/processes.js';
-import { SERVICE } from '../stack/service.js';
-import type { StackPlaces } from '../stack/stack-places.js';
+import { ownerOfTools, SERVICE } from '../stack/service.js';
+import { withStorage, type StackPlaces } from '../stack/stack-places.js';
 import { Stack, withoutPassword } from '../stack/stack.js';
 import { findSupervisors } from '../stack/supervisor.js';
 import { scheduleStatus } from './own-backup.js';
@@ -26,7 +28,9 @@ export const doctorCommand: Leaf<object> = {
     refuseWhileRecovering(stack.places.home);
     const groups = await Promise.all([checkParts(context, stack), checkSupervision(stack), checkReadiness(stack), checkOperations(context), checkInstallation(stack.places)]);
     // Most urgent findings first.
-    const findings = [...groups.flat(), checkOwnBackup(stack.places)].toSorted((one, other) => URGENCY.indexOf(one.verdict) - URGENCY.indexOf(other.verdict));
+    const findings = [...groups.flat(), checkOwnBackup(stack.places)]
+      .map((finding) => (isInContainer(stack.places) ? forCompose(finding) : finding))
+      .toSorted((one, other) => URGENCY.indexOf(one.verdict) - URGENCY.indexOf(other.verdict));
     const isHealthy = findings.every((finding) => finding.verdict !== 'bad');
     context.rows<Finding>(
       findings,
@@ -45,11 +49,25 @@ export const doctorCommand: Leaf<object> = {
 const URGENCY: readonly Finding['verdict'][] = ['bad', 'note', 'good'];
 const COLOURS = { good: 'green', note: 'yellow', bad: 'red' } as const;
 
+/** In Holdfast's image no part is run by `up`: each has its own container. */
+const isInContainer = ({ configuration }: StackPlaces): boolean => configuration.parts.length === 0;
+
+/** Replaces the commands in the advice with those of docs/production.md. */
+export const forCompose = (finding: Finding): Finding => {
+  const advice = finding.advice
+    ?.replaceAll(/(?:\.\/holdfast down, then )?\.\/holdfast up\b/g, 'docker compose up --detach')
+    .replaceAll('./holdfast logs supervisor', 'docker compose logs admin')
+    .replaceAll('./holdfast logs', 'docker compose logs')
+    .replaceAll('./holdfast ', 'docker compose exec admin holdfast ');
+  return advice === undefined ? finding : { ...finding, advice };
+};
+
 /** Whether parts that die are started again, also after a reboot. */
 const checkSupervision = async ({ places, isService }: Stack): Promise<readonly Finding[]> => {
   const what = 'supervisor';
   const [supervisor] = findSupervisors(places);
   if (supervisor === undefined) return [bad(what, 'does not run: parts that die stay down', 'Run: ./holdfast up')];
+  if (isInContainer(places)) return [good(what, `takes the scheduled backups, as pid ${supervisor.pid}`)];
   const found = `starts parts again that die, as pid ${supervisor.pid}`;
   return [isService ? good(what, `${found}; ${SERVICE} starts it at boot`) : good(what, `${found}; not at boot, unless you run: sudo ./holdfast service install`)];
 };
@@ -114,10 +132,10 @@ const PROBE_MS = 20_000;
 /** Programs, folders, disk and memory of this machine. */
 export const checkInstallation = async (places: StackPlaces): Promise<readonly Finding[]> => [
   good('platform', `${process.platform} ${process.arch}, Node ${process.version}, ${process.getuid?.() === 0 ? 'root' : 'not root'}`),
-  await checkProgram('Python 3', 'python3', ['--version'], 'Run: apt-get install python3 python3-pip'),
-  ...(places.elsewhere.temporal ? [] : [await checkProgram('Temporal', locateTemporal(places.tools, places.env), ['--version'], 'Run: ./holdfast up')]),
-  await checkProgram('PostgreSQL', within(locatePostgres(places.tools), 'postgres'), ['--version'], 'Run: ./holdfast up'),
-  await checkProgram('HAProxy', locateHaproxy(places.tools), ['-v'], 'Run: ./holdfast up'),
+  await checkProgram(places, 'Python 3', 'python3', ['--version'], 'Run: apt-get install python3 python3-pip'),
+  ...(places.elsewhere.temporal ? [] : [await checkProgram(places, 'Temporal', locateTemporal(places.tools, places.env), ['--version'], 'Run: ./holdfast up')]),
+  await checkProgram(places, 'PostgreSQL', within(locatePostgres(places.tools), 'postgres'), ['--version'], 'Run: ./holdfast up'),
+  await checkProgram(places, 'HAProxy', locateHaproxy(places.tools), ['-v'], 'Run: ./holdfast up'),
   checkHome(places),
   checkEntrance(places),
   ...checkDisks([places.home, ...(await machineFolders(places))]),
@@ -126,9 +144,9 @@ export const checkInstallation = async (places: StackPlaces): Promise<readonly F
 
 const within = (folder: string | undefined, program: string): string | undefined => (folder === undefined ? undefined : join(folder, program));
 
-const checkProgram = async (what: string, program: string | undefined, args: readonly string[], advice: string): Promise<Finding> => {
+const checkProgram = async (places: StackPlaces, what: string, program: string | undefined, args: readonly string[], advice: string): Promise<Finding> => {
   if (program === undefined) return bad(what, 'not installed', advice);
-  const { exitCode, text } = await runProgram([program, ...args], { timeoutMs: PROBE_MS });
+  const { exitCode, text } = await runProgram([program, ...args], { timeoutMs: PROBE_MS, runAs: ownerOfTools(places) });
   const line = text.trim().split('\n')[0] ?? '';
   return exitCode === 0 ? good(what, `${line} (${program})`) : bad(what, `${program} does not run: ${line}`, advice);
 };
@@ -175,7 +193,27 @@ const gib = (bytes: number): string => (bytes / GIB).toFixed(1);
 const checkParts = async (context: CliContext, stack: Stack): Promise<readonly Finding[]> => {
   const { places } = stack;
   const parts = await stack.status();
-  return [...parts.map(checkPart), ...checkPorts(places, parts), await checkToken(context, places, parts), ...(await checkClusters(context, parts)), ...(await checkReaders(places, parts)), ...(await checkOrphans(places, parts))];
+  const states = await Promise.all(parts.map(async (part) => (part.name === 'worker' && part.state === 'elsewhere' ? checkOtherWorkers(places) : checkPart(part))));
+  return [...states, ...checkPorts(places, parts), await checkToken(context, places, parts), ...(await checkClusters(context, parts)), ...(await checkReaders(places, parts)), ...(await checkOrphans(places, parts))];
+};
+
+/** A worker that has just started, or is short of processor time, needs a moment to report. */
+const WATCHER_WAIT_MS = 10_000;
+const WATCHER_POLL_MS = 250;
+
+/** Workers on other computers, or in other containers, are seen only by their leases in the database. */
+const checkOtherWorkers = async (places: StackPlaces): Promise<Finding> => {
+  const { NodeReadings } = await import('@holdfast/infra/read-models');
+  try {
+    return await withStorage(places, async ({ pool }) => {
+      for (const end = performance.now() + WATCHER_WAIT_MS; performance.now() < end; await delay(WATCHER_POLL_MS)) {
+        if (await new NodeReadings(pool).hasWatcher()) return good('worker', 'runs elsewhere');
+      }
+      return bad('worker', 'none runs: no cluster is watched or failed over', "On a worker's computer, see: ./holdfast logs worker");
+    });
+  } catch (problem) {
+    return bad('worker', `not checked: ${messageOf(problem)}`, 'Check HOLDFAST_DATABASE_URL, and that the database runs.');
+  }
 };
 
 const checkPart = ({ name, state, pid, address, restarts }: PartStatus): Finding => {

@@ -71,7 +71,7 @@ const readUrl = async (context: CliContext, file: string): Promise<string> => {
 
 /** The switch would be safe, but the supervisor would start them again and again with their old settings. */
 const refuseRunningServices = async (stack: Stack): Promise<void> => {
-  const running = (await stack.status()).filter(({ name, state }) => ['api', 'worker', 'projector'].includes(name) && state !== 'stopped');
+  const running = (await stack.status()).filter(({ name, state }) => ['api', 'worker', 'projector'].includes(name) && state !== 'stopped' && state !== 'elsewhere');
   if (running.length > 0) throw refused('services-running', `Stop Holdfast before the switch (${running.map(({ name }) => name).join(', ')} still run): ./holdfast down`);
 };
 
@@ -106,7 +106,7 @@ const nextSteps = ({ switched }: CopyReport, target: string, { env, configuratio
   const steps = [
     ...(switched ? [] : ['Stop Holdfast on every host: ./holdfast down. Clusters go on serving.', 'Repeat this command with --switch, which copies the newest facts.']),
     [
-      'Set on every host, for the services and for the command line:',
+      'Set on every host, for the command line and for the services (with systemd in /etc/holdfast/environment; for Compose see docs/event-stores.md):',
       target === configuration.databaseUrl ? 'HOLDFAST_EVENT_STORE_URL unset' : `HOLDFAST_EVENT_STORE_URL='${withoutPassword(target)}'`,
       // Secrets, tokens and checkpoints stay where they are.
       `HOLDFAST_DATABASE_URL=${database === undefined ? 'embedded' : `'${withoutPassword(database)}'`}`,

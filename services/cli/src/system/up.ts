@@ -11,7 +11,7 @@ import { addLeaf, type Leaf, type Running } from '../leaf.js';
 import { CliFailure, EXIT } from '../problem.js';
 import { startMachines } from '../stack/machines.js';
 import { runsHere } from '../stack/parts.js';
-import { checkService, installService, SERVICE, uninstallService } from '../stack/service.js';
+import { checkService, installService, ownerOfTools, SERVICE, uninstallService } from '../stack/service.js';
 import { stackPlaces, type StackPlaces } from '../stack/stack-places.js';
 import { Stack } from '../stack/stack.js';
 
@@ -81,11 +81,14 @@ export const installCommand: Leaf<{ token?: boolean }> = {
   options: [new Option('--token', "also make the first administrator's token; the event store must answer")],
   run: async (context, _args, { token }) => {
     const places = stackPlaces(context.env, context.repository);
-    await installTools(context, places.tools);
-    await ensureNewestPostgresql(places.tools, context.say);
+    const isLeftToService = ownerOfTools(places) !== undefined;
+    if (!isLeftToService) {
+      await installTools(context, places.tools);
+      await ensureNewestPostgresql(places.tools, context.say);
+    }
     if (token === true) await ensureAdminToken(places);
     context.document({ tools: places.tools });
-    context.print(`Everything is installed: ${places.tools}\n`);
+    context.print(isLeftToService ? `Holdfast is built. ${SERVICE} installs missing programs when it starts.\n` : `Everything is installed: ${places.tools}\n`);
   },
 };
 
@@ -119,7 +122,7 @@ const installServiceCommand: Leaf<{ user?: string; docker?: boolean }> = {
     const { places } = stack;
     refuseWhileRecovering(places.home);
     const runsAs = checkService(places, { ...(user === undefined ? {} : { user }), docker });
-    await installTools(context, places.tools);
+    if (ownerOfTools(places) === undefined) await installTools(context, places.tools);
     await stack.stop();
     await installService(places, runsAs, { docker });
     if (runsHere('api', places)) await ensureAdminToken(places);
