@@ -3,8 +3,7 @@ import { chmodSync, closeSync, constants, existsSync, fchownSync, lchownSync, ls
 import { join } from 'node:path';
 import { firstClosedFolder } from '@holdfast/infra/configuration';
 import { runProgram, SYSTEM_USER, unprivilegedUser, type RunAs } from '@holdfast/infra/toolchain';
-import type { StackPlaces } from './stack-places.js';
-import { supervisorCommand } from './supervisor.js';
+import { supervisorCommand, type StackPlaces } from './stack-places.js';
 
 /*
  * The parts as a systemd service. systemd starts the supervisor (supervisor.ts) at boot, and `up` and `down` within it, so parts are

@@ -59,6 +59,18 @@ export const withStorage = async <T>({ env, repository }: StackPlaces, work: (st
 /** Exists while the control plane's own backup is scheduled. */
 export const scheduleFile = ({ home }: StackPlaces): string => join(home, 'backup-schedule.json');
 
+/** The program that runs the supervisor. */
+export const supervisorProgram = ({ repository }: StackPlaces): string => join(repository, 'services', 'cli', 'dist', 'stack', 'supervise.js');
+
+/** `flock` waits for the lock and then becomes the supervisor, which keeps it. */
+export const supervisorCommand = (places: StackPlaces): readonly [string, ...string[]] => [
+  'flock',
+  '--no-fork',
+  join(places.home, 'run', 'supervisor.lock'),
+  process.execPath,
+  supervisorProgram(places),
+];
+
 /** An environment for a stack of its own, beside any other on this machine. */
 export const isolatedEnvironment = (home: string, ports: StackPorts, base: NodeJS.ProcessEnv = process.env): NodeJS.ProcessEnv => ({
   ...Object.fromEntries(Object.entries(base).filter(([name]) => !name.startsWith('HOLDFAST_') && !name.startsWith('TEMPORAL_'))),

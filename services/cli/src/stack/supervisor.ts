@@ -4,7 +4,7 @@ import { join } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
 import { boundLog, isGone, lastErrorIn, openLog, PART_NAMES, PartNotReady, type PartName } from './part.js';
 import { findProcesses, PartRecord, signalProcess, type ProcessIdentity } from './processes.js';
-import { scheduleFile, type StackPlaces } from './stack-places.js';
+import { scheduleFile, supervisorCommand, supervisorProgram, type StackPlaces } from './stack-places.js';
 
 /*
  * One supervisor per home restarts crashed parts. Parts are independent processes and survive a crash of the supervisor. A second
@@ -20,20 +20,8 @@ const STANDBY_EVERY_MS = 1_000;
 const SCHEDULE_EVERY_MS = 2_000;
 const END_MS = 5_000;
 
-/** The program that `supervise` runs in. */
-const programOf = ({ repository }: StackPlaces): string => join(repository, 'services', 'cli', 'dist', 'stack', 'supervise.js');
-
-/** `flock` waits for the lock and then becomes the supervisor, which keeps it. */
-export const supervisorCommand = (places: StackPlaces): readonly [string, ...string[]] => [
-  'flock',
-  '--no-fork',
-  join(places.home, 'run', 'supervisor.lock'),
-  process.execPath,
-  programOf(places),
-];
-
 /** Returns the active and the standby supervisor. */
-export const findSupervisors = (places: StackPlaces): readonly ProcessIdentity[] => findProcesses(places.home, (argv) => argv.at(-1) === programOf(places));
+export const findSupervisors = (places: StackPlaces): readonly ProcessIdentity[] => findProcesses(places.home, (argv) => argv.at(-1) === supervisorProgram(places));
 
 /** Starts a supervisor unless there is one. It outlives this process. */
 export const ensureSupervisor = (places: StackPlaces): void => {
