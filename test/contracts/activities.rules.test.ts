@@ -33,7 +33,7 @@ describe('passwords of a cluster', () => {
     const stop: Call = (a, c, id) => a.stopNode(c, id(3));
     const failure = await scene.failureOf(stop);
     expect([failure.type, failure.nonRetryable]).toEqual(['password-missing', false]);
-    expect(failure.message).toContain(`its secret ${reference} is not in the event store's database`);
+    expect(failure.message).toContain(`its secret ${reference} is not in Holdfast's database`);
     expect(scene.world.passwords.has(reference)).toBe(false);
     expect(scene.world.calls).toEqual([]);
     scene.world.passwords.set(reference, password);

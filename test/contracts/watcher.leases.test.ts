@@ -50,7 +50,7 @@ const newScene = async (suffix: string): Promise<WatchedScene> => {
   return scene;
 };
 
-/** A worker that loses the event store's database: it can neither renew its leases nor give them back. */
+/** A worker that loses Holdfast's database: it can neither renew its leases nor give them back. */
 class CutOff extends NodeReadings {
   isCut = false;
   override lease = (worker: string, clusterIds: readonly string[]): Promise<ReadonlySet<string>> => (this.isCut ? Promise.reject(new Error('cut off')) : super.lease(worker, clusterIds));

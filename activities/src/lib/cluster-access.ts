@@ -207,7 +207,7 @@ export const acceptedLogins = async (secrets: Secrets, login: ClientLogin, whenM
 const secretMissing = (cluster: Cluster, reference: string): ConditionNotMet =>
   new ConditionNotMet(
     'password-missing',
-    `Cluster ${cluster.status === 'absent' ? '' : cluster.name} runs, but its secret ${reference} is not in the event store's database, as after a restore without the schema "secrets". ` +
+    `Cluster ${cluster.status === 'absent' ? '' : cluster.name} runs, but its secret ${reference} is not in Holdfast's database, as after a restore without the schema "secrets". ` +
       'Restore that schema from the newest backup; no new one was created, since the servers would refuse it.',
     undefined,
     false,
