@@ -15,6 +15,7 @@ import { eventually } from '../support/api-client.js';
 import { startEventStoreServer, type EventStoreServer } from '../support/event-store-server.js';
 import { KurrentDbCluster } from '../support/kurrentdb-server.js';
 import { REPOSITORY_ROOT } from '../support/repository-root.js';
+import { startRelay } from '../support/tcp-relay.js';
 import { fact } from './event-store.contract.js';
 
 const WAIT_MS = 40_000;
@@ -145,6 +146,35 @@ describe('a switch', () => {
     await expect(forgotten.store.readStream('s-4')).rejects.toThrow('does not belong');
     const second = open(cluster.url);
     expect((await second.store.readStream('s-4')).map(({ id }) => id)).toEqual(expect.arrayContaining(acknowledged));
+  });
+
+  it('whose command is cut off frees the source, and is not made', async () => {
+    const [otherUrl, relay] = [await emptyDatabase('other'), await startRelay(Number(new URL(database.url).port))];
+    let passes = 0;
+    // The second pass runs under the lock. Only the session that holds it needs the relay then.
+    const progress = (): void => void ((passes += 1) === 2 && relay.fallSilent());
+    const copy = open(database.url, Object.assign(new URL(database.url), { port: relay.port }).href).copyTo(otherUrl, { ...SWITCH, progress }).catch(String);
+    try {
+      await eventually('it is cut off', WAIT_MS, async () => passes === 2 || undefined);
+      const after = fact('After');
+      await expect(first.store.append('s-3', 'any', [after])).rejects.toThrow('being moved');
+      await eventually('the source takes facts', WAIT_MS / 2, () => first.store.append('s-3', 'any', [after]));
+    } finally {
+      await relay.close();
+    }
+    expect(await copy).toContain('Repeat the command');
+    expect(await first.copyTo(otherUrl, SWITCH)).toMatchObject({ verified: 7, switched: true });
+  });
+
+  it('keeps its session in use while the target is slow', async () => {
+    cluster.duringNextAppend = () => undefined;
+    const copy = first.copyTo(cluster.url, SWITCH);
+    await eventually('the target hangs', WAIT_MS, async () => cluster.duringNextAppend === undefined || undefined);
+    const since = await first.store.now();
+    const used = "select from pg_stat_activity join pg_locks using (pid) where locktype = 'advisory' and query = 'select 1' and query_start > $1";
+    await eventually('the session is used', WAIT_MS, async () => (await first.pool.query(used, [since])).rows[0]);
+    cluster.leader?.cutConnections();
+    expect(await copy).toMatchObject({ switched: true });
   });
 
   it('to another PostgreSQL does not let that one be taken for the database', async () => {

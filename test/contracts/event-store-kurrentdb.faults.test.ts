@@ -3,10 +3,11 @@ import { randomUUID } from 'node:crypto';
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, it } from '@jest/globals';
+import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, it, jest } from '@jest/globals';
 import { EventStoreUnavailable, POSITION_START, PositionLost, type EventStore } from '@holdfast/domain';
 import { X509Issuer } from '@holdfast/infra/certificates';
 import { ConfigurationError } from '@holdfast/infra/configuration';
+import { within } from '@holdfast/infra/networks';
 import { openStorage, type Storage } from '@holdfast/infra/storage';
 import { eventually } from '../support/api-client.js';
 import { startEventStoreServer, type EventStoreServer } from '../support/event-store-server.js';
@@ -43,6 +44,7 @@ beforeEach(async () => {
   ({ store } = storage);
 });
 afterEach(async () => {
+  jest.restoreAllMocks();
   await Promise.all(opened.splice(0).map((storage) => storage.close()));
   await cluster.stop();
 });
@@ -151,6 +153,36 @@ describe('the index', () => {
     expect(await store.append(STREAM, 'any', facts)).toEqual({ ...first, deduplicated: true });
     expect([await typesIn(), await store.listStreams('')]).toEqual([['A', 'B'], [STREAM]]);
   });
+
+  it('gets past events of others that do not arrive within one time limit', async () => {
+    await store.append(STREAM, 'no-stream', [fact('A')]);
+    for (let count = 0; count < 150; count += 1) cluster.log.note('other', 'Large', '{}');
+    cluster.log.note(`holdfast.${STREAM}`, 'B', '{}');
+    leader().eventMs = 20;
+    const { store: hasty } = open(cluster.url, 2_500);
+    expect(await hasty.head()).toBe(await store.head());
+    await store.append(STREAM, 1, [fact('C')]);
+  });
+
+  it('gives up a query whose server is silent, also without queryTimeoutMs, and goes on with another connection', async () => {
+    const worker = openStorage({ eventStoreUrl: cluster.url, databaseUrl: `${database.url}?application_name=silent` });
+    opened.push(worker);
+    await worker.store.append(STREAM, 'no-stream', [fact('A')]);
+    const { rows } = await open(cluster.url).pool.query("select pid from pg_stat_activity where application_name = 'silent'");
+    expect(rows).toHaveLength(1);
+    // The limit is more than half a minute, which the test does not wait for.
+    const realTimeout = setTimeout;
+    jest.spyOn(globalThis, 'setTimeout').mockImplementation(((run: () => void, ms = 0) => realTimeout(run, ms > WAIT_MS ? 2_000 : ms)));
+    process.kill(rows[0].pid, 'SIGSTOP');
+    try {
+      const hung = failureOf(worker.store.head());
+      expect(await within(WAIT_MS / 2, hung)).toBeInstanceOf(EventStoreUnavailable);
+      jest.restoreAllMocks();
+      await within(WAIT_MS / 2, worker.store.append(STREAM, 0, [fact('B')]));
+    } finally {
+      process.kill(rows[0].pid, 'SIGCONT');
+    }
+  });
 });
 
 it('an append that is too large is refused with the name of the setting', async () => {
@@ -191,4 +223,10 @@ it.each(['host:port', 'host?tls=maybe', 'host?nodePreference=follower', 'host?st
   const opening = (): Storage => open(`esdb://admin:hunter2@${rest}`);
   expect(opening).toThrow(ConfigurationError);
   expect(opening).not.toThrow('hunter2');
+});
+
+it('a value in the URL cannot add an option, for which the client would print the password', () => {
+  const warn = jest.spyOn(console, 'warn').mockReturnValue();
+  open('esdb://admin:hunter2@host?connectionName=a%26b=c');
+  expect(warn).not.toHaveBeenCalled();
 });

@@ -3,6 +3,7 @@
 import { randomUUID } from 'node:crypto';
 import { once } from 'node:events';
 import { createServer, type AddressInfo, type Server as Listener, type Socket } from 'node:net';
+import { setTimeout as delay } from 'node:timers/promises';
 import gossipService from '@eventstore/db-client/generated/gossip_grpc_pb.js';
 import gossip from '@eventstore/db-client/generated/gossip_pb.js';
 import shared from '@eventstore/db-client/generated/shared_pb.js';
@@ -85,6 +86,8 @@ export class KurrentDbNode {
   believesItLeads = false;
   /** Its process is stopped: it accepts connections and answers nothing. */
   hangs = false;
+  /** How long each event of a read takes to send, as large ones do. */
+  eventMs = 0;
   subscriptions = 0;
   private port = 0;
   private running: { listener: Listener; server: Server } | undefined;
@@ -188,7 +191,11 @@ export class KurrentDbNode {
     }
     if (events === undefined) throw new Refusal(status.UNKNOWN, 'Unexpected ReadAllResult: InvalidPosition');
     // With a filter, the count is of the events that match.
-    for (const event of events.filter((each) => isHere(each) && matches(options.getFilter(), each)).slice(0, Number(options.getCount()))) call.write(eventResponse(event));
+    for (const event of events.filter((each) => isHere(each) && matches(options.getFilter(), each)).slice(0, Number(options.getCount()))) {
+      if (this.eventMs > 0) await delay(this.eventMs);
+      if (call.cancelled) return;
+      call.write(eventResponse(event));
+    }
     call.end();
   }
 

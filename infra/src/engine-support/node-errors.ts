@@ -26,7 +26,7 @@ export class NodeNotAnswering extends EngineNodeError {
     readonly code: string,
   ) {
     // The system's messages repeat the address.
-    super(nodeName, `it does not answer on ${address}: ${why.replace(` ${address}`, '')}.`);
+    super(nodeName, `it does not answer on ${address}: ${why.replace(` ${address}`, '').replace(/\.$/, '')}.`);
   }
 }
 

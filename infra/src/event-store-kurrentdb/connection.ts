@@ -5,6 +5,7 @@ import {
 } from '@eventstore/db-client';
 import { EventStoreUnavailable, messageOf } from '@holdfast/domain';
 import { ConfigurationError } from '../configuration/index.js';
+import { NoAnswer, within } from '../networks/index.js';
 
 const RETRY_DELAY_MS = 100;
 const KEEP_ALIVE_TIMEOUT_MS = 10_000;
@@ -15,6 +16,7 @@ const EXAMPLE = 'esdb://user:password@host:2113?tlsCAFile=ca.crt';
 
 /** An event as the server returns it. */
 export type StoredEvent = AllStreamRecordedEvent;
+type BeginRead = (client: EventStoreDBClient, options: { requiresLeader: true }) => StreamingRead<ResolvedEvent>;
 
 /**
  * Calls to the leader of a KurrentDB cluster. Reads go there too, because a follower may lack a fact whose append was acknowledged.
@@ -40,7 +42,7 @@ export class Connection {
     if (unknown !== undefined) throw new ConfigurationError(`The URL of KurrentDB has the option ${unknown}. Holdfast knows ${OPTIONS.join(', ')}.`);
     const { streamPrefix = 'holdfast', ...options } = Object.fromEntries([['maxDiscoverAttempts', '1'], ['gossipTimeout', '1'], ...given]) as Record<string, string>;
     if (!/^\w{1,64}$/.test(streamPrefix)) throw new ConfigurationError('streamPrefix in the URL of KurrentDB must be 1 to 64 letters, digits or underscores.');
-    const rest = Object.entries(options).map((option) => option.join('=')).join('&');
+    const rest = Object.entries(options).map(([name, value]) => `${name}=${encodeURIComponent(value)}`).join('&');
     this.streamPrefix = streamPrefix;
     this.seeds = hosts.split(',');
     this.urlOf = (host) => `${host === undefined ? scheme : 'esdb'}://${login}${host ?? hosts}?${rest}`;
@@ -56,10 +58,12 @@ export class Connection {
     for (let attempt = 1; ; attempt += 1) {
       const { client } = this;
       const deadline = Math.max(1, Math.round(this.timeoutMs - (performance.now() - start)));
+      const late = new AbortController();
       try {
         if (this.isClosed) throw new Error('The connection to KurrentDB was closed.');
-        return await within(deadline, (late) => work(client, { requiresLeader: true, deadline }, late));
+        return await within(deadline, work(client, { requiresLeader: true, deadline }, late.signal));
       } catch (error) {
+        if (error instanceof NoAnswer) late.abort();
         if (error instanceof AccessDeniedError) throw this.unavailable(`refuses the user (${error.message}). Check the user and password in its URL, and that the user may read $all.`);
         if (!isTransient(error)) throw error;
         this.reconnect(client, error, attempt);
@@ -72,18 +76,29 @@ export class Connection {
   }
 
   /** Returns the events of a read; none if the stream does not exist. */
-  read(begin: (client: EventStoreDBClient, options: { requiresLeader: true }) => StreamingRead<ResolvedEvent>): Promise<StoredEvent[]> {
+  async read(begin: BeginRead): Promise<StoredEvent[]> {
+    return (await this.readAtLeast(Infinity, begin)).events;
+  }
+
+  /** Like `read`, but once it has `countMin` events and has used half of its time, it returns those that it has. */
+  readAtLeast(countMin: number, begin: BeginRead): Promise<{ events: StoredEvent[]; isComplete: boolean }> {
     return this.call(async (client, options, late) => {
+      const halfTime = performance.now() + options.deadline / 2;
       const reading = begin(client, options);
       // The client sets no deadline on reads. A read that never began has nothing to cancel.
-      late.addEventListener('abort', () => void reading.cancel().catch(() => undefined));
+      const cancel = (): Promise<void> => reading.cancel().catch(() => undefined);
+      late.addEventListener('abort', () => void cancel());
       const events: StoredEvent[] = [];
       try {
-        for await (const { event } of reading) events.push(event as StoredEvent);
+        for await (const { event } of reading) {
+          if (events.push(event as StoredEvent) < countMin || performance.now() < halfTime) continue;
+          await cancel();
+          return { events, isComplete: false };
+        }
       } catch (error) {
         if (!(error instanceof StreamNotFoundError)) throw error;
       }
-      return events;
+      return { events, isComplete: true };
     });
   }
 
@@ -127,18 +142,6 @@ const closeChannel = (client: EventStoreDBClient): void => {
   // Calls that wait for the channel begin first: an append on a closed one would end the process. After a failed discovery there is none.
   opening.then((channel) => setImmediate(() => channel.close())).catch(() => undefined);
 };
-
-class NoAnswer extends Error {}
-
-const within = <T>(ms: number, work: (late: AbortSignal) => Promise<T>): Promise<T> =>
-  new Promise((resolve, reject) => {
-    const late = new AbortController();
-    const timer = setTimeout(() => {
-      reject(new NoAnswer());
-      late.abort();
-    }, ms);
-    work(late.signal).then(resolve, reject).finally(() => clearTimeout(timer));
-  });
 
 const isTransient = (error: unknown): error is Error =>
   [NotLeaderError, UnavailableError, TimeoutError, DeadlineExceededError, CancelledError, NoAnswer].some((kind) => error instanceof kind) ||

@@ -107,18 +107,20 @@ export class FactIndex {
         await this.sql('insert into kurrentdb.indexes (store_id, position) values ($1, $2) on conflict do nothing', [origin.id, positionOf(origin)]);
         continue;
       }
-      const events = await this.readAfter(index.position, PAGE);
-      if (events === undefined) await this.repair(index, origin);
-      else if ((await this.add(index, events)) && events.length < PAGE) return index.id;
+      const page = await this.readAfter(index.position, PAGE);
+      if (page === undefined) await this.repair(index, origin);
+      else if ((await this.add(index, page.events)) && page.isLast) return index.id;
     }
   }
 
   /** Returns undefined if the log has no such event. Otherwise the log before it is still the one that was indexed. */
-  private async readAfter(position: Position, count: number): Promise<StoredEvent[] | undefined> {
+  private async readAfter(position: Position, count: number): Promise<{ events: StoredEvent[]; isLast: boolean } | undefined> {
     const offset = BigInt(`0x${position.slice(0, 16)}`);
     try {
-      const [first, ...rest] = await this.connection.read((client, options) => client.readAll({ ...options, fromPosition: { commit: offset, prepare: offset }, maxCount: count + 1 }));
-      return first !== undefined && positionOf(first) === position ? rest : undefined;
+      // Other applications' events may be too large for a whole page to arrive in time. The second event is the first new one.
+      const { events: [first, ...events], isComplete } = await this.connection.readAtLeast(2, (client, options) =>
+        client.readAll({ ...options, fromPosition: { commit: offset, prepare: offset }, maxCount: count + 1 }));
+      return first !== undefined && positionOf(first) === position ? { events, isLast: isComplete && events.length < count } : undefined;
     } catch (error) {
       // The offset lies inside an event. Older servers call that Error.
       if (error instanceof UnknownError && /ReadAllResult: (?:InvalidPosition|Error)/.test(error.message)) return undefined;

@@ -1,4 +1,4 @@
 export { PostgresEventStore } from './event-store-postgres.adapter.js';
 export { findOpenWriter, type OpenWriter } from './append.js';
-export { codeOf, createPool, DATABASE, sqlOn, whileLocked } from './pool.js';
+export { codeOf, createPool, DATABASE, NO_ANSWER_MS, sqlOn, toPortError, whileLocked } from './pool.js';
 export type { Upcasters } from './read.js';

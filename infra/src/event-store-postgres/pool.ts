@@ -1,5 +1,5 @@
 import { setTimeout as delay } from 'node:timers/promises';
-import { EventStoreUnavailable } from '@holdfast/domain';
+import { EventStoreUnavailable, messageOf } from '@holdfast/domain';
 import { Pool, type PoolClient, type QueryConfig, type QueryResultRow } from 'pg';
 import type { Sql } from '../event-store-support/index.js';
 import { HOST_UNREACHABLE_CODES } from '../networks/index.js';
@@ -7,6 +7,8 @@ import { HOST_UNREACHABLE_CODES } from '../networks/index.js';
 const CONNECT_TIMEOUT_MS = 2_000;
 /** Nothing that the store does takes long; a statement that does is stuck. */
 const STATEMENT_TIMEOUT_MS = 30_000;
+/** The server cancels a statement before this time, so a query without an answer by then has lost its server. */
+export const NO_ANSWER_MS = STATEMENT_TIMEOUT_MS + 5_000;
 /** An open writing transaction holds back every reader of the global order. */
 const IDLE_IN_TRANSACTION_TIMEOUT_MS = 10_000;
 
@@ -84,7 +86,7 @@ export const sqlOn =
 /** Connection trouble becomes EventStoreUnavailable; anything else stays what it is. Never holds the password. */
 export const toPortError = (error: unknown, { name, setting } = EVENT_STORE): unknown => {
   const code = codeOf(error);
-  const message = error instanceof Error ? error.message : String(error);
+  const message = messageOf(error);
   if (REFUSED.has(code) || (code === '' && NO_PASSWORD.test(message))) {
     return new EventStoreUnavailable(`${name} refuses the user, password or database (${message}). Check ${setting}.`);
   }

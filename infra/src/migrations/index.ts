@@ -1,4 +1,5 @@
 import { setTimeout as delay } from 'node:timers/promises';
+import { messageOf } from '@holdfast/domain';
 import { Client, type Pool } from 'pg';
 import { migrateReadModels } from '../read-models/index.js';
 import { MIGRATIONS, type Migration } from './migrations.js';
@@ -31,7 +32,7 @@ export const migrate = async (pool: Pool, migrations = MIGRATIONS): Promise<void
 /** Throws unless this program can use the tables as they are. Changes nothing. */
 export const checkTables = async (pool: Pool): Promise<void> => {
   const version = await readVersion(pool, MIGRATIONS).catch((error: unknown) => {
-    throw error instanceof DatabaseTooNew ? error : new Error(`The database cannot be read (${error instanceof Error ? error.message : String(error)}).`, { cause: error });
+    throw error instanceof DatabaseTooNew ? error : new Error(`The database cannot be read (${messageOf(error)}).`, { cause: error });
   });
   if (version < MIGRATIONS.length) throw new Error(`The tables are of version ${version} and have not yet been migrated to ${MIGRATIONS.length}. If this lasts, see the log.`);
 };

@@ -2,8 +2,10 @@ import { once } from 'node:events';
 import { renameSync, writeFileSync } from 'node:fs';
 import { createServer, type IncomingMessage } from 'node:http';
 import type { AddressInfo } from 'node:net';
+import { messageOf } from '@holdfast/domain';
 import { collectDefaultMetrics, Gauge, Registry } from 'prom-client';
 import { ConfigurationError, type Configuration } from '../configuration/index.js';
+import { within } from '../networks/index.js';
 
 /** By the name of what a service depends on. A check throws an error that says what is wrong, or may return a sentence about what is right. */
 export type Checks<Name extends string = string> = Readonly<Record<Name, () => Promise<unknown>>>;
@@ -25,20 +27,10 @@ export const runChecks = <Name extends string>(checks: Checks<Name>): Promise<Pa
         const said = await within(CHECK_MS, checks[name]());
         return { name, ok: true, detail: typeof said === 'string' ? said : 'It answers.' };
       } catch (error) {
-        return { name, ok: false, detail: error instanceof Error ? error.message : String(error) };
+        return { name, ok: false, detail: messageOf(error) };
       }
     }),
   );
-
-/** Throws if the work takes longer. The work itself is not stopped. */
-export const within = async <T>(limitMs: number, work: Promise<T>): Promise<T> => {
-  let timer: NodeJS.Timeout | undefined;
-  try {
-    return await Promise.race([work, new Promise<never>((_, reject) => (timer = setTimeout(() => reject(new Error(`No answer within ${limitMs} ms.`)), limitMs)))]);
-  } finally {
-    clearTimeout(timer);
-  }
-};
 
 /** A registry with the metrics of a Node.js process, and the result of each check at the time of the scrape. */
 export const createRegistry = (checks: Checks): Registry => {

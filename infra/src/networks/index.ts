@@ -10,6 +10,21 @@ export const HOST_UNREACHABLE_CODES: readonly string[] = [...ADDRESS_UNREACHABLE
 /** System codes of a Unix socket that does not exist, is not listened on, or was closed because its program ended. */
 export const SOCKET_UNREACHABLE_CODES: readonly string[] = ['ENOENT', 'ECONNREFUSED', 'ECONNRESET', 'EPIPE'];
 
+/** Thrown by `within`. A server that is frozen accepts connections and answers nothing. */
+export class NoAnswer extends Error {
+  override readonly name = 'NoAnswer';
+}
+
+/** Throws NoAnswer if the work takes longer. The work itself is not stopped. */
+export const within = async <T>(limitMs: number, work: Promise<T>): Promise<T> => {
+  let timer: NodeJS.Timeout | undefined;
+  try {
+    return await Promise.race([work, new Promise<never>((_, reject) => (timer = setTimeout(() => reject(new NoAnswer(`No answer within ${limitMs} ms.`)), limitMs)))]);
+  } finally {
+    clearTimeout(timer);
+  }
+};
+
 interface Network {
   readonly address: ipaddr.IPv4 | ipaddr.IPv6;
   readonly bytes: Uint8Array;

@@ -1,7 +1,8 @@
 import { setTimeout as delay } from 'node:timers/promises';
 import { POSITION_START, PositionLost, type EventStore } from '@holdfast/domain';
 import { checkTables, DatabaseTooNew, migrate } from '@holdfast/infra/migrations';
-import { createRegistry, within, type Monitored } from '@holdfast/infra/monitoring';
+import { createRegistry, type Monitored } from '@holdfast/infra/monitoring';
+import { within } from '@holdfast/infra/networks';
 import { createTables, LIVE_SCHEMA, PostgresReadModels, READ_MODELS_VERSION, readModelsVersion } from '@holdfast/infra/read-models';
 import { whileLocked } from '@holdfast/infra/storage';
 import type { Pool } from 'pg';

@@ -2,7 +2,7 @@ import { ClientClosedError, ClientOfflineError, ConnectionTimeoutError, Disconne
 import type { ServerAddress } from '@holdfast/domain';
 import { requireOwnListener, tlsTo, unprovenOr } from '../../engine-support/connection-checks.js';
 import { fieldOf, NodeNotAnswering } from '../../engine-support/node-errors.js';
-import { ADDRESS_UNREACHABLE_CODES } from '../../networks/index.js';
+import { ADDRESS_UNREACHABLE_CODES, NoAnswer, within } from '../../networks/index.js';
 
 /** Limits of one connection. Callers that wait have deadlines of their own. */
 const CONNECT_TIMEOUT_MS = 3_000;
@@ -84,25 +84,6 @@ export const withSessionAt = async <T>(name: string, { host, port }: Address, lo
   }
 };
 
-/** A server that is frozen accepts connections and answers nothing. */
-class NoAnswerInTime extends Error {
-  override readonly name = 'NoAnswerInTime';
-}
-
-const within = async <T>(timeoutMs: number, work: Promise<T>): Promise<T> => {
-  let timer: NodeJS.Timeout | undefined;
-  const limit = new Promise<never>((_, reject) => {
-    timer = setTimeout(() => reject(new NoAnswerInTime(`no answer in ${timeoutMs} ms`)), timeoutMs);
-  });
-  // After a timeout the connection is closed, and this promise rejects without anybody waiting for it.
-  work.catch(() => undefined);
-  try {
-    return await Promise.race([work, limit]);
-  } finally {
-    clearTimeout(timer);
-  }
-};
-
 export const messageOf = (error: unknown): string => fieldOf(error, 'message') || String(error);
 
 /** Code of the refusal of a running server that has reached `maxclients`. */
@@ -119,4 +100,4 @@ const CLIENT_ERRORS = [SocketClosedUnexpectedlyError, ConnectionTimeoutError, Cl
 
 /** Reports whether the error may be transient. False for wrong passwords and rejected commands. */
 export const isConnectionProblem = (error: unknown): boolean =>
-  error instanceof NodeNotAnswering || isFull(error) || error instanceof NoAnswerInTime || ADDRESS_UNREACHABLE_CODES.includes(errorCode(error)) || CLIENT_ERRORS.some((known) => error instanceof known);
+  error instanceof NodeNotAnswering || isFull(error) || error instanceof NoAnswer || ADDRESS_UNREACHABLE_CODES.includes(errorCode(error)) || CLIENT_ERRORS.some((known) => error instanceof known);

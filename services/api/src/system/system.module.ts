@@ -1,5 +1,6 @@
 import { currentRepository, readBackups, timeOf } from '@holdfast/domain';
-import { createRegistry, runChecks, within, type Checks } from '@holdfast/infra/monitoring';
+import { createRegistry, runChecks, type Checks } from '@holdfast/infra/monitoring';
+import { within } from '@holdfast/infra/networks';
 import { OPERATIONS } from '@holdfast/workflows/operations';
 import { Controller, Get, Inject, Module, Res } from '@nestjs/common';
 import { ApiProduces, ApiTags } from '@nestjs/swagger';
