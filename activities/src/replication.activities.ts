@@ -94,8 +94,9 @@ export class ReplicationActivities implements Replication {
     const credentials = await this.clusters.credentials(context);
     // Waiting for one replica would keep the others, and the former primary, from confirming commits.
     const inReach = await nodesInReach(open, replicaIds.filter((id) => memberOf(open.cluster, id).status !== 'fenced'));
-    const healths = await Promise.all(inReach.map((node) => open.engine.health(node, credentials)));
-    const replicas = inReach.filter((_, at) => healths[at]?.reachable === true || healths[at]?.because === 'full');
+    // Where no commit waits for a replica, a broken server is reported to whoever asked for the switchover.
+    const healths = open.cluster.replication === 'sync' ? await Promise.all(inReach.map((node) => open.engine.health(node, credentials))) : [];
+    const replicas = inReach.filter((_, at) => healths[at]?.reachable !== false || healths[at].because === 'full');
     await whilePrimaryLives(open, upstreamId, credentials, async () => {
       const upstream = await engineNode(open, upstreamId);
       await onEach(replicas, async (node) => {

@@ -7,7 +7,7 @@ import { AnswerSigner } from '@holdfast/infra/temporal';
 import { NOBODY } from '@holdfast/workflows/contracts';
 import { startEventStoreServer, type EventStoreServer } from '../support/event-store-server.js';
 import { FIRST, Scene, SECOND, THIRD } from './activities.harness.js';
-import { clusterOf, promoted, run } from './activities.stages.js';
+import { clusterOf, run } from './activities.stages.js';
 
 const { privateKey, publicKey } = generateKeyPairSync('ed25519');
 const TEST_MS = 90_000;
@@ -153,9 +153,9 @@ describe('an undone add-node of a shard', () => {
   });
 });
 
-it.each(['machine', 'server'] as const)('a switchover leaves out a replica whose %s is lost', async (what) => {
+it.each(['machine', 'server'] as const)('a synchronous switchover leaves out a replica whose %s is lost', async (what) => {
   const scene = new Scene(store, { signer: new AnswerSigner(privateKey), publicKey });
-  await promoted(scene);
+  await scene.serving('sync');
   scene.world.lost.set(scene.id(3), what);
   expect(await scene.run((a, c, id) => a.repointReplicas(c, id(2), [id(3)]))).toEqual({ leftOutIds: [scene.id(3)], notice: expect.stringContaining(THIRD.name) });
 });

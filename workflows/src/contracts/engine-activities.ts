@@ -60,7 +60,7 @@ export interface EngineActivities extends CredentialCalls {
    * for `replicaIds` on the candidate. If either node is lost, the other is left ready for a failover.
    */
   restoreCandidate(context: StepContext, candidateId: string, primaryId: string, replicaIds: readonly string[]): Promise<void>;
-  /** Lets running replicas follow another node, without a restart. Leaves out those that are fenced or do not answer. */
+  /** Lets running replicas follow another node, without a restart. Leaves out those that are fenced or whose machines do not answer; in a synchronous cluster also those whose servers do not. */
   repointReplicas(context: StepContext, upstreamId: string, replicaIds: readonly string[]): Promise<{ readonly leftOutIds?: readonly string[]; readonly notice?: string } | undefined>;
   /** Fact NodeRejoined. An unreachable node is skipped with a notice. */
   rejoinAsReplica(context: StepContext, nodeId: string, upstreamId: string): Promise<{ notice?: string }>;
