@@ -3,11 +3,11 @@ import { once } from 'node:events';
 import { join } from 'node:path';
 import { createInterface } from 'node:readline';
 import { setTimeout as delay } from 'node:timers/promises';
-import { servingPrimaryOf, type ClusterNode } from '@holdfast/domain';
+import { CLUSTER_FOLD, clusterStream, servingPrimaryOf, type ClusterNode, type ExistingCluster } from '@holdfast/domain';
+import { clusterIdFor } from '../../services/api/src/clusters/cluster-locator.js';
 import { localCrashes, signalNode, type Crash } from '../chaos/crashes.js';
 import { REPOSITORY_ROOT } from '../support/repository-root.js';
 import type { TestStack } from '../support/test-stack.js';
-import { readCluster } from '../support/truth.js';
 import { RUNS_DEFAULT, using, type Benchmark } from './benchmark.js';
 import { median, timed, type Figure } from './figures.js';
 import { withStack } from './real-cluster.js';
@@ -27,7 +27,7 @@ export const detection: Benchmark = {
     withStack(async (stack) => {
       await stack.deploy(CLUSTER, { nodes: 2 });
       await stack.api.request('PUT', `/clusters/${CLUSTER}/settings`, { autoFailover: false });
-      const primary = servingPrimaryOf(await readCluster(stack, CLUSTER));
+      const primary = servingPrimaryOf((await stack.store.readState(clusterStream(clusterIdFor(CLUSTER, 1)), CLUSTER_FOLD))?.state as ExistingCluster);
       const measure = async (what: string, limitMs: number, crash: Crash): Promise<Figure> => {
         const samples: number[] = [];
         for (let run = 0; run < runs; run += 1) {
