@@ -107,7 +107,7 @@ describe('docker-compose.yml', () => {
   it('gives workers no root, no socket, no signing key and no token, and shows no password in the process list', async () => {
     const files = '/var/lib/holdfast/keys/* /var/lib/holdfast-private/* /var/run/docker.sock';
     const found = await shell(`docker compose exec worker sh -c 'id -u; for file in ${files}; do if [ -r $file ]; then basename $file; fi; done'`);
-    expect(found.split('\n')).toEqual(['1000', 'answer-signing.pub', 'codec.key', 'secrets.key']);
+    expect(found.split('\n')).toEqual(['1000', 'answer-signing.pub', 'audit-signing.pub', 'codec.key', 'secrets.key']);
     const processes = await shell('docker compose top');
     expect(processes).toContain('services/worker/dist/main.js');
     for (const password of (await shell("sed -n 's/.*PASSWORD=//p' .env")).split('\n')) expect(processes).not.toContain(password);

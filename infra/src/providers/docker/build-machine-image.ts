@@ -3,7 +3,7 @@ import { createHash } from 'node:crypto';
 import { existsSync } from 'node:fs';
 import { mkdir, mkdtemp, rename, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
-import { dirname, join } from 'node:path';
+import { dirname, join, resolve as absolute } from 'node:path';
 import type Docker from 'dockerode';
 import { findProgram, runWithRetries, ToolInstallFailed, type Report } from '../../toolchain/command.js';
 import { ASK_APT, BRIDGE, offeredPackages, packagedSoftware, SOFTWARE_TABLE, type OfferedPackage, type PackagedSoftware } from '../debian/debian-software.js';
@@ -124,7 +124,11 @@ const DEBOOTSTRAP_MS = 600_000;
 /** An image of Debian to build on: the official one, or one made here. */
 export const debianImage = (socketPath: string, tools: string, report: Report): Promise<string> => baseImage(connectDocker(socketPath), tools, report);
 
-const baseImage = async (docker: Docker, tools: string, report: Report): Promise<string> => {
+/** One caller at a time, also for different Docker daemons: they share the folder that debootstrap fills, and each would empty it first. */
+const baseImage = (docker: Docker, tools: string, report: Report): Promise<string> =>
+  exclusively(`the image of Debian in ${absolute(tools)}`, LOCK_WAIT_MS, () => findOrMakeBaseImage(docker, tools, report));
+
+const findOrMakeBaseImage = async (docker: Docker, tools: string, report: Report): Promise<string> => {
   for (const known of [OFFICIAL, IMPORTED]) if (await unlessStatus([404], () => docker.getImage(known).inspect())) return known;
   try {
     report(`Fetching ${OFFICIAL}.`);
