@@ -20,7 +20,8 @@ export class BareStack {
     chmodSync(home, 0o755);
     for (const folder of ['run', 'log', 'keys', 'temporal']) mkdirSync(join(home, folder), { mode: folder === 'keys' ? 0o700 : 0o755 });
     const [api = 0, temporal = 0, temporalUi = 0, eventStore = 0] = await freePorts(4);
-    return new BareStack(new Stack(isolatedEnvironment(home, { api, temporal, temporalUi, eventStore }), REPOSITORY_ROOT), parts);
+    const env = { ...isolatedEnvironment(home, { api, temporal, temporalUi, eventStore }), HOLDFAST_DEFAULT_BACKUPS: 'no' };
+    return new BareStack(new Stack(env, REPOSITORY_ROOT), parts);
   }
 
   /** Read anew each time: the event store has its password once it has started. */

@@ -36,12 +36,12 @@ export class TestStack {
     readonly secrets: PostgresSecrets,
   ) {}
 
-  /** `extra` goes into the environment of every part. */
+  /** `extra` goes into the environment of every part. New clusters are backed up only with `HOLDFAST_DEFAULT_BACKUPS: 'yes'` in it. */
   static async start(extra: Readonly<Record<string, string>> = {}): Promise<TestStack> {
     const home = mkdtempSync(join(tmpdir(), 'holdfast-stack-'));
     chmodSync(home, 0o755);
     const [api = 0, temporal = 0, temporalUi = 0, eventStore = 0] = await freePorts(4);
-    const stack = new Stack({ ...isolatedEnvironment(home, { api, temporal, temporalUi, eventStore }), ...extra }, REPOSITORY);
+    const stack = new Stack({ ...isolatedEnvironment(home, { api, temporal, temporalUi, eventStore }), HOLDFAST_DEFAULT_BACKUPS: 'no', ...extra }, REPOSITORY);
     try {
       await stack.start();
       await ensureAdminToken(stack.places);

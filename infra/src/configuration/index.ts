@@ -40,6 +40,8 @@ export interface Configuration {
   readonly machinesDirectory: string;
   /** The repository of clusters of provider `local` that have no other. */
   readonly backupsDirectory: string;
+  /** Whether new clusters are backed up to the default repository, and one without backups raises an alert. */
+  readonly backsUpByDefault: boolean;
   /** Where workers keep copies of the audit's checkpoints, outside the database. */
   readonly auditDirectory: string;
   readonly notifications: NotificationSettings;
@@ -139,6 +141,7 @@ export const readConfiguration = (env: NodeJS.ProcessEnv, repository: string): C
     tokenFile: path(env['HOLDFAST_TOKEN_FILE'] ?? join(home, 'admin-token')),
     machinesDirectory: path(env['HOLDFAST_MACHINES'] ?? join(home, 'local')),
     backupsDirectory: path(env['HOLDFAST_BACKUPS'] || join(home, 'backups')),
+    backsUpByDefault: yesOrNo('HOLDFAST_DEFAULT_BACKUPS', env, true),
     auditDirectory: path(env['HOLDFAST_AUDIT_CHECKPOINTS'] || join(home, 'audit')),
     notifications: { reports: env['HOLDFAST_NOTIFY'] ? someOf('HOLDFAST_NOTIFY', env, ['alerts', 'operations']) : ['operations'], channelNetworks: networks('HOLDFAST_CHANNEL_NETWORKS', env), ...webhook(env), ...mail(env) },
     monitoring: monitoring(env),
