@@ -1,5 +1,6 @@
 import { clusterStream, type ClusterEvent, type RecordedFact } from '@holdfast/domain';
 import { afterAll, beforeAll, describe, expect, it } from '@jest/globals';
+import { digestOf } from '@holdfast/infra/digest';
 import type { OperationWorkflowInput, OperatorAnswer } from '@holdfast/workflows/contracts';
 import { eventually } from '../support/api-client.js';
 import { ApiHarness, expectProblem, type Reply } from './api.harness.js';
@@ -57,6 +58,20 @@ describe('a deployment', () => {
       acceptedVersion: 1,
       plan: { kind: 'deploy-cluster' },
     });
+  });
+
+  it('has subjects in its plan, which leave the hash as it was without them', async () => {
+    const { plan, planHash } = (await api.post('/plans', { operation: 'deploy-cluster', input: { name: 'subjects', ...DEPLOYMENT } })).body;
+    const { subjects, ...hashed } = plan;
+    expect(subjects).toMatchObject([{ ordinal: 1, role: 'primary', target: true }, { ordinal: 2 }, { ordinal: 3 }]);
+    expect(planHash).toBe(digestOf(hashed));
+    const { operation } = (await api.post('/clusters', { name: 'subjects', ...DEPLOYMENT, planHash })).body;
+    const { data } = (await factsOf(operation.cluster.id))[1] as Extract<ClusterEvent, { type: 'OperationAccepted' }>;
+    expect(data.plan).toEqual(plan);
+    // As a worker accepts an operation, and as release b7a1cc57 did.
+    const operationId = 'deploy-cluster.subjects.0000000000000001';
+    await api.facts.append(operation.cluster.id, { type: 'OperationAccepted', data: { ...data, operationId, plan: hashed } });
+    for (const id of [operation.id, operationId]) expect((await api.get(`/operations/${id}`)).body.plan).toEqual(plan);
   });
 
   it('of a name in use is refused, with the operation that runs', async () => {

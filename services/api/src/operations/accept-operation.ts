@@ -2,7 +2,7 @@ import { setTimeout as delay } from 'node:timers/promises';
 import {
   acceptanceFacts, clusterStream, decideOperation, DEFAULT_PROJECT, DuplicateFact, hasFourEyes, inputReference, makesCluster, operationIdOf, portsOfNode, statusWord,
   PROPOSALS_FOLD, proposalsStream, VersionConflict, type Cluster, type ClusterEvent, type DeployClusterInput, type EventStore, type ExpectedVersion, type OperationContext, type OperationPlan,
-  type OperationRequest, type OperatorVerb, type RecordedFact, type Secrets,
+  clusterToPlan, type OperationRequest, type OperatorVerb, type RecordedFact, type Secrets,
 } from '@holdfast/domain';
 import { digestOf } from '@holdfast/infra/digest';
 import { operationNamed, planOperation, type NeededPermission, type Operation } from '@holdfast/workflows/operations';
@@ -17,6 +17,7 @@ import type { InProject, RequestContext } from '../http/requests.js';
 import { Problem, refused, unavailable } from '../problems/problem.js';
 import { AnswerRefused, TemporalUnavailable, type OperationStarter, type TemporalGateway } from '../temporal/temporal-gateway.js';
 import { operationKind } from './operation-request.js';
+import { withSubjects } from './plan-subjects.js';
 import { OperationReader, stateOf, type OperationHistory } from './view-operation.js';
 
 /** The body of a 202 response. It is built only from the acceptance facts, so a retry always gets the same response. */
@@ -78,7 +79,8 @@ export class OperationPlanner {
     const caller = aboutAddresses ? await callerAt(address, addressToReach(cluster, request)) : undefined;
     const planned = planOperation(cluster, request, { ...place.context, ...(caller === undefined ? {} : { caller }) });
     if (!planned.planned) throw refused(planned.refusal);
-    return { cluster, request, ...place, plan: planned.plan, planHash: digestOf(planned.plan), needs };
+    const plan = withSubjects({ ...request, plan: planned.plan, cluster: clusterToPlan(cluster, request, place.context) });
+    return { cluster, request, ...place, plan, planHash: digestOf(planned.plan), needs };
   }
 
   /** Completes a request from the backups of the cluster that it names. A restore then acts on another cluster: the one that it makes. */

@@ -9,6 +9,7 @@ import type { InProject } from '../http/requests.js';
 import { notFound } from '../problems/problem.js';
 import type { FailoverReport } from '../views/cluster.view.js';
 import type { OperationView, StepView } from '../views/operation.view.js';
+import { withSubjects } from './plan-subjects.js';
 
 type BoundaryFact<T extends ClusterEvent['type']> = RecordedFact<Extract<ClusterEvent, { type: T }>>;
 type EndFact = BoundaryFact<'OperationSucceeded' | 'OperationFailed' | 'OperationCancelled' | 'OperationUndone'>;
@@ -82,7 +83,7 @@ export const viewOperation = (history: OperationHistory): OperationView => {
     acceptedAt: accepted.at,
     ...(end === undefined ? {} : { endedAt: end.at, ...endOf(end) }),
     input: { ...input },
-    plan: structuredClone(plan) as OperationView['plan'],
+    plan: structuredClone(withSubjects(accepted.data)) as OperationView['plan'],
     planHash,
     steps: plan.steps.map((step) => viewStep(step, history)),
     pointOfNoReturnPassed: journal.pointOfNoReturnPassed,

@@ -1,3 +1,4 @@
+import { NODE_ROLES } from '@holdfast/domain';
 import { z } from 'zod';
 import { operationKind } from '../operations/operation-request.js';
 
@@ -17,10 +18,24 @@ const plannedStep = z
   })
   .meta({ id: 'PlannedStep' });
 
+const planSubject = z
+  .object({
+    nodeId: z.string(),
+    name: z.string(),
+    ordinal: z.int(),
+    role: z.enum(NODE_ROLES).meta({ description: 'Its role before the operation, or the role that a new node gets.' }),
+    shard: z.int().optional(),
+    size: z.string(),
+    target: z.boolean().meta({ description: 'Whether the operation creates or destroys it, or was requested for this node.' }),
+  })
+  .meta({ id: 'PlanSubject' });
+
 export const operationPlan = z
   .object({
     kind: operationKind,
+    mode: z.enum(['multi-primary', 'sharded']).optional().meta({ description: 'Absent for a single node, and for one primary with replicas.' }),
     steps: z.array(plannedStep),
+    subjects: z.array(planSubject).meta({ description: 'Every node of the cluster and those that are created, by ordinal.' }),
     nodesTouched: z.array(z.string()),
     expectedWritePauseMs: z.int(),
     dataAtRisk: z.string(),
