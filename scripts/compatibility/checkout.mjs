@@ -1,0 +1,70 @@
+// Reads the interface of a checkout or a commit from its sources. Nothing is built, and no server runs.
+import { execFileSync } from 'node:child_process';
+import { existsSync, globSync, mkdirSync, mkdtempSync, readdirSync, readFileSync, readlinkSync, rmSync, symlinkSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { merge } from './entries.mjs';
+import { routesOf } from './routes.mjs';
+
+const OUTPUT_BYTES_MAX = 256 * 1024 * 1024;
+const PROGRAMS = ['{infra,services/*}/src/**/*.ts', 'holdfast', 'docker-compose.yml', 'deploy/**/*.{sh,yml}'];
+
+const textOf = (folder, patterns) =>
+  globSync(patterns, { cwd: folder })
+    .filter((path) => !/\.(?:test|test-support|generated)\.ts$/.test(path))
+    .map((path) => readFileSync(join(folder, path), 'utf8'))
+    .join('\n');
+
+/** A variable counts if the manual names it and a program reads it. A name in a comment or a message is not a read. */
+const variablesOf = (folder) => {
+  const table = textOf(folder, ['docs/configuration.md']).match(/^\| `[^|]*/gm) ?? [];
+  const documented = [
+    ...(table.join().match(/\b[A-Z][A-Z0-9_]+/g) ?? []),
+    ...(textOf(folder, ['docs/*.md']).match(/\b(?:HOLDFAST|TEMPORAL)_[A-Z0-9_]+/g) ?? []),
+  ];
+  const read = new Set(textOf(folder, PROGRAMS).match(/(?<=')[A-Z][A-Z0-9_]+(?=')|(?<=\$\{|\benv\.)[A-Z][A-Z0-9_]+|(?<=[{,] )[A-Z][A-Z0-9_]+(?=: \w)/g));
+  return Object.fromEntries(documented.filter((name) => read.has(name)).map((name) => [`variable ${name}`, []]));
+};
+
+const commandsOf = (folder) => {
+  const words = ['--conditions=holdfast-source', '--import', import.meta.resolve('tsx'), join(import.meta.dirname, 'print-commands.mjs')];
+  return JSON.parse(execFileSync(process.execPath, words, { cwd: folder, encoding: 'utf8', maxBuffer: OUTPUT_BYTES_MAX }));
+};
+
+/**
+ * @param {string} folder a checkout with its npm packages
+ * @returns {import('./entries.mjs').Interface}
+ */
+export const interfaceOf = (folder) =>
+  merge(routesOf(JSON.parse(readFileSync(join(folder, 'services/api/openapi.generated.json'), 'utf8'))), commandsOf(folder), variablesOf(folder));
+
+/**
+ * Lets the sources in `folder` use the npm packages that are installed in `repository`, and their own workspaces.
+ * @param {string} repository
+ * @param {string} folder
+ */
+export const linkPackages = (repository, folder) => {
+  mkdirSync(join(folder, 'node_modules/@holdfast'), { recursive: true });
+  for (const name of readdirSync(join(repository, 'node_modules/@holdfast'))) {
+    symlinkSync(readlinkSync(join(repository, 'node_modules/@holdfast', name)), join(folder, 'node_modules/@holdfast', name));
+  }
+  for (const path of globSync(['node_modules/*', '{infra,services/*}/node_modules'], { cwd: repository })) {
+    if (existsSync(join(folder, path, '..')) && !existsSync(join(folder, path))) symlinkSync(join(repository, path), join(folder, path));
+  }
+};
+
+/**
+ * @param {string} repository a clone that has the commit
+ * @param {string} commit
+ * @returns {import('./entries.mjs').Interface}
+ */
+export const interfaceOfCommit = (repository, commit) => {
+  const folder = mkdtempSync(join(tmpdir(), 'holdfast-release-'));
+  try {
+    execFileSync('tar', ['-x', '-C', folder], { input: execFileSync('git', ['archive', commit], { cwd: repository, maxBuffer: OUTPUT_BYTES_MAX }) });
+    linkPackages(repository, folder);
+    return interfaceOf(folder);
+  } finally {
+    rmSync(folder, { recursive: true, force: true });
+  }
+};
