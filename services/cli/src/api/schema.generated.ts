@@ -4171,8 +4171,15 @@ export interface components {
             dataAtRisk: string;
             expectedWritePauseMs: number;
             kind: components["schemas"]["OperationKind"];
+            /**
+             * @description Absent for a single node, and for one primary with replicas.
+             * @enum {string}
+             */
+            mode?: "multi-primary" | "sharded";
             nodesTouched: string[];
             steps: components["schemas"]["PlannedStep"][];
+            /** @description Every node of the cluster and those that are created, by ordinal. */
+            subjects: components["schemas"]["PlanSubject"][];
             undo: string;
             warnings: string[];
         };
@@ -4301,6 +4308,20 @@ export interface components {
             whenOverdue: "ask" | "undo";
             /** @enum {string} */
             writes: "possible" | "paused" | "none";
+        };
+        PlanSubject: {
+            name: string;
+            nodeId: string;
+            ordinal: number;
+            /**
+             * @description Its role before the operation, or the role that a new node gets.
+             * @enum {string}
+             */
+            role: "primary" | "replica" | "member" | "shard-primary" | "shard-replica";
+            shard?: number;
+            size: string;
+            /** @description Whether the operation creates or destroys it, or was requested for this node. */
+            target: boolean;
         };
         Problem: {
             /** @description Stable; for programs. */
