@@ -1,0 +1,10 @@
+// How Holdfast reads what people type and bring: see docs/input.md. The API, the command line and the dashboard all import this.
+export * from './addresses.js';
+export * from './connection-url.js';
+export * from './json-depth.js';
+export * from './names.js';
+export * from './quantities.js';
+export * from './reading.js';
+export * from './s3-location.js';
+export * from './text-file.js';
+export * from './time.js';
