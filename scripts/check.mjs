@@ -39,6 +39,7 @@ const PARTS = [
       ],
     ],
   },
+  { name: 'compatibility', commands: [[node, 'scripts/check-compatibility.mjs']] },
   { name: 'generated-files', commands: [[node, 'scripts/check-generated.mjs']] },
 ];
 

@@ -10,6 +10,7 @@ import { acceptedOperation, type AcceptedOperation } from '../operations/accept-
 import { AGREEMENT, planOrderOf } from '../operations/operation-request.js';
 import { OperationsModule } from '../operations/operations.module.js';
 import { Problem } from '../problems/problem.js';
+import { withSubjects } from '../operations/plan-subjects.js';
 import { operationPlan } from '../views/operation.view.js';
 import { findProposal, identityOf, operationOf, ProposalsService, type ProposalsNow, type ProposalWish } from './proposals.service.js';
 
@@ -92,12 +93,14 @@ class ProposalsController {
     const current = await this.proposals.read(context);
     const proposal = findProposal(current, id);
     const row = await this.rowOf(proposal, current);
-    const view = { ...row, input: proposal.input, plan: proposal.plan as ProposalView['plan'], isYours: proposal.proposer.identity === identityOf(context.token) };
+    const plan = withSubjects(proposal) as ProposalView['plan'];
+    const view = { ...row, input: proposal.input, plan, isYours: proposal.proposer.identity === identityOf(context.token) };
     if (row.state !== 'open') return view;
     const found: Partial<ProposalView> = {};
     try {
       const { plan, planHash, needs } = await this.proposals.plan(context, proposal);
       if (planHash !== proposal.planHash) found.newPlan = { plan: plan as ProposalView['plan'], planHash };
+      else found.plan = plan as ProposalView['plan'];
       if (operationOf(proposal.kind).confirm) found.nameToType = proposal.nodeName ?? proposal.clusterName;
       await this.proposals.requireApprover(context, proposal, current);
       for (const permission of ['proposal.decide', needs?.permission]) if (permission !== undefined) requirePermission(context.token, permission);
