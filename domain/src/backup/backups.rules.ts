@@ -238,7 +238,10 @@ export const chooseRestorePoint = (subject: BackupSubject, asked: { readonly bac
   if (asked.at !== undefined && (!TIME_PATTERN.test(asked.at) || Number.isNaN(Date.parse(asked.at)))) return refuse('invalid', 'invalid-time', 'Expected a time with its zone, such as 2026-11-21T12:00:01Z.');
   const spans = spansOf(subject).filter(({ backup }) => (asked.backup ?? backup.id) === backup.id);
   const ends = spans.map(({ to }) => to).sort();
-  const at = new Date(asked.at ?? String(ends.at(-1))).toISOString();
+  const exact = new Date(asked.at ?? String(ends.at(-1))).toISOString();
+  // Screens show whole seconds. Such a time also names a range that begins within that second.
+  const isCovered = spans.some(({ from, to }) => from <= exact && exact <= to);
+  const at = spans.find(({ from }) => !isCovered && `${from.slice(0, 19)}.000Z` === exact)?.from ?? exact;
   const span = spans.findLast(({ from, to }) => from <= at && at <= to);
   if (span !== undefined) return { backup: span.backup, ...(span.from !== span.to && { at }) };
   const nearest = [ends.findLast((to) => to < at), spans.find(({ from }) => from > at)?.from].filter((time) => time !== undefined);

@@ -221,6 +221,11 @@ describe('a point to restore', () => {
     expect([choose({ at: time(1.2) }), choose({ at: time(0.7) }), choose({ at: time(0.5) })]).toEqual([['b1', time(1.2)], ['b0', time(0.7)], ['b0.5', undefined]]);
     expect([choose({}), choose({ backup: 'b1' })]).toEqual([['b3', time(4)], ['b1', undefined]]);
   });
+  it('may lack the milliseconds of a backup, as screens show its time', () => {
+    const late = backup(1 + 500 / DAY_MS);
+    expect(choose({ at: time(1) }, { backups: having(late), reading: {} })).toEqual([late.id, undefined]);
+    expect(choose({ at: time(1) }, { backups: having(backup(0), late) })).toEqual(['b0', time(1)]);
+  });
   it('is refused with the nearest times', () => {
     expect([-1, 2.5, 99].map((number) => choose({ at: time(number) }))).toEqual([[time(0)], [time(2), time(3)], [time(4)]]);
     expect(choose({ backup: 'b5', at: time(5) })).toEqual([]);

@@ -2,6 +2,7 @@ import { createHash } from 'node:crypto';
 import { existsSync, statSync } from 'node:fs';
 import { homedir } from 'node:os';
 import { dirname, isAbsolute, join, resolve } from 'node:path';
+import { readDuration, splitList, switchOf } from '@holdfast/domain/grammar';
 import { readHomeFile } from './key-file.js';
 
 export * from './key-file.js';
@@ -105,7 +106,9 @@ export class ConfigurationError extends Error {
  * Throws ConfigurationError that names the variable, what was given and what is allowed.
  * @param repository folder of the checkout, whose `.holdfast` is the default home
  */
-export const readConfiguration = (env: NodeJS.ProcessEnv, repository: string): Configuration => {
+export const readConfiguration = (given: NodeJS.ProcessEnv, repository: string): Configuration => {
+  // A file of variables that was saved on Windows leaves a CR after each value.
+  const env = Object.fromEntries(Object.entries(given).map(([name, value]) => [name, value?.trim()]));
   const places = resolveHome(repository);
   const home = path(env['HOLDFAST_HOME'] || places.home);
   const tools = path(env['HOLDFAST_TOOLS'] || places.tools);
@@ -223,7 +226,7 @@ const monitoring = ({ HOLDFAST_MONITORING_ADDRESS: address, HOLDFAST_MONITORING_
 };
 
 const shutdownGraceSeconds = ({ HOLDFAST_SHUTDOWN_GRACE_SECONDS: text }: NodeJS.ProcessEnv): number => {
-  const seconds = Number(text || 40);
+  const seconds = (readDuration(text || '40', 1000).value ?? NaN) / 1000;
   if (Number.isInteger(seconds) && seconds >= 3 && seconds <= 3600) return seconds;
   throw new ConfigurationError(`HOLDFAST_SHUTDOWN_GRACE_SECONDS is ${JSON.stringify(text)}; use a whole number from 3 to 3600.`);
 };
@@ -264,7 +267,7 @@ const path = (text: string): string => {
   return isAbsolute(expanded) ? expanded : resolve(expanded);
 };
 
-const listOf = (text = ''): string[] => text.split(/[\s,]+/).filter((word) => word !== '');
+const listOf = (text = ''): string[] => splitList(text);
 
 /** Returns all known names if the variable is not set. */
 const someOf = <Name extends string>(name: string, env: NodeJS.ProcessEnv, known: readonly Name[]): readonly Name[] => {
@@ -276,8 +279,9 @@ const someOf = <Name extends string>(name: string, env: NodeJS.ProcessEnv, known
 
 const yesOrNo = (name: string, env: NodeJS.ProcessEnv, fallback: boolean): boolean => {
   const text = env[name] ?? '';
-  if (!['', 'yes', 'no'].includes(text)) throw new ConfigurationError(`${name} is ${JSON.stringify(text)}; say yes or no.`);
-  return text === '' ? fallback : text === 'yes';
+  const value = text === '' ? fallback : switchOf(text);
+  if (value === undefined) throw new ConfigurationError(`${name} is ${JSON.stringify(text)}; say yes or no.`);
+  return value;
 };
 
 export const port = (name: string, env: NodeJS.ProcessEnv, fallback: number): number => {

@@ -1,6 +1,7 @@
 import { createHash } from 'node:crypto';
 import { lstat, readFile } from 'node:fs/promises';
 import { basename } from 'node:path';
+import { readTextFile } from '@holdfast/domain/grammar';
 import type Docker from 'dockerode';
 import { runProgram } from '../../toolchain/command.js';
 import { askDocker, unlessStatus } from './docker-api.js';
@@ -37,7 +38,8 @@ const DEBIAN_KEY = /^\/usr\/share\/keyrings\/debian-archive-[a-z0-9-]+\.(gpg|pgp
 export const readPackageSources = async (path: string): Promise<PackageSources> => {
   const name = basename(path);
   if (!NAME.test(name)) throw new NotPackageSources(`${path}: apt reads files whose names end in .sources, of letters, digits, "_", "." and "-".`);
-  const text = (await readSmall(path)).toString('utf8');
+  const { value: text, problem } = readTextFile(await readSmall(path));
+  if (problem !== undefined) throw new NotPackageSources(`${path} cannot be used. ${problem}`);
   const stanzas = stanzasOf(text);
   if (stanzas.length === 0) throw new NotPackageSources(`${path} has no sources in it.`);
   for (const [at, stanza] of stanzas.entries()) {

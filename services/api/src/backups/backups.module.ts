@@ -32,18 +32,21 @@ import {
   type RepositoryLogin,
   type TakenBackup,
 } from '@holdfast/domain';
+import { cleanPem, readTimeOfDay } from '@holdfast/domain/grammar';
 import { v4 } from 'uuid';
 import { z } from 'zod';
 import { API_DEPENDENCIES, type ApiDependencies } from '../api-dependencies.js';
 import { ClusterLocator } from '../clusters/cluster-locator.js';
 import { ClustersModule } from '../clusters/clusters.module.js';
 import { Answers, Context, factOf, reason, type RequestContext } from '../http/requests.js';
+import { cleanLocation } from '../http/repository-location.js';
+import { asDuration, cleanedBy, readBy, trimmed } from '../http/values.js';
 import { Problem, refused } from '../problems/problem.js';
 import { backupsView, repositoryKind, viewBackups, type BackupsView } from '../views/backups.view.js';
 
 const HOUR_MS = 3_600_000;
 const MANIFESTS_LENGTH_MAX = 32 * 2 ** 20;
-const text = z.string().min(1).max(2_000).regex(/^[^\p{Cc}\p{Cs}]*$/u, 'Expected one line of text.');
+const text = trimmed(z.string().min(1).max(2_000).regex(/^[^\p{Cc}\p{Cs}]*$/u, 'Expected one line of text.'));
 const identifier = z.string().regex(/^[a-z0-9][a-z0-9-]{0,63}$/);
 
 const location = z.strictObject({
@@ -55,7 +58,7 @@ const location = z.strictObject({
   pathStyle: z.boolean().optional(),
   checksums: z.boolean().optional().meta({ description: '`false` for services that refuse CRC32 headers.' }),
 });
-const login = z.strictObject({ accessKeyId: text, secretAccessKey: text, sshPrivateKey: z.string().max(20_000) }).partial();
+const login = z.strictObject({ accessKeyId: text, secretAccessKey: text, sshPrivateKey: cleanedBy(cleanPem, z.string().max(20_000)) }).partial();
 const repositoryBody = location.partial({ url: true }).extend({ login: login.optional(), reason }).meta({ id: 'BackupRepositoryBody' });
 
 const forgetBody = z.strictObject({ repositoryId: identifier, reason }).meta({ id: 'ForgetRepositoryBody' });
@@ -63,8 +66,8 @@ const forgetBody = z.strictObject({ repositoryId: identifier, reason }).meta({ i
 const scheduleBody = z
   .strictObject({
     kind: repositoryKind,
-    everyMs: z.literal([0, 1, 2, 3, 4, 6, 8, 12, 24, 48, 72, 168].map((hours) => hours * HOUR_MS), 'Expected 1, 2, 3, 4, 6, 8 or 12 hours, or 1, 2, 3 or 7 days.').meta({ description: '0 ends the schedule.' }),
-    at: z.iso.time({ precision: -1 }).optional().meta({ description: 'Time of day in UTC; 03:00 when absent.' }),
+    everyMs: asDuration(z.literal([0, 1, 2, 3, 4, 6, 8, 12, 24, 48, 72, 168].map((hours) => hours * HOUR_MS), 'Expected 1, 2, 3, 4, 6, 8 or 12 hours, or 1, 2, 3 or 7 days.')).meta({ description: '0 ends the schedule.' }),
+    at: readBy(readTimeOfDay, z.iso.time({ precision: -1 })).optional().meta({ description: 'Time of day in UTC; 03:00 when absent.' }),
     reason,
   })
   .meta({ id: 'BackupScheduleBody' });
@@ -102,7 +105,8 @@ export class BackupsController {
 
   @Put('clusters/:cluster/backup-repository')
   @Answers(200, 'Tests a repository and sends new backups there, daily unless a schedule says otherwise. Backups in a former repository of the kind stay until they expire. Of a deleted cluster, only a repository’s login can be replaced.', backupsView)
-  async configure(@Context() context: RequestContext, @Param('cluster') name: string, @Body({ schema: repositoryBody }) { login: given = {}, reason: why, ...place }: z.infer<typeof repositoryBody>): Promise<BackupsView> {
+  async configure(@Context() context: RequestContext, @Param('cluster') name: string, @Body({ schema: repositoryBody }) { login: given = {}, reason: why, ...typed }: z.infer<typeof repositoryBody>): Promise<BackupsView> {
+    const place = cleanLocation(typed);
     const { secrets, backups } = this.ports;
     const { cluster } = await this.locator.findBackups(context, name);
     const url = place.url ?? (place.kind === 'local' && cluster.provider === 'local' ? backups.defaultFolder : undefined);

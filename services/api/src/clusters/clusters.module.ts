@@ -10,6 +10,7 @@ import { requirePermission, SETTINGS } from '../access/permissions.js';
 import { API_DEPENDENCIES, EVENT_STORE, READ_MODELS, type ApiDependencies, type Page, type ReadModels } from '../api-dependencies.js';
 import { waitFor } from '../facts/wait-for-position.js';
 import { Answers, commaList, Context, factOf, flag, instant, listOf, pageFields, pageOf, reason, type InProject, type RequestContext } from '../http/requests.js';
+import { asDuration, asList, asName, asSize } from '../http/values.js';
 import { notFound, refused } from '../problems/problem.js';
 import { allowlistView, clusterRow, clusterView, nodeView, viewAllowlist, viewCluster, viewNode, type AllowlistView, type ClusterRow, type ClusterView, type NodeView } from '../views/cluster.view.js';
 import { addressToReach, callerAt, ClusterLocator, type ExistingHistory } from './cluster-locator.js';
@@ -145,17 +146,17 @@ const settingsBody = z
     terminationProtection: z.boolean().optional().meta({ description: 'Refuses every deletion while it is on. Needs the permission `settings.protect`.' }),
     supportLevel: z.literal([1, 2, 3]).optional().meta({ description: 'How long scheduled backups are kept from now on. Once a month; needs the permission `backup.configure`.' }),
     autoFailover: z.boolean().optional().meta({ description: 'Lets a replica take over from a primary that is lost, without asking anybody. This and what follows need the permission `cluster.fail-over`.' }),
-    maxLossBytes: z.int().min(0).optional().meta({ description: 'Asynchronous clusters: no replica takes over by itself that lacks more than this of the log that the primary had a second before. Without effect in MySQL and MariaDB, which do not count bytes.' }),
+    maxLossBytes: asSize(z.int().min(0)).optional().meta({ description: 'Asynchronous clusters: no replica takes over by itself that lacks more than this of the log that the primary had a second before. Without effect in MySQL and MariaDB, which do not count bytes.' }),
     failoversPerHour: z.int().min(1).max(FAILOVERS_PER_HOUR_MAX).optional().meta({ description: 'After so many within an hour automatic failover is switched off, and a person is asked.' }),
-    replaceAfterMs: z.int().min(0).optional().meta({ description: 'Groups and shards: a node is replaced when its machine has not answered for so long; 0: never. Needs the permissions `node.add` and `node.remove`.' }),
-    alternativeNames: z.array(z.string().max(255)).max(100).optional().meta({ description: 'All DNS names and addresses by which clients come, besides those of the machines. Certificates that lack one are renewed by themselves. Needs the permission `cluster.certify`.' }),
+    replaceAfterMs: asDuration(z.int().min(0)).optional().meta({ description: 'Groups and shards: a node is replaced when its machine has not answered for so long; 0: never. Needs the permissions `node.add` and `node.remove`.' }),
+    alternativeNames: asList(z.array(z.string().max(255)).max(100)).optional().meta({ description: 'All DNS names and addresses by which clients come, besides those of the machines. Certificates that lack one are renewed by themselves. Needs the permission `cluster.certify`.' }),
     reason,
   })
   .meta({ id: 'SettingsBody', description: 'What is left out stays as it is.' });
 const maintenanceBody = z
   .strictObject({
-    node: z.string().max(100).optional().meta({ description: 'Id or name of the one node that is meant; the whole cluster when absent.' }),
-    forMs: z.int().min(0).max(MAINTENANCE_MS_MAX).meta({ description: 'How long from now; 0 ends it.' }),
+    node: asName(z.string().max(100)).optional().meta({ description: 'Id or name of the one node that is meant; the whole cluster when absent.' }),
+    forMs: asDuration(z.int().min(0).max(MAINTENANCE_MS_MAX)).meta({ description: 'How long from now; 0 ends it.' }),
     reason,
   })
   .refine(({ forMs, reason: why }) => forMs === 0 || (why ?? '').trim() !== '', { path: ['reason'], error: 'The person on call must know why: give a reason.' })

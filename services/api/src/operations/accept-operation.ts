@@ -25,6 +25,7 @@ export const acceptedOperation = z
   .object({
     operation: z.object({ id: z.string(), kind: operationKind, state: z.literal('accepted'), cluster: z.object({ id: z.string(), name: z.string() }), planHash: z.string() }),
     position: z.string().meta({ description: 'Of the fact; for `minPosition` of lists.' }),
+    removes: z.string().optional().meta({ description: 'What the operation removes or replaces without the request naming it, as in its plan.' }),
   })
   .meta({ id: 'AcceptedOperation' });
 export type AcceptedOperation = z.infer<typeof acceptedOperation>;
@@ -213,6 +214,7 @@ type AcceptedEvent = Extract<ClusterEvent, { type: 'OperationAccepted' }>;
 const answerOf = (data: AcceptedEvent['data'], clusterName: string, position: string): AcceptedOperation => ({
   operation: { id: data.operationId, kind: data.kind, state: 'accepted', cluster: { id: data.clusterId, name: clusterName }, planHash: data.planHash },
   position,
+  removes: data.cluster && operationNamed(data.kind).removes?.({ cluster: data.cluster, input: data.input }),
 });
 
 interface OperationIdentity {

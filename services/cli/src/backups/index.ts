@@ -1,6 +1,7 @@
-import { readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { rmSync, writeFileSync } from 'node:fs';
 import { Help, Option, type Command } from 'commander';
 import type { components } from '../api/schema.generated.js';
+import { secretIn, textIn } from '../client/arguments.js';
 import { HoldfastApi } from '../client/holdfast-api.js';
 import type { CliContext } from '../context.js';
 import { reasonOption, type Leaf, type Running } from '../leaf.js';
@@ -97,7 +98,7 @@ const schedule: Leaf<{ every: number; at?: string; reason?: string }> = {
   summary: 'Set how often the cluster is backed up to a repository',
   examples: ['./holdfast backups schedule shop s3 --every 1d --at 02:30', './holdfast backups schedule shop local --every 6h', './holdfast backups schedule shop borg --every never'],
   options: [
-    new Option('--every <duration>', '1h to 7d, or never; without any schedule the log is no longer archived').makeOptionMandatory().argParser((text) => (text === 'never' ? 0 : millisecondsOf(text))),
+    new Option('--every <duration>', '1h to 7d, or never; without any schedule the log is no longer archived').makeOptionMandatory().argParser((text) => (/^\s*never\s*$/i.test(text) ? 0 : millisecondsOf(text))),
     new Option('--at <HH:MM>', 'time of day in UTC; 03:00 when absent'),
     reasonOption(),
   ],
@@ -151,7 +152,7 @@ const importBackups: Leaf<{ sshKey?: string }> = {
   options: [SSH_KEY],
   run: async (context, [file = ''], { sshKey }) => {
     const body = withFile(file, () => {
-      const saved = JSON.parse(readFileSync(file, 'utf8')) as components['schemas']['RecoveryFile'];
+      const saved = JSON.parse(textIn(file)) as components['schemas']['RecoveryFile'];
       return { ...saved, repositories: saved.repositories.map((each) => ({ ...each, login: each.login ?? loginFor(context, each.location.kind, each.location.hostKey && sshKey) })) };
     });
     const view = await new HoldfastApi(context, REPOSITORY_TIMEOUT_MS).send<Backups>('POST', '/v1/backups/import', body);
@@ -163,7 +164,7 @@ const importBackups: Leaf<{ sshKey?: string }> = {
 const loginFor = (context: CliContext, kind: string | undefined, sshKey: string | undefined): object => {
   const { AWS_ACCESS_KEY_ID: accessKeyId, AWS_SECRET_ACCESS_KEY: secretAccessKey } = context.env;
   if (kind === 's3' && !(accessKeyId && secretAccessKey)) throw malformed('Set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY in the environment.');
-  return kind === 's3' ? { accessKeyId, secretAccessKey } : { sshPrivateKey: sshKey && withFile(sshKey, () => readFileSync(sshKey, 'utf8')) };
+  return kind === 's3' ? { accessKeyId, secretAccessKey } : { sshPrivateKey: sshKey && withFile(sshKey, () => secretIn(sshKey)) };
 };
 
 const pathOf = (cluster: string): string => `/v1/clusters/${encodeURIComponent(cluster)}`;

@@ -1,4 +1,6 @@
-import { InvalidArgumentError, Option, type Command } from 'commander';
+import { splitLists, switchOf } from '@holdfast/domain/grammar';
+import { Option, type Command } from 'commander';
+import { bytesOf, numberOf, pastTime } from '../client/arguments.js';
 import { HoldfastApi, listOptions, pageQuery, type ClusterView, type FailoverReport, type ListOptions, type NodeView } from '../client/holdfast-api.js';
 import type { CliContext } from '../context.js';
 import { reasonOption, type Leaf, type Running } from '../leaf.js';
@@ -41,18 +43,11 @@ const listClusters: Leaf<ListOptions & { status?: string; deleted?: boolean }> =
   },
 };
 
-/** Any time that JavaScript reads, as RFC 3339 in UTC; a time without a zone is local. */
-const instant = (text: string): string => {
-  const time = new Date(text);
-  if (Number.isNaN(time.getTime())) throw new InvalidArgumentError('Expected a time such as 2026-11-21T12:00:01Z.');
-  return time.toISOString();
-};
-
 const showCluster: Leaf<{ at?: string }> = {
   usage: 'show <cluster>',
   summary: 'Show a cluster: endpoints, running operation, nodes; now or at any instant',
   examples: ['./holdfast clusters show shop', './holdfast clusters show shop --at 2026-11-21T12:00:01Z', './holdfast clusters show shop --json'],
-  options: [new Option('--at <time>', 'show the state at this time').argParser(instant)],
+  options: [new Option('--at <time>', 'show the state at this time').argParser(pastTime)],
   run: async (context, [cluster = ''], { at }) => {
     const api = new HoldfastApi(context);
     const query = at === undefined ? {} : { at };
@@ -226,7 +221,8 @@ const renderCluster = (cluster: ClusterView, context: CliContext, at: string | u
 
 /** Throws unless the word is `on` or `off`. */
 const onOrOff = (name: string, word: string): boolean => {
-  if (word === 'on' || word === 'off') return word === 'on';
+  const isOn = switchOf(word);
+  if (isOn !== undefined) return isOn;
   throw new CliFailure(EXIT.refused, { title: 'The command is malformed', code: 'malformed-command', detail: `${name} is on or off, not ${JSON.stringify(word)}.` });
 };
 
@@ -234,13 +230,6 @@ const onOrOff = (name: string, word: string): boolean => {
 const change = async (context: CliContext, cluster: string, settings: Readonly<Record<string, unknown>>): Promise<void> => {
   const api = new HoldfastApi(context);
   context.document(await api.answer(api.http.PUT('/v1/clusters/{cluster}/settings', { params: { path: { cluster } }, body: settings })));
-};
-
-/** `0`, `512KiB`, `64MiB`, `1GiB`. */
-const bytesOf = (text: string): number => {
-  const [, amount, unit = ''] = /^(\d+)(KiB|MiB|GiB|)$/.exec(text) ?? [];
-  if (amount === undefined) throw new InvalidArgumentError('Expected a number of bytes, or a size such as 64MiB.');
-  return Number(amount) * 1024 ** ['', 'KiB', 'MiB', 'GiB'].indexOf(unit);
 };
 
 const protectCluster: Leaf<{ reason?: string }> = {
@@ -264,7 +253,7 @@ const autoFailover: Leaf<{ reason?: string; maxLoss?: number; perHour?: number }
   ],
   options: [
     new Option('--max-loss <size>', 'asynchronous clusters: how much log an automatic failover may lose, such as 0 or 64MiB').argParser(bytesOf),
-    new Option('--per-hour <number>', 'so many failovers within an hour, then a person is asked').argParser(Number),
+    new Option('--per-hour <number>', 'so many failovers within an hour, then a person is asked').argParser(numberOf),
     reasonOption(),
   ],
   run: async (context, [cluster = '', word = ''], { maxLoss: maxLossBytes, perHour: failoversPerHour, reason }) => {
@@ -289,8 +278,13 @@ const alternativeNames: Leaf<{ reason?: string }> = {
   summary: 'Set the DNS names and addresses that certificates include in addition to those of the machines',
   examples: ['./holdfast clusters names shop db.example.com 203.0.113.10', './holdfast clusters names shop     # none'],
   options: [reasonOption()],
-  run: async (context, [cluster = '', ...names], { reason }) => {
+  run: async (context, [cluster = '', ...given], { reason }) => {
+    const names = splitLists(given);
+    // A token that may not read the cluster may still set its names.
+    const { data: before } = await new HoldfastApi(context).http.GET('/v1/clusters/{cluster}', { params: { path: { cluster } } });
     await change(context, cluster, { alternativeNames: names, reason });
+    const gone = before?.alternativeNames.filter((name) => !names.includes(name)) ?? [];
+    if (gone.length > 0) context.say(`Removed: ${escapeLine(gone.join(', '))}. New certificates will not include them.`);
     context.print(`Alternative names of ${cluster}: ${names.join(', ') || 'none'}. Certificates that lack one are renewed by themselves.\n`);
   },
 };
