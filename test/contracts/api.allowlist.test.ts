@@ -32,18 +32,21 @@ describe('a list of who may connect', () => {
     const problem = expectProblem(await put(['10.0.0.300', ME, '10.0.0.5/24', 'example.org', '::1/129']), 400, 'malformed-request');
     expect(problem.errors.map(({ field, code }: { field: string; code: string }) => `${field} ${code}`)).toEqual(['allow.0 not-a-network', 'allow.2 host-bits-set', 'allow.3 not-a-network', 'allow.4 not-a-network']);
     expect(problem.detail).toContain('10.0.0.0/24');
-    expectProblem(await put('10.0.0.0/8'), 400, 'malformed-request');
+    expectProblem(await put(10), 400, 'malformed-request');
     expectProblem(await api.request('PUT', '/clusters/listed/allowlist', {}), 400, 'malformed-request');
   });
   it('is refused when it locks out who gives it, in a plan, too, unless they agree', async () => {
     expect(expectProblem(await put(['203.0.113.0/24']), 422, 'locks-you-out').detail).toContain(ME);
     const planned = (input: object): Promise<Reply> => api.post('/clusters/listed/plans', { operation: 'restrict-access', input });
     expectProblem(await planned({ allow: ['203.0.113.0/24'] }), 422, 'locks-you-out');
-    expect((await planned({ allow: ['203.0.113.0/24'], allowLockout: true })).body.plan.warnings).toEqual([expect.stringContaining('are ended'), expect.stringContaining('read-write and the read-only address only')]);
+    expect((await planned({ allow: ['203.0.113.0/24'], allowLockout: true })).body.plan.warnings).toEqual(
+      [`Removed from the allowlist: ${ME}, 2001:db8::/32.`, 'are ended', 'read-write and the read-only address only'].map((words) => expect.stringContaining(words)),
+    );
   });
   it('means everybody when it is empty, and the plan says so; never by the way', async () => {
     const { plan } = (await api.post('/clusters/listed/plans', { operation: 'restrict-access', input: { allow: [] } })).body;
-    expect([plan.steps[0].title, plan.warnings]).toEqual(['Let everybody connect, on every machine of the cluster.', [expect.stringContaining('The cluster is open')]]);
+    expect(plan.steps[0].title).toBe('Let everybody connect, on every machine of the cluster.');
+    expect(plan.warnings).toEqual([expect.stringContaining('Removed from the allowlist'), expect.stringContaining('The cluster is open')]);
     expect(expectProblem(await put([ME, '0.0.0.0/0']), 422, 'means-everybody').detail).toContain('access open');
     expect(expectProblem(await put(['::/0', '0.0.0.0/0']), 422, 'invalid-request').errors).toHaveLength(2);
   });

@@ -207,6 +207,8 @@ describe('a terminal', () => {
     await client.run('stty size', /40 120/);
     client.socket.send('{');
     await client.sees({ problem: 'The message is not JSON.' });
+    client.socket.send('['.repeat(1_000));
+    await client.sees({ problem: expect.stringContaining('32 levels') });
     await client.run('exit', /exit/);
     await client.sees({ ended: 'exited' });
     await client.endsAs('exited');

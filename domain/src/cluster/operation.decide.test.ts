@@ -83,6 +83,9 @@ describe('a list of who may connect', () => {
     expect(allowlistFaults(['203.0.113.0/24'], {}, undefined)).toEqual([]);
     expect(codes([])).toEqual([]);
   });
+  it('has no entry that no client can have', () => {
+    expect(codes(['0.0.0.0', '::'], { allowLockout: true })).toEqual(['unspecified-address', 'unspecified-address']);
+  });
   it('does not mean everybody by the way, and tells all that is wrong', () => {
     expect(codes(['198.51.100.0/24', '0.0.0.0/0', '::/0'])).toEqual(['means-everybody', 'means-everybody']);
     expect(codes(['::/0'])).toEqual(['means-everybody', 'locks-you-out']);

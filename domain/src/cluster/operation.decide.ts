@@ -127,6 +127,10 @@ export const allowlistFaults = (allow: readonly string[], { allowLockout }: { re
 ];
 
 const everybodyFault = (network: string): Fault[] => {
+  if (network === '0.0.0.0' || network === '::') {
+    const detail = `No client has the address ${network}. To let everybody connect, give an empty list (./holdfast access open CLUSTER).`;
+    return [{ field: 'allow', code: 'unspecified-address', detail }];
+  }
   const family = EVERYBODY[network];
   return family === undefined
     ? []

@@ -4,6 +4,7 @@ import cookie from '@fastify/cookie';
 import cors from '@fastify/cors';
 import helmet from '@fastify/helmet';
 import rateLimit from '@fastify/rate-limit';
+import { cleanName, isNestedTooDeeply, TOO_DEEP } from '@holdfast/domain/grammar';
 import { ApiTokens, Members, Sessions } from '@holdfast/infra/access';
 import { openStorage } from '@holdfast/infra/storage';
 import { AuditTrail, PostgresReadModels } from '@holdfast/infra/read-models';
@@ -85,17 +86,29 @@ export const createApi = async (dependencies: ApiDependencies, more: readonly Ty
 /** Matches the JSON escapes of U+0000 and unpaired surrogates, which PostgreSQL's text type cannot store. */
 const UNSTORABLE = /(?<!\\)(?:\\\\)*\\u(?:0000|d[89a-f])/;
 
-/** Rejects bodies that cannot be stored in a fact. */
+/** Rejects bodies that are nested too deeply, before they are parsed, and those that cannot be stored in a fact. */
 const parseStorableJson = (server: FastifyInstance): void => {
   const parse = server.getDefaultJsonParser('error', 'error');
   server.removeContentTypeParser('application/json');
-  server.addContentTypeParser('application/json', { parseAs: 'string' }, (request, body, done) =>
-    parse(request, String(body), (error, value: unknown) => {
+  server.addContentTypeParser('application/json', { parseAs: 'string' }, (request, body, done) => {
+    if (isNestedTooDeeply(String(body))) return done(malformed([{ field: '', code: 'too-deep', detail: TOO_DEEP }]));
+    return parse(request, String(body), (error, value: unknown) => {
       const isStorable = error !== null || !String(body).includes('\\u') || !UNSTORABLE.test(JSON.stringify(value));
       if (isStorable) done(error, value);
       else done(malformed([{ field: '', code: 'wrong-format', detail: 'The body holds U+0000 or an unpaired surrogate, which is not allowed.' }]));
-    }),
-  );
+    });
+  });
+};
+
+/** Parameters of paths and queries that hold a name or an id in lower case. */
+const NAME_PARAMETERS = ['cluster', 'node', 'member', 'account', 'token', 'channel', 'rule', 'backup'];
+
+const cleanNames = (parameters: unknown): void => {
+  const values = (parameters ?? {}) as Record<string, unknown>;
+  for (const name of NAME_PARAMETERS) {
+    const value = values[name];
+    if (typeof value === 'string') values[name] = cleanName(value);
+  }
 };
 
 /** Collects every route of the server, also those of plugins. */
@@ -110,6 +123,7 @@ const collectRoutes = (server: FastifyInstance): Set<string> => {
 const addHooks = async (app: NestFastifyApplication, server: FastifyInstance, dependencies: ApiDependencies): Promise<void> => {
   server.addHook('onRequest', async (request, reply) => {
     void reply.header(CORRELATION_HEADER, request.id);
+    [request.params, request.query].forEach(cleanNames);
     if (/%00/.test(request.url)) throw malformed([{ field: '', code: 'wrong-format', detail: 'The address holds the character %00, which is not allowed.' }]);
   });
   await app.get(Terminals).serveOn(server);

@@ -1,4 +1,4 @@
-import type { BackupSubject, Caller, ClusterEvent, ClusterNode, ClusterShape, NodeReading, Offer, Refusal } from '@holdfast/domain';
+import type { BackupSubject, Caller, ClusterEvent, ClusterNode, ClusterShape, Fault, NodeReading, Offer, Refusal } from '@holdfast/domain';
 import type { BackupActivities } from '../contracts/backup-activities.js';
 import type { EndpointActivities, MachineActivities } from '../contracts/machine-activities.js';
 import type { EngineActivities, GroupActivities, MigrationActivities, ShardActivities } from '../contracts/engine-activities.js';
@@ -25,10 +25,16 @@ export interface Operation<F extends Fields = Fields, I extends object = object>
   readonly confirm: boolean;
   /** The fields of the request. */
   readonly input: F;
+  /** Checks the request before its secrets are set apart, and spreads a field that holds several values, such as a URL, over the others. */
+  readonly expand?: (input: InputOf<F>) => Expansion;
   /** Fills in defaults. The result is recorded in the facts. */
   readonly complete?: (input: InputOf<F>) => I;
   /** As `complete`, from the backups of the route's cluster. It may refuse, or require another permission. */
   readonly withBackups?: (input: InputOf<F>, subject: BackupSubject) => Resolved<I>;
+  /** As `complete`, from the present allowlist of the route's cluster. It may refuse. */
+  readonly withAllowlist?: (input: InputOf<F>, allowlist: Allowlist) => Resolved<I>;
+  /** A sentence that names what the operation removes or replaces although the request does not say so. The response to the request repeats it. */
+  readonly removes?: (given: Pick<Given<I>, 'cluster' | 'input'>) => string | undefined;
   /** Whether it makes nodes of a cluster that exists: the provider is asked for free machines before the plan is made. */
   readonly makesNodes?: true;
   /** Whether it cancels the operation that holds the lock if the primary is lost. */
@@ -49,6 +55,18 @@ export interface Operation<F extends Fields = Fields, I extends object = object>
   /** Predicts from the watcher's readings why the first step would fail. Shown with a plan, but not checked on acceptance, since readings are seconds old. */
   readonly whyNotNow?: (given: Pick<Given<I>, 'cluster' | 'input'>, seen: readonly NodeReading[]) => string | undefined;
   readonly runbook: (given: RunbookGiven<I>) => RunbookSummary;
+}
+
+/** `fields` replace those of the request. With any fault, the request is malformed. */
+export interface Expansion {
+  readonly fields?: object;
+  readonly faults?: readonly Fault[];
+}
+
+export interface Allowlist {
+  readonly entries: readonly string[];
+  /** Sorts addresses and ranges, and drops those that another one contains. */
+  readonly canonical: (networks: readonly string[]) => readonly string[];
 }
 
 /** A permission that only the state of the backups makes necessary. `why` is a sentence. */
@@ -76,6 +94,8 @@ interface FieldText {
   readonly example?: string | number;
   readonly option?: string;
   readonly means?: string;
+  /** An option of the command line that reads this text from a file instead, since it may hold a password. */
+  readonly fileOption?: string;
 }
 export type Fields = Readonly<Record<string, Field>>;
 

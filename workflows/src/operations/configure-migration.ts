@@ -1,10 +1,17 @@
 import { MIGRATION_METHODS, SOURCE_TLS, traitsOf, writerOf, type ClusterShape, type Fault } from '@holdfast/domain';
-import { operation, type InputOf } from '../lib/operation.js';
+import { isUrl, PROTOCOLS, readConnectionUrl, readHostAndPort } from '@holdfast/domain/grammar';
+import { operation, type Expansion, type InputOf } from '../lib/operation.js';
 import { conflict, invalid } from '../lib/plan-operation.js';
 import { reportNextStep, unlessIn } from './migration-steps.js';
 
 const FIELDS = {
-  host: { type: 'text', required: true, description: 'DNS name or IP address of the source, as the nodes reach it. Not that of a pooler.', example: 'db.example.org' },
+  host: {
+    type: 'text',
+    required: true,
+    fileOption: '--url-file <file>',
+    description: 'DNS name or IP address of the source as the nodes reach it, or its URL: `postgres://user:password@host:5432/db`. Not that of a pooler.',
+    example: 'db.example.org',
+  },
   port: { type: 'number', description: 'The engine’s usual port when absent.' },
   user: { type: 'text', description: 'An account with the privileges that docs/migration.md lists. Valkey and Redis: the default user when absent.' },
   password: { type: 'secret', description: 'The account’s password. It is never shown again.' },
@@ -13,6 +20,7 @@ const FIELDS = {
   databases: { type: 'texts', option: '--database <name>', description: 'Databases to migrate; all when absent.' },
   excludedTables: { type: 'texts', option: '--exclude-table <name>', description: 'Tables whose rows are left out: `schema.table`, in MySQL and MariaDB `database.table`.' },
   method: { type: 'choice', of: MIGRATION_METHODS, description: 'When absent, `live` if the source can replicate. `fast` copies the files of a PostgreSQL of the same version, which must be trusted like root on the nodes; it needs the permission `backup.import`.' },
+  protocol: { type: 'choice', of: PROTOCOLS, description: 'What the source speaks, which must match the cluster. A URL sets it.' },
 } as const;
 
 /** Records where a database is. Nothing is contacted yet. It can be repeated until the migration has started. See docs/migration.md. */
@@ -24,10 +32,16 @@ export const configureMigration = operation({
   // Foreign files can run programs on the nodes, as an imported backup can. No role in a project may do that: see decision 0095.
   furtherPermission: ({ method }) => (method === 'fast' ? 'backup.import' : undefined),
   command: 'migrations configure <cluster>',
-  examples: ['shop --host db.example.org --user migrator --password-file - --wait', 'shop --host 10.0.0.5 --user migrator --password-file secret --authority-file ca.pem --database shop --exclude-table public.sessions'],
+  examples: [
+    'shop --host db.example.org --user migrator --password-file - --wait',
+    'shop --url-file - <<< "$DATABASE_URL"',
+    'shop --host 10.0.0.5 --user migrator --password-file secret --authority-file ca.pem --database shop --exclude-table public.sessions',
+  ],
   confirm: false,
   duringMigration: 'always',
   input: FIELDS,
+  expand: (input) => expandSource(input),
+  removes: ({ cluster }) => replacedSourceOf(cluster),
   refuse: ({ cluster, input }) => {
     if (cluster.mode === 'multi-primary' || cluster.mode === 'sharded') return conflict('no-migration-here', `Cluster ${cluster.name} is ${cluster.mode}. Only a cluster with one primary can be migrated into.`);
     if (writerOf(cluster) !== undefined) return unlessIn(cluster, 'configured');
@@ -39,18 +53,70 @@ export const configureMigration = operation({
     const source = { host, port, tls, databases, excludedTables, ...(user !== undefined && { user }) };
     given.forwardStep('record-source', { title: `Record the source ${host}:${port}.`, deadline: '1m', do: ({ migration }) => migration.configureMigration({ source, ...(method && { wanted: method }) }) });
     reportNextStep(given);
-    const warnings = { 'verify-full': [], require: ['Whoever poses as the source gets its password.'], disable: ['All data travels unencrypted.'] }[tls];
+    const risks = { 'verify-full': [], require: ['Whoever poses as the source gets its password.'], disable: ['All data travels unencrypted.'] }[tls];
+    const chosen = databases.length === 0 ? [] : [`Only these databases are migrated: ${databases.join(', ')}.`];
+    const warnings = [...[replacedSourceOf(cluster) ?? []].flat(), ...chosen, ...risks];
     return { nodesTouched: [], dataAtRisk: 'Nothing: no server is contacted.', warnings, undo: 'Configure another source, or cancel the migration.' };
   },
 });
 
-const HOST = /^(?:[A-Za-z0-9_](?:[A-Za-z0-9_.-]{0,252})|[0-9A-Fa-f:.]{2,45})$/;
+interface Source {
+  readonly host: string;
+  readonly port?: number;
+  readonly user?: string;
+  readonly password?: string;
+  readonly protocol?: string;
+  readonly tls?: string;
+  readonly authority?: string;
+  readonly databases?: readonly string[];
+  readonly method?: string;
+}
+
+/** Spreads `host:port` or a connection URL over the fields. No fault repeats a value. */
+const expandSource = (source: Source): Expansion => {
+  const { fields, faults = [] } = isUrl(source.host) ? fromUrl(source) : agreeing(source, { ...readHostAndPort(source.host).value });
+  const isPem = !source.authority || /-----BEGIN (?:TRUSTED )?CERTIFICATE-----/.test(source.authority);
+  return { fields, faults: [...faults, ...(isPem ? [] : [fault('authority', 'Expected certificates in PEM form, each from a line BEGIN CERTIFICATE.')])] };
+};
+
+const fault = (field: string, detail: string): Fault => ({ field, code: 'invalid-source', detail });
+
+/** A field that is also given by itself must have the same value. */
+const agreeing = (source: Source, found: Partial<Source>): Required<Expansion> => ({
+  fields: Object.fromEntries(Object.entries(found).filter(([, value]) => value !== undefined)),
+  faults: (['port', 'user', 'password', 'protocol'] as const)
+    .filter((field) => source[field] !== undefined && found[field] !== undefined && source[field] !== found[field])
+    .map((field) => fault(field, `The host already names another ${field}. Give it only once.`)),
+});
+
+/** The URL's database and TLS mode are only defaults: it was written for an application, and may name a mode that Holdfast does not have. */
+const fromUrl = (source: Source): Expansion => {
+  const url = readConnectionUrl(source.host);
+  if (url.problem !== undefined) return { faults: [fault('host', url.problem)] };
+  const { database, tls: mode, namesAuthority, ...login } = url.value;
+  const tls = source.tls ?? mode;
+  if (tls === 'unclear')
+    return { faults: [fault('tls', 'Holdfast does not have the TLS mode of the URL. Set tls (--tls) to verify-full, require or disable.')] };
+  if (namesAuthority && source.authority === undefined) {
+    return { faults: [fault('authority', 'The URL names a file of CA certificates. Give its content as authority (--authority-file).')] };
+  }
+  const databases = source.databases ?? (database === undefined || source.method === 'fast' ? undefined : [database]);
+  return agreeing(source, { ...login, tls, databases });
+};
+
+const replacedSourceOf = (cluster: ClusterShape): string | undefined => {
+  const source = writerOf(cluster) === undefined ? undefined : cluster.migration?.source;
+  return source && `The former source ${source.host}:${source.port} is replaced, with its password, CA certificates and choice of databases and tables.`;
+};
+
+const HOST = /^(?:[A-Za-z0-9_](?:[A-Za-z0-9_.-]{0,252})|(?=[^.]*:[^.]*:)[0-9A-Fa-f:.]{2,45})$/;
 const NAME = /^[^\p{Cc}\p{Cs}]{1,200}$/u;
 
-const faultsOf = (cluster: ClusterShape, { host, port, user, databases = [], excludedTables = [], method }: InputOf<typeof FIELDS>): Fault[] => {
+const faultsOf = (cluster: ClusterShape, { host, port, user, databases = [], excludedTables = [], method, protocol }: InputOf<typeof FIELDS>): Fault[] => {
   const hasTables = traitsOf(cluster.engine).family !== 'redis';
   const rules: readonly (readonly [field: string, holds: boolean, detail: string])[] = [
-    ['host', HOST.test(host), 'Expected a DNS name or an IP address, without scheme, user or port.'],
+    ['host', HOST.test(host), 'Expected a DNS name or an IP address, with or without a port, or a URL such as postgres://user@host:5432/db.'],
+    ['host', protocol === undefined || protocol === traitsOf(cluster.engine).family, `A ${protocol} source cannot be migrated into ${cluster.engine}.`],
     ['host', ![cluster.endpoint, ...cluster.nodes].some((place) => place?.address === host), `${host} is an address of ${cluster.name} itself.`],
     ['port', port === undefined || (Number.isInteger(port) && port >= 1 && port <= 65_535), 'Expected a port from 1 to 65535.'],
     ['user', user === undefined ? !hasTables : NAME.test(user), 'Expected the name of an account on the source.'],

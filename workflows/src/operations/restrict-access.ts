@@ -1,5 +1,5 @@
-import { allowlistFaults, findProvider, type ClusterShape, type Fault } from '@holdfast/domain';
-import { operation } from '../lib/operation.js';
+import { ALLOWLIST_ENTRIES_MAX, allowlistFaults, findProvider, type Caller, type ClusterShape, type Fault } from '@holdfast/domain';
+import { operation, type Allowlist, type Resolved } from '../lib/operation.js';
 import { invalid } from '../lib/plan-operation.js';
 
 export const ALLOW_LOCKOUT = { type: 'flag', description: 'Takes a list that does not hold your own address.' } as const;
@@ -7,11 +7,12 @@ export const ALLOW_LOCKOUT = { type: 'flag', description: 'Takes a list that doe
 const INPUT = {
   allow: {
     type: 'networks',
-    required: true,
     option: '<address...>',
     description: 'All IPv4 and IPv6 addresses, and ranges such as 203.0.113.0/24, that may connect from now on. None: everybody.',
     example: '203.0.113.0/24',
   },
+  add: { type: 'networks', option: '--add <address>', description: 'Addresses and ranges to add to the present list.' },
+  remove: { type: 'networks', option: '--remove <address>', description: 'Entries to remove from the present list.' },
   allowLockout: ALLOW_LOCKOUT,
 } as const;
 
@@ -19,9 +20,9 @@ const INPUT = {
  * Lets only the listed addresses connect to a cluster, or everybody. Clients that stay allowed keep their connections; those of others are ended.
  * The nodes, the endpoint and Holdfast always reach each other. Undone, every machine has the rules that it had.
  */
-export const restrictAccess = operation({
+export const restrictAccess = operation<typeof INPUT, AllowlistOrder>({
   name: 'restrict-access',
-  summary: 'Lets only the listed addresses connect to a cluster. The list replaces the one before; an empty list lets everybody connect.',
+  summary: 'Lets only the listed addresses connect to a cluster. `allow` replaces the list, `add` and `remove` change it; an empty list lets everybody connect.',
   route: 'PUT /v1/clusters/{cluster}/allowlist',
   permission: 'access.write',
   command: 'access allow <cluster>',
@@ -29,11 +30,15 @@ export const restrictAccess = operation({
   confirm: false,
   duringMigration: 'always',
   input: INPUT,
+  expand: (input) => ({ faults: wishFaults(input) }),
+  withAllowlist: (input, allowlist) => changeAllowlist(input, allowlist),
+  removes: ({ input }) => lossOf(input),
   refuse: ({ input, caller }) => {
-    const faults = allowlistFaults(input.allow, input, caller);
+    const faults = faultsOf(input, caller);
     return faults.length === 0 ? undefined : invalid(...(faults as [Fault, ...Fault[]]));
   },
-  runbook: ({ cluster, input: { allow }, step, forwardStep }) => {
+  runbook: ({ cluster, input, step, forwardStep }) => {
+    const { allow } = input;
     const isOpen = allow.length === 0;
     const whom = isOpen ? 'everybody' : allow.length === 1 ? `only ${allow[0]}` : `only the ${allow.length} listed addresses and ranges`;
     step('restrict', {
@@ -54,11 +59,96 @@ export const restrictAccess = operation({
       nodesTouched: cluster.nodes,
       whenLate: 'undo',
       dataAtRisk: 'Nothing: no server is restarted.',
-      warnings: isOpen ? ['The cluster is open: anyone with network access can try to log in.'] : ['Open connections from other addresses are ended.', ...enforcementOf(cluster), ...poolWarnings(cluster)],
+      warnings: [
+        ...[lossOf(input) ?? []].flat(),
+        ...(isOpen ? ['The cluster is open: anyone with network access can try to log in.'] : ['Open connections from other addresses are ended.']),
+        ...(isOpen ? [] : [...enforcementOf(cluster), ...poolWarnings(cluster)]),
+      ],
       undo: 'Give the former list again.',
     };
   },
 });
+
+/** Either the whole list, or changes to the present one. All entries are in canonical form. */
+export interface AllowlistWish {
+  readonly allow?: readonly string[];
+  readonly add?: readonly string[];
+  readonly remove?: readonly string[];
+  readonly allowLockout?: true;
+}
+
+export interface AllowlistOrder extends AllowlistWish {
+  /** The list from now on. */
+  readonly allow: readonly string[];
+  /** The entries that go, unless a wider one takes their place. Only the first are named. */
+  readonly removed?: { readonly count: number; readonly entries: readonly string[] };
+  /** The entries are added to a cluster that had no list. */
+  readonly wasOpen?: true;
+}
+
+/** A list may have thousands of entries, and a plan is stored in several events. */
+const NAMED_MAX = 100;
+
+const wishFaults = ({ allow, add = [], remove = [] }: AllowlistWish): Fault[] => {
+  const isEdit = add.length + remove.length > 0;
+  if (allow === undefined) return isEdit ? [] : [{ field: 'allow', code: 'required', detail: 'Give the whole list in allow, or entries in add or remove.' }];
+  return isEdit ? [{ field: 'allow', code: 'conflicting-values', detail: 'allow is the whole list, and cannot be combined with add or remove.' }] : [];
+};
+
+const changeAllowlist = (wish: AllowlistWish, { entries, canonical }: Allowlist): Resolved<AllowlistOrder> => {
+  const { add = [], remove = [] } = wish;
+  const [listed, leaving] = [new Set(entries), new Set(remove)];
+  const allow = wish.allow ?? canonical([...entries.filter((entry) => !leaving.has(entry)), ...add]);
+  const unlisted = remove.find((entry) => !listed.has(entry));
+  const [fault] = [...wishFaults(wish), ...(unlisted === undefined ? [] : [notListed(unlisted, { entries, canonical })])];
+  if (fault !== undefined) return { refusal: invalid(fault) };
+  if (wish.allow === undefined && allow.length === 0) return { refusal: invalid(WOULD_OPEN) };
+  const staying = new Set(allow);
+  const gone = canonical([...allow, ...entries]).filter((entry) => !staying.has(entry));
+  return {
+    input: {
+      ...wish,
+      allow,
+      ...(gone.length > 0 && { removed: { count: gone.length, entries: gone.slice(0, NAMED_MAX) } }),
+      ...(wish.allow === undefined && entries.length === 0 && { wasOpen: true }),
+    },
+  };
+};
+
+const WOULD_OPEN: Fault = {
+  field: 'remove',
+  code: 'means-everybody',
+  detail: 'The allowlist would be empty, which lets everybody connect. If that is meant, run ./holdfast access open CLUSTER.',
+};
+
+const notListed = (network: string, { entries, canonical }: Allowlist): Fault => {
+  const range = entries.find((entry) => entry.includes('/') && canonical([entry, network]).join() === entry);
+  const detail =
+    range === undefined
+      ? `${network} is not on the allowlist. See ./holdfast access list CLUSTER.`
+      : `${network} is part of ${range}, and not an entry of its own. Remove that range, and add the parts that stay.`;
+  return { field: 'remove', code: 'not-listed', detail };
+};
+
+/** The sentence that names who loses access. */
+const lossOf = ({ removed, wasOpen }: AllowlistOrder): string | undefined => {
+  if (wasOpen === true) return 'Until now, every address could connect. From now on, only the added ones can.';
+  if (removed === undefined) return undefined;
+  const more = removed.count - removed.entries.length;
+  return `Removed from the allowlist: ${removed.entries.join(', ')}${more > 0 ? ` and ${more} more` : ''}.`;
+};
+
+/** A change is judged by what it changes: a caller who cannot connect anyway is not locked out by it, and entries that stay are not checked again. */
+const faultsOf = (input: AllowlistOrder, caller: Caller | undefined): Fault[] => {
+  const { allow, add = [], remove = [], wasOpen } = input;
+  if (add.length + remove.length === 0) return allowlistFaults(allow, input, caller);
+  if (allow.length > ALLOWLIST_ENTRIES_MAX) {
+    return [{ field: 'add', code: 'too-big', detail: `An allowlist has at most ${ALLOWLIST_ENTRIES_MAX} entries. Join neighbours to larger ranges.` }];
+  }
+  const couldConnect = wasOpen === true || caller?.isIn(remove) === true;
+  const lockout = allowlistFaults(allow, input, couldConnect ? caller : undefined).filter(({ code }) => code === 'locks-you-out');
+  return [...allowlistFaults(add, input, undefined), ...lockout];
+};
 
 const poolWarnings = ({ provider, pool }: ClusterShape): string[] =>
   pool !== undefined && findProvider(provider)?.withoutFirewall === true

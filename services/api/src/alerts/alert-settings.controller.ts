@@ -10,6 +10,7 @@ import { ApiTags } from '@nestjs/swagger';
 import { z } from 'zod';
 import { API_DEPENDENCIES, type ApiDependencies } from '../api-dependencies.js';
 import { Answers, Context, factOf, reason, type RequestContext } from '../http/requests.js';
+import { asDuration, asList, asName, trimmed } from '../http/values.js';
 import { notFound, Problem, refused } from '../problems/problem.js';
 
 const setting = {
@@ -21,11 +22,11 @@ const ruleView = z
   .object({ name: z.enum(ALERT_RULE_NAMES), summary: z.string(), severity: z.enum(['critical', 'warning']), ...setting, unit: z.string().optional(), isDefault: z.boolean() })
   .meta({ id: 'AlertRule' });
 const ruleList = z.object({ items: z.array(ruleView) }).meta({ id: 'AlertRuleList' });
-const ruleBody = z.strictObject({ ...setting, reason }).partial().meta({ id: 'AlertRuleBody' });
+const ruleBody = z.strictObject({ ...setting, forSeconds: asDuration(setting.forSeconds, 1_000), reason }).partial().meta({ id: 'AlertRuleBody' });
 const reasonQuery = z.strictObject({ reason });
 
-const urlOf = (pattern: RegExp, expected: string) => z.string().max(2000).refine((text) => pattern.test(text) && URL.canParse(text), expected);
-const channelName = z.string().regex(/^[a-z0-9][a-z0-9._-]{0,62}$/, 'Expected 1 to 63 lower-case letters, digits, dots, hyphens and underscores.');
+const urlOf = (pattern: RegExp, expected: string) => trimmed(z.string().max(2000).refine((text) => pattern.test(text) && URL.canParse(text), expected));
+const channelName = asName(z.string().regex(/^[a-z0-9][a-z0-9._-]{0,62}$/, 'Expected 1 to 63 letters, digits, dots, hyphens and underscores.'));
 const mailAddress = z.email({ pattern: z.regexes.html5Email }).max(254);
 const channelBody = z
   .discriminatedUnion('kind', [
@@ -40,8 +41,8 @@ const channelBody = z
       kind: z.literal('mail'),
       name: channelName,
       url: urlOf(/^smtps?:\/\/[^/?#]+\/?$/, 'Expected an address such as smtps://user:password@mail.example.org, without options.').meta({ description: 'The mail server. Never shown again.' }),
-      from: mailAddress,
-      to: z.array(mailAddress).min(1).max(20),
+      from: trimmed(mailAddress),
+      to: asList(z.array(mailAddress).min(1).max(20)),
       reason,
     }),
   ])

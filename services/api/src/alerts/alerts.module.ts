@@ -6,7 +6,8 @@ import { z } from 'zod';
 import { API_DEPENDENCIES, type ApiDependencies } from '../api-dependencies.js';
 import { ClusterLocator } from '../clusters/cluster-locator.js';
 import { waitFor } from '../facts/wait-for-position.js';
-import { Answers, Context, instant, pageFields, pageOf, reason, type RequestContext } from '../http/requests.js';
+import { Answers, Context, pageFields, pageOf, reason, type RequestContext } from '../http/requests.js';
+import { deadline } from '../http/values.js';
 import { notFound, Problem } from '../problems/problem.js';
 import { AlertSettingsController, recordDecision } from './alert-settings.controller.js';
 
@@ -45,7 +46,7 @@ const alertQuery = z.strictObject({
   cluster: z.string().max(100).optional().meta({ description: 'Id or name.' }),
 });
 const answerBody = z.strictObject({ reason }).meta({ id: 'AlertAnswerBody' });
-const muteBody = z.strictObject({ until: instant.meta({ description: `At most ${MUTE_DAYS_MAX} days from now.` }), reason }).meta({ id: 'AlertMuteBody' });
+const muteBody = z.strictObject({ until: deadline.meta({ description: `At most ${MUTE_DAYS_MAX} days from now.` }), reason }).meta({ id: 'AlertMuteBody' });
 
 const viewAlert = (alert: Alert): AlertView => {
   const { project, cause: _, isAnnounced: __, operations, nodeIds, ...shown } = alert;

@@ -3,6 +3,7 @@ import {
   type FactMetadata, type Host, type RegisteredHost,
 } from '@holdfast/domain';
 import { HostLedger } from '@holdfast/infra/hosts';
+import { cleanPem } from '@holdfast/domain/grammar';
 import { faultOfPrivateKey } from '@holdfast/infra/providers/ssh';
 import { Body, Controller, Delete, Get, Inject, Injectable, Module, Param, Post, Query } from '@nestjs/common';
 import { ApiBody, ApiTags } from '@nestjs/swagger';
@@ -10,7 +11,9 @@ import { v4 } from 'uuid';
 import { z } from 'zod';
 import { EVENT_STORE, HOST_GATEWAY, type HostGateway } from '../api-dependencies.js';
 import { Answers, Context, reason, type RequestContext } from '../http/requests.js';
+import { cleanedBy, trimmed } from '../http/values.js';
 import { notFound, Problem } from '../problems/problem.js';
+import { splitAddress } from './host-address.js';
 
 export interface HostRegistration {
   readonly address: string;
@@ -103,10 +106,11 @@ const KEY_CHARACTERS_MAX = 20_000;
 
 const registerBody = z
   .strictObject({
-    address: z.string().min(1).max(253).meta({ description: 'Host name or IP address, as clients and the other nodes reach it too.' }),
+    address: trimmed(z.string().min(1).max(253)).meta({ description: 'Host name or IP address, as clients and the other nodes reach it too; or `user@host:port`.' }),
     port: z.int().min(1).max(65_535).optional().meta({ description: `Of its SSH server; ${SSH_PORT} when absent.` }),
-    user: z.string().min(1).max(32).optional().meta({ description: 'root when absent; another must be able to sudo without a password.' }),
-    privateKey: z.string().min(1).max(KEY_CHARACTERS_MAX).meta({ description: 'OpenSSH or PEM, without a passphrase. Stored encrypted, and never shown again.', writeOnly: true }),
+    user: trimmed(z.string().min(1).max(32)).optional().meta({ description: 'root when absent; another must be able to sudo without a password.' }),
+    privateKey: cleanedBy(cleanPem, z.string().min(1).max(KEY_CHARACTERS_MAX))
+      .meta({ description: 'OpenSSH or PEM, without a passphrase. Stored encrypted, and never shown again.', writeOnly: true }),
     reason,
   })
   .meta({ id: 'RegisterHostBody' });
@@ -170,8 +174,9 @@ class HostsController {
 
   @Post()
   @Answers(201, 'Registers a server, with the key that lets Holdfast in. Check it next.', hostView)
-  async register(@Context() context: RequestContext, @Body({ schema: registerBody }) { port = SSH_PORT, user = 'root', ...body }: z.infer<typeof registerBody>): Promise<HostView> {
-    return viewHost(await this.hosts.register(context, { ...body, port, user }));
+  async register(@Context() context: RequestContext, @Body({ schema: registerBody }) body: z.infer<typeof registerBody>): Promise<HostView> {
+    const { address, port = SSH_PORT, user = 'root' } = splitAddress(body);
+    return viewHost(await this.hosts.register(context, { ...body, address, port, user }));
   }
 
   @Post(':host/check')

@@ -1,6 +1,7 @@
 import { randomUUID } from 'node:crypto';
 import type { IncomingMessage } from 'node:http';
 import type { DomainEvent, FactMetadata, Fault, NewFact } from '@holdfast/domain';
+import { splitList } from '@holdfast/domain/grammar';
 import type { AuthenticatedToken } from '@holdfast/infra/access';
 import { applyDecorators, createParamDecorator, HttpCode, Injectable, StandardSchemaValidationPipe, type ExecutionContext } from '@nestjs/common';
 import { ApiOperation, ApiResponse } from '@nestjs/swagger';
@@ -133,9 +134,7 @@ export const wholeNumber = (least: number, most: number) =>
     .transform(Number)
     .pipe(z.int().min(least).max(most));
 
-export const instant = z.iso
-  .datetime({ offset: true, error: 'Expected a time such as 2030-01-31T12:00:00Z.' })
-  .transform((text) => new Date(text));
+export { instant } from './values.js';
 
 export const flag = z.enum(['true', 'false']).transform((text) => text === 'true');
 
@@ -159,7 +158,7 @@ export const reason = z.string().max(REASON_MAX).optional().meta({ description: 
 export const commaList = z
   .string()
   .max(2000)
-  .transform((text) => text.split(',').filter((part) => part !== ''));
+  .transform(splitList);
 
 /** The response schema of a list. */
 export const listOf = <Row extends z.ZodType>(id: string, row: Row) => z.object({ items: z.array(row), nextCursor: z.string().optional() }).meta({ id });

@@ -3,13 +3,14 @@ import type { IncomingMessage } from 'node:http';
 import { setTimeout as delay } from 'node:timers/promises';
 import websocket, { type WebSocket } from '@fastify/websocket';
 import { credentialsStream, hasFourEyes, PROPOSALS_FOLD, proposalsStream, type TerminalEnd, type TerminalEvent, type TerminalKey } from '@holdfast/domain';
+import { isNestedTooDeeply, TOO_DEEP } from '@holdfast/domain/grammar';
 import { Inject, Injectable } from '@nestjs/common';
 import type { FastifyInstance, FastifyRequest } from 'fastify';
 import { z } from 'zod';
 import { allows, SEE_ADMINISTRATOR } from '../access/permissions.js';
 import { API_DEPENDENCIES, type ApiDependencies } from '../api-dependencies.js';
 import { contextOf, factOf, validated, wholeNumber, type RequestContext } from '../http/requests.js';
-import { Problem, toProblem } from '../problems/problem.js';
+import { malformed, Problem, toProblem } from '../problems/problem.js';
 import { NodeGateway, type FoundNode } from './node-gateway.js';
 
 const ROUTE = '/v1/clusters/:cluster/nodes/:node/terminal';
@@ -200,6 +201,7 @@ class TerminalConnection {
   }
 
   private write(data: Buffer): Promise<null> {
+    if (isNestedTooDeeply(data.toString())) throw malformed([{ field: '', code: 'too-deep', detail: TOO_DEEP }]);
     return this.gateway.call(this.admitted, 'writeTerminal', { ...validated(fromClient, JSON.parse(data.toString())), ...this.key });
   }
 

@@ -1,8 +1,11 @@
 import { ALLOWLIST_ENTRIES_MAX, findNode, type Cluster, type OperationRequest } from '@holdfast/domain';
+import { cleanName, cleanPem } from '@holdfast/domain/grammar';
 import { canonicalNetworks } from '@holdfast/infra/networks';
 import { isAboutNode, OPERATIONS, type Field, type Operation } from '@holdfast/workflows/operations';
 import { z } from 'zod';
 import { reason } from '../http/requests.js';
+import { asDuration, asList, asName, cleanedBy, trimmed } from '../http/values.js';
+import { acrossFields, textField, textsField, withAllowlist, withExactTimes } from './clean-input.js';
 
 /** Names of all operations, for response schemas. */
 export const operationKind = z.enum(OPERATIONS.map(({ name }) => name)).meta({ id: 'OperationKind' });
@@ -38,7 +41,8 @@ export const AGREEMENT = {
     .optional()
     .meta({ description: 'The plan that was agreed to: 412 when it would differ now.' }),
 };
-const CONFIRM = z.string().max(TEXT_MAX).meta({ description: 'The name of what it is about, typed.' });
+const CONFIRM = trimmed(z.string().max(TEXT_MAX)).meta({ description: 'The name of what it is about, typed.' });
+const NODE = asName(z.string().max(TEXT_MAX)).meta({ description: 'Id or name.' });
 
 /** The body of a request for an operation, without the fields of its declaration. */
 export interface RequestBody extends Readonly<Record<string, unknown>> {
@@ -52,7 +56,8 @@ export const pascalCase = (name: string): string => name.replaceAll(/(?:^|-)([a-
 
 /** The schema of the request body: the declared fields, the confirmation if required, the reason and the plan hash. */
 export const bodyOf = (operation: Operation): z.ZodType<RequestBody> =>
-  z.strictObject({ ...fieldsOf(operation), ...(operation.confirm ? { confirm: CONFIRM } : {}), ...AGREEMENT }).meta({ id: `${pascalCase(operation.name)}Body` }) as z.ZodType<RequestBody>;
+  acrossFields(operation, z.strictObject({ ...fieldsOf(operation), ...(operation.confirm ? { confirm: CONFIRM } : {}), ...AGREEMENT }))
+    .meta({ id: `${pascalCase(operation.name)}Body` }) as z.ZodType<RequestBody>;
 
 /** For clients that cannot send a body with DELETE. */
 export const confirmedQuery = z.strictObject({ confirm: CONFIRM, ...AGREEMENT }).partial();
@@ -61,36 +66,36 @@ export const confirmedQuery = z.strictObject({ confirm: CONFIRM, ...AGREEMENT })
 export const planOrderOf = (operation: Operation) =>
   z.strictObject({
     operation: z.literal(operation.name),
-    input: z.strictObject({ ...fieldsOf(operation), ...(isAboutNode(operation) ? { node: z.string().max(TEXT_MAX).meta({ description: 'Id or name.' }) } : {}) }).optional(),
+    input: acrossFields(operation, z.strictObject({ ...fieldsOf(operation), ...(isAboutNode(operation) ? { node: NODE } : {}) })).optional(),
   });
 
 const fieldsOf = ({ input }: Operation): Record<string, z.ZodType> =>
   Object.fromEntries(
     Object.entries(input).map(([name, field]) => {
       const { description, example, required } = field;
-      const schema = valueOf(field);
+      const schema = valueOf(name, field);
       return [name, (required === true ? schema : schema.optional()).meta({ description, ...(example === undefined ? {} : { example }) })];
     }),
   );
 
-const valueOf = (field: Field): z.ZodType => {
+const valueOf = (name: string, field: Field): z.ZodType => {
   switch (field.type) {
     case 'text':
-      return z.string().max(TEXT_MAX);
+      return textField(name, z.string().max(TEXT_MAX));
     case 'secret':
-      return z.string().max(SECRET_MAX).regex(/^[^\0\p{Cs}]*$/u, 'Expected text.').meta({ writeOnly: true, format: 'password' });
+      return cleanedBy(cleanPem, z.string().max(SECRET_MAX).regex(/^[^\0\p{Cs}]*$/u, 'Expected text.')).meta({ writeOnly: true, format: 'password' });
     case 'number':
       return z.number();
     case 'duration':
-      return z.int().min(0);
+      return asDuration(z.int().min(0));
     case 'flag':
       return z.literal(true);
     case 'choice':
-      return z.literal([...field.of]);
+      return cleanedBy((text) => field.of.find((choice) => cleanName(String(choice)) === cleanName(text)) ?? text, z.literal([...field.of]));
     case 'texts':
-      return z.array(z.string().max(TEXT_MAX)).max(ENTRIES_MAX);
+      return textsField(name, z.string().max(TEXT_MAX), ENTRIES_MAX);
     case 'networks':
-      return networks;
+      return asList(networks);
     case 'pairs':
       return z.record(z.string().max(TEXT_MAX), z.string().max(TEXT_MAX)).refine((pairs) => Object.keys(pairs).length <= ENTRIES_MAX, `Expected at most ${ENTRIES_MAX} entries.`);
   }
@@ -104,7 +109,8 @@ export const splitSecrets = ({ input }: Operation, fields: Readonly<Record<strin
 
 /** Builds the request as it is stored in facts. A node name is resolved to the node's id. */
 export const requestOf = (operation: Operation, cluster: Cluster, fields: Readonly<Record<string, unknown>>, { node = '', confirm }: { readonly node?: string | undefined; readonly confirm?: string | undefined }): OperationRequest => {
-  const said = Object.fromEntries(Object.entries(splitSecrets(operation, fields).rest).filter(([name, value]) => name in operation.input && value !== undefined));
+  const given = Object.fromEntries(Object.entries(splitSecrets(operation, fields).rest).filter(([name, value]) => name in operation.input && value !== undefined));
+  const said = withAllowlist(operation, cluster, withExactTimes(operation, given));
   const nodeId = cluster.status === 'absent' ? node : (findNode(cluster, node)?.id ?? node);
   return {
     kind: operation.name,

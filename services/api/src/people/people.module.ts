@@ -8,6 +8,7 @@ import { originOf } from '../access/access-hook.js';
 import { allows, permissionsOf } from '../access/permissions.js';
 import { API_DEPENDENCIES, type ApiDependencies } from '../api-dependencies.js';
 import { Answers, Context, metaOf, reason, type RequestContext } from '../http/requests.js';
+import { asName } from '../http/values.js';
 import { Problem, refused } from '../problems/problem.js';
 import { OidcController } from './oidc.controller.js';
 import { SessionsController } from './sessions.controller.js';
@@ -15,16 +16,14 @@ import { SessionsController } from './sessions.controller.js';
 const role = z.enum(ROLES).meta({ id: 'Role' });
 
 const projectBody = z
-  .strictObject({ name: z.string().regex(/^[a-z][a-z0-9-]{0,39}$/, 'Expected 1 to 40 lower-case letters, digits and hyphens, beginning with a letter.'), reason })
+  .strictObject({ name: asName(z.string().regex(/^[a-z][a-z0-9-]{0,39}$/, 'Expected 1 to 40 letters, digits and hyphens, beginning with a letter.')), reason })
   .meta({ id: 'ProjectBody' });
 const projectView = z.object({ name: z.string(), role: role.optional().meta({ description: 'Yours; absent for a token of the installation.' }) }).meta({ id: 'Project' });
 const projectList = z.object({ items: z.array(projectView) }).meta({ id: 'ProjectList' });
 
 const memberBody = z
   .strictObject({
-    name: z
-      .string()
-      .regex(/^[a-z0-9][a-z0-9._@+-]{0,99}$/, 'Expected 1 to 100 lower-case letters, digits and the characters . _ @ + -.')
+    name: asName(z.string().regex(/^[a-z0-9][a-z0-9._@+'-]{0,99}$/, "Expected 1 to 100 letters, digits and the characters . _ @ + ' -."))
       .meta({ description: 'Facts name the actor by it. It may be a mail address, but it proves nothing and no mail is sent.' }),
     role,
     reason,

@@ -13,6 +13,7 @@ import { EVENT_STORE } from '../api-dependencies.js';
 import { ClusterLocator } from '../clusters/cluster-locator.js';
 import { factOf, type RequestContext } from '../http/requests.js';
 import { needsFourEyes, OperationAcceptance, OperationPlanner, type AcceptedOperation, type PlannedOperation } from '../operations/accept-operation.js';
+import { withExactTimes } from '../operations/clean-input.js';
 import { requestOf, splitSecrets } from '../operations/operation-request.js';
 import { malformed, notFound, Problem, refused } from '../problems/problem.js';
 
@@ -142,8 +143,9 @@ export class ProposalsService {
   }
 
   /** Names become ids, so that an approval cannot hit another cluster or node that has taken the name since. */
-  private async subjectOf(context: RequestContext, { operation: kind, cluster: named, input: { node, ...input } = {} }: ProposalWish): Promise<Subject> {
+  private async subjectOf(context: RequestContext, { operation: kind, cluster: named, input: { node, ...given } = {} }: ProposalWish): Promise<Subject> {
     const operation = operationOf(kind);
+    const input = withExactTimes(operation, given);
     const [secret] = Object.keys(splitSecrets(operation, input).secrets);
     if (secret !== undefined) throw new Problem(422, 'secret-in-proposal', `The field ${secret} is a secret, and a proposal is kept as a fact. Ask for ${kind} directly.`);
     if (operation.route.includes('{cluster}') !== (named !== undefined)) throw malformed([{ field: 'cluster', code: named === undefined ? 'required' : 'unknown-field', detail: named === undefined ? 'It is required.' : 'A deployment names its cluster in its input.' }]);

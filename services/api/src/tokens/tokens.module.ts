@@ -8,7 +8,8 @@ import { z } from 'zod';
 import { secretIn } from '../access/access-hook.js';
 import { ALL_PERMISSIONS, allows, permissionsOf, requirePermission, type Rights } from '../access/permissions.js';
 import { API_DEPENDENCIES, type ApiDependencies } from '../api-dependencies.js';
-import { Answers, Context, instant, metaOf, reason, type RequestContext } from '../http/requests.js';
+import { Answers, Context, metaOf, reason, type RequestContext } from '../http/requests.js';
+import { asName, deadline } from '../http/values.js';
 import { notFound, Problem } from '../problems/problem.js';
 
 export interface TokenWish {
@@ -145,13 +146,11 @@ const beyondOwn = (detail: string, permissions: readonly string[]): Problem => n
 
 const tokenBody = z
   .strictObject({
-    name: z
-      .string()
-      .regex(/^[a-z0-9][a-z0-9._-]{0,62}$/, 'Expected 1 to 63 lower-case letters, digits, dots, hyphens and underscores.')
+    name: asName(z.string().regex(/^[a-z0-9][a-z0-9._-]{0,62}$/, 'Expected 1 to 63 letters, digits, dots, hyphens and underscores.'))
       .meta({ description: 'Facts name the actor `token:NAME`. A name is never used twice, also not after the token was revoked.' }),
-    serviceAccount: z.string().max(200).optional().meta({ description: 'Id or name of the service account whose token it is; needs the permission `member.write`. By default the token is yours.' }),
+    serviceAccount: asName(z.string().max(200)).optional().meta({ description: 'Id or name of the service account whose token it is; needs the permission `member.write`. By default the token is yours.' }),
     permissions: z.array(z.enum(ALL_PERMISSIONS)).min(1).optional().meta({ description: 'At most those of the token that creates it, which are also the default.' }),
-    expiresAt: instant.optional().meta({ description: 'No later than that of the token that creates it, which is also the default. At most 365 days for a service account, and 90 for a person if there is an OpenID provider.' }),
+    expiresAt: deadline.optional().meta({ description: 'No later than that of the token that creates it, which is also the default. At most 365 days for a service account, and 90 for a person if there is an OpenID provider.' }),
     reason,
   })
   .meta({ id: 'TokenBody' });
