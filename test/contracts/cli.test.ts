@@ -139,7 +139,7 @@ describe('what is set aside, and settings,', () => {
       { graceMs: 600_000 },
     ]);
   });
-  it.each([['clusters', 'auto-failover', 'shop', 'on', '--max-loss', 'much'], ['clusters', 'maintenance', 'shop', 'on', '--for', 'long'], ['clusters', 'maintenance', 'shop', 'perhaps'], ['clusters', 'protect', 'shop', 'yes']])('are refused when they are malformed: %s %s %s %s', async (...words) => {
+  it.each([['clusters', 'auto-failover', 'shop', 'on', '--max-loss', 'much'], ['clusters', 'maintenance', 'shop', 'on', '--for', 'long'], ['clusters', 'maintenance', 'shop', 'perhaps'], ['clusters', 'protect', 'shop', 'maybe']])('are refused when they are malformed: %s %s %s %s', async (...words) => {
     expect((await api.holdfast(words)).code).toBe(2);
     expect(api.seen).toEqual([]);
   });
@@ -268,6 +268,6 @@ describe('a command that only asks the API', () => {
     const { stdout, stderr } = await promisify(execFile)(process.execPath, ['--import', `data:text/javascript,${encodeURIComponent(hook)}`, program, 'clusters', 'list', '--json'], { env: { ...process.env, HOLDFAST_API_URL: api.url } });
     expect(JSON.parse(stdout)).toEqual({ items: [] });
     expect(stderr).toContain('/services/cli/dist/clusters/index.js');
-    expect(stderr).not.toMatch(/node_modules\/(?!commander|\.)|node:(?:https?|net)$|infra\/dist\/(?!configuration)|(?:domain|workflows)\/dist\//m);
+    expect(stderr).not.toMatch(/node_modules\/(?!commander|\.)|node:(?:https?|net)$|infra\/dist\/(?!configuration)|domain\/dist\/(?!grammar|catalogue)|workflows\/dist\//m);
   });
 });

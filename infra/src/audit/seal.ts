@@ -1,13 +1,12 @@
 // Seals facts after they were appended: a hash chain for each stream, and signed checkpoints over all hashes. docs/audit.md has the format.
 import { createHash, createPrivateKey, createPublicKey, hkdfSync, randomUUID, sign, verify, type KeyObject } from 'node:crypto';
-import { createReadStream } from 'node:fs';
 import { appendFile, mkdir, rename, rm, writeFile } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
-import { createInterface } from 'node:readline';
 import { POSITION_START, PositionLost, type EventStore, type Position, type RecordedFact } from '@holdfast/domain';
 import type { Pool } from 'pg';
 import { loadOrCreateFile, loadOrCreateKeyFile, type Configuration } from '../configuration/index.js';
 import { canonicalJson, digestOf } from '../digest/index.js';
+import { linesIn } from './lines.js';
 
 /** A signed statement of which facts there were, and in which order. */
 export interface Checkpoint {
@@ -218,7 +217,7 @@ export const signaturesOf = async (pool: Pool, checkpoints: readonly Checkpoint[
 /** Skips repeated lines, which several workers write, and lines that a crash has cut short. */
 export async function* checkpointsIn(file: string, pageSize: number): AsyncIterable<Checkpoint[]> {
   const page = new Map<string, Checkpoint>();
-  for await (const line of createInterface(createReadStream(file))) {
+  for await (const line of linesIn(file)) {
     if (!/^\{.*\}$/.test(line)) continue;
     page.set(line, parseLine(line, file));
     if (page.size < pageSize) continue;

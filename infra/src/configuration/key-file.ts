@@ -1,6 +1,7 @@
 import { randomBytes } from 'node:crypto';
 import { closeSync, existsSync, fchmodSync, fsyncSync, linkSync, lstatSync, mkdirSync, openSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
+import { encodingOf } from '@holdfast/domain/grammar';
 
 /** A key file is of the wrong size, or others may read it. */
 export class KeyFileError extends Error {
@@ -95,4 +96,6 @@ export const asOwnerOfHome = <T>(home: string, file: string, work: () => T): T =
 };
 
 /** Returns the trimmed text of a file, read as `asOwnerOfHome` does; undefined if there is no such file. */
-export const readHomeFile = (home: string, file: string): string | undefined => asOwnerOfHome(home, file, () => (existsSync(file) ? readFileSync(file, 'utf8').trim() : undefined));
+export const readHomeFile = (home: string, file: string): string | undefined => asOwnerOfHome(home, file, () => (existsSync(file) ? textOf(readFileSync(file)) : undefined));
+
+const textOf = (bytes: Buffer): string => new TextDecoder(encodingOf(bytes)).decode(bytes).trim();

@@ -1,5 +1,6 @@
 import { createInterface } from 'node:readline/promises';
 import { fileURLToPath } from 'node:url';
+import { cleanName } from '@holdfast/domain/grammar';
 import { readConfiguration, withCommandsIn, type Configuration } from '@holdfast/infra/configuration';
 import { renderTable, toSafeJson, toSafeJsonLine, type Column } from './output/format.js';
 import { CliFailure, EXIT } from './problem.js';
@@ -35,7 +36,7 @@ export class CliContext {
   /** The project that was chosen; undefined for the token's own. Throws CliFailure. */
   get project(): string | undefined {
     const name = this.options.project ?? (this.env['HOLDFAST_PROJECT'] || undefined);
-    if (name === undefined || PROJECT_NAME.test(name)) return name;
+    if (name === undefined || PROJECT_NAME.test(cleanName(name))) return name && cleanName(name);
     throw new CliFailure(EXIT.refused, { title: 'Unknown project', code: 'unknown-project', detail: `${JSON.stringify(name)} is not the name of a project.` }, 'See: ./holdfast projects list');
   }
 
@@ -99,6 +100,8 @@ export class CliContext {
     this.document(document);
     if (rows.length === 0 && this.atTerminal) this.say(none);
     else this.printData(renderTable(rows, columns, { terminal: this.atTerminal, headers: this.options.headers !== false }));
+    const { nextCursor } = document as { readonly nextCursor?: string };
+    if (nextCursor !== undefined && this.options.json !== true) this.say(`More rows exist. To see them, repeat the command with: --cursor ${nextCursor}`);
   }
 
   /** Colours the text, if colours are on. */

@@ -1,3 +1,4 @@
+import { cleanName } from '@holdfast/domain/grammar';
 import { Option, type Command } from 'commander';
 import { CliContext, type CommonOptions, type Streams } from './context.js';
 import { EXIT, type ExitCode } from './problem.js';
@@ -37,7 +38,7 @@ export const reasonOption = (): Option => new Option('--reason <text>', 'why; it
 /** Adds the command to its parent, and returns it. Variadic arguments are flattened. */
 export const addLeaf = <Options>(parent: Command, running: Running, leaf: Leaf<Options>): Command => {
   const command = parent.command(leaf.usage).summary(leaf.summary).description(leaf.summary);
-  for (const option of [...(leaf.options ?? []), ...COMMON_OPTIONS()]) command.addOption(option);
+  for (const option of [...(leaf.options ?? []), ...COMMON_OPTIONS()]) command.addOption(inAnyCase(option));
   command.addHelpText('before', examplesText(leaf.examples));
   return command.action(async () => {
     const own = command.opts<Options & CommonOptions>();
@@ -46,6 +47,13 @@ export const addLeaf = <Options>(parent: Command, running: Running, leaf: Leaf<O
     const given = command.processedArgs.flat().filter((value) => value !== undefined).map(String);
     running.exitCode = (await leaf.run(new CliContext(running.streams, options), given, options)) ?? EXIT.ok;
   });
+};
+
+/** Lets an option's choices be written in any case. */
+const inAnyCase = (option: Option): Option => {
+  const { argChoices: choices, parseArg: check } = option as { argChoices?: string[]; parseArg?: (text: string, before: unknown) => unknown };
+  if (choices === undefined || check === undefined) return option;
+  return option.argParser((text, before: unknown) => check(choices.find((choice) => cleanName(choice) === cleanName(text)) ?? text, before));
 };
 
 export const examplesText = (examples: readonly string[]): string => `Examples:\n${examples.map((line) => `  ${line}\n`).join('')}`;

@@ -1,6 +1,6 @@
-import { readFileSync } from 'node:fs';
-import { InvalidArgumentError, Option, type Command } from 'commander';
+import { Option, type Command } from 'commander';
 import type { components } from '../api/schema.generated.js';
+import { numberOf, textIn } from '../client/arguments.js';
 import { HoldfastApi } from '../client/holdfast-api.js';
 import type { CliContext } from '../context.js';
 import { addLeaf, reasonOption, type Leaf, type Running } from '../leaf.js';
@@ -117,11 +117,6 @@ const listRules: Leaf<object> = {
   },
 };
 
-const numberOf = (text: string): number => {
-  if (!/^\d+(?:\.\d+)?$/.test(text)) throw new InvalidArgumentError('Expected a number such as 80.');
-  return Number(text);
-};
-
 const setRule: Leaf<Because & { limit?: number; for?: number; on?: true; off?: true; default?: true }> = {
   usage: 'set <rule>',
   summary: 'Change a rule for all clusters of your project',
@@ -166,21 +161,15 @@ const listChannels: Leaf<object> = {
 };
 
 /** Secrets are read from files, since arguments can be seen in the list of processes. */
-const textIn = (file: string): string => {
-  try {
-    return readFileSync(file === '-' ? 0 : file, 'utf8').trim();
-  } catch (error) {
-    throw new InvalidArgumentError(`It cannot be read (${(error as NodeJS.ErrnoException).code}).`);
-  }
-};
+const lineIn = (file: string): string => textIn(file).trim();
 
 const addChannel: Leaf<Because & { urlFile: string; secretFile?: string; from?: string; to?: string[] }> = {
   usage: 'add <name>',
   summary: 'Add a webhook (http, https) or a mail channel (smtp, smtps)',
   examples: ['./holdfast alerts channels add pager --url-file webhook-url > webhook-secret', './holdfast alerts channels add on-call --url-file smtp-url --from holdfast@example.org --to dba@example.org'],
   options: [
-    new Option('--url-file <file>', 'a file with the URL of the webhook or the mail server; - for standard input').argParser(textIn).makeOptionMandatory(),
-    new Option('--secret-file <file>', 'webhook: a file with its secret, whsec_…; by default one is made and printed').argParser(textIn).conflicts(['from', 'to']),
+    new Option('--url-file <file>', 'a file with the URL of the webhook or the mail server; - for standard input').argParser(lineIn).makeOptionMandatory(),
+    new Option('--secret-file <file>', 'webhook: a file with its secret, whsec_…; by default one is made and printed').argParser(lineIn).conflicts(['from', 'to']),
     new Option('--from <address>', 'mail: the sender'),
     new Option('--to <addresses...>', 'mail: the recipients'),
     reasonOption(),

@@ -1,10 +1,11 @@
 import { setTimeout as delay } from 'node:timers/promises';
-import { InvalidArgumentError, Option } from 'commander';
+import { Option } from 'commander';
 import { confirmName, type CliContext } from '../context.js';
 import { reasonOption } from '../leaf.js';
 import { escapeLine, showDuration } from '../output/format.js';
 import { paintState, progressText, renderOperation, renderPlan } from '../output/render-operation.js';
 import { CliFailure, EXIT, type ExitCode } from '../problem.js';
+import { secondsOf } from './arguments.js';
 import type { AcceptedOperation, HoldfastApi, OperationView, PlanAnswer } from './holdfast-api.js';
 
 /** Options of every command that asks for an operation. */
@@ -34,11 +35,8 @@ export interface OperationRequest {
   readonly dangerous?: { readonly what: 'node' | 'cluster'; readonly name: string };
 }
 
-const seconds = (text: string): number => {
-  const value = Number(text);
-  if (!Number.isFinite(value) || value <= 0) throw new InvalidArgumentError('Expected a number of seconds.');
-  return value;
-};
+/** Node.js fires a longer timer at once. */
+const TIMER_MS_MAX = 2 ** 31 - 1;
 
 export const operationOptions = (dangerous?: 'node' | 'cluster'): Option[] => [
   ...(dangerous === undefined ? [] : [new Option('--confirm <name>', `the ${dangerous}'s name; asked for in a terminal`)]),
@@ -47,7 +45,7 @@ export const operationOptions = (dangerous?: 'node' | 'cluster'): Option[] => [
   new Option('--plan-hash <hash>', 'refuse when the plan would differ from the one with this hash').conflicts('planOnly'),
   new Option('--wait', 'wait for the end and print the steps (default in a terminal)'),
   new Option('--no-wait', 'return as soon as the operation is accepted'),
-  new Option('--timeout <seconds>', 'wait no longer than this; the operation goes on').argParser(seconds),
+  new Option('--timeout <seconds>', 'wait no longer than this, such as 90 or 5m; the operation goes on').argParser(secondsOf),
   reasonOption(),
 ];
 
@@ -75,6 +73,7 @@ export const requestOperation = async (context: CliContext, api: HoldfastApi, re
 export const reportAccepted = async (context: CliContext, api: HoldfastApi, accepted: AcceptedOperation, options: OperationOptions): Promise<ExitCode> => {
   const { id, kind, cluster } = accepted.operation;
   context.say(`${kind} of ${escapeLine(cluster.name)} accepted: ${id}`);
+  if (accepted.removes !== undefined) context.say(escapeLine(accepted.removes));
   if (options.wait ?? context.atTerminal) return awaitOperation(context, api, id, options.timeout);
   context.document(accepted);
   context.print(`${id}\n`);
@@ -111,7 +110,7 @@ export const watchOperation = async (
 ): Promise<OperationView> => {
   const stop = new AbortController();
   const onInterrupt = (): void => stop.abort(interrupted(operationId));
-  const timer = timeoutS === undefined ? undefined : setTimeout(() => stop.abort(overdue(operationId, timeoutS)), timeoutS * 1000);
+  const timer = timeoutS === undefined ? undefined : setTimeout(() => stop.abort(overdue(operationId, timeoutS)), Math.min(TIMER_MS_MAX, timeoutS * 1000));
   process.once('SIGINT', onInterrupt);
   try {
     return await followOperation(api, operationId, context, { signal: stop.signal, onChange });

@@ -1,15 +1,15 @@
-import { createPublicKey } from 'node:crypto';
+import { createPublicKey, type KeyObject } from 'node:crypto';
 import { once } from 'node:events';
-import { existsSync, readFileSync } from 'node:fs';
+import { existsSync } from 'node:fs';
 import { Writable } from 'node:stream';
 import type { Recovery, Verification } from '@holdfast/infra/audit';
 import { Option, type Command } from 'commander';
+import { pastTime, secretIn } from '../client/arguments.js';
 import { HoldfastApi, listOptions, pageQuery, unreachable, type ListOptions } from '../client/holdfast-api.js';
 import { addLeaf, type Leaf, type Running } from '../leaf.js';
 import { escapeLine, escapeLines, showTime, toSafeJsonLine } from '../output/format.js';
 import { CliFailure, EXIT } from '../problem.js';
 import { stackPlaces, withStorage } from '../stack/stack-places.js';
-import { since as timeOrAgo } from './index.js';
 
 type Filter = Partial<Record<'cluster' | 'node' | 'actor' | 'operation' | 'type' | 'since' | 'until' | 'text', string>>;
 
@@ -19,8 +19,8 @@ const filterOptions = (): Option[] => [
   new Option('--actor <actor>', 'only facts of this actor'),
   new Option('--operation <id>', 'only facts of this operation'),
   new Option('--type <facts>', 'only facts of these types, separated by commas'),
-  new Option('--since <time>', 'only from then on; also 30m, 2h, 7d').argParser(timeOrAgo),
-  new Option('--until <time>', 'only before then').argParser(timeOrAgo),
+  new Option('--since <time>', 'only from then on; also 30m, 2h, 7d').argParser(pastTime),
+  new Option('--until <time>', 'only before then').argParser(pastTime),
   new Option('--text <words>', 'only facts with all these words in their sentence, reason, actor or type'),
 ];
 
@@ -95,14 +95,32 @@ const verify: Leaf<{ against?: string[]; key?: string }> = {
     if (missing !== undefined) {
       throw new CliFailure(EXIT.refused, { title: 'A file is missing', code: 'file-missing', detail: `${missing} does not exist.` }, 'Run this where a worker has run, or give --key and --against.');
     }
-    const { checkpointsFile, verifyAudit } = await import('@holdfast/infra/audit');
-    const publicKey = createPublicKey(readFileSync(keyFile));
+    const { checkpointsFile, checkpointsIn, verifyAudit } = await import('@holdfast/infra/audit');
+    const publicKey = publicKeyIn(keyFile);
+    for (const file of against) {
+      if (!(await holdsAny(checkpointsIn(file, 1)))) throw unusable(`${file} holds no checkpoint. Expected one on each line, as ./holdfast audit checkpoint prints it.`);
+    }
     const files = [checkpointsFile(places.configuration.auditDirectory, publicKey), ...against].filter((file) => existsSync(file));
     const verification = await withStorage(places, (storage) => verifyAudit(storage, publicKey, files));
     context.document(verification);
     context.print(linesOf(verification).map((line) => `${escapeLine(line)}\n`).join(''));
     return verification.verdict === 'intact' ? EXIT.ok : EXIT.failed;
   },
+};
+
+const unusable = (detail: string): CliFailure => new CliFailure(EXIT.refused, { title: 'A file cannot be used', code: 'file-unusable', detail });
+
+const publicKeyIn = (file: string): KeyObject => {
+  try {
+    return createPublicKey(secretIn(file));
+  } catch (error) {
+    throw unusable(`${file} is not a public key in PEM form, such as audit-signing.pub: ${(error as Error).message}`);
+  }
+};
+
+const holdsAny = async (pages: AsyncIterable<readonly unknown[]>): Promise<boolean> => {
+  for await (const page of pages) if (page.length > 0) return true;
+  return false;
 };
 
 const VERDICTS = {

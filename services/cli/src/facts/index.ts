@@ -1,18 +1,8 @@
-import { InvalidArgumentError, type Command } from 'commander';
+import type { Command } from 'commander';
 import { HoldfastApi, type FactView } from '../client/holdfast-api.js';
 import type { CliContext } from '../context.js';
 import { addLeaf, type Leaf, type Running } from '../leaf.js';
 import { showTime, toSafeJsonLine, type Column } from '../output/format.js';
-
-const MINUTES_OF: Readonly<Record<string, number>> = { m: 1, h: 60, d: 1_440 };
-
-/** A time, or how long ago: `30m`, `2h`, `7d`. */
-export const since = (text: string): string => {
-  const ago = /^(\d+)([mhd])$/.exec(text);
-  const time = ago === null ? new Date(text) : new Date(Date.now() - Number(ago[1]) * (MINUTES_OF[ago[2] ?? ''] ?? 0) * 60_000);
-  if (Number.isNaN(time.getTime())) throw new InvalidArgumentError('Expected a time such as 2026-11-21T12:00:01Z, or 30m, 2h, 7d ago.');
-  return time.toISOString();
-};
 
 /** The API's largest page. */
 const PAGE = 500;

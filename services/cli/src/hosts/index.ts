@@ -1,6 +1,7 @@
-import { readFileSync } from 'node:fs';
+import { readTextFile } from '@holdfast/domain/grammar';
 import { Option, type Command } from 'commander';
 import type { components } from '../api/schema.generated.js';
+import { numberOf, textIn } from '../client/arguments.js';
 import { HoldfastApi } from '../client/holdfast-api.js';
 import type { CliContext } from '../context.js';
 import { addLeaf, reasonOption, type Leaf, type Running } from '../leaf.js';
@@ -28,13 +29,13 @@ const listHosts: Leaf<object> = {
 
 interface AddOptions {
   readonly user?: string;
-  readonly port?: string;
+  readonly port?: number;
   readonly key: string;
   readonly reason?: string;
 }
 
-/** An RSA key of 16384 bits takes about 13 kB. */
-const KEY_CHARACTERS_MAX = 20_000;
+/** An RSA key of 16384 bits takes about 13 kB, or twice that in UTF-16. */
+const KEY_BYTES_MAX = 28_000;
 
 const addHost: Leaf<AddOptions> = {
   usage: 'add <address>',
@@ -43,7 +44,7 @@ const addHost: Leaf<AddOptions> = {
   options: [
     new Option('--key <file>', 'the private key for SSH, without a passphrase; - reads it from standard input').makeOptionMandatory(),
     new Option('--user <name>', 'account; root by default, another must be able to sudo without a password'),
-    new Option('--port <number>', 'of its SSH server; 22 by default'),
+    new Option('--port <number>', 'of its SSH server; 22 by default').argParser(numberOf),
     reasonOption(),
   ],
   run: async (context, [address = ''], { key, user, port, reason }): Promise<ExitCode> => {
@@ -51,7 +52,7 @@ const addHost: Leaf<AddOptions> = {
     const body = {
       ...{ address, privateKey: await readKey(context, key) },
       ...(user === undefined ? {} : { user }),
-      ...(port === undefined ? {} : { port: Number(port) }),
+      ...(port === undefined ? {} : { port }),
       ...(reason === undefined ? {} : { reason }),
     };
     const added = await api.answer(api.http.POST('/v1/hosts', { body }));
@@ -66,22 +67,22 @@ const addHost: Leaf<AddOptions> = {
 const readKey = async (context: CliContext, file: string): Promise<string> => {
   if (file === '-') return readInput(context);
   try {
-    return readFileSync(file, 'utf8');
+    return textIn(file);
   } catch (error) {
-    // The system's error message includes the file name, which would reveal a key that was passed as the argument by mistake.
-    const why = typeof error === 'object' && error !== null && 'code' in error ? String(error.code) : 'no reason was given';
-    throw unreadable(`The file given with --key cannot be read (${why}).`);
+    throw unreadable(`The file given with --key cannot be used. ${(error as Error).message}`);
   }
 };
 
 const readInput = async ({ streams }: CliContext): Promise<string> => {
   if (streams.in.isTTY === true) throw unreadable('Standard input is a terminal, which would show the key. Redirect a file: --key - < FILE, or name it: --key FILE.');
-  let text = '';
+  let bytes = Buffer.alloc(0);
   for await (const piece of streams.in) {
-    text += String(piece);
-    if (text.length > KEY_CHARACTERS_MAX) throw unreadable('Standard input is longer than any private key.');
+    bytes = Buffer.concat([bytes, Buffer.from(piece)]);
+    if (bytes.length > KEY_BYTES_MAX) throw unreadable('Standard input is longer than any private key.');
   }
-  return text;
+  const { value, problem } = readTextFile(bytes);
+  if (problem !== undefined) throw unreadable(`Standard input cannot be used. ${problem}`);
+  return value;
 };
 
 const unreadable = (detail: string): CliFailure => new CliFailure(EXIT.refused, { title: 'The key cannot be read', code: 'unreadable-key', detail });

@@ -1,8 +1,8 @@
 import { Option } from 'commander';
 import type { components } from '../api/schema.generated.js';
+import { pastTime } from '../client/arguments.js';
 import { HoldfastApi } from '../client/holdfast-api.js';
 import type { CliContext } from '../context.js';
-import { since } from '../facts/index.js';
 import type { Leaf } from '../leaf.js';
 import { escapeLines, showBytes, showDuration, showTime, type Column } from '../output/format.js';
 
@@ -33,8 +33,8 @@ export const showMetrics: Leaf<{ from: string; to?: string; points: string }> = 
   summary: 'Show the CPU, memory, disk, network, connections and lag of a node',
   examples: ['./holdfast nodes metrics pg-3f9a1c', './holdfast nodes metrics pg-3f9a1c --from 7d --points 28', './holdfast nodes metrics pg-3f9a1c --json'],
   options: [
-    new Option('--from <time>', 'a time, or how long ago: 30m, 2h, 7d').argParser(since).default(since('15m'), '15m'),
-    new Option('--to <time>', 'likewise; default: now').argParser(since),
+    new Option('--from <time>', 'a time, or how long ago: 30m, 2h, 7d').argParser(pastTime).default(pastTime('15m'), '15m'),
+    new Option('--to <time>', 'likewise; default: now').argParser(pastTime),
     new Option('--points <count>', 'maximum number of rows').default('15'),
   ],
   run: async (context, [node = ''], { from, to, points }) => {

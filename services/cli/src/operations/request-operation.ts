@@ -1,10 +1,13 @@
-import { readFileSync } from 'node:fs';
+import { cleanName, mayHoldPassword } from '@holdfast/domain/grammar';
 import { isAboutNode, OPERATIONS, restrictAccess, type Field, type Operation } from '@holdfast/workflows/operations';
 import { InvalidArgumentError, Option, type Command } from 'commander';
+import { millisecondsOf, numberOf, pastTime, secretIn } from '../client/arguments.js';
 import { HoldfastApi, type AcceptedOperation, type PlanAnswer } from '../client/holdfast-api.js';
 import { operationOptions, requestOperation, type OperationOptions } from '../client/operation-command.js';
+import type { CliContext } from '../context.js';
 import { addLeaf, type Leaf, type Running } from '../leaf.js';
-import { escapeLine, millisecondsOf } from '../output/format.js';
+import { escapeLine } from '../output/format.js';
+import { CliFailure, EXIT } from '../problem.js';
 
 /** Adds the operation commands of a command group, such as `promote <node>` to `nodes`. */
 export const addOperationsOf = (noun: Command, running: Running): void => {
@@ -28,10 +31,11 @@ const leafOf = (operation: Operation): Leaf<Values> => {
     examples: operation.examples.map((example) => `./holdfast ${noun} ${usage[0]} ${example}`),
     options: [
       ...(aboutNode ? [new Option('--cluster <cluster>', "the node's cluster; found by the node's name when absent")] : []),
-      ...fields.map(([name, field]) => optionOf(name, field)),
+      ...fields.flatMap(([name, field]) => [optionOf(name, field), ...[fileOptionOf(name, field) ?? []].flat()]),
       ...operationOptions(operation.confirm ? (aboutNode ? 'node' : 'cluster') : undefined),
     ],
-    run: async (context, [subject = '', ...rest], options) => {
+    run: async (context, [subject = '', ...rest], given) => {
+      const options = { ...given, ...fromFiles(context, fields, given) };
       const api = new HoldfastApi(context);
       const cluster = aboutNode ? await clusterOfNode(api, subject, options.cluster) : subject;
       const [method = '', path = ''] = operation.route.split(' ');
@@ -50,7 +54,7 @@ const leafOf = (operation: Operation): Leaf<Values> => {
               ...agreement,
               ...(operation.confirm ? { confirm } : {}),
             }),
-          ...(operation.confirm ? { dangerous: { what: aboutNode ? ('node' as const) : ('cluster' as const), name: subject } } : {}),
+          ...(operation.confirm ? { dangerous: { what: aboutNode ? ('node' as const) : ('cluster' as const), name: cleanName(subject) } } : {}),
         },
         options,
       );
@@ -64,7 +68,8 @@ const optionOf = (name: string, field: Field): Option => {
   if (field.type === 'secret') return new Option(`--${kebabCase(name)}-file <file>`, `${field.description} From a file; - is standard input`).argParser(secretIn);
   const argument = field.type === 'flag' ? '' : ` <${field.type === 'number' || field.type === 'duration' ? field.type : kebabCase(name)}>`;
   const option = new Option(field.option ?? `--${kebabCase(field.type === 'duration' ? name.replace(/Ms$/, '') : name)}${argument}`, field.description.replaceAll('`', '').replace(/\.$/, ''));
-  if (field.required === true) option.makeOptionMandatory();
+  if (field.required === true && field.fileOption === undefined) option.makeOptionMandatory();
+  if (field.option?.endsWith('<time>') === true) option.argParser(pastTime);
   if (field.type === 'number') option.argParser(numberOf);
   if (field.type === 'duration') option.argParser(millisecondsOf);
   if (field.type === 'texts' || field.type === 'networks') option.argParser((text, before: readonly string[] = []) => [...before, text]);
@@ -72,6 +77,22 @@ const optionOf = (name: string, field: Field): Option => {
   if (field.type === 'choice' && field.means === undefined) option.choices(field.of.map(String));
   return option;
 };
+
+const fileOptionOf = (name: string, { fileOption }: Field): Option | undefined =>
+  fileOption === undefined ? undefined : new Option(fileOption, `a file with a URL, instead of --${name}; - is standard input`).argParser(secretIn).conflicts(name);
+
+/** The values of the fields that may come from a file. Throws CliFailure if a required one is given in neither way. */
+const fromFiles = (context: CliContext, fields: readonly (readonly [string, Field])[], options: Values): Readonly<Record<string, unknown>> =>
+  Object.fromEntries(
+    fields.flatMap(([name, field]) => {
+      const file = fileOptionOf(name, field);
+      if (file === undefined) return [];
+      const [typed, read] = [options[name] as string | undefined, options[file.attributeName()]];
+      if (mayHoldPassword(typed ?? '')) context.say(`Other users of this computer can see the password in the process list. ${file.long} avoids that.`);
+      if (field.required !== true || (typed ?? read) !== undefined) return [[name, typed ?? read]];
+      throw new CliFailure(EXIT.refused, { title: 'The command is malformed', code: 'malformed-command', detail: `Give --${name} or ${file.long}.` });
+    }),
+  );
 
 /** Commander's name of the option's value: `--support <level>` → `support`. */
 const keyOf = (name: string, field: Field): string => optionOf(name, field).attributeName();
@@ -83,26 +104,10 @@ const valueOf = (name: string, field: Field, given: unknown): unknown => {
   return field.type === 'choice' ? field.of.find((choice) => String(choice) === String(given)) : given;
 };
 
-/** Arguments can be read by every user of the computer. */
-const secretIn = (file: string): string => {
-  try {
-    return readFileSync(file === '-' ? 0 : file, 'utf8').replace(/\r?\n$/, '');
-  } catch (error) {
-    throw new InvalidArgumentError(`It cannot be read: ${(error as NodeJS.ErrnoException).code}.`);
-  }
-};
-
 const pairOf = (text: string): Record<string, string> => {
   const at = text.indexOf('=');
   if (at < 1) throw new InvalidArgumentError('Expected a name and a value: work_mem=16MB.');
-  return { [text.slice(0, at)]: text.slice(at + 1) };
-};
-
-/** Checks only that the text is a number. The operation validates the value. */
-const numberOf = (text: string): number => {
-  const value = Number(text);
-  if (text.trim() === '' || !Number.isFinite(value)) throw new InvalidArgumentError('Expected a number.');
-  return value;
+  return { [text.slice(0, at).trim()]: text.slice(at + 1) };
 };
 
 /** The cluster that is named, else the one that the node belongs to. Throws CliFailure when there is no such node. */
@@ -115,7 +120,7 @@ const clusterOfNode = async (api: HoldfastApi, node: string, given: string | und
 const listAllowed: Leaf<object> = {
   usage: 'list <cluster>',
   summary: 'List the addresses and ranges that may connect to a cluster, one per line',
-  examples: ['./holdfast access list shop', './holdfast access allow shop $(./holdfast access list shop) 203.0.113.5'],
+  examples: ['./holdfast access list shop', './holdfast access list shop --json'],
   run: async (context, [cluster = '']) => {
     const api = new HoldfastApi(context);
     const answer = await api.answer(api.http.GET('/v1/clusters/{cluster}/allowlist', { params: { path: { cluster } } }));
@@ -128,17 +133,29 @@ const listAllowed: Leaf<object> = {
   },
 };
 
+/** One way to ask for restrict-access: the first field is given as arguments, the others as options. */
+const accessLeaf = (verb: string, summary: string, examples: readonly string[], [first, ...more]: readonly string[]): Leaf<Values> => {
+  const fields = Object.entries(restrictAccess.input).filter(([name]) => [first, ...more, 'allowLockout'].includes(name));
+  const input = Object.fromEntries(fields.map(([name, field]) => [name, name === first ? { ...field, option: '<address...>' } : field]));
+  return leafOf({ ...restrictAccess, command: `access ${verb} <cluster>`, summary, examples, input });
+};
+
+const allowOnly = (): Leaf<Values> => accessLeaf('allow', 'Replace the allowlist: only these addresses and ranges can connect', restrictAccess.examples, ['allow']);
+
 /** The same operation with an empty list. */
-const openCluster = (): Leaf<Parameters<ReturnType<typeof leafOf>['run']>[2]> => ({
-  ...leafOf(restrictAccess),
+const openCluster = (): Leaf<Values> => ({
+  ...allowOnly(),
   usage: 'open <cluster>',
   summary: 'Remove the allowlist, so that any address can connect',
   examples: ['./holdfast access open shop --plan-only', './holdfast access open shop --reason "behind a firewall now"'],
 });
 
 export const addAccessCommands = (program: Command, running: Running): void => {
-  const noun = program.command('access').summary('Who may connect to a cluster: allow, list, open').description('Who may connect to a cluster: allow, list, open.');
-  addOperationsOf(noun, running);
+  const noun = program.command('access').summary('Who may connect to a cluster: add, remove, allow, list, open');
+  noun.description(`${noun.summary()}.`);
+  addLeaf(noun, running, accessLeaf('add', 'Add addresses and ranges to the allowlist', ['shop 203.0.113.5 2001:db8::/32 --wait'], ['add', 'remove']));
+  addLeaf(noun, running, accessLeaf('remove', 'Remove entries from the allowlist', ['shop 203.0.113.5 --wait'], ['remove']));
+  addLeaf(noun, running, allowOnly());
   addLeaf(noun, running, listAllowed);
   addLeaf(noun, running, openCluster());
 };

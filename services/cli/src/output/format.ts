@@ -1,4 +1,4 @@
-import { InvalidArgumentError } from 'commander';
+export { millisecondsOf } from '../client/arguments.js';
 
 /** A column: its header, and its value for a row; undefined shows as `-`. */
 export interface Column<Row> {
@@ -43,14 +43,6 @@ export const showDuration = (ms: number): string => {
   if (seconds < 3_600) return `${Math.floor(seconds / 60)} min${rest === 0 ? '' : ` ${rest} s`}`;
   const minutes = Math.round((seconds % 3_600) / 60);
   return `${Math.floor(seconds / 3_600)} h${minutes === 0 ? '' : ` ${minutes} min`}`;
-};
-
-/** Parses `90s`, `10m` or `2h` into milliseconds. Throws InvalidArgumentError, which commander prints. */
-export const millisecondsOf = (text: string): number => {
-  if (text === '0') return 0;
-  const [, amount, unit] = /^(\d+(?:\.\d+)?)([smhd])$/.exec(text) ?? [];
-  if (amount === undefined) throw new InvalidArgumentError('Expected a duration such as 90s, 10m or 2h.');
-  return Math.round(Number(amount) * { s: 1_000, m: 60_000, h: 3_600_000, d: 86_400_000 }[unit as 's' | 'm' | 'h' | 'd']);
 };
 
 /** `12 KiB`, by powers of 1024. */

@@ -1,6 +1,7 @@
 import { readFileSync } from 'node:fs';
-import { text } from 'node:stream/consumers';
+import { buffer } from 'node:stream/consumers';
 import { messageOf } from '@holdfast/domain';
+import { readTextFile } from '@holdfast/domain/grammar';
 import { externalDatabaseUrl, isKurrentDbUrl, refuseWhileRecovering } from '@holdfast/infra/configuration';
 import type { CopyReport } from '@holdfast/infra/storage';
 import { Option, type Command } from 'commander';
@@ -63,7 +64,9 @@ const readTarget = async (context: CliContext, { to, toFile }: CopyArguments, { 
 
 const readUrl = async (context: CliContext, file: string): Promise<string> => {
   try {
-    return (file === '-' ? await text(context.streams.in) : readFileSync(file, 'utf8')).trim();
+    const { value, problem } = readTextFile(file === '-' ? await buffer(context.streams.in) : readFileSync(file));
+    if (problem !== undefined) throw new Error(problem);
+    return value.trim();
   } catch (error) {
     throw refused('malformed-command', `The file of --to-file cannot be read: ${messageOf(error)}`);
   }

@@ -1,22 +1,13 @@
 import { PROPOSE_ONLY } from '@holdfast/domain';
-import { InvalidArgumentError, Option, type Command } from 'commander';
+import { Option, type Command } from 'commander';
 import type { components } from '../api/schema.generated.js';
+import { futureTime } from '../client/arguments.js';
 import { HoldfastApi } from '../client/holdfast-api.js';
 import { addLeaf, reasonOption, type Leaf, type Running } from '../leaf.js';
 import { escapeLine, showTime } from '../output/format.js';
 
 type Permission = NonNullable<components['schemas']['TokenBody']['permissions']>[number];
 type Token = components['schemas']['Token'];
-
-const DAY_MS = 86_400_000;
-
-/** A time, or how many days from now: `90d`. */
-const expiry = (text: string): string => {
-  const days = /^(\d{1,5})d$/.exec(text)?.[1];
-  const time = days === undefined ? new Date(text) : new Date(Date.now() + Number(days) * DAY_MS);
-  if (Number.isNaN(time.getTime())) throw new InvalidArgumentError('Expected a number of days such as 90d, or a time such as 2027-01-31T12:00:00Z.');
-  return time.toISOString();
-};
 
 const createToken: Leaf<{ permission?: Permission[]; proposeOnly?: true; serviceAccount?: string; expires?: string; reason?: string }> = {
   usage: 'create <name>',
@@ -29,7 +20,7 @@ const createToken: Leaf<{ permission?: Permission[]; proposeOnly?: true; service
     new Option('--permission <permissions...>', 'what it may do, such as cluster.read; defaults to the permissions of your token'),
     new Option('--propose-only', 'it may read, plan and propose; a person approves').conflicts('permission'),
     new Option('--service-account <name>', 'whose token it is; defaults to you'),
-    new Option('--expires <time>', 'when it expires: 90d, or a time; defaults to the expiry of your token').argParser(expiry),
+    new Option('--expires <time>', 'when it expires: 90d, or a time; defaults to the expiry of your token').argParser(futureTime),
     reasonOption(),
   ],
   run: async (context, [name = ''], { proposeOnly, permission: permissions = proposeOnly && [...PROPOSE_ONLY], serviceAccount, expires: expiresAt, reason }) => {
