@@ -95,10 +95,10 @@ module.exports = {
     },
     {
       name: 'dashboard-knows-only-the-api',
-      comment: 'The dashboard has the generated client and nothing else of ours.',
+      comment: 'The dashboard has the generated client and the grammar of input, and nothing else of ours.',
       severity: 'error',
       from: { path: '^services/dashboard/' },
-      to: { path: '^(domain|workflows|activities|infra)/' },
+      to: { path: '^(domain|workflows|activities|infra)/', pathNot: '^domain/src/grammar/' },
     },
     {
       name: 'nobody-imports-tests',

@@ -5,6 +5,7 @@ import { useChange, useLive } from '../api/live.js';
 import { Dialog } from '../operations/operation-controls.js';
 import { ActionButton, Copyable } from '../parts/controls.js';
 import { showDuration, State, Time } from '../parts/format.js';
+import { readDuration, splitList } from '../parts/grammar.js';
 import { DataTable, Empty, Loaded, Problem, Row, Section } from '../parts/page.js';
 
 type Rule = Schemas['AlertRule'];
@@ -33,15 +34,17 @@ export const Rules = (): ReactNode => {
 const RuleForm = ({ rule, close }: { rule: Rule; close: () => void }): ReactNode => {
   const [enabled, setEnabled] = useState(rule.enabled);
   const [limit, setLimit] = useState<string | number | undefined>(rule.limit);
-  const [seconds, setSeconds] = useState<string | number>(rule.forSeconds);
+  const [seconds, setSeconds] = useState(String(rule.forSeconds));
   const params = { path: { rule: rule.name } };
-  const body = { enabled, forSeconds: Number(seconds), limit: limit === undefined ? undefined : Number(limit) };
+  const duration = readDuration(seconds, 1_000);
+  const body = { enabled, forSeconds: Math.round((duration.value ?? NaN) / 1_000), limit: limit === undefined ? undefined : Number(limit) };
   const save = useChange((isReset: boolean) => answer(isReset ? api.DELETE('/v1/alert-rules/{rule}', { params }) : api.PUT('/v1/alert-rules/{rule}', { params, body })));
   return (
     <Stack component="form" onSubmit={(event) => { event.preventDefault(); save.mutate(false, { onSuccess: close }); }}>
       <Checkbox label="Switched on" description={rule.summary} checked={enabled} onChange={({ target }) => setEnabled(target.checked)} />
       {rule.unit !== undefined && <NumberInput label={`Limit (${rule.unit})`} value={limit} onChange={setLimit} error={faultOf(save.error, 'limit')} hideControls required data-autofocus />}
-      <NumberInput label="Must last (seconds)" value={seconds} onChange={setSeconds} error={faultOf(save.error, 'forSeconds')} hideControls required />
+      <TextInput label="Must last (seconds)" value={seconds} onChange={({ target }) => setSeconds(target.value)} required
+        error={duration.problem ?? faultOf(save.error, 'forSeconds')} />
       <Problem error={save.error} />
       <Group justify="flex-end">
         <Button variant="default" disabled={rule.isDefault} onClick={() => save.mutate(true, { onSuccess: close })}>Restore the defaults</Button>
@@ -100,7 +103,7 @@ const ChannelRow = ({ channel: { id, name, kind, target, failing } }: { channel:
 const ChannelForm = ({ kind, close }: { kind: Channel['kind']; close: () => void }): ReactNode => {
   const [fields, setFields] = useState({ name: '', url: '', from: '', to: '' });
   const { name, url, from, to } = fields;
-  const add = useChange(() => answer(api.POST('/v1/alert-channels', { body: kind === 'webhook' ? { kind, name, url } : { kind, name, url, from, to: to.split(/[\s,]+/).filter(Boolean) } })));
+  const add = useChange(() => answer(api.POST('/v1/alert-channels', { body: kind === 'webhook' ? { kind, name, url } : { kind, name, url, from, to: splitList(to) } })));
   const input = (field: keyof typeof fields) => ({
     ...{ value: fields[field], error: faultOf(add.error, field), required: true, autoComplete: 'off' },
     onChange: ({ target }: { target: { value: string } }) => setFields({ ...fields, [field]: target.value }),

@@ -79,7 +79,7 @@ const Trail = ({ title, cluster }: { title: string; cluster?: Cluster }): ReactN
 /** The address has times in UTC, and their inputs in the reader's time zone. */
 const Filter = ({ name, value = '', error, change }: { name: FilterName; value: string | undefined; error: string | undefined; change: (value: string | undefined) => void }): ReactNode => {
   const isTime = name === 'since' || name === 'until';
-  const typed = useDebouncedCallback((text: string) => change(isTime ? fromLocalInput(text) : text.trim()), TYPING_MS);
+  const typed = useDebouncedCallback((text: string) => change((isTime ? fromLocalInput(text) : undefined) ?? text.trim()), TYPING_MS);
   const shown = isTime && fromLocalInput(value) !== undefined ? toLocalInput(value) : value;
   // The refusal of a type goes on to list all types.
   return <TextInput {...FILTERS[name]} autoComplete="off" spellCheck={false} defaultValue={shown} error={error?.replace(/ Facts: .*/, '')} onChange={(event) => typed(event.target.value)} />;

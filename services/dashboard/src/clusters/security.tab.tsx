@@ -8,6 +8,7 @@ import { Warning } from '../operations/plan-view.js';
 import { ActionButton, useRefusal } from '../parts/controls.js';
 import { FormButton } from '../parts/form-button.js';
 import { Time } from '../parts/format.js';
+import { splitList } from '../parts/grammar.js';
 import { Loaded, Row, Section, useUrlState } from '../parts/page.js';
 import { useAllowlist, useCluster } from './cluster.js';
 import { useSettings } from './settings-rows.js';
@@ -43,8 +44,11 @@ const Allowlist = ({ cluster, saved }: { cluster: Cluster; saved: Schemas['Allow
   const isChanged = allow.length !== saved.allow.length || allow.some((entry) => !saved.allow.includes(entry));
   const add = (entries: readonly string[]): void => setEdits({ added: [...edits.added, ...entries], removed: edits.removed.filter((entry) => !entries.includes(entry)) });
   const discard = (): void => setEdits({ added: [], removed: [] });
+  // Only the changes are sent, so that an entry which somebody else adds meanwhile stays.
+  const changes = { add: allow.filter((entry) => !saved.allow.includes(entry)), remove: saved.allow.filter((entry) => !allow.includes(entry)) };
+  const input = allow.length === 0 ? { allow } : Object.fromEntries(Object.entries(changes).filter(([, entries]) => entries.length > 0));
   const wish: OperationWish = {
-    ...{ command: 'access allow', verb: 'Review and apply', cluster, input: { allow }, onAccepted: discard },
+    ...{ command: 'access allow', verb: 'Review and apply', cluster, input, omit: ['allow', 'add', 'remove'], onAccepted: discard },
     ...(allow.length === 0 ? { title: `Open ${cluster.name} to every address`, typeName: true } : { title: `Limit access to ${cluster.name}` }),
   };
   return (
@@ -65,7 +69,7 @@ const Allowlist = ({ cluster, saved }: { cluster: Cluster; saved: Schemas['Allow
           ))}
         </ul>
       )}
-      <form onSubmit={(event) => { event.preventDefault(); add(text.split(/[\s,]+/).filter(Boolean)); setText(''); }}>
+      <form onSubmit={(event) => { event.preventDefault(); add(splitList(text)); setText(''); }}>
         <Group gap="xs" align="flex-end">
           <TextInput label="Address or range" placeholder="203.0.113.0/24" flex="0 1 18rem" disabled={isOff} value={text} onChange={(event) => setText(event.target.value)} />
           <ActionButton type="submit" variant="default" permission="access.write">Add</ActionButton>
@@ -98,7 +102,7 @@ const Certificates = ({ cluster }: { cluster: Cluster }): ReactNode => {
           <OperationButton wish={{ command: 'clusters renew-certificates', verb: 'Renew now', title: `Renew the certificates of ${name}`, cluster, ask: ['refuseClear'] }} />
         </Row>
         <Row title="Further names" description={alternativeNames.join(', ') || 'Certificates bear only the addresses of the machines.'}>
-          <FormButton label="Edit names" title={`Names in the certificates of ${name}`} permission="cluster.certify" change={useSettings(cluster)} submit={(form) => ({ alternativeNames: form('names').split(/\s+/).filter(Boolean) })}>
+          <FormButton label="Edit names" title={`Names in the certificates of ${name}`} permission="cluster.certify" change={useSettings(cluster)} submit={(form) => ({ alternativeNames: splitList(form('names')) })}>
             <Textarea name="names" label="DNS names and addresses" description="One on each line. Certificates that lack one are renewed." rows={4} data-autofocus defaultValue={alternativeNames.join('\n')} />
           </FormButton>
         </Row>

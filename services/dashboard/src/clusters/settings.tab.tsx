@@ -5,6 +5,7 @@ import { useChange } from '../api/live.js';
 import { OperationButton } from '../operations/operation-controls.js';
 import { FormButton } from '../parts/form-button.js';
 import { plural, showDuration, Time } from '../parts/format.js';
+import { readDuration, readSize, valueOrText } from '../parts/grammar.js';
 import { DataTable, Row, Section } from '../parts/page.js';
 import { lossLimitOf, useCluster, useEngines } from './cluster.js';
 import { AutoFailoverRow, ProtectionRow, SupportRow, useSettings } from './settings-rows.js';
@@ -51,11 +52,14 @@ const FailoverLimits = ({ cluster }: { cluster: Cluster }): ReactNode => {
   const { maxLossBytes, failoversPerHour } = cluster;
   const change = useSettings(cluster);
   if (maxLossBytes === undefined || failoversPerHour === undefined) return null;
-  const submit = (form: (name: string) => string): Schemas['SettingsBody'] => ({ maxLossBytes: Math.round(Number(form('loss')) * MIB), failoversPerHour: Number(form('count')) });
+  const submit = (form: (name: string) => string): Schemas['SettingsBody'] => ({
+    maxLossBytes: valueOrText(form('loss'), (text) => readSize(text, MIB)),
+    failoversPerHour: Number(form('count')),
+  });
   return (
     <Row title="Limits of automatic failover" description={`${lossLimitOf(cluster.engine, maxLossBytes)} At most ${plural(failoversPerHour, 'failover')} may begin in an hour.`}>
       <FormButton label="Edit limits" title="Limits of automatic failover" permission="cluster.fail-over" change={change} submit={submit}>
-        <NumberInput name="loss" label="Log that may be lost, in MiB" description="In an asynchronous cluster, no replica that is known to lack more takes over by itself." required hideControls min={0} data-autofocus defaultValue={maxLossBytes / MIB} />
+        <TextInput name="loss" label="Log that may be lost, in MiB" description="In an asynchronous cluster, no replica that is known to lack more takes over by itself." required data-autofocus defaultValue={maxLossBytes / MIB} />
         <NumberInput name="count" label="Failovers in an hour" description="After so many, automatic failover is switched off." required hideControls min={1} defaultValue={failoversPerHour} />
       </FormButton>
     </Row>
@@ -68,8 +72,8 @@ const Replacement = ({ cluster }: { cluster: Cluster }): ReactNode => {
   if (replaceAfterMs === undefined) return null;
   return (
     <Row title="Replacement of lost nodes" description={replaceAfterMs === 0 ? 'A lost node is never replaced by itself.' : `A node is replaced when its machine has been silent for ${showDuration(replaceAfterMs)}.`}>
-      <FormButton label="Edit delay" title="Replacement of lost nodes" permission="node.remove" change={change} submit={(form) => ({ replaceAfterMs: Math.round(Number(form('minutes')) * MINUTE_MS) })}>
-        <NumberInput name="minutes" label="Minutes of silence" description="0 means never." required hideControls min={0} data-autofocus defaultValue={replaceAfterMs / MINUTE_MS} />
+      <FormButton label="Edit delay" title="Replacement of lost nodes" permission="node.remove" change={change} submit={(form) => ({ replaceAfterMs: valueOrText(form('minutes'), (text) => readDuration(text, MINUTE_MS)) })}>
+        <TextInput name="minutes" label="Minutes of silence" description="Or a duration such as 1h30m. 0 means never." required data-autofocus defaultValue={replaceAfterMs / MINUTE_MS} />
       </FormButton>
     </Row>
   );

@@ -1,5 +1,6 @@
 import { send, type Schemas } from '../api/client.js';
 import DECLARATIONS from '../api/operations.generated.json';
+import { mayHoldPassword, writeDuration } from '../parts/grammar.js';
 
 /** An operation is known by the first two words of its command line: `nodes promote`. */
 export type Command = keyof typeof DECLARATIONS;
@@ -13,6 +14,8 @@ export interface Field {
   /** The option of the command line, where it is not the field's name. Without an argument it stands for `means`. */
   readonly option?: string;
   readonly means?: string;
+  /** The option that reads the value from a file. */
+  readonly fileOption?: string;
 }
 
 /** What the operation's file in workflows/src/operations declares. */
@@ -83,17 +86,22 @@ export const commandLineOf = (wish: OperationWish, input: Input, reason = ''): s
   const { command, confirm, input: fields } = declarationOf(wish.command);
   const argument = /<(\w+)>/.exec(command)?.[1] ?? '';
   const { [argument]: subject = subjectOf(wish), ...rest } = input;
-  const options = Object.entries(fields).flatMap(([name, field]) => (rest[name] === undefined ? [] : optionOf(name, field, rest[name])));
+  const listed = wish.command === 'access allow' ? ['add', 'remove'].find((name) => rest[name] !== undefined) : undefined;
+  const options = Object.entries(fields).flatMap(([name, field]) => {
+    return rest[name] === undefined ? [] : optionOf(name, name === listed ? { ...field, option: '<address...>' } : field, rest[name]);
+  });
   const isOpening = wish.command === 'access allow' && (input['allow'] as readonly string[] | undefined)?.length === 0;
+  const verb = isOpening ? 'open' : listed;
   const words = [String(subject), ...options, ...(confirm ? ['--confirm', subjectOf(wish)] : []), ...(reason === '' ? [] : ['--reason', reason])];
-  return `./holdfast ${isOpening ? 'access open' : wish.command} ${words.map(quoted).join(' ')}`;
+  return `./holdfast ${verb === undefined ? wish.command : `access ${verb}`} ${words.map(quoted).join(' ')}`;
 };
 
-const optionOf = (name: string, { type, option, means }: Field, value: unknown): string[] => {
+const optionOf = (name: string, { type, option, means, fileOption }: Field, value: unknown): string[] => {
   const flag = option?.split(' ')[0] ?? `--${name.replace(/Ms$/, '').replaceAll(/[A-Z]/g, (letter) => `-${letter.toLowerCase()}`)}`;
   if (type === 'secret') return [`${flag}-file`, 'FILE'];
+  if (fileOption !== undefined && mayHoldPassword(String(value))) return [fileOption.replace(/ .*/, ''), 'FILE'];
   if (type === 'flag' || means !== undefined) return value === (means ?? true) ? [flag] : [];
-  if (type === 'duration') return [flag, Number(value) % 60_000 === 0 ? `${Number(value) / 60_000}m` : `${Math.round(Number(value) / 1_000)}s`];
+  if (type === 'duration' && typeof value === 'number') return [flag, writeDuration(value)];
   const values = type === 'pairs' ? Object.entries(value as Record<string, string>).map((pair) => pair.join('=')) : [value].flat().map(String);
   return flag.startsWith('<') ? values : values.flatMap((each) => [flag, each]);
 };

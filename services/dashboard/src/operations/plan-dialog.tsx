@@ -7,8 +7,10 @@ import { useEffect, useState, type ReactNode } from 'react';
 import { faultOf, hasCode, send, type Schemas } from '../api/client.js';
 import { queryClient, useChange } from '../api/live.js';
 import { Copyable } from '../parts/controls.js';
-import { fromLocalInput, inWords, Sentence, toLocalInput } from '../parts/format.js';
+import { inWords, Sentence } from '../parts/format.js';
+import { readDuration, readLocalTime } from '../parts/grammar.js';
 import { Problem } from '../parts/page.js';
+import { ReadInput } from '../parts/read-input.js';
 import { commandLineOf, declarationOf, newIdempotencyKey, requestOperation, requestPlan, subjectOf, titleOf, type Field, type Input, type OperationWish } from './declarations.js';
 import { PlanComparison, PlanView, Warning, type Plan } from './plan-view.js';
 
@@ -144,11 +146,14 @@ const FieldInput = ({ name, field, value, error, change }: { name: string; field
       return <NativeSelect {...common} data={[{ value: '', label: 'Default' }, ...(field.of ?? []).map(String)]} value={String((value as string | undefined) ?? '')} onChange={(event) => change(field.of?.find((choice) => String(choice) === event.target.value))} />;
     case 'number':
       return <NumberInput {...common} hideControls defaultValue={value as number | undefined} onChange={(given) => change(given === '' ? undefined : Number(given))} />;
-    case 'duration':
-      return <NumberInput {...common} label={`${common.label}, in minutes`} hideControls min={0} defaultValue={value === undefined ? undefined : Number(value) / MINUTE_MS} onChange={(given) => change(given === '' ? undefined : Math.round(Number(given) * MINUTE_MS))} />;
+    case 'duration': {
+      const minutes = { label: `${common.label}, in minutes`, placeholder: '90, or 1h30m', defaultValue: typeof value === 'number' ? value / MINUTE_MS : '' };
+      return <ReadInput {...common} {...minutes} read={(text) => readDuration(text, MINUTE_MS)} change={change} />;
+    }
     case 'text':
       if (field.option?.endsWith('<time>') === true) {
-        return <TextInput {...common} label={`Time, in ${Intl.DateTimeFormat().resolvedOptions().timeZone}`} type="datetime-local" step={1} defaultValue={value === undefined ? '' : toLocalInput(value as string)} onChange={(event) => change(fromLocalInput(event.target.value))} />;
+        const time = { label: `Time, in ${Intl.DateTimeFormat().resolvedOptions().timeZone}`, placeholder: '2026-11-21 12:00:01, or 10 minutes ago' };
+        return <ReadInput {...common} {...time} defaultValue={value as string | undefined} read={readLocalTime} change={change} />;
       }
       return <TextInput {...common} placeholder={field.example?.toString()} autoComplete="off" value={(value as string | undefined) ?? ''} onChange={(event) => change(event.target.value || undefined)} />;
     case 'secret': {

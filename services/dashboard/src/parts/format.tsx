@@ -4,6 +4,7 @@ import {
   IconPlayerSkipForward, IconPlayerStop, IconTrash, type Icon,
 } from '@tabler/icons-react';
 import { useSyncExternalStore, type ReactNode } from 'react';
+import { readLocalTime } from './grammar.js';
 
 /** How a state looks. The icon and the word carry the meaning; the colour only supports them. */
 export const LOOKS = {
@@ -64,9 +65,17 @@ export const showUsd = (microUsd: number, digits = 2): string => (microUsd / 1e6
 /** In the reader's time zone. */
 export const showTime = (at: string | number): string => new Date(at).toLocaleString('en-GB', { dateStyle: 'medium', timeStyle: 'medium' });
 
+const ZONE = new Intl.DateTimeFormat('en-GB', { timeZoneName: 'shortOffset' });
+
+/** With the offset from UTC, so that a copy of it means the same in a command line on another computer. */
+const showTimeAndZone = (at: string): string => {
+  const zone = ZONE.formatToParts(new Date(at)).find(({ type }) => type === 'timeZoneName');
+  return `${showTime(at)} ${zone?.value.replace(/^GMT(?:\+0)?$/, 'UTC') ?? ''}`;
+};
+
 /** The value of a `datetime-local` input for an instant, and back. */
 export const toLocalInput = (at: string): string => new Date(Date.parse(at) - new Date(at).getTimezoneOffset() * 60_000).toISOString().slice(0, 19);
-export const fromLocalInput = (text: string): string | undefined => (Number.isNaN(Date.parse(text)) ? undefined : new Date(text).toISOString());
+export const fromLocalInput = (text: string): string | undefined => readLocalTime(text).value;
 
 const [WIDTH, HEIGHT] = [72, 20];
 
@@ -93,7 +102,7 @@ const relative = (ms: number): string => {
 
 /** A time relative to now, or the `exact` local time. Its title has both UTC and the local time. */
 export const Time = ({ at, exact = false }: { at: string; exact?: boolean }): ReactNode => {
-  const text = useSyncExternalStore(everySecond, () => (exact ? showTime(at) : relative(Date.parse(at) - now)));
+  const text = useSyncExternalStore(everySecond, () => (exact ? showTimeAndZone(at) : relative(Date.parse(at) - now)));
   return <time dateTime={at} title={`${at} (${showTime(at)} local time)`}>{text}</time>;
 };
 

@@ -36,7 +36,7 @@ export const MembersPage = (): ReactNode => {
   const bodyOf = (form: (name: string) => string): Schemas['MemberBody'] => ({ name: form('name'), role: form('role') as Role });
   const inviteButton = (
     <FormButton label="Invite" variant="filled" title="Invite a person" verb="Create the link" permission="member.write" change={invite} submit={bodyOf} hint="You get a link to pass on. Holdfast sends no mail.">
-      <TextInput name="name" label="Name" description="In lower case, such as alice@example.org. The audit trail shows it." required data-autofocus error={faultOf(invite.error, 'name')} />
+      <TextInput name="name" label="Name" description="Such as alice@example.org. The audit trail shows it." required data-autofocus error={faultOf(invite.error, 'name')} />
       <RoleChoice kind="members" />
     </FormButton>
   );
