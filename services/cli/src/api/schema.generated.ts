@@ -404,7 +404,7 @@ export interface paths {
         };
         /** Shows who may connect to a cluster, now or at an instant. */
         get: operations["clusters.allowlist"];
-        /** Lets only the listed addresses connect to a cluster. The list replaces the one before; an empty list lets everybody connect. */
+        /** Lets only the listed addresses connect to a cluster. `allow` replaces the list, `add` and `remove` change it; an empty list lets everybody connect. */
         put: operations["restrictaccess.request"];
         post?: never;
         delete?: never;
@@ -2062,6 +2062,8 @@ export interface components {
             };
             /** @description Of the fact; for `minPosition` of lists. */
             position: string;
+            /** @description What the operation removes or replaces without the request naming it, as in its plan. */
+            removes?: string;
         };
         AcceptRestoreBody: {
             /** @description The name of what it is about, typed. */
@@ -2819,16 +2821,20 @@ export interface components {
             operation: "configure-cluster";
         } | {
             input?: {
+                /** @description Addresses and ranges to add to the present list. */
+                add?: string[];
                 /**
                  * @description All IPv4 and IPv6 addresses, and ranges such as 203.0.113.0/24, that may connect from now on. None: everybody.
                  * @example 203.0.113.0/24
                  */
-                allow: string[];
+                allow?: string[];
                 /**
                  * @description Takes a list that does not hold your own address.
                  * @enum {boolean}
                  */
                 allowLockout?: true;
+                /** @description Entries to remove from the present list. */
+                remove?: string[];
             };
             /** @enum {string} */
             operation: "restrict-access";
@@ -3020,7 +3026,7 @@ export interface components {
                 /** @description Tables whose rows are left out: `schema.table`, in MySQL and MariaDB `database.table`. */
                 excludedTables?: string[];
                 /**
-                 * @description DNS name or IP address of the source, as the nodes reach it. Not that of a pooler.
+                 * @description DNS name or IP address of the source as the nodes reach it, or its URL: `postgres://user:password@host:5432/db`. Not that of a pooler.
                  * @example db.example.org
                  */
                 host: string;
@@ -3036,6 +3042,11 @@ export interface components {
                 password?: string;
                 /** @description The engine’s usual port when absent. */
                 port?: number;
+                /**
+                 * @description What the source speaks, which must match the cluster. A URL sets it.
+                 * @enum {string}
+                 */
+                protocol?: "postgresql" | "mysql" | "redis";
                 /**
                  * @description `verify-full` when absent. `require` encrypts, but does not check whom it talks to.
                  * @enum {string}
@@ -3195,7 +3206,7 @@ export interface components {
             /** @description Tables whose rows are left out: `schema.table`, in MySQL and MariaDB `database.table`. */
             excludedTables?: string[];
             /**
-             * @description DNS name or IP address of the source, as the nodes reach it. Not that of a pooler.
+             * @description DNS name or IP address of the source as the nodes reach it, or its URL: `postgres://user:password@host:5432/db`. Not that of a pooler.
              * @example db.example.org
              */
             host: string;
@@ -3213,6 +3224,11 @@ export interface components {
             planHash?: string;
             /** @description The engine’s usual port when absent. */
             port?: number;
+            /**
+             * @description What the source speaks, which must match the cluster. A URL sets it.
+             * @enum {string}
+             */
+            protocol?: "postgresql" | "mysql" | "redis";
             /** @description Why; goes into the facts. */
             reason?: string;
             /**
@@ -4769,16 +4785,20 @@ export interface components {
             /** @description Id or name; absent for a deployment. */
             cluster?: string;
             input?: {
+                /** @description Addresses and ranges to add to the present list. */
+                add?: string[];
                 /**
                  * @description All IPv4 and IPv6 addresses, and ranges such as 203.0.113.0/24, that may connect from now on. None: everybody.
                  * @example 203.0.113.0/24
                  */
-                allow: string[];
+                allow?: string[];
                 /**
                  * @description Takes a list that does not hold your own address.
                  * @enum {boolean}
                  */
                 allowLockout?: true;
+                /** @description Entries to remove from the present list. */
+                remove?: string[];
             };
             /** @enum {string} */
             operation: "restrict-access";
@@ -5072,7 +5092,7 @@ export interface components {
                 /** @description Tables whose rows are left out: `schema.table`, in MySQL and MariaDB `database.table`. */
                 excludedTables?: string[];
                 /**
-                 * @description DNS name or IP address of the source, as the nodes reach it. Not that of a pooler.
+                 * @description DNS name or IP address of the source as the nodes reach it, or its URL: `postgres://user:password@host:5432/db`. Not that of a pooler.
                  * @example db.example.org
                  */
                 host: string;
@@ -5088,6 +5108,11 @@ export interface components {
                 password?: string;
                 /** @description The engine’s usual port when absent. */
                 port?: number;
+                /**
+                 * @description What the source speaks, which must match the cluster. A URL sets it.
+                 * @enum {string}
+                 */
+                protocol?: "postgresql" | "mysql" | "redis";
                 /**
                  * @description `verify-full` when absent. `require` encrypts, but does not check whom it talks to.
                  * @enum {string}
@@ -5325,7 +5350,7 @@ export interface components {
             }[];
         };
         RegisterHostBody: {
-            /** @description Host name or IP address, as clients and the other nodes reach it too. */
+            /** @description Host name or IP address, as clients and the other nodes reach it too; or `user@host:port`. */
             address: string;
             /** @description Of its SSH server; 22 when absent. */
             port?: number;
@@ -5412,11 +5437,13 @@ export interface components {
             reason?: string;
         };
         RestrictAccessBody: {
+            /** @description Addresses and ranges to add to the present list. */
+            add?: string[];
             /**
              * @description All IPv4 and IPv6 addresses, and ranges such as 203.0.113.0/24, that may connect from now on. None: everybody.
              * @example 203.0.113.0/24
              */
-            allow: string[];
+            allow?: string[];
             /**
              * @description Takes a list that does not hold your own address.
              * @enum {boolean}
@@ -5426,6 +5453,8 @@ export interface components {
             planHash?: string;
             /** @description Why; goes into the facts. */
             reason?: string;
+            /** @description Entries to remove from the present list. */
+            remove?: string[];
         };
         ResyncClusterBody: {
             /**
@@ -6745,7 +6774,7 @@ export interface operations {
             };
         };
         responses: {
-            /** @description Lets only the listed addresses connect to a cluster. The list replaces the one before; an empty list lets everybody connect. */
+            /** @description Lets only the listed addresses connect to a cluster. `allow` replaces the list, `add` and `remove` change it; an empty list lets everybody connect. */
             202: {
                 headers: {
                     [name: string]: unknown;
