@@ -44,8 +44,9 @@ beforeAll(async () => {
   const machine = await local.provider.create(request([], node!.id));
   await machine.ensureService({ name: 'postgresql', argv: ['sleep', '3600'], stopSignal: 'SIGTERM' });
   logFile = join(machine.dataDirectory, '../services/postgresql/log');
-  const parts = { clusters: () => [cluster], monitors: MONITORS, providers: { local: local.provider }, logger: api.dependencies.logger };
-  const sampler = new Sampler({ ...parts, samples: new NodeSamples(store.pool), secrets: { get: async () => PASSWORD } });
+  const secrets = { get: async () => PASSWORD };
+  const parts = { clusters: () => [cluster], secrets, monitors: MONITORS, providers: { local: local.provider }, logger: api.dependencies.logger };
+  const sampler = new Sampler({ ...parts, samples: new NodeSamples(store.pool) });
   worker = Promise.all([sampler.run(stopping.signal), new NodeAccess({ ...parts, store, pool: store.pool, sampler, limits }).run(KEY, stopping.signal)]);
   await holdsSoon(async () => expect((await api.get(`${path}/logs`)).body).toEqual({ items: [] }));
 }, 180_000);

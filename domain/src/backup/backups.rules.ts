@@ -2,6 +2,7 @@ import { capabilitiesOf, findEngine, traitsOf } from '../catalogue/engines.js';
 import type { ClusterShape } from '../cluster/cluster.shape.js';
 import type { ExistingCluster } from '../cluster/cluster.state.js';
 import type { DeployClusterInput } from '../cluster/deployment.rules.js';
+import { localeChoiceOf } from '../cluster/locale.js';
 import { accept, refuse, type Decision, type Refusal } from '../kernel/decision.js';
 import type { Moment, ObjectLock, RepositoryKind, RepositoryLocation } from '../ports/backups.js';
 import { chainOf, currentRepository, findBackup, isStale, MANIFEST, repositoryOf, timeOf, type Backup, type BackupEvent, type BackupInspection, type BackupReading, type BackupSchedule, type ClusterBackups, type Proof, type Repository } from './backups.state.js';
@@ -251,11 +252,12 @@ export const chooseRestorePoint = (subject: BackupSubject, asked: { readonly bac
 };
 
 /** How to deploy a cluster like the one that the backup was taken of. */
-export const deploymentLike = ({ name, engine, replication, provider, region, plan, replicasPerShard, allowlist, alternativeNames }: ExistingCluster, { shape }: Pick<Backup, 'shape'>): DeployClusterInput => ({
+export const deploymentLike = ({ name, engine, replication, provider, region, plan, replicasPerShard, allowlist, alternativeNames, ...rest }: ExistingCluster, { shape }: Pick<Backup, 'shape'>): DeployClusterInput => ({
   ...{ name, engine, replication, provider, region, plan, ...shape },
   ...(replicasPerShard !== undefined && { replicasPerShard, nodes: Number(shape.shards) * (1 + replicasPerShard) }),
   ...(allowlist && { allowlist }),
   ...(alternativeNames && { alternativeNames }),
+  ...localeChoiceOf(rest),
 });
 
 const STEP_MS_MAX = 366 * DAY_MS;

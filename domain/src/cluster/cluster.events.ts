@@ -34,6 +34,9 @@ export type ClusterLifeEvent =
         allowlist?: readonly string[];
         /** As in SettingsChanged. */
         alternativeNames?: readonly string[];
+        /** These two as in LocaleChoice. */
+        locale?: string;
+        encoding?: string;
       };
     }
   | { type: 'ClusterDeployed'; data: { clusterId: string } }

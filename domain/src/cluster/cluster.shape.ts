@@ -143,6 +143,9 @@ export interface ClusterShape extends ClusterSettings {
   readonly plan: string;
   /** Replicas that a new shard gets; only of a sharded cluster. */
   readonly replicasPerShard?: number;
+  /** These two as in LocaleChoice. */
+  readonly locale?: string;
+  readonly encoding?: string;
   /** Synchronous replication is suspended because no replica was streaming. Commits are only on the primary. */
   readonly unconfirmed?: true;
   /** Set after a failover of a synchronous cluster until a replica catches up: the old primary's commits may be only on the new primary. */

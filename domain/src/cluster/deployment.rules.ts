@@ -5,9 +5,10 @@ import { refuse, type Fault, type Refusal } from '../kernel/decision.js';
 import type { MachineSupply } from '../ports/provider.js';
 import { alternativeNamesFault } from './certificates.js';
 import type { ServerParameters } from './cluster.shape.js';
+import { localeFaults, type LocaleChoice } from './locale.js';
 
 /** A request for a new cluster, with all defaults filled in. */
-export interface DeployClusterInput {
+export interface DeployClusterInput extends LocaleChoice {
   readonly name: string;
   readonly engine: string;
   readonly version: string;
@@ -72,6 +73,7 @@ export const deploymentFaults = (input: DeployClusterInput, offer: Offer): Fault
   ...engineFaults(input, offer),
   ...sizeFaults(input),
   ...placeFaults(input, offer),
+  ...localeFaults(input),
   ...[alternativeNamesFault(input.alternativeNames ?? [])].filter((found) => found !== undefined),
 ];
 

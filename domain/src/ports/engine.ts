@@ -1,4 +1,5 @@
 import type { KeptData, ServerParameters } from '../cluster/cluster.shape.js';
+import type { LocaleChoice } from '../cluster/locale.js';
 import type { LoginWithOwnPassword } from '../cluster/logins.js';
 import type { Identity } from './secrets.js';
 import type { Machine } from './machine.js';
@@ -17,7 +18,7 @@ export interface ServerAddress {
 }
 
 /** One node as an engine driver sees it. */
-export interface EngineNode extends ServerAddress {
+export interface EngineNode extends ServerAddress, LocaleChoice {
   readonly machine: Machine;
   /** The server refuses unencrypted connections, except from its own computer. */
   readonly onlyEncrypted?: boolean;

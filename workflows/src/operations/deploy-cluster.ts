@@ -1,5 +1,5 @@
 import {
-  allowlistFaults, DEFAULT_PLAN, defaultVersionOf, DEPLOYMENT, deploymentFaults, findEngine, findProvider, MEMBERS_MIN, SHARDS_MIN, type ClusterNode,
+  allowlistFaults, canonicalLocaleChoice, DEFAULT_PLAN, defaultVersionOf, DEPLOYMENT, deploymentFaults, findEngine, findProvider, MEMBERS_MIN, SHARDS_MIN, type ClusterNode,
   type ClusterShape, type DeployClusterInput, type Fault,
 } from '@holdfast/domain';
 import { operation, type InputOf, type RunbookGiven, type RunbookSummary } from '../lib/operation.js';
@@ -21,6 +21,8 @@ const INPUT = {
   plan: { type: 'text', description: `Machine size; ${DEFAULT_PLAN} when absent. See \`./holdfast catalogue plans\`.` },
   allow: { type: 'networks', option: '--allow <address>', description: 'An IPv4 or IPv6 address, or a range such as 203.0.113.0/24, that may connect; everybody when absent.', example: '203.0.113.0/24' },
   allowLockout: ALLOW_LOCKOUT,
+  locale: { type: 'text', description: 'PostgreSQL: C.UTF-8 (the default) sorts by code point; a language such as en-US sorts by its rules.' },
+  encoding: { type: 'text', description: 'PostgreSQL: the encoding of new databases, such as LATIN1. Default: UTF8.' },
   alternativeNames: { type: 'texts', option: '--alternative-name <name>', description: 'A DNS name or an address by which clients come, besides those of the machines: certificates bear it.', example: 'db.example.com' },
   supportLevel: { type: 'choice', of: [1, 2, 3], description: 'Support level 1, 2 or 3.', option: '--support <level>' },
 } as const;
@@ -57,6 +59,7 @@ export const deployCluster = operation<typeof INPUT, DeployClusterInput>({
       ...(input.allow === undefined || input.allow.length === 0 ? {} : { allowlist: input.allow }),
       ...(input.allowLockout === undefined ? {} : { allowLockout: input.allowLockout }),
       ...(input.alternativeNames === undefined ? {} : { alternativeNames: input.alternativeNames }),
+      ...canonicalLocaleChoice(input),
     };
   },
   refuse: ({ input, offer, caller }) => {

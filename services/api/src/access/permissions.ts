@@ -19,6 +19,7 @@ export const PERMISSIONS = {
   'POST /v1/clusters/{cluster}/plans': 'cluster.plan',
   'GET /v1/clusters/{cluster}/nodes': 'cluster.read',
   'GET /v1/nodes/{node}': 'cluster.read',
+  'GET /v1/clusters/{cluster}/locales': 'cluster.metrics',
   'GET /v1/clusters/{cluster}/metrics': 'cluster.metrics',
   'GET /v1/clusters/{cluster}/nodes/{node}/metrics': 'cluster.metrics',
   'GET /v1/clusters/{cluster}/nodes/{node}/logs': 'cluster.logs',

@@ -1,6 +1,6 @@
 import {
   asideServedUntil, CLUSTER_STATUS_WORDS, forwardingOf, healthOfCluster, healthOfNode, maintenanceOf, MIGRATION_PHASES, nextStepOf, NODE_CONDITIONS, NODE_ROLES,
-  replaceAfterMsOf, seedsOf, statusWord, writerOf, type Caller, type ClusterNode, type ClusterReadings, type ExistingCluster,
+  localeChoiceOf, replaceAfterMsOf, seedsOf, statusWord, writerOf, type Caller, type ClusterNode, type ClusterReadings, type ExistingCluster,
 } from '@holdfast/domain';
 import { z } from 'zod';
 import type { ExistingHistory } from '../clusters/cluster-locator.js';
@@ -83,6 +83,8 @@ export const clusterView = z
     settingsChanged: z.record(z.string(), changeNote).optional().meta({ description: 'Who has changed a setting last, by its name.' }),
     maintenance,
     leased: z.boolean().optional().meta({ description: 'Whether the primary serves during leases alone, so that a replica can take over although its machine is silent. Where `autoFailover` is.' }),
+    locale: z.string().optional().meta({ description: 'PostgreSQL: this and the encoding only if they were chosen at deployment.' }),
+    encoding: z.string().optional(),
     alternativeNames: z.array(z.string()).meta({ description: 'DNS names and addresses that certificates bear besides those of the machines.' }),
     parameters: z.record(z.string(), z.string()).meta({ description: 'What people have set on every server, by the engine’s own names.' }),
     nodes: z.array(nodeView),
@@ -139,6 +141,7 @@ export const viewCluster = (history: ExistingHistory, seen?: ClusterReadings, no
     ...(replaceAfterMs === undefined ? {} : { replaceAfterMs }),
     ...(settingsChanged === undefined ? {} : { settingsChanged }),
     ...restOf(cluster, cluster.id, now),
+    ...localeChoiceOf(cluster),
     alternativeNames: [...(cluster.alternativeNames ?? [])],
     parameters: Object.fromEntries(Object.entries(cluster.parameters ?? {}).flatMap(([name, value]) => (value === null ? [] : [[name, value]]))),
     nodes: cluster.nodes.map((node) => viewNode(cluster, node, seen, now)),

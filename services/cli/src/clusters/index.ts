@@ -201,6 +201,8 @@ const renderCluster = (cluster: ClusterView, context: CliContext, at: string | u
     ...(at === undefined ? [] : [`As it was at ${at}`]),
     `Cluster       ${cluster.name} (${cluster.id})`,
     `Engine        ${cluster.engine} ${cluster.version}, ${cluster.mode}, ${cluster.replication}`,
+    ...(cluster.locale === undefined ? [] : [`Locale        ${cluster.locale}`]),
+    ...(cluster.encoding === undefined ? [] : [`Encoding      ${cluster.encoding}`]),
     `Machines      ${cluster.provider}/${cluster.region}, ${cluster.plan}`,
     ...(cluster.seeds === undefined ? addressLines(endpoint) : [`Seeds         ${cluster.seeds.join(', ') || '-'}`]),
     `Protection    ${cluster.terminationProtection ? 'on: it cannot be deleted' : 'off'}${noteText(cluster.settingsChanged?.['terminationProtection'], context)}`,
