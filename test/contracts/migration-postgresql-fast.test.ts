@@ -154,7 +154,7 @@ describe('a fast migration', () => {
          (select count(*) from pg_subscription) + (select count(*) from pg_publication) + (select count(*) from pg_event_trigger) + (select count(*) from pg_replication_origin) as replication`,
       'shop',
     );
-    expect(found).toEqual([{ special: '{holdfast,holdfast_replication}', whoami: 'postgres', text: 'late', runsPrograms: false, hasSetting: false, file: null, replication: '0' }]);
+    expect(found).toEqual([{ special: '{admin,holdfast,holdfast_replication}', whoami: 'postgres', text: 'late', runsPrograms: false, hasSetting: false, file: null, replication: '0' }]);
     await scene.onTarget('administrator', 'create role reader; alter table public.notes add b public.short; alter type public.pair add attribute c int; drop statistics public.both_columns', 'shop');
     expect(await scene.onTarget('application', 'insert into public.settings values (2); select count(*) from public.settings', 'app')).toEqual([{ count: '2' }]);
     expect(await queryAs({ ...scene.foreign.root, host: job.target.machine.address, port: job.target.port }, 'show is_superuser')).toEqual([{ is_superuser: 'off' }]);

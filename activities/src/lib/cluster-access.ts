@@ -1,6 +1,6 @@
 import { randomUUID } from 'node:crypto';
 import {
-  authorityReference, checkPasswordReference, CLIENT_LOGINS, findNode, findPlan, identityIn, LOGINS, MachineUnreachable, requireWorkerHost, SecretNotFound,
+  authorityReference, checkPasswordReference, CLIENT_LOGINS, findNode, findPlan, identityIn, localeChoiceOf, LOGINS, MachineUnreachable, requireWorkerHost, SecretNotFound,
   secretReference, traitsOf, type AcceptedLogins, type ClientLogin, type ClientLogins, type Cluster, type ClusterMode, type ClusterNode, type EndpointDriver,
   type EngineBackups, type EngineCredentials, type EngineNode, type ExistingCluster, type FencingOptions, type Identity, type LoginKind, type Migrator,
   type MultiPrimaryEngine, type PasswordLogin, type PoolDriver, type Provider, type ReplicatedEngine, type Secrets, type ShardedEngine, type StoredLogin,
@@ -86,6 +86,7 @@ export const engineNode = async ({ cluster, provider, fencing, authority }: Open
     port: member.port ?? traitsOf(cluster.engine).serverPort,
     engineVersion: member.version ?? cluster.version,
     memoryBytes: sizeOf(member.plan).memoryBytes,
+    ...localeChoiceOf(cluster),
     ...(certificate === undefined || authority === undefined ? {} : { authority, onlyEncrypted: certificate.onlyEncrypted }),
   };
 };

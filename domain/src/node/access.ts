@@ -1,4 +1,5 @@
 import type { LogPlace, ServiceLogLine } from '../ports/machine.js';
+import type { DatabaseLocale } from '../cluster/locale.js';
 import type { NodeSample } from './samples.js';
 
 /** What the API asks of workers about nodes: each call's request and answer. See decision 0110. */
@@ -6,6 +7,7 @@ export interface NodeCalls {
   /** The next sample of each node. Asking makes the worker measure the cluster each second. */
   nextSamples: [{ clusterId: string }, readonly NodeSample[]];
   readLog: [NodeAddress & { place: LogPlace }, readonly ServiceLogLine[]];
+  readLocales: [NodeAddress, readonly DatabaseLocale[]];
   openTerminal: [NodeAddress & TerminalKey & { actor: string; size: TerminalSize }, null];
   /** Waits a few seconds for output after this many characters. */
   readTerminal: [TerminalKey & { offset: number }, TerminalOutput];

@@ -1,3 +1,4 @@
+import type { DatabaseLocale } from '../cluster/locale.js';
 import type { EngineCredentials, NodeProbe, ServerAddress } from '../ports/engine.js';
 import type { MachineUsage } from '../ports/machine.js';
 
@@ -52,6 +53,8 @@ export interface EngineMonitor {
   /** The name of the server's service on its machine. */
   readonly service: string;
   probe(node: ServerAddress, superuser: EngineCredentials['superuser']): NodeProbe<ServerActivity | { readonly reachable: false }>;
+  /** The locales of the users' databases. Absent where databases have none. */
+  readonly locales?: (node: ServerAddress, superuser: EngineCredentials['superuser']) => Promise<readonly DatabaseLocale[]>;
 }
 
 /** A reading with the time of a monotonic clock. */

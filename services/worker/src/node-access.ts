@@ -3,11 +3,12 @@ import { PassThrough } from 'node:stream';
 import { setTimeout as delay } from 'node:timers/promises';
 import { presentable } from '@holdfast/activities';
 import {
-  credentialsStream, messageOf, TERMINAL_IDLE_MS,
+  credentialsStream, findNode, messageOf, TERMINAL_IDLE_MS, type DatabaseLocale,
   type EventStore, type ExistingCluster, type Machine, type ServiceLogLine, type TerminalEnd, type TerminalEvent, type TerminalKey, type TerminalOutput, type TerminalSize,
 } from '@holdfast/domain';
 import { serveCalls, type CallHandlers, type RequestOf } from '@holdfast/infra/relay';
 import type { Pool } from 'pg';
+import { serverAndLogin } from './cluster-watch.js';
 import { repeat } from './repeat.js';
 import type { Sampler, SamplerParts } from './sampler.js';
 
@@ -20,7 +21,7 @@ const RENEW_INTERVAL_MS = 5_000;
 
 type TerminalLease = Pick<RequestOf<'openTerminal'>, 'terminalId' | 'clusterId' | 'nodeId' | 'actor'>;
 
-export interface NodeAccessParts extends Pick<SamplerParts, 'clusters' | 'monitors' | 'providers' | 'logger'> {
+export interface NodeAccessParts extends Pick<SamplerParts, 'clusters' | 'monitors' | 'providers' | 'secrets' | 'logger'> {
   readonly store: Pick<EventStore, 'append'>;
   readonly pool: Pool;
   readonly sampler: Pick<Sampler, 'next'>;
@@ -33,6 +34,8 @@ export class NodeAccess {
   private readonly terminals = new Map<string, Terminal>();
   /** By node id: the reads of its log that run or wait, oldest first. */
   private readonly logReads = new Map<string, Set<Promise<unknown>>>();
+  /** By node id. */
+  private readonly localeReads = new Map<string, Promise<readonly DatabaseLocale[]>>();
 
   constructor(private readonly parts: NodeAccessParts) {}
 
@@ -74,6 +77,7 @@ export class NodeAccess {
     return {
       nextSamples: ({ clusterId }) => this.parts.sampler.next(clusterId),
       readLog: (request) => ifWatched(request.clusterId, (cluster) => this.readLog(cluster, request)),
+      readLocales: (request) => ifWatched(request.clusterId, (cluster) => this.readLocales(cluster, request)),
       openTerminal: (request) => ifWatched(request.clusterId, (cluster) => this.open(cluster, request)),
       readTerminal: (request) => this.find(request)?.read(request.offset),
       writeTerminal: (request) => this.find(request)?.write(request.text, request.size),
@@ -93,6 +97,16 @@ export class NodeAccess {
       reads.delete(read);
       if (reads.size === 0) this.logReads.delete(nodeId);
     }
+  }
+
+  /** Callers share a read that is under way, so that they cannot use up the connections that the server reserves for Holdfast. */
+  private async readLocales(cluster: ExistingCluster, { nodeId }: RequestOf<'readLocales'>): Promise<readonly DatabaseLocale[]> {
+    const [node, locales] = [findNode(cluster, nodeId), this.parts.monitors[cluster.engine]?.locales];
+    if (node === undefined || locales === undefined) throw new Error('This worker cannot ask it for its locales.');
+    const begin = (): Promise<readonly DatabaseLocale[]> => serverAndLogin(this.parts.secrets, cluster, node).then((login) => locales(...login));
+    const read = this.localeReads.get(nodeId) ?? begin().finally(() => this.localeReads.delete(nodeId));
+    this.localeReads.set(nodeId, read);
+    return read;
   }
 
   private async open(cluster: ExistingCluster, request: RequestOf<'openTerminal'>): Promise<null> {

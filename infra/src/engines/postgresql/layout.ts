@@ -18,6 +18,8 @@ export const LAYOUT = {
   config: 'postgresql.conf',
   /** Settings in which a replica must not be lower than its primary. */
   sharedConfig: 'cluster.conf',
+  /** Inside the data directory, so that replicas and backups have it: defaults that stored data depends on. Older clusters lack it. */
+  initialConfig: 'holdfast-initial.conf',
   upstreamConfig: 'upstream.conf',
   syncConfig: 'sync.conf',
   hba: 'pg_hba.conf',

@@ -60,7 +60,7 @@ export class Server {
       ...{ diskTotalBytes, diskFreeBytes },
       hbaPath: pathOn(node, LAYOUT.hba),
       identPath: pathOn(node, LAYOUT.ident),
-      includes: [LAYOUT.sharedConfig, LAYOUT.upstreamConfig, LAYOUT.syncConfig].map((path) => pathOn(node, path)),
+      includes: [`${LAYOUT.data}/${LAYOUT.initialConfig}`, LAYOUT.sharedConfig, LAYOUT.upstreamConfig, LAYOUT.syncConfig].map((path) => pathOn(node, path)),
       ...(node.authority === undefined ? {} : { identityPath: pathOn(node, CERTIFICATE_FILES.identity) }),
       preloaded: this.flavour.preloaded,
       further: {

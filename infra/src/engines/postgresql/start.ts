@@ -3,7 +3,8 @@ import { CERTIFICATE_FILES } from '../../engine-support/connection-checks.js';
 import { ReplicaNotReady, WrongNodeState } from '../../engine-support/node-errors.js';
 import { waitFor } from '../../engine-support/waiting.js';
 import { conninfoOf, renderUpstreamConfig, type UpstreamSettings } from './configuration.js';
-import { LAYOUT, majorOf, pathOn, slotNameOf } from './layout.js';
+import { LAYOUT, pathOn, slotNameOf } from './layout.js';
+import { completeLocale, localeOptions } from './locale.js';
 import { compareLsn } from './log-position.js';
 import { isInRecovery, TOOL_TIMEOUT_MS, type Server } from './server.js';
 import { prepareForUsers, reloadConfiguration, waitUntilInForce } from './settings.js';
@@ -11,8 +12,6 @@ import { isConnectionProblem, oneRow, withSession, type Session } from './sql.js
 import { scramVerifier } from './users.js';
 
 const INITDB_TIMEOUT_MS = 5 * 60_000;
-/** From this major on PostgreSQL brings a UTF-8 locale of its own, the same on every operating system. */
-const BUILTIN_LOCALE_SINCE = 17;
 
 /** Makes a node the first of a cluster: data directory, configuration, server, roles and the application's database. */
 export const startAsPrimary = async (server: Server, node: EngineNode, credentials: EngineCredentials): Promise<void> => {
@@ -45,7 +44,7 @@ export const createDataDirectory = async (server: Server, node: EngineNode, cred
         ...['-D', pathOn(node, path)],
         ...['--username', credentials.superuser.user],
         `--pwfile=${pathOn(node, LAYOUT.initialPassword)}`,
-        ...['--auth', 'scram-sha-256', '--encoding', 'UTF8', '--data-checksums', '--no-instructions'],
+        ...['--auth', 'scram-sha-256', '--data-checksums', '--no-instructions'],
         ...(await localeOptions(node)),
       ],
       timeoutMs: INITDB_TIMEOUT_MS,
@@ -53,16 +52,7 @@ export const createDataDirectory = async (server: Server, node: EngineNode, cred
   } finally {
     await machine.removePath(LAYOUT.initialPassword);
   }
-};
-
-/** UTF-8 with code point order everywhere: an index built on one machine is right on another. */
-const localeOptions = async (node: EngineNode): Promise<string[]> => {
-  if (majorOf(node.engineVersion) >= BUILTIN_LOCALE_SINCE) {
-    return ['--locale-provider=builtin', '--builtin-locale=C.UTF-8', '--locale=C'];
-  }
-  const { stdout } = await node.machine.exec({ argv: ['locale', '-a'], timeoutMs: TOOL_TIMEOUT_MS });
-  const name = stdout.split('\n').find((line) => /^C\.utf-?8$/i.test(line.trim()));
-  return [`--locale=${name?.trim() ?? 'C'}`];
+  await completeLocale(node, await server.program(node, 'postgres'), path);
 };
 
 /** Renames atomically, so that a directory under its final name is always complete. */

@@ -6,6 +6,7 @@ import { KeptProbe, unreachable } from '../../engine-support/kept-probe.js';
 import { NodeNotAnswering, WrongNodeState } from '../../engine-support/node-errors.js';
 import { waitFor } from '../../engine-support/waiting.js';
 import { slotNameOf, SERVICE } from './layout.js';
+import { readLocales } from './locale.js';
 import { lagBytes, parseLsn } from './log-position.js';
 import { findRefusal, type Server } from './server.js';
 import { CANNOT_CONNECT_NOW, errorCode, inEachDatabase, isConnectionProblem, oneRow, OWN_APPLICATION_NAME, SQLSTATE, TOO_MANY_CONNECTIONS, withSession, type Session } from './sql.js';
@@ -224,5 +225,6 @@ const ACTIVITY = `
 
 export const POSTGRESQL_MONITOR: EngineMonitor = {
   service: SERVICE,
+  locales: (node, superuser) => withSession(node, superuser, readLocales, PROBE),
   probe: (node, superuser) => new KeptProbe((work) => withSession(node, superuser, work, PROBE), (session: Session) => oneRow<ServerActivity & Record<string, unknown>>(session, ACTIVITY)),
 };

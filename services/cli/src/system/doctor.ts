@@ -17,6 +17,7 @@ import { ownerOfTools, SERVICE } from '../stack/service.js';
 import { withStorage, type StackPlaces } from '../stack/stack-places.js';
 import { Stack, withoutPassword } from '../stack/stack.js';
 import { findSupervisors } from '../stack/supervisor.js';
+import { checkLocales } from './doctor-locales.js';
 import { scheduleStatus } from './own-backup.js';
 
 export const doctorCommand: Leaf<object> = {
@@ -267,6 +268,7 @@ const checkClusters = async (context: CliContext, parts: readonly PartStatus[]):
   if (!isUp('api', parts)) return [];
   const api = new HoldfastApi(context);
   const findings: Finding[] = [];
+  const notes: Finding[] = [];
   let count = 0;
   try {
     for (let cursor: string | undefined, page = 1; page === 1 || cursor !== undefined; page += 1) {
@@ -274,12 +276,13 @@ const checkClusters = async (context: CliContext, parts: readonly PartStatus[]):
       count += items.length;
       for (const { name, health } of items) if (health === 'degraded' || health === 'unknown') findings.push(await checkCluster(api, name));
       for (const { name } of items) findings.push(...(await checkBackups(api, name)));
+      for (const cluster of items) notes.push(...(await checkLocales(api, cluster)));
       cursor = nextCursor;
     }
   } catch {
     return []; // The token's finding tells why.
   }
-  return findings.length > 0 ? findings : [good('clusters', `${count}, none is degraded`)];
+  return [...(findings.length > 0 ? findings : [good('clusters', `${count}, none is degraded`)]), ...notes];
 };
 
 const checkBackups = async (api: HoldfastApi, cluster: string): Promise<Finding[]> => {

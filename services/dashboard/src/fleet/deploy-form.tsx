@@ -19,6 +19,8 @@ export type Deployment = Omit<Schemas['DeployClusterBody'], 'reason' | 'planHash
 
 const modesOf = ({ capabilities }: Engine, version: string): Cluster['mode'][] => (Object.keys(MODE_TITLES) as Cluster['mode'][]).filter((mode) => capabilities[version]?.modes[mode] === 'works');
 
+const hasLocale = ({ id }: Engine): boolean => id === 'postgresql' || id === 'timescaledb';
+
 /** The request that the choices in the address stand for. What is not chosen, or no longer possible, gets a value that works here. */
 export const deploymentOf = (choices: UrlState, { engine, providers, plans }: Catalogue): Deployment => {
   const usable = providers.filter(({ deployable }) => deployable);
@@ -35,6 +37,7 @@ export const deploymentOf = (choices: UrlState, { engine, providers, plans }: Ca
     region: provider?.regions.find((region) => region === choices['region']),
     plan: choices['plan'] ?? plans.find((plan) => plan.default)?.id ?? '',
     ...(choices['supportLevel'] !== undefined && { supportLevel: count('supportLevel', 1) as 1 | 2 | 3 }),
+    ...(hasLocale(engine) && { locale: choices['locale']?.trim() || undefined, encoding: choices['encoding']?.trim() || undefined }),
     ...(allow.length > 0 && { allow, ...(choices['allowLockout'] !== undefined && { allowLockout: true }) }),
   };
 };
@@ -77,6 +80,7 @@ export const DeployForm = ({ isTaken, ...props }: FormProps & { isTaken: boolean
         {canWait && (
           <Checkbox label="Synchronous replication" description={canWaitForReplica(engine.id) ? 'Each commit waits for a replica, so it takes longer.' : 'Writes are refused while no replica follows. They do not wait for one, so the newest can still be lost.'} checked={input.replication === 'sync'} error={faultOf(error, 'replication')} onChange={({ target }) => change({ replication: target.checked ? 'sync' : undefined })} />
         )}
+        {hasLocale(engine) && <Locale {...props} />}
       </Section>
       <Machines {...props} />
       <Section title="Backups and access">
@@ -84,6 +88,25 @@ export const DeployForm = ({ isTaken, ...props }: FormProps & { isTaken: boolean
         <Allowed {...props} />
       </Section>
     </Stack>
+  );
+};
+
+const Locale = ({ input, error }: FormProps): ReactNode => {
+  const [, change] = useUrlState();
+  const field = (name: 'locale' | 'encoding', label: string, placeholder: string, description: string): ReactNode => (
+    <TextInput
+      {...{ label, placeholder, description }}
+      spellCheck={false}
+      defaultValue={input[name]}
+      error={faultOf(error, name)}
+      onChange={(event) => change({ [name]: event.target.value })}
+    />
+  );
+  return (
+    <SimpleGrid cols={{ base: 1, xs: 2 }}>
+      {field('locale', 'Locale', 'C.UTF-8', 'To sort text as a language does: en-US, de-DE, …')}
+      {field('encoding', 'Encoding', 'UTF8', 'Of new databases. It cannot be changed later.')}
+    </SimpleGrid>
   );
 };
 

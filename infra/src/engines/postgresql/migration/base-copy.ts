@@ -62,7 +62,10 @@ export const eraseBaseCopy = async (server: Server, job: Job): Promise<void> => 
 type Report = (name: string, change: Partial<Pick<TableProgress, 'state' | 'bytes' | 'totalBytes'>>) => void;
 
 /** The cluster's parameters stay. */
-const EXCHANGE = `cp ${LAYOUT.data}/postgresql.auto.conf "$1"; sync "$1"/postgresql.auto.conf "$1"/${ORIGIN} "$1"; mv -t ${LAYOUT.replaced} ${LAYOUT.data}; mv -T "$1" ${LAYOUT.data}; sync .`;
+const EXCHANGE = `for file in postgresql.auto.conf ${LAYOUT.initialConfig}; do
+    if [ -e ${LAYOUT.data}/$file ]; then cp ${LAYOUT.data}/$file "$1"; sync "$1"/$file; fi
+  done
+  sync "$1"/${ORIGIN} "$1"; mv -t ${LAYOUT.replaced} ${LAYOUT.data}; mv -T "$1" ${LAYOUT.data}; sync .`;
 
 /** @param fill makes a data directory `data` in the folder, and returns what its origin is */
 const replaceData = async (server: Server, job: Job, fill: (folder: string) => Promise<string>): Promise<void> => {
@@ -111,7 +114,7 @@ const serve = async (server: Server, { target, replicas, credentials, signal }: 
       const account = userOf(credentials, login);
       if (account) await setLogins(session, account.user, credentials.rotated?.[login] ?? [account]);
     }
-    if (credentials.administrator) await session.query(`alter role ${quoteIdentifier(credentials.administrator.username)} createdb ${major >= SAFE_CREATEROLE_SINCE ? 'createrole' : ''}`);
+    if (credentials.administrator) await session.query(`alter role ${quoteIdentifier(credentials.administrator.username)} createdb bypassrls ${major >= SAFE_CREATEROLE_SINCE ? 'createrole' : ''}`);
   });
   // The archiver remembers positions in the former log. It is started again within a minute.
   const archiving = logArchiving(server);
