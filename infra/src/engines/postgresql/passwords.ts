@@ -1,9 +1,8 @@
 import { alternateUser, CLIENT_LOGINS, POOL_LOOKUP, type AcceptedLogins, type ClientPasswords, type EngineCredentials, type EngineNode, type LoginWithOwnPassword } from '@holdfast/domain';
+import { ALTERNATE_MARK as MARK, shareAlternateSessions } from './alternate-role.js';
 import { inEachDatabase, oneRow, quoteIdentifier, quoteLiteral, withSession, type Session } from './sql.js';
 import { clientUserOf, ensureUser, resetPassword, userOf, verifierMatches } from './users.js';
 
-/** The comment that tells Holdfast's alternate role from a role of the same name that somebody else has created. */
-const MARK = 'Created by Holdfast for the rotation of credentials.';
 const TERMINATE_TIMEOUT_MS = 5_000;
 
 /**
@@ -87,6 +86,7 @@ const ensureAlternate = async (session: Session, account: string): Promise<void>
   await session.query('insert into pg_db_role_setting select setdatabase, $1::regrole, setconfig from pg_db_role_setting where setrole = $2::regrole', [alternate, role]);
   const { rolconnlimit } = await oneRow<{ rolconnlimit: number }>(session, 'select rolconnlimit from pg_roles where rolname = $1', [account]);
   await session.query(`alter role ${alternate} connection limit ${rolconnlimit}; alter role ${alternate} set role = ${quoteLiteral(account)}`);
+  await shareAlternateSessions(session, account);
 };
 
 const { user: ROLE, routine: ROUTINE } = POOL_LOOKUP;

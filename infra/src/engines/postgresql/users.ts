@@ -1,5 +1,6 @@
 import { createHash, createHmac, pbkdf2Sync, randomBytes, randomUUID, timingSafeEqual } from 'node:crypto';
 import { POSTGRESQL_CHECK, type EngineCredentials, type LoginWithOwnPassword } from '@holdfast/domain';
+import { shareAlternateSessions } from './alternate-role.js';
 import { errorCode, quoteIdentifier, quoteLiteral, type Session, SQLSTATE } from './sql.js';
 
 /** What pg_rewind reads from its source; with these rights it needs no superuser. From the manual, pg_rewind, "Notes". */
@@ -67,6 +68,8 @@ export const ensureUsers = async (session: Session, credentials: EngineCredentia
     await session.query(`grant execute on function pg_catalog.${signature} to ${quoteIdentifier(replication.user)}`);
   }
   if (administrator) await ensureAdministrator(session, administratorOf(administrator), application.user, major);
+  // For clusters that an earlier release has rotated.
+  for (const account of [application.user, ...(administrator ? [administrator.username] : [])]) await shareAlternateSessions(session, account);
 };
 
 /** Connection limit of the health check role. An endpoint opens one connection at a time. */
@@ -142,7 +145,8 @@ const queryUnseen = async (session: Session, sql: string): Promise<void> => {
 /** Grants what managed services typically allow: everything except access to the operating system and to Holdfast's own users. */
 const ensureAdministrator = async (session: Session, administrator: User, application: string, major: number): Promise<void> => {
   const name = quoteIdentifier(administrator.user);
-  await ensureUser(session, administrator, `nosuperuser createdb ${major >= SAFE_CREATEROLE_SINCE ? 'createrole' : 'nocreaterole'}`, 'when-created');
+  // BYPASSRLS lets it dump tables with forced row security. An existing administrator does not get it: clients may rely on its policies.
+  await ensureUser(session, administrator, `nosuperuser createdb bypassrls ${major >= SAFE_CREATEROLE_SINCE ? 'createrole' : 'nocreaterole'}`, 'when-created');
   const roles = await session.query<{ rolname: string }>('select rolname from pg_roles where rolname = any($1)', [[...ADMINISTRATOR_ROLES, application]]);
   for (const { rolname } of roles) await session.query(`grant ${quoteIdentifier(rolname)} to ${name} with admin option`);
   // Otherwise the administrator could not act as the roles that it creates.
