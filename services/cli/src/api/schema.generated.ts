@@ -636,6 +636,23 @@ export interface paths {
         patch?: never;
         trace?: never;
     };
+    "/v1/clusters/{cluster}/locales": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        /** Asks the primary for the encoding and locale of its first 1,000 databases. Empty for other engines than PostgreSQL and TimescaleDB. */
+        get: operations["locales.locales"];
+        put?: never;
+        post?: never;
+        delete?: never;
+        options?: never;
+        head?: never;
+        patch?: never;
+        trace?: never;
+    };
     "/v1/clusters/{cluster}/maintenance": {
         parameters: {
             query?: never;
@@ -2521,6 +2538,7 @@ export interface components {
             };
             /** Format: date-time */
             changedAt: string;
+            encoding?: string;
             /** @description Absent in a sharded cluster: see seeds. */
             endpoint?: components["schemas"]["Endpoint"];
             engine: string;
@@ -2541,6 +2559,8 @@ export interface components {
             id: string;
             /** @description Whether the primary serves during leases alone, so that a replica can take over although its machine is silent. Where `autoFailover` is. */
             leased?: boolean;
+            /** @description PostgreSQL: this and the encoding only if they were chosen at deployment. */
+            locale?: string;
             /** @description Until then the watcher leaves it alone: who has said so, and why. */
             maintenance?: {
                 at: string;
@@ -3304,6 +3324,18 @@ export interface components {
              */
             sourceIsGone?: true;
         };
+        DatabaseLocales: {
+            items: {
+                /** @description It stores Unicode, but text search knows only ASCII letters. False if the cluster was deployed with the locale C. */
+                asciiOnly: boolean;
+                /** @description LC_CTYPE: which characters count as letters. */
+                characterType: string;
+                /** @description The locale by which text is sorted. */
+                collation: string;
+                database: string;
+                encoding: string;
+            }[];
+        };
         DeployClusterBody: {
             /**
              * @description An IPv4 or IPv6 address, or a range such as 203.0.113.0/24, that may connect; everybody when absent.
@@ -3320,11 +3352,15 @@ export interface components {
              * @example db.example.com
              */
             alternativeNames?: string[];
+            /** @description PostgreSQL: the encoding of new databases, such as LATIN1. Default: UTF8. */
+            encoding?: string;
             /**
              * @description See `./holdfast catalogue engines`.
              * @example postgresql
              */
             engine: string;
+            /** @description PostgreSQL: C.UTF-8 (the default) sorts by code point; a language such as en-US sorts by its rules. */
+            locale?: string;
             /**
              * @description By the number of nodes when absent.
              * @enum {string}
@@ -3387,11 +3423,15 @@ export interface components {
                  * @example db.example.com
                  */
                 alternativeNames?: string[];
+                /** @description PostgreSQL: the encoding of new databases, such as LATIN1. Default: UTF8. */
+                encoding?: string;
                 /**
                  * @description See `./holdfast catalogue engines`.
                  * @example postgresql
                  */
                 engine: string;
+                /** @description PostgreSQL: C.UTF-8 (the default) sorts by code point; a language such as en-US sorts by its rules. */
+                locale?: string;
                 /**
                  * @description By the number of nodes when absent.
                  * @enum {string}
@@ -4449,11 +4489,15 @@ export interface components {
                  * @example db.example.com
                  */
                 alternativeNames?: string[];
+                /** @description PostgreSQL: the encoding of new databases, such as LATIN1. Default: UTF8. */
+                encoding?: string;
                 /**
                  * @description See `./holdfast catalogue engines`.
                  * @example postgresql
                  */
                 engine: string;
+                /** @description PostgreSQL: C.UTF-8 (the default) sorts by code point; a language such as en-US sorts by its rules. */
+                locale?: string;
                 /**
                  * @description By the number of nodes when absent.
                  * @enum {string}
@@ -7341,6 +7385,37 @@ export interface operations {
                 };
                 content: {
                     "application/json": components["schemas"]["AcceptedOperation"];
+                };
+            };
+            /** @description A problem. */
+            default: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+        };
+    };
+    "locales.locales": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path: {
+                cluster: string;
+            };
+            cookie?: never;
+        };
+        requestBody?: never;
+        responses: {
+            /** @description Asks the primary for the encoding and locale of its first 1,000 databases. Empty for other engines than PostgreSQL and TimescaleDB. */
+            200: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/json": components["schemas"]["DatabaseLocales"];
                 };
             };
             /** @description A problem. */
