@@ -72,7 +72,7 @@ export const redisMigrationSources = (): void =>
       const [sharded, wide] = [await another({ engine: 'redis', version: '7', settings: ['cluster-enabled yes'] }), await another({ engine: 'redis', version: '7', settings: ['databases 32'] })];
       await wide.run(['SELECT', '20'], ['SET', 'far', '1']);
       expect(await findings(sharded.source)).toEqual(['red cluster-mode']);
-      expect(await findings(wide.source)).toEqual(['red databases']);
+      expect(await findings(wide.source)).toEqual(['red databases', 'amber settings']);
       expect(await findings({ excludedTables: ['a.b'] })).toEqual(['red databases']);
       expect(await findings({ host: job.target.machine.address, port: job.target.port, tls: 'require', ...REDIS_CREDENTIALS.superuser })).toEqual(['red source-role']);
     }, TEST_MS);
@@ -174,7 +174,7 @@ export const redisMigrationSources = (): void =>
       await ask(primary, ['FUNCTION', 'LOAD', LIBRARY]);
       const { username: user, password } = REDIS_CREDENTIALS.administrator;
       const source = { ...job.source, host: primary.machine.address, port: primary.port, tls: 'verify-full', authority: primary.authority!, user, password } as const;
-      expect(await findings(source)).toEqual(['amber replication', 'amber fence']);
+      expect(await findings(source)).toEqual(['amber replication', 'amber fence', 'amber settings']);
       const offline = nextJob(job, { source, method: 'offline' });
       await migrator.fence(offline, 'source');
       await migrator.copy(offline, quietly);

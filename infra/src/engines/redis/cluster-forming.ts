@@ -161,6 +161,7 @@ export const forgetNode = async (node: EngineNode, others: readonly EngineNode[]
   const health = await shardHealth(node, credentials);
   if (health.reachable && health.role === 'primary') throw new WrongNodeState(node.name, `it serves ${health.slotCount} slots.`);
   if (health.reachable && health.knownAddresses.length > 1) await on(node, { credentials }, waitUntilQuiet);
+  if (health.reachable && health.slotCount > 0) await requireOtherCopy(node, credentials);
   for (const other of others) {
     await on(other, { credentials }, async (session) => {
       const known = (await viewOf(session)).members.find((member) => addressIn(member) === addressTextOf(node));
@@ -170,6 +171,19 @@ export const forgetNode = async (node: EngineNode, others: readonly EngineNode[]
     });
   }
   if (health.reachable && health.knownAddresses.length > 1) await resetUnlessAway(node, credentials);
+};
+
+/**
+ * Throws unless the replica's primary serves at this moment. Whatever the caller has checked is seconds old after the wait for clients, and a primary
+ * that has died meanwhile leaves the replica with what may be the only copy of its shard.
+ */
+const requireOtherCopy = async (node: EngineNode, credentials: EngineCredentials): Promise<void> => {
+  const { me, members } = await on(node, { credentials }, viewOf);
+  const primary = members.find(({ id }) => id === me.primaryId);
+  if (primary === undefined) throw new ReplicaNotReady(node.name, 'it has taken its shard over, so it is not removed.');
+  const name = `${addressIn(primary)} (the primary of ${node.name})`;
+  const theirs = await withSessionAt(name, primary, credentials.superuser, viewOf, { authority: node.authority });
+  if (theirs.me.role !== 'primary') throw new ReplicaNotReady(node.name, 'its shard is changing its primary, so it is not removed yet.');
 };
 
 /** Forgets nodes that have failed and are at none of these addresses. A lost machine's own address may have been reused, so it does not identify the node. */

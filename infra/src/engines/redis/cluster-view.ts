@@ -68,7 +68,9 @@ const parseMember = (words: readonly string[]): ClusterMember => {
 };
 
 const expandRange = (word: string): number[] => {
+  if (!/^\d+(?:-\d+)?$/.test(word)) return [];
   const [first = 0, last = first] = word.split('-').map(Number);
+  if (last >= SLOT_COUNT) throw new Error(`${word.slice(0, 40)} is not a range of slots: the last slot is ${SLOT_COUNT - 1}.`);
   return Array.from({ length: last - first + 1 }, (_, at) => first + at);
 };
 

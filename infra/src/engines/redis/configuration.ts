@@ -89,6 +89,8 @@ save ""
 
 maxmemory ${dataBytesMax(memoryBytes)}
 maxmemory-policy noeviction
+# A damaged payload of RESTORE is refused instead of crashing the server.
+sanitize-dump-payload clients
 
 # An address that others reach: where all nodes are on one computer, the connection does not tell it.
 replica-announce-ip ${address}

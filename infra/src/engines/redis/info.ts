@@ -1,6 +1,7 @@
 import { PROBE_TIMEOUT_MS, type EngineCredentials, type EngineNode, type NodeHealth, type NodeProbe, type OwnHealth, type ReplicaView, type ServerAddress, type EngineMonitor, type ServerActivity } from '@holdfast/domain';
 import { KeptProbe, unreachable } from '../../engine-support/kept-probe.js';
 import { NodeNotAnswering } from '../../engine-support/node-errors.js';
+import { grantReplayRights } from './application-user.js';
 import { SERVICE } from './layout.js';
 import { FULL, type Session, withSession } from './session.js';
 import { replicaNameOf } from './users.js';
@@ -194,4 +195,9 @@ const activityOf = async (session: Session): Promise<ServerActivity> => {
   };
 };
 
-export const REDIS_MONITOR: EngineMonitor = { service: SERVICE, probe: (node, superuser) => new KeptProbe((work) => withSession(node, superuser, work, PROBE), activityOf) };
+/** The monitor connects to every node soon after an upgrade, so it also protects those of earlier versions against a loss at their next start. */
+export const REDIS_MONITOR: EngineMonitor = {
+  service: SERVICE,
+  probe: (node, superuser) =>
+    new KeptProbe((work) => withSession(node, superuser, (session) => grantReplayRights(session).then(() => work(session)), PROBE), activityOf),
+};

@@ -3,6 +3,7 @@ import { RedisBackups } from './backups.js';
 import { certify } from './settings.js';
 import { attachReplica, failOverWithinShard, forgetLostNodes, forgetNode, formCluster, joinCluster, replaceLostPrimary } from './cluster-forming.js';
 import { probe, shardHealth } from './cluster-view.js';
+import { adoptLibraries } from './functions.js';
 import { FLAVOURS, type RedisFlavour, roleOf } from './layout.js';
 import { findRival } from './most-advanced.js';
 import { saveRequired } from './primary.js';
@@ -49,6 +50,7 @@ export class RedisShardedEngine implements ShardedEngine {
   async addShard(primary: EngineNode, primaries: readonly EngineNode[], credentials: EngineCredentials, options: MoveOptions): Promise<void> {
     const others = primaries.filter((other) => other.name !== primary.name);
     await joinCluster(primary, others, { server: this.server, credentials, signal: options.signal });
+    await adoptLibraries(primary, others, credentials);
     await moveToEvenShares({ primaries: [...others, primary], takesPart: () => true, credentials, options, together: this.movesTogether(primary) });
   }
 

@@ -2,8 +2,11 @@ import type {
   Configured, CopyProgress, DatabaseUser, Divergence, EngineCredentials, EngineNode, LogPosition, NodeHealth, NodeProbe, NodeSettings, OwnHealth,
   Rejoined, Reopened, ReopenOptions, ReplicatedEngine, RowComparison, ServerAddress, ServerIdentity, SyncPolicy,
 } from '@holdfast/domain';
+import { DEFAULT_USER_PARAMETER, setDefaultUser } from './application-user.js';
 import { RedisBackups } from './backups.js';
+import { haveSameLibraries } from './functions.js';
 import { health, parseInfo, probe } from './info.js';
+import { EXPIRES_SOON_MS, FIELDS_EXPIRE, KEY_HASH } from './key-hash.js';
 import { FLAVOURS, LAYOUT, type RedisFlavour } from './layout.js';
 import { RedisMigrator } from './migration/migrator.js';
 import { findRival, hasMore } from './most-advanced.js';
@@ -17,7 +20,9 @@ import { ensureOwnUsers, PASSWORDS, releaseReplica, removeUser, reserveReplica, 
 
 /** Users and parameters are not replicated: each node has its own. No parameter that users may set needs a restart. */
 export const configure = async (node: EngineNode, { parameters = {}, resetPasswords = [] }: NodeSettings, credentials: EngineCredentials): Promise<Configured> => {
-  await setParameters(node, parameters, credentials);
+  const { [DEFAULT_USER_PARAMETER]: defaultUser, ...ofServer } = parameters;
+  await setParameters(node, ofServer, credentials);
+  if (defaultUser !== undefined) await setDefaultUser(node, defaultUser, credentials);
   return { restartNeeded: [], changedPasswords: await ensureOwnUsers(node, resetPasswords, credentials) };
 };
 
@@ -167,8 +172,6 @@ export class RedisEngine implements ReplicatedEngine {
 const KEYS_AT_ONCE = 100;
 /** Hashing a key blocks the server. */
 const KEY_BYTES_MAX = 4 * 1024 ** 2;
-/** A replica hides expired keys by its own clock. */
-const EXPIRES_SOON_MS = 60_000;
 const ROUNDS = 3;
 const SKIPPED = 'skipped';
 
@@ -178,18 +181,15 @@ const SCAN = `
   for i, key in ipairs(found[2]) do found[2][i] = key:gsub('.', function(c) return string.format('%02x', c:byte()) end) end
   return found`;
 
-/** Sets and hashes have another order on each server, so the hashes of their entries are sorted. */
-const HASH = `
+/** A replica hides expired keys by its own clock, so a key that expires soon is skipped. */
+const HASH = `${KEY_HASH}
   local key = KEYS[1]
   local kind, ttl = redis.call('TYPE', key).ok, redis.call('PTTL', key)
   if kind == 'none' then return kind end
-  local read = ({ string = {'MGET', key}, list = {'LRANGE', key, 0, -1}, set = {'SMEMBERS', key}, hash = {'HGETALL', key},
-    zset = {'ZRANGE', key, 0, -1, 'WITHSCORES'}, stream = {'XRANGE', key, '-', '+'} })[kind]
-  if not read or (ttl >= 0 and ttl < ${EXPIRES_SOON_MS}) or redis.call('MEMORY', 'USAGE', key) > ${KEY_BYTES_MAX} then return '${SKIPPED}' end
-  local values, hashes, width = redis.call(unpack(read)), {}, kind == 'hash' and 2 or 1
-  for i = 1, #values, width do hashes[#hashes + 1] = redis.sha1hex(cmsgpack.pack(unpack(values, i, i + width - 1))) end
-  if kind == 'set' or kind == 'hash' then table.sort(hashes) end
-  return kind .. redis.sha1hex(table.concat(hashes))`;
+  local is_known = ({ string = 1, list = 1, set = 1, hash = 1, zset = 1, stream = 1 })[kind]
+  if not is_known or (ttl >= 0 and ttl < ${EXPIRES_SOON_MS}) or redis.call('MEMORY', 'USAGE', key) > ${KEY_BYTES_MAX} then return '${SKIPPED}' end
+  local value = hash(key, kind)
+  return value == '${FIELDS_EXPIRE}' and '${SKIPPED}' or string.format('%s %s %.0f', kind, value, redis.call('PEXPIRETIME', key))`;
 
 interface Pair {
   readonly copy: Copy;
@@ -197,13 +197,17 @@ interface Pair {
   readonly replica: Session;
 }
 
-/** Compares the value of every key that either server has, up to the first difference in each database. Keys are not named: they may be secrets. */
+/**
+ * Compares the functions, and the value and expiry of every key that either server has, up to the first difference in each database.
+ * Keys are not named: they may be secrets.
+ */
 export const compareRows = (copy: Copy, mode?: 'sharded'): Promise<RowComparison> =>
   withSession(copy.upstream, copy.credentials.superuser, (primary) =>
     withSession(copy.node, copy.credentials.superuser, async (replica) => {
       // Otherwise the replica of a shard redirects every read.
       if (mode === 'sharded') await replica.ask('READONLY');
       const found = { different: [] as string[], skipped: [] as string[] };
+      if (await librariesDiffer({ copy, primary, replica })) found.different.push('functions');
       const keyspaces = await Promise.all([primary, replica].map((session) => session.text('INFO', 'keyspace')));
       for (const database of parseInfo(keyspaces.join('\n')).keys()) {
         await Promise.all([primary, replica].map((session) => session.ask('SELECT', database.replace('db', ''))));
@@ -214,6 +218,15 @@ export const compareRows = (copy: Copy, mode?: 'sharded'): Promise<RowComparison
       return found;
     }),
   );
+
+/** A library that is being loaded reaches the replica a moment later. */
+const librariesDiffer = async ({ copy, primary, replica }: Pair): Promise<boolean> => {
+  for (let round = 0; round < ROUNDS; round += 1) {
+    if (await haveSameLibraries(primary, replica)) return false;
+    await waitUntilCaughtUp(copy);
+  }
+  return true;
+};
 
 /** Returns how many keys could not be compared, unless one differs. */
 const compareDatabase = async (pair: Pair): Promise<number | 'different'> => {

@@ -4,6 +4,7 @@ import { CERTIFICATE_FILES } from '../../engine-support/connection-checks.js';
 import { readIfThere } from '../../engine-support/kept-data.js';
 import { LOG_TAIL_LINES, ServerDidNotStart, StopTimedOut, WrongNodeState } from '../../engine-support/node-errors.js';
 import { waitFor, whileChanging } from '../../engine-support/waiting.js';
+import { withReplayRights } from './application-user.js';
 import { renderConfig, renderSync } from './configuration.js';
 import { readState, type ReplicationState } from './info.js';
 import { LAYOUT, NOBODY, pathOn, roleOf, saveRole, SERVICE, type Flavour, type Role } from './layout.js';
@@ -66,6 +67,8 @@ export class Server {
   /** Starts the service unless it runs. A running one keeps its definition, which may be that of an older version: a change would restart it. */
   async ensureRunning(node: EngineNode): Promise<void> {
     if (await this.isRunning(node)) return;
+    const users = (await readIfThere(node.machine, LAYOUT.users)) ?? '';
+    if (withReplayRights(users) !== users) await node.machine.writeFile(LAYOUT.users, withReplayRights(users), { mode: 0o600 });
     await node.machine.writeFile(LAYOUT.starter, STARTER, { mode: 0o600 });
     const program = await this.program(node);
     await node.machine.ensureService({ name: SERVICE, argv: ['sh', pathOn(node, LAYOUT.starter), program, pathOn(node, LAYOUT.config)], stopSignal: 'SIGTERM' });

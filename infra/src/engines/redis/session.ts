@@ -1,4 +1,4 @@
-import { ClientClosedError, ClientOfflineError, ConnectionTimeoutError, DisconnectsClientError, RedisClient, SocketClosedUnexpectedlyError } from '@redis/client';
+import { ClientClosedError, ClientOfflineError, ConnectionTimeoutError, DisconnectsClientError, RedisClient, RESP_TYPES, SocketClosedUnexpectedlyError } from '@redis/client';
 import type { ServerAddress } from '@holdfast/domain';
 import { requireOwnListener, tlsTo, unprovenOr } from '../../engine-support/connection-checks.js';
 import { fieldOf, NodeNotAnswering } from '../../engine-support/node-errors.js';
@@ -9,6 +9,7 @@ const CONNECT_TIMEOUT_MS = 3_000;
 const COMMAND_TIMEOUT_MS = 10_000;
 
 const PROTOCOL = { RESP: 2 } as const;
+const AS_BYTES = { typeMapping: { [RESP_TYPES.BLOB_STRING]: Buffer } };
 /** The library's own `createClient` builds a class with every command for each new address: probes of a few stopped servers would keep the worker busy. */
 const createClient = RedisClient.factory(PROTOCOL);
 
@@ -38,6 +39,8 @@ export interface Session {
   readonly authority?: string | undefined;
   /** Sends a command and returns its reply: strings, numbers, null or lists of these. Errors hold the server's message. */
   ask(...command: readonly (string | Buffer)[]): Promise<unknown>;
+  /** As `ask`, with buffers in place of bulk strings. */
+  bytes(...command: readonly string[]): Promise<unknown>;
   /** Returns the reply as a string. */
   text(...command: readonly string[]): Promise<string>;
 }
@@ -70,10 +73,11 @@ export const withSessionAt = async <T>(name: string, { host, port }: Address, lo
   client.on('error', options.onBroken ?? (() => undefined));
   let isInTlsHandshake = authority !== undefined;
   client.on('connect', () => (isInTlsHandshake = false));
-  const ask = async (command: readonly (string | Buffer)[]): Promise<unknown> => within(options.commandTimeoutMs ?? COMMAND_TIMEOUT_MS, client.sendCommand([...command]));
+  const ask = async (command: readonly (string | Buffer)[], how?: typeof AS_BYTES): Promise<unknown> =>
+    within(options.commandTimeoutMs ?? COMMAND_TIMEOUT_MS, client.sendCommand([...command], how));
   try {
     await within(connectTimeout, client.connect());
-    return await work({ authority, ask: (...command) => ask(command), text: async (...command) => String(await ask(command)) });
+    return await work({ authority, ask: (...command) => ask(command), bytes: (...command) => ask(command, AS_BYTES), text: async (...command) => String(await ask(command)) });
   } catch (error) {
     if (error instanceof NodeNotAnswering || !isConnectionProblem(error)) throw unprovenOr(at, error, errorCode(error));
     const isClosedAtOnce = isInTlsHandshake && ['ECONNRESET', 'EPIPE'].includes(errorCode(error));

@@ -11,7 +11,7 @@ const CREDENTIALS: EngineCredentials = {
 describe('the users of a Valkey or Redis server', () => {
   it('are written with hashes only, and nobody comes in without a name', () => {
     const text = renderUsers(CREDENTIALS);
-    expect(text).toMatch(/^user default reset off -@all\nuser holdfast_check reset on nopass \+role\nuser holdfast reset on #[0-9a-f]{64} ~\* &\* \+@all\nuser app reset on #[0-9a-f]{64} .* -@admin -@dangerous /);
+    expect(text).toMatch(/^user default reset off ~\* [^#\n]*\nuser holdfast_check reset on nopass \+role\nuser holdfast reset on #[0-9a-f]{64} ~\* &\* \+@all\nuser app reset on #[0-9a-f]{64} .* -@admin -@dangerous /);
     expect(text).not.toMatch(/one|two|three/);
   });
   it('keep the replicas that were let in, and those of people with their passwords', () => {

@@ -1,20 +1,15 @@
 import { createHash } from 'node:crypto';
 import { type ClientPasswords, type DatabaseUser, type EngineCredentials, type EngineNode, type LoginWithOwnPassword, REDIS_CHECK } from '@holdfast/domain';
+import { alignDefaultUser, allowsDefaultUser, APPLICATION_RIGHTS, defaultUserRule, endDefaultSessions, hasDefaultUser } from './application-user.js';
 import { type Session, withSession } from './session.js';
 
-/**
- * An application may use all data commands and read status, but not configuration, replication, ACL, client management or debugging commands.
- * Commands in `@dangerous` that affect only the application's own data are allowed again by name.
- * Categories: https://valkey.io/topics/acl/
- */
-const APPLICATION_RIGHTS = ['~*', '&*', '+@all', '-@admin', '-@dangerous', '+info', '+role', '+keys', '+sort', '+sort_ro', '+flushdb', '+flushall'];
 /**
  * The administrator may also inspect the server. It cannot manage users or settings directly, because those commands cannot be restricted
  * (ACL SETUSER gives any right to anybody, CONFIG SET changes any setting, CONFIG GET shows the replication password). Holdfast does it: `setUser`, `configure`.
  */
 const ADMINISTRATOR_RIGHTS = [
   ...APPLICATION_RIGHTS,
-  ...['+client|list', '+client|info', '+slowlog', '+latency', '+memory', '+lastsave', '+dbsize', '+acl|users', '+acl|whoami', '+acl|cat', '+acl|genpass'],
+  ...['+client|info', '+slowlog', '+latency', '+memory', '+dbsize', '+acl|users', '+acl|whoami', '+acl|cat', '+acl|genpass'],
 ];
 const RIGHTS_OF: Readonly<Record<DatabaseUser['access'], readonly string[]>> = {
   'read-write': ['&*', ...APPLICATION_RIGHTS.slice(2)],
@@ -63,9 +58,7 @@ export const renderUsers = (credentials: EngineCredentials, former = '', sharded
   const people = before.filter((text) => !isReserved(nameIn(text), credentials));
   const isThere = (user: string): boolean => people.some((text) => nameIn(text) === user);
   const inGrace = (login: LoginWithOwnPassword): string[] => credentials.rotated?.[login]?.slice(1).map(({ password }) => hashOf(password)) ?? [];
-  return [
-    // Every client must authenticate.
-    line('default', ['reset', 'off', '-@all']),
+  const others = [
     line(REDIS_CHECK.account, CHECK_RULE),
     line(superuser.user, rule(superuser.password, SUPERUSER_RIGHTS)),
     ...(isThere(application.user) ? [] : [line(application.user, rule(application.password, [...inGrace('application'), ...APPLICATION_RIGHTS]))]),
@@ -73,7 +66,9 @@ export const renderUsers = (credentials: EngineCredentials, former = '', sharded
     ...(sharded ? [line(replication.user, rule(replication.password, MEMBER_RIGHTS))] : []),
     ...before.filter((text) => replicaNameOf(credentials, nameIn(text)) !== undefined),
     ...people,
-  ].map((text) => `${text}\n`).join('');
+  ];
+  // Every client must authenticate.
+  return [line('default', defaultUserRule(hasDefaultUser(before), others, credentials)), ...others].map((text) => `${text}\n`).join('');
 };
 
 /** The lines of a file of users without the accounts whose passwords Holdfast manages. */
@@ -128,13 +123,14 @@ export const setUser = async (nodes: readonly EngineNode[], user: DatabaseUser, 
   const words = rule(password, ownRights ?? [`~${keys}`, ...RIGHTS_OF[access]]);
   await onEach(nodes, credentials, async (session) => {
     await session.ask('ACL', 'SETUSER', name, ...words);
+    await alignDefaultUser(session, credentials);
     await session.ask('ACL', 'SAVE');
   });
 };
 
 /**
- * Creates the application user and the administrator if missing, and sets the passwords of those in `reset`. Returns the logins
- * that do not accept the password in `credentials`.
+ * Creates the application user and the administrator if missing, restores their rights, and sets the passwords of those in `reset`.
+ * Returns the logins that do not accept the password in `credentials`.
  */
 export const ensureOwnUsers = (node: EngineNode, reset: readonly LoginWithOwnPassword[], credentials: EngineCredentials): Promise<LoginWithOwnPassword[]> =>
   withSession(node, credentials.superuser, async (session) => {
@@ -149,30 +145,38 @@ export const ensureOwnUsers = (node: EngineNode, reset: readonly LoginWithOwnPas
       const own = lines.find((line) => nameIn(line) === user);
       if (own === undefined || reset.includes(login)) {
         await session.ask('ACL', 'SETUSER', user, ...rule(password, rights));
-        await session.ask('ACL', 'SAVE');
-      } else if (!wordsIn(own).includes(hashOf(password))) {
-        changed.push(login);
+      } else {
+        await session.ask('ACL', 'SETUSER', user, ...rights);
+        if (!wordsIn(own).includes(hashOf(password))) changed.push(login);
       }
     }
+    await alignDefaultUser(session, credentials);
+    await session.ask('ACL', 'SAVE');
     return changed;
   });
 
 /** A user can have several passwords. They must be set on each node. */
 export const PASSWORDS: ClientPasswords = {
   areReplicated: false,
-  set: (node, account, logins, { superuser }) =>
-    withSession(node, superuser, async (session) => {
+  set: (node, account, logins, credentials) =>
+    withSession(node, credentials.superuser, async (session) => {
       await session.ask('ACL', 'SETUSER', account, 'resetpass', ...logins.map(({ password }) => hashOf(password)));
+      await alignDefaultUser(session, credentials);
       await session.ask('ACL', 'SAVE');
     }),
-  compare: (node, account, logins, { superuser }) =>
+  compare: (node, account, logins, { superuser, application }) =>
     withSession(node, superuser, async (session) => {
-      const line = ((await session.ask('ACL', 'LIST')) as string[]).find((text) => nameIn(text) === account);
-      const stored = wordsIn(line ?? '').filter((word) => word.startsWith('#'));
+      const lines = (await session.ask('ACL', 'LIST')) as string[];
+      const users = account === application.user && hasDefaultUser(lines) ? [account, 'default'] : [account];
+      const stored = users.map((user) => wordsIn(lines.find((text) => nameIn(text) === user) ?? '').filter((word) => word.startsWith('#')));
       const wanted = logins.map(({ password }) => hashOf(password));
-      return { hasAll: wanted.every((hash) => stored.includes(hash)), hasOthers: stored.some((hash) => !wanted.includes(hash)) };
+      return { hasAll: stored.every((own) => wanted.every((hash) => own.includes(hash))), hasOthers: stored.flat().some((hash) => !wanted.includes(hash)) };
     }),
-  endSessions: (node, account, { superuser }) => withSession(node, superuser, async (session) => void (await session.ask('CLIENT', 'KILL', 'USER', account))),
+  endSessions: (node, account, { superuser, application }) =>
+    withSession(node, superuser, async (session) => {
+      await session.ask('CLIENT', 'KILL', 'USER', account);
+      if (account === application.user && (await allowsDefaultUser(session))) await endDefaultSessions(session);
+    }),
 };
 
 /** Switches people's users off or on. Not saved, so that backups and a restart have them on. */
@@ -182,6 +186,8 @@ export const admitPeople = (node: EngineNode, credentials: EngineCredentials, ar
       await session.ask('ACL', 'SETUSER', user, areAdmitted ? 'on' : 'off');
       if (!areAdmitted) await session.ask('CLIENT', 'KILL', 'USER', user);
     }
+    await alignDefaultUser(session, credentials);
+    if (!areAdmitted && (await allowsDefaultUser(session))) await endDefaultSessions(session);
   });
 
 /** Removes the user from each node and ends its connections. Nothing to do when there is none. */
@@ -195,17 +201,19 @@ const onEach = async (nodes: readonly EngineNode[], { superuser }: EngineCredent
   for (const node of nodes) await withSession(node, superuser, work);
 };
 
-/** Makes the node's unreserved users match its upstream's. Users are not replicated. */
+/** Makes the node's unreserved users, and its default user, match its upstream's. Users are not replicated. */
 export const adoptUsers = async (node: EngineNode, upstream: EngineNode, credentials: EngineCredentials): Promise<void> => {
   const peoplesIn = async (session: Session): Promise<string[]> => ((await session.ask('ACL', 'LIST')) as string[]).filter((line) => !isReserved(nameIn(line), credentials));
   const wanted = await withSession(upstream, credentials.superuser, peoplesIn);
+  const isDefaultAllowed = await withSession(upstream, credentials.superuser, allowsDefaultUser);
   await withSession(node, credentials.superuser, async (session) => {
     const own = await peoplesIn(session);
     const missing = wanted.filter((line) => !own.includes(line));
     for (const line of missing) await session.ask('ACL', 'SETUSER', nameIn(line), 'reset', ...wordsIn(line).slice(2));
     const names = wanted.map(nameIn);
     await removeUsers(session, own.map(nameIn).filter((name) => !names.includes(name)));
-    if (missing.length > 0) await session.ask('ACL', 'SAVE');
+    await alignDefaultUser(session, credentials, isDefaultAllowed);
+    await session.ask('ACL', 'SAVE');
   });
 };
 

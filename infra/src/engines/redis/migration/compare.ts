@@ -1,13 +1,12 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import { type MigrationComparison, type MigrationJob, MigrationRefused, type OnTables, type Side, type TableDifference, type TableProgress } from '@holdfast/domain';
+import { EXPIRES_SOON_MS, FIELDS_EXPIRE, KEY_HASH } from '../key-hash.js';
 import { progressOf, waitUntilLevel } from './copy.js';
 import { ask, type Command, librariesOf, listIn, otherThan, type Reply, stateOf, textIn } from './sides.js';
 
 const KEYS_PER_SCAN = 3_000;
 /** A script blocks its server, so it gets few keys, and stops when it has read so many bytes. Larger keys are compared by type, length and expiry. */
 const [KEYS_PER_SCRIPT, BYTES_PER_SCRIPT] = [100, 4 * 1024 ** 2];
-/** Each server hides expired keys by its own clock. */
-const EXPIRES_SOON_MS = 60_000;
 /** A key that clients switch between two values looks unchanged by chance in one round of four. */
 const ROUNDS = 6;
 const CATCH_UP_MS = 60_000;
@@ -24,28 +23,9 @@ const SCAN = `
 
 const TYPES = `local types = {} for i, key in ipairs(KEYS) do types[i] = redis.call('TYPE', key).ok end return types`;
 
-/**
- * Returns for each key `TYPE:LENGTH:EXPIRY HASH MILLISECONDS_LEFT`, or `later` for those that it has not read. Sets and hashes have another order on
- * each server, and versions print scores differently.
- */
-const DIGESTS = `
+/** Returns for each key `TYPE:LENGTH:EXPIRY HASH MILLISECONDS_LEFT`, or `later` for those that it has not read. */
+const DIGESTS = `${KEY_HASH}
   local lengths = { string = 'STRLEN', list = 'LLEN', set = 'SCARD', hash = 'HLEN', zset = 'ZCARD', stream = 'XLEN' }
-  local function named(list) local fields = {} for i = 1, #list, 2 do fields[list[i]] = list[i + 1] end return fields end
-  local function hash(key, kind)
-    if kind == 'string' then return redis.sha1hex(redis.call('GET', key)) end
-    local read = ({ list = {'LRANGE', key, 0, -1}, set = {'SMEMBERS', key}, hash = {'HGETALL', key}, zset = {'ZRANGE', key, 0, -1, 'WITHSCORES'}, stream = {'XRANGE', key, '-', '+'} })[kind]
-    local values, hashes, width = redis.call(unpack(read)), {}, kind == 'hash' and 2 or 1
-    if kind == 'zset' then for i = 2, #values, 2 do values[i] = tonumber(values[i]) or values[i] end end
-    if kind == 'stream' then
-      for _, group in ipairs(redis.call('XINFO', 'GROUPS', key)) do
-        local fields = named(group)
-        values[#values + 1] = { fields.name, fields.pending, fields['last-delivered-id'] }
-      end
-    end
-    for i = 1, #values, width do hashes[#hashes + 1] = redis.sha1hex(cmsgpack.pack(unpack(values, i, i + width - 1))) end
-    if kind == 'set' or kind == 'hash' then table.sort(hashes) end
-    return redis.sha1hex(table.concat(hashes))
-  end
   local digests, room = {}, ${BYTES_PER_SCRIPT}
   for i, key in ipairs(KEYS) do
     local kind = room > 0 and redis.call('TYPE', key).ok or 'later'
@@ -94,7 +74,7 @@ export const compare = async (job: MigrationJob, writer: Side, onTables: OnTable
     const { rows, unread, changing, different } = await compareDatabase({ job, writer, number, isEven }, (count) => tell('running', count));
     tell('done', rows);
     if (unread > 0) skipped.push(`db${number}: the values of ${unread} keys, which are larger than 4 MiB or belong to a module. Their types and lengths are equal.`);
-    if (changing > 0) skipped.push(`db${number}: ${changing} keys, which clients changed while they were compared.`);
+    if (changing > 0) skipped.push(`db${number}: ${changing} keys, which clients changed while they were compared, or whose fields were expiring.`);
     if (different.size === 0) continue;
     const problem = `${different.size >= DIFFERENCES_MAX ? 'At least ' : ''}${different.size} ${different.size === 1 ? 'key differs' : 'keys differ'}.`;
     differences.push({ table: `db${number}`, problem, keys: [...different].slice(0, KEYS_NAMED).map(([key, is]) => ({ key: shown(Buffer.from(key, 'hex').toString('latin1')), is })) });
@@ -171,6 +151,7 @@ const digestsOf = async (database: Database, side: Side, keys: readonly string[]
 };
 
 const verdictOn = (written: Digest | undefined, copied: Digest | undefined): Verdict => {
+  if ([written?.hash, copied?.hash].includes(FIELDS_EXPIRE)) return 'changing';
   if (written?.shape === 'none' && copied?.shape !== 'none') return copied?.expiresSoon ? 'same' : 'extra';
   if (copied?.shape === 'none' && written?.shape !== 'none') return written?.expiresSoon ? 'same' : 'missing';
   if (written?.shape !== copied?.shape) return 'different';
@@ -190,7 +171,7 @@ const judge = async (database: Database, keys: readonly string[]): Promise<Reado
     suspects = suspects.filter((key) => {
       if (before !== undefined && verdictOn(before.get(key), written.get(key)) !== verdictOn(written.get(key), written.get(key))) changed.add(key);
       const verdict = verdictOn(written.get(key), copied.get(key));
-      const isSettled = verdict === 'same' || verdict === 'unread';
+      const isSettled = verdict === 'same' || verdict === 'unread' || verdict === 'changing';
       verdicts.set(key, !isSettled && changed.has(key) ? 'changing' : verdict);
       return !isSettled;
     });

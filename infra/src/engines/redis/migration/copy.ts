@@ -122,14 +122,13 @@ const copyKeys = async (job: Job, source: SideState, onTables: OnTables): Promis
   await admitPeople(target, credentials, false);
   // Deleting the account ends an earlier copy that may still run.
   await ask(job, 'target', [['ACL', 'DELUSER', accountOf(job)], ['REPLICAOF', 'NO', 'ONE']]);
-  await grant(job, target, ['~*', '+select', '+restore', 'sanitize-payload']);
+  await grant(job, target, ['~*', '+select', '+restore', '+function|load', 'sanitize-payload']);
   const canWrite = async (): Promise<SideState | undefined> => {
     const [state, [required]] = await Promise.all([stateOf(job, 'target'), ask(job, 'target', [['CONFIG', 'GET', 'min-replicas-to-write']])]);
     return state.number('min_slaves_good_slaves') >= Number((required as string[])[1]) ? state : undefined;
   };
   const own = await waitFor(canWrite, { timeoutMs: BEGIN_MS, signal: job.signal, onTimeout: () => new Error('The cluster is synchronous, and too few of its replicas are connected.') });
-  const libraries = [...(await librariesOf(job, 'source')).values()];
-  await ask(job, 'target', [['FLUSHALL', 'ASYNC'], ['FUNCTION', 'FLUSH'], ...libraries.map((code) => ['FUNCTION', 'LOAD', code])]);
+  await ask(job, 'target', [['FLUSHALL', 'ASYNC'], ['FUNCTION', 'FLUSH']]);
   const format = Math.min(formatOf(own), COMMON_FORMAT);
   const settings: Setting[] = [
     ['mode', 'copy'],

@@ -6,8 +6,9 @@ import { NOBODY, pathOn, replicaOf, saveRole } from '../layout.js';
 import { type Address, messageOf, type Session, withSession } from '../session.js';
 import { hashOf, replicaUser } from '../users.js';
 import { renderProgram, type Setting } from './node-program.js';
+import { replicatedCommands } from './replicated-commands.js';
 import {
-  accountOf, ask, canLoad, type Command, errorIn, fieldsIn, type Job, listIn, mebibytes, nodeServer, onTarget, otherThan, passwordOf, runProgram, type SideState, sourceServer, stateOf, textIn, TITLES,
+  accountOf, canLoad, type Command, errorIn, fieldsIn, type Job, mebibytes, nodeServer, onTarget, otherThan, passwordOf, runProgram, type SideState, sourceServer, stateOf, textIn, TITLES,
   tryOnSource,
 } from './sides.js';
 
@@ -27,26 +28,16 @@ const serviceFor = ({ id }: Job, reader: Side): string => `migration-${id}-${rea
 /** Reports whether the side is set up to replicate from the other one. It need not be connected. */
 export const follows = (job: Job, reader: Side, { upstream }: SideState): boolean => upstream?.port === relayFor(job, reader).port;
 
-/** What a primary sends besides commands of the category `write`. */
-const ALSO_REPLICATED = ['ping', 'select', 'multi', 'exec', 'publish', 'spublish', 'replconf|getack'];
-/** Writes that no primary sends. MIGRATE would connect to other servers. */
-const NEVER_REPLICATED = ['migrate'];
-
 /** Starts the relay from which `reader` replicates. One that runs with the same settings is left alone. */
 export const startRelay = async (job: Job, reader: Side): Promise<void> => {
   const { target, replicas, source } = job;
-  const [own, theirs, commands] = await Promise.all([
-    stateOf(job, reader),
-    stateOf(job, otherThan(reader)),
-    ask(job, reader, ['write', 'admin'].map((category) => ['COMMAND', 'LIST', 'FILTERBY', 'ACLCAT', category])),
-  ]);
-  const [writes = [], administration = []] = commands.map((reply) => listIn(reply).map(textIn));
+  const [own, theirs, commands] = await Promise.all([stateOf(job, reader), stateOf(job, otherThan(reader)), replicatedCommands(job, reader)]);
   const { host, port } = relayFor(job, reader);
   const open: Setting[] = [
     ['mode', 'relay'],
     ['listen', host, port, reader === 'source' && source.tls !== 'disable' ? CERTIFICATE_FILES.identity : ''],
     ['announce', MIGRATION_HOST],
-    ['allowed', ...ALSO_REPLICATED, ...writes.filter((name) => ![...administration, ...NEVER_REPLICATED].includes(name)).sort()],
+    ['allowed', ...commands],
     ['no-full-copy', canLoad(own, theirs) ? '' : `${own.title} cannot load a full copy from ${theirs.title}, so it is not made.`],
   ];
   // Through a replica, the source does not count for WAIT and min-replicas-to-write on the primary.
@@ -96,7 +87,7 @@ const linkSettings = async (job: Job, session: Session): Promise<(readonly [name
     ['masteruser', accountOf(job), replicaUser(credentials, target.name)],
     ['masterauth', passwordOf(job), credentials.replication.password],
     ['tls-replication', 'no', target.authority === undefined ? 'no' : 'yes'],
-    ['sanitize-dump-payload', 'yes', 'no'],
+    ['sanitize-dump-payload', 'yes', 'clients'],
   ] as const;
   // Not every version and build has the last two.
   const known = fieldsIn((await session.ask('CONFIG', 'GET', ...all.map(([name]) => name))) as string[]);

@@ -5,7 +5,7 @@ import { RELAY } from './relay-program.js';
  * perl-base, and `openssl` for TLS. Its settings follow its text, one a line: a name, then words in hexadecimal. The setting `mode` is one of:
  *
  * - `ask`: sends each `command` to the `upstream`, and prints the replies as JSON.
- * - `copy`: copies the keys of each `database` from the `upstream` to the `downstream`.
+ * - `copy`: copies the functions, and the keys of each `database` from the `upstream` to the `downstream`.
  * - `call-back`: has the `upstream` connect to the address `listen`, and prints whether it has.
  * - `relay`: serves the `downstream` as a replica, with the replication stream of the first `upstream` that has it.
  *
@@ -148,7 +148,7 @@ sub bytes {
 
 # Returns a string, undef, an array, or a hash with the error. The second value counts down the bytes that may still come.
 sub reply {
-  my ($c, $room) = @_;
+  my ($c, $room, $depth) = @_;
   $room //= \(my $bytes = 1 << 25);
   my ($kind, $rest) = unpack 'a a*', line($c);
   return { error => harmless($rest) } if $kind eq '-';
@@ -157,7 +157,12 @@ sub reply {
   ($$room -= 32 + ($is_simple ? length $rest : $rest < 0 ? 0 : $rest)) >= 0 or refuse("$c->{title} has sent a reply that is too large.");
   return $rest if $is_simple;
   return undef if $rest < 0;
-  $kind eq '*' ? [map { reply($c, $room) } 1 .. $rest] : substr bytes($c, $rest + 2), 0, -2;
+  return substr bytes($c, $rest + 2), 0, -2 if $kind eq '$';
+  $depth < 16 or refuse("$c->{title} has sent a reply that is nested too deeply.");
+  # A list grows as its elements arrive, whatever length it has declared.
+  my @list;
+  push @list, reply($c, $room, $depth + 1) while @list < $rest;
+  \@list;
 }
 
 sub put { my $c = shift; $c->{output} .= join '', '*' . @_ . "\r\n", map { '$' . length() . "\r\n$_\r\n" } @_ }
@@ -218,6 +223,12 @@ sub mode_copy {
   my ($from, $to) = (dial(one('upstream')), dial(one('downstream')));
   $_->{patience} = 300 for $from, $to;
   my ($version, $last_type) = one('relabel');
+  # Some managed services have no functions. The precheck says so.
+  my $libraries = ask($from, qw(FUNCTION LIST WITHCODE));
+  for my $library (ref $libraries eq 'ARRAY' ? @$libraries : ()) {
+    my $answer = ask($to, qw(FUNCTION LOAD REPLACE), {@$library}->{library_code});
+    refuse("The cluster refuses a library of functions: $answer->{error}") if ref $answer;
+  }
   for my $database (one('databases')) {
     demand($_, 'SELECT', $database) for $database ? ($from, $to) : ();
     my ($cursor, $rows) = (0, 0);

@@ -1,5 +1,6 @@
 import { type MigrationMethod, MigrationRefused, type Precheck, type Validation } from '@holdfast/domain';
 import { shown } from './compare.js';
+import { differenceChecks } from './differences.js';
 import { relayFor } from './links.js';
 import {
   ask, canLoad, type Command, errorIn, fieldsIn, type Job, keyCountOf, librariesOf, listIn, mebibytes, type Reply, type SideState, SourceFailed, stateOf, textIn, tryOnSource,
@@ -68,7 +69,8 @@ export const validate = async (job: Job, wanted: MigrationMethod | undefined): P
     const copyMs = Math.ceil(1000 * (sizeBytes / RATES[method].bytesPerSecond + keyCountOf(source) / RATES[method].keysPerSecond));
     const replication = check('replication', whyNotLive === undefined || wanted === 'offline' ? 'green' : method === 'live' ? 'red' : 'amber',
       whyNotLive ?? 'The cluster can replicate from the source.', `Accept the method offline, with a write pause of about ${Math.ceil(copyMs / 1000)} s, or change that. ${GRANTS}`);
-    const checks = [...first, replication, fenceCheck(facts, method), ...roomChecks(facts), ...contentChecks(facts), ...(method === 'live' ? liveChecks(facts, copyMs) : [])];
+    const contents = [...contentChecks(facts), ...(await differenceChecks(job, source, target))];
+    const checks = [...first, replication, fenceCheck(facts, method), ...roomChecks(facts), ...contents, ...(method === 'live' ? liveChecks(facts, copyMs) : [])];
     return { method, checks, sourceVersion: source.title, databases: [], sizeBytes, copyMs };
   } catch (error) {
     if (!(error instanceof SourceFailed || error instanceof MigrationRefused)) throw error;
@@ -144,18 +146,19 @@ const contentChecks = ({ job, source, target, refusedReads, users, functions, mo
   const [theirs, ours] = [source, target].map(({ info }) => shown(info.get('maxmemory_policy') ?? 'noeviction'));
   const beyond = [...source.keys.keys()].filter((database) => database >= targetDatabases).map((database) => `db${database}`);
   const isSelected = job.source.databases.length + job.source.excludedTables.length > 0;
-  const others = listIn(users).map(textIn).filter((name) => name !== (job.source.user ?? ''));
+  const others = listIn(users).map(textIn).filter((name) => name === 'default' || name !== job.source.user);
+  const tls = job.source.tls === 'disable' && job.target.authority !== undefined ? ', and have them connect with TLS' : '';
   const volatile = [...source.keys.keys()].reduce((sum, database) => sum + Number(/(?:subexpiry|keys_with_volatile_items)=(\d+)/.exec(source.info.get(`db${database}`) ?? '')?.[1] ?? 0), 0);
   return [
     check('privileges', redIf(refusedReads.length > 0), `The source refuses ${refusedReads.length} of the ${READS.length} commands that read keys.`,
-      `ACL SETUSER ${shown(job.source.user ?? 'default')} %R~* +@read +select +eval_ro`, refusedReads),
+      `ACL SETUSER ${shown(job.source.user ?? 'default')} %R~* %R~ +@read +select +eval_ro`, refusedReads),
     isSelected
       ? check('databases', 'red', 'A migration of Valkey or Redis copies all databases and keys.', 'Configure it without databases and excluded tables.')
       : check('databases', redIf(beyond.length > 0), `The source has keys in ${source.keys.size} databases, of which ${beyond.length} are beyond the cluster's ${targetDatabases}.`, 'SWAPDB <number> <an unused number below 16>', beyond),
     check('eviction-policy', amberIf(theirs !== ours), `At the memory limit, the source's policy is ${theirs}, and the cluster's ${ours}.`, `Set the cluster's parameter maxmemory-policy to ${theirs}.`),
     check('acl-users', amberIf(others.length > 0 || errorIn(users) !== undefined),
-      `Users are not carried over. ${errorIn(users) === undefined ? `The source has ${others.length} besides the migration's.` : 'The source does not list its own.'}`,
-      "Give clients the login of the cluster's user app.", others),
+      `Users, their passwords and their rules are not carried over. ${errorIn(users) === undefined ? `The source has ${others.length} besides the migration's.` : 'The source does not list its own.'}`,
+      `Give clients the login of the cluster's user app${tls}. For those that send only a password, set the cluster's parameter default-user=yes.`, others),
     check('functions', amberIf(errorIn(functions) !== undefined),
       errorIn(functions) === undefined ? `${listIn(functions).length} libraries of functions are carried over.` : 'The source does not list its functions, so they are neither compared nor copied offline.',
       `ACL SETUSER ${shown(job.source.user ?? 'default')} +function|list`),

@@ -84,6 +84,24 @@ sub pass_snapshot {
   1 until pass_back($c);
 }
 
+# Reads an argument that has at most so many bytes. Returns undef for a longer one.
+sub word {
+  my ($c, $most) = @_;
+  my ($size) = line($c) =~ /^\$(0|[1-9]\d{0,9})\z/ or foreign($c);
+  $size <= $most ? substr bytes($c, $size + 2), 0, -2 : undef;
+}
+
+# Redis 8 replicates HINCRBYFLOAT as HSETEX key KEEPTTL FIELDS 1 field value. Where no field can expire, that is HSET key field value.
+# Empty lines make up for the 34 bytes that are saved, since offsets must be the same on both sides. Returns what precedes the field.
+sub as_hset {
+  my $c = shift;
+  my $key = word($c, 1 << 20) // return;
+  uc word($c, 7) eq $_ or return for qw(KEEPTTL FIELDS 1);
+  "\r\n" x 17 . "*4\r\n\$4\r\nHSET\r\n\$" . length($key) . "\r\n$key\r\n";
+}
+
+sub unknown { refuse("$_[0]{title} has sent the command \U$_[1]\E, which is no write that the other side knows. Replication has stopped before it.") }
+
 # A replica runs whatever its primary sends, without checking permissions. Only commands that change data are passed on.
 sub pass_commands {
   my ($c, $replica) = @_;
@@ -93,11 +111,15 @@ sub pass_commands {
     my ($left) = $checked =~ /^\*([1-9]\d{0,8})\r\n\z/ or foreign($c);
     my @name;
     until ($allowed{join '|', @name}) {
-      @name < 2 && $left-- > 0 or refuse("$c->{title} has sent the command \U$name[0]\E, which is no write that the other side knows. Replication has stopped before it.");
-      my ($size) = line($c) =~ /^\$([1-9]\d?)\z/ or foreign($c);
-      my $word = substr bytes($c, $size + 2), 0, -2;
+      if (@name == 1 && $name[0] eq 'hsetex' && !$allowed{hpexpireat}) {
+        $checked = $left == 6 && as_hset($c) or unknown($c, @name);
+        $left = 2;
+        last;
+      }
+      my $word = @name < 2 && $left-- > 0 ? word($c, 99) : undef;
+      length $word or @name ? unknown($c, @name) : foreign($c);
       push @name, lc $word;
-      $checked .= "\$$size\r\n$word\r\n";
+      $checked .= '$' . length($word) . "\r\n$word\r\n";
     }
     $replica->{output} .= $checked;
     while ($left-- > 0) {
