@@ -179,7 +179,7 @@ describe.each(SERVERS)('applications on %s %s', (flavour, version) => {
       await scene.restore(restored, backup);
       await engine.startAsPrimary(restored, NEW_CREDENTIALS);
       await setDefaultUser(restored, 'yes', NEW_CREDENTIALS);
-      const reads = ['FCALL_RO accent 0', 'DBSIZE', 'PEXPIRETIME ttl', 'XPENDING x g', ...(known.includes('httl') ? ['HPEXPIRETIME fields FIELDS 2 a d'] : [])];
+      const reads = ['FCALL_RO accent 0', 'DBSIZE', 'PEXPIRETIME ttl', 'XPENDING x g', ...(known.includes('httl') ? ['HPEXPIRETIME cart FIELDS 2 a d'] : [])];
       for (const line of reads) expect(await run(restored, line, { ...NEW_CREDENTIALS.application, user: 'default' })).toEqual(await run(primary, line));
 
       await run(replica, 'CONFIG SET replica-read-only no');
@@ -209,19 +209,17 @@ describe.each(SERVERS.slice(0, 1))('applications on shards of %s %s', (flavour, 
   }, TEST_MS);
   afterAll(() => scene.close(), TEST_MS);
 
-  it(
-    'find their functions and the default user on a new shard',
-    async () => {
-      const client = await connectRedis({ ...addressOf(first), ...application });
-      await client.ask('FUNCTION', 'LOAD', LATIN1_LIBRARY).finally(client.close);
-      await engine.configure(first, { parameters: { 'default-user': 'yes' } }, credentials);
-      // The first slots are enough.
-      const stop = new AbortController();
-      await expect(engine.addShard(added, [first], credentials, { signal: stop.signal, onProgress: () => stop.abort() })).rejects.toThrow(/abort/i);
-      expect(await run(added, 'FCALL_RO accent 0', { ...application, user: 'default' })).toBe(0xe9);
-    },
-    TEST_MS,
-  );
+  it('find their functions, a binary key and the default user on a new shard', async () => {
+    // It is in slot 8192, the first that moves.
+    const key = Buffer.from('{8209}\xff', 'latin1');
+    const client = await connectRedis({ ...addressOf(first), ...application });
+    await Promise.all([client.ask('FUNCTION', 'LOAD', LATIN1_LIBRARY), client.ask('SET', key, 'moved')]).finally(client.close);
+    await engine.configure(first, { parameters: { 'default-user': 'yes' } }, credentials);
+    const stop = new AbortController();
+    await expect(engine.addShard(added, [first], credentials, { signal: stop.signal, onProgress: () => stop.abort() })).rejects.toThrow(/abort/i);
+    const moved = await connectRedis({ ...addressOf(added), ...application, user: 'default' });
+    expect(await Promise.all([moved.ask('FCALL_RO', 'accent', '0'), moved.ask('GET', key)]).finally(moved.close)).toEqual([0xe9, 'moved']);
+  });
 
   it(
     'keep a replica whose primary has died while it was being removed',

@@ -101,9 +101,9 @@ describe.each(PAIRS)('a migration of %s', (pair) => {
     await expectEqualSides('source', offline);
 
     const hasFields = known.includes('hpersist');
-    const changes = ['CONFIG SET replica-read-only no', 'XAUTOCLAIM x g thief 0 0', 'XSETID none 8-8', ...(hasFields ? ['HPERSIST fields FIELDS 1 c'] : [])];
+    const changes = ['CONFIG SET replica-read-only no', 'XAUTOCLAIM x g thief 0 0', 'XSETID none 8-8', ...(hasFields ? ['HPERSIST cart FIELDS 1 c'] : [])];
     for (const line of changes) await ask(job.target, line.split(' '));
     const [difference] = (await migrator.compare(offline, 'source', quietly)).differences;
-    expect(difference?.keys.map(({ key }) => key).sort()).toEqual([...(hasFields ? ['fields'] : []), 'none', 'x']);
+    expect(difference?.keys.map(({ key }) => key).sort()).toEqual([...(hasFields ? ['cart'] : []), 'none', 'x']);
   });
 });

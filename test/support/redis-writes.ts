@@ -54,9 +54,9 @@ const COMMON: readonly Word[][] = [
 
 /** Commands that not every version has. */
 const NEWER: readonly Word[][] = commands(`
-  HSET fields a 1 b 2 c 3 d 4 e 5 f 6; HEXPIRE fields 9999 FIELDS 1 a; HPEXPIRE fields 9999000 FIELDS 1 b; HEXPIREAT fields ${FAR} FIELDS 1 c
-  HPEXPIREAT fields ${FAR}000 FIELDS 1 d; HPERSIST fields FIELDS 1 d; HGETEX fields EX 9999 FIELDS 1 e; HSETEX fields EX 9999 FIELDS 1 g 7
-  HGETDEL fields FIELDS 1 f; HINCRBY fields a 1; SET lock mine; DELIFEQ lock mine; MSETEX 1 several 1 EX 9999; VADD vectors VALUES 2 1 2 point`);
+  HSET cart a 1 b 2 c 3 d 4 e 5 f 6; HEXPIRE cart 9999 FIELDS 1 a; HPEXPIRE cart 9999000 FIELDS 1 b; HEXPIREAT cart ${FAR} FIELDS 1 c
+  HPEXPIREAT cart ${FAR}000 FIELDS 1 d; HPERSIST cart FIELDS 1 d; HGETEX cart EX 9999 FIELDS 1 e; HSETEX cart EX 9999 FIELDS 1 g 7
+  HGETDEL cart FIELDS 1 f; HINCRBY cart a 1; SET lock mine; DELIFEQ lock mine; MSETEX 1 several 1 EX 9999; VADD vectors VALUES 2 1 2 point`);
 
 const nameOf = ([name, second]: readonly Word[]): string => String(['XGROUP', 'FUNCTION'].includes(String(name)) ? `${name}|${second}` : name).toLowerCase();
 

@@ -144,7 +144,8 @@ const unlessDone = async (done: RegExp, work: () => Promise<unknown>): Promise<v
 /** Uses REPLACE: while the source still has a key, any value on the target is left over from an interrupted call. */
 const moveKeys = async (slot: number, from: Member, to: Member, { replication }: EngineCredentials): Promise<void> => {
   for (;;) {
-    const keys = (await from.session.ask('CLUSTER', 'GETKEYSINSLOT', String(slot), String(KEYS_AT_A_TIME))) as string[];
+    // As text, a key that is not valid UTF-8 would never be found, and its slot would never be empty.
+    const keys = (await from.session.bytes('CLUSTER', 'GETKEYSINSLOT', String(slot), String(KEYS_AT_A_TIME))) as Buffer[];
     if (keys.length === 0) return;
     const target = [to.address.host, String(to.address.port), '', '0', String(MIGRATE_TIMEOUT_MS)];
     await from.session.ask('MIGRATE', ...target, 'REPLACE', 'AUTH2', replication.user, replication.password, 'KEYS', ...keys);

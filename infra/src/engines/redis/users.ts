@@ -151,9 +151,14 @@ export const ensureOwnUsers = (node: EngineNode, reset: readonly LoginWithOwnPas
       }
     }
     await alignDefaultUser(session, credentials);
-    await session.ask('ACL', 'SAVE');
+    await saveIfChanged(session, reset.length > 0 ? [] : lines);
     return changed;
   });
+
+/** A failover also aligns the users, and must not fail for a file that needs no change. @param before the reply of ACL LIST */
+const saveIfChanged = async (session: Session, before: readonly string[]): Promise<void> => {
+  if (((await session.ask('ACL', 'LIST')) as string[]).join('\n') !== before.join('\n')) await session.ask('ACL', 'SAVE');
+};
 
 /** A user can have several passwords. They must be set on each node. */
 export const PASSWORDS: ClientPasswords = {
@@ -207,13 +212,14 @@ export const adoptUsers = async (node: EngineNode, upstream: EngineNode, credent
   const wanted = await withSession(upstream, credentials.superuser, peoplesIn);
   const isDefaultAllowed = await withSession(upstream, credentials.superuser, allowsDefaultUser);
   await withSession(node, credentials.superuser, async (session) => {
+    const before = (await session.ask('ACL', 'LIST')) as string[];
     const own = await peoplesIn(session);
     const missing = wanted.filter((line) => !own.includes(line));
     for (const line of missing) await session.ask('ACL', 'SETUSER', nameIn(line), 'reset', ...wordsIn(line).slice(2));
     const names = wanted.map(nameIn);
     await removeUsers(session, own.map(nameIn).filter((name) => !names.includes(name)));
     await alignDefaultUser(session, credentials, isDefaultAllowed);
-    await session.ask('ACL', 'SAVE');
+    await saveIfChanged(session, before);
   });
 };
 
