@@ -3297,6 +3297,11 @@ export interface components {
             /** @description Only of a sharded cluster: `host:port` of each node that serves. Both addresses are then the first of them, since each node leads to all. */
             seeds?: string[];
             user: string;
+            /**
+             * @description Valkey and Redis with `default-user=yes`: clients may send the password alone.
+             * @enum {boolean}
+             */
+            userOptional?: true;
             version: string;
         };
         CutOverMigrationBody: {
