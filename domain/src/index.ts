@@ -26,6 +26,8 @@ export * from './cluster/settings.decide.js';
 export * from './health/cluster-health.js';
 export * from './health/node-reading.js';
 export * from './health/node-health.js';
+export * from './health/replica-lag.js';
+export * from './ports/replica-lag.js';
 export * from './host/host.state.js';
 export * from './host/host.decide.js';
 export * from './machine/unknown-machine.js';

@@ -129,6 +129,14 @@ describe('a duration or a size', () => {
     expect(JSON.stringify((await api.request('PUT', '/clusters/shop/settings', { maxLossBytes: '2 kB' })).body)).toContain('"maxLossBytes":2048');
   });
 
+  it('is read as the lag limit, within its range', async () => {
+    expect(await json('clusters show shop')).toMatchObject({ maxLagMs: 60_000 });
+    expect(await json('clusters max-lag shop 1m30s')).toMatchObject({ maxLagMs: 90_000 });
+    for (const limit of ['0', '8d']) expect(await holdfast('clusters max-lag shop', limit)).toMatchObject(refused('between 1 second and 7 days'));
+    expect(await holdfast('clusters max-lag shop soon')).toMatchObject(refused('not a lag limit'));
+    expect((await holdfast('clusters show shop')).out).toContain('Maximum lag   90 s');
+  });
+
   it('is read in a schedule, beside a repository as https://', async () => {
     await deploy('daily');
     const [{ url }] = (await json('backups configure daily s3 https://s3.example.org/bucket/folder')).repositories.filter(

@@ -30,7 +30,7 @@ export const ALERT_RULES = {
   memory: { summary: 'A node is short of memory.', severity: 'warning', forSeconds: 600, limit: 90, unit: '%' },
   cpu: { summary: 'The processors of a node are busy.', severity: 'warning', forSeconds: 900, limit: 90, unit: '%' },
   connections: { summary: 'A server has few free connections.', severity: 'warning', forSeconds: 120, limit: 90, unit: '%' },
-  lag: { summary: 'A replica is behind its primary.', severity: 'warning', forSeconds: 300, limit: 60, unit: 's' },
+  lag: { summary: 'A replica is behind its primary, or a member behind its group.', severity: 'warning', forSeconds: 60, limit: 60, unit: 's' },
   certificate: { summary: 'A certificate expires soon, and was not renewed.', severity: 'warning', forSeconds: 0, limit: 15, unit: 'days' },
 } as const satisfies Record<string, Rule>;
 

@@ -2,6 +2,7 @@ import { FAILOVER, type ExistingCluster } from '../cluster/cluster.state.js';
 import { maintenanceOf } from '../cluster/settings.decide.js';
 import { faultsOf, healthOfCluster, lostEndpoint } from '../health/cluster-health.js';
 import { watchedNodes, type ClusterReadings } from '../health/node-health.js';
+import { adviceForLag, ignoringLag } from '../health/replica-lag.js';
 import { isReplicating, writerOf } from '../migration/migration.state.js';
 import type { MetricValues, NodeSample } from '../node/samples.js';
 import { ALERT_RULE_NAMES, ruleIn, type AlertRuleName, type AlertSettings } from './alert-settings.js';
@@ -156,7 +157,8 @@ const findAlerts = (subject: AlertSubject, alerts: ClusterAlerts): AlertFinding[
   const isServing = cluster.status === 'running';
   const failures = isServing ? failuresOf(subject) : [];
   const failed = failures.flatMap(({ nodeId }) => nodeId ?? []);
-  const all = [...failures, ...operationsOf(subject, alerts, failed.length > 0), ...(isServing ? [...backupsOf(subject, failed), ...migrationOf(subject, failed.length > 0), ...valuesOf(subject, failed), ...certificatesOf(subject)] : [])];
+  const lagging = isServing ? laggingOf(subject) : [];
+  const all = [...failures, ...lagging, ...operationsOf(subject, alerts, failed.length > 0), ...(isServing ? [...backupsOf(subject, failed), ...migrationOf(subject, failed.length > 0), ...valuesOf(subject, failed), ...certificatesOf(subject)] : [])];
   const rests = (id = cluster.id): boolean => maintenanceOf(cluster, id, now) !== undefined;
   // An operation that fails beside a node in maintenance may have failed because of it.
   const isQuiet = ({ nodeId, cause }: AlertFinding): boolean => rests() || rests(nodeId) || (cause === FAILURE && nodeId === undefined && failed.length > 0 && failed.every((id) => rests(id)));
@@ -169,7 +171,7 @@ const showCluster = ({ name }: ExistingCluster): string => `./holdfast clusters 
 
 const failuresOf = ({ cluster, readings, now }: AlertSubject): AlertFinding[] => {
   // The warnings about healthy nodes (disk, lag, certificate) have rules of their own.
-  const nodes = readings.nodes.map((reading) => (reading.condition === 'healthy' ? { ...reading, evidence: '' } : reading));
+  const nodes = ignoringLag(readings.nodes).map((reading) => (reading.condition === 'healthy' ? { ...reading, evidence: '' } : reading));
   const health = healthOfCluster(cluster, { ...readings, nodes }, now);
   if (health?.evidence === undefined) return [];
   const described = { cause: FAILURE, evidence: health.evidence, advice: health.advice ?? 'See what the nodes do.', command: showCluster(cluster) };
@@ -182,6 +184,13 @@ const failuresOf = ({ cluster, readings, now }: AlertSubject): AlertFinding[] =>
     return { ...described, nodeId, since, rule: isDown ? 'node-down' : 'degraded', title: `${node.name} ${isDown ? 'is down' : 'does not do its part'}` };
   });
 };
+
+/** Covers members of groups too, whose samples have no lag in seconds. */
+const laggingOf = ({ cluster, readings }: AlertSubject): AlertFinding[] =>
+  faultsOf(cluster, readings.nodes).filter(({ condition }) => condition === 'lagging').map(({ nodeId, node, evidence, since }) => ({
+    ...{ cause: 'lag', rule: 'lag', nodeId, since, title: `${node.name} is lagging`, evidence, advice: adviceForLag(cluster), command: showCluster(cluster) },
+    onlyHolds: readings.lostAt !== undefined,
+  }));
 
 const operationsOf = ({ cluster, signals, now }: AlertSubject, { open, settled }: ClusterAlerts, hasFailedNode: boolean): AlertFinding[] =>
   signals.flatMap((signal): AlertFinding[] => {
@@ -244,7 +253,7 @@ const valuesOf = ({ cluster, settings, samples }: AlertSubject, failed: readonly
     const { what, of, advice } = VALUES[rule];
     const { limit, unit } = ruleIn(settings, rule) as { limit: number; unit: string };
     return watchedNodes(cluster)
-      .filter(({ role }) => rule !== 'lag' || !role.endsWith('primary'))
+      .filter(({ role }) => rule !== 'lag' || role.endsWith('replica'))
       .map((node) => ({ node, value: Math.round(10 * of(samples.find(({ nodeId }) => nodeId === node.id)?.values ?? {})) / 10 }))
       .filter(({ value }) => !(value < limit * CLEARS_AT))
       .sort((one, other) => (other.value || 0) - (one.value || 0))

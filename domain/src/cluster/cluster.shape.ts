@@ -103,6 +103,8 @@ export interface ClusterSettings {
   readonly failoversPerHour: number;
   /** Groups and shards: a node is replaced when it has not answered for so long; 0: never. Read it with `replaceAfterMsOf`. */
   readonly replaceAfterMs?: number;
+  /** A replica or member that is further behind is `lagging`, and gets no readers. Read it with `maxLagMsOf`. */
+  readonly maxLagMs?: number;
   /** Additional DNS names and addresses for the certificates. When they change, the watcher renews the certificates. */
   readonly alternativeNames?: readonly string[];
 }

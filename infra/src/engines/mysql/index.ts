@@ -4,3 +4,4 @@ export { MysqlEngine } from './mysql.adapter.js';
 export { GaleraEngine } from './galera/galera.adapter.js';
 export { GroupReplicationEngine } from './group-replication/group-replication.adapter.js';
 export { mysqlMonitor } from './state.js';
+export { mysqlLag } from './lag.js';

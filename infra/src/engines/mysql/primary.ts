@@ -12,6 +12,7 @@ import type { Dialect } from './dialect.js';
 import { addressOf, lasting, LAYOUT, pathOn, roleOf, type Address, type Role } from './layout.js';
 import { applyRole, type Server } from './server.js';
 import { errorCode, isConnectionProblem, withSession, withSessionAt, type Row, type Session } from './session.js';
+import { whyBlocked } from './lag.js';
 import { killConnection, listConnections, readState } from './state.js';
 
 /** Promotion first applies the relay log, which can be large after a failover. */
@@ -44,7 +45,7 @@ export const promote = async (server: Server, node: EngineNode, credentials: Eng
   const role = await roleOf(node);
   if (role === undefined || role.seed !== undefined) throw new WrongNodeState(node.name, 'it holds no data that was ever up to date.');
   await withSession(server.dialect, node, credentials.superuser, async (session) => {
-    await applyReceived(session, node);
+    await applyReceived(session, node, credentials);
     await session.query('STOP REPLICA');
     await session.query('RESET REPLICA ALL');
     await takeOverEvents(session, node);
@@ -101,7 +102,7 @@ const takeOverEvents = async (session: Session, { machine }: EngineNode): Promis
 };
 
 /** Throws ReplicaNotReady if the relay log cannot be applied: it may contain acknowledged commits. */
-const applyReceived = async (session: Session, node: EngineNode): Promise<void> => {
+const applyReceived = async (session: Session, node: EngineNode, credentials: EngineCredentials): Promise<void> => {
   if ((await readState(session)).upstream === undefined) return;
   await session.query('STOP REPLICA IO_THREAD');
   await session.query('START REPLICA SQL_THREAD');
@@ -110,6 +111,8 @@ const applyReceived = async (session: Session, node: EngineNode): Promise<void> 
       const { upstream, applied } = await readState(session);
       if (upstream === undefined || session.dialect.hasReached(applied, upstream.received)) return true;
       if (upstream.applyError !== 0) throw new ReplicaNotReady(node.name, `it cannot apply all that it received: ${upstream.problem}`);
+      // A reader's lock must not hold up the promotion.
+      if ((await whyBlocked(session)) !== undefined) await endClients(session, credentials);
       return undefined;
     },
     { timeoutMs: APPLY_TIMEOUT_MS, onTimeout: () => new PromotionTimedOut(node.name, 'it has not applied all that it received.') },

@@ -2,3 +2,4 @@ export { PostgresqlEngine, type PostgresqlOptions } from './postgresql.adapter.j
 export type { PostgresqlFlavour } from './layout.js';
 export type { ClientNetworks } from './server.js';
 export { POSTGRESQL_MONITOR } from './streaming.js';
+export { POSTGRESQL_LAG } from './lag.js';

@@ -141,6 +141,7 @@ export const SETTINGS = {
   maxLossBytes: 'cluster.fail-over',
   failoversPerHour: 'cluster.fail-over',
   replaceAfterMs: 'node.remove',
+  maxLagMs: 'cluster.configure',
   alternativeNames: 'cluster.certify',
 } as const satisfies Readonly<Record<keyof ClusterSettings, string>>;
 

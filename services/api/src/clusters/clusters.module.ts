@@ -1,7 +1,7 @@
 import {
   CLUSTER_STATUS_WORDS, CLUSTER_STREAM_PREFIX, clusterStream, decideMaintenance, decideSettings, FAILOVERS_PER_HOUR_MAX, findNode, MAINTENANCE_MS_MAX,
   VersionConflict, type ClusterEvent, type Decision, type EventStore, type ExistingCluster, type MaintenanceOrder, type Position, type RecordedFact,
-  type SettingsChange,
+  MAX_LAG_RANGE_MS, type SettingsChange,
 } from '@holdfast/domain';
 import { Body, Controller, Get, Inject, Injectable, Module, Param, Put, Query } from '@nestjs/common';
 import { ApiTags } from '@nestjs/swagger';
@@ -141,6 +141,7 @@ const listQuery = z.strictObject({
 const credentialsQuery = z.strictObject({
   login: z.enum(['application', 'administrator']).default('application').meta({ description: 'Whose; `administrator` needs the permission `credentials.administrator`, too.' }),
 });
+const LAG_RANGE = 'The lag limit must be between 1 second and 7 days.';
 const settingsBody = z
   .strictObject({
     terminationProtection: z.boolean().optional().meta({ description: 'Refuses every deletion while it is on. Needs the permission `settings.protect`.' }),
@@ -149,6 +150,9 @@ const settingsBody = z
     maxLossBytes: asSize(z.int().min(0)).optional().meta({ description: 'Asynchronous clusters: no replica takes over by itself that lacks more than this of the log that the primary had a second before. Without effect in MySQL and MariaDB, which do not count bytes.' }),
     failoversPerHour: z.int().min(1).max(FAILOVERS_PER_HOUR_MAX).optional().meta({ description: 'After so many within an hour automatic failover is switched off, and a person is asked.' }),
     replaceAfterMs: asDuration(z.int().min(0)).optional().meta({ description: 'Groups and shards: a node is replaced when its machine has not answered for so long; 0: never. Needs the permissions `node.add` and `node.remove`.' }),
+    maxLagMs: asDuration(z.int().min(MAX_LAG_RANGE_MS.min, LAG_RANGE).max(MAX_LAG_RANGE_MS.max, LAG_RANGE)).optional().meta({
+      description: 'A replica or member that is further behind is `lagging`, and leaves the read-only address. Needs the permission `cluster.configure`.',
+    }),
     alternativeNames: asList(z.array(z.string().max(255)).max(100)).optional().meta({ description: 'All DNS names and addresses by which clients come, besides those of the machines. Certificates that lack one are renewed by themselves. Needs the permission `cluster.certify`.' }),
     reason,
   })

@@ -1,6 +1,7 @@
 import {
   asideServedUntil, CLUSTER_STATUS_WORDS, forwardingOf, healthOfCluster, healthOfNode, maintenanceOf, MIGRATION_PHASES, nextStepOf, NODE_CONDITIONS, NODE_ROLES,
-  localeChoiceOf, replaceAfterMsOf, seedsOf, statusWord, writerOf, type Caller, type ClusterNode, type ClusterReadings, type ExistingCluster,
+  localeChoiceOf, maxLagMsOf, replaceAfterMsOf, seedsOf, statusWord, withheldNodes, writerOf,
+  type Caller, type ClusterNode, type ClusterReadings, type ExistingCluster,
 } from '@holdfast/domain';
 import { z } from 'zod';
 import type { ExistingHistory } from '../clusters/cluster-locator.js';
@@ -53,6 +54,7 @@ const endpointView = z
     pooledPort: z.int().optional().meta({ description: 'Only after enable-pool.' }),
     readWriteNode: z.string().optional().meta({ description: 'Name of the node.' }),
     readOnlyNodes: z.array(z.string()),
+    withheldNodes: z.array(z.string()).optional().meta({ description: 'Those of `readOnlyNodes` that get no readers, since their data is old.' }),
   })
   .meta({ id: 'Endpoint' });
 
@@ -80,6 +82,7 @@ export const clusterView = z
     maxLossBytes: z.int().optional(),
     failoversPerHour: z.int().optional(),
     replaceAfterMs: z.int().optional().meta({ description: 'Groups and shards: after how long a lost node is replaced; 0: never.' }),
+    maxLagMs: z.int().optional().meta({ description: 'How far a replica or member may be behind before it is `lagging`. Absent for a single node.' }),
     settingsChanged: z.record(z.string(), changeNote).optional().meta({ description: 'Who has changed a setting last, by its name.' }),
     maintenance,
     leased: z.boolean().optional().meta({ description: 'Whether the primary serves during leases alone, so that a replica can take over although its machine is silent. Where `autoFailover` is.' }),
@@ -121,6 +124,7 @@ export const viewCluster = (history: ExistingHistory, seen?: ClusterReadings, no
   const { cluster } = history;
   const { autoFailover, maxLossBytes, failoversPerHour, settingsChanged } = cluster;
   const replaceAfterMs = replaceAfterMsOf(cluster);
+  const maxLagMs = maxLagMsOf(cluster);
   const health = seen === undefined ? undefined : healthOfCluster(cluster, seen, now);
   return {
     id: cluster.id,
@@ -139,6 +143,7 @@ export const viewCluster = (history: ExistingHistory, seen?: ClusterReadings, no
     terminationProtection: cluster.terminationProtection,
     ...(cluster.mode === 'primary-replica' ? { autoFailover, maxLossBytes, failoversPerHour, leased: cluster.endpoint?.leasedNodeId !== undefined } : {}),
     ...(replaceAfterMs === undefined ? {} : { replaceAfterMs }),
+    ...(maxLagMs === undefined ? {} : { maxLagMs }),
     ...(settingsChanged === undefined ? {} : { settingsChanged }),
     ...restOf(cluster, cluster.id, now),
     ...localeChoiceOf(cluster),
@@ -147,7 +152,7 @@ export const viewCluster = (history: ExistingHistory, seen?: ClusterReadings, no
     nodes: cluster.nodes.map((node) => viewNode(cluster, node, seen, now)),
     ...(cluster.aside && { aside: { nodes: cluster.aside.nodes.map(({ name }) => name), servedUntil: asideServedUntil(cluster) } }),
     ...migrationOf(cluster),
-    ...endpointOf(cluster),
+    ...endpointOf(cluster, withheldNodes(cluster, seen?.nodes ?? [], now)),
     ...(cluster.mode === 'sharded' ? { seeds: seedsOf(cluster).map(({ host, port }) => `${host}:${port}`) } : {}),
     ...(cluster.busyWith === undefined ? {} : { operation: { id: cluster.busyWith.operationId, kind: cluster.busyWith.kind } }),
     requestedAt: history.requestedAt,
@@ -170,7 +175,7 @@ const restOf = (cluster: ExistingCluster, subjectId: string, now: Date): Pick<No
 const migrationOf = (cluster: ExistingCluster): Pick<ClusterView, 'migration'> =>
   cluster.migration === undefined || writerOf(cluster) === undefined ? {} : { migration: { phase: cluster.migration.phase, next: nextStepOf(cluster) } };
 
-const endpointOf = (cluster: ExistingCluster): Pick<ClusterView, 'endpoint'> => {
+const endpointOf = (cluster: ExistingCluster, withheld: readonly ClusterNode[]): Pick<ClusterView, 'endpoint'> => {
   if (cluster.endpoint === undefined) return {};
   const { address, readWritePort, readOnlyPort, readWriteNodeId, readOnlyNodeIds } = cluster.endpoint;
   const nameOf = (id: string): string => cluster.nodes.find((node) => node.id === id)?.name ?? id;
@@ -182,6 +187,7 @@ const endpointOf = (cluster: ExistingCluster): Pick<ClusterView, 'endpoint'> => 
       ...(cluster.pool === undefined ? {} : { pooledPort: cluster.pool.port }),
       ...(readWriteNodeId === undefined ? {} : { readWriteNode: forwardingOf(cluster) === undefined ? nameOf(readWriteNodeId) : 'the source of the migration' }),
       readOnlyNodes: readOnlyNodeIds.map(nameOf),
+      ...(withheld.length === 0 ? {} : { withheldNodes: withheld.map(({ name }) => name) }),
     },
   };
 };

@@ -9,10 +9,11 @@ import { addWithOperations } from '../operations/add-with-operations.js';
 import { escapeLine, millisecondsOf, renderTable, showBytes, showTime, type Column } from '../output/format.js';
 import { CliFailure, EXIT } from '../problem.js';
 import { showCredentials } from './credentials.js';
+import { maxLag, readersOf } from './max-lag.js';
 
 export const addClusterCommands = (program: Command, running: Running, verb?: string): Promise<void> => {
   const noun = program.command('clusters').summary('Clusters: deploy, look at, connect to, protect, configure, fail over, repair, stop, start, delete').description('Clusters: deploy, look at, connect to, protect, configure, fail over, repair, stop, start, delete.');
-  return addWithOperations(noun, running, verb, [listClusters, showCluster, showCredentials('connect <cluster>', 'clusters connect'), supportLevel, protectCluster, autoFailover, autoReplace, showFailoverReport, alternativeNames, maintainCluster]);
+  return addWithOperations(noun, running, verb, [listClusters, showCluster, showCredentials('connect <cluster>', 'clusters connect'), supportLevel, protectCluster, autoFailover, autoReplace, maxLag, showFailoverReport, alternativeNames, maintainCluster]);
 };
 
 const listClusters: Leaf<ListOptions & { status?: string; deleted?: boolean }> = {
@@ -156,7 +157,7 @@ const nodeColumns: readonly Column<NodeView>[] = [
 
 const addressLines = (endpoint: ClusterView['endpoint']): string[] => [
   `Read-write    ${endpoint === undefined ? '-' : `${endpoint.address}:${endpoint.readWritePort} → ${endpoint.readWriteNode ?? 'nobody'}`}`,
-  `Read-only     ${endpoint === undefined ? '-' : `${endpoint.address}:${endpoint.readOnlyPort} → ${endpoint.readOnlyNodes.join(', ') || 'nobody'}`}`,
+  `Read-only     ${endpoint === undefined ? '-' : `${endpoint.address}:${endpoint.readOnlyPort} → ${readersOf(endpoint)}`}`,
   ...(endpoint?.pooledPort === undefined ? [] : [`Pooled        ${endpoint.address}:${endpoint.pooledPort} → ${endpoint.readWriteNode ?? 'nobody'}`]),
 ];
 
@@ -208,6 +209,7 @@ const renderCluster = (cluster: ClusterView, context: CliContext, at: string | u
     `Protection    ${cluster.terminationProtection ? 'on: it cannot be deleted' : 'off'}${noteText(cluster.settingsChanged?.['terminationProtection'], context)}`,
     ...(cluster.autoFailover === undefined ? [] : [failoverLine(cluster, context)]),
     ...replacementLines(cluster, context),
+    ...(cluster.maxLagMs === undefined ? [] : [`Maximum lag   ${cluster.maxLagMs / 1000} s${noteText(cluster.settingsChanged?.['maxLagMs'], context)}`]),
     ...(cluster.migration === undefined ? [] : [`Migration     ${cluster.migration.phase}. ${cluster.migration.next}`]),
     ...(backups === undefined ? [] : [`Backups       ${backups.summary}${backups.failingSince === undefined ? '' : `; FAILING since ${backups.failingSince}: ./holdfast backups show ${cluster.name}`}`]),
     ...maintenanceLines(cluster, context),

@@ -8,6 +8,7 @@ import { plural, showDuration, Time } from '../parts/format.js';
 import { readDuration, readSize, valueOrText } from '../parts/grammar.js';
 import { DataTable, Row, Section } from '../parts/page.js';
 import { lossLimitOf, useCluster, useEngines } from './cluster.js';
+import { LagLimit } from './lag-limit.js';
 import { AutoFailoverRow, ProtectionRow, SupportRow, useSettings } from './settings-rows.js';
 import { offersOf } from './wishes.js';
 
@@ -24,6 +25,7 @@ export const SettingsTab = (): ReactNode => {
           <AutoFailoverRow />
           <FailoverLimits cluster={cluster} />
           <Replacement cluster={cluster} />
+          <LagLimit cluster={cluster} />
           <Maintenance cluster={cluster} />
           <Pool cluster={cluster} />
           {cluster.endpoint && (

@@ -13,7 +13,7 @@ import { copyByClone } from '../mysql-copy.js';
 import { missingIn, MYSQL } from '../mysql.dialect.js';
 import { configureServer } from '../server.js';
 import { withSession } from '../session.js';
-import { APPLIER_CHANNEL, memberHealth, MemberServer, probe } from './member-server.js';
+import { APPLIER_CHANNEL, memberHealth, MemberServer, PATIENT, probe } from './member-server.js';
 import { MEMBERS_FILE, type Membership, membershipOf, peersOf } from './configuration.js';
 
 /**
@@ -113,14 +113,14 @@ interface Joining {
 }
 
 const lookAtAll = (members: readonly EngineNode[], credentials: EngineCredentials): Promise<SeenMember[]> =>
-  Promise.all(members.map(async (node) => ({ node, health: await memberHealth(node, credentials) })));
+  Promise.all(members.map(async (node) => ({ node, health: await memberHealth(node, credentials, PATIENT) })));
 
 const othersOf = ({ node, members, credentials }: Joining): Promise<SeenMember[]> => lookAtAll(members.filter(({ name }) => name !== node.name), credentials);
 
 /** Starts the first member of a new group. Only this call bootstraps; a server restart never does, even after an interruption. */
 export const bootstrapGroup = async (joining: Joining): Promise<void> => {
   const { server, node, credentials } = joining;
-  if (!isInGroup(await memberHealth(node, credentials))) {
+  if (!isInGroup(await memberHealth(node, credentials, PATIENT))) {
     const running = (await othersOf(joining)).find(({ health }) => health.reachable);
     if (running !== undefined) throw new WrongNodeState(node.name, `it begins no group, since ${running.node.name} runs already.`);
     const known = await membershipOf(node);
@@ -221,7 +221,10 @@ const becomesFull = ({ server, node, credentials }: Joining, membership: Members
     if (outsideSince === undefined || performance.now() - outsideSince < patienceMs) return undefined;
     if (membership.stage === 'member' && (await hasMore(node, serving, credentials))) return false;
     if (++tries > TRIES_MAX) throw new ServerDidNotStart(node.name, `it did not get into its group in ${TRIES_MAX} tries.`, await server.programs.logTail(node));
-    await server.join(node, membership, credentials);
+    // A group refuses a member for a while: until it has expelled the member's former process, or while another one joins.
+    await server.join(node, membership, credentials).catch((error: unknown) => {
+      if (!(error instanceof ServerDidNotStart) || tries === TRIES_MAX) throw error;
+    });
     outsideSince = undefined;
     return undefined;
   };
@@ -243,7 +246,7 @@ const hasMore = async (node: EngineNode, serving: readonly SeenMember[], credent
 /** Saves the membership for the next start, and applies it to the server if it is running. */
 export const rememberMembers = async ({ server, node, members, credentials }: Joining): Promise<void> => {
   const membership: Membership = { stage: 'member', ...(await membershipOf(node)), members: peersOf(members) };
-  if ((await memberHealth(node, credentials)).reachable) await server.tell(node, membership, credentials);
+  if ((await memberHealth(node, credentials, PATIENT)).reachable) await server.tell(node, membership, credentials);
   await server.save(node, membership, credentials);
 };
 

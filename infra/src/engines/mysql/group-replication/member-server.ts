@@ -103,7 +103,7 @@ export class MemberServer {
   async stop(node: EngineNode, credentials: EngineCredentials, timeoutMs: number): Promise<void> {
     const { machine } = node;
     if ((await machine.serviceStatus(SERVICE)).state !== 'running') return this.programs.stopInAnyCase(node);
-    const seen = await memberHealth(node, credentials);
+    const seen = await memberHealth(node, credentials, PATIENT);
     if (!seen.reachable || !seen.hasQuorum) return this.programs.stopInAnyCase(node);
     try {
       await this.sayGoodbye(node, credentials, timeoutMs);
@@ -131,11 +131,13 @@ const tellMembership = async (session: Session, membership: Membership): Promise
 
 /** A probe runs each second for each node: it must not hang on one that is frozen. */
 const PROBE = { timeoutMs: 2_000 };
+/** For a decision that rests on one look: a busy member must not count as stopped. */
+export const PATIENT = { timeoutMs: 10_000 };
 
 /** Returns the member's own view of its state. An unreachable member is not an error. */
-export const memberHealth = async (node: EngineNode, credentials: EngineCredentials): Promise<MemberHealth> => {
+export const memberHealth = async (node: EngineNode, credentials: EngineCredentials, limits = PROBE): Promise<MemberHealth> => {
   try {
-    const seen = await withSession(MYSQL, node, credentials.superuser, readState, PROBE);
+    const seen = await withSession(MYSQL, node, credentials.superuser, readState, limits);
     return healthIn(seen, (await membershipOf(node))?.members ?? []);
   } catch (error) {
     if (!(error instanceof NodeNotAnswering)) throw error;
