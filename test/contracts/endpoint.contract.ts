@@ -1,6 +1,7 @@
 import { setTimeout as delay } from 'node:timers/promises';
 import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, it } from '@jest/globals';
 import { GROUP_REPLICATION_CHECK, POSTGRESQL_CHECK, type Machine, type Routing } from '@holdfast/domain';
+import { keepingReaders } from './endpoint.contract-readers.js';
 import { Client, PORTS, TestServer, type EndpointHarness, type World } from './endpoint.harness.js';
 import { eventually } from './machine.harness.js';
 
@@ -16,7 +17,8 @@ export const endpointContract = (name: string, make: () => Promise<EndpointHarne
       server: (index) => servers[index] as TestServer,
       backend: (index) => world.server(index).backend,
       client: (side, firstWords, from) => {
-        const client = new Client(machine.address, PORTS[side], { firstWords, from });
+        // Each from another address unless the test names one: the connections of one address stay on one server.
+        const client = new Client(machine.address, PORTS[side], { firstWords, from: from ?? `127.0.9.${1 + (made++ % 250)}` });
         clients.push(client);
         return client;
       },
@@ -27,6 +29,7 @@ export const endpointContract = (name: string, make: () => Promise<EndpointHarne
       },
     };
     const clients: Client[] = [];
+    let made = 0;
     beforeAll(async () => {
       harness = await make();
       machine = await harness.createMachine([PORTS.readWrite, PORTS.readOnly]);
@@ -40,6 +43,7 @@ export const endpointContract = (name: string, make: () => Promise<EndpointHarne
     afterEach(() => clients.splice(0).forEach((client) => client.leave()));
 
     routingTo(world);
+    keepingReaders(world);
     holding(world);
     restarting(world);
     admitting(world);

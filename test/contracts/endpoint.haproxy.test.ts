@@ -1,4 +1,5 @@
-import { it } from '@jest/globals';
+import { expect, it } from '@jest/globals';
+import type { Backend } from '@holdfast/domain';
 import { HaproxyEndpoint } from '@holdfast/infra/endpoints/haproxy';
 import { endpointContract } from './endpoint.contract.js';
 import { Client, PORTS } from './endpoint.harness.js';
@@ -42,6 +43,31 @@ it('an endpoint of an earlier version compares its clients with a list once it g
     await driver.admit(machine, ['127.0.0.21']);
     const refused = new Client(machine.address, PORTS.readWrite, { from: '127.0.0.22' });
     await eventually('it is refused at once, and does not wait for a server', () => refused.closedAt !== undefined, 5_000);
+  } finally {
+    await destroy();
+  }
+}, 60_000);
+
+it('an endpoint that runs with earlier rules is routed without a restart, and gets the present rules when it is opened', async () => {
+  const { provider, destroy } = await localHarness();
+  const driver = new HaproxyEndpoint();
+  try {
+    const machine = await provider.create(request([PORTS.readWrite, PORTS.readOnly]));
+    const pidNow = async (): Promise<number | undefined> => (await machine.serviceStatus('haproxy')).pid;
+    const [writer, reader] = [1, 2].map((at) => ({ name: `db-${at}`, host: `127.0.7.${at}`, port: 9 })) as [Backend, Backend];
+    await driver.open(machine, PORTS, { readOnly: [], allTakeWrites: true });
+    await machine.writeFile('haproxy.cfg', (await machine.readFile('haproxy.cfg')).replaceAll(/^ .*(?:description|reader| backup).*\n/gm, ''));
+    await machine.removePath('choose-reader.lua');
+    const killed = await pidNow();
+    await machine.run({ argv: ['kill', '-9', String(killed)], timeoutMs: 20_000 });
+    await eventually('it runs anew', async () => !pidLives(Number(killed)) && (await driver.inspect(machine)).running);
+    const earlier = await pidNow();
+    const routing = { readWrite: writer, readOnly: [reader], allTakeWrites: true } as const;
+    await driver.route(machine, routing);
+    await driver.withhold(machine, [reader]);
+    expect([await pidNow(), await driver.inspect(machine), await machine.fileExists('choose-reader.lua')]).toEqual([earlier, { running: true, routing }, true]);
+    await driver.open(machine, PORTS, routing);
+    expect(await pidNow()).not.toBe(earlier);
   } finally {
     await destroy();
   }

@@ -1,8 +1,8 @@
 import { connect, createServer, type Socket } from 'node:net';
-import type { Backend, EndpointDriver, Machine } from '@holdfast/domain';
+import type { Backend, EndpointDriver, Machine, ReaderGate } from '@holdfast/domain';
 
 export interface EndpointHarness {
-  readonly driver: EndpointDriver;
+  readonly driver: EndpointDriver & ReaderGate;
   createMachine(ports: readonly number[]): Promise<Machine>;
   /** An address for a server of the test, which the endpoint's machine can reach. */
   backendHost(index: number): string;

@@ -13,7 +13,7 @@ interface Case {
   readonly check: MemberCheck;
   makeHarness(local: LocalHarness): EngineHarness;
   /** The address of the server that answers there. */
-  addressOf(node: EngineNode): Promise<string>;
+  addressOf(node: EngineNode, from: string): Promise<string>;
 }
 
 const PORTS = { readWrite: 24_306, readOnly: 24_307 };
@@ -31,13 +31,13 @@ const CASES: readonly Case[] = [
     engine: 'MariaDB',
     check: MARIADB_REPLICA_CHECK,
     makeHarness: ({ provider, destroy }) => mysqlHarness('mariadb', '10.11', (name, port) => provider.create({ ...request([port], name) }), destroy),
-    addressOf: ({ machine, port }) => addressBehind(machine.address, port),
+    addressOf: ({ machine, port }, from) => addressBehind(machine.address, port, from),
   },
   {
     engine: 'MySQL',
     check: MYSQL_REPLICA_CHECK,
     makeHarness: ({ provider, destroy }) => mysqlHarness('mysql', '9.7', (name, port) => provider.create({ ...request([port], name) }), destroy),
-    addressOf: ({ machine, port }) => addressBehind(machine.address, port),
+    addressOf: ({ machine, port }, from) => addressBehind(machine.address, port, from),
   },
   {
     engine: 'PostgreSQL',
@@ -54,10 +54,16 @@ const CASES: readonly Case[] = [
   },
 ];
 
-/** Where some new readers get to, one after the other. */
+let readers = 0;
+
+/** Where some new readers get to, one after the other. With MySQL and MariaDB each needs another address, since an address keeps its server. */
 const readFrom = async ({ addressOf }: Case, endpoint: Machine, like: EngineNode): Promise<string[]> => {
   const seen = new Set<string>();
-  for (let look = 0; look < LOOKS; look += 1) seen.add(await addressOf({ ...like, name: 'endpoint', machine: endpoint, port: PORTS.readOnly }).catch(String));
+  for (let look = 0; look < LOOKS; look += 1) {
+    readers += 1;
+    const from = `127.0.${1 + (readers >> 7)}.${1 + (readers & 127)}`;
+    seen.add(await addressOf({ ...like, name: 'endpoint', machine: endpoint, port: PORTS.readOnly }, from).catch(String));
+  }
   return [...seen].sort();
 };
 

@@ -1,5 +1,6 @@
 import { once } from 'node:events';
 import { readdirSync } from 'node:fs';
+import { connect } from 'node:net';
 import { join } from 'node:path';
 import { createConnection, type RowDataPacket } from 'mysql2/promise';
 import type { EngineNode, Machine, MemberCheck } from '@holdfast/domain';
@@ -21,9 +22,10 @@ export interface Client {
 }
 
 /** A plain connection, as an application has it. */
-export const connectTo = async (host: string, port: number, login: { user: string; password: string; database?: string } = MYSQL_CREDENTIALS.application): Promise<Client> => {
+export const connectTo = async (host: string, port: number, login: { user: string; password: string; database?: string } = MYSQL_CREDENTIALS.application, from?: string): Promise<Client> => {
   const { user, password, database } = login;
-  const connection = await createConnection({ host, port, user, password, ...(database === undefined ? {} : { database }), connectTimeout: 30_000 });
+  const source = from === undefined ? {} : { stream: () => connect({ host, port, localAddress: from }) };
+  const connection = await createConnection({ host, port, ...source, user, password, ...(database === undefined ? {} : { database }), connectTimeout: 30_000 });
   connection.on('error', () => undefined);
   return {
     query: async (sql, values = []) => {
@@ -57,8 +59,8 @@ export const hindrancesOf = ({ account }: MemberCheck, locally: string): string[
 export const ask = (node: EngineNode, sql: string): Promise<Record<string, unknown>[]> => inOneSession(node, [sql]);
 
 /** As the application: which server answers there. */
-export const addressBehind = async (host: string, port: number): Promise<string> => {
-  const client = await connectTo(host, port);
+export const addressBehind = async (host: string, port: number, from?: string): Promise<string> => {
+  const client = await connectTo(host, port, undefined, from);
   try {
     return String((await client.query('SELECT @@global.bind_address AS address'))[0]?.['address']);
   } finally {

@@ -2,6 +2,7 @@ import { expect, it } from '@jest/globals';
 import type { EngineNode, Machine, MemberHealth } from '@holdfast/domain';
 import { HaproxyEndpoint } from '@holdfast/infra/endpoints/haproxy';
 import { acknowledges } from '../support/acknowledges.js';
+import { holdsSoon } from '../support/holds-soon.js';
 import { pause } from './engine.harness.js';
 import { eventually } from './machine.harness.js';
 import { expectWhole, type GroupContext, look, SEEN_MS, TEST_TIMEOUT_MS, third } from './multi-primary-engine.contract-context.js';
@@ -11,6 +12,10 @@ const PORTS = { readWrite: 23_306, readOnly: 23_307 };
 /** Longer than an endpoint needs to leave a member that says no. */
 const LEFT_MS = 5_000;
 const LOOKS = 25;
+
+let clientCount = 0;
+/** Each client comes from another address, since an address keeps its server. */
+const nextSource = (): string => `127.0.${1 + ((++clientCount >> 7) & 127)}.${1 + (clientCount & 127)}`;
 
 interface Led {
   readonly endpoint: Machine;
@@ -29,7 +34,7 @@ const whileLed = async (context: GroupContext, work: (led: Led) => Promise<void>
   const backend = ({ name, machine, port }: EngineNode): { name: string; host: string; port: number } => ({ name, host: machine.address, port });
   await driver.open(endpoint, PORTS, { readWrite: backend(first), readOnly: others.map(backend), allTakeWrites: true, check: harness.check });
   try {
-    await work({ endpoint, behind: (side) => harness.addressBehind(endpoint.address, PORTS[side]), asNode: { ...first, name: 'endpoint', machine: endpoint, port: PORTS.readWrite } });
+    await work({ endpoint, behind: (side) => harness.addressBehind(endpoint.address, PORTS[side], nextSource()), asNode: { ...first, name: 'endpoint', machine: endpoint, port: PORTS.readWrite } });
   } finally {
     await driver.close(endpoint);
   }
@@ -145,6 +150,7 @@ const filled = async (harness: GroupHarness, node: EngineNode, work: () => Promi
     await work();
   } finally {
     for (const client of clients) await client.close();
-    await harness.limitConnections(node, 500);
+    // The server may not have noticed that they left, and a check of the endpoint may hold the administrator's spare place.
+    await holdsSoon(() => harness.limitConnections(node, 500));
   }
 };

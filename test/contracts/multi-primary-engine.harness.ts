@@ -24,7 +24,7 @@ export interface GroupHarness {
   /** A machine for an endpoint. */
   createEndpoint(ports: readonly number[]): Promise<Machine>;
   /** As the application, the address of the member that answers there. */
-  addressBehind(host: string, port: number): Promise<string>;
+  addressBehind(host: string, port: number, from?: string): Promise<string>;
   /** Its server goes on listening, but is no full member of the group until `stepIn`. */
   stepOut(node: EngineNode): Promise<void>;
   stepIn(node: EngineNode): Promise<void>;

@@ -8,25 +8,38 @@ const one = backend('pg-1', '127.5.0.2');
 const two = backend('pg-2', '127.5.0.3');
 const six = backend('pg-6', '2001:db8::6');
 
+const CHOSEN = '  balance first\n  use-server %[var(txn.reader)] if { var(txn.reader) -m found }\n';
+const REMEMBERED = '  tcp-response content sc-set-gpt0(0) srv_id\n';
+
 const GOLDEN = `# holdfast {"ports":{"readWrite":5000,"readOnly":5001},"readWrite":{"name":"pg-1","host":"127.5.0.2","port":5432},"replicas":[{"name":"pg-6","host":"2001:db8::6","port":5432}${',null'.repeat(31)}]}
 # Written by Holdfast at every change of routing, and followed at HAProxy's next start: the running one is told directly.
 global
-  maxconn 4000
+  description holdfast-rules-2
+  maxconn 10000
   nbthread 1
   no strict-limits
   stats socket unix@admin.sock mode 600 level admin
   stats timeout 30s
   lua-load wait-for-server.lua
+  lua-load choose-reader.lua
 
 defaults
   mode tcp
-  maxconn 4000
+  maxconn 10000
   timeout connect 2s
-  timeout client 24h
-  timeout server 24h
+  # The longest that HAProxy allows: listeners, subscribers and long statements are silent for days.
+  timeout client 24d
+  timeout server 24d
   timeout client-fin 30s
+  # Keeps idle connections open through NAT, and frees the locks of a client that has vanished after two minutes.
   option clitcpka
+  clitcpka-idle 60s
+  clitcpka-intvl 10s
+  clitcpka-cnt 6
   option srvtcpka
+  srvtcpka-idle 60s
+  srvtcpka-intvl 10s
+  srvtcpka-cnt 6
   # A server that refuses is tried again each second, on another replica where there is one.
   retries 10
   option redispatch 1
@@ -39,8 +52,12 @@ frontend read_write
 
 frontend read_only
   bind 127.5.0.1:5001
+  stick-table type ipv6 size 100k expire 1h store conn_cur,gpt0
+  tcp-request connection track-sc0 src
   tcp-request inspect-delay 11000ms
   tcp-request content lua.wait_for_server read_only read_write
+  tcp-request content lua.choose_reader loose
+  tcp-request content sc-set-gpt0(0) var(txn.reader_id)
   use_backend read_write if { nbsrv(read_only) eq 0 }
   default_backend read_only
 
@@ -52,8 +69,8 @@ backend read_write
   server primary 127.5.0.2:5432
 
 backend read_only
-  balance leastconn
-  default-server check inter 1s fall 2 rise 2 on-marked-down shutdown-sessions
+${CHOSEN}${REMEMBERED}  default-server check inter 1s fall 2 rise 2 on-marked-down shutdown-sessions
+  server primary 127.5.0.2:5432 backup
   server replica1 [2001:db8::6]:5432
 ${Array.from({ length: 31 }, (_, index) => `  server replica${index + 2} 127.0.0.1:1 disabled`).join('\n')}
 `;
@@ -67,25 +84,25 @@ describe('the configuration of HAProxy', () => {
   });
   it('where all take writes, leads writers to one of the others while theirs is away', () => {
     const config = renderConfig('127.5.0.1', planSlots(PORTS, { readWrite: one, readOnly: [six], allTakeWrites: true }, undefined));
-    expect(config).toContain('lua.wait_for_server read_write read_only\n  use_backend read_only if { nbsrv(read_write) eq 0 }\n  default_backend read_write\n');
-    expect(config).toContain('backend read_write\n  default-server check inter 1s fall 5 rise 2 on-marked-down shutdown-sessions\n  server primary');
-    expect(config).toContain('  use-server replica1 if { fe_name read_write }\n  use-server replica2 if { fe_name read_write }\n');
+    expect(config).toContain('  stick on int(1)\n  default-server check inter 1s fall 5 rise 2 on-marked-down shutdown-sessions\n  server primary');
+    expect(config).toContain('  server primary 127.5.0.2:5432 on-marked-up shutdown-backup-sessions\n  server replica1 [2001:db8::6]:5432 backup\n');
   });
   it('asks every member of a group in the same way, and leaves one that refuses at once', () => {
     const config = renderConfig('127.5.0.1', planSlots(PORTS, { readWrite: one, readOnly: [six], allTakeWrites: true, check: GROUP_REPLICATION_CHECK }, undefined));
     const asked = `${renderCheck(GROUP_REPLICATION_CHECK)}  timeout check 2s
   default-server check inter 1s fastinter 200ms fall 5 rise 2 observe layer4 error-limit 1 on-error sudden-death on-marked-down shutdown-sessions
 `;
-    expect(config).toContain(`backend read_write\n${asked}  server primary 127.5.0.2:5432\n`);
-    expect(config).toContain(`backend read_only\n  balance leastconn\n${asked}  use-server`);
+    expect(config).toContain(`  stick on int(1)\n${asked}  server primary 127.5.0.2:5432 `);
+    expect(config).toContain(`backend read_only\n${CHOSEN}${REMEMBERED}${asked}  server primary`);
   });
   it('asks replicas whether they follow, and has readers go to the primary and then to any replica while none does', () => {
     const config = renderConfig('127.5.0.1', planSlots(PORTS, { readWrite: one, readOnly: [six], check: REDIS_CHECK }, undefined));
-    expect(config).toContain('lua.wait_for_server read_only read_stale\n  use_backend read_stale if { nbsrv(read_only) eq 0 }\n  default_backend read_only\n');
+    expect(config).toContain('lua.wait_for_server read_only read_stale\n');
+    expect(config).toContain('  use_backend read_stale if { nbsrv(read_only) eq 0 }\n  default_backend read_only\n');
     expect(config).toContain('  retries 20\n  server primary 127.5.0.2:5432\n');
-    expect(config).toContain(`backend read_only\n  balance leastconn\n${renderCheck(REDIS_CHECK)}  timeout check 1s\n`);
+    expect(config).toContain(`backend read_only\n${CHOSEN}${REMEMBERED}${renderCheck(REDIS_CHECK)}  timeout check 1s\n`);
     expect(config).toContain('  server primary 127.5.0.2:5432 backup\n  server replica1 [2001:db8::6]:5432\n');
-    expect(config).toContain('backend read_stale\n  balance leastconn\n  default-server check inter 1s fall 2 rise 2 on-marked-down shutdown-sessions\n  server replica1 [2001:db8::6]:5432\n');
+    expect(config).toContain(`backend read_stale\n${CHOSEN}  default-server check inter 1s fall 2 rise 2 on-marked-down shutdown-sessions\n  server replica1 [2001:db8::6]:5432\n`);
   });
   it('can be read again, and another file cannot', () => {
     for (const routing of [{ readOnly: [] }, { readWrite: one, readOnly: [six, two] }, { readWrite: one, readOnly: [two], allTakeWrites: true as const, check: GROUP_REPLICATION_CHECK }]) {

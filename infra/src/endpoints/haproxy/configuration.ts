@@ -1,5 +1,6 @@
 import { isIP } from 'node:net';
 import type { Backend, MemberCheck, MysqlCheck, PostgresqlCheck, RedisCheck, Routing } from '@holdfast/domain';
+import { AFFINITY_SCRIPT_FILE, chooseReader, REMEMBER_SERVER, TRACK_CLIENTS, USE_CHOSEN } from './reader-affinity.js';
 
 export const CONFIG_FILE = 'haproxy.cfg';
 export const WAIT_SCRIPT_FILE = 'wait-for-server.lua';
@@ -14,7 +15,9 @@ export const PRIMARY_SLOT = 'primary';
 export const replicaSlot = (index: number): string => `replica${index + 1}`;
 
 /** Connections of both addresses together. Each takes two file descriptors, and memory only while it is used. */
-const CONNECTIONS_MAX = 4000;
+const CONNECTIONS_MAX = 10_000;
+/** A running HAProxy reports it. Raise the number when a change of the rules should reach existing endpoints the next time they are opened. */
+export const REVISION = 'holdfast-rules-2';
 /** Address of free slots, which are disabled. */
 export const NOWHERE = { host: '127.0.0.1', port: 1 };
 const STATE_MARK = '# holdfast ';
@@ -23,22 +26,32 @@ const STATE_MARK = '# holdfast ';
 export const renderConfig = (address: string, state: RoutingState): string => `${STATE_MARK}${JSON.stringify(state)}
 # Written by Holdfast at every change of routing, and followed at HAProxy's next start: the running one is told directly.
 global
+  description ${REVISION}
   maxconn ${CONNECTIONS_MAX}
   nbthread 1
   no strict-limits
   stats socket unix@${SOCKET_FILE} mode 600 level admin
   stats timeout 30s
 ${state.check?.protocol === 'redis' && state.check.encrypted === true ? "  # For checks alone, which tell nothing: clients' connections are passed through, and they check the server themselves.\n  ssl-server-verify none\n" : ''}  lua-load ${WAIT_SCRIPT_FILE}
+  lua-load ${AFFINITY_SCRIPT_FILE}
 
 defaults
   mode tcp
   maxconn ${CONNECTIONS_MAX}
   timeout connect 2s
-  timeout client 24h
-  timeout server 24h
+  # The longest that HAProxy allows: listeners, subscribers and long statements are silent for days.
+  timeout client 24d
+  timeout server 24d
   timeout client-fin 30s
+  # Keeps idle connections open through NAT, and frees the locks of a client that has vanished after two minutes.
   option clitcpka
+  clitcpka-idle 60s
+  clitcpka-intvl 10s
+  clitcpka-cnt 6
   option srvtcpka
+  srvtcpka-idle 60s
+  srvtcpka-intvl 10s
+  srvtcpka-cnt 6
   # A server that refuses is tried again each second, on another replica where there is one.
   retries 10
   option redispatch 1
@@ -46,18 +59,17 @@ defaults
 frontend ${READ_WRITE}
   bind ${hostAndPort({ host: address, port: state.ports.readWrite })}
 ${refuseOthers(state)}  tcp-request inspect-delay ${WAIT_MS + 1000}ms
-  tcp-request content lua.wait_for_server ${READ_WRITE} ${state.allTakeWrites === true ? READ_ONLY : READ_WRITE}
-${state.allTakeWrites === true ? `  use_backend ${READ_ONLY} if { nbsrv(${READ_WRITE}) eq 0 }\n` : ''}  default_backend ${READ_WRITE}
+  tcp-request content lua.wait_for_server ${READ_WRITE} ${READ_WRITE}
+  default_backend ${READ_WRITE}
 
 frontend ${READ_ONLY}
   bind ${hostAndPort({ host: address, port: state.ports.readOnly })}
-${refuseOthers(state)}  tcp-request inspect-delay ${WAIT_MS + 1000}ms
+${refuseOthers(state)}${TRACK_CLIENTS}  tcp-request inspect-delay ${WAIT_MS + 1000}ms
   tcp-request content lua.wait_for_server ${READ_ONLY} ${insteadOfReplicas(state)}
-  use_backend ${insteadOfReplicas(state)} if { nbsrv(${READ_ONLY}) eq 0 }
+${chooseReader(state.check?.protocol === 'mysql')}  use_backend ${insteadOfReplicas(state)} if { nbsrv(${READ_ONLY}) eq 0 }
   default_backend ${READ_ONLY}
 
-${state.allTakeWrites === true ? checkedWriter(state) : UNCHECKED_WRITER}
-${server(PRIMARY_SLOT, state.readWrite)}
+${state.allTakeWrites === true ? checkedWriters(state) : `${UNCHECKED_WRITER}\n${server(PRIMARY_SLOT, state.readWrite)}`}
 
 ${readers(state)}
 `;
@@ -69,15 +81,16 @@ export const asksReplicas = ({ allTakeWrites, check }: Pick<RoutingState, 'allTa
 const insteadOfReplicas = (state: RoutingState): string => (asksReplicas(state) ? READ_STALE : READ_WRITE);
 
 const LISTENING = '  default-server check inter 1s fall 2 rise 2 on-marked-down shutdown-sessions';
-const replicaServers = ({ replicas }: RoutingState): string => replicas.map((backend, index) => server(replicaSlot(index), backend)).join('\n');
+const replicaServers = ({ replicas }: RoutingState, ...options: readonly string[]): string =>
+  replicas.map((backend, index) => server(replicaSlot(index), backend, ...options)).join('\n');
 
 const readers = (state: RoutingState): string => {
   const { allTakeWrites, check } = state;
   if (allTakeWrites !== true && check !== undefined) return askedReplicas(state, check);
   return `backend ${READ_ONLY}
-  balance leastconn
-${check ? askedMembers(check) : LISTENING}
-${allTakeWrites === true ? oneAfterTheOther(state) : ''}${replicaServers(state)}`;
+${USE_CHOSEN}${REMEMBER_SERVER}${check ? askedMembers(check) : LISTENING}
+${server(PRIMARY_SLOT, state.readWrite, 'backup')}
+${replicaServers(state)}`;
 };
 
 /**
@@ -85,15 +98,13 @@ ${allTakeWrites === true ? oneAfterTheOther(state) : ''}${replicaServers(state)}
  * A replica stays in use if it loses its primary for a few seconds, as in a switchover. One that refuses connections is marked down immediately.
  */
 const askedReplicas = (state: RoutingState, check: MemberCheck): string => `backend ${READ_ONLY}
-  balance leastconn
-${renderCheck(check)}  timeout check 1s
+${USE_CHOSEN}${REMEMBER_SERVER}${renderCheck(check)}  timeout check 1s
   default-server check inter 1s fall 8 rise 2 observe layer4 error-limit 1 on-error sudden-death on-marked-down shutdown-sessions
 ${server(PRIMARY_SLOT, state.readWrite, 'backup')}
 ${replicaServers(state)}
 
 backend ${READ_STALE}
-  balance leastconn
-${LISTENING}
+${USE_CHOSEN}${LISTENING}
 ${replicaServers(state)}`;
 
 const UNCHECKED_WRITER = `# Not checked: whom it leads to is decided by operations, never by HAProxy.
@@ -111,13 +122,19 @@ const ASKED =
   '  timeout check 2s\n  default-server check inter 1s fastinter 200ms fall 5 rise 2 observe layer4 error-limit 1 on-error sudden-death on-marked-down shutdown-sessions';
 
 const askedMembers = (check: MemberCheck): string => `${renderCheck(check)}${ASKED}`;
-const checkedWriter = ({ check }: RoutingState): string => `# Checked: any other server may take its place, and gives it back.
-backend ${READ_WRITE}
-${check ? askedMembers(check) : LISTENING_WRITER}`;
 
-/** All writers use the same server, since transactions on two servers can conflict. HAProxy skips rules whose server is down. */
-const oneAfterTheOther = ({ replicas }: RoutingState): string =>
-  replicas.map((_, index) => `  use-server ${replicaSlot(index)} if { fe_name ${READ_WRITE} }\n`).join('');
+/**
+ * All writers use the same server: transactions on two servers can conflict, and KILL must reach the server of its session. So they stay with
+ * one substitute while the preferred server is down, and their connections there are closed when it returns.
+ */
+const checkedWriters = (state: RoutingState): string => `# Checked: any other server may take its place, and gives it back.
+backend ${READ_WRITE}
+  use-server ${PRIMARY_SLOT} if { srv_is_up(${PRIMARY_SLOT}) }
+  stick-table type integer size 1
+  stick on int(1)
+${state.check ? askedMembers(state.check) : LISTENING_WRITER}
+${server(PRIMARY_SLOT, state.readWrite, 'on-marked-up shutdown-backup-sessions')}
+${replicaServers(state, 'backup')}`;
 
 const server = (slot: string, backend: Backend | undefined, ...options: readonly string[]): string =>
   ['  server', slot, hostAndPort(backend ?? NOWHERE), ...options, ...(backend ? [] : ['disabled'])].join(' ');

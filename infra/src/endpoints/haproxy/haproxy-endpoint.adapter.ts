@@ -1,12 +1,13 @@
 import { setTimeout as delay } from 'node:timers/promises';
 import { isDeepStrictEqual } from 'node:util';
-import type { Backend, EndpointDriver, Machine, MemberCheck, RouteOptions, Routing } from '@holdfast/domain';
+import type { Backend, EndpointDriver, Machine, MemberCheck, ReaderGate, RouteOptions, Routing } from '@holdfast/domain';
 import { readIfThere } from '../../engine-support/kept-data.js';
 import { inNetworks, SOCKET_UNREACHABLE_CODES } from '../../networks/index.js';
 import {
   asksReplicas, CLIENTS_FILE, CONFIG_FILE, NOWHERE, planSlots, PRIMARY_SLOT, READ_ONLY, READ_STALE, READ_WRITE, readState, renderConfig, replicaSlot,
-  rulesOf, sameServer, SOCKET_FILE, WAIT_SCRIPT, WAIT_SCRIPT_FILE, type Ports, type RoutingState,
+  REVISION, rulesOf, sameServer, SOCKET_FILE, WAIT_SCRIPT, WAIT_SCRIPT_FILE, type Ports, type RoutingState,
 } from './configuration.js';
+import { AFFINITY_SCRIPT, AFFINITY_SCRIPT_FILE } from './reader-affinity.js';
 
 const SOFTWARE = 'haproxy';
 const SERVICE = 'haproxy';
@@ -29,7 +30,7 @@ export class EndpointNotServing extends Error {
  * HAProxy on a machine of its own. A change is first sent to the running program, since clients wait for it, then written to the file for its
  * next start, and then checked again, since HAProxy may have restarted with the old file in between. Needs HAProxy 2.4 or later with Lua, as Debian, Ubuntu, RHEL and the official image have it.
  */
-export class HaproxyEndpoint implements EndpointDriver {
+export class HaproxyEndpoint implements EndpointDriver, ReaderGate {
   async install(machine: Machine): Promise<void> {
     await machine.ensureSoftware(SOFTWARE, 'any');
   }
@@ -41,7 +42,8 @@ export class HaproxyEndpoint implements EndpointDriver {
     if (!(await machine.fileExists(CLIENTS_FILE))) await writeClients(machine, EVERYBODY);
     await this.save(machine, state);
     // HAProxy reads its rules only when it starts.
-    if (before && !hasSameRules(before, state)) await machine.stopService(SERVICE, { timeoutMs: STOP_TIMEOUT_MS, killAfterTimeout: true });
+    const isOutdated = before !== undefined && (!hasSameRules(before, state) || (await this.runsOlderRevision(machine)));
+    if (isOutdated) await machine.stopService(SERVICE, { timeoutMs: STOP_TIMEOUT_MS, killAfterTimeout: true });
     await this.settle(machine, state, await this.start(machine));
   }
 
@@ -54,6 +56,14 @@ export class HaproxyEndpoint implements EndpointDriver {
     await this.settle(machine, state, (await this.runningServers(machine)) ?? (await this.start(machine)), options);
     await this.save(machine, state);
     await this.settle(machine, state, (await this.runningServers(machine)) ?? (await this.start(machine)), options);
+  }
+
+  /** Uses weights, which `route` does not look at, and leaves the backend of stale replicas alone. */
+  async withhold(machine: Machine, replicas: readonly Pick<Backend, 'host' | 'port'>[]): Promise<void> {
+    const commands = withholding(replicas, (await this.runningServers(machine)) ?? []);
+    if (commands.length === 0) return;
+    const answer = (await this.ask(machine, commands)).trim();
+    if (answer !== '') throw new EndpointNotServing(`HAProxy on ${machine.id} did not change the weights of replicas: ${answer.slice(0, ANSWER_SHOWN_MAX)}`);
   }
 
   async connectionsTo(machine: Machine, server: Backend): Promise<number> {
@@ -77,7 +87,7 @@ export class HaproxyEndpoint implements EndpointDriver {
   async close(machine: Machine): Promise<void> {
     await machine.stopService(SERVICE, { timeoutMs: STOP_TIMEOUT_MS, killAfterTimeout: true });
     await machine.removeService(SERVICE);
-    for (const file of [CONFIG_FILE, CLIENTS_FILE, WAIT_SCRIPT_FILE, SOCKET_FILE]) await machine.removePath(file);
+    for (const file of [CONFIG_FILE, CLIENTS_FILE, WAIT_SCRIPT_FILE, AFFINITY_SCRIPT_FILE, SOCKET_FILE]) await machine.removePath(file);
   }
 
   async inspect(machine: Machine): Promise<{ running: boolean; routing: Routing }> {
@@ -121,6 +131,10 @@ export class HaproxyEndpoint implements EndpointDriver {
     if (wrong.length > 0) throw new EndpointNotServing(`HAProxy on ${machine.id} does not lead ${wrong.join(', ')} where it should: ${answer.trim().slice(0, ANSWER_SHOWN_MAX)}`);
   }
 
+  private async runsOlderRevision(machine: Machine): Promise<boolean> {
+    return (await this.runningServers(machine)) !== undefined && !(await this.ask(machine, ['show info'])).includes(`: ${REVISION}\n`);
+  }
+
   /** The servers of the running program; undefined while it does not answer. */
   private async runningServers(machine: Machine): Promise<ServerState[] | undefined> {
     try {
@@ -150,6 +164,8 @@ export class HaproxyEndpoint implements EndpointDriver {
   }
 
   private async save(machine: Machine, state: RoutingState): Promise<void> {
+    // An endpoint that an earlier version opened needs the script at its next start.
+    await machine.writeFile(AFFINITY_SCRIPT_FILE, AFFINITY_SCRIPT);
     await machine.writeFile(CONFIG_FILE, renderConfig(machine.address, state), { mode: 0o600 });
   }
 }
@@ -182,6 +198,8 @@ export interface ServerState {
   readonly port: number;
   /** False in maintenance. The result of its check is not part of this. */
   readonly enabled: boolean;
+  /** Its weight is 0. */
+  readonly isWithheld?: true;
 }
 
 const SHOW_SERVERS = 'show servers state';
@@ -205,7 +223,8 @@ export const parseServers = (answer: string): ServerState[] => {
     .map((words) => {
       const field = (name: string): string => words[columns.indexOf(name)] ?? '';
       const enabled = (Number(field('srv_admin_state')) & ~DISABLED_IN_FILE) === 0;
-      return { backend: field('be_name'), slot: field('srv_name'), host: field('srv_addr'), port: Number(field('srv_port')), enabled };
+      const weight = field('srv_uweight') === '0' ? { isWithheld: true as const } : {};
+      return { backend: field('be_name'), slot: field('srv_name'), host: field('srv_addr'), port: Number(field('srv_port')), enabled, ...weight };
     });
 };
 
@@ -229,7 +248,7 @@ export const countSessions = (answer: string, server: Pick<Backend, 'host' | 'po
  * connections are closed, so that no new one comes in between.
  */
 export const commandsFor = (state: RoutingState, running: readonly ServerState[], { leaving, disconnect = false }: RouteOptions = {}): string[] => {
-  const changes = wantedServers(state).map(({ backend, slot, wanted }) => {
+  const changes = wantedServers(state, running).map(({ backend, slot, wanted }) => {
     const now = running.find((server) => server.backend === backend && server.slot === slot);
     if (!now) throw new Error(`The running HAProxy has no server ${backend}/${slot}.`);
     const held = slot === PRIMARY_SLOT && wanted === undefined && !disconnect;
@@ -251,19 +270,35 @@ const changeOf = (server: string, now: ServerState, wanted: Backend | undefined)
   // Also for a server that is in maintenance already: an earlier call may have been killed between the two commands.
   const leave = now.enabled ? [`set server ${server} state maint`, end] : wasUsed(now) ? [end] : [];
   if (!wanted) return leave;
-  return [...leave, `set server ${server} addr ${wanted.host} port ${wanted.port}`, `set server ${server} state ready`];
+  const weight = now.isWithheld === true && !sameServer(now, wanted) ? [`set server ${server} weight 1`] : [];
+  return [...leave, `set server ${server} addr ${wanted.host} port ${wanted.port}`, ...weight, `set server ${server} state ready`];
 };
 
 const wasUsed = (now: ServerState): boolean => !sameServer(now, NOWHERE);
 
-const wantedServers = (state: RoutingState): { backend: string; slot: string; wanted: Backend | undefined }[] => [
-  ...(asksReplicas(state) ? [READ_WRITE, READ_ONLY] : [READ_WRITE]).map((backend) => ({ backend, slot: PRIMARY_SLOT, wanted: state.readWrite })),
-  ...(asksReplicas(state) ? [READ_ONLY, READ_STALE] : [READ_ONLY]).flatMap((backend) => state.replicas.map((wanted, index) => ({ backend, slot: replicaSlot(index), wanted }))),
-];
+/** The commands after which exactly these replicas get no readers. */
+const withholding = (replicas: readonly Pick<Backend, 'host' | 'port'>[], running: readonly ServerState[]): string[] =>
+  running.filter(({ backend, slot }) => backend === READ_ONLY && slot !== PRIMARY_SLOT).flatMap((now) => {
+    const server = `${now.backend}/${now.slot}`;
+    const isListed = replicas.some((replica) => sameServer(replica, now));
+    if (isListed === (now.isWithheld === true)) return [];
+    return isListed ? [`set server ${server} weight 0`, `shutdown sessions server ${server}`] : [`set server ${server} weight 1`];
+  });
+
+const wantedServers = (state: RoutingState, running: readonly ServerState[]): { backend: string; slot: string; wanted: Backend | undefined }[] => {
+  // An HAProxy that was started by an earlier version lacks these slots.
+  const ifItHas = (backend: string, slot: string): string[] => (running.some((server) => server.backend === backend && server.slot === slot) ? [backend] : []);
+  const ofPrimary = [READ_WRITE, ...(asksReplicas(state) ? [READ_ONLY] : ifItHas(READ_ONLY, PRIMARY_SLOT))];
+  const ofReplicas = [READ_ONLY, ...(asksReplicas(state) ? [READ_STALE] : ifItHas(READ_WRITE, replicaSlot(0)))];
+  return [
+    ...ofPrimary.map((backend) => ({ backend, slot: PRIMARY_SLOT, wanted: state.readWrite })),
+    ...ofReplicas.flatMap((backend) => state.replicas.map((wanted, index) => ({ backend, slot: replicaSlot(index), wanted }))),
+  ];
+};
 
 /** The slots that differ from the wanted state. */
 export const differences = (state: RoutingState, running: readonly ServerState[]): string[] =>
-  wantedServers(state)
+  wantedServers(state, running)
     .filter(({ backend, slot, wanted }) => {
       const now = running.find((server) => server.backend === backend && server.slot === slot);
       return wanted ? !now?.enabled || !sameServer(now, wanted) : now?.enabled !== false;

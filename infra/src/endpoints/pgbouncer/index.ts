@@ -142,6 +142,10 @@ max_client_conn = 4000
 server_login_retry = 0.1
 ; An idle connection keeps its database from being dropped.
 server_idle_timeout = 60
+; As at the other addresses. The system's default finds a client that has vanished only after two hours.
+tcp_keepidle = 60
+tcp_keepintvl = 10
+tcp_keepcnt = 6
 ; JDBC sends it.
 ignore_startup_parameters = extra_float_digits
 log_connections = 0
