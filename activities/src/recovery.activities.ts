@@ -372,8 +372,10 @@ const whyNoSuccessor = ({ cluster }: OpenCluster, primaryId: string, { answering
 const mostAdvanced = async ({ engine }: OpenCluster, answering: readonly Answering[], credentials: EngineCredentials): Promise<EngineNode> => {
   const promoted = answering.find(({ health }) => health.role === 'primary');
   if (promoted !== undefined) return promoted.node;
-  let [best] = answering.map(({ node }) => node) as [EngineNode];
-  for (const { node } of answering.slice(1)) if (await engine.hasMore(node, best, credentials)) best = node;
+  // Of replicas with the same log, the one with the least left to apply takes over soonest.
+  const inOrder = [...answering].sort((one, other) => one.health.replayLagBytes - other.health.replayLagBytes);
+  let [best] = inOrder.map(({ node }) => node) as [EngineNode];
+  for (const { node } of inOrder.slice(1)) if (await engine.hasMore(node, best, credentials)) best = node;
   return best;
 };
 

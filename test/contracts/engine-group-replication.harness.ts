@@ -1,9 +1,12 @@
+import { setTimeout as delay } from 'node:timers/promises';
+import { expect, it } from '@jest/globals';
 import { findEngine, GROUP_REPLICATION_CHECK, type EngineNode } from '@holdfast/domain';
 import { GroupReplicationEngine } from '@holdfast/infra/engines/mysql';
 import { addressBehind, ask, connectTo, cutPower, hindrancesOf, inOneSession, MYSQL_CREDENTIALS, MYSQL_PARAMETER, PORT, rowsOf, SERVICE } from './engine-mysql.harness.js';
 import { request } from './machine.harness.js';
 import { localHarness } from './machine.local-harness.js';
 import { multiPrimaryEngineContract } from './multi-primary-engine.contract.js';
+import { TEST_TIMEOUT_MS, third, type GroupContext } from './multi-primary-engine.contract-context.js';
 import type { GroupHarness } from './multi-primary-engine.harness.js';
 
 const VERSION = '9.7';
@@ -50,4 +53,21 @@ const onLocalMachines = async (): Promise<GroupHarness> => {
   };
 };
 
-export const describeGroupReplication = (): void => multiPrimaryEngineContract(`MySQL ${VERSION} with Group Replication`, onLocalMachines);
+/** Longer than a probe waits, and shorter than the group takes to expel a member. */
+const BUSY_MS = 3_000;
+
+const beingBusy = (context: GroupContext): void => {
+  it('tells a member of a new one although it answers slowly', async () => {
+    const { harness, members } = context;
+    const [busy] = third(context);
+    const added = await harness.createNode('announced');
+    const { pid = NaN } = await busy.machine.serviceStatus(SERVICE);
+    process.kill(pid, 'SIGSTOP');
+    const thawed = delay(BUSY_MS).then(() => process.kill(pid, 'SIGCONT'));
+    await Promise.all([harness.engine.rememberMembers(busy, [...members, added], harness.credentials), thawed]);
+    const [told] = await ask(busy, 'SELECT @@global.group_replication_group_seeds AS seeds');
+    expect(String(told?.['seeds']).split(',')).toHaveLength(members.length + 1);
+  }, TEST_TIMEOUT_MS);
+};
+
+export const describeGroupReplication = (): void => multiPrimaryEngineContract(`MySQL ${VERSION} with Group Replication`, onLocalMachines, beingBusy);

@@ -106,13 +106,14 @@ export const startWatcher = (
   readings = new NodeReadings(store.pool),
   operations: WatcherParts['operations'] = { answer: withoutTemporal, once: withoutTemporal },
   providers: ProviderRegistry = {},
+  more: Pick<WatcherParts, 'lag'> = {},
 ): { stop: () => Promise<void>; readonly log: readonly string[] } => {
   const ending = new AbortController();
   const log: string[] = [];
   const write = (about: unknown, text: string): void => void log.push(`${text} ${JSON.stringify(about)}`);
   const secrets = { get: async () => credentials.superuser.password };
   const logger = { info: write, warn: write } as never;
-  const running = new Watcher({ store, operations, direct: { isTemporalAway: false, consider: () => undefined, stop: async () => undefined }, readings, secrets, engines, providers, clock: { now: () => new Date() }, logger }).run(ending.signal);
+  const running = new Watcher({ ...more, store, operations, direct: { isTemporalAway: false, consider: () => undefined, stop: async () => undefined }, readings, secrets, engines, providers, clock: { now: () => new Date() }, logger }).run(ending.signal);
   return {
     log,
     stop: async () => {

@@ -18,7 +18,7 @@ export const ATTEMPTS_MAX = 3;
 export const chooseNodes = async ({ watches }: { readonly watches: WatchRecord }, cluster: ExistingCluster, wanted: 'primary' | 'replica' | 'sandbox'): Promise<ClusterNode[]> => {
   const readings = await watches.kept(cluster.id);
   // A sandbox needs only the machine, and replication is broken everywhere when the primary is lost.
-  const accepted = ['healthy', 'unknown', ...(wanted === 'sandbox' ? ['replication-broken', 'wrong-role', 'not-serving'] : [])];
+  const accepted = ['healthy', 'unknown', ...(wanted === 'sandbox' ? ['replication-broken', 'wrong-role', 'not-serving', 'lagging'] : [])];
   const isFit = ({ id, status, differs }: ClusterNode): boolean => status === 'active' && differs === undefined && readings.every(({ nodeId, condition }) => nodeId !== id || accepted.includes(condition));
   const members = cluster.nodes.filter((node) => node.role === 'member' && hasServed(node));
   const primaries = members[0] ? [members.find(isFit) ?? members[0]] : cluster.mode === 'sharded' ? shardPrimariesOf(cluster) : cluster.nodes.filter(({ role }) => role === 'primary');

@@ -200,6 +200,17 @@ describe('quiet:', () => {
   });
 });
 
+describe('a lagging member of a group', () => {
+  it('fires the rule lag with its evidence and without samples, and ends when it keeps up', () => {
+    const slow = scene({ conditions: ['healthy', 'lagging', 'healthy'] });
+    slow.history = slow.history.map((event) => (event.type === 'NodeReserved' ? { ...event, data: { ...event.data, role: 'member' } } : event));
+    expect([slow.pass(MINUTE), slow.pass(MINUTE), slow.pass(HOUR)]).toEqual([[], [`firing: ${TWO} is lagging`], []]);
+    expect(slow.alert).toMatchObject({ rule: 'lag', evidence: expect.stringContaining('lagging'), advice: expect.stringContaining('clusters max-lag') });
+    slow.conditions[1] = 'healthy';
+    expect(slow.pass(2 * MINUTE)).toEqual([`resolved: ${TWO} is lagging`]);
+  });
+});
+
 describe('a value', () => {
   it.each<[MetricValues, string, object]>([
     [disk(91), 'disk usage', { value: 91, limit: 85, unit: '%' }],

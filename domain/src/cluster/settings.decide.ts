@@ -16,6 +16,14 @@ const REPLACE_AFTER_MS = 30 * 60_000;
 /** Undefined in the modes in which no node is replaced automatically. */
 export const replaceAfterMsOf = ({ mode, replaceAfterMs = REPLACE_AFTER_MS }: ExistingCluster): number | undefined => (mode === 'multi-primary' || mode === 'sharded' ? replaceAfterMs : undefined);
 
+/** The default: twice as long as a PostgreSQL replica waits before it cancels the queries in its way. */
+const MAX_LAG_MS = 60_000;
+/** Nodes are probed once a second. */
+export const MAX_LAG_RANGE_MS = { min: 1_000, max: 7 * 24 * 60 * 60_000 } as const;
+
+/** Undefined for a single node. */
+export const maxLagMsOf = ({ mode, maxLagMs = MAX_LAG_MS }: ExistingCluster): number | undefined => (mode === 'single' ? undefined : maxLagMs);
+
 const MONTH_MS = 30 * 24 * 60 * 60_000;
 
 /** Changes the settings that are named. Takes no lock: settings change no server at once. @param now needed to change the support level again */
@@ -29,6 +37,9 @@ export const decideSettings = (cluster: Cluster, settings: SettingsChange, now?:
   }
   if (settings.replaceAfterMs !== undefined && replaceAfterMsOf(cluster) === undefined) {
     return refuse('conflict', 'no-replacement-here', `Cluster ${cluster.name} is ${cluster.mode}; only nodes of groups and shards are replaced automatically.`);
+  }
+  if (settings.maxLagMs !== undefined && maxLagMsOf(cluster) === undefined) {
+    return refuse('conflict', 'no-replicas-here', `Cluster ${cluster.name} is a single node: it has no replica that could lag.`);
   }
   if (changes.terminationProtection === true && cluster.busyWith?.kind === 'delete-cluster') {
     return refuse('conflict', 'cluster-busy', `Cluster ${cluster.name} is being deleted.`, { operationId: cluster.busyWith.operationId });

@@ -6,6 +6,7 @@ import { confirmsCommits } from '../cluster/sync-policy.js';
 import { writerOf } from '../migration/migration.state.js';
 import type { FailoverTrigger } from './node-reading.js';
 import { healthOfNode, watchedNodes, type ClusterReadings, type NodeCondition, type NodeHealthNow, type NodeReading } from './node-health.js';
+import { adviceForLag, ignoringLag } from './replica-lag.js';
 
 export interface ClusterHealth {
   readonly state: 'healthy' | 'degraded' | 'unknown';
@@ -30,7 +31,9 @@ export const healthOfCluster = (cluster: ExistingCluster, readings: ClusterReadi
   const endpoint = isWatched ? lostEndpoint(cluster, readings.nodes) : undefined;
   const [worst] = faults;
   if (worst !== undefined || endpoint !== undefined) {
-    const advice = worst === undefined ? adviceForEndpoint(cluster) : adviceFor(cluster, worst, readings.nodes, now);
+    const isOnlyLag = worst?.condition === 'lagging';
+    const adviceForRest = endpoint === undefined ? adviceForLag : adviceForEndpoint;
+    const advice = worst === undefined || isOnlyLag ? adviceForRest(cluster) : adviceFor(cluster, worst, readings.nodes, now);
     return { state: 'degraded', ...told([...faults, ...(endpoint === undefined ? [] : [endpoint])], worst && (WITHOUT[worst.node.role] || whyCommitsWait(cluster, faults))), advice };
   }
   const unknown = found.filter(({ condition }) => condition === 'unknown');
@@ -69,7 +72,7 @@ const told = (found: readonly NodeHealthNow[], first = ''): Pick<ClusterHealth, 
   return { evidence: [first, ...found.map(({ evidence }) => evidence)].filter(Boolean).join(' '), ...(since === undefined ? {} : { since }) };
 };
 
-/** Returns the faults, primaries first. Omits the consequences of a lost primary: broken replication on its replicas, and other shards that stop serving. */
+/** Returns the faults, primaries first and lag last. Omits the consequences of a lost primary: broken replication on its replicas, and other shards that stop serving. */
 export const faultsOf = (cluster: ExistingCluster, readings: readonly NodeReading[]): readonly Fault[] => {
   const all = watchedNodes(cluster).flatMap((node) => readings.filter(({ nodeId, condition }) => nodeId === node.id && condition !== 'healthy' && condition !== 'unknown').map((reading) => ({ ...reading, node })));
   const lost = all.filter(isPrimary);
@@ -78,7 +81,8 @@ export const faultsOf = (cluster: ExistingCluster, readings: readonly NodeReadin
       ? lost.some((primary) => primary.node.shard === fault.node.shard && !stoppedBefore(fault, primary))
       : fault.condition === 'not-serving' && cluster.mode === 'sharded' && lost.some(({ condition }) => condition === 'unreachable');
   const causes = all.filter((fault) => !isConsequence(fault));
-  return [...causes.filter(isPrimary), ...causes.filter((fault) => !isPrimary(fault))];
+  const rankOf = (fault: Fault): number => (isPrimary(fault) ? 0 : fault.condition === 'lagging' ? 2 : 1);
+  return causes.sort((one, other) => rankOf(one) - rankOf(other));
 };
 
 /** The last instant that a Date can hold: by then, every fault has lasted long enough. */
@@ -157,7 +161,8 @@ export const neededRepair = (cluster: ExistingCluster, readings: readonly NodeRe
  * or a replica is fenced, does not replicate or accepts writes. Also true if a repair would improve a serving cluster: a node is back with an old
  * allowlist, synchronous replication can resume, or retained log is filling a disk.
  */
-export const needsRepair = ({ engine, mode, nodes, unconfirmed, hasSoleCopy, withFormerRules }: ExistingCluster, readings: readonly NodeReading[], now: Date): boolean => {
+export const needsRepair = ({ engine, mode, nodes, unconfirmed, hasSoleCopy, withFormerRules }: ExistingCluster, found: readonly NodeReading[], now: Date): boolean => {
+  const readings = ignoringLag(found);
   const isFaulty = ({ condition, since }: NodeReading, lastedMs: number): boolean => condition !== 'healthy' && condition !== 'unknown' && now.getTime() - Date.parse(since) >= lastedMs;
   if (readings.some(({ nodeId, condition }) => condition === 'healthy' && withFormerRules?.includes(nodeId) === true)) return true;
   if (mode === 'sharded') return false;
@@ -194,7 +199,8 @@ export const neededReplacement = (cluster: ExistingCluster, readings: readonly N
   const { nodes, mode } = cluster;
   const afterMs = replaceAfterMsOf(cluster) ?? 0;
   if (afterMs === 0 || nodes.some(({ id }) => maintenanceOf(cluster, id, now) !== undefined)) return undefined;
-  const seenAs = (is: (reading: NodeReading) => boolean): ClusterNode[] => nodes.filter(({ id }) => readings.some((reading) => reading.nodeId === id && is(reading)));
+  const seen = ignoringLag(readings);
+  const seenAs = (is: (reading: NodeReading) => boolean): ClusterNode[] => nodes.filter(({ id }) => seen.some((reading) => reading.nodeId === id && is(reading)));
   const healthy = seenAs(({ condition, isDemoted }) => condition === 'healthy' && isDemoted !== true);
   // Somebody works on a drained node. Beside one with wrong data, the lost node may have had the right data.
   const lost = seenAs(({ condition, since }) => condition === 'unreachable' && now.getTime() - Date.parse(since) >= afterMs).filter((node) => isReplaceable(node) && node.drained !== true);
@@ -248,7 +254,8 @@ export const failoverTrigger = (cluster: ExistingCluster, readings: readonly Nod
 };
 
 /** Explains why no failover starts for an unreachable primary, and what to do. Returns undefined if the primary is reachable or nothing blocks a failover. */
-export const whyNoFailover = (cluster: ExistingCluster, readings: readonly NodeReading[], now?: Date): string | undefined => {
+export const whyNoFailover = (cluster: ExistingCluster, found: readonly NodeReading[], now?: Date): string | undefined => {
+  const readings = ignoringLag(found);
   const silent = silentPrimary(cluster, readings);
   if (silent === undefined) return undefined;
   const replicas = cluster.nodes.filter(({ role, status }) => role === 'replica' && status === 'active').map(({ id }) => readings.find(({ nodeId }) => nodeId === id));

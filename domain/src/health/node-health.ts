@@ -9,7 +9,9 @@ import type { NodeCondition, NodeFinding, NodeReading } from './node-reading.js'
 
 export type { NodeCondition, NodeFinding, NodeReading };
 
-export const NODE_CONDITIONS = ['healthy', 'closed', 'replication-broken', 'wrong-role', 'not-serving', 'unreachable', 'unknown'] as const satisfies readonly NodeCondition[];
+export const NODE_CONDITIONS = [
+  'healthy', 'closed', 'replication-broken', 'wrong-role', 'not-serving', 'unreachable', 'unknown', 'lagging',
+] as const satisfies readonly NodeCondition[];
 
 /** Changes of node health, in stream `health-{clusterId}`. In the cluster's stream, which is the lock, they would cause version conflicts for commands. */
 export type HealthEvent =

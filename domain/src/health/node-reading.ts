@@ -2,9 +2,10 @@
  * A node's condition as the watcher found it.
  * `closed`: a primary that was not stopped cleanly, and refuses clients until its data is compared with its replicas.
  * `replication-broken`: a reachable replica that receives or applies no changes. `wrong-role`: a writable replica or a read-only primary.
+ * `lagging`: a replica or member that replicates, and is further behind than the cluster allows.
  * `not-serving`: reachable, but starting, out of connections, or blocked by its group or cluster. `unknown`: the watcher cannot tell.
  */
-export type NodeCondition = 'healthy' | 'closed' | 'replication-broken' | 'wrong-role' | 'not-serving' | 'unreachable' | 'unknown';
+export type NodeCondition = 'healthy' | 'closed' | 'replication-broken' | 'wrong-role' | 'not-serving' | 'unreachable' | 'unknown' | 'lagging';
 
 export interface NodeFinding {
   readonly condition: NodeCondition;
@@ -16,7 +17,7 @@ export interface NodeFinding {
   readonly logBytes?: number;
   /** The unreachable primary has stopped renewing its lease, so the endpoint's machine has lost contact with it too. */
   readonly isQuiet?: boolean;
-  /** Healthy nodes only: the disk is nearly full. */
+  /** Healthy and lagging nodes only: the disk is nearly full. */
   readonly isDiskShort?: boolean;
   /** Of a shard's primary by the facts: the servers have made it a replica. */
   readonly isDemoted?: boolean;

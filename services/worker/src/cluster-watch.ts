@@ -4,14 +4,16 @@ import {
   allowForMigration, authorityReference, certificateWarning, healthStream, HEALTHY, identityIn, isExpected, judgeDisk, judgeMember, judgeReplicated,
   judgeShardNode, LEASE_QUIET_MS, LOGINS, MachineUnreachable, secretReference, statusWord, watchedNodes, type ClusterEvent, type ClusterNode,
   type EngineCredentials, type ExistingCluster, type HealthEvent, type NodeCondition, type NodeFinding, type NodeProbe, type RecordedFact, type RunningOperation,
-  type Secrets, type ServerAddress,
+  ignoringLag, type LagGauge, type LogPosition, type ReaderGate, type Secrets, type ServerAddress,
 } from '@holdfast/domain';
 import { presentEpoch } from '@holdfast/infra/providers';
 import { LeaseProbe } from '@holdfast/infra/providers/debian';
 import type { KeptReading, NodeReadings } from '@holdfast/infra/read-models';
 import type { Admission } from './admission.js';
+import { LagWatch, type ClusterGauge } from './lag-watch.js';
 import { Remedies, type RemedyParts } from './remedies.js';
 import { pause } from './repeat.js';
+import { Withholding } from './withholding.js';
 
 const INTERVAL_MS = 1_000;
 /** Faster checks just after a primary becomes unreachable, to shorten the outage. */
@@ -34,6 +36,8 @@ export interface WatchParts extends RemedyParts {
   readonly engines: EngineRegistry;
   readonly providers: ProviderRegistry;
   readonly admission: Admission;
+  /** `gauges` by the catalogue's id of the engine. If absent, lag is not watched. */
+  readonly lag?: { readonly gauges: Readonly<Record<string, LagGauge>>; readonly gate: ReaderGate };
   readonly onProbe?: (condition: NodeCondition, seconds: number) => void;
   /** Names this process among all workers. */
   readonly worker: string;
@@ -44,9 +48,12 @@ export interface WatchParts extends RemedyParts {
 /** Probes a server and evaluates the result against the node's expected role. */
 interface Watched {
   readonly address: string;
-  look(node: ClusterNode): Promise<NodeFinding>;
+  look(node: ClusterNode): Promise<Positioned>;
   close(): void;
 }
+
+/** A finding with what the server has applied, if it answered. */
+type Positioned = NodeFinding & { readonly position?: LogPosition };
 
 /** The first of consecutive checks that found the same condition. */
 interface FirstFinding {
@@ -75,6 +82,8 @@ export class ClusterWatch {
   private waiting = new AbortController();
   private hurriedAt = -Infinity;
   private readonly remedies: Remedies;
+  private readonly lag = new LagWatch((nodeId) => this.readings.get(nodeId));
+  private readonly withholding: Withholding | undefined;
 
   constructor(
     private readonly parts: WatchParts,
@@ -83,6 +92,7 @@ export class ClusterWatch {
     private readonly clusterNow: () => ExistingCluster | undefined,
   ) {
     this.remedies = new Remedies(parts);
+    this.withholding = parts.lag && new Withholding(parts, parts.lag.gate);
   }
 
   /** Runs until the signal is aborted. */
@@ -93,7 +103,7 @@ export class ClusterWatch {
       await this.oneRound();
       await pause(Math.max(0, this.intervalMs() - (performance.now() - begun)), AbortSignal.any([signal, this.waiting.signal]));
     }
-    await this.remedies.settled();
+    await Promise.all([this.remedies.settled(), this.withholding?.settled()]);
     await this.parts.direct.stop(this.clusterId);
     for (const server of this.servers.values()) server.close();
     this.endpoint?.probe.close();
@@ -144,7 +154,9 @@ export class ClusterWatch {
       if (isHeld) await this.save(await Promise.all(readings.map((reading) => this.announce(nodes, reading))));
     } finally {
       // A failure to store readings must not block a failover.
-      if (isHeld) await this.remedies.beginIfNeeded(this.clusterId, cluster, readings.map((reading) => ({ ...reading, ...this.logOf(reading.nodeId) })));
+      const withLogs = readings.map((reading) => ({ ...reading, ...this.logOf(reading.nodeId) }));
+      if (isHeld) this.withholding?.update(cluster, this.lag.outAmong(nodes));
+      if (isHeld) await this.remedies.beginIfNeeded(this.clusterId, cluster, ignoringLag(withLogs));
     }
   }
 
@@ -203,7 +215,8 @@ export class ClusterWatch {
     const first = known?.condition === condition ? known : { condition, at: now };
     this.firsts.set(nodeId, first);
     // A flag of a healthy node holds only as long as it is found.
-    if (before?.condition === condition) return condition === 'healthy' ? { nodeId, ...found, condition, since: before.since, announced: before.announced } : { ...before, ...found };
+    const hasFlags = condition === 'healthy' || condition === 'lagging';
+    if (before?.condition === condition) return hasFlags ? { nodeId, ...found, condition, since: before.since, announced: before.announced } : { ...before, ...found };
     // A replica connects again by itself after a moment; a server that does not answer was asked twice.
     const isCertain = first === known || condition === 'healthy' || condition === 'unreachable';
     const isFault = condition !== 'healthy' && condition !== 'unknown';
@@ -214,21 +227,37 @@ export class ClusterWatch {
   /** Like `ask`, but sanitizes the evidence: server messages are untrusted, and end up in facts, logs and terminals. */
   private async find(cluster: ExistingCluster, node: ClusterNode): Promise<NodeFinding | undefined> {
     const begun = performance.now();
-    const finding = await this.ask(cluster, node);
-    this.parts.onProbe?.(finding?.condition ?? 'unknown', (performance.now() - begun) / 1000);
+    const seen = await this.ask(cluster, node);
+    this.parts.onProbe?.(seen?.condition ?? 'unknown', (performance.now() - begun) / 1000);
+    const finding = seen && this.withWarnings(cluster, node, this.withLag(cluster, node, seen, begun));
     return finding && { ...finding, evidence: presentable(finding.evidence).slice(0, EVIDENCE_CHARACTERS_MAX).replace(/[\ud800-\udbff]$/, '') };
   }
 
+  private withLag(cluster: ExistingCluster, node: ClusterNode, { position, ...finding }: Positioned, askedAtMs: number): NodeFinding {
+    const gauge = this.parts.lag?.gauges[cluster.engine];
+    if (gauge === undefined) return finding;
+    const diagnose: ClusterGauge['diagnose'] = async (of, goals) => gauge.diagnose(...(await serverAndLogin(this.parts.secrets, cluster, of)), goals);
+    try {
+      return this.lag.review(cluster, node, { finding, position, askedAtMs }, { hasReached: gauge.hasReached, diagnose });
+    } catch (error) {
+      // One server's malformed position must not end the checks of the others.
+      return finding.condition === 'healthy' ? { ...finding, evidence: `${node.name}: its lag cannot be measured: ${String(error)}` } : finding;
+    }
+  }
+
+  private withWarnings(cluster: ExistingCluster, node: ClusterNode, finding: NodeFinding): NodeFinding {
+    if (finding.condition !== 'healthy' && finding.condition !== 'lagging') return finding;
+    const disk = this.disks.get(node.id);
+    const warnings = [this.refusals.get(node.id), finding.evidence, disk?.evidence, certificateWarning(cluster, node, this.parts.clock.now())];
+    return { ...disk, ...finding, evidence: warnings.filter(Boolean).join(' ') };
+  }
+
   /** Returns undefined if this process stalled, which makes a timeout inconclusive. */
-  private async ask(cluster: ExistingCluster, node: ClusterNode): Promise<NodeFinding | undefined> {
+  private async ask(cluster: ExistingCluster, node: ClusterNode): Promise<Positioned | undefined> {
     const begun = performance.now();
     try {
       const server = await this.serverOf(cluster, node);
       const finding = allowForMigration(cluster, node, await server.look(node));
-      if (finding.condition === 'healthy') {
-        const disk = this.disks.get(node.id);
-        return { ...finding, ...disk, evidence: [this.refusals.get(node.id), finding.evidence, disk?.evidence, certificateWarning(cluster, node, this.parts.clock.now())].filter(Boolean).join(' ') };
-      }
       if (finding.condition !== 'unreachable') return finding;
       await this.parts.admission.ask(cluster, node);
       const isQuiet = async (): Promise<boolean> => node.id === cluster.endpoint?.leasedNodeId && ((await this.endpoint?.probe.look()) ?? 0) >= LEASE_QUIET_MS;
@@ -335,10 +364,10 @@ const watched = (engines: EngineRegistry, { engine, mode }: ExistingCluster, ser
   const drivers = engines[engine];
   const by = <Health>(probe: NodeProbe<Health> | undefined, judge: (node: ClusterNode, health: Health) => NodeFinding): Omit<Watched, 'address'> => {
     if (probe === undefined) throw new Error(`this worker has no driver for ${engine} in mode ${mode}.`);
-    const look = async (node: ClusterNode): Promise<NodeFinding> => {
+    const look = async (node: ClusterNode): Promise<Positioned> => {
       const seen = await probe.look();
-      const { logBytes } = seen as { readonly logBytes?: number };
-      return { ...judge(node, seen), ...(logBytes === undefined ? {} : { logBytes }) };
+      const { logBytes, position } = seen as Pick<Positioned, 'logBytes' | 'position'>;
+      return { ...judge(node, seen), ...(logBytes === undefined ? {} : { logBytes }), ...(position === undefined ? {} : { position }) };
     };
     return { look, close: () => probe.close() };
   };

@@ -6,9 +6,9 @@ import { X509Issuer } from '@holdfast/infra/certificates';
 import type { Configuration } from '@holdfast/infra/configuration';
 import { HaproxyEndpoint } from '@holdfast/infra/endpoints/haproxy';
 import { PgbouncerPool } from '@holdfast/infra/endpoints/pgbouncer';
-import { GaleraEngine, GroupReplicationEngine, MARIADB, MYSQL, MysqlEngine, mysqlMonitor } from '@holdfast/infra/engines/mysql';
-import { POSTGRESQL_MONITOR, PostgresqlEngine } from '@holdfast/infra/engines/postgresql';
-import { REDIS_MONITOR, RedisEngine, RedisShardedEngine } from '@holdfast/infra/engines/redis';
+import { GaleraEngine, GroupReplicationEngine, MARIADB, MYSQL, MysqlEngine, mysqlLag, mysqlMonitor } from '@holdfast/infra/engines/mysql';
+import { POSTGRESQL_LAG, POSTGRESQL_MONITOR, PostgresqlEngine } from '@holdfast/infra/engines/postgresql';
+import { REDIS_LAG, REDIS_MONITOR, RedisEngine, RedisShardedEngine } from '@holdfast/infra/engines/redis';
 import { EventStoreHostRegistry } from '@holdfast/infra/hosts';
 import { sourceRule } from '@holdfast/infra/networks';
 import { inEpoch } from '@holdfast/infra/providers';
@@ -39,6 +39,12 @@ export const MONITORS: Readonly<Record<string, EngineMonitor>> = {
   timescaledb: POSTGRESQL_MONITOR,
   redis: REDIS_MONITOR,
   valkey: REDIS_MONITOR,
+};
+
+/** How the lag of each engine's replicas is measured, and what keeps readers from those that lag. */
+export const LAG = {
+  gauges: { mariadb: mysqlLag(MARIADB), mysql: mysqlLag(MYSQL), postgresql: POSTGRESQL_LAG, timescaledb: POSTGRESQL_LAG, redis: REDIS_LAG, valkey: REDIS_LAG },
+  gate: new HaproxyEndpoint(),
 };
 
 /** What a worker process is made of. */

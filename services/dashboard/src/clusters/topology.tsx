@@ -46,6 +46,7 @@ const placeNodes = ({ nodes, endpoint }: Cluster): { places: Map<string, Point>;
 
 const replicationOf = (cluster: Cluster, replica: ClusterNode, lag: string | undefined): Pick<Edge, 'kind' | 'label'> => {
   const { condition = 'healthy' } = replica.health ?? {};
+  if (condition === 'lagging') return { kind: 'broken', label: lag === undefined ? 'lagging' : `lagging: ${lag}` };
   if (condition !== 'healthy' && condition !== 'unknown') return { kind: 'broken', label: '✕ not streaming' };
   if (replica.status !== 'active') return { kind: 'clients', label: replica.status === 'stopped' ? undefined : 'not following yet' };
   return { kind: cluster.replication, label: replica.health === undefined ? undefined : condition === 'unknown' || lag === undefined ? 'lag unknown' : lag };
@@ -60,9 +61,10 @@ export const Topology = ({ cluster, lagOf }: { cluster: Cluster; lagOf: (node: C
   const [readWrite, readOnly] = [{ x: 0, y: middle }, { x: right + WIDTH + NEAR, y: middle }];
   const edge = (from: Point | undefined, to: Point | undefined, look: Pick<Edge, 'kind' | 'label'>): Edge[] => (from && to ? [{ from, to, ...look }] : []);
   const primaryOf = ({ shard }: ClusterNode): string => nodes.find((node) => isPrimary(node) && node.shard === shard)?.name ?? '';
+  const readers = (endpoint?.readOnlyNodes ?? []).filter((name) => endpoint?.withheldNodes?.includes(name) !== true);
   const edges = [
     ...edge(readWrite, places.get(endpoint?.readWriteNode ?? ''), { kind: 'clients' }),
-    ...(endpoint?.readOnlyNodes ?? []).flatMap((name) => edge(places.get(name), readOnly, { kind: 'clients' })),
+    ...readers.flatMap((name) => edge(places.get(name), readOnly, { kind: 'clients' })),
     ...nodes.filter(isReplica).flatMap((node) => edge(places.get(primaryOf(node)), places.get(node.name), replicationOf(cluster, node, lagOf(node)))),
   ];
   const size = { width: (endpoint === undefined ? right : readOnly.x) + WIDTH, height: Math.max(0, (rows - 1) * ROW + HEIGHT) };
