@@ -2569,6 +2569,8 @@ export interface components {
                 /** Format: date-time */
                 until: string;
             };
+            /** @description How far a replica or member may be behind before it is `lagging`. Absent for a single node. */
+            maxLagMs?: number;
             maxLossBytes?: number;
             /** @description From its start until it is finished or cancelled. */
             migration?: {
@@ -3171,7 +3173,7 @@ export interface components {
             nodes: {
                 address?: string;
                 /** @enum {string} */
-                condition?: "healthy" | "closed" | "replication-broken" | "wrong-role" | "not-serving" | "unreachable" | "unknown";
+                condition?: "healthy" | "closed" | "replication-broken" | "wrong-role" | "not-serving" | "unreachable" | "unknown" | "lagging";
                 name: string;
                 /** @enum {string} */
                 role: "primary" | "replica" | "member" | "shard-primary" | "shard-replica";
@@ -3297,11 +3299,6 @@ export interface components {
             /** @description Only of a sharded cluster: `host:port` of each node that serves. Both addresses are then the first of them, since each node leads to all. */
             seeds?: string[];
             user: string;
-            /**
-             * @description Valkey and Redis with `default-user=yes`: clients may send the password alone.
-             * @enum {boolean}
-             */
-            userOptional?: true;
             version: string;
         };
         CutOverMigrationBody: {
@@ -3535,6 +3532,8 @@ export interface components {
             /** @description Name of the node. */
             readWriteNode?: string;
             readWritePort: number;
+            /** @description Those of `readOnlyNodes` that get no readers, since their data is old. */
+            withheldNodes?: string[];
         };
         EngineCapabilities: {
             allowlist: components["schemas"]["Standing"];
@@ -3682,7 +3681,7 @@ export interface components {
             problem?: components["schemas"]["StepProblem"];
             readings: {
                 /** @enum {string} */
-                condition: "healthy" | "closed" | "replication-broken" | "wrong-role" | "not-serving" | "unreachable" | "unknown";
+                condition: "healthy" | "closed" | "replication-broken" | "wrong-role" | "not-serving" | "unreachable" | "unknown" | "lagging";
                 evidence: string;
                 /** @description How much log the node had. Absent where the engine does not count bytes. */
                 logBytes?: number;
@@ -3744,7 +3743,7 @@ export interface components {
             /** @description What its server was found to do a second ago. `unknown`: nobody can tell. Absent for a node that need not serve yet, and with `at`. */
             health?: {
                 /** @enum {string} */
-                condition: "healthy" | "closed" | "replication-broken" | "wrong-role" | "not-serving" | "unreachable" | "unknown";
+                condition: "healthy" | "closed" | "replication-broken" | "wrong-role" | "not-serving" | "unreachable" | "unknown" | "lagging";
                 /** @description What was seen; absent where all is well. */
                 evidence?: string;
                 /** Format: date-time */
@@ -4085,7 +4084,7 @@ export interface components {
             /** @description What its server was found to do a second ago. `unknown`: nobody can tell. Absent for a node that need not serve yet, and with `at`. */
             health?: {
                 /** @enum {string} */
-                condition: "healthy" | "closed" | "replication-broken" | "wrong-role" | "not-serving" | "unreachable" | "unknown";
+                condition: "healthy" | "closed" | "replication-broken" | "wrong-role" | "not-serving" | "unreachable" | "unknown" | "lagging";
                 /** @description What was seen; absent where all is well. */
                 evidence?: string;
                 /** Format: date-time */
@@ -5635,6 +5634,8 @@ export interface components {
             autoFailover?: boolean;
             /** @description After so many within an hour automatic failover is switched off, and a person is asked. */
             failoversPerHour?: number;
+            /** @description A replica or member that is further behind is `lagging`, and leaves the read-only address. Needs the permission `cluster.configure`. */
+            maxLagMs?: number;
             /** @description Asynchronous clusters: no replica takes over by itself that lacks more than this of the log that the primary had a second before. Without effect in MySQL and MariaDB, which do not count bytes. */
             maxLossBytes?: number;
             /** @description Why; goes into the facts. */
