@@ -7,6 +7,8 @@ export * from './alert/alerts.state.js';
 export * from './approval/proposals.js';
 export * from './backup/backups.rules.js';
 export * from './backup/backups.state.js';
+export * from './backup/default-repository.js';
+export * from './backup/scheduled-work.js';
 export * from './catalogue/engine-traits.js';
 export * from './catalogue/engines.js';
 export * from './catalogue/providers.js';

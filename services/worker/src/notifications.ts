@@ -1,6 +1,6 @@
 import { factId } from '@holdfast/activities';
 import {
-  ALERT_RULES, ALERT_SETTINGS_STREAM_PREFIX, ALERT_TYPES, alertSettingsStream, clusterStream, DEFAULT_PROJECT, messageOf, NotificationRefused, operationStream, PositionLost,
+  ALERT_RULES, ALERT_SETTINGS_STREAM_PREFIX, ALERT_TYPES, alertSettingsStream, clusterStream, DEFAULT_PROJECT, KEEPER, messageOf, NotificationRefused, operationStream, PositionLost,
   projectOfCluster, type AlertChannel, type AlertEvent, type AlertSettingsEvent, type AuditEvent, type Clock, type ClusterEvent, type EventStore, type Notification, type Notifier,
   type Position, type RecordedFact,
 } from '@holdfast/domain';
@@ -8,7 +8,6 @@ import { withCommandsIn } from '@holdfast/infra/configuration';
 import type { ProjectChannels } from '@holdfast/infra/notifiers';
 import { whileLocked, type Storage } from '@holdfast/infra/storage';
 import type { Logger } from 'pino';
-import { KEEPER } from './backup-keeper.js';
 import { END_TYPES, isEnd } from './dispatch-table.js';
 import { pause, repeat } from './repeat.js';
 
@@ -228,7 +227,7 @@ const typesFor = ({ reports }: Notifier): string[] => TYPES.filter((type) => typ
 const isFor = ({ notifier, added }: Channel, { type, data, meta }: RecordedFact): boolean => {
   if (!typesFor(notifier).includes(type)) return false;
   if (type === AUDIT_FAILED) return added === undefined || added.project === DEFAULT_PROJECT;
-  if (!ALERT_TYPES.includes(type)) return !(type === 'OperationSucceeded' && meta.actor === KEEPER);
+  if (!ALERT_TYPES.includes(type)) return !(['OperationSucceeded', 'OperationCancelled'].includes(type) && meta.actor === KEEPER);
   const { isNews, alert } = data as AlertEvent['data'];
   return isNews === true && (added === undefined || added.project === alert.project);
 };

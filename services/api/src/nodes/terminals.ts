@@ -9,6 +9,7 @@ import type { FastifyInstance, FastifyRequest } from 'fastify';
 import { z } from 'zod';
 import { allows, SEE_ADMINISTRATOR } from '../access/permissions.js';
 import { API_DEPENDENCIES, type ApiDependencies } from '../api-dependencies.js';
+import { refuseShellWithSharedLogin } from '../backups/shared-login.js';
 import { contextOf, factOf, validated, wholeNumber, type RequestContext } from '../http/requests.js';
 import { malformed, Problem, toProblem } from '../problems/problem.js';
 import { NodeGateway, type FoundNode } from './node-gateway.js';
@@ -79,6 +80,7 @@ export class Terminals {
     if (lacking.length > 0) {
       throw new Problem(403, 'forbidden', `A shell can read the superuser’s password and the backups, so it also needs ${lacking.join(' and ')}. An installation can waive that with HOLDFAST_TERMINALS_FOR_OPERATORS=yes.`);
     }
+    await refuseShellWithSharedLogin(this.dependencies.store, context, found.cluster);
     if (await this.hasFourEyes(context)) {
       throw new Problem(403, 'terminals-disabled', `Project ${context.project} requires four eyes, and a shell could do alone what needs a second person. For a terminal, two owners must run ./holdfast proposals four-eyes off.`);
     }

@@ -11,6 +11,7 @@ import { v4, v5 } from 'uuid';
 import { z } from 'zod';
 import { allows } from '../access/permissions.js';
 import { READ_MODELS, TEMPORAL_GATEWAY, type ReadModels } from '../api-dependencies.js';
+import type { ScheduledWork } from '../backups/give-way.js';
 import type { Offers } from '../catalogue/offers.js';
 import { addressToReach, callerAt, clusterIdFor, type ClusterLocator, type ExistingHistory } from '../clusters/cluster-locator.js';
 import type { InProject, RequestContext } from '../http/requests.js';
@@ -69,11 +70,13 @@ export class OperationPlanner {
   constructor(
     private readonly offers: Offers,
     private readonly locator: ClusterLocator,
+    private readonly withDefaultBackups: (project: string, request: OperationRequest) => Promise<OperationRequest>,
   ) {}
 
   /** Throws the refusal as a problem. @param named the cluster that `target` names, if any */
   async plan(makeRequest: (cluster: Cluster) => OperationRequest, named: ExistingHistory | undefined, { address, project }: Pick<RequestContext, 'address' | 'project'>, target: string): Promise<PlannedOperation> {
-    const { request, history, needs } = await this.resolve({ project }, makeRequest(named?.cluster ?? { status: 'absent' }), named, target);
+    const { request: resolved, history, needs } = await this.resolve({ project }, makeRequest(named?.cluster ?? { status: 'absent' }), named, target);
+    const request = await this.withDefaultBackups(project, resolved);
     const cluster = history?.cluster ?? { status: 'absent' };
     const place = makesCluster(request.kind) ? await this.newPlace(project, request.input as DeployClusterInput, history) : await this.placeOf(request, history);
     const aboutAddresses = Object.values(operationNamed(request.kind).input).some(({ type }) => type === 'networks');
@@ -130,6 +133,7 @@ export class OperationAcceptance {
     private readonly starter: OperationStarter,
     private readonly answers: Pick<OperationAnswers, 'makeWay'>,
     private readonly secrets: Pick<Secrets, 'put'>,
+    private readonly scheduledWork: ScheduledWork,
   ) {}
 
   /** Throws a Problem when it is refused, VersionConflict when the cluster keeps changing. */
@@ -166,6 +170,7 @@ export class OperationAcceptance {
   private async append(order: OperationOrder, identity: OperationIdentity, unique: string, planned: PlannedOperation): Promise<AcceptedOperation> {
     const { cluster, clusterName, expected, request, context, plan, planHash, needs } = planned;
     if (needs !== undefined && !allows(order.context.token, needs.permission)) throw new Problem(403, 'forbidden', `The token does not have the permission ${needs.permission}. ${needs.why}`);
+    if ((order.planHash ?? planHash) === planHash && (await this.scheduledWork.giveWay(order.context, planned))) return this.attempt(order, unique);
     const decision = decideOperation(cluster, request, context, plan, { ...identity, planHash });
     const mayTakeOver = !decision.accepted && decision.refusal.code === 'cluster-busy' && operationNamed(request.kind).takesOver === true;
     if (!decision.accepted && !mayTakeOver) throw refused(decision.refusal);

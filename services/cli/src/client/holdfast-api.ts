@@ -82,7 +82,8 @@ export class HoldfastApi {
       // A change that is sent again because its response was lost must not happen twice.
       ...(method === 'GET' ? {} : { 'idempotency-key': randomUUID() }),
     };
-    const answer = await exchange(this.url, { method, path: addressOf(path, params), headers, ...(body === undefined ? {} : { body: JSON.stringify(body) }) }, this.timeoutMs);
+    const timeoutMs = method === 'GET' || this.timeoutMs !== READ_MS ? this.timeoutMs : CHANGE_MS;
+    const answer = await exchange(this.url, { method, path: addressOf(path, params), headers, ...(body === undefined ? {} : { body: JSON.stringify(body) }) }, timeoutMs);
     const response = { ok: answer.status >= 200 && answer.status < 300, status: answer.status };
     const content = parse(answer.body);
     return response.ok ? { data: content, response } : { error: content, response };
@@ -159,6 +160,8 @@ export const pageQuery = ({ limit, cursor }: ListOptions): { limit?: string; cur
 
 const CONNECT_MS = 3_000;
 const READ_MS = 10_000;
+/** Before it accepts an operation, the API may wait for a scheduled backup to be cancelled. */
+const CHANGE_MS = 60_000;
 const ATTEMPTS = 3;
 const RETRY_MS = 300;
 

@@ -2,6 +2,7 @@ import { Button, Checkbox, Group, NativeSelect, NumberInput, Radio, SimpleGrid, 
 import { useState, type ReactNode } from 'react';
 import { answer, api, faultOf, type Cluster, type Schemas } from '../api/client.js';
 import { useLive } from '../api/live.js';
+import { BackupChoice } from '../backups/defaults.js';
 import { canWaitForReplica, MODE_TITLES } from '../clusters/cluster.js';
 import { SUPPORT_LEVELS } from '../clusters/settings-rows.js';
 import { showBytes, showUsd } from '../parts/format.js';
@@ -38,6 +39,7 @@ export const deploymentOf = (choices: UrlState, { engine, providers, plans }: Ca
     plan: choices['plan'] ?? plans.find((plan) => plan.default)?.id ?? '',
     ...(choices['supportLevel'] !== undefined && { supportLevel: count('supportLevel', 1) as 1 | 2 | 3 }),
     ...(hasLocale(engine) && { locale: choices['locale']?.trim() || undefined, encoding: choices['encoding']?.trim() || undefined }),
+    ...(choices['noBackups'] !== undefined && { noBackups: true }),
     ...(allow.length > 0 && { allow, ...(choices['allowLockout'] !== undefined && { allowLockout: true }) }),
   };
 };
@@ -84,6 +86,7 @@ export const DeployForm = ({ isTaken, ...props }: FormProps & { isTaken: boolean
       </Section>
       <Machines {...props} />
       <Section title="Backups and access">
+        <BackupChoice input={input} />
         <Cards name="supportLevel" label="Support level" value={String(input.supportLevel ?? 1)} error={error} options={Object.entries(SUPPORT_LEVELS).map(([value, text]) => ({ value, title: `Level ${value}`, text }))} />
         <Allowed {...props} />
       </Section>
