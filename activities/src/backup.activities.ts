@@ -19,6 +19,7 @@ import {
   repositoryRefusal,
   SecretNotFound,
   servingPrimaryOf,
+  setUpPendingDefault,
   shardPrimariesOf,
   successorOf,
   timeOf,
@@ -209,8 +210,11 @@ export class BackupActivitiesOnRepositories implements Omit<BackupActivities, ke
     const cluster = await this.clusters.ledger.held(context);
     const access = accessFor(this.ports, context);
     const notices: string[] = [];
-    for (const { id, isRetired, ...settings } of (await accessFor(this.ports, context, clusterId).read()).repositories) {
+    const { repositories } = await accessFor(this.ports, context, clusterId).read();
+    // A default comes last, since configuring another repository would retire it.
+    for (const { id, isRetired, schedule, ...place } of repositories.toSorted((one, other) => Number('defaultOf' in one) - Number('defaultOf' in other))) {
       if (isRetired === true) continue;
+      const settings = { ...place, ...(schedule && cluster.defaultBackups?.outcome !== 'declined' && { schedule }) };
       const add = async (): Promise<void> => addRepository(access, cluster, settings, await this.ports.secrets.get(repositoryLoginReference(clusterId, id)));
       notices.push(...Object.values(await tolerating(add, `No backups go there until you run ./holdfast backups configure ${cluster.name} ${settings.location.kind} ${settings.location.url} again.`)));
     }
@@ -292,20 +296,21 @@ const proveLast = async ({ clock }: Ports, driver: EngineBackups, jobs: readonly
 };
 
 /** Records where the objects go before any is stored, so that they can always be found and removed. */
-const begin = async (access: BackupAccess, cluster: ExistingCluster, backupId: string, { to }: BackupOrder): Promise<{ state: ClusterBackups; target: Repository }> => {
-  await ensureRepository(access, cluster, to);
+const begin = async (access: BackupAccess, cluster: ExistingCluster, backupId: string, { to, origin }: BackupOrder): Promise<{ state: ClusterBackups; target: Repository }> => {
+  // A default repository may have been replaced by one of another kind since its backup was accepted.
+  await ensureRepository(access, cluster, origin === 'scheduled' ? undefined : to);
   // Before the fact, so that every copy of the event store that has the fact has the key.
   await ensureManifestKey(access);
   const state = await access.record(async (now) => {
     if (now.started?.backupId === backupId || findBackup(now, backupId) !== undefined) return [];
-    const repositoryId = (currentRepository(now, to) as Repository).id;
+    const repositoryId = ((currentRepository(now, to) ?? currentRepository(now)) as Repository).id;
     return [...(await settleAbandoned(access, now, repositoryId)), { type: 'BackupStarted', data: { backupId, repositoryId } }];
   });
   return { state, target: repositoryOf(state, state.started ?? backupOf(state, backupId)) };
 };
 
 const ensureRepository = async (access: BackupAccess, cluster: ExistingCluster, to?: RepositoryKind): Promise<Repository> => {
-  const before = await access.read();
+  const before = await setUpPendingDefault(access.ports, cluster, { meta: access.meta, newId: randomUUID });
   const refusal = repositoryRefusal({ cluster, backups: before }, to);
   if (refusal !== undefined) throw new Refused(refusal);
   if (currentRepository(before, to) === undefined) await addRepository(access, cluster, { location: { kind: 'local', url: access.ports.backups.defaultFolder } }, '{}');

@@ -2,6 +2,7 @@ import type { AlertSettingsEvent } from './alert/alert-settings.js';
 import type { AlertEvent } from './alert/alerts.state.js';
 import type { ProposalEvent } from './approval/proposals.js';
 import type { BackupEvent } from './backup/backups.state.js';
+import type { DefaultRepositoryEvent } from './backup/default-repository.js';
 import type { ClusterEvent, CredentialsRevealed } from './cluster/cluster.events.js';
 import type { HealthEvent } from './health/node-health.js';
 import type { HostEvent } from './host/host.state.js';
@@ -14,7 +15,7 @@ import type { ControlPlaneRecovered } from './ports/provider.js';
 type FactType = TerminalEvent['type'] | AlertEvent['type'] | AlertSettingsEvent['type'] | AuditEvent['type'] | ProposalEvent['type'] | BackupEvent['type'] | ClusterEvent['type'] | CredentialsRevealed['type'] | OperationEvent['type'] | HostEvent['type'] | HealthEvent['type'] | MachineEvent['type'] | TokenEvent['type'] | ControlPlaneRecovered['type'];
 
 /** The compiler finds a type that is missing here. */
-const TYPES: Readonly<Record<FactType | ProjectEvent['type'] | SessionEvent['type'], true>> = {
+const TYPES: Readonly<Record<FactType | DefaultRepositoryEvent['type'] | ProjectEvent['type'] | SessionEvent['type'], true>> = {
   ...{ AuditExported: true, AuditVerificationFailed: true, ProposalMade: true, ProposalApproved: true, ApprovalVoided: true, ProposalRejected: true, ProposalWithdrawn: true, FourEyesTurnedOn: true, FourEyesTurnedOff: true },
   ...{ CredentialsRotated: true, CredentialsRetired: true },
   ...{ ClusterRequested: true, ClusterDeployed: true, SettingsChanged: true, ParametersChanged: true, SyncPolicyChanged: true, AllowlistChanged: true, AllowlistEnforced: true, CredentialsRevealed: true, ClusterDiscarded: true, ClusterDeleted: true },
@@ -38,7 +39,7 @@ const TYPES: Readonly<Record<FactType | ProjectEvent['type'] | SessionEvent['typ
   ...{ RepositoryConfigured: true, RepositoryPurged: true, LogArchiveChosen: true, RecoveryFileRevealed: true, BackupsImported: true, BackupObjectsRecovered: true, BackupProblemFound: true, BackupProblemSolved: true },
   ...{ BackupStarted: true, BackupTaken: true, BackupVerified: true, BackupDeleted: true, BackupPurged: true, BackupDownloaded: true, RestoreStarted: true },
   ...{ BackupScheduleChanged: true, RepositoryLoginChanged: true, RepositoryForgotten: true, BackupsRetained: true, RetentionDayCounted: true, BackupKeysDestroyed: true },
-  ...{ BackupInspected: true, BackupInspectionEnded: true },
+  ...{ BackupInspected: true, BackupInspectionEnded: true, DefaultRepositorySet: true, DefaultRepositoryRemoved: true },
   ...{ TokenCreated: true, TokenRevoked: true },
   ...{ ProjectCreated: true, MemberInvited: true, InvitationAccepted: true, ServiceAccountCreated: true, MemberRoleChanged: true, MemberRemoved: true },
   ...{ SignInLinkCreated: true, SessionStarted: true, SessionSwitched: true, SessionEnded: true },

@@ -54,6 +54,7 @@ beforeAll(async () => {
   former = await TestStack.start();
   const [api = 0, temporal = 0, temporalUi = 0, eventStore = 0] = await freePorts(4);
   env = stackPlaces({ ...isolatedEnvironment(join(folder, 'home'), { api, temporal, temporalUi, eventStore }), HOLDFAST_MACHINES: former.configuration.machinesDirectory }, REPOSITORY).env;
+  env['HOLDFAST_DEFAULT_BACKUPS'] = 'no';
   const keygen = join((await findSoftware('age', 'any', former.configuration.tools)).binDirectory, 'age-keygen');
   for (const file of [identity, `${identity}.other`]) execFileSync(keygen, ['-o', file], { stdio: 'pipe' });
   target = ['--to', backups, '--recipient', execFileSync(keygen, ['-y', identity], { encoding: 'utf8' }).trim()];

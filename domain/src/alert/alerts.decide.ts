@@ -7,10 +7,13 @@ import { isReplicating, writerOf } from '../migration/migration.state.js';
 import type { MetricValues, NodeSample } from '../node/samples.js';
 import { ALERT_RULE_NAMES, ruleIn, type AlertRuleName, type AlertSettings } from './alert-settings.js';
 import { alertEvent, FAILURE, unmuted, type Alert, type AlertDescription, type AlertEvent, type ClusterAlerts } from './alerts.state.js';
+import { missingBackupsOf } from './no-backups.js';
 
 /** The latest fact of its sort that may deserve an alert. `text` is one line. */
 export type AlertSignal = { readonly at: string; readonly text: string } & (
   | { readonly type: 'backups' }
+  /** A repository has a backup schedule, or a user has ended it. */
+  | { readonly type: 'schedule' }
   | { readonly type: 'stuck'; readonly operationId: string }
   | { readonly type: 'failed' | 'failover'; readonly operationId: string; readonly kind: string; readonly actor: string }
 );
@@ -26,6 +29,8 @@ export interface AlertSubject {
   readonly signals: readonly AlertSignal[];
   /** Whether the replication of the cluster's migration was last seen to be broken. */
   readonly isMigrationBroken: boolean;
+  /** Whether the lack of a backup schedule is a finding. */
+  readonly expectsBackups?: boolean;
   readonly now: Date;
 }
 
@@ -159,6 +164,7 @@ const findAlerts = (subject: AlertSubject, alerts: ClusterAlerts): AlertFinding[
   const failed = failures.flatMap(({ nodeId }) => nodeId ?? []);
   const lagging = isServing ? laggingOf(subject) : [];
   const all = [...failures, ...lagging, ...operationsOf(subject, alerts, failed.length > 0), ...(isServing ? [...backupsOf(subject, failed), ...migrationOf(subject, failed.length > 0), ...valuesOf(subject, failed), ...certificatesOf(subject)] : [])];
+  if (isServing) all.push(...missingBackupsOf(subject));
   const rests = (id = cluster.id): boolean => maintenanceOf(cluster, id, now) !== undefined;
   // An operation that fails beside a node in maintenance may have failed because of it.
   const isQuiet = ({ nodeId, cause }: AlertFinding): boolean => rests() || rests(nodeId) || (cause === FAILURE && nodeId === undefined && failed.length > 0 && failed.every((id) => rests(id)));
@@ -194,7 +200,7 @@ const laggingOf = ({ cluster, readings }: AlertSubject): AlertFinding[] =>
 
 const operationsOf = ({ cluster, signals, now }: AlertSubject, { open, settled }: ClusterAlerts, hasFailedNode: boolean): AlertFinding[] =>
   signals.flatMap((signal): AlertFinding[] => {
-    if (signal.type === 'backups') return [];
+    if (signal.type === 'backups' || signal.type === 'schedule') return [];
     const { operationId, at: since, text } = signal;
     const about = { since, command: `./holdfast operations show ${operationId}` };
     const isOpen = (cause: string): boolean => open.some((alert) => alert.cause === cause);

@@ -5,7 +5,7 @@ import type { DeployClusterInput } from '../cluster/deployment.rules.js';
 import { localeChoiceOf } from '../cluster/locale.js';
 import { accept, refuse, type Decision, type Refusal } from '../kernel/decision.js';
 import type { Moment, ObjectLock, RepositoryKind, RepositoryLocation } from '../ports/backups.js';
-import { chainOf, currentRepository, findBackup, isStale, MANIFEST, repositoryOf, timeOf, type Backup, type BackupEvent, type BackupInspection, type BackupReading, type BackupSchedule, type ClusterBackups, type Proof, type Repository } from './backups.state.js';
+import { chainOf, currentRepository, findBackup, isStale, MANIFEST, repositoryOf, retires, timeOf, type Backup, type BackupEvent, type BackupInspection, type BackupReading, type BackupSchedule, type ClusterBackups, type Proof, type Repository } from './backups.state.js';
 
 const HOUR_MS = 3_600_000;
 const DAY_MS = 24 * HOUR_MS;
@@ -31,14 +31,32 @@ export const hasPointInTime = ({ engine, version, mode }: ClusterShape): boolean
   return known !== undefined && mode !== 'multi-primary' && capabilitiesOf(known, version).pointInTimeRecovery === 'works';
 };
 
+/** Whether the cluster is still to get the default repository that its deployment has asked for. */
+export const isDefaultPending = (cluster: ClusterShape, state: ClusterBackups): boolean =>
+  cluster.defaultBackups?.outcome === 'scheduled' && state.wasScheduled !== true && !areBackupsClosed(cluster, state);
+
+/** Whether its scheduled backups are snapshots, which are kept by count and not by days. */
+export const keepsSnapshots = ({ location, keepsDays }: Repository): boolean => location.kind === 'local' && keepsDays !== true;
+
+const willHaveDefault = (cluster: ClusterShape, state: ClusterBackups, kind: RepositoryKind | undefined): boolean =>
+  isDefaultPending(cluster, state) && (kind === undefined || kind === (cluster.defaultBackups as { kind: RepositoryKind }).kind);
+
 /** Machines of provider `local` share a folder with Holdfast, which is their repository until another is configured. */
 export const repositoryRefusal = ({ cluster, backups }: Pick<BackupSubject, 'cluster' | 'backups'>, kind?: RepositoryKind): Refusal | undefined =>
-  currentRepository(backups, kind) !== undefined || (cluster.provider === 'local' && (kind ?? 'local') === 'local')
+  currentRepository(backups, kind) !== undefined || (cluster.provider === 'local' && (kind ?? 'local') === 'local') || willHaveDefault(cluster, backups, kind)
     ? undefined
     : refuse('conflict', 'no-repository', `Cluster ${cluster.name} has no ${kind ?? 'backup'} repository. To add one, see ./holdfast backups configure --help.`).refusal;
 
 /** A path from the first part on that is shaped like the id of a repository. */
 const WITHIN_REPOSITORY = /\/cl-[0-9a-f]{16}-[0-9a-f]{8}(?:\/.*)?$/i;
+
+/** Refuses an address within a cluster's repository, whose purge could remove what is stored there. */
+export const nestingRefusal = ({ url, endpoint }: RepositoryLocation): Refusal | undefined => {
+  const nested = [url, endpoint].find((address) => WITHIN_REPOSITORY.test(address ?? ''));
+  if (nested === undefined) return undefined;
+  const advice = `Holdfast adds that folder's name by itself: use ${nested.replace(WITHIN_REPOSITORY, '')} instead.`;
+  return refuse('invalid', 'nested-repository', `${nested} is the folder of a repository, or lies in one. ${advice}`).refusal;
+};
 
 /** Whether its repositories only keep what they have. */
 export const areBackupsClosed = (cluster: ClusterShape, state: ClusterBackups): boolean => cluster.status === 'deleted' || state.retention !== undefined;
@@ -49,19 +67,32 @@ export const areBackupsClosed = (cluster: ClusterShape, state: ClusterBackups): 
  */
 export const decideRepository = (cluster: ClusterShape, state: ClusterBackups, repository: Repository, type: 'RepositoryConfigured' | 'BackupScheduleChanged' = 'RepositoryConfigured'): Decision<BackupEvent> => {
   if (areBackupsClosed(cluster, state)) return refuse('conflict', 'cluster-deleted', `Cluster ${cluster.name} is deleted.`);
-  const { schedule, location } = repository;
-  const nested = [location.url, location.endpoint].find((address) => WITHIN_REPOSITORY.test(address ?? ''));
-  if (nested !== undefined && !state.repositories.some(({ id }) => id === repository.id)) {
-    return refuse('invalid', 'nested-repository', `${nested} is the folder of a repository, or lies in one. Holdfast adds that folder's name by itself: use ${nested.replace(WITHIN_REPOSITORY, '')} instead.`);
-  }
-  if (schedule !== undefined && location.kind === 'local' && RETENTION[cluster.supportLevel].snapshots === 0) {
+  const nested = nestingRefusal(repository.location);
+  if (nested !== undefined && !state.repositories.some(({ id }) => id === repository.id)) return { accepted: false, refusal: nested };
+  if (repository.schedule !== undefined && keepsSnapshots(repository) && RETENTION[cluster.supportLevel].snapshots === 0) {
     return refuse('invalid', 'no-snapshots', `Support level 1 keeps no scheduled local backups. Configure a borg or s3 repository, or run ./holdfast clusters support ${cluster.name} 2.`);
   }
-  const scheduled = [repository, ...state.repositories.filter((other) => other.location.kind !== location.kind)].filter((other) => other.schedule !== undefined);
+  return accept(...repositoryEvents(cluster, state, repository, type));
+};
+
+/** The events of `decideRepository`, without its refusals. */
+export const repositoryEvents = (
+  cluster: ClusterShape,
+  state: ClusterBackups,
+  repository: Repository,
+  type: 'RepositoryConfigured' | 'BackupScheduleChanged' = 'RepositoryConfigured',
+): BackupEvent[] => {
+  const scheduled = [repository, ...state.repositories.filter((other) => !retires(type, repository, other))].filter((other) => other.schedule !== undefined);
   const archive = hasPointInTime(cluster) ? currentRepository({ ...state, repositories: scheduled }) : undefined;
   const configured: BackupEvent = { type, data: { repository } };
-  return archive?.id === state.archiveId ? accept(configured) : accept<BackupEvent>(configured, { type: 'LogArchiveChosen', data: { ...(archive && { repositoryId: archive.id }) } });
+  return archive?.id === state.archiveId ? [configured] : [configured, { type: 'LogArchiveChosen', data: { ...(archive && { repositoryId: archive.id }) } }];
 };
+
+/** The repositories that a recovery file names. A default that was replaced is left out unless it holds a manual backup: an import needs all of them. */
+export const repositoriesToRecover = ({ repositories, backups }: ClusterBackups): Repository[] =>
+  repositories.filter((each) => !isReplacedDefault(each) || backups.some(({ repositoryId, origin }) => repositoryId === each.id && origin !== 'scheduled'));
+
+export const isReplacedDefault = ({ defaultOf, isRetired }: Repository): boolean => defaultOf !== undefined && isRetired === true;
 
 /** The repository of a deleted cluster that gets a new login. What is given of its location must be as it was. */
 export const chooseForNewLogin = ({ name }: ClusterShape, state: ClusterBackups, given: Partial<RepositoryLocation>): { readonly repository: Repository } | { readonly refusal: Refusal } => {
@@ -146,13 +177,16 @@ export const expiredBackups = (state: ClusterBackups): readonly Backup[] => {
   // The backup after a restore in place comes out of turn, and must not push out the one that was restored.
   const outOfTurn = new Set(state.backups.filter((backup) => backup.era && state.backups.find(({ era, repositoryId }) => era === backup.era && repositoryId === backup.repositoryId) === backup));
   const kept = state.backups.filter((backup, index) => {
-    const { location, isRetired, schedule = DEFAULT_SCHEDULE } = repositoryOf(state, backup);
-    const later = state.backups.slice(index + 1).filter((other) => other.origin === 'scheduled' && !outOfTurn.has(other) && repositoryOf(state, other).location.kind === location.kind && other.proof?.outcome !== 'damaged');
+    const repository = repositoryOf(state, backup);
+    const { location, isRetired, schedule = DEFAULT_SCHEDULE } = repository;
+    // No more backups of its kind may come after a default that was replaced.
+    const succeeds = (other: Backup): boolean => isReplacedDefault(repository) || repositoryOf(state, other).location.kind === location.kind;
+    const later = state.backups.slice(index + 1).filter((other) => other.origin === 'scheduled' && !outOfTurn.has(other) && succeeds(other) && other.proof?.outcome !== 'damaged');
     if (backup.id === state.inspection?.backupId) return true;
     if (backup.origin !== 'scheduled' || ((backup.wasProven ?? backup.proof?.outcome === 'proven') && later.every(({ proof }) => proof?.outcome !== 'proven'))) return true;
     const { days, snapshots } = RETENTION[backup.shape.supportLevel];
     const times = later.map(({ startedAt }) => Date.parse(startedAt));
-    if (location.kind === 'local' && isRetired !== true) return isSnapshotKept(backup, times, Math.max(snapshots, 1));
+    if (keepsSnapshots(repository) && isRetired !== true) return isSnapshotKept(backup, times, Math.max(snapshots, 1));
     const coveredMs = times.slice(1).reduce((sum, time, before) => sum + Math.max(0, Math.min(time - Number(times[before]), Math.max(schedule.everyMs, DAY_MS) + HOUR_MS)), 0);
     return coveredMs < days * DAY_MS;
   });

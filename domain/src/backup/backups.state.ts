@@ -1,6 +1,6 @@
 import type { DeployClusterInput } from '../cluster/deployment.rules.js';
 import type { FactMetadata } from '../kernel/fact.js';
-import type { RepositoryAccess, RepositoryKind, RepositoryLocation, RepositoryLogin, ServerBackup, ShownCopy } from '../ports/backups.js';
+import type { DefaultScope, RepositoryAccess, RepositoryKind, RepositoryLocation, RepositoryLogin, ServerBackup, ShownCopy } from '../ports/backups.js';
 import { VersionConflict, type EventStore, type StateFold } from '../ports/event-store.js';
 import type { Secrets } from '../ports/secrets.js';
 
@@ -15,8 +15,12 @@ export interface Repository {
   readonly id: string;
   readonly location: RepositoryLocation;
   readonly schedule?: BackupSchedule;
-  /** New backups go to another repository of the same kind. */
+  /** New backups go to another repository of the same kind, or to one that has replaced this default. */
   readonly isRetired?: true;
+  /** It came from a default, and is retired when a user configures a repository of any kind. */
+  readonly defaultOf?: DefaultScope;
+  /** Its scheduled backups are kept for the days of the support level, even if it is of kind `local`. */
+  readonly keepsDays?: true;
 }
 
 export interface TakenBackup {
@@ -76,7 +80,7 @@ export interface BackupClaim {
 
 /** The facts of stream `backups-{clusterId}`. Each is stored with the `clusterId`. */
 export type BackupEvent =
-  /** Retires another repository of the same kind. */
+  /** Retires another repository of the same kind, and a default one. */
   | { type: 'RepositoryConfigured'; data: { repository: Repository } }
   | { type: 'BackupScheduleChanged'; data: { repository: Repository } }
   /** Of a deleted cluster, whose repositories cannot be configured any more. */
@@ -134,6 +138,10 @@ export interface ClusterBackups {
   readonly isRevealed?: boolean;
   readonly inspection?: BackupInspection | undefined;
   readonly isImported?: true;
+  /** A schedule was set or ended at some time, so none is set by default any more. */
+  readonly wasScheduled?: true;
+  /** Its nodes may hold the login of the installation's default repository. */
+  readonly hasHadSharedLogin?: true;
   readonly retention?: { readonly since: string; readonly until: string; readonly isHostGone: boolean; readonly daysLeft: number; readonly countedAt?: string };
   readonly isDestroyed?: true;
 }
@@ -145,14 +153,21 @@ const PROOF_AGE_MS_MAX = 7 * 86_400_000;
 /** Whether the proof is more than a week old. One that lies as far ahead was made by a wrong clock, and its age is unknown. */
 export const isStale = (proof: Proof | undefined, nowMs: number): boolean => proof !== undefined && Math.abs(nowMs - Date.parse(proof.at)) > PROOF_AGE_MS_MAX;
 
+/** Whether the event about `repository` retires the other one. A repository without a schedule does not end the default's. */
+export const retires = (type: 'RepositoryConfigured' | 'BackupScheduleChanged', repository: Repository, other: Repository): boolean =>
+  other.location.kind === repository.location.kind || (type === 'RepositoryConfigured' && other.defaultOf !== undefined && repository.schedule !== undefined);
+
 export const evolveBackups = (state: ClusterBackups, { type, data }: BackupEvent, at: string): ClusterBackups => {
   switch (type) {
     case 'BackupScheduleChanged':
     case 'RepositoryConfigured': {
-      const { id, location } = data.repository;
-      const others = state.repositories.filter((other) => other.id !== id).map((other) => (other.location.kind === location.kind ? { ...other, isRetired: true as const } : other));
+      const { id, location, schedule, defaultOf } = data.repository;
+      const others = state.repositories.filter((other) => other.id !== id).map((other) => (retires(type, data.repository, other) ? { ...other, isRetired: true as const } : other));
+      const scheduled = (schedule !== undefined || type === 'BackupScheduleChanged') && { wasScheduled: true as const };
+      const shared = defaultOf === 'installation' && { hasHadSharedLogin: true as const };
       const newLogin = type === 'RepositoryConfigured' && location.kind === 's3' && { attackedAt: undefined };
-      return { ...state, ...newLogin, repositories: [...others, data.repository], isRevealed: state.isRevealed === true && type === 'BackupScheduleChanged' };
+      const repositories = [...others, data.repository];
+      return { ...state, ...newLogin, ...scheduled, ...shared, repositories, isRevealed: state.isRevealed === true && type === 'BackupScheduleChanged' };
     }
     case 'RepositoryLoginChanged':
       return { ...state, isRevealed: false, ...(repositoryOf(state, data).location.kind === 's3' && { attackedAt: undefined }) };
@@ -211,7 +226,7 @@ export const backupsStream = (clusterId: string): string => `${BACKUPS_STREAM_PR
 const withProof = ({ wasProven, ...backup }: Backup, proof: Proof): Backup =>
   proof.outcome === 'failed' && (wasProven ?? backup.proof?.outcome === 'proven') ? { ...backup, proof, wasProven: true } : { ...backup, proof };
 
-export const BACKUPS_FOLD: StateFold<ClusterBackups> = { name: 'backups', shape: 3, initial: NO_BACKUPS, evolve: (state, fact) => evolveBackups(state, fact as unknown as BackupEvent, fact.at) };
+export const BACKUPS_FOLD: StateFold<ClusterBackups> = { name: 'backups', shape: 4, initial: NO_BACKUPS, evolve: (state, fact) => evolveBackups(state, fact as unknown as BackupEvent, fact.at) };
 
 export const readBackups = async (store: Pick<EventStore, 'readState'>, clusterId: string): Promise<ClusterBackups> => (await store.readState(backupsStream(clusterId), BACKUPS_FOLD))?.state ?? NO_BACKUPS;
 

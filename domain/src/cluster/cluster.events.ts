@@ -37,6 +37,7 @@ export type ClusterLifeEvent =
         /** These two as in LocaleChoice. */
         locale?: string;
         encoding?: string;
+        defaultBackups?: ClusterShape['defaultBackups'];
       };
     }
   | { type: 'ClusterDeployed'; data: { clusterId: string } }

@@ -1,4 +1,5 @@
 import type { ClusterMode, Replication } from '../catalogue/engine-traits.js';
+import type { DefaultBackups } from '../ports/backups.js';
 import type { MachineAddresses } from '../ports/machine.js';
 import type { ClientLogins } from './logins.js';
 import type { Migration } from '../migration/migration.state.js';
@@ -148,6 +149,8 @@ export interface ClusterShape extends ClusterSettings {
   /** These two as in LocaleChoice. */
   readonly locale?: string;
   readonly encoding?: string;
+  /** Absent for clusters of earlier versions, which get no schedule by default. */
+  readonly defaultBackups?: DefaultBackups;
   /** Synchronous replication is suspended because no replica was streaming. Commits are only on the primary. */
   readonly unconfirmed?: true;
   /** Set after a failover of a synchronous cluster until a replica catches up: the old primary's commits may be only on the new primary. */

@@ -2,6 +2,7 @@ import type { CatalogueEngine, ClusterMode, Replication } from '../catalogue/eng
 import { capabilitiesOf, deployableEngines, ENGINES, findEngine, workingModes, workingReplication } from '../catalogue/engines.js';
 import { findPlan, findProvider, PLANS, PROVIDERS } from '../catalogue/providers.js';
 import { refuse, type Fault, type Refusal } from '../kernel/decision.js';
+import type { DefaultBackups } from '../ports/backups.js';
 import type { MachineSupply } from '../ports/provider.js';
 import { alternativeNamesFault } from './certificates.js';
 import type { ServerParameters } from './cluster.shape.js';
@@ -29,6 +30,8 @@ export interface DeployClusterInput extends LocaleChoice {
   readonly allowLockout?: true;
   /** Names for the certificates, besides the machines' addresses. */
   readonly alternativeNames?: readonly string[];
+  /** The API fills it in, unless the request has decided it. */
+  readonly defaultBackups?: DefaultBackups;
   /** Absent: the cluster begins empty. */
   readonly source?: RestoreSource;
 }

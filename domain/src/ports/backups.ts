@@ -18,6 +18,15 @@ export interface RepositoryLocation {
   readonly checksums?: boolean;
 }
 
+/** Whose default a repository is. `folder`: that of provider `local`. */
+export type DefaultScope = 'project' | 'installation' | 'folder';
+
+/** How a new cluster is backed up, as decided when it was requested. */
+export type DefaultBackups =
+  | { readonly outcome: 'scheduled'; readonly scope: DefaultScope; readonly kind: RepositoryKind; readonly url: string }
+  /** `inherited`: an undeleted cluster gets the schedules that it had. `off`: the installation schedules none by default. */
+  | { readonly outcome: 'inherited' | 'declined' | 'off' | 'no-repository' };
+
 export interface RepositoryLogin {
   readonly accessKeyId?: string;
   readonly secretAccessKey?: string;

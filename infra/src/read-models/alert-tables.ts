@@ -89,8 +89,17 @@ export class AlertTables implements AlertSource {
 
   troubled(now: Date): Promise<string[]> {
     const text = `select cluster_id from ${LIVE_SCHEMA}.alerts where state <> 'resolved'
-      union select cluster_id from ${LIVE_SCHEMA}.alert_signals where at > $1 or signal ->> 'type' in ('backups', 'stuck') union ${NOT_HEALTHY}`;
+      union select cluster_id from ${LIVE_SCHEMA}.alert_signals where at > $1 and signal ->> 'type' <> 'schedule' or signal ->> 'type' in ('backups', 'stuck')
+      union ${NOT_HEALTHY}`;
     return idsOf(this.pool, text, [new Date(now.getTime() - SIGNAL_MS_MAX)]);
+  }
+
+  /** Ids of the clusters that have no backup schedule, although nobody has declined or ended one. It scans all clusters. */
+  unscheduled(): Promise<string[]> {
+    const text = `select id as cluster_id from ${LIVE_SCHEMA}.clusters
+      where state ->> 'status' = 'running' and state #>> '{defaultBackups,outcome}' is distinct from 'declined'
+      except select cluster_id from ${LIVE_SCHEMA}.alert_signals where signal ->> 'type' = 'schedule'`;
+    return idsOf(this.pool, text);
   }
 
   strained(now: Date, limitOf: LimitOf): Promise<string[]> {

@@ -1,12 +1,12 @@
 // What each fact means, as a sentence for the audit. Sentences are made when they are read, so their wording can change freely.
 import type {
   AlertEvent, AlertSettingsEvent, AuditEvent, BackupEvent, ClusterEvent, ControlPlaneRecovered, CredentialsRevealed, DomainEvent, HealthEvent, HostEvent, MachineEvent, OperationEvent, ProjectEvent,
-  ProposalEvent, SessionEvent, TerminalEvent, TokenEvent,
+  DefaultRepositoryEvent, ProposalEvent, SessionEvent, TerminalEvent, TokenEvent,
 } from '@holdfast/domain';
 
 type Known =
   | AlertEvent | AlertSettingsEvent | BackupEvent | ClusterEvent | ControlPlaneRecovered | CredentialsRevealed | HealthEvent | HostEvent | MachineEvent | OperationEvent
-  | TerminalEvent | TokenEvent | AuditEvent | ProjectEvent | SessionEvent | ProposalEvent;
+  | TerminalEvent | TokenEvent | AuditEvent | ProjectEvent | SessionEvent | ProposalEvent | DefaultRepositoryEvent;
 
 /** The names that a sentence needs. An unknown id stands for itself. */
 export interface Names {
@@ -135,6 +135,8 @@ const OF_OPERATIONS: Sentences = {
 };
 
 const OF_BACKUPS: Sentences = {
+  DefaultRepositorySet: ({ project, location }) => `The default backup repository of ${project ?? 'the installation'} was set to ${location.url}`,
+  DefaultRepositoryRemoved: ({ project }) => `The default backup repository of ${project ?? 'the installation'} was removed`,
   RepositoryConfigured: (_, { cluster }) => `The backup repository of ${cluster} was set`,
   BackupScheduleChanged: ({ repository }, { cluster }) => `The backup schedule of ${cluster} was ${repository.schedule === undefined ? 'turned off' : `set to every ${count(Math.round(repository.schedule.everyMs / 60_000), 'minute')}`}`,
   RepositoryLoginChanged: (_, { cluster }) => `The login of a backup repository of ${cluster} was changed`,

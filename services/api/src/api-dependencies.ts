@@ -49,6 +49,8 @@ export interface ApiDependencies {
   /** Absent if people sign in only with tokens and links. */
   readonly oidc?: OidcSettings | undefined;
   readonly secrets: Pick<Secrets, 'get' | 'put' | 'ensure'>;
+  /** Whether new clusters are backed up to the default repository. */
+  readonly backsUpByDefault?: boolean;
   readonly backups: { readonly repositories: BackupRepositories; readonly readings: BackupReadings; readonly defaultFolder: string };
   readonly migrations: Pick<MigrationReadings, 'read' | 'messages'>;
   /** By the provider's id. */

@@ -72,6 +72,7 @@ function dependenciesOf({ keys, tools, home, backupsDirectory, temporal: { ui } 
     alerts: { tables: new AlertTables(pool), channels: new ProjectChannels(secrets, configuration.notifications.channelNetworks) },
     migrations: new PostgresMigrationReadings(pool),
     backups: { repositories: createBackupRepositories({ toolsDirectory: tools, workDirectory: join(home, 'repositories'), home, defaultFolder: backupsDirectory }), readings: new PostgresBackupReadings(pool), defaultFolder: backupsDirectory },
+    backsUpByDefault: configuration.backsUpByDefault,
     tokens: new ApiTokens(storage),
     members: new Members(storage),
     sessions: new Sessions(storage),

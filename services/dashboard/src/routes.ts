@@ -1,4 +1,4 @@
-import { IconBell, IconChecks, IconDatabase, IconHistory, IconListCheck, IconDevices, IconKey, IconServer, IconUsers, type Icon } from '@tabler/icons-react';
+import { IconArchive, IconBell, IconChecks, IconDatabase, IconHistory, IconListCheck, IconDevices, IconKey, IconServer, IconUsers, type Icon } from '@tabler/icons-react';
 import type { ReactNode } from 'react';
 
 export interface Screen {
@@ -36,6 +36,11 @@ export const PAGES: readonly PageRoute[] = [
   // Pages of the audit trail and of approvals.
   { path: '/approvals', load: async () => (await import('./audit/approvals.page.js')).ApprovalsPage, navigation: { label: 'Approvals', icon: IconChecks, section: 'Operate', permission: 'proposal.read' } },
   { path: '/approvals/$proposal', load: async () => (await import('./audit/approvals.page.js')).ProposalPage },
+  {
+    path: '/backup-defaults',
+    load: async () => (await import('./backups/defaults.page.js')).BackupDefaultsPage,
+    navigation: { label: 'Backup defaults', icon: IconArchive, section: 'Operate', permission: 'backup.read' },
+  },
   { path: '/hosts', load: async () => (await import('./fleet/hosts.page.js')).HostsPage, navigation: { label: 'Hosts', icon: IconServer, section: 'Operate', permission: 'host.read' } },
   { path: '/audit', load: async () => (await import('./audit/audit.page.js')).AuditPage, navigation: { label: 'Audit', icon: IconHistory, section: 'Team', permission: 'audit.read' } },
 

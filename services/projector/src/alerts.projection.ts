@@ -1,6 +1,6 @@
 import {
   ALERT_TYPES, FAILOVER, isBackupWork, stateOfAlert, WATCHER, type AlertEvent, type AlertSettingsEvent, type AlertSignal, type ClusterEvent, type OperationEvent,
-  type RecordedFact,
+  type BackupEvent, type RecordedFact,
 } from '@holdfast/domain';
 import type { PoolClient } from 'pg';
 import type { Projection } from './projection.js';
@@ -51,11 +51,9 @@ const replace = async (client: PoolClient, table: string, changes: readonly Chan
   if (rows.length > 0) await client.query(`insert into ${table} select * from jsonb_populate_recordset(null::${table}, $1::jsonb)`, [JSON.stringify(rows)]);
 };
 
-type BackupProblemEvent = { type: 'BackupProblemFound'; data: { problem: string } } | { type: 'BackupProblemSolved'; data: object };
-
 const signalChanges = (fact: RecordedFact): Change[] => {
   const { at, meta: { actor } } = fact;
-  const { type, data } = fact as unknown as ClusterEvent | OperationEvent | BackupProblemEvent;
+  const { type, data } = fact as unknown as ClusterEvent | OperationEvent | BackupEvent;
   const { clusterId, operationId } = fact.data as { clusterId: string; operationId: string };
   const set = (key: string, signal: AlertSignal): Change => [`${clusterId} ${key}`, { cluster_id: clusterId, at, signal }];
   const clear = (key: string): Change => [`${clusterId} ${key}`];
@@ -65,6 +63,12 @@ const signalChanges = (fact: RecordedFact): Change[] => {
       return [set('backups', { type: 'backups', at, text: firstLine(data.problem) })];
     case 'BackupProblemSolved':
       return [clear('backups')];
+    case 'RepositoryConfigured':
+    case 'BackupScheduleChanged': {
+      const { location, schedule } = data.repository;
+      const key = `schedule ${location.kind}`;
+      return [schedule === undefined && type === 'RepositoryConfigured' ? clear(key) : set(key, { type: 'schedule', at, text: '' })];
+    }
     case 'OperationStuck':
       return [set(operationId, { type: 'stuck', at, operationId, text: `Step ${data.step}: ${firstLine(data.problem.message)}` })];
     case 'OperationFailed': {

@@ -43,6 +43,7 @@ export class Alerting {
     private readonly storage: Pick<Storage, 'store' | 'pool'>,
     private readonly clock: Clock,
     private readonly logger: Pick<Logger, 'warn'>,
+    private readonly backsUpByDefault = false,
   ) {
     this.tables = new AlertTables(storage.pool);
     this.readings = new NodeReadings(storage.pool);
@@ -103,7 +104,8 @@ export class Alerting {
           const seen = { readings: readings.get(id) ?? { nodes: [] }, samples: samples.filter(({ clusterId }) => clusterId === id) };
           // The engine's message may quote users' data, which must reach no fact.
           const isBroken = migrating.includes(id) && (await migrations.read(id)).replication?.problem !== undefined;
-          known.set(id, await this.decide({ project, settings: rules.get(project) ?? DEFAULTS, cluster, signals, isMigrationBroken: isBroken, now, ...seen }, version, source === this.tables));
+          const subject = { project, settings: rules.get(project) ?? DEFAULTS, cluster, signals, isMigrationBroken: isBroken, now, ...seen };
+          known.set(id, await this.decide({ ...subject, expectsBackups: this.expectsBackups(source) }, version, source === this.tables));
         } catch (error) {
           failures.set(id, messageOf(error));
           if (this.failures.get(id) !== failures.get(id)) this.logger.warn({ err: error, clusterId: id }, 'The alerts of a cluster cannot be evaluated; it is tried again in each round.');
@@ -122,7 +124,13 @@ export class Alerting {
     if (Math.abs(now.getTime() - this.scannedAtMs) < SCAN_INTERVAL_MS) return [];
     const limitsOf = (rule: AlertRuleName): number[] => projects.map((settings) => Number(ruleIn(settings, rule).limit));
     this.scannedAtMs = now.getTime();
-    return source.strained(now, (rule) => (rule === 'certificate' ? Math.max : Math.min)(...limitsOf(rule)));
+    const unscheduled = this.expectsBackups(source) ? await this.tables.unscheduled() : [];
+    return [...unscheduled, ...(await source.strained(now, (rule) => (rule === 'certificate' ? Math.max : Math.min)(...limitsOf(rule))))];
+  }
+
+  /** Only the read models know which clusters have a schedule. */
+  private expectsBackups(source: AlertSource): boolean {
+    return this.backsUpByDefault && source === this.tables;
   }
 
   /**

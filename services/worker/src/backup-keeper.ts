@@ -2,7 +2,6 @@ import { randomUUID } from 'node:crypto';
 import { ArchivedLog, attachEra, BackupAccess, deterministicUuid, toApplicationFailure, type BackupPorts } from '@holdfast/activities';
 import {
   acceptanceFacts,
-  BACKUPS_STREAM_PREFIX,
   backupToVerify,
   CLUSTER_FOLD,
   clusterStream,
@@ -11,10 +10,18 @@ import {
   DELETION,
   eraOf,
   isBackupDue,
+  isDefaultPending,
+  isFirstBackupDue,
+  KEEPER,
+  keepsSnapshots,
   lastRunOf,
   machineIdsOf,
+  makesCluster,
+  NO_BACKUPS,
   operationIdOf,
   primaryOf,
+  setUpPendingDefault,
+  writerOf,
   type ClusterBackups,
   type ExistingCluster,
   type OperationRequest,
@@ -25,9 +32,10 @@ import { whileLocked, type Storage } from '@holdfast/infra/storage';
 import { presentEpoch } from '@holdfast/infra/providers';
 import { backUpCluster, endBackupInspection, planOperation, verifyBackup } from '@holdfast/workflows/operations';
 import type { Logger } from 'pino';
+import { KeptClusters } from './kept-clusters.js';
+import { LastWork } from './last-backup-work.js';
 import { repeat } from './repeat.js';
 
-export const KEEPER = 'system:backups';
 /** Advisory lock of the keeper of clusters that belong to no computer: "bkup" in ASCII. */
 const KEEPER_LOCK = 0x626b7570;
 /** A cluster is checked at the next tick after a change, and otherwise at the longer interval. */
@@ -49,10 +57,11 @@ export const keepBackups = async (ports: BackupPorts & Pick<Storage, 'pool'>, wo
   const rhythm = { name: 'Keeping backups', intervalMs: TICK_MS, logger };
   const keep = async (host: string | undefined, signal: AbortSignal): Promise<void> => {
     const keepers = new Map<string, BackupKeeper>();
+    const clusters = new KeptClusters(ports.store);
     await repeat({ ...rhythm, signal }, async () => {
-      for (const stream of await ports.store.listStreams(BACKUPS_STREAM_PREFIX)) {
-        const keeper = keepers.get(stream) ?? new BackupKeeper(ports, stream.slice(BACKUPS_STREAM_PREFIX.length), logger);
-        keepers.set(stream, keeper);
+      for (const clusterId of await clusters.list()) {
+        const keeper = keepers.get(clusterId) ?? new BackupKeeper(ports, clusterId, logger);
+        keepers.set(clusterId, keeper);
         await keeper.tick(host);
       }
     });
@@ -69,8 +78,10 @@ export const keepBackups = async (ports: BackupPorts & Pick<Storage, 'pool'>, wo
 /** Maintains one cluster's backups: archives the log, starts scheduled backups and verifications, expires, purges, and reports problems. */
 export class BackupKeeper {
   private readonly access: BackupAccess;
+  private readonly lastWork: LastWork;
   private isLooking = false;
   private isFinished = false;
+  private hasTriedDefault = false;
   private last = { atMs: -Infinity, digest: '' };
   private readonly begunAt = new Map<string, number>();
   /** Nodes that are known not to archive. */
@@ -91,6 +102,7 @@ export class BackupKeeper {
     private readonly logger: Log,
   ) {
     this.access = new BackupAccess(ports, clusterId, { actor: KEEPER, correlationId: `keep-backups.${clusterId}` });
+    this.lastWork = new LastWork(ports.store);
   }
 
   /** Does not wait for the check: a repository that hangs must not delay other clusters. */
@@ -98,7 +110,8 @@ export class BackupKeeper {
     if (this.isFinished) return;
     const [known, state] = await Promise.all([this.ports.store.readState(clusterStream(this.clusterId), CLUSTER_FOLD), this.access.read()]);
     if (known === undefined || known.state.status === 'absent' || known.state.status === 'deploying') return;
-    this.isFinished = state.isDestroyed === true;
+    // A deployment that was undone leaves nothing to keep.
+    this.isFinished = state.isDestroyed === true || (known.state.status === 'deleted' && state === NO_BACKUPS && !this.hasTriedDefault);
     if (this.isFinished || workerHost !== (state.retention?.isHostGone === true ? undefined : known.state.workerHost)) return;
     const warn = (error: unknown): void => this.logger.warn({ err: error, clusterId: this.clusterId }, 'Keeping the backups of a cluster failed; it is tried again.');
     await this.beginWhatIsDue(known.state, known.last.version).catch(warn);
@@ -120,6 +133,7 @@ export class BackupKeeper {
     };
     await check('Backups are not kept', () => this.requireOurs(cluster));
     if (problems.size > 0) return this.report(problems);
+    await check('Setting up the default repository', () => this.settleDefault(cluster));
     await this.access.expire();
     const state = await this.access.read();
     const before = (await this.ports.backups.readings.read(cluster.id)).restorableUntil ?? {};
@@ -141,10 +155,26 @@ export class BackupKeeper {
     if (until !== undefined && performance.now() - this.reached.atMs > STANDSTILL_MS_MAX) {
       problems.set(GAP, `The archived log has a gap after ${until}. A new backup is taken, from which times can be restored again.`);
     }
-    for (const problem of cluster.status === 'running' ? problemsInFacts(cluster, state, this.ports.clock.now()) : []) problems.set(problem, problem);
+    for (const problem of cluster.status === 'running' ? problemsInFacts(cluster, state, this.ports.clock.now(), this.lastWork.wasInterrupted) : []) problems.set(problem, problem);
     const { attackedAt } = await this.access.read();
     if (attackedAt !== undefined) problems.set(ATTACK, `Somebody with the bucket's login had deleted or replaced backups, which were recovered at ${attackedAt}. See "After an attack" in docs/backup-repositories.md.`);
     await this.report(problems);
+  }
+
+  /** Sets up a new cluster's default repository. If the cluster was deleted meanwhile, gives up the key and the folder that this has made. */
+  private async settleDefault(cluster: ExistingCluster): Promise<void> {
+    if (cluster.defaultBackups?.outcome !== 'scheduled') return;
+    const now = this.ports.clock.now().toISOString();
+    if (cluster.status === 'deleted') {
+      await this.access.record(({ retention, isDestroyed, backups }) =>
+        retention ?? isDestroyed ?? backups[0] ? [] : [{ type: 'BackupsRetained', data: { until: now, days: 0 } }],
+      );
+      return;
+    }
+    // An undeletion first gets its former repositories.
+    if (!isDefaultPending(cluster, await this.access.read()) || makesCluster(cluster.busyWith?.kind ?? '')) return;
+    this.hasTriedDefault = true;
+    await setUpPendingDefault(this.ports, cluster, { meta: this.access.meta, newId: randomUUID });
   }
 
   private async releaseRemoved(cluster: ExistingCluster, repository: Repository): Promise<void> {
@@ -230,12 +260,17 @@ export class BackupKeeper {
 
   /** Accepts a due operation in the same way as the API. The dispatcher starts it. */
   private async beginWhatIsDue(cluster: ExistingCluster, version: number): Promise<void> {
+    const interrupted = await this.lastWork.settle(cluster);
+    if (interrupted !== undefined) this.begunAt.delete(interrupted);
     if (cluster.status !== 'running' || cluster.backupWork !== undefined) return;
     for (const [key, atMs] of this.begunAt) if (performance.now() - atMs >= RETRY_MS) this.begunAt.delete(key);
     // Read the backups after the cluster, so that they include what the last operation recorded.
-    const due = this.due(await this.access.read(), eraOf(cluster)).find(({ key }) => !this.begunAt.has(key));
-    if (due === undefined) return;
-    const { key, request, reason } = due;
+    const state = await this.access.read();
+    const due = this.due(state, eraOf(cluster)).find(({ key }) => !this.begunAt.has(key));
+    const isFirst = isFirstBackupDue(cluster, state);
+    if (due === undefined || this.lastWork.isPausing || (isFirst && cluster.busyWith !== undefined)) return;
+    const { key, reason } = due;
+    const request = { ...due.request, input: { ...due.request.input, ...(isFirst && { isFirst }) } };
     const context = { clusterId: cluster.id, generation: cluster.generation, offer: { engineVersions: [] } };
     const planned = planOperation(cluster, request, context);
     if (!planned.planned) return;
@@ -245,6 +280,7 @@ export class BackupKeeper {
     await this.requireOurs(cluster);
     await this.ports.store.append(clusterStream(cluster.id), version, acceptanceFacts(decision.events, { operationId, actor: KEEPER, reason }, deterministicUuid));
     this.begunAt.set(key, performance.now());
+    this.lastWork.begun(key, operationId);
   }
 
   private due(state: ClusterBackups, era: number): { key: string; request: OperationRequest; reason: string }[] {
@@ -253,8 +289,9 @@ export class BackupKeeper {
       const { id, schedule, location } = repository;
       const hasGap = id === state.archiveId && this.reported?.includes(GAP) === true;
       if (schedule === undefined || !(hasGap || isBackupDue(state, repository, now, era))) return [];
-      // Snapshots are retained by count, so each must be a full backup.
-      const input = { to: location.kind, scheduled: true, ...(location.kind !== 'local' && { incremental: true }) };
+      // Snapshots are retained by count, so each must be a full backup. A schedule that nobody has asked for must not keep a manual backup from being deleted.
+      const followsManual = repository.keepsDays === true && state.backups.findLast(({ repositoryId }) => repositoryId === id)?.origin === 'manual';
+      const input = { to: location.kind, scheduled: true, ...(!keepsSnapshots(repository) && !followsManual && { incremental: true }) };
       return [{ key: `${id} ${era} ${lastRunOf(schedule, now)}`, request: { kind: backUpCluster.name, input }, reason: hasGap ? 'The archived log has a gap.' : 'The schedule is due.' }];
     });
     const unproven = backupToVerify(state, now);
@@ -275,12 +312,15 @@ const ATTACK = 'Attack';
 const GAP = 'Gap in the log';
 const subjectOf = ({ location }: Repository): string => `Repository ${location.kind} (${location.url})`;
 
-const problemsInFacts = ({ name, swaps }: ExistingCluster, state: ClusterBackups, now: Date): string[] =>
+/** @param wasInterrupted the last backup has not failed, but made room for a user's operation */
+const problemsInFacts = (cluster: ExistingCluster, state: ClusterBackups, now: Date, wasInterrupted: boolean): string[] =>
   state.repositories.flatMap((repository) => {
+    const { name, swaps } = cluster;
     const { id, location, schedule, isRetired } = repository;
     const tried = state.backups.filter(({ repositoryId, proof }) => repositoryId === id && proof !== undefined).sort((one, other) => String(one.proof?.at).localeCompare(String(other.proof?.at))).at(-1);
-    if (isRetired === true) return [];
-    if (isBackupDue(state, repository, now, swaps?.length) && state.unfinishedIn.includes(id)) return [`The last backup to ${location.kind} did not finish. See ./holdfast operations list --cluster ${name}.`];
+    // Until its cut-over, the target of a migration holds only a copy, and cannot be backed up.
+    if (isRetired === true || writerOf(cluster) === 'source') return [];
+    if (!wasInterrupted && isBackupDue(state, repository, now, swaps?.length) && state.unfinishedIn.includes(id)) return [`The last backup to ${location.kind} did not finish. See ./holdfast operations list --cluster ${name}.`];
     const newest = state.backups.findLast(({ repositoryId, origin }) => repositoryId === id && origin === 'scheduled');
     if (schedule && newest && now.getTime() - Date.parse(newest.startedAt) > schedule.everyMs + 4 * newest.durationMs + LATE_MS) {
       return [`A backup to ${location.kind} is overdue; the last began at ${newest.startedAt}. See ./holdfast operations list --cluster ${name}.`];

@@ -61,7 +61,7 @@ const direct = new DirectRuns({ store, activities, operations, logger });
 const watcher = new Watcher({ lag: LAG, store, secrets, operations, direct, readings: new NodeReadings(pool), engines: ports.drivers.engines, providers: ports.drivers.providers, clock: ports.clock, logger, workerHost, onProbe: (condition, seconds) => probes.observe({ condition }, seconds) });
 const observing = { clusters: () => watcher.watchedClusters(), secrets: reporting.secrets, monitors: MONITORS, providers: ports.drivers.providers, logger };
 const sampler = new Sampler({ ...observing, samples: new NodeSamples(reporting.storage.pool) });
-const alerting = new Alerting(reporting.storage, ports.clock, logger);
+const alerting = new Alerting(reporting.storage, ports.clock, logger, configuration.backsUpByDefault);
 const auditing = new Auditing(reporting.storage, configuration, logger);
 
 const checks = {

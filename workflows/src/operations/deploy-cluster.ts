@@ -2,6 +2,7 @@ import {
   allowlistFaults, canonicalLocaleChoice, DEFAULT_PLAN, defaultVersionOf, DEPLOYMENT, deploymentFaults, findEngine, findProvider, MEMBERS_MIN, SHARDS_MIN, type ClusterNode,
   type ClusterShape, type DeployClusterInput, type Fault,
 } from '@holdfast/domain';
+import { backupWarningsOf, DECLINED, NO_BACKUPS_FIELD } from '../lib/default-backups.js';
 import { operation, type InputOf, type RunbookGiven, type RunbookSummary } from '../lib/operation.js';
 import { invalid, namesOf } from '../lib/plan-operation.js';
 import { evenGroupWarnings, GOES_WITH_THE_MACHINE, makeNodes, NEW_CLUSTER, newNodes, newShards, ONLY_READS, openEndpoint, publishCluster, shardsOf } from './common-steps.js';
@@ -25,6 +26,7 @@ const INPUT = {
   encoding: { type: 'text', description: 'PostgreSQL: the encoding of new databases, such as LATIN1. Default: UTF8.' },
   alternativeNames: { type: 'texts', option: '--alternative-name <name>', description: 'A DNS name or an address by which clients come, besides those of the machines: certificates bear it.', example: 'db.example.com' },
   supportLevel: { type: 'choice', of: [1, 2, 3], description: 'Support level 1, 2 or 3.', option: '--support <level>' },
+  noBackups: NO_BACKUPS_FIELD,
 } as const;
 
 export const deployCluster = operation<typeof INPUT, DeployClusterInput>({
@@ -56,6 +58,7 @@ export const deployCluster = operation<typeof INPUT, DeployClusterInput>({
       region: input.region ?? findProvider(provider)?.regions[0] ?? '',
       plan: input.plan ?? DEFAULT_PLAN,
       supportLevel: input.supportLevel ?? 1,
+      ...(input.noBackups && DECLINED),
       ...(input.allow === undefined || input.allow.length === 0 ? {} : { allowlist: input.allow }),
       ...(input.allowLockout === undefined ? {} : { allowLockout: input.allowLockout }),
       ...(input.alternativeNames === undefined ? {} : { alternativeNames: input.alternativeNames }),
@@ -70,7 +73,7 @@ export const deployCluster = operation<typeof INPUT, DeployClusterInput>({
     const { cluster } = given;
     const deploy = cluster.mode === 'multi-primary' ? deployGroup : cluster.mode === 'sharded' ? deployShards : deployReplicated;
     const { warnings = [], ...summary } = deploy(given);
-    return { ...summary, warnings: [...warnings, ...(cluster.restricted === true ? enforcementOf(cluster) : [])] };
+    return { ...summary, warnings: [...warnings, ...(cluster.restricted === true ? enforcementOf(cluster) : []), ...backupWarningsOf(given.input)] };
   },
 });
 

@@ -1,4 +1,5 @@
 import { chooseRestorePoint, deploymentFaults, deploymentLike, findProvider, timeOf, type BackupSubject, type DeployClusterInput, type Fault } from '@holdfast/domain';
+import { DECLINED, NO_BACKUPS_FIELD } from '../lib/default-backups.js';
 import { operation, type InputOf, type Operation, type Resolved } from '../lib/operation.js';
 import { invalid } from '../lib/plan-operation.js';
 import { deployCluster } from './deploy-cluster.js';
@@ -14,6 +15,7 @@ const INPUT = {
   nodes: { type: 'number', description: 'As many as the source had when absent.' },
   provider: { type: 'text', description: 'That of the source when absent.' },
   plan: { type: 'text', description: 'Machine size; that of the source when absent.' },
+  noBackups: NO_BACKUPS_FIELD,
 } as const;
 
 export const refuseDeployment: NonNullable<Operation<never, DeployClusterInput>['refuse']> = ({ input, offer }) => {
@@ -36,11 +38,11 @@ export const restoreBackup = operation<typeof INPUT, DeployClusterInput>({
   refuse: refuseDeployment,
   runbook: (given) => {
     const { warnings = [], ...summary } = deployCluster.runbook(given);
-    return { ...summary, warnings: [...warnings, 'The new cluster has its own addresses and passwords, the allowlist of the source, and no backup schedule.'] };
+    return { ...summary, warnings: [...warnings, 'The new cluster has its own addresses and passwords, and the allowlist of the source, but not its backup schedules.'] };
   },
 });
 
-export const deploymentFrom = (subject: BackupSubject, { name, nodes, provider, plan, ...asked }: InputOf<typeof INPUT>, isUndeletion?: true): Resolved<DeployClusterInput> => {
+export const deploymentFrom = (subject: BackupSubject, { name, nodes, provider, plan, noBackups, ...asked }: InputOf<typeof INPUT>, isUndeletion?: true): Resolved<DeployClusterInput> => {
   const point = chooseRestorePoint(subject, asked);
   if ('refusal' in point) return point;
   const { backup, at } = point;
@@ -53,6 +55,7 @@ export const deploymentFrom = (subject: BackupSubject, { name, nodes, provider, 
       ...{ ...like, name, nodes: count, plan: plan ?? like.plan },
       ...(hasOnePrimary && (count === 1 ? { mode: 'single', replication: 'async' } : { mode: 'primary-replica' })),
       ...(provider !== undefined && { provider, region: findProvider(provider)?.regions[0] ?? '' }),
+      ...(noBackups && DECLINED),
       source: { clusterId, backupId: backup.id, backupAt: timeOf(backup), ...(at !== undefined && { at }), ...(parameters && { parameters }), ...(isUndeletion && { isUndeletion }) },
     },
   };

@@ -1,11 +1,20 @@
-import type { DeployClusterInput } from '@holdfast/domain';
+import type { BackupSubject, DeployClusterInput } from '@holdfast/domain';
+import { DECLINED, NO_BACKUPS_FIELD } from '../lib/default-backups.js';
 import { operation } from '../lib/operation.js';
 import { conflict } from '../lib/plan-operation.js';
 import { deployCluster } from './deploy-cluster.js';
 import { deploymentFrom, refuseDeployment } from './restore-backup.js';
 
+const INPUT = { noBackups: { ...NO_BACKUPS_FIELD, description: 'Schedule no backups. By default it gets its former schedules, or else the default one.' } } as const;
+
+/** A cluster keeps its schedules, and also the decision to have none. One that had neither is treated as a new cluster. */
+const formerBackups = ({ cluster, backups }: BackupSubject): Pick<DeployClusterInput, 'defaultBackups'> => {
+  if (backups.repositories.some(({ schedule, isRetired }) => schedule !== undefined && isRetired !== true)) return { defaultBackups: { outcome: 'inherited' } };
+  return backups.wasScheduled === true || cluster.defaultBackups?.outcome === 'declined' ? DECLINED : {};
+};
+
 /** Restores the newest data of a deleted cluster on new machines, under its name. When it fails the backups stay, and it can be tried again. */
-export const undeleteCluster = operation<Record<never, never>, DeployClusterInput>({
+export const undeleteCluster = operation<typeof INPUT, DeployClusterInput>({
   name: 'undelete-cluster',
   summary: 'Brings a deleted cluster back with its name, topology, passwords and backup schedules.',
   route: 'POST /v1/clusters/{cluster}/undelete',
@@ -14,10 +23,13 @@ export const undeleteCluster = operation<Record<never, never>, DeployClusterInpu
   command: 'clusters undelete <cluster>',
   examples: ['shop', 'shop --plan-only'],
   confirm: false,
-  input: {},
-  withBackups: (_, subject) => {
+  input: INPUT,
+  withBackups: (input, subject) => {
     const { name, status } = subject.cluster;
-    if (status === 'deleted') return deploymentFrom(subject, { name }, true);
+    if (status === 'deleted') {
+      const resolved = deploymentFrom(subject, { name, ...input }, true);
+      return 'input' in resolved ? { input: { ...formerBackups(subject), ...resolved.input } } : resolved;
+    }
     return { refusal: conflict('name-in-use', `Cluster ${name} is not deleted. For an earlier cluster of this name, find its id with ./holdfast clusters list --deleted, and run ./holdfast backups restore ID --name OTHER.`) };
   },
   refuse: refuseDeployment,

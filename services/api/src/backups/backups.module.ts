@@ -14,14 +14,18 @@ import {
   decideForget,
   decideRepository,
   DEFAULT_SCHEDULE,
+  DELETION,
   deploymentFaults,
+  isDefaultPending,
   MANIFEST,
   newRepositoryId,
   recordBackups,
+  repositoriesToRecover,
   RepositoryFailed,
   repositoryLoginReference,
   repositoryOf,
   RETENTION,
+  setUpPendingDefault,
   type BackupEvent,
   type ClusterBackups,
   type Decision,
@@ -32,33 +36,24 @@ import {
   type RepositoryLogin,
   type TakenBackup,
 } from '@holdfast/domain';
-import { cleanPem, readTimeOfDay } from '@holdfast/domain/grammar';
+import { readTimeOfDay } from '@holdfast/domain/grammar';
 import { v4 } from 'uuid';
 import { z } from 'zod';
 import { API_DEPENDENCIES, type ApiDependencies } from '../api-dependencies.js';
 import { ClusterLocator } from '../clusters/cluster-locator.js';
 import { ClustersModule } from '../clusters/clusters.module.js';
-import { Answers, Context, factOf, reason, type RequestContext } from '../http/requests.js';
+import { Answers, Context, factOf, metaOf, reason, type RequestContext } from '../http/requests.js';
 import { cleanLocation } from '../http/repository-location.js';
-import { asDuration, cleanedBy, readBy, trimmed } from '../http/values.js';
+import { asDuration, readBy } from '../http/values.js';
 import { Problem, refused } from '../problems/problem.js';
 import { backupsView, repositoryKind, viewBackups, type BackupsView } from '../views/backups.view.js';
+import { DefaultRepositoriesController } from './default-repositories.controller.js';
+import { location, login, text } from './repository-input.js';
 
 const HOUR_MS = 3_600_000;
 const MANIFESTS_LENGTH_MAX = 32 * 2 ** 20;
-const text = trimmed(z.string().min(1).max(2_000).regex(/^[^\p{Cc}\p{Cs}]*$/u, 'Expected one line of text.'));
 const identifier = z.string().regex(/^[a-z0-9][a-z0-9-]{0,63}$/);
 
-const location = z.strictObject({
-  kind: repositoryKind,
-  url: text.meta({ description: '`s3://bucket/prefix`; for `local` and `borg`, `ssh://user@host:port/path` or a folder that the nodes and Holdfast share.' }),
-  hostKey: text.optional().meta({ description: 'Over SSH: the server’s public key.' }),
-  endpoint: text.optional().meta({ description: 'Of an S3-compatible service.' }),
-  region: text.optional(),
-  pathStyle: z.boolean().optional(),
-  checksums: z.boolean().optional().meta({ description: '`false` for services that refuse CRC32 headers.' }),
-});
-const login = z.strictObject({ accessKeyId: text, secretAccessKey: text, sshPrivateKey: cleanedBy(cleanPem, z.string().max(20_000)) }).partial();
 const repositoryBody = location.partial({ url: true }).extend({ login: login.optional(), reason }).meta({ id: 'BackupRepositoryBody' });
 
 const forgetBody = z.strictObject({ repositoryId: identifier, reason }).meta({ id: 'ForgetRepositoryBody' });
@@ -122,8 +117,13 @@ export class BackupsController {
       if (areBackupsClosed(cluster, state)) return this.replaceLogin(cluster, state, { ...place, url }, given);
       const before = currentRepository(state, place.kind);
       const same = state.repositories.find(({ location: other }) => other.kind === place.kind && other.url === url && other.endpoint === place.endpoint);
-      const schedule = place.kind === 'local' && RETENTION[cluster.supportLevel].snapshots === 0 ? undefined : (before?.schedule ?? DEFAULT_SCHEDULE);
-      const repository: Repository = { id: same !== undefined && (same === before || state.backups.some(({ repositoryId }) => repositoryId === same.id)) ? same.id : newId, location: { ...place, url }, ...(schedule && { schedule }) };
+      const hasNoSnapshots = place.kind === 'local' && RETENTION[cluster.supportLevel].snapshots === 0;
+      // A folder that takes the place of the default goes on with its schedule, also at support level 1.
+      const hasDefault = isDefaultPending(cluster, state) || state.repositories.some(({ defaultOf, isRetired }) => defaultOf && !isRetired);
+      const keepsDays = hasNoSnapshots && (before?.keepsDays ?? hasDefault);
+      const schedule = hasNoSnapshots && !keepsDays ? undefined : (before?.schedule ?? DEFAULT_SCHEDULE);
+      const id = same !== undefined && (same === before || state.backups.some(({ repositoryId }) => repositoryId === same.id)) ? same.id : newId;
+      const repository: Repository = { id, location: { ...place, url }, ...(schedule && { schedule }), ...(keepsDays && { keepsDays }) };
       const events = eventsOf(decideRepository(cluster, state, repository));
       // A new key would make the existing backups unreadable.
       const key = await (state.repositories.length > 0 ? secrets.get(backupKeyReference(cluster.id)) : secrets.ensure(backupKeyReference(cluster.id), () => backups.repositories.generateKey()));
@@ -138,11 +138,13 @@ export class BackupsController {
   @Answers(200, 'Sets or ends the schedule of a repository. The log is archived as long as one has a schedule.', backupsView)
   async schedule(@Context() context: RequestContext, @Param('cluster') name: string, @Body({ schema: scheduleBody }) { kind, everyMs, at, reason: why }: z.infer<typeof scheduleBody>): Promise<BackupsView> {
     const { cluster } = await this.locator.findOr404(context, name);
+    await this.setUpDefault(context, cluster);
     await this.record(context, cluster.id, why, (state) => {
       const repository = currentRepository(state, kind);
       if (repository === undefined) throw new Problem(409, 'no-repository', `Cluster ${cluster.name} has no ${kind} repository. Run ./holdfast backups configure ${cluster.name} ${kind} URL first.`);
       const offsetMs = at === undefined ? DEFAULT_SCHEDULE.offsetMs : Date.parse(`1970-01-01T${at}:00Z`);
-      return eventsOf(decideRepository(cluster, state, { id: repository.id, location: repository.location, ...(everyMs > 0 && { schedule: { everyMs, offsetMs } }) }, 'BackupScheduleChanged'));
+      const { schedule: _, ...unscheduled } = repository;
+      return eventsOf(decideRepository(cluster, state, { ...unscheduled, ...(everyMs > 0 && { schedule: { everyMs, offsetMs } }) }, 'BackupScheduleChanged'));
     });
     return this.show(context, cluster.id);
   }
@@ -171,11 +173,13 @@ export class BackupsController {
   @Answers(200, 'Shows the key of the backups and where they lie, without the repositories’ logins: once, and once more after a repository was configured.', recoveryFile.meta({ id: 'RecoveryFile' }))
   async reveal(@Context() context: RequestContext, @Param('cluster') name: string): Promise<RecoveryFile> {
     const { cluster } = await this.locator.findBackups(context, name);
-    const { repositories } = await this.record(context, cluster.id, undefined, (state) => {
+    await this.setUpDefault(context, cluster);
+    const revealed = await this.record(context, cluster.id, undefined, (state) => {
       if (state.repositories.length === 0) throw new Problem(409, 'no-repository', `Cluster ${cluster.name} has no backup repository.`);
       if (state.isRevealed === true) throw new Problem(409, 'recovery-file-shown', `The recovery file of ${cluster.name} was shown already. If it is lost, configure a repository again.`);
       return [{ type: 'RecoveryFileRevealed', data: {} }];
     });
+    const repositories = repositoriesToRecover(revealed);
     return { cluster: cluster.name, key: await this.ports.secrets.get(backupKeyReference(cluster.id)), repositories: repositories.map((each) => ({ id: each.id, location: each.location })) };
   }
 
@@ -200,6 +204,12 @@ export class BackupsController {
       { type: 'BackupsImported', data: {} },
     ]);
     return this.show(context, clusterId);
+  }
+
+  /** For a request that comes just after the deployment, before the keeper. */
+  private async setUpDefault(context: RequestContext, cluster: ExistingCluster): Promise<void> {
+    if (cluster.status === 'deploying' || cluster.busyWith?.kind === DELETION) return;
+    await setUpPendingDefault(this.ports, cluster, { meta: metaOf(context), newId: v4 });
   }
 
   private async replaceLogin(cluster: ExistingCluster, state: ClusterBackups, place: RepositoryLocation, given: RepositoryLogin): Promise<BackupEvent[]> {
@@ -244,5 +254,5 @@ const eventsOf = (decision: Decision<BackupEvent>): readonly BackupEvent[] => {
   return decision.events;
 };
 
-@Module({ imports: [ClustersModule], controllers: [BackupsController] })
+@Module({ imports: [ClustersModule], controllers: [BackupsController, DefaultRepositoriesController] })
 export class BackupsModule {}

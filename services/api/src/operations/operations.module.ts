@@ -6,6 +6,9 @@ import type { FastifyReply } from 'fastify';
 import { z } from 'zod';
 import { requirePermission } from '../access/permissions.js';
 import { API_DEPENDENCIES, EVENT_STORE, READ_MODELS, type ApiDependencies, type Page, type ReadModels } from '../api-dependencies.js';
+import { ScheduledWork } from '../backups/give-way.js';
+import { withDefaultBackups } from '../backups/new-clusters.js';
+import { PatientPlanner } from '../backups/patient-planner.js';
 import { CatalogueModule } from '../catalogue/catalogue.module.js';
 import { Offers } from '../catalogue/offers.js';
 import { ClusterLocator } from '../clusters/cluster-locator.js';
@@ -232,12 +235,17 @@ class PlansController {
     OperationReader,
     OperationAnswers,
     { provide: OperationStarter, inject: [API_DEPENDENCIES], useFactory: ({ startWorkflow }: ApiDependencies) => new OperationStarter(startWorkflow) },
-    { provide: OperationPlanner, inject: [Offers, ClusterLocator], useFactory: (offers: Offers, locator: ClusterLocator) => new OperationPlanner(offers, locator) },
+    {
+      provide: OperationPlanner,
+      inject: [Offers, ClusterLocator, API_DEPENDENCIES],
+      useFactory: (offers: Offers, locator: ClusterLocator, ports: ApiDependencies) =>
+        new (ports.backsUpByDefault === true ? PatientPlanner : OperationPlanner)(offers, locator, (project, request) => withDefaultBackups(ports, project, request)),
+    },
     {
       provide: OperationAcceptance,
       inject: [EVENT_STORE, ClusterLocator, OperationPlanner, OperationStarter, OperationAnswers, API_DEPENDENCIES],
       useFactory: (store: EventStore, locator: ClusterLocator, planner: OperationPlanner, starter: OperationStarter, answers: OperationAnswers, { secrets }: ApiDependencies) =>
-        new OperationAcceptance(store, locator, planner, starter, answers, secrets),
+        new OperationAcceptance(store, locator, planner, starter, answers, secrets, new ScheduledWork(new OperationReader(store), answers)),
     },
   ],
 })

@@ -1,4 +1,7 @@
-import { currentRepository, findNode, hasPointInTime, justBefore, nextRunsOf, openInspection, REPOSITORY_KINDS, repositoryOf, restorableRanges, restoreCommandFor, RETENTION, scheduleInWords, timeOf, type Backup, type BackupSubject, type Repository } from '@holdfast/domain';
+import {
+  currentRepository, findNode, hasPointInTime, isDefaultPending, isReplacedDefault, justBefore, keepsSnapshots, nextRunsOf, openInspection, REPOSITORY_KINDS,
+  repositoryOf, restorableRanges, restoreCommandFor, RETENTION, scheduleInWords, timeOf, type Backup, type BackupSubject, type Repository,
+} from '@holdfast/domain';
 import { z } from 'zod';
 
 export const repositoryKind = z.enum(REPOSITORY_KINDS);
@@ -21,6 +24,7 @@ const repositoryView = z.object({
   kind: repositoryKind,
   url: z.string().meta({ description: 'Of this cluster’s folder.' }),
   isRetired: z.boolean(),
+  isDefault: z.boolean().meta({ description: 'Whether it came from a default. Configuring another repository then retires it.' }),
   archivesLog: z.boolean(),
   hasObjectLock: z.boolean().meta({ description: 'Whether a worker has found object lock on the bucket, and locks what is kept there.' }),
   schedule: z.object({ words: z.string(), keeps: z.string(), next: z.array(z.iso.datetime()) }).optional(),
@@ -45,6 +49,7 @@ export const backupsView = z
     restorable: z.array(z.object({ from: z.iso.datetime(), to: z.iso.datetime() })).meta({ description: 'Times between two ranges cannot be restored.' }),
     hasPointInTime: z.boolean().meta({ description: 'Whether the engine, in this mode, can be restored to times between its backups.' }),
     needsRecoveryFile: z.boolean(),
+    isScheduled: z.boolean().meta({ description: 'Whether Holdfast takes backups by itself; also while a new cluster’s default repository is being set up.' }),
     keptUntil: z.iso.datetime().optional().meta({ description: 'Of a deleted cluster.' }),
     operationId: z.string().optional().meta({ description: 'The backup, proof or deletion of a backup that runs now.' }),
     inspection: inspectionView.optional(),
@@ -62,11 +67,14 @@ export const viewBackups = (subject: BackupSubject): BackupsView => {
     ...(backups.problem && { problem: backups.problem }),
     restorable: restorableRanges(subject),
     hasPointInTime: hasPointInTime(cluster),
-    needsRecoveryFile: backups.repositories.length > 0 && backups.isRevealed !== true,
+    needsRecoveryFile: (backups.repositories.length > 0 || isDefaultPending(cluster, backups)) && backups.isRevealed !== true,
+    isScheduled: isScheduled(subject),
     ...(backups.retention && { keptUntil: backups.retention.until }),
     ...(cluster.backupWork && { operationId: cluster.backupWork.operationId }),
     ...viewInspection(subject),
-    repositories: backups.repositories.map((repository) => viewRepository(subject, repository, now)),
+    repositories: backups.repositories
+      .toSorted((one, other) => Number(isReplacedDefault(one)) - Number(isReplacedDefault(other)))
+      .map((repository) => viewRepository(subject, repository, now)),
     items: backups.backups.map((backup) => viewBackup(subject, backup)).reverse(),
   };
 };
@@ -80,15 +88,20 @@ const viewInspection = (subject: BackupSubject): Pick<BackupsView, 'inspection'>
   return { inspection: { at, until, node, host, port, moments, searched, restoreCommand: restoreCommandFor(subject.cluster, open) } };
 };
 
+const isScheduled = ({ cluster, backups }: BackupSubject): boolean =>
+  isDefaultPending(cluster, backups) || (cluster.status !== 'deleted' && backups.repositories.some(({ schedule, isRetired }) => schedule && !isRetired));
+
 const summaryOf = (subject: BackupSubject, now: Date): string => {
-  const { backups, repositories, retention } = subject.backups;
+  const { backups, retention } = subject.backups;
   const range = restorableRanges(subject).at(-1);
   const proof = backups.findLast((backup) => backup.proof?.outcome === 'proven')?.proof;
-  const isUnscheduled = subject.cluster.status !== 'deleted' && repositories.every(({ schedule, isRetired }) => schedule === undefined || isRetired);
+  const isUnscheduled = subject.cluster.status !== 'deleted' && !isScheduled(subject);
   return [
     range === undefined ? 'none' : range.from === range.to ? `restorable as of ${range.to}` : `restorable from ${range.from} to ${range.to}`,
     range && (proof === undefined ? 'not proven' : `proven ${ageOf(now.getTime() - Date.parse(proof.at))} ago in ${Math.ceil(proof.durationMs / 1000)} s`),
     range && retention && `kept until ${retention.until}`,
+    range === undefined && isScheduled(subject) && 'the first is due',
+    isUnscheduled && subject.cluster.defaultBackups?.outcome === 'declined' && subject.backups.wasScheduled !== true && 'declined at deployment',
     isUnscheduled && `no schedule (${howToSchedule(subject)})`,
   ]
     .filter(Boolean)
@@ -96,21 +109,25 @@ const summaryOf = (subject: BackupSubject, now: Date): string => {
 };
 
 const howToSchedule = ({ cluster: { name, supportLevel }, backups }: BackupSubject): string => {
-  const kind = currentRepository(backups)?.location.kind;
-  if (kind === undefined) return 'see ./holdfast backups configure --help';
-  if (kind === 'local' && RETENTION[supportLevel].snapshots === 0) return `at support level ${supportLevel} it needs a borg or s3 repository; to back up by hand: ./holdfast backups create ${name}`;
-  return `to set one: ./holdfast backups schedule ${name} ${kind} --every 1d`;
+  const repository = currentRepository(backups);
+  if (repository === undefined) return `see ./holdfast backups configure --help, or run ./holdfast backups use-default ${name}`;
+  if (keepsSnapshots(repository) && RETENTION[supportLevel].snapshots === 0) {
+    return `at support level ${supportLevel} it needs a borg or s3 repository, or ./holdfast backups use-default ${name}; to back up by hand: ./holdfast backups create ${name}`;
+  }
+  return `to set one: ./holdfast backups schedule ${name} ${repository.location.kind} --every 1d`;
 };
 
 const ageOf = (ms: number): string => (ms < 2 * 3_600_000 ? `${Math.max(0, Math.floor(ms / 60_000))} min` : `${Math.floor(ms / 3_600_000)} h`);
 
-const viewRepository = ({ cluster, backups, reading }: BackupSubject, { id, location: { kind, url }, schedule, isRetired }: Repository, now: Date): z.infer<typeof repositoryView> => {
+const viewRepository = ({ cluster, backups, reading }: BackupSubject, repository: Repository, now: Date): z.infer<typeof repositoryView> => {
+  const { id, location: { kind, url }, schedule, isRetired, defaultOf } = repository;
   const { days, snapshots } = RETENTION[cluster.supportLevel];
   const isInUse = isRetired !== true && cluster.status !== 'deleted';
   return {
     ...{ kind, url: `${url.replace(/\/+$/, '')}/${id}`, isRetired: isRetired === true, archivesLog: isInUse && backups.archiveId === id },
+    isDefault: defaultOf !== undefined,
     hasObjectLock: reading.lockedIds?.includes(id) === true,
-    ...(isInUse && schedule && { schedule: { words: scheduleInWords(schedule), keeps: kind === 'local' ? `the newest ${Math.max(snapshots, 1)}` : `${days} days`, next: nextRunsOf(schedule, now) } }),
+    ...(isInUse && schedule && { schedule: { words: scheduleInWords(schedule), keeps: keepsSnapshots(repository) ? `the newest ${Math.max(snapshots, 1)}` : `${days} days`, next: nextRunsOf(schedule, now) } }),
   };
 };
 

@@ -76,7 +76,10 @@ export const clusterView = z
     region: z.string(),
     plan: z.string(),
     supportLevel: z.int(),
-    backups: z.object({ summary: z.string(), failingSince: z.iso.datetime().optional() }).optional().meta({ description: 'Absent with `at`.' }),
+    backups: z
+      .object({ summary: z.string(), needsRecoveryFile: z.literal(true).optional(), failingSince: z.iso.datetime().optional() })
+      .optional()
+      .meta({ description: 'Absent with `at`.' }),
     terminationProtection: z.boolean(),
     autoFailover: z.boolean().optional().meta({ description: 'This and the two others about failover only of a cluster with one primary and replicas.' }),
     maxLossBytes: z.int().optional(),

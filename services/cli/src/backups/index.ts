@@ -8,6 +8,7 @@ import { reasonOption, type Leaf, type Running } from '../leaf.js';
 import { addWithOperations } from '../operations/add-with-operations.js';
 import { escapeLine, millisecondsOf, showBytes, showDuration, type Column } from '../output/format.js';
 import { CliFailure, EXIT } from '../problem.js';
+import { setDefault, showDefaults, unsetDefault } from './defaults.js';
 
 type Backups = components['schemas']['Backups'];
 
@@ -20,7 +21,8 @@ const KINDS_OF_RESTORE = { inspect: 'starts a read-only copy, and makes no new c
 export const addBackupCommands = async (program: Command, running: Running, verb?: string): Promise<void> => {
   const summary = 'Backups: create, list, show, restore, configure, schedule, verify, download';
   const noun = program.command('backups').summary(summary).description(`${summary}.`);
-  await addWithOperations(noun, running, verb, [show, list, configure, schedule, forget, recoveryFile, download, importBackups]);
+  const defaults = [showDefaults, setDefault<RepositoryOptions>(configure.options ?? [], putRepository), unsetDefault, useDefault];
+  await addWithOperations(noun, running, verb, [show, list, configure, schedule, ...defaults, forget, recoveryFile, download, importBackups]);
   const named = (name: string): Command | undefined => noun.commands.find((command) => command.name() === name);
   noun.configureHelp({ visibleCommands: (command) => [...new Set([...FIRST_IN_HELP.flatMap((name) => named(name) ?? []), ...new Help().visibleCommands(command)])] });
   for (const [name, effect] of Object.entries(KINDS_OF_RESTORE)) {
@@ -58,14 +60,32 @@ const show: Leaf<object> = {
   run: async (context, [cluster = '']) => print(context, await read(context, cluster)),
 };
 
-const configure: Leaf<{ endpoint?: string; region?: string; pathStyle?: boolean; checksums: boolean; sshKey?: string; hostKey?: string; reason?: string }> = {
+type RepositoryOptions = { endpoint?: string; region?: string; pathStyle?: boolean; checksums: boolean; sshKey?: string; hostKey?: string; reason?: string };
+
+const putRepository = <View>(context: CliContext, path: string, [kind, url]: readonly string[], options: RepositoryOptions): Promise<View> => {
+  const { endpoint, region, pathStyle, checksums, sshKey, hostKey, reason } = options;
+  const login = loginFor(context, kind, sshKey);
+  const body = { kind, url, endpoint, region, pathStyle, hostKey, login, reason, ...(!checksums && { checksums }) };
+  return new HoldfastApi(context, REPOSITORY_TIMEOUT_MS).send<View>('PUT', path, body);
+};
+
+const useDefault: Leaf<{ reason?: string }> = {
+  usage: 'use-default <cluster>',
+  summary: 'Back an existing cluster up to the default repository, now and every day',
+  examples: ['./holdfast backups use-default shop'],
+  options: [reasonOption()],
+  run: async (context, [cluster = ''], { reason }) =>
+    print(context, await new HoldfastApi(context, REPOSITORY_TIMEOUT_MS).send('POST', `${pathOf(cluster)}/backup-repository/default`, { reason })),
+};
+
+const configure: Leaf<RepositoryOptions> = {
   usage: 'configure <cluster> <s3|borg|local> [url]',
-  summary: 'Test a repository, and back the cluster up to it now and every day (to a local one only from support level 2); or replace its login',
+  summary: 'Test a repository, and back the cluster up to it now and every day, instead of the default one; or replace its login',
   examples: [
     'AWS_ACCESS_KEY_ID=… AWS_SECRET_ACCESS_KEY=… ./holdfast backups configure shop s3 s3://bucket/holdfast --endpoint https://s3.example.org',
     './holdfast backups configure shop borg ssh://backup@vault.example.org/srv/borg --ssh-key id_backup --host-key "ssh-ed25519 AAAA…"',
     './holdfast backups configure shop borg /mnt/backups',
-    './holdfast backups configure shop local /mnt/backups     # has a schedule from support level 2',
+    './holdfast backups configure shop local /mnt/backups     # has a schedule if it replaces the default, or from support level 2',
   ],
   options: [
     new Option('--endpoint <url>', 's3: the address of another service than Amazon’s'),
@@ -77,10 +97,9 @@ const configure: Leaf<{ endpoint?: string; region?: string; pathStyle?: boolean;
     new Option('--host-key <key>', 'ssh://: the server’s public key'),
     reasonOption(),
   ],
-  run: async (context, [cluster = '', kind, url], { endpoint, region, pathStyle, checksums, sshKey, hostKey, reason }) => {
-    const login = loginFor(context, kind, sshKey);
-    const body = { kind, url, endpoint, region, pathStyle, hostKey, login, reason, ...(!checksums && { checksums }) };
-    const view = await new HoldfastApi(context, REPOSITORY_TIMEOUT_MS).send<Backups>('PUT', `${pathOf(cluster)}/backup-repository`, body);
+  run: async (context, [cluster = '', ...place], options) => {
+    const [kind] = place;
+    const view = await putRepository<Backups>(context, `${pathOf(cluster)}/backup-repository`, place, options);
     print(context, view);
     const { name } = view.cluster;
     if (view.keptUntil !== undefined) context.print('Done          The login was tested and replaced.\n');

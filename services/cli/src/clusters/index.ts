@@ -212,6 +212,7 @@ const renderCluster = (cluster: ClusterView, context: CliContext, at: string | u
     ...(cluster.maxLagMs === undefined ? [] : [`Maximum lag   ${cluster.maxLagMs / 1000} s${noteText(cluster.settingsChanged?.['maxLagMs'], context)}`]),
     ...(cluster.migration === undefined ? [] : [`Migration     ${cluster.migration.phase}. ${cluster.migration.next}`]),
     ...(backups === undefined ? [] : [`Backups       ${backups.summary}${backups.failingSince === undefined ? '' : `; FAILING since ${backups.failingSince}: ./holdfast backups show ${cluster.name}`}`]),
+    ...(backups?.needsRecoveryFile === true ? [`To do         save the key of its backups: ./holdfast backups recovery-file ${cluster.name} FILE`] : []),
     ...maintenanceLines(cluster, context),
     ...asideLines(cluster),
     ...cluster.nodes.flatMap(({ name, address, inspectionPort }) => (inspectionPort === undefined ? [] : [`Inspection    ${address}:${inspectionPort}, until ./holdfast nodes end-inspection ${name}`])),
@@ -335,7 +336,7 @@ const maintainNode: Leaf<Options & { readonly cluster?: string }> = {
 
 const supportLevel: Leaf<{ reason?: string }> = {
   usage: 'support <cluster> <1|2|3>',
-  summary: 'Set the support level, once a month: remote backups are kept for 7, 14 or 30 days, and 0, 2 or 4 local ones',
+  summary: 'Set the support level, once a month: it limits scheduled backups to 7, 14 or 30 days, and local snapshots to 0, 2 or 4',
   examples: ['./holdfast clusters support shop 2'],
   options: [reasonOption()],
   run: async (context, [cluster = '', level = ''], { reason }) => {

@@ -58,7 +58,7 @@ const FACT_COLUMNS: readonly Column<FactView>[] = [
 
 const tell = async (context: CliContext, api: HoldfastApi, stack: Stack, { clusterId, added, promoted, report }: Outcome): Promise<void> => {
   const view = await api.answer(api.http.GET('/v1/clusters/{cluster}', { params: { path: { cluster: clusterId } } }));
-  const facts = (await readStream(api, `cluster-${clusterId}`)).slice(-FACTS_SHOWN);
+  const facts = (await readStream(api, `cluster-${clusterId}`)).filter(({ meta }) => meta.actor !== 'system:backups').slice(-FACTS_SHOWN);
   const { acknowledgedCount, brokenCount, longestGapMs, longestGapAt, missingIds } = report;
   context.document({ cluster: view, added, promoted, writes: { acknowledgedCount, brokenCount, longestGapMs, longestGapAt, missingCount: missingIds.length }, facts });
   const { places } = stack;

@@ -16,6 +16,19 @@ export const useBackups = (clusterId: string): UseQueryResult<Backups> =>
     isVolatile: true,
   });
 
+/** What the Overview says about a cluster's backups. */
+export const BackupStatus = ({ backups }: { backups: Backups }): ReactNode => {
+  const schedule = backups.repositories.find((repository) => repository.schedule !== undefined)?.schedule;
+  return (
+    <Stack gap={2}>
+      <RestorableRanges backups={backups} />
+      {!backups.isScheduled && <Text c="var(--bad)">No backups are scheduled.</Text>}
+      {backups.isScheduled && <Text c="dimmed">{schedule === undefined ? 'The first one is due.' : `Backs up ${schedule.words}, and keeps ${schedule.keeps}.`}</Text>}
+      {backups.needsRecoveryFile && <Text>Save the recovery file on the Backups tab. Without it, the backups are lost with this installation.</Text>}
+    </Stack>
+  );
+};
+
 /** To which times the cluster can go back, and when a restore was last proven. */
 export const RestorableRanges = ({ backups: { restorable, items, problem } }: { backups: Backups }): ReactNode => {
   const range = restorable.at(-1);

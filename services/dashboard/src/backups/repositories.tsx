@@ -1,5 +1,5 @@
-import { NativeSelect, PasswordInput, Text, Textarea, TextInput } from '@mantine/core';
-import { useState, type ReactNode } from 'react';
+import { Group, NativeSelect, PasswordInput, Text, Textarea, TextInput } from '@mantine/core';
+import { useState, type ComponentProps, type ReactNode } from 'react';
 import { answer, api, faultOf, type Cluster, type Schemas } from '../api/client.js';
 import { useChange } from '../api/live.js';
 import { FormButton } from '../parts/form-button.js';
@@ -13,8 +13,12 @@ type Kind = Repository['kind'];
 export const KIND_TITLES: Readonly<Record<Kind, string>> = { s3: 'S3', borg: 'Borg', local: 'Folder' };
 
 /** Where backups are stored, and when they are taken. */
-export const Repositories = ({ cluster, backups: { repositories } }: { cluster: Cluster; backups: Backups }): ReactNode => (
-  <Section title="Repositories and schedules" description={repositories.length === 0 ? 'No repository is configured, so no backup is taken by itself.' : undefined} actions={<AddRepository cluster={cluster} />}>
+export const Repositories = ({ cluster, backups: { repositories, isScheduled } }: { cluster: Cluster; backups: Backups }): ReactNode => (
+  <Section
+    title="Repositories and schedules"
+    description={repositories.length > 0 ? undefined : isScheduled ? 'The default repository is being set up.' : 'No repository is configured, so no backup is taken by itself.'}
+    actions={<Group gap="xs">{!isScheduled && cluster.status !== 'deleted' && <UseDefault cluster={cluster} />}<AddRepository cluster={cluster} /></Group>}
+  >
     {repositories.length > 0 && (
       <div className="rows">
         {repositories.map((repository) => (
@@ -52,6 +56,21 @@ const PLACES: Readonly<Record<Kind, string>> = { s3: 's3://bucket/prefix', borg:
 
 const AddRepository = ({ cluster }: { cluster: Cluster }): ReactNode => {
   const change = useChange((body: Schemas['BackupRepositoryBody']) => answer(api.PUT('/v1/clusters/{cluster}/backup-repository', { params: { path: { cluster: cluster.id } }, body })));
+  const hint = 'Holdfast tests the repository first. It replaces the default one and a former one of the same kind, whose backups stay until they expire.';
+  const title = `Add a backup repository to ${cluster.name}`;
+  return <RepositoryForm label="Add repository" title={title} hint={hint} permission="backup.configure" change={change} hasFolder={cluster.provider === 'local'} />;
+};
+
+const UseDefault = ({ cluster }: { cluster: Cluster }): ReactNode => {
+  const change = useChange((id: string) => answer(api.POST('/v1/clusters/{cluster}/backup-repository/default', { params: { path: { cluster: id } } })));
+  const texts = { label: 'Use the default', verb: 'Start backups', title: `Back up ${cluster.name} to the default repository`, hint: 'Now, and then every day.' };
+  return <FormButton {...texts} permission="backup.configure" change={change} submit={() => cluster.id} />;
+};
+
+type FormProps = Pick<ComponentProps<typeof FormButton<Schemas['BackupRepositoryBody']>>, 'label' | 'title' | 'hint' | 'permission' | 'change'>;
+
+/** @param hasFolder a folder without a location is that of provider `local` */
+export const RepositoryForm = ({ hasFolder = false, change, ...button }: FormProps & { hasFolder?: boolean }): ReactNode => {
   const [kind, setKind] = useState<Kind>('s3');
   const [url, setUrl] = useState('');
   const submit = (form: (name: string) => string): Schemas['BackupRepositoryBody'] => {
@@ -60,9 +79,9 @@ const AddRepository = ({ cluster }: { cluster: Cluster }): ReactNode => {
     return { kind, url: given('url'), endpoint: given('endpoint'), region: given('region'), hostKey: given('hostKey'), login };
   };
   return (
-    <FormButton label="Add repository" verb="Test and save" title={`Add a backup repository to ${cluster.name}`} hint="Holdfast tests the repository first. It replaces a former one of the same kind, whose backups stay until they expire." permission="backup.configure" change={change} submit={submit}>
+    <FormButton {...button} verb="Test and save" change={change} submit={submit}>
       <NativeSelect label="Kind" data={Object.entries(KIND_TITLES).map(([value, label]) => ({ value, label }))} value={kind} onChange={(event) => setKind(event.target.value as Kind)} data-autofocus />
-      <TextInput name="url" label="Location" placeholder={PLACES[kind]} required={kind !== 'local' || cluster.provider !== 'local'} error={faultOf(change.error, 'url')} value={url} onChange={(event) => setUrl(event.target.value)} />
+      <TextInput name="url" label="Location" placeholder={PLACES[kind]} required={kind !== 'local' || !hasFolder} error={faultOf(change.error, 'url')} value={url} onChange={(event) => setUrl(event.target.value)} />
       {kind === 's3' && (
         <>
           <TextInput name="endpoint" label="Endpoint" description="Only for a service other than Amazon’s." placeholder="https://s3.example.org" />

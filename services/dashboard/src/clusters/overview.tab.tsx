@@ -2,7 +2,7 @@ import { Button, SimpleGrid, Stack } from '@mantine/core';
 import { Link as RouterLink } from '@tanstack/react-router';
 import { lazy, Suspense, type ReactNode } from 'react';
 import type { Cluster } from '../api/client.js';
-import { RestorableRanges, useBackups } from '../backups/backups.js';
+import { BackupStatus, useBackups } from '../backups/backups.js';
 import { useLag } from '../nodes/samples.js';
 import { OperationButton } from '../operations/operation-controls.js';
 import { OperationState, useOperations } from '../operations/operation.js';
@@ -71,7 +71,7 @@ const couldLose = ({ engine, nodes, mode, replication, health, maxLossBytes, aut
   return `Writes that no replica has received yet${leastLag === undefined || mode === 'sharded' ? '' : `; the closest is ${leastLag} behind`}.${limit}`;
 };
 
-const BackupSummary = ({ cluster }: { cluster: Cluster }): ReactNode => <Loaded query={useBackups(cluster.id)} lines={1}>{(backups) => <RestorableRanges backups={backups} />}</Loaded>;
+const BackupSummary = ({ cluster }: { cluster: Cluster }): ReactNode => <Loaded query={useBackups(cluster.id)} lines={1}>{(backups) => <BackupStatus backups={backups} />}</Loaded>;
 
 const Controls = ({ cluster, at }: { cluster: Cluster; at: string | undefined }): ReactNode => {
   const allow = useAllowlist(cluster, at).data?.allow;

@@ -39,9 +39,9 @@ export const AutoFailoverRow = (): ReactNode =>
   );
 
 export const SUPPORT_LEVELS: Readonly<Record<string, string>> = {
-  1: 'Remote backups are kept for 7 days; no local snapshots.',
-  2: 'Remote backups are kept for 14 days, and 2 local snapshots.',
-  3: 'Remote backups are kept for 30 days, and 4 local snapshots.',
+  1: 'If backups are scheduled: 7 days of them, and no local snapshots.',
+  2: 'If backups are scheduled: 14 days of them, and 2 local snapshots.',
+  3: 'If backups are scheduled: 30 days of them, and 4 local snapshots.',
 };
 
 export const SupportRow = (): ReactNode => {

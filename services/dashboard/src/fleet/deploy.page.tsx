@@ -4,6 +4,7 @@ import { useNavigate } from '@tanstack/react-router';
 import { useState, type ReactNode } from 'react';
 import { answer, api } from '../api/client.js';
 import { useLive } from '../api/live.js';
+import { PlannedBackups } from '../backups/defaults.js';
 import { canWaitForReplica, MODE_TITLES, useEngines } from '../clusters/cluster.js';
 import { commandLineOf, type OperationWish } from '../operations/declarations.js';
 import { Disclosure, usePlan } from '../operations/plan-dialog.js';
@@ -141,6 +142,7 @@ const Summary = ({ catalogue: { engine, providers }, input }: { catalogue: Catal
           Nodes: `${count} × ${input.plan}`,
           Location: provider?.title,
           Access: input.allow?.join(', ') ?? 'Every address',
+          Backups: <PlannedBackups input={input} />,
           Promised: <>{promiseOf(input)} {input.replication === 'sync' && engine.capabilities[input.version]?.syncPromise}</>,
         }}
       </Facts>

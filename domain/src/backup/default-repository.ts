@@ -1,0 +1,115 @@
+// The repository that a cluster is backed up to until a user configures one. See decision 0132.
+import type { ClusterShape } from '../cluster/cluster.shape.js';
+import type { FactMetadata } from '../kernel/fact.js';
+import { projectOfCluster } from '../people/people.js';
+import type { BackupRepositories, DefaultScope, RepositoryLocation } from '../ports/backups.js';
+import type { EventStore, StateFold } from '../ports/event-store.js';
+import type { Secrets } from '../ports/secrets.js';
+import { DEFAULT_SCHEDULE, isDefaultPending, repositoryEvents } from './backups.rules.js';
+import {
+  backupKeyReference,
+  backupSecretPrefix,
+  newRepositoryId,
+  recordBackups,
+  repositoryLoginReference,
+  type ClusterBackups,
+  type Repository,
+} from './backups.state.js';
+
+/** The facts of `defaultRepositoryStream`. Those of the installation have no `project`. */
+export type DefaultRepositoryEvent =
+  | { type: 'DefaultRepositorySet'; data: { project?: string; location: RepositoryLocation; loginReference: string } }
+  | { type: 'DefaultRepositoryRemoved'; data: { project?: string } };
+
+export interface DefaultRepository {
+  readonly scope: DefaultScope;
+  readonly location: RepositoryLocation;
+  /** Of the secret that holds the login. The folder of provider `local` has none. */
+  readonly loginReference?: string;
+}
+
+/** @param project undefined for the installation */
+export const defaultRepositoryStream = (project: string | undefined): string =>
+  project === undefined ? 'backup-default-installation' : `backup-default-of-${project}`;
+
+export const DEFAULT_REPOSITORY_FOLD: StateFold<{ readonly current?: DefaultRepository }> = {
+  name: 'default-repository',
+  shape: 1,
+  initial: {},
+  evolve: (state, fact) => {
+    const { type, data } = fact as unknown as DefaultRepositoryEvent;
+    switch (type) {
+      case 'DefaultRepositorySet': {
+        const { project, ...set } = data;
+        return { current: { scope: project === undefined ? 'installation' : 'project', ...set } };
+      }
+      case 'DefaultRepositoryRemoved':
+        return {};
+      default:
+        return state;
+    }
+  },
+};
+
+type Reader = Pick<EventStore, 'readState'>;
+
+/** @param project undefined for the installation */
+export const readDefaultRepository = async (store: Reader, project: string | undefined): Promise<DefaultRepository | undefined> =>
+  (await store.readState(defaultRepositoryStream(project), DEFAULT_REPOSITORY_FOLD))?.state.current;
+
+/** The project's default, or else the installation's, or else on provider `local` the folder. */
+export const findDefaultRepository = async (
+  { store, backups }: { readonly store: Reader; readonly backups: { readonly defaultFolder: string } },
+  cluster: Pick<ClusterShape, 'project' | 'provider'>,
+): Promise<DefaultRepository | undefined> => {
+  const [ofProject, ofInstallation] = await Promise.all([projectOfCluster(cluster), undefined].map((owner) => readDefaultRepository(store, owner)));
+  const folder: DefaultRepository = { scope: 'folder', location: { kind: 'local', url: backups.defaultFolder } };
+  return ofProject ?? ofInstallation ?? (cluster.provider === 'local' ? folder : undefined);
+};
+
+export const isSamePlace = (one: RepositoryLocation, other: RepositoryLocation): boolean =>
+  one.kind === other.kind && one.url === other.url && one.endpoint === other.endpoint;
+
+export interface DefaultRepositoryPorts {
+  readonly store: Pick<EventStore, 'readState' | 'append'>;
+  readonly secrets: Pick<Secrets, 'get' | 'put' | 'ensure'>;
+  readonly backups: { readonly repositories: BackupRepositories; readonly defaultFolder: string };
+}
+
+interface Recording {
+  readonly meta: FactMetadata;
+  readonly newId: () => string;
+}
+
+/**
+ * Gives a new cluster the default repository that its deployment has asked for. Does nothing if that is done, or if a user has configured another first.
+ * The keeper calls it, and so does whatever needs the repository sooner. Throws RepositoryFailed.
+ */
+export const setUpPendingDefault = (ports: DefaultRepositoryPorts, cluster: ClusterShape, recording: Recording): Promise<ClusterBackups> =>
+  adoptDefault(ports, cluster, recording, async (state) => (isDefaultPending(cluster, state) ? findDefaultRepository(ports, cluster) : undefined));
+
+/** Gives the cluster a folder, a key and a daily schedule of its own in the repository that `choose` returns. Can be repeated. Throws RepositoryFailed. */
+export const adoptDefault = (
+  { store, secrets, backups }: DefaultRepositoryPorts,
+  cluster: ClusterShape,
+  recording: Recording,
+  choose: (state: ClusterBackups) => Promise<DefaultRepository | undefined>,
+): Promise<ClusterBackups> =>
+  recordBackups(store, { clusterId: cluster.id, ...recording }, async (state) => {
+    const chosen = await choose(state);
+    if (chosen === undefined) return [];
+    const { scope, location, loginReference } = chosen;
+    const { kind, url, endpoint } = location;
+    // Stored, so that repeated and concurrent attempts make the same folder.
+    const suffix = await secrets.ensure(`${backupSecretPrefix(cluster.id)}folder/${JSON.stringify([kind, url, endpoint])}`, async () => recording.newId());
+    const id = state.repositories.find((other) => isSamePlace(other.location, location))?.id ?? newRepositoryId(cluster.id, suffix);
+    const repository: Repository = { id, location, schedule: DEFAULT_SCHEDULE, defaultOf: scope, keepsDays: true };
+    // A new key would make the existing backups unreadable.
+    const keyReference = backupKeyReference(cluster.id);
+    const key = await (state.repositories.length > 0 ? secrets.get(keyReference) : secrets.ensure(keyReference, () => backups.repositories.generateKey()));
+    const login = loginReference === undefined ? '{}' : await secrets.get(loginReference);
+    const mustExist = state.backups.some(({ repositoryId }) => repositoryId === id);
+    await backups.repositories.open({ clusterId: id, location, key, login: JSON.parse(login) as object }).check({ mustExist });
+    await secrets.put(repositoryLoginReference(cluster.id, id), login);
+    return repositoryEvents(cluster, state, repository);
+  });

@@ -1,0 +1,178 @@
+import {
+  adoptDefault,
+  areBackupsClosed,
+  BACKUPS_STREAM_PREFIX,
+  DEFAULT_REPOSITORY_FOLD,
+  defaultRepositoryStream,
+  DELETION,
+  findDefaultRepository,
+  isSamePlace,
+  nestingRefusal,
+  PROVIDERS,
+  readBackups,
+  readDefaultRepository,
+  repositoryLoginReference,
+  type DefaultRepository,
+  type DefaultRepositoryEvent,
+  type RepositoryLocation,
+  type RepositoryLogin,
+} from '@holdfast/domain';
+import { Body, Controller, Delete, Get, Inject, Param, Post, Put } from '@nestjs/common';
+import { ApiBody, ApiTags } from '@nestjs/swagger';
+import { v4 } from 'uuid';
+import { z } from 'zod';
+import { API_DEPENDENCIES, type ApiDependencies } from '../api-dependencies.js';
+import { ClusterLocator } from '../clusters/cluster-locator.js';
+import { cleanLocation } from '../http/repository-location.js';
+import { Answers, Context, factOf, metaOf, reason, type RequestContext } from '../http/requests.js';
+import { notFound, Problem, refused } from '../problems/problem.js';
+import { backupsView, repositoryKind, viewBackups, type BackupsView } from '../views/backups.view.js';
+import { defaultBackupsOn } from './new-clusters.js';
+import { location, login } from './repository-input.js';
+
+const defaultBody = location.extend({ login: login.optional(), reason }).meta({ id: 'DefaultRepositoryBody' });
+type DefaultBody = z.infer<typeof defaultBody>;
+const reasonBody = z.strictObject({ reason }).meta({ id: 'DefaultRepositoryReason' }).optional();
+type ReasonBody = z.infer<typeof reasonBody>;
+
+const place = z.object({ kind: repositoryKind, url: z.string(), endpoint: z.string().optional() });
+const defaultsView = z
+  .object({
+    isOn: z.boolean().meta({ description: 'False if the installation schedules no backups by default (`HOLDFAST_DEFAULT_BACKUPS=no`).' }),
+    project: place.optional(),
+    installation: place.optional(),
+    byProvider: z
+      .record(z.string(), place.extend({ scope: z.enum(['project', 'installation', 'folder']) }))
+      .meta({ description: 'Where a new cluster of this project is backed up. On a provider that is absent, it gets no backups.' }),
+  })
+  .meta({ id: 'DefaultRepositories' });
+type DefaultsView = z.infer<typeof defaultsView>;
+
+/** The default repositories of the caller's project and of the installation. Logins are never shown. */
+@ApiTags('backups')
+@Controller('v1')
+export class DefaultRepositoriesController {
+  constructor(
+    @Inject(ClusterLocator) private readonly locator: ClusterLocator,
+    @Inject(API_DEPENDENCIES) private readonly ports: ApiDependencies,
+  ) {}
+
+  @Get('default-repositories')
+  @Answers(200, 'Shows where new clusters are backed up.', defaultsView)
+  async show(@Context() { project }: RequestContext): Promise<DefaultsView> {
+    const placeOf = async (owner: string | undefined): Promise<z.infer<typeof place> | undefined> =>
+      place.optional().parse((await readDefaultRepository(this.ports.store, owner))?.location);
+    const byProvider: DefaultsView['byProvider'] = {};
+    for (const { id } of PROVIDERS.filter(({ notDeployable }) => notDeployable === undefined)) {
+      const found = await defaultBackupsOn(this.ports, project, id);
+      if (found.outcome === 'scheduled') byProvider[id] = { scope: found.scope, kind: found.kind, url: found.url };
+    }
+    return { isOn: this.ports.backsUpByDefault === true, project: await placeOf(project), installation: await placeOf(undefined), byProvider };
+  }
+
+  @Put('default-repositories/project')
+  @Answers(200, 'Tests a repository, and backs the project’s new clusters up there. Clusters that use it already get the new login.', defaultsView)
+  setOfProject(@Context() context: RequestContext, @Body({ schema: defaultBody }) body: DefaultBody): Promise<DefaultsView> {
+    return this.set(context, context.project, body);
+  }
+
+  @Put('default-repositories/installation')
+  @Answers(200, 'Tests a repository, and makes it the default of all projects that have none of their own.', defaultsView)
+  setOfInstallation(@Context() context: RequestContext, @Body({ schema: defaultBody }) body: DefaultBody): Promise<DefaultsView> {
+    return this.set(context, undefined, body);
+  }
+
+  @Delete('default-repositories/project')
+  @ApiBody({ required: false })
+  @Answers(200, 'Removes the project’s default repository. Clusters that use it go on doing so.', defaultsView)
+  removeOfProject(@Context() context: RequestContext, @Body({ schema: reasonBody }) body: ReasonBody): Promise<DefaultsView> {
+    return this.remove(context, context.project, body?.reason);
+  }
+
+  @Delete('default-repositories/installation')
+  @ApiBody({ required: false })
+  @Answers(200, 'Removes the installation’s default repository. Clusters that use it go on doing so.', defaultsView)
+  removeOfInstallation(@Context() context: RequestContext, @Body({ schema: reasonBody }) body: ReasonBody): Promise<DefaultsView> {
+    return this.remove(context, undefined, body?.reason);
+  }
+
+  @Post('clusters/:cluster/backup-repository/default')
+  @ApiBody({ required: false })
+  @Answers(200, 'Backs an existing cluster up to the default repository, now and every day.', backupsView)
+  async use(@Context() context: RequestContext, @Param('cluster') name: string, @Body({ schema: reasonBody }) body: ReasonBody): Promise<BackupsView> {
+    const { cluster } = await this.locator.findOr404(context, name);
+    if (cluster.status === 'deploying') throw new Problem(409, 'cluster-not-running', `Cluster ${cluster.name} is not deployed yet.`);
+    await adoptDefault(this.ports, cluster, { meta: metaOf(context, body?.reason), newId: v4 }, async (state) => {
+      if (areBackupsClosed(cluster, state) || cluster.busyWith?.kind === DELETION)
+        throw new Problem(409, 'cluster-deleted', `Cluster ${cluster.name} is deleted.`);
+      const found = await findDefaultRepository(this.ports, cluster);
+      if (found !== undefined) return found;
+      const advice = `Set one with ./holdfast backups set-default, or run ./holdfast backups configure ${cluster.name}.`;
+      throw new Problem(409, 'no-repository', `There is no default repository for provider ${cluster.provider}. ${advice}`);
+    });
+    return viewBackups(await this.locator.withBackups(cluster));
+  }
+
+  private async set(context: RequestContext, project: string | undefined, { login: given = {}, reason: why, ...typed }: DefaultBody): Promise<DefaultsView> {
+    const at = cleanLocation(typed);
+    // A folder is opened on the control plane's computer, where the files of all projects are.
+    if (context.token.role !== undefined && at.kind !== 's3' && !at.url.startsWith('ssh:')) {
+      throw new Problem(403, 'forbidden', 'A repository in a folder of your choice needs a token of the installation. Use S3, or a server over SSH.');
+    }
+    const refusal = nestingRefusal(at);
+    if (refusal !== undefined) throw refused(refusal);
+    await this.test(at, given);
+    // A new secret each time, so that no crash can pair a location with the login of another.
+    const loginReference = `default-repository/${v4()}/login`;
+    await this.ports.secrets.put(loginReference, JSON.stringify(given));
+    await this.record(context, project, why, () => ({
+      type: 'DefaultRepositorySet',
+      data: { ...(project !== undefined && { project }), location: at, loginReference },
+    }));
+    await this.handOutLogin(project, at, given);
+    return this.show(context);
+  }
+
+  private async remove(context: RequestContext, project: string | undefined, why: string | undefined): Promise<DefaultsView> {
+    await this.record(context, project, why, (before) => {
+      if (before === undefined)
+        throw notFound('no-repository', `${project === undefined ? 'The installation' : `Project ${project}`} has no default repository.`);
+      return { type: 'DefaultRepositoryRemoved', data: { ...(project !== undefined && { project }) } };
+    });
+    return this.show(context);
+  }
+
+  /** Writes, reads and removes an object in a folder of its own, as a cluster would. */
+  private async test(at: RepositoryLocation, given: RepositoryLogin): Promise<void> {
+    const { repositories } = this.ports.backups;
+    const repository = repositories.open({ clusterId: `test-${v4()}`, location: at, login: given, key: await repositories.generateKey() });
+    await repository.check();
+    await repository.purge('');
+  }
+
+  /** Also erases the former login. Throws VersionConflict if the default was changed meanwhile. */
+  private async record(
+    context: RequestContext,
+    project: string | undefined,
+    why: string | undefined,
+    decide: (before: DefaultRepository | undefined) => DefaultRepositoryEvent,
+  ): Promise<void> {
+    const { store, secrets } = this.ports;
+    const known = await store.readState(defaultRepositoryStream(project), DEFAULT_REPOSITORY_FOLD);
+    const before = known?.state.current;
+    await store.append(defaultRepositoryStream(project), known?.last.version ?? 'no-stream', [factOf(decide(before), context, why)]);
+    if (before?.loginReference !== undefined) await secrets.put(before.loginReference, '{}');
+  }
+
+  /** Each cluster has a copy of the login, which outlasts the default. A new login for the same place replaces these copies. */
+  private async handOutLogin(project: string | undefined, at: RepositoryLocation, given: RepositoryLogin): Promise<void> {
+    const { store, secrets } = this.ports;
+    const scope = project === undefined ? 'installation' : 'project';
+    for (const stream of await store.listStreams(BACKUPS_STREAM_PREFIX)) {
+      const clusterId = stream.slice(BACKUPS_STREAM_PREFIX.length);
+      const using = (await readBackups(store, clusterId)).repositories.filter((each) => each.defaultOf === scope && isSamePlace(each.location, at));
+      if (using.length === 0 || (project !== undefined && (await this.locator.load({ project }, clusterId)) === undefined)) continue;
+      for (const { id } of using) await secrets.put(repositoryLoginReference(clusterId, id), JSON.stringify(given));
+    }
+  }
+}

@@ -1,0 +1,60 @@
+// What the dashboard says about backups by default, on the real API.
+import { afterAll, afterEach, beforeAll, expect, it, jest } from '@jest/globals';
+import { FakeBackups } from '../contracts/activities.backup-fakes.js';
+import { FakeWorld } from '../contracts/activities.fakes.js';
+import { ApiHarness } from '../contracts/api.harness.js';
+import { button, checkScreen, DashboardBrowser, LAUNCH_MS, listen } from './browser.js';
+
+jest.setTimeout(240_000);
+
+let api: ApiHarness;
+let browser: DashboardBrowser;
+
+beforeAll(async () => {
+  browser = await DashboardBrowser.launch();
+  const versions = async (): Promise<string[]> => ['18'];
+  api = await ApiHarness.open({
+    backsUpByDefault: true,
+    backups: new FakeBackups(new FakeWorld(), () => new Date()).ports,
+    versionSources: { local: versions, docker: versions },
+    secrets: { put: async () => undefined, get: async () => '{}', ensure: async () => 'key' },
+  });
+  api.project();
+}, LAUNCH_MS);
+afterEach(() => browser.closePages());
+afterAll(() => Promise.all([browser.close(), api.close()]), 60_000);
+
+it('promises no backups without a repository, sets a default, lets a user decline it, and starts them later', async () => {
+  const wizard = '/deploy?step=configure&engine=postgresql&name=shop&provider=docker';
+  const page = await browser.open(await listen(api), wizard, api.token);
+  const dialog = page.getByRole('dialog');
+  await page.getByText('None: there is no default repository.').waitFor();
+  const faults = await checkScreen(page, 'deploy-without-backups');
+
+  await page.getByRole('link', { name: 'Backup defaults' }).click();
+  await button(page, 'Set').first().click();
+  await dialog.getByLabel('Location').fill('s3://bucket/all');
+  await dialog.getByLabel('Access key id').fill('key');
+  await dialog.getByLabel('Secret access key').fill('secret');
+  await button(dialog, 'Test and save').click();
+  await page.getByText('S3: s3://bucket/all').waitFor();
+  await dialog.waitFor({ state: 'hidden' });
+  faults.push(...(await checkScreen(page, 'backup-defaults')));
+
+  await page.goto(wizard);
+  await page.getByText('At once and then daily, to s3://bucket/all.').waitFor();
+  await page.getByLabel('Do not back up this cluster').click();
+  await button(page, 'Review the plan').click();
+  await page.getByText('No backups, as requested.').waitFor();
+  await page.getByText('--no-backups').waitFor();
+
+  const { id } = (await api.post('/clusters', { name: 'shop', engine: 'postgresql', noBackups: true })).body.operation.cluster;
+  await api.facts.deployed(id);
+  await page.goto(`/clusters/${id}`);
+  await page.getByText('No backups are scheduled.').waitFor();
+  await page.goto(`/clusters/${id}/backups`);
+  await button(page, 'Use the default').click();
+  await button(dialog, 'Start backups').click();
+  await page.getByText('Save the recovery file').waitFor();
+  expect(faults).toEqual([]);
+});

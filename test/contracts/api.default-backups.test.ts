@@ -1,0 +1,206 @@
+// Backups by default: the API, the keeper and the alerts on the real event store, with repositories in memory.
+import { randomBytes, randomUUID } from 'node:crypto';
+import { afterAll, beforeAll, describe, expect, it } from '@jest/globals';
+import type { BackupPorts } from '@holdfast/activities';
+import { accessTo, CLUSTER_FOLD, clusterStream, readBackups, recordBackups, type ExistingCluster, type Secrets } from '@holdfast/domain';
+import { PostgresSecrets } from '@holdfast/infra/secrets';
+import { pino } from 'pino';
+import { refuseShellWithSharedLogin } from '../../services/api/src/backups/shared-login.js';
+import { Alerting } from '../../services/worker/src/alerting.js';
+import { BackupKeeper } from '../../services/worker/src/backup-keeper.js';
+import { KeptClusters } from '../../services/worker/src/kept-clusters.js';
+import { holdsSoon } from '../support/holds-soon.js';
+import { FakeBackups } from './activities.backup-fakes.js';
+import { FakeWorld } from './activities.fakes.js';
+import { AlertScene } from './alerts.scene.js';
+import { ApiHarness, expectProblem, type Reply } from './api.harness.js';
+import { join, type Headers } from './api.people-support.js';
+
+const backups = new FakeBackups(new FakeWorld(), () => new Date());
+const answers: { operationId: string; verb: string }[] = [];
+let api: ApiHarness, secrets: Secrets, red: Headers, blue: Headers;
+
+const clusterOf = async (id: string): Promise<ExistingCluster> => (await api.store.readState(clusterStream(id), CLUSTER_FOLD))?.state as ExistingCluster;
+const request = (name: string, changes: object): object => ({ name, engine: 'postgresql', version: '18', nodes: 3, ...changes });
+const warningsOf = async (changes: object, caller: Headers = {}): Promise<string> =>
+  (await api.post('/plans', { operation: 'deploy-cluster', input: request('planned', changes) }, caller)).body.plan.warnings.join(' ');
+const deploy = async (name: string, changes: object = {}, caller: Headers = {}): Promise<string> => {
+  const { id } = (await api.post('/clusters', request(name, changes), caller)).body.operation.cluster;
+  await api.facts.deployed(id);
+  return id;
+};
+const setDefault = (scope: string, url: string, key: string, caller: Headers = {}): Promise<Reply> =>
+  api.request('PUT', `/default-repositories/${scope}`, { kind: 's3', url, login: { accessKeyId: key, secretAccessKey: `secret-of-${key}` } }, caller);
+const placesOf = async (id: string): Promise<string[]> => {
+  const accesses = await Promise.all((await readBackups(api.store, id)).repositories.map((repository) => accessTo(secrets, id, repository)));
+  return accesses.map(({ location, login }) => `${location.url} ${login.accessKeyId}`);
+};
+
+/** A keeper that has just started, as after a crash. It has no machines, so it can only set up repositories and accept operations. */
+const keeperOf = (id: string): BackupKeeper => {
+  const drivers = { providers: {}, engines: {} };
+  const ports = { store: api.store, secrets, backups: backups.ports, clock: { now: () => new Date() }, drivers } as unknown as BackupPorts;
+  return new BackupKeeper(ports, id, pino({ level: 'silent' }));
+};
+const scheduledWork = async (id: string, keeper = keeperOf(id)): Promise<string> => {
+  await holdsSoon(async () => {
+    await keeper.tick(undefined);
+    expect((await clusterOf(id)).backupWork).toBeDefined();
+  });
+  return String((await clusterOf(id)).backupWork?.operationId);
+};
+
+/** Ends the operation, as its workflow does when it is cancelled. */
+const answer = async ({ operationId, verb, actor, step }: { operationId: string; verb: string; actor: string; step: string }): Promise<void> => {
+  answers.push({ operationId, verb });
+  const { clusterId, kind } = (await api.store.readOperationBounds(operationId))[0]?.data as { clusterId: string; kind: string };
+  const data = { operationId, clusterId, step, verb, actor };
+  await api.store.append(`operation-${operationId}`, 'any', [
+    { id: randomUUID(), type: 'OperatorAnswered', schemaVersion: 1, data, meta: { actor, correlationId: operationId } },
+  ]);
+  await api.facts.append(clusterId, { type: 'OperationCancelled', data: { clusterId, operationId, kind, step, durationMs: 1, undone: [] } });
+};
+
+beforeAll(async () => {
+  const versions = async (): Promise<string[]> => ['18'];
+  api = await ApiHarness.open({
+    backsUpByDefault: true,
+    backups: backups.ports,
+    versionSources: { local: versions, docker: versions },
+    secrets: { get: (...given) => secrets.get(...given), put: (...given) => secrets.put(...given), ensure: (...given) => secrets.ensure(...given) },
+  });
+  api.dependencies.temporal.answer = answer;
+  secrets = new PostgresSecrets(api.store.pool, randomBytes(32));
+  api.project();
+  for (const name of ['red', 'blue']) await api.post('/projects', { name });
+  [red, blue] = [await join(api, 'red', 'rose', 'admin'), await join(api, 'blue', 'bert', 'admin')];
+}, 120_000);
+afterAll(() => api.close());
+
+describe('without a default repository', () => {
+  it('the plan says where backups go, or why there are none', async () => {
+    expect(await warningsOf({})).toMatch(/daily to \/backups, on the same computer.* 7 days.*backups recovery-file planned/);
+    expect(await warningsOf({ provider: 'docker' })).toContain('No backups: there is no default repository.');
+    expect(await warningsOf({ noBackups: true })).toContain('No backups, as requested.');
+  });
+
+  it('an alert fires for a cluster that has no schedule and has not declined one, until it gets one', async () => {
+    const scene = new AlertScene(api);
+    scene.workers = [new Alerting({ store: api.store, pool: api.store.pool }, scene.clock, pino({ level: 'silent' }), true)];
+    const alerted = async (): Promise<string[]> => {
+      await scene.pass(3);
+      const { items } = (await api.get('/alerts?state=open')).body as { items: { rule: string; cluster: { name: string } }[] };
+      return items.flatMap(({ rule, cluster }) => (rule === 'no-backups' ? [cluster.name] : []));
+    };
+    const ids = [await deploy('bare', { provider: 'docker' }), await deploy('declined', { noBackups: true }), await deploy('usual')];
+    expect(await new KeptClusters(api.store).list()).toEqual([ids[2]]);
+    await scheduledWork(String(ids[2]));
+    expect(await alerted()).toEqual(['bare']);
+    expect((await api.get('/clusters/declined')).body.backups).toEqual({ summary: expect.stringMatching(/^none, declined at deployment, no schedule/) });
+    expectProblem(await api.post('/clusters/bare/backup-repository/default', {}), 409, 'no-repository');
+    await api.request('PUT', '/clusters/bare/backup-repository', { kind: 's3', url: 's3://own' });
+    expect(await alerted()).toEqual([]);
+    expect((await api.post('/clusters/declined/backup-repository/default', {})).body).toMatchObject({ isScheduled: true, needsRecoveryFile: true });
+  }, 120_000);
+});
+
+describe('just after a deployment', () => {
+  it('the recovery file can be saved before the keeper has come', async () => {
+    await deploy('early');
+    expect((await api.get('/clusters/early')).body.backups).toEqual({ summary: 'none, the first is due', needsRecoveryFile: true });
+    expect((await api.post('/clusters/early/recovery-file', {})).body.repositories).toMatchObject([{ location: { url: '/backups' } }]);
+  });
+
+  it.each(['before', 'after'])('a repository that is configured %s the default is set up is the only one in use', async (when) => {
+    const id = await deploy(`own-${when}`);
+    if (when === 'after') await scheduledWork(id);
+    await api.request('PUT', `/clusters/${id}/backup-repository`, { kind: 'borg', url: '/own' });
+    await scheduledWork(id);
+    const { repositories } = (await api.get(`/clusters/${id}/backups`)).body as { repositories: { isRetired: boolean }[] };
+    expect(repositories[0]).toMatchObject({ kind: 'borg', archivesLog: true });
+    expect(repositories.filter(({ isRetired }) => !isRetired)).toHaveLength(1);
+  });
+
+  it.each([
+    ['a deletion', 'DELETE', '', { confirm: 'yields-0' }, 0],
+    ['a deletion without a backup', 'DELETE', '', { confirm: 'yields-1', noBackup: true }, 1],
+    ['a manual backup', 'POST', '/backups', {}, 2],
+    ['a new node', 'POST', '/nodes', {}, 3],
+  ] as const)('%s is accepted, and cancels the scheduled backup', async (_, method, path, body, number) => {
+    const operationId = await scheduledWork(await deploy(`yields-${number}`));
+    expect((await api.request(method, `/clusters/yields-${number}${path}`, body)).status).toBe(202);
+    expect(answers.at(-1)).toEqual({ operationId, verb: 'cancel' });
+  });
+
+  it('a request that is refused cancels nothing, and a manual backup is never cancelled', async () => {
+    const id = await deploy('steady');
+    await scheduledWork(id);
+    const before = answers.length;
+    expectProblem(await api.request('DELETE', '/clusters/steady', { confirm: 'other' }), 422, 'wrong-confirmation');
+    expect(answers).toHaveLength(before);
+    await api.post('/clusters/steady/backups', {});
+    expectProblem(await api.request('DELETE', '/clusters/steady', { confirm: 'steady' }), 409, 'cluster-busy');
+    expect(answers).toHaveLength(before + 1);
+  });
+
+  it('the backup that gave way begins again once the operation has ended', async () => {
+    const id = await deploy('again');
+    const keeper = keeperOf(id);
+    const first = await scheduledWork(id, keeper);
+    await api.post('/clusters/again/nodes', {});
+    await api.facts.succeeded(id);
+    expect(await scheduledWork(id, keeper)).not.toBe(first);
+  }, 120_000);
+
+  it.each([
+    ['its schedule', {}, 'inherited'],
+    ['the decision to have none', { noBackups: true }, 'declined'],
+  ])('an undeleted cluster keeps %s', async (_, changes, outcome) => {
+    const id = await deploy(outcome === 'declined' ? 'back-without' : 'back-with', changes);
+    const { name } = await clusterOf(id);
+    await api.request('PUT', `/clusters/${id}/backup-repository`, { kind: 'local' });
+    const at = new Date().toISOString();
+    await recordBackups(api.store, { clusterId: id, meta: { actor: 'test', correlationId: 'test' }, newId: randomUUID }, ({ repositories }) => {
+      const parts = [{ objects: [], isIncremental: false, consistentAt: at, dataBytes: 1, details: {} }] as const;
+      const shape = { version: '18', mode: 'primary-replica', nodes: 3, supportLevel: 1 } as const;
+      const backup = { id: 'b-1', repositoryId: String(repositories[0]?.id), origin: 'last', startedAt: at, durationMs: 1, shape, parts } as const;
+      return [{ type: 'BackupTaken', data: { backup } }];
+    });
+    await api.request('DELETE', `/clusters/${id}`, { confirm: name });
+    await api.facts.deleted(id);
+    const { cluster } = (await api.post(`/clusters/${name}/undelete`, {})).body.operation;
+    expect((await clusterOf(cluster.id)).defaultBackups).toEqual({ outcome });
+  });
+});
+
+describe('default repositories', () => {
+  it('are set only by those who may, and only if they work', async () => {
+    const before = await api.factCount();
+    backups.revokedKeyId = 'revoked';
+    expectProblem(await setDefault('installation', 's3://all', 'key', red), 403, 'forbidden');
+    expectProblem(await api.request('PUT', '/default-repositories/project', { kind: 'local', url: '/backups' }, red), 403, 'forbidden');
+    expectProblem(await setDefault('project', 's3://red/cl-0123456789abcdef-01234567', 'key', red), 422, 'nested-repository');
+    expect((await setDefault('project', 's3://red', 'revoked', red)).body.code).toBe('repository-refused');
+    expectProblem(await api.request('DELETE', '/default-repositories/project', {}, red), 404, 'no-repository');
+    expect(await api.factCount()).toBe(before);
+  });
+
+  it('serve their own project first, hand a new login only to their own clusters, and show none', async () => {
+    await setDefault('installation', 's3://all', 'all-1');
+    await setDefault('project', 's3://red', 'red-1', red);
+    const [ofRed, ofBlue] = [await deploy('shop', { provider: 'docker' }, red), await deploy('shop', {}, blue)];
+    for (const id of [ofRed, ofBlue]) await scheduledWork(id);
+    expect([await placesOf(ofRed), await placesOf(ofBlue)]).toEqual([['s3://red red-1'], ['s3://all all-1']]);
+    expect(JSON.stringify((await api.get('/default-repositories', blue)).body)).not.toContain('s3://red');
+    await setDefault('project', 's3://red', 'of-blue', blue);
+    await setDefault('installation', 's3://all', 'all-2');
+    await api.request('DELETE', '/default-repositories/project', {}, red);
+    expect([await placesOf(ofRed), await placesOf(ofBlue)]).toEqual([['s3://red red-1'], ['s3://all all-2']]);
+    const { rows } = await api.store.pool.query(`select 1 from event_store.events as event where event::text like '%secret-of-%'`);
+    expect([rows, JSON.stringify([api.log, (await api.get('/default-repositories')).body]).includes('secret-of-')]).toEqual([[], false]);
+
+    const shell = async (id: string, role?: string): Promise<void> => refuseShellWithSharedLogin(api.store, { token: { role } } as never, await clusterOf(id));
+    await expect(shell(ofBlue, 'owner')).rejects.toThrow('needs a token of the installation');
+    await expect(Promise.all([shell(ofRed, 'admin'), shell(ofBlue)])).resolves.toHaveLength(2);
+  }, 120_000);
+});
