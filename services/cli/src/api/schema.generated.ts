@@ -430,6 +430,23 @@ export interface paths {
         patch?: never;
         trace?: never;
     };
+    "/v1/clusters/{cluster}/backup-repository/default": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        get?: never;
+        put?: never;
+        /** Backs an existing cluster up to the default repository, now and every day. */
+        post: operations["defaultrepositories.use"];
+        delete?: never;
+        options?: never;
+        head?: never;
+        patch?: never;
+        trace?: never;
+    };
     "/v1/clusters/{cluster}/backup-repository/forget": {
         parameters: {
             query?: never;
@@ -1368,6 +1385,59 @@ export interface paths {
         patch?: never;
         trace?: never;
     };
+    "/v1/default-repositories": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        /** Shows where new clusters are backed up. */
+        get: operations["defaultrepositories.show"];
+        put?: never;
+        post?: never;
+        delete?: never;
+        options?: never;
+        head?: never;
+        patch?: never;
+        trace?: never;
+    };
+    "/v1/default-repositories/installation": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        get?: never;
+        /** Tests a repository, and makes it the default of all projects that have none of their own. */
+        put: operations["defaultrepositories.setOfInstallation"];
+        post?: never;
+        /** Removes the installation’s default repository. Clusters that use it go on doing so. */
+        delete: operations["defaultrepositories.removeOfInstallation"];
+        options?: never;
+        head?: never;
+        patch?: never;
+        trace?: never;
+    };
+    "/v1/default-repositories/project": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        get?: never;
+        /** Tests a repository, and backs the project’s new clusters up there. Clusters that use it already get the new login. */
+        put: operations["defaultrepositories.setOfProject"];
+        post?: never;
+        /** Removes the project’s default repository. Clusters that use it go on doing so. */
+        delete: operations["defaultrepositories.removeOfProject"];
+        options?: never;
+        head?: never;
+        patch?: never;
+        trace?: never;
+    };
     "/v1/events": {
         parameters: {
             query?: never;
@@ -2155,7 +2225,7 @@ export interface components {
                 because: string;
             };
             /** @enum {string} */
-            rule: "node-down" | "failover" | "operation-stuck" | "degraded" | "operation-failed" | "backups" | "migration" | "disk" | "memory" | "cpu" | "connections" | "lag" | "certificate";
+            rule: "node-down" | "failover" | "operation-stuck" | "degraded" | "operation-failed" | "backups" | "no-backups" | "migration" | "disk" | "memory" | "cpu" | "connections" | "lag" | "certificate";
             /** @enum {string} */
             severity: "critical" | "warning";
             /**
@@ -2237,7 +2307,7 @@ export interface components {
             /** @description Only of a rule that has a unit. */
             limit?: number;
             /** @enum {string} */
-            name: "node-down" | "failover" | "operation-stuck" | "degraded" | "operation-failed" | "backups" | "migration" | "disk" | "memory" | "cpu" | "connections" | "lag" | "certificate";
+            name: "node-down" | "failover" | "operation-stuck" | "degraded" | "operation-failed" | "backups" | "no-backups" | "migration" | "disk" | "memory" | "cpu" | "connections" | "lag" | "certificate";
             /** @enum {string} */
             severity: "critical" | "warning";
             summary: string;
@@ -2442,6 +2512,8 @@ export interface components {
                  */
                 until: string;
             };
+            /** @description Whether Holdfast takes backups by itself; also while a new cluster’s default repository is being set up. */
+            isScheduled: boolean;
             /** @description Newest first. */
             items: components["schemas"]["Backup"][];
             /**
@@ -2461,6 +2533,8 @@ export interface components {
                 archivesLog: boolean;
                 /** @description Whether a worker has found object lock on the bucket, and locks what is kept there. */
                 hasObjectLock: boolean;
+                /** @description Whether it came from a default. Configuring another repository then retires it. */
+                isDefault: boolean;
                 isRetired: boolean;
                 /** @enum {string} */
                 kind: "s3" | "borg" | "local";
@@ -2534,6 +2608,8 @@ export interface components {
             backups?: {
                 /** Format: date-time */
                 failingSince?: string;
+                /** @enum {boolean} */
+                needsRecoveryFile?: true;
                 summary: string;
             };
             /** Format: date-time */
@@ -3013,6 +3089,11 @@ export interface components {
                  * @example shop-restored
                  */
                 name: string;
+                /**
+                 * @description Schedule no backups for the new cluster. By default it is backed up to the default repository at once, and then daily.
+                 * @enum {boolean}
+                 */
+                noBackups?: true;
                 /** @description As many as the source had when absent. */
                 nodes?: number;
                 /** @description Machine size; that of the source when absent. */
@@ -3033,7 +3114,13 @@ export interface components {
             /** @enum {string} */
             operation: "delete-backup";
         } | {
-            input?: Record<string, never>;
+            input?: {
+                /**
+                 * @description Schedule no backups. By default it gets its former schedules, or else the default one.
+                 * @enum {boolean}
+                 */
+                noBackups?: true;
+            };
             /** @enum {string} */
             operation: "undelete-cluster";
         } | {
@@ -3338,6 +3425,58 @@ export interface components {
                 encoding: string;
             }[];
         };
+        DefaultRepositories: {
+            /** @description Where a new cluster of this project is backed up. On a provider that is absent, it gets no backups. */
+            byProvider: {
+                [key: string]: {
+                    endpoint?: string;
+                    /** @enum {string} */
+                    kind: "s3" | "borg" | "local";
+                    /** @enum {string} */
+                    scope: "project" | "installation" | "folder";
+                    url: string;
+                };
+            };
+            installation?: {
+                endpoint?: string;
+                /** @enum {string} */
+                kind: "s3" | "borg" | "local";
+                url: string;
+            };
+            /** @description False if the installation schedules no backups by default (`HOLDFAST_DEFAULT_BACKUPS=no`). */
+            isOn: boolean;
+            project?: {
+                endpoint?: string;
+                /** @enum {string} */
+                kind: "s3" | "borg" | "local";
+                url: string;
+            };
+        };
+        DefaultRepositoryBody: {
+            /** @description `false` for services that refuse CRC32 headers. */
+            checksums?: boolean;
+            /** @description Of an S3-compatible service. */
+            endpoint?: string;
+            /** @description Over SSH: the server’s public key. */
+            hostKey?: string;
+            /** @enum {string} */
+            kind: "s3" | "borg" | "local";
+            login?: {
+                accessKeyId?: string;
+                secretAccessKey?: string;
+                sshPrivateKey?: string;
+            };
+            pathStyle?: boolean;
+            /** @description Why; goes into the facts. */
+            reason?: string;
+            region?: string;
+            /** @description `s3://bucket/prefix`; for `local` and `borg`, `ssh://user@host:port/path` or a folder that the nodes and Holdfast share. */
+            url: string;
+        };
+        DefaultRepositoryReason: {
+            /** @description Why; goes into the facts. */
+            reason?: string;
+        };
         DeployClusterBody: {
             /**
              * @description An IPv4 or IPv6 address, or a range such as 203.0.113.0/24, that may connect; everybody when absent.
@@ -3373,6 +3512,11 @@ export interface components {
              * @example orders
              */
             name: string;
+            /**
+             * @description Schedule no backups for the new cluster. By default it is backed up to the default repository at once, and then daily.
+             * @enum {boolean}
+             */
+            noBackups?: true;
             /**
              * @description 1 to 16; when absent as few as the mode allows.
              * @example 3
@@ -3444,6 +3588,11 @@ export interface components {
                  * @example orders
                  */
                 name: string;
+                /**
+                 * @description Schedule no backups for the new cluster. By default it is backed up to the default repository at once, and then daily.
+                 * @enum {boolean}
+                 */
+                noBackups?: true;
                 /**
                  * @description 1 to 16; when absent as few as the mode allows.
                  * @example 3
@@ -4513,6 +4662,11 @@ export interface components {
                  */
                 name: string;
                 /**
+                 * @description Schedule no backups for the new cluster. By default it is backed up to the default repository at once, and then daily.
+                 * @enum {boolean}
+                 */
+                noBackups?: true;
+                /**
                  * @description 1 to 16; when absent as few as the mode allows.
                  * @example 3
                  */
@@ -5087,6 +5241,11 @@ export interface components {
                  * @example shop-restored
                  */
                 name: string;
+                /**
+                 * @description Schedule no backups for the new cluster. By default it is backed up to the default repository at once, and then daily.
+                 * @enum {boolean}
+                 */
+                noBackups?: true;
                 /** @description As many as the source had when absent. */
                 nodes?: number;
                 /** @description Machine size; that of the source when absent. */
@@ -5119,7 +5278,13 @@ export interface components {
         } | {
             /** @description Id or name; absent for a deployment. */
             cluster?: string;
-            input?: Record<string, never>;
+            input?: {
+                /**
+                 * @description Schedule no backups. By default it gets its former schedules, or else the default one.
+                 * @enum {boolean}
+                 */
+                noBackups?: true;
+            };
             /** @enum {string} */
             operation: "undelete-cluster";
             /** @description The plan that was agreed to: 412 when it would differ now. */
@@ -5458,6 +5623,11 @@ export interface components {
              * @example shop-restored
              */
             name: string;
+            /**
+             * @description Schedule no backups for the new cluster. By default it is backed up to the default repository at once, and then daily.
+             * @enum {boolean}
+             */
+            noBackups?: true;
             /** @description As many as the source had when absent. */
             nodes?: number;
             /** @description Machine size; that of the source when absent. */
@@ -5790,6 +5960,11 @@ export interface components {
             items: components["schemas"]["Token"][];
         };
         UndeleteClusterBody: {
+            /**
+             * @description Schedule no backups. By default it gets its former schedules, or else the default one.
+             * @enum {boolean}
+             */
+            noBackups?: true;
             /** @description The plan that was agreed to: 412 when it would differ now. */
             planHash?: string;
             /** @description Why; goes into the facts. */
@@ -6860,6 +7035,41 @@ export interface operations {
         };
         responses: {
             /** @description Tests a repository and sends new backups there, daily unless a schedule says otherwise. Backups in a former repository of the kind stay until they expire. Of a deleted cluster, only a repository’s login can be replaced. */
+            200: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/json": components["schemas"]["Backups"];
+                };
+            };
+            /** @description A problem. */
+            default: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+        };
+    };
+    "defaultrepositories.use": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path: {
+                cluster: string;
+            };
+            cookie?: never;
+        };
+        requestBody?: {
+            content: {
+                "application/json": components["schemas"]["DefaultRepositoryReason"];
+            };
+        };
+        responses: {
+            /** @description Backs an existing cluster up to the default repository, now and every day. */
             200: {
                 headers: {
                     [name: string]: unknown;
@@ -9057,6 +9267,167 @@ export interface operations {
                     [name: string]: unknown;
                 };
                 content?: never;
+            };
+            /** @description A problem. */
+            default: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+        };
+    };
+    "defaultrepositories.show": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        requestBody?: never;
+        responses: {
+            /** @description Shows where new clusters are backed up. */
+            200: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/json": components["schemas"]["DefaultRepositories"];
+                };
+            };
+            /** @description A problem. */
+            default: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+        };
+    };
+    "defaultrepositories.setOfInstallation": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        requestBody: {
+            content: {
+                "application/json": components["schemas"]["DefaultRepositoryBody"];
+            };
+        };
+        responses: {
+            /** @description Tests a repository, and makes it the default of all projects that have none of their own. */
+            200: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/json": components["schemas"]["DefaultRepositories"];
+                };
+            };
+            /** @description A problem. */
+            default: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+        };
+    };
+    "defaultrepositories.removeOfInstallation": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        requestBody?: {
+            content: {
+                "application/json": components["schemas"]["DefaultRepositoryReason"];
+            };
+        };
+        responses: {
+            /** @description Removes the installation’s default repository. Clusters that use it go on doing so. */
+            200: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/json": components["schemas"]["DefaultRepositories"];
+                };
+            };
+            /** @description A problem. */
+            default: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+        };
+    };
+    "defaultrepositories.setOfProject": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        requestBody: {
+            content: {
+                "application/json": components["schemas"]["DefaultRepositoryBody"];
+            };
+        };
+        responses: {
+            /** @description Tests a repository, and backs the project’s new clusters up there. Clusters that use it already get the new login. */
+            200: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/json": components["schemas"]["DefaultRepositories"];
+                };
+            };
+            /** @description A problem. */
+            default: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+        };
+    };
+    "defaultrepositories.removeOfProject": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        requestBody?: {
+            content: {
+                "application/json": components["schemas"]["DefaultRepositoryReason"];
+            };
+        };
+        responses: {
+            /** @description Removes the project’s default repository. Clusters that use it go on doing so. */
+            200: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/json": components["schemas"]["DefaultRepositories"];
+                };
             };
             /** @description A problem. */
             default: {
