@@ -72,6 +72,8 @@ export class RequestSamples {
     const body = requestBody?.content['application/json']?.schema;
     // The description of a DELETE calls all fields optional, since the query may have them.
     const required = Object.entries(OPERATIONS.find((operation) => operation.route === route)?.input ?? {}).flatMap(([name, field]) => (field.required === true ? [name] : []));
+    // An allowlist needs one of several fields, which the description cannot say.
+    if (route === 'PUT /v1/clusters/{cluster}/allowlist') required.push('allow');
     return { query: parameters.filter((parameter) => parameter.in === 'query'), body: body && { required, ...this.resolved(body) } };
   }
 

@@ -171,6 +171,11 @@ describe('a name', () => {
   });
 });
 
+it('permissions may be separated by commas', async () => {
+  const { id } = await json('tokens create listed --permission cluster.read,operation.read');
+  expect((await api.get('/tokens')).body.items).toContainEqual(expect.objectContaining({ id, permissions: ['cluster.read', 'operation.read'] }));
+});
+
 describe('an allowlist', () => {
   const ME = '127.0.0.1';
   const listed = (name: string, ...allow: string[]): Promise<string> => deploy(name, { allow });

@@ -27,7 +27,7 @@ describe('a text file', () => {
     expect(readTextFile(Uint8Array.of(0x23, 0xe9, 0x0a, ...utf8(PEM))).value).toContain(PEM);
   });
 
-  it('holds a secret without the line ends around it', () => expect(['\n pass word \n\n', '', PEM.trim()].map(secretOf)).toEqual([' pass word ', '', PEM]));
+  it('holds a secret without the line ends around it', () => expect(['\n pass word \n  \n', '', PEM.trim()].map(secretOf)).toEqual([' pass word ', '', PEM]));
 
   it('holds certificates however they were joined and pasted', () => {
     expect(cleanPem(`\ufeff${PEM}\ufeff${PEM.replaceAll('\n', ' \r\n\r\n  ')}`)).toBe(PEM + PEM);

@@ -28,10 +28,10 @@ export const cleanPem = (text: string): string => {
   return lines.map((line) => (line === '' ? '' : `${line}\n${line.startsWith('DEK-Info:') ? '\n' : ''}`)).join('');
 };
 
-/** The secret in a file's text: without line ends around it. Spaces stay, since a password may have them. */
+/** The secret in a file's text: without line ends and blank lines around it. Spaces in its own line stay, since a password may have them. */
 export const secretOf = (text: string): string => {
   if (isPem(text)) return cleanPem(text);
-  let end = text.length;
-  while (text[end - 1] === '\n') end -= 1;
-  return text.slice(0, end).replace(/^\n+/, '');
+  const lines = text.split('\n');
+  const isFilled = (line: string): boolean => line.trim() !== '';
+  return lines.slice(Math.max(0, lines.findIndex(isFilled)), lines.findLastIndex(isFilled) + 1).join('\n');
 };

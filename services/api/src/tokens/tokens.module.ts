@@ -9,7 +9,7 @@ import { secretIn } from '../access/access-hook.js';
 import { ALL_PERMISSIONS, allows, permissionsOf, requirePermission, type Rights } from '../access/permissions.js';
 import { API_DEPENDENCIES, type ApiDependencies } from '../api-dependencies.js';
 import { Answers, Context, metaOf, reason, type RequestContext } from '../http/requests.js';
-import { asName, deadline } from '../http/values.js';
+import { asList, asName, deadline } from '../http/values.js';
 import { notFound, Problem } from '../problems/problem.js';
 
 export interface TokenWish {
@@ -149,7 +149,7 @@ const tokenBody = z
     name: asName(z.string().regex(/^[a-z0-9][a-z0-9._-]{0,62}$/, 'Expected 1 to 63 letters, digits, dots, hyphens and underscores.'))
       .meta({ description: 'Facts name the actor `token:NAME`. A name is never used twice, also not after the token was revoked.' }),
     serviceAccount: asName(z.string().max(200)).optional().meta({ description: 'Id or name of the service account whose token it is; needs the permission `member.write`. By default the token is yours.' }),
-    permissions: z.array(z.enum(ALL_PERMISSIONS)).min(1).optional().meta({ description: 'At most those of the token that creates it, which are also the default.' }),
+    permissions: asList(z.array(z.enum(ALL_PERMISSIONS)).min(1)).optional().meta({ description: 'At most those of the token that creates it, which are also the default.' }),
     expiresAt: deadline.optional().meta({ description: 'No later than that of the token that creates it, which is also the default. At most 365 days for a service account, and 90 for a person if there is an OpenID provider.' }),
     reason,
   })
