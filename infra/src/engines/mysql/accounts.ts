@@ -209,6 +209,8 @@ export const mariadbAdministration = (credentials: EngineCredentials, name: stri
   // The process list would reveal the password in CHANGE REPLICATION SOURCE.
   `REVOKE PROCESS ON *.* FROM ${name}`,
   `GRANT EXECUTE ON ${SCHEMA}.* TO ${name}`,
+  // Otherwise a dump stops at the first routine that another account has defined.
+  `GRANT SELECT ON mysql.proc TO ${name}`,
   `GRANT ALL PRIVILEGES ON ${escapeId(credentials.application.database, true)}.* TO ${name} WITH GRANT OPTION`,
 ];
 
@@ -237,10 +239,11 @@ const ensureAdministrator = async (session: Session, credentials: EngineCredenti
   const mark = createHash('sha256').update(administration.join(';')).digest('hex');
   const [known] = await session.query('SELECT ROUTINE_COMMENT AS mark FROM information_schema.ROUTINES WHERE ROUTINE_SCHEMA = ? AND ROUTINE_NAME = ?', [SCHEMA, last(mark).name]);
   if (known?.['mark'] === mark) return;
+  const isGrantSafe = known === undefined || dialect.software === 'mariadb';
   const statements = [
     `CREATE USER IF NOT EXISTS ${name} ${dialect.identifiedBy({ user, password }, credentials)}`,
     // In MySQL, repeating a grant would briefly apply it to the system schemas.
-    ...administration.filter((statement) => known === undefined || !statement.startsWith('GRANT ') || statement.startsWith(READ_LOG)),
+    ...administration.filter((statement) => isGrantSafe || !statement.startsWith('GRANT ') || statement.startsWith(READ_LOG)),
     ...procedures([last(mark)], credentials),
   ];
   for (const statement of statements) await session.query(statement);
