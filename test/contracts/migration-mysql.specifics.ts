@@ -203,7 +203,7 @@ const copying = (): void => {
 };
 
 const replicating = (): void => {
-  it('applies rows of every kind, and nothing about accounts, other databases and excluded tables', async () => {
+  it('applies rows of every kind, and nothing about privileges on the server, other databases and excluded tables', async () => {
     await sql(
       ...["ALTER USER holdfast IDENTIFIED BY 'taken'", 'USE shop', "CREATE USER intruder IDENTIFIED BY 'x'", 'GRANT ALL ON *.* TO intruder', 'USE other', 'CREATE TABLE more (id INT)', 'FLUSH BINARY LOGS'],
       ...['BEGIN', 'INSERT INTO other.stays VALUES (1)', "INSERT INTO shop.customers (id, name) VALUES (3, 'Ann')", 'SAVEPOINT one', 'INSERT INTO shop.cache VALUES (2)', 'ROLLBACK TO one', 'INSERT INTO shop.cache VALUES (3)', 'COMMIT'],
@@ -213,7 +213,7 @@ const replicating = (): void => {
     );
     await migrator.prepare(job, 'source', { reverse: false });
     expect(await migrator.compare(job, 'source', quiet)).toMatchObject({ differences: [], skipped: [] });
-    const counts = ["mysql.user WHERE User = 'intruder'", 'shop.cache', 'shop.addresses', 'shop.changes', 'shop.orders'].map((from) => `(SELECT COUNT(*) FROM ${from})`);
+    const counts = ["mysql.user WHERE User = 'intruder' AND Select_priv = 'Y'", 'shop.cache', 'shop.addresses', 'shop.changes', 'shop.orders'].map((from) => `(SELECT COUNT(*) FROM ${from})`);
     expect(values(await ask(job.target, `SELECT ${counts.join(', ')}`))).toEqual([0, 0, 1, 3, 1]);
   }, TEST_MS);
 

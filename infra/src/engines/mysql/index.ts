@@ -5,4 +5,4 @@ export { GaleraEngine } from './galera/galera.adapter.js';
 export { GroupReplicationEngine } from './group-replication/group-replication.adapter.js';
 export { mysqlMonitor } from './state.js';
 export { mysqlLag } from './lag.js';
-export { surveyForDump, withExactColumns } from './dump-survey.js';
+export { surveyForDump, withExactColumns } from './backups/dump-survey.js';

@@ -3,6 +3,7 @@ import type { Side } from '@holdfast/domain';
 import { readIfThere } from '../../../engine-support/kept-data.js';
 import { LAYOUT } from '../layout.js';
 import { applierOf, stateDatabaseOf } from './accounts.js';
+import { BINLOG_EVENTS } from './binlog-events.js';
 import type { Servers } from './servers.js';
 
 /** Name of the service, and of its folder in the machine's data directory. */
@@ -23,55 +24,30 @@ const STOP = { timeoutMs: 5_000, killAfterTimeout: true };
 /**
  * Reads the writer's binary log, and hands the row events of the chosen tables to the other server in BINLOG statements. No text of a statement
  * in the log is ever run. Each transaction also moves the stored position, and fails if somebody else has moved it, so nothing is applied twice.
- * Formats: https://mariadb.com/kb/en/2-binlog-event-header/, https://dev.mysql.com/doc/dev/mysql-server/latest/page_protocol_replication_binlog_event.html
  */
 const SCRIPT = String.raw`# Written by Holdfast.
 use strict;
 use IPC::Open2;
 use File::Glob 'bsd_glob';
 use POSIX ();
-
+${BINLOG_EVENTS}
 sub slurp { open(my $file, '<:raw', $_[0]) or return ''; local $/; return scalar <$file> }
 sub pause { select(undef, undef, undef, $_[0]) }
 sub writer { slurp('${LAYOUT.role}') =~ /"role":"primary"/ ? slurp('${FILES.writer}') : '' }
-sub identifier { "\x60" . ($_[0] =~ s/\x60/\x60\x60/gr) . "\x60" }
 
 my %setting = map { my ($key, @values) = split / /, $_, -1; ($key => [map { pack 'H*', $_ } @values]) } split /\n/, slurp('${FILES.settings}');
-my %is_chosen = map { $_ => 1 } @{$setting{databases}};
-my %is_excluded = map { $_ => 1 } @{$setting{excluded}};
-my $names = join '|', map { quotemeta } map { ($_, s/\x60/\x60\x60/gr) } keys %is_chosen;
-my $state = $setting{state}[0];
-my %is_rows = map { $_ => 1 } 23, 24, 25, 30, 31, 32, 39;
-my %is_ignored = map { $_ => 1 } 3, 4, 5, 13, 14, 28, 29, 35, 160, 161, 163, 164;
-my ($writer, $client, $reader, $guard, $to_client, $from_client, $torn, $packet_max, $room);
-my ($stored, $server, $file, $position, $seconds, $has_checksums, $group, $is_ours, $is_begun, $count, $has_changes, %is_mapped, $maps, @rows, $bytes);
-
-# The server does not encode a name with this prefix, which could therefore lead to another database's files.
-sub is_wanted { $is_chosen{$_[0]} && !$is_excluded{"$_[0].$_[1]"} && $_[1] !~ /^#mysql50#/ }
+%is_chosen = map { $_ => 1 } @{$setting{databases}};
+%is_excluded = map { $_ => 1 } @{$setting{excluded}};
+(my $state, $prepared) = @{$setting{state}};
+$scratch = '${FILES.log}/payload';
+my ($client, $reader, $guard, $to_client, $from_client, $torn, $room);
+my ($stored, $file, $position, $seconds, $is_begun, $count);
 
 sub complaint { join(' ', grep { /error/i } split /\n/, slurp("${APPLIER}/$_[0].errors")) || 'The program has ended without a message.' }
 sub client_failed { waitpid($client, 0); $client = 0; die 'Changes cannot be applied. ' . complaint('client') . "\n" }
 sub tell_client { alarm($writer eq 'source' ? 3600 : 300); print $to_client "$_[0];\n" or client_failed(); alarm 0 }
 sub ask { tell_client($_[0]); alarm($writer eq 'source' ? 3600 : 300); my $line = <$from_client> // client_failed(); alarm 0; chomp $line; $line }
 sub begin { tell_client('BEGIN') if !$is_begun++ }
-
-sub tell_events {
-  my $text = pack('u', $_[0]) =~ s/^.|\n//gmr =~ tr{\x60 -_}{AA-Za-z0-9+/}r;
-  my $padding = (3 - length($_[0]) % 3) % 3;
-  substr($text, -$padding) = '=' x $padding if $padding;
-  my ($size, $side) = (length($text) + 1024, $writer eq 'source' ? 'cluster' : 'source');
-  die "A change takes $size bytes, and max_allowed_packet of the $side is $packet_max. Raise that setting.\n" if $size > $packet_max;
-  tell_client("BINLOG '$text'");
-}
-
-# Sends the pending row events as one statement, which the flag in the last of them ends.
-sub send_rows {
-  return if !@rows;
-  vec($rows[-1], 25 * 8, 1) = 1;
-  begin();
-  tell_events(join '', $maps, splice @rows);
-  ($bytes, $has_changes, $is_ours) = (0, 1, 1);
-}
 
 sub commit {
   my $reached = "$server:$file:$position";
@@ -83,86 +59,12 @@ sub commit {
   unlink '${FILES.problem}';
 }
 
-sub on_format {
-  my ($event) = @_;
-  die "The $writer is another server than before, for example after a failover.\n" if unpack('x5 V', $event) != $server;
-  die "The binary log has an unknown format.\n" if length $event < 110 || substr($event, 21, 4) !~ /^(5\.7|[89]\.|[1-9]\d\.)/ || unpack('x75 C', $event) != 19 || unpack('x94 C', $event) != 8;
-  # Checksums are removed, since events are changed. Without a time of creation, the event does not count as a restart of the server.
-  $has_checksums = ord substr($event, -5, 1, "\0");
-  substr($event, 17, 2, "\0\0");
-  substr($event, 71, 4, "\0\0\0\0");
-  tell_events($event);
-  # MySQL now expects the GTIDs of the log. This server gives the transactions its own.
-  tell_client("SET gtid_next = 'AUTOMATIC'") if substr($event, 21, 50) !~ /MariaDB/;
-}
-
-sub on_statement {
-  my ($event) = @_;
-  my ($length, undef, $skipped) = unpack('x27 C v v', $event);
-  my ($database, $text) = unpack("x32 x$skipped a$length x a*", $event);
-  return $group = 'transaction' if $text =~ /^(BEGIN$|XA START)/;
-  return $group = '' if $text eq 'COMMIT' || ($text eq 'ROLLBACK' && !$is_ours);
-  if (my ($command, $point) = $text =~ /^(SAVEPOINT|ROLLBACK TO) (.*)/s) {
-    begin();
-    return tell_client("$command s" . substr(lc($point) =~ s/[\x60"]//gr =~ s/([^a-z0-9])/sprintf('_%x', ord $1)/ger, -60));
-  }
-  my $is_alone = $group ne 'transaction';
-  $group = '' if $is_alone;
-  $text =~ s{^(\s+|/\*(?!M?!).*?\*/)+}{}s;
-  return if $text =~ /^((CREATE|ALTER|DROP|RENAME)\s+(OR\s+REPLACE\s+)?(USER|ROLE)|GRANT|REVOKE|SET\s+(PASSWORD|DEFAULT\s+ROLE)|FLUSH|ANALYZE|OPTIMIZE|XA|DROP\s+(\S+\s+)?TEMPORARY)\b/i;
-  my $name = qr/\x60(?:[^\x60]|\x60\x60)+\x60|[\w\x24]+/;
-  if ($is_alone && $text =~ /^TRUNCATE\s+(?:TABLE\s+)?(?:($name)\s*\.\s*)?($name)\s*$/i) {
-    my @table = map { s/^\x60(.*)\x60$/$1/sr =~ s/\x60\x60/\x60/gr } my @quoted = ($1 // identifier($database), $2);
-    return if !is_wanted(@table);
-    # TRUNCATE commits by itself, and is repeated if the position after it is not stored.
-    commit();
-    tell_client('SET foreign_key_checks = 0; TRUNCATE TABLE ' . join('.', map { identifier($_) } @table) . '; SET foreign_key_checks = 1');
-    return $has_changes = 1;
-  }
-  return if $text ne 'ROLLBACK' && !$is_chosen{$database} && $text !~ /(?<![\w\x24])(?:$names)[\x60"]?\s*\.|\b(?:DATABASE|SCHEMA)\s+(?:IF\s+(?:NOT\s+)?EXISTS\s+)?[\x60"]?(?:$names)(?![\w\x24])/i;
-  my ($start) = $text =~ /^([^'"(=]{0,100})/;
-  die "The $writer has changed a definition, or has logged a statement instead of its rows, and neither is replicated: $start\n";
-}
-
-sub on_event {
-  my ($type, $event) = @_;
-  return on_format($event) if $type == 15;
-  if ($has_checksums) { substr($event, -4) = ''; substr($event, 9, 4) = pack('V', length $event) }
-  if ($type == 19) {
-    my ($id, $database, $table) = unpack('x19 a6 x2 C/a x C/a', $event);
-    $maps .= $event if $is_mapped{$id} = is_wanted($database, $table);
-  } elsif ($is_rows{$type}) {
-    my ($id, $flags) = unpack('x19 a6 v', $event);
-    if ($is_mapped{$id}) { push @rows, $event; $bytes += length $event }
-    send_rows() if $flags & 1 || $bytes > 500_000;
-    ($maps, %is_mapped) = ('') if $flags & 1;
-  } elsif ($type == 162 || $type == 33 || $type == 34 || $type == 42) {
-    ($group, $is_ours) = ($type == 162 && !(unpack('x31 C', $event) & 1) ? 'transaction' : 'statement', 0);
-  } elsif ($type == 2) { on_statement($event) }
-  elsif ($type == 16 || ($type == 38 && !$is_ours)) { $group = '' }
-  elsif (!$is_ignored{$type}) { die "The binary log of the $writer has an event of type $type, which is not replicated. XA transactions and compressed logs have such events.\n" }
-}
-
-# Returns the next event if all of it is in the file.
-sub read_event {
-  my ($log) = @_;
-  my $start = tell($log) || 4;
-  seek($log, 4, 0) if $start == 4;
-  if (read($log, my $event, 19) == 19) {
-    my $length = unpack('x9 V', $event);
-    die "The binary log of the $writer is damaged.\n" if $length < 19 || $length > 2 ** 30;
-    return $event if ($length < 8192 || $start + $length <= -s $log) && read($log, $event, $length - 19, 19) == $length - 19;
-  }
-  seek($log, $start, 0);
-  return undef;
-}
-
 sub start_programs {
   my $side = $writer eq 'source' ? 'target' : 'source';
   $ENV{MYSQL_PWD} = $setting{"$side-password"}[0];
   ($to_client, $from_client) = ();
   $client = open2($from_client, $to_client, 'sh', '-c', 'exec "$@" --skip-column-names 2> ${APPLIER}/client.errors', 'sh', @{$setting{"$side-client"}});
-  $stored = ask("SET wait_timeout = 2000000, autocommit = 1; SELECT position FROM $state FOR UPDATE");
+  $stored = ask("SET wait_timeout = 2000000, autocommit = 1, sql_mode = ''; SELECT position FROM $state FOR UPDATE");
   ($server, $file, $position) = $stored =~ /^(\d+):(\w[\w.-]*\.\d+):(\d+)$/ or return 0;
   $packet_max = ask('SELECT @@max_allowed_packet');
   return 1 if $writer eq 'target';
@@ -193,8 +95,9 @@ sub following { $_[0] =~ s/(\d+)$/sprintf('%0*d', length $1, $1 + 1)/er }
 
 # Applies the log until something fails or the writer changes.
 sub follow {
-  ($seconds, $group, $is_begun, $count, $has_changes, $maps, $bytes, @rows) = (0, '', 0, 0, 0, '', 0);
-  %is_mapped = ();
+  ($seconds, $is_begun, $count, $has_changes) = (0, 0, 0, 0);
+  $folds_case = $writer eq 'source' && $setting{'lower-case-names'}[0];
+  reset_events();
   start_programs() or return pause(0.1);
   my $folder = $writer eq 'source' ? '${FILES.log}' : '${LAYOUT.data}';
   my ($log, $is_complete, $is_full, $size, $boundary);
@@ -206,7 +109,7 @@ sub follow {
     if (defined(my $event = $log && $torn ne "$file:$position" ? read_event($log) : undef)) {
       my ($time, $type, undef, $length, $end, $flags) = unpack('V C V V V v', $event);
       next if $type == 27 || $type == 41 || ($flags & 32 && $type != 15);
-      on_event($type, $event);
+      on_logged($type, $event);
       # A file begins with its format, also one that was fetched from the middle. Newer servers leave out the end of some events.
       $position = $end > $position ? $end : $type == 15 ? $position : $position + $length;
       seek($log, $position, 0) if $type == 15 && $writer eq 'target';
@@ -268,14 +171,15 @@ while (1) {
 `;
 
 /** Starts the service, which applies nothing until it is given a writer. */
-export const startApplier = async (servers: Servers): Promise<void> => {
+export const startApplier = async (servers: Servers, hasLowerCaseNames: boolean): Promise<void> => {
   const { job, machine, isMariadb } = servers;
   // The source ends an older connection with the same number.
   const readerId = `--${isMariadb ? 'stop-never-slave' : 'connection'}-server-id=${2 ** 30 + (Number.parseInt(job.id, 16) % 2 ** 30)}`;
   const settings = {
     databases: job.source.databases,
     excluded: job.source.excludedTables,
-    state: [`${stateDatabaseOf(job)}.state`],
+    state: [`${stateDatabaseOf(job)}.state`, `${stateDatabaseOf(job)}.prepared`],
+    'lower-case-names': [hasLowerCaseNames ? '1' : '0'],
     reader: [...(await servers.towardsSource('binlog')), '--read-from-remote-server', '--raw', '--stop-never', readerId, `--result-file=${FILES.log}/`],
     'source-client': await servers.towardsSource('client'),
     'source-password': [job.source.password],

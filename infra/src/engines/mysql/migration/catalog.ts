@@ -3,6 +3,7 @@ import { escape } from 'mysql2';
 import { SYSTEM_SCHEMAS } from '../accounts.js';
 import type { Row } from '../dialect.js';
 import type { Kind } from './accounts.js';
+import { type ExactColumn, readExactColumns } from './exact-columns.js';
 import { retentionSeconds } from './replication.js';
 import { cell, groupBy, type Servers } from './servers.js';
 
@@ -106,6 +107,9 @@ export const listColumns = async (servers: Servers, side: Side): Promise<(table:
   };
 };
 
+export const exactColumnsOf = (servers: Servers, side: Side): Promise<ExactColumn[]> =>
+  readExactColumns((statements, tolerated) => servers.ask(side, statements, { tolerated }), servers.job.source.databases);
+
 /** Only what all versions of both servers show alike: the widths of integers and the text of defaults are left out. */
 const definitions = (databases: readonly string[]): Readonly<Record<string, string>> => ({
   'Its columns differ.': `SELECT CONCAT(c.TABLE_SCHEMA, '.', c.TABLE_NAME) AS name, SHA2(GROUP_CONCAT(CONCAT_WS(' ', COLUMN_NAME, IS_NULLABLE, COLUMN_TYPE LIKE '%unsigned%',
@@ -130,5 +134,11 @@ export const compareDefinitions = async (servers: Servers): Promise<TableDiffere
       differences.set(name, at === 0 && source?.has(name) !== target?.has(name) ? `Only the ${source?.has(name) ? 'source' : 'target'} has this table.` : problem);
     }
   });
+  const [own = [], copied = []] = await Promise.all((['source', 'target'] as const).map((side) => exactColumnsOf(servers, side)));
+  for (const { database, table, column, type, default: value } of own) {
+    const other = copied.find((it) => it.database === database && it.table === table && it.column === column);
+    const isSame = other !== undefined && (type === '' || type === other.type) && (value === '' || other.hidesDefault || value === other.default);
+    if (!isSame && !differences.has(`${database}.${table}`)) differences.set(`${database}.${table}`, 'Its columns differ.');
+  }
   return [...differences].map(([table, problem]) => ({ table, problem, keys: [] }));
 };

@@ -5,6 +5,8 @@ import { STALL_MS } from '../../../engine-support/waiting.js';
 import type { Row } from '../dialect.js';
 import { compareDefinitions, listColumns, listTables, type Table } from './catalog.js';
 import { Progress } from './copy.js';
+import { isCorrectable } from './corrections.js';
+import { canReadJsonTypes, jsonTypes } from './json-values.js';
 import { catchUp } from './replication.js';
 import { cell, otherSide, quoted, type Servers } from './servers.js';
 
@@ -92,10 +94,11 @@ const examine = async (servers: Servers, job: MigrationJob, writer: Side, { list
 
 async function* batchesOf(servers: Servers, tables: readonly Table[]): AsyncGenerator<Chunk[]> {
   const columnsOf = await listColumns(servers, 'target');
+  const hasJsonTypes = !servers.isMariadb && canReadJsonTypes(cell((await servers.rows('source', 'SELECT VERSION() AS version'))[0], 'version'));
   let batch: Chunk[] = [];
   for (const table of tables) {
     const { columns, key } = columnsOf(table);
-    for await (const chunk of chunksOf(servers, table, columns, key)) {
+    for await (const chunk of chunksOf(servers, table, columns, key, hasJsonTypes && isCorrectable(key))) {
       batch.push(chunk);
       if (batch.length < CHUNKS_AT_ONCE && batch.reduce((sum, { rows }) => sum + rows, 0) < CHUNK_ROWS) continue;
       yield batch;
@@ -115,10 +118,13 @@ const valueOf = (column: Row): string => {
 };
 
 /** The bounds are keys of the target. The first and the last chunk are open, so every row of either side is in one. */
-async function* chunksOf(servers: Servers, table: Table, columns: readonly Row[], key: readonly Row[]): AsyncGenerator<Chunk> {
+async function* chunksOf(servers: Servers, table: Table, columns: readonly Row[], key: readonly Row[], withJsonTypes: boolean): AsyncGenerator<Chunk> {
   const name = quoted(table.database, table.table);
   const values = columns.filter((column) => !cell(column, 'extra').includes('VIRTUAL')).map(valueOf);
-  const hash = `LEFT(SHA2(CONCAT(${values.map((value) => `COALESCE(CONCAT(LENGTH(${value}), ':', CRC32(${value}), ':', CAST(LEFT(${value}, 4096) AS BINARY)), '-')`).join(', ')}), 256), 15)`;
+  const documents = withJsonTypes ? columns.filter((column) => column['type'] === 'json' && !cell(column, 'extra').includes('VIRTUAL')) : [];
+  const typeSums = documents.map((column) => `COALESCE(${jsonTypes(`${name}.${quoted(cell(column, 'name'))}`)}, 0), ':', `).join('');
+  const parts = values.map((value) => `COALESCE(CONCAT(LENGTH(${value}), ':', CRC32(${value}), ':', CAST(LEFT(${value}, 4096) AS BINARY)), '-')`);
+  const hash = `LEFT(SHA2(CONCAT(${typeSums}${parts.join(', ')}), 256), 15)`;
   const names = key.map((column) => quoted(cell(column, 'name')));
   const types = key.map((column) => cell(column, 'type'));
   const texts = names.map((column, at) => (BINARY.test(types[at] ?? '') ? `CONCAT('0x', HEX(${column}))` : types[at] === 'bit' ? `${column} + 0` : `CONVERT(${column} USING utf8mb4)`));

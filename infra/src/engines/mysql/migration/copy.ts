@@ -1,26 +1,26 @@
 import { type MigrationJob, MigrationRefused, type OnTables, type TableProgress } from '@holdfast/domain';
-import { escape } from 'mysql2';
 import { NodeNotAnswering } from '../../../engine-support/node-errors.js';
 import { LONGEST_MS, STALL_MS, waitFor, whileChanging } from '../../../engine-support/waiting.js';
-import type { Row, Session } from '../dialect.js';
+import type { Session } from '../dialect.js';
 import { killConnection, listConnections, readState } from '../state.js';
-import { anywhere, carrying, closingOwner, clusterGrants, creatingApplier, isReserved, openingOwner, ownerOf, readAccounts, stateDatabaseOf } from './accounts.js';
+import { carryAccounts, NO_SUCH_GRANT } from './account-updates.js';
+import { anywhere, closingOwner, clusterGrants, creatingApplier, isReserved, openingOwner, ownerOf, stateDatabaseOf } from './accounts.js';
 import { setWriter, startApplier } from './applier.js';
-import { describeSource, isUserDatabase, listColumns, listTables, type SourceServer, type Table } from './catalog.js';
-import { readAppliedPlan, setTargetClosed } from './fence.js';
+import { describeSource, exactColumnsOf, isUserDatabase, listTables, type SourceServer, type Table } from './catalog.js';
+import { correctingQueries } from './corrections.js';
+import { PRINTED_MEMBER } from './exact-columns.js';
+import { setTargetClosed } from './fence.js';
 import { catchUp, checkedPosition, creatingState, readApplied } from './replication.js';
-import { cell, quoted, type Servers, SESSION_SETTINGS } from './servers.js';
+import { cell, quoted, type Servers } from './servers.js';
 
 const PROGRESS_MS = 1_000;
-const CORRECTIONS_PER_COMMIT = 1_000;
-/** Errors for a grant that does not exist, or whose table, column or routine does not. */
-const NO_SUCH_GRANT = [1054, 1141, 1146, 1305];
 /** Failures of a connection or a lock, and a table that was altered under the dump. */
 const PASSING = /\b(20(?!20)\d\d|1040|1053|1205|1213|1317|1412|1927)\b|Lost connection/;
 
 /**
  * Passes a dump to a client, and makes the client's account the definer of everything. It prints the log position, and the rows and bytes of each table.
- * Where the dump cannot tell its position without a global lock, the statement on standard input holds the tables until the dump has its snapshot.
+ * Standard input has a line for each column whose type or default must be replaced (see ExactColumn), and then perhaps a statement. Where the dump cannot
+ * tell its position without a global lock, that statement holds the tables until the dump has its snapshot.
  * Arguments: three commands, each after the number of its words.
  */
 const LOAD = String.raw`use strict;
@@ -28,6 +28,8 @@ use IPC::Open2;
 $| = 1;
 $SIG{PIPE} = 'IGNORE';
 my ($dump, $client, $locker) = map { [splice @ARGV, 0, shift @ARGV] } 1 .. 3;
+my %exact;
+while (<STDIN> =~ /(.+)/) { my ($db, $table, $column, @parts) = map { pack 'H*', $_ } split / /, $1, -1; $exact{$db}{$table}{$column} = \@parts }
 my $lock = do { local $/; <STDIN> };
 my ($target_password, $to_locker, $from_locker, $last) = delete $ENV{TARGET_PWD};
 if ($lock) {
@@ -39,8 +41,10 @@ if ($lock) {
 open(my $from, '-|', @$dump) or die "$!\n";
 $ENV{MYSQL_PWD} = $target_password;
 open(my $to, '|-', 'sh', '-c', 'exec "$@" > /dev/null', 'sh', @$client) or die "$!\n";
-my ($database, $table, $rows, $bytes, $shown, $has_position);
+my ($database, $table, $rows, $bytes, $shown, $has_position, $columns);
 my $name = qr/\x60(?:[^\x60]|\x60\x60)*\x60/;
+my $account = qr/$name|"(?:[^"]|"")*"/;
+my $literal = qr/${PRINTED_MEMBER}/;
 sub show { print 'table ', unpack('H*', "$database.$table"), " $rows $bytes\n" if defined $table; $shown = time }
 sub plain { substr($_[0], 1, -1) =~ s/\x60\x60/\x60/gr }
 while (<$from>) {
@@ -53,9 +57,18 @@ while (<$from>) {
   } elsif (/^USE ($name);/) { my $next = plain($1); show(); ($database, $table) = ($next) }
   elsif (/^-- Dumping data for table ($name)/) { my $next = plain($1); show(); ($table, $rows, $bytes) = ($next, 0, 0); show() }
   elsif (!$lock && /^-- CHANGE MASTER TO MASTER_LOG_FILE='(\S+)', MASTER_LOG_POS=(\d+)/) { print "position $1:$2\n" if !$has_position++ }
+  elsif (/^CREATE TABLE ($name)/) { $columns = $exact{$database}{plain($1)} }
+  elsif (/^\)/) { undef $columns }
+  elsif ($columns && /^  ($name) / && $columns->{plain($1)}) {
+    my ($type, $default) = @{$columns->{plain($1)}};
+    s/^(  $name )\w+\((?:$literal,?)+\)/$1$type/ if $type;
+    s/^(  $name (?:$literal|[^'])*? DEFAULT )$literal/$1$default/ if $default;
+  }
+  # The source may hold dates such as 31 February.
+  elsif (m{^/\*!40101 SET \@OLD_SQL_MODE=}) { s/NO_AUTO_VALUE_ON_ZERO/$&,ALLOW_INVALID_DATES/ }
   # MySQL 8 has removed this mode, which concerns only GRANT.
   elsif (m{^/\*!\d+ SET sql_mode +=}) { s/NO_AUTO_CREATE_USER,|,?NO_AUTO_CREATE_USER// }
-  else { s{^((?:CREATE |/\*!\d+ (?:CREATE\*/ /\*!\d+ )?)DEFINER=)$name(?:\@$name)?}{$1CURRENT_USER} }
+  else { s{^((?:CREATE |/\*!\d+ (?:CREATE\*/ /\*!\d+ )?)DEFINER=)$account(?:\@$account)?}{$1CURRENT_USER} }
   print $to $_ or last;
 }
 show();
@@ -95,11 +108,14 @@ export const copy = async (servers: Servers, job: MigrationJob, onTables: OnTabl
   if (!isLive || (await readApplied(servers, 'target')) === undefined) {
     const position = await load(servers, source, isLive, progress);
     if (isLive) await servers.ask('target', creatingState(job, checkedPosition(`${source.variables['server_id'] ?? ''}:${position}`)));
+  } else {
+    // An earlier version has created fewer tables.
+    await servers.ask('target', creatingState(job));
   }
   progress.finish();
   if (!isLive) return;
   await servers.ask('target', creatingApplier(servers));
-  await startApplier(servers);
+  await startApplier(servers, source.variables['lower_case_table_names'] === '1');
   await setWriter(servers, 'source');
   // The second round applies what was written during the first.
   for (let round = 0; round < 2; round += 1) await progress.during(catchUp(servers, 'source', { timeoutMs: STALL_MS, whileMoving: true }));
@@ -117,15 +133,18 @@ const load = async (servers: Servers, source: SourceServer, isLive: boolean, pro
     ...(isMariadb ? [] : ['--set-gtid-purged=OFF', '--column-statistics=0']),
   ];
   const dump = [...(await servers.towardsSource('dump')), ...options];
-  const corrections = await correctingFloats(servers, progress.tables);
+  const corrections = await correctingQueries(servers, source, progress.tables);
+  const hexOf = (text: string): string => Buffer.from(text).toString('hex');
+  const exact = (await exactColumnsOf(servers, 'source'))
+    .map((it) => `${[it.database, it.table, it.column, it.type, it.default].map(hexOf).join(' ')}\n`).join('');
   // Triggers must not fire for the corrections, so they come last.
   if (corrections.length > 0) dump.push('--skip-triggers');
-  if (excludedTables.length > 0) await runLoad(servers, [...dump, '--no-data', '--databases', '--', ...databases]);
+  if (excludedTables.length > 0) await runLoad(servers, [...dump, '--no-data', '--databases', '--', ...databases], `${exact}\n`);
   const everything = [...dump, '--routines', '--events', ...excludedTables.map((table) => `--ignore-table=${table}`), ...(isLive && isMariadb ? ['--master-data=2'] : []), '--databases', '--', ...databases];
   const locked = progress.tables.map(({ database, table }) => `${quoted(database, table)} READ`);
   const lock = isLive && !isMariadb ? `SET lock_wait_timeout = 1, wait_timeout = 10${locked.length === 0 ? '' : `; LOCK TABLES ${locked.join(', ')}`}` : '';
   let position = '';
-  await runLoad(servers, everything, lock, ([kind, first = '', rows, bytes]) => {
+  await runLoad(servers, everything, `${exact}\n${lock}`, ([kind, first = '', rows, bytes]) => {
     if (kind === 'position') position = first;
     else progress.note(Buffer.from(first, 'hex').toString(), Number(rows), Number(bytes));
   });
@@ -134,50 +153,20 @@ const load = async (servers: Servers, source: SourceServer, isLive: boolean, pro
   await endLoad(servers);
   // In MariaDB, the privilege to write on a read-only server would have let the dump open it.
   await setTargetClosed(servers, true);
-  // Offline, the fence has locked the source's accounts.
-  const fenced = (await readAppliedPlan(servers))?.accounts ?? [];
-  const accounts = ((await readAccounts(servers, source, databases)) ?? []).map((account) =>
-    fenced.some(([user, host]) => user === account.user && host === account.host) ? { ...account, isLocked: false } : account);
+  await carryAccounts(servers, isLive);
   const grants = clusterGrants(servers).map(({ on, to, isGrantable }) => `GRANT ALL PRIVILEGES ON ${on} TO ${to}${isGrantable ? ' WITH GRANT OPTION' : ''}`);
-  await servers.ask('target', [...carrying(accounts, servers), ...grants], { tolerated: NO_SUCH_GRANT });
+  await servers.ask('target', grants, { tolerated: NO_SUCH_GRANT });
   return position;
 };
 
-/**
- * A dump has six digits of a FLOAT, which has up to nine. Returns, for each table with such columns, a query whose rows are the statements that correct them.
- * The query reads later values than the dump did. That does no harm: the log has the whole row for each change since the dump, and finds it by its key.
- */
-const correctingFloats = async (servers: Servers, tables: readonly Table[]): Promise<string[]> => {
-  const columnsOf = await listColumns(servers, 'source');
-  const nameOf = (column: Row): string => quoted(cell(column, 'name'));
-  const isFloat = (column: Row): boolean => column['type'] === 'float';
-  const literalOf = (column: Row): string => {
-    const [name, type] = [nameOf(column), cell(column, 'type')];
-    if (isFloat(column)) return `COALESCE(CONCAT(${name} + 0e0), 'NULL')`;
-    if (/int$|^(decimal|double|bit|year)$/.test(type)) return `${name} + 0`;
-    return /binary$|blob$/.test(type) ? `"x'", HEX(${name}), "'"` : `"_utf8mb4 x'", HEX(CONVERT(${name} USING utf8mb4)), "'"`;
-  };
-  const equations = (columns: readonly Row[], between: string): string => columns.map((column) => `${escape(`${nameOf(column)} = `)}, ${literalOf(column)}`).join(`, '${between}', `);
-  return tables.flatMap((table) => {
-    const { columns, key } = columnsOf(table);
-    const floats = columns.filter((column) => isFloat(column) && !/(VIRTUAL|STORED) GENERATED/.test(cell(column, 'extra')));
-    if (floats.length === 0 || key.length === 0 || key.some(isFloat)) return [];
-    const name = quoted(table.database, table.table);
-    const unchanged = columns.filter((column) => /on update/i.test(cell(column, 'extra'))).map((column) => `${nameOf(column)} = ${nameOf(column)}, `).join('');
-    const update = `CONCAT(${escape(`UPDATE ${name} SET ${unchanged}`)}, ${equations(floats, ', ')}, ' WHERE ', ${equations(key, ' AND ')}, IF(RAND() * ${CORRECTIONS_PER_COMMIT} < 1, '; COMMIT;', ';'))`;
-    const isRounded = floats.map((column) => `${nameOf(column)} <> CONCAT(${nameOf(column)}) + 0e0`).join(' OR ');
-    return [`${SESSION_SETTINGS}; SELECT ${escape(`${SESSION_SETTINGS}; SET autocommit = 0, foreign_key_checks = 0;`)}; SELECT ${update} FROM ${name} WHERE ${isRounded}; SELECT 'COMMIT;'`];
-  });
-};
-
-const runLoad = async (servers: Servers, dump: readonly string[], lock = '', onLine?: (words: string[]) => void): Promise<void> => {
+const runLoad = async (servers: Servers, dump: readonly string[], stdin = '', onLine?: (words: string[]) => void): Promise<void> => {
   const { job, machine } = servers;
-  const commands = [dump, await servers.targetClient(ownerOf(job)), [...(await servers.towardsSource('client')), '--skip-column-names']];
+  const commands = [dump, [...(await servers.targetClient(ownerOf(job))), '--comments'], [...(await servers.towardsSource('client')), '--skip-column-names']];
   let rest = '';
   const { exitCode, stderr } = await machine.exec({
     argv: ['perl', '-e', LOAD, '--', ...commands.flatMap((command) => [String(command.length), ...command])],
     env: { MYSQL_PWD: job.source.password, TARGET_PWD: job.reversePassword },
-    stdin: lock,
+    stdin,
     timeoutMs: LONGEST_MS,
     signal: job.signal,
     onOutput: ({ stream, text }) => {

@@ -2,6 +2,7 @@ import {
   type MigrationComparison, type MigrationJob, type MigrationMethod, MigrationRefused, type Migrator, type OnTables, type ReplicationReading, type Side, type Validation,
 } from '@holdfast/domain';
 import type { Server } from '../server.js';
+import { carryAccounts } from './account-updates.js';
 import { anywhere, applierOf, stateDatabaseOf } from './accounts.js';
 import { APPLIER, readProblem, readWriter, removeApplier, setWriter } from './applier.js';
 import { among, compareDefinitions, describeSource } from './catalog.js';
@@ -9,7 +10,7 @@ import { compare } from './compare.js';
 import { copy, endLoad, endSessionsOf, erase, hasBegun } from './copy.js';
 import { fenceCheck, fenceSource, onAllMachines, openSource, planFence, setTargetClosed } from './fence.js';
 import { validate } from './prechecks.js';
-import { ABSENT, catchUp, creatingState, endingReplication, LOG_END, observe, positionIn, turn, waitUntilApplied } from './replication.js';
+import { ABSENT, catchUp, countPrepared, creatingState, endingReplication, LOG_END, observe, positionIn, turn, waitUntilApplied } from './replication.js';
 import { AUTHORITY_FILE, cell, type Job, otherSide, quoted, Servers, SourceFailed } from './servers.js';
 
 const CATCH_UP_MS = 10_000;
@@ -40,6 +41,7 @@ export class MysqlMigrator implements Migrator {
       const differences = await compareDefinitions(servers);
       if (differences.length > 0) throw new MigrationRefused(`The definitions on both sides differ. ${differences.slice(0, 5).map(({ table, problem }) => `${table}: ${problem}`).join(' ')} A migration does not carry changes of definitions.`);
       if (from === 'source' && cell((await servers.rows('target', 'SELECT @@global.read_only + 0 AS is_on'))[0], 'is_on') !== '1') throw new MigrationRefused('The cluster has been opened to writes. Cancel the migration and start it again.');
+      if (from === 'source') await carryAccounts(servers, true);
       if (reverse && from === 'source') await prepareWayBack(servers);
     }
     if (from === 'source') await planFence(servers);
@@ -67,6 +69,8 @@ export class MysqlMigrator implements Migrator {
     const changes = await reach(first);
     const last = await look();
     if (last !== first && (await reach(last)) !== changes) throw new MigrationRefused(`The ${from} is still being written to, by a scheduled event or by an account that the fence does not lock, such as root. Stop it, and try again.`);
+    const prepared = await countPrepared(servers, otherSide(from));
+    if (prepared > 0) throw new MigrationRefused(`The ${from} has prepared XA transactions: ${prepared}. End those that XA RECOVER lists, and try again.`);
     return last;
   }
 

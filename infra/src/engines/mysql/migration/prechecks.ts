@@ -1,9 +1,10 @@
 import type { MigrationMethod, Precheck, Validation } from '@holdfast/domain';
 import type { Row } from '../dialect.js';
-import { type Account, canWrite, carriedOf, isReserved, readAccounts } from './accounts.js';
+import { type Account, canWrite, carriedOf, isReserved, readAccounts, readAllAccounts } from './accounts.js';
 import { among, describeSource, listTables, type SourceServer, type Table, variablesIn } from './catalog.js';
 import { contentsOfTarget } from './copy.js';
-import { cell, type Servers, SourceFailed } from './servers.js';
+import { accountDifferences, differingSettings, findDifferences, type Finding } from './difference-checks.js';
+import { cell, Servers, SourceFailed } from './servers.js';
 
 /** Of InnoDB's pages, indexes included: measured on two shared cores, with a replica. */
 const COPY_BYTES_PER_MS = 6_000;
@@ -24,6 +25,7 @@ interface Survey {
   readonly accounts: readonly Account[] | undefined;
   /** Accounts with privileges in the databases that are not migrated. */
   readonly otherAccounts: readonly Account[] | undefined;
+  readonly differences: readonly Finding[];
   readonly names: Readonly<Record<keyof ReturnType<typeof questions>, readonly string[]>>;
   readonly target: { readonly variables: Readonly<Record<string, string>>; readonly collations: readonly string[]; readonly contents: readonly string[]; readonly freeBytes: number };
   /** Why the binary log cannot be fetched. */
@@ -52,7 +54,8 @@ export const validate = async (servers: Servers, wanted: MigrationMethod | undef
   const obstacles = live.filter(({ level }) => level === 'red');
   const method = wanted ?? (obstacles.length === 0 ? 'live' : 'offline');
   const why = judge('method', 'amber', obstacles.length > 0, `The source cannot be replicated, so nobody can write during the copy. ${obstacles.map(({ found }) => found).join(' ')}`, obstacles.map(({ fix }) => fix).join(' '));
-  const checks = [...serverChecks(survey), ...contentChecks(survey), ...(method === 'live' ? live : wanted === undefined ? [why] : [])];
+  const contents = [...contentChecks(survey), ...survey.differences.map((finding) => none(...finding))];
+  const checks = [...serverChecks(survey), ...contents, ...(method === 'live' ? live : wanted === undefined ? [why] : [])];
   // Offline, the pause includes the comparison, which reads as much as the copy.
   const copyMs = survey.copyMs * (method === 'offline' ? 2 : 1);
   return { method, checks, sourceVersion: survey.source.version, databases: survey.databases, sizeBytes: survey.sizeBytes, copyMs };
@@ -105,9 +108,9 @@ const surveyOf = async (servers: Servers): Promise<Survey> => {
   const databases = job.source.databases.length > 0 ? job.source.databases : source.databases;
   const asked = questions(databases, job.source.excludedTables);
   const others = source.databases.filter((database) => !databases.includes(database));
-  const [tables, accounts, otherAccounts, answers, statuses, [variables, collations = []], contents, metrics] = await Promise.all([
+  const [tables, allAccounts, otherAccounts, answers, statuses, [variables, collations = []], contents, metrics] = await Promise.all([
     listTables(servers, 'source', databases),
-    readAccounts(servers, source, databases),
+    readAllAccounts(servers, source, databases),
     others.length === 0 ? [] : readAccounts(servers, source, others),
     servers.ask('source', Object.values(asked), { tolerated: UNANSWERED }),
     servers.ask('source', [...LOG_STATUS, ...REPLICA_STATUS], { tolerated: [...UNANSWERED, SYNTAX_ERROR] }),
@@ -115,11 +118,14 @@ const surveyOf = async (servers: Servers): Promise<Survey> => {
     contentsOfTarget(servers),
     Promise.all([job.target, ...job.replicas].map(({ machine }) => machine.metrics())),
   ]);
+  const accounts = allAccounts?.filter(({ rights }) => rights.length > 0);
+  const resolved = new Servers(servers.server, { ...job, source: { ...job.source, databases } });
+  const differences = [...(await findDifferences(resolved, source, tables)), ...accountDifferences(servers, allAccounts ?? [])];
   const sizeBytes = tables.reduce((sum, { bytes }) => sum + bytes, 0);
   const names = Object.fromEntries(Object.keys(asked).map((key, at) => [key, (answers[at] ?? []).map((row) => cell(row, 'name'))])) as unknown as Survey['names'];
   const filter = (column: string): string[] => cell(statuses.slice(0, LOG_STATUS.length).flat()[0], column).split(',').filter((name) => name !== '');
   return {
-    servers, source, databases, tables, accounts, otherAccounts, sizeBytes, names,
+    servers, source, databases, tables, accounts, otherAccounts, differences, sizeBytes, names,
     filters: { only: filter('Binlog_Do_DB'), ignored: filter('Binlog_Ignore_DB') },
     hasUpstream: names.appliers.length + statuses.slice(LOG_STATUS.length).flat().length > 0,
     target: {
@@ -190,7 +196,7 @@ const serverChecks = ({ servers, source, databases, accounts, names, target, siz
   const toFence = `SELECT, PROCESS, CREATE USER, ${software === 'mariadb' ? 'CONNECTION ADMIN' : 'CONNECTION_ADMIN, SYSTEM_USER'}`;
   const mayFence = source.may.fence && accounts?.every(({ isProtected, isLocked }) => !isProtected || isLocked || source.privileges.includes('SYSTEM_USER')) === true;
   const unstopped = [...names.clients.filter((user) => !(accounts ?? []).some((other) => other.user === user)).map((user) => `sessions of ${user}`), ...names.events.map((event) => `event ${event}`), ...(hasUpstream ? ['replication into the source'] : [])];
-  const differing = ['sql_mode', 'character_set_server', 'time_zone', 'max_allowed_packet'].filter((name) => (name === 'max_allowed_packet' ? Number(variables[name]) > Number(target.variables[name]) : variables[name] !== target.variables[name]));
+  const differing = [...differingSettings(variables, target.variables), ...(variables['lower_case_table_names'] === '1' ? ['lower_case_table_names = 1'] : [])];
   const needed = sizeBytes * ROOM_SHARE;
   return [
     judge('connection', 'red', isClear, `${job.target.name} has logged in as ${account}, ${source.isEncrypted ? 'with' : 'without'} TLS.`, 'Turn on TLS on the source, or choose the TLS mode disable.'),
@@ -205,7 +211,8 @@ const serverChecks = ({ servers, source, databases, accounts, names, target, siz
     judge('fence', 'red', !mayFence, `The account can${mayFence ? '' : 'not'} list and lock the other accounts and end their sessions.`, `GRANT ${toFence} ON *.* TO ${account};`),
     none('unfenced-writers', 'amber', unstopped, 'Writers that the fence may not stop', 'Give the application an account of its own. Before the cut-over, stop replication into the source, and turn off its event scheduler: otherwise its events run on both sides.'),
     judge('table-name-case', 'red', variables['lower_case_table_names'] === '2', `The source has lower_case_table_names = ${variables['lower_case_table_names']}.`, 'Move the databases to a server on which it is 0 or 1 first.'),
-    none('settings', 'amber', [...differing, ...(variables['lower_case_table_names'] === '1' ? ['lower_case_table_names'] : [])].map((name) => `${name} = ${variables[name]}`), 'Settings of the source that the cluster does not have', 'Set them on the cluster, or in the sessions of the application. Names of tables are case-sensitive in the cluster.'),
+    none('settings', 'amber', differing, 'Settings of the source that the cluster does not have',
+      'Set them on the cluster, or in the sessions of the application. Names of tables are case-sensitive in the cluster.'),
     judge('room', 'red', target.freeBytes < needed, `The tables take ${megabytes(sizeBytes)}. With their binary log they need ${megabytes(needed)}, and the fullest node has ${megabytes(target.freeBytes)} free.`, 'Give the nodes larger disks, or exclude tables.'),
     none('target-empty', 'red', target.contents, 'Tables, stored programs and accounts that the cluster has already', 'Remove them, or migrate into a new cluster.'),
   ];

@@ -45,8 +45,16 @@ const stateOf = (job: Job): string => `${stateDatabaseOf(job)}.state`;
 export const creatingState = (job: Job, position = ''): string[] => [
   `CREATE DATABASE IF NOT EXISTS ${stateDatabaseOf(job)}`,
   `CREATE TABLE IF NOT EXISTS ${stateOf(job)} (id INT PRIMARY KEY, position VARCHAR(600) NOT NULL, seconds BIGINT NOT NULL, changes BIGINT NOT NULL) ENGINE = InnoDB`,
+  `CREATE TABLE IF NOT EXISTS ${stateDatabaseOf(job)}.prepared
+    (xid VARBINARY(300), part INT, statement LONGBLOB NOT NULL, PRIMARY KEY (xid, part)) ENGINE = InnoDB`,
   `INSERT IGNORE INTO ${stateOf(job)} VALUES (1, ${escape(position)}, UNIX_TIMESTAMP(), 0)`,
 ];
+
+/** Counts the XA transactions with rows of the migrated tables that the other side has prepared, and that wait on this side for their outcome. */
+export const countPrepared = async (servers: Servers, side: Side): Promise<number> => {
+  const listing = `SELECT DISTINCT xid FROM ${stateDatabaseOf(servers.job)}.prepared WHERE statement LIKE 'BINLOG%'`;
+  return (await servers.rows(side, listing, { tolerated: ABSENT })).length;
+};
 
 /** Returns undefined if the side has no such table. */
 export const readApplied = async (servers: Servers, side: Side, asking?: Asking): Promise<Row | undefined> =>
