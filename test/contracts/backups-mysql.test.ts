@@ -124,14 +124,8 @@ const fullBackups = (): void => {
     const [extract, pack] = software === 'mysql' ? ['tar -x', 'tar -c .'] : [`${bin}/mbstream -x`, `${bin}/mbstream -c $(find * -type f)`];
     // MariaDB would repair a changed page from its redo log.
     const damage = software === 'mysql' ? 'sed -i s/a-marker/tampered/ app/note.ibd' : 'cp app/note.frm app/orphan.frm';
-    await expect(scene.verify(second, await scene.tampered(second, own, `${extract} < object; rm object; ${damage}; ${pack}`))).rejects.toThrow(/data in the backup is damaged/);
+    await expect(scene.verify(second, await scene.tampered(second, own, `${extract} < object; rm object; ${damage}; ${pack}`))).rejects.toThrow(/data in the backup is damaged.*app[./](note|orphan)/s);
     expect([...(await leftovers(first)), ...(await leftovers(second))]).toEqual([]);
-  }, TEST_MS);
-
-  if (software === 'mysql') it('refuses tables whose rows a clone would lack', async () => {
-    await ask(first, 'CREATE TABLE app.old (id INT) ENGINE = MyISAM');
-    await expect(scene.take(first)).rejects.toThrow(/rows of app\.old/);
-    await ask(first, 'DROP TABLE app.old');
   }, TEST_MS);
 
   if (software === 'mysql') it('ends the clone in the server when a backup is cancelled', async () => {

@@ -2,7 +2,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import type { EngineCredentials, EngineNode, RowComparison } from '@holdfast/domain';
 import { escapeId } from 'mysql2';
 import { LONGEST_MS, POLL_INTERVAL_MS, unlessAborted } from '../../engine-support/waiting.js';
-import type { Dialect } from './dialect.js';
+import type { Dialect, Row } from './dialect.js';
 import { isVisible, waitUntilCaughtUp } from './replica.js';
 import { errorCode, type Session, withSession } from './session.js';
 import { killConnection, listConnections, readState } from './state.js';
@@ -175,6 +175,12 @@ const whileAtRest = async <T>(locker: Session, replica: Session, table: string, 
   return result;
 };
 
+/** The text of a FLOAT has only six of its digits. A cast of a value that is larger than `max_allowed_packet` gives NULL. */
+const bytesOf = ({ Field: field, Type: type }: Row): string => {
+  const name = escapeId(field, true);
+  return /^(\w*(blob|text)|json)\b/.test(type ?? '') ? name : `CAST(${name}${type?.startsWith('float') ? ' + 0e0' : ''} AS BINARY)`;
+};
+
 /** Returns a function that hashes the table as it is now. */
 const takeSnapshot = async (session: Session, table: string): Promise<() => Promise<string>> => {
   await session.query('SET TRANSACTION ISOLATION LEVEL REPEATABLE READ');
@@ -188,7 +194,7 @@ const takeSnapshot = async (session: Session, table: string): Promise<() => Prom
   }
   return async () => {
     const stored = (await session.query(`SHOW COLUMNS FROM ${table}`)).filter((column) => column['Extra']?.includes('VIRTUAL') !== true);
-    const values = stored.map((column) => `COALESCE(SHA2(CAST(${escapeId(column['Field'], true)} AS BINARY), 256), '-')`);
+    const values = stored.map((column) => `COALESCE(SHA2(${bytesOf(column)}, 256), '-')`);
     return JSON.stringify(await session.query(`SELECT COUNT(*) AS n, SUM(CAST(CONV(LEFT(SHA2(CONCAT(${values.join(', ')}), 256), 15), 16, 10) AS UNSIGNED)) AS hash FROM ${table}`, [], LONGEST_MS));
   };
 };

@@ -1,5 +1,6 @@
 import { spawn } from 'node:child_process';
 import { join } from 'node:path';
+import type { Transform } from 'node:stream';
 import { Option, type Command } from 'commander';
 import { traitsOf, type EngineFamily } from '@holdfast/domain';
 import { findProgram, findSoftware, isExecutable, runProgram } from '@holdfast/infra/toolchain';
@@ -10,6 +11,7 @@ import { CliFailure, EXIT, type ExitCode } from '../problem.js';
 import { addLeaf, type Leaf, type Running } from '../leaf.js';
 import { refuseToolsAsRoot } from '../stack/service.js';
 import { stackPlaces } from '../stack/stack-places.js';
+import { planMysqlDump } from './mysql-dump.js';
 
 type Purpose = 'session' | 'dump';
 
@@ -34,7 +36,8 @@ const clientOf = ({ engine, user, password, database = '', seeds, host, port, au
       const encrypted = authority === undefined ? [] : [`--ssl-ca=${authority}`, isMariadb ? '--ssl-verify-server-cert' : '--ssl-mode=VERIFY_IDENTITY'];
       const login = [`--host=${host}`, `--port=${port}`, `--user=${user}`, ...encrypted];
       // A user without the global right PROCESS cannot dump tablespaces, which only MySQL has.
-      const dump = ['--single-transaction', '--routines', '--triggers', ...(engine === 'mysql' ? ['--no-tablespaces', '--set-gtid-purged=OFF'] : [])];
+      const contents = ['--routines', '--triggers', '--events', '--hex-blob', '--default-character-set=utf8mb4', '--max-allowed-packet=1G'];
+      const dump = ['--single-transaction', ...contents, ...(engine === 'mysql' ? ['--no-tablespaces', '--set-gtid-purged=OFF'] : [])];
       if (purpose === 'dump') return { programs: [isMariadb ? 'mariadb-dump' : 'mysqldump'], argv: [...login, ...dump, database], env: { MYSQL_PWD: password } };
       return { programs: [isMariadb ? 'mariadb' : 'mysql'], argv: [...login, database], env: { MYSQL_PWD: password } };
     }
@@ -101,20 +104,25 @@ const run = async (context: CliContext, [cluster = '', ...more]: readonly string
   const credentials = { ...(await readCredentials(context, cluster, whose)), ...address };
   const client = clientOf(credentials, purpose);
   const program = await locate(credentials, client, purpose, context);
-  return start(context, program, [...client.argv, ...more], { ...context.env, ...client.env });
+  const plan = purpose === 'dump' && traitsOf(credentials.engine).family === 'mysql' ? await planMysqlDump(context, credentials, more) : undefined;
+  const code = await start(context, program, [...(plan?.options ?? []), ...client.argv, ...more], { ...context.env, ...client.env }, plan?.filter);
+  plan?.finish(code === EXIT.ok);
+  return code;
 };
 
 /** Starts the program in this terminal. Ctrl-C is handled by the program. */
-const start = (context: CliContext, program: string, argv: readonly string[], env: NodeJS.ProcessEnv): Promise<ExitCode> =>
+const start = (context: CliContext, program: string, argv: readonly string[], env: NodeJS.ProcessEnv, filter?: Transform): Promise<ExitCode> =>
   new Promise((resolve, reject) => {
     const { streams } = context;
     const hasTerminal = streams.out === process.stdout;
-    const child = spawn(program, argv, { env, stdio: hasTerminal ? 'inherit' : 'pipe' });
-    if (!hasTerminal) {
+    const child = spawn(program, argv, { env, stdio: hasTerminal ? ['inherit', filter ? 'pipe' : 'inherit', 'inherit'] : 'pipe' });
+    const output = filter ? child.stdout?.pipe(filter) : child.stdout;
+    if (hasTerminal) output?.pipe(process.stdout, { end: false });
+    else {
       // The program may end before it has read everything.
       child.stdin?.on('error', () => undefined);
       if (child.stdin !== null) streams.in.pipe(child.stdin);
-      child.stdout?.on('data', (piece: Buffer) => streams.out.write(piece.toString()));
+      output?.setEncoding('utf8').on('data', (piece: string) => streams.out.write(piece));
       child.stderr?.on('data', (piece: Buffer) => streams.err.write(piece.toString()));
     }
     const leaveToChild = (): void => undefined;
@@ -122,7 +130,9 @@ const start = (context: CliContext, program: string, argv: readonly string[], en
     child.once('error', reject);
     child.once('close', (code) => {
       process.removeListener('SIGINT', leaveToChild);
-      resolve(code === 0 ? EXIT.ok : EXIT.failed);
+      const end = (): void => resolve(code === 0 ? EXIT.ok : EXIT.failed);
+      if (filter?.readableEnded === false) filter.once('end', end);
+      else end();
     });
   });
 

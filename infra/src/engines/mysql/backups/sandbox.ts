@@ -8,6 +8,7 @@ import type { Dialect, Row, Session, Setting } from '../dialect.js';
 import { pathOn } from '../layout.js';
 import { positionIn } from '../mariadb-copy.js';
 import { countHoles, countTransactions, planReplay, type ReplayStep, restorableUntil, witnessesOf } from './archive.js';
+import { restoreOtherEngines } from './other-engines.js';
 
 const CONFIG = `${WORKSPACE}/sandbox.cnf`;
 const ACCOUNTS = `${WORKSPACE}/accounts.sql`;
@@ -29,7 +30,7 @@ const OWN_SETTINGS: Readonly<Record<Dialect['software'], readonly Setting[]>> = 
  * The servers' tools cannot select by position, and compare only whole seconds. Event 162 begins a transaction in MariaDB, 33 and 42 in MySQL.
  * https://mariadb.com/kb/en/gtid_event/, https://dev.mysql.com/doc/dev/mysql-server/latest/classmysql_1_1binlog_1_1event_1_1Gtid__event.html
  */
-const FIND_RANGE = `my ($path, $position, $reached, $until, $at_ms, $mask) = @ARGV;
+export const FIND_RANGE = `my ($path, $position, $reached, $until, $at_ms, $mask) = @ARGV;
 open(my $log, '+<:raw', $path) or die "$path: $!";
 my ($offset, $start, $is_late, $masked) = (4, 0, 0, 0);
 while (seek($log, $offset, 0) && read($log, my $event, 75) >= 19) {
@@ -74,11 +75,19 @@ const REPLAY = `{ "$@" || : > ${WORKSPACE}/failed; } | sql > /dev/null 2> ${WORK
 }
 [ ! -e ${WORKSPACE}/failed ]`;
 
-const LIST_CHECKS = `SELECT CONCAT('CHECK TABLE \`', REPLACE(TABLE_SCHEMA, '\`', '\`\`'), '\`.\`', REPLACE(TABLE_NAME, '\`', '\`\`'), '\`;') FROM information_schema.TABLES
-WHERE TABLE_TYPE IN ('BASE TABLE', 'SYSTEM VERSIONED') AND TABLE_SCHEMA NOT IN ('mysql', 'sys', 'performance_schema')`;
+/** A row with the table's name precedes each check. A MERGE table has no rows of its own, and fails its check while one of its parts is dropped. */
+const LIST_CHECKS = `SELECT CONCAT('SELECT CONVERT(0x', HEX(CONCAT(TABLE_SCHEMA, '.', TABLE_NAME)), ' USING utf8mb4); ',
+  'CHECK TABLE \`', REPLACE(TABLE_SCHEMA, '\`', '\`\`'), '\`.\`', REPLACE(TABLE_NAME, '\`', '\`\`'), '\`;') FROM information_schema.TABLES
+WHERE TABLE_TYPE IN ('BASE TABLE', 'SYSTEM VERSIONED') AND TABLE_SCHEMA NOT IN ('mysql', 'sys', 'performance_schema')
+  AND COALESCE(ENGINE, '') <> 'MRG_MyISAM' AND COALESCE(TABLE_COMMENT, '') NOT LIKE 'Unable to open underlying table%'`;
+const STOPPED_AT = 'The check has stopped at the table';
 /** Prints the number of tables, then some of those that are damaged. */
-const CHECK_TABLES = `sql --raw --skip-column-names > ${WORKSPACE}/checks && sql --skip-column-names < ${WORKSPACE}/checks > ${WORKSPACE}/results || exit 1
-wc -l < ${WORKSPACE}/checks
+const CHECK_TABLES = `sql --raw --skip-column-names > ${WORKSPACE}/checks || exit 1
+sql --unbuffered --skip-column-names < ${WORKSPACE}/checks > ${WORKSPACE}/results || {
+  awk -F '\\t' 'NF == 1 { table = $1 } END { print "${STOPPED_AT} " table "." }' ${WORKSPACE}/results >&2
+  exit 1
+}
+awk -F '\\t' 'NF == 1 { count++ } END { print count + 0 }' ${WORKSPACE}/results
 awk -F '\\t' 'tolower($3) == "error" { print $1 }' ${WORKSPACE}/results | uniq | head -n 10`;
 
 const ESCAPES: Readonly<Record<string, string>> = { n: '\n', t: '\t', 0: '\0' };
@@ -124,7 +133,9 @@ export class Sandbox implements Session {
   async checkTables(): Promise<number> {
     const output = await this.shell(CHECK_TABLES, LIST_CHECKS).catch(async (error: unknown) => {
       // InnoDB may end the server when it reads a corrupt page.
-      throwIfDamaged(this.job.node, await sandboxLog(this.job.node), DAMAGE);
+      const evidence = (await sandboxLog(this.job.node)).split('\n').filter((line) => DAMAGE.test(line));
+      const table = error instanceof CommandFailed ? error.outputTail.split('\n').filter((line) => line.startsWith(STOPPED_AT)) : [];
+      if (evidence.length > 0) throw new BackupDamaged(this.nodeName, [...table, ...evidence]);
       return this.explain('the tables of the backup could not be read')(error);
     });
     const [count, ...damaged] = output.trim().split('\n');
@@ -192,6 +203,7 @@ export class Sandbox implements Session {
     await node.machine.writeFile(ACCOUNTS, renderAccounts(dialect, credentials), { mode: 0o600 });
     await runFor(job, ['mkdir', '-m', '700', FILES]);
     await startSandbox(job, [await this.server.program(node, dialect.serverProgram), `--defaults-file=${pathOn(node, CONFIG)}`], DAMAGE, () => this.answers());
+    await restoreOtherEngines(this, job);
   }
 
   private async answers(): Promise<boolean> {

@@ -13,6 +13,7 @@ import { isConnectionProblem, messageOf, type Session, withSession, withSessionA
 import { readState } from '../state.js';
 import { countTransactions } from './archive.js';
 import { renderClientOptions } from './archiver.js';
+import { cloneWithOtherEngines } from './other-engines.js';
 
 const CLIENT_OPTIONS = `${WORKSPACE}/clone.cnf`;
 const SPOOL = `${WORKSPACE}/data.mbstream`;
@@ -27,7 +28,6 @@ export const takeBackup = async (server: Server, job: TakeJob, engine: string): 
   const ask = <T>(work: (session: Session) => Promise<T>): Promise<T> => withSession(dialect, node, credentials.superuser, work, { timeoutMs: TOOL_TIMEOUT_MS });
   const role = await roleOf(node);
   if (role?.seed !== undefined || (await node.machine.fileExists(LAYOUT.unfinished))) throw new ReplicaNotReady(node.name, 'its copy of the data is not complete. Back up another node.');
-  if (dialect.software === 'mysql') await ask(requireInnodb);
   // On a replica all scheduled events look disabled.
   const disabledEvents = JSON.stringify(await ask((session) => onPrimary(session, job, (primary) => eventsWhere(primary, "STATUS = 'DISABLED'"))));
   const position = async (): Promise<string> => String(countTransactions((await ask(readState)).position));
@@ -74,16 +74,15 @@ const copyMysql = async (server: Server, job: TakeJob, bytes: number): Promise<S
       return undefined;
     }
   };
+  const cloneAll = (watched: BackupJob): Promise<true | undefined> =>
+    withSession(server.dialect, node, credentials.superuser, (session) => cloneWithOtherEngines(session, watched, () => clone(watched)), {
+      timeoutMs: TOOL_TIMEOUT_MS,
+    });
   const onTimeout = (): Error => new BackupRefused(node.name, 'another copy of its data does not end.');
-  await withinRoom(job, { diskBytes: bytes }, (watched) => waitFor(() => clone(watched), { timeoutMs: COPY_TIMEOUT_MS, intervalMs: 1_000, signal: watched.signal, onTimeout }));
+  await withinRoom(job, { diskBytes: bytes }, (watched) =>
+    waitFor(() => cloneAll(watched), { timeoutMs: COPY_TIMEOUT_MS, intervalMs: 1_000, signal: watched.signal, onTimeout }));
   await node.machine.removePath(CLIENT_OPTIONS);
   return () => repository.put(`${job.prefix}data.tar`, marked(node, ['tar', '--sparse', '-cf', '-', '-C', WORKSPACE_DATA, '.']), expecting(job, bytes));
-};
-
-/** CLONE would copy other tables without their rows. */
-const requireInnodb = async (session: Session): Promise<void> => {
-  const tables = await session.query("SELECT CONCAT(TABLE_SCHEMA, '.', TABLE_NAME) AS name FROM information_schema.TABLES WHERE ENGINE IN ('MyISAM', 'CSV', 'ARCHIVE') AND TABLE_SCHEMA <> 'mysql' LIMIT 10");
-  if (tables.length > 0) throw new BackupRefused(session.nodeName, `a backup of MySQL holds only InnoDB tables, and would lack the rows of ${tables.map(({ name }) => name).join(', ')}. Convert them with ALTER TABLE … ENGINE = InnoDB.`);
 };
 
 /** Positions count transactions, so replay would skip one of the primary's for each that only the replica has. */
