@@ -3,7 +3,8 @@ import { existsSync, statSync } from 'node:fs';
 import { homedir } from 'node:os';
 import { dirname, isAbsolute, join, resolve } from 'node:path';
 import { readDuration, splitList, switchOf } from '@holdfast/domain/grammar';
-import { readHomeFile } from './key-file.js';
+import { asOwnerOfHome, readHomeFile } from './key-file.js';
+import { readUnlinkedFile } from './unlinked-file.js';
 
 export * from './key-file.js';
 
@@ -186,7 +187,8 @@ export const externalDatabaseUrl = ({ HOLDFAST_DATABASE_URL: database, HOLDFAST_
 };
 
 const embeddedStoreUrl = (home: string, storePort: number): string => {
-  const password = readHomeFile(home, join(embeddedStoreDirectory(home), 'password'));
+  const file = join(embeddedStoreDirectory(home), 'password');
+  const password = asOwnerOfHome(home, file, () => (existsSync(file) ? readUnlinkedFile(file) : undefined));
   const login = password === undefined ? '' : `holdfast:${password}@`;
   return `postgresql://${login}127.0.0.1:${storePort}/holdfast`;
 };

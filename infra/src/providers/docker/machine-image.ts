@@ -3,7 +3,7 @@ import { lstat, readFile } from 'node:fs/promises';
 import { basename } from 'node:path';
 import { readTextFile } from '@holdfast/domain/grammar';
 import type Docker from 'dockerode';
-import { runProgram } from '../../toolchain/command.js';
+import { findProgram, readProgram } from '../../toolchain/command.js';
 import { askDocker, unlessStatus } from './docker-api.js';
 
 /** Debian's release of the machines. */
@@ -115,8 +115,8 @@ export const aptSettings = async (): Promise<string> => {
 };
 
 const outputOf = async (argv: readonly [string, ...string[]]): Promise<string[]> => {
-  const { exitCode, text } = await runProgram(argv, { timeoutMs: ASK_MS });
-  return exitCode === 0 ? text.split('\n') : [];
+  // A computer without apt has no sources or settings to pass on.
+  return findProgram(argv[0]) === undefined ? [] : (await readProgram(argv, { timeoutMs: ASK_MS })).split('\n');
 };
 
 /** Packages of a typical Debian cloud image that Holdfast needs or that help with troubleshooting. */
