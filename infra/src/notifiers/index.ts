@@ -73,7 +73,10 @@ export class ProjectChannels {
 
   /** Returns the addresses of the URL's host. Throws DestinationRefused if it has none, or one that is not allowed. */
   async check(url: URL): Promise<[LookupAddress, ...LookupAddress[]]> {
-    const [first, ...others] = await within(TIMEOUT_MS, this.resolveInTurn(hostOf(url))).catch(() => []);
+    const [first, ...others] = await within(TIMEOUT_MS, this.resolveInTurn(hostOf(url))).catch((error: unknown) => {
+      if (['ENOTFOUND', 'ENODATA'].includes((error as NodeJS.ErrnoException).code ?? '')) return [];
+      throw new DestinationRefused(`The host ${url.hostname} cannot be resolved now: the name server did not answer. Try again.`);
+    });
     if (first === undefined) throw new DestinationRefused(`The host ${url.hostname} cannot be resolved. Check its name.`);
     const isRefused = ({ address }: LookupAddress): boolean => !isPublic(address) && !this.isAllowed(address);
     if ([first, ...others].some(isRefused)) throw new DestinationRefused(`The host ${url.hostname} is not a public one. To allow its network, the administrator of Holdfast adds it to HOLDFAST_CHANNEL_NETWORKS.`);
@@ -84,7 +87,7 @@ export class ProjectChannels {
   private resolveInTurn(host: string): Promise<LookupAddress[]> {
     if (isIP(host) !== 0) return this.resolve(host);
     const askedAt = performance.now();
-    const found = this.lastLookup.then(() => (performance.now() - askedAt < TIMEOUT_MS ? this.resolve(host) : []));
+    const found = this.lastLookup.then(() => (performance.now() - askedAt < TIMEOUT_MS ? this.resolve(host) : Promise.reject(new Error('Its turn came too late.'))));
     this.lastLookup = Promise.allSettled([found]);
     return found;
   }

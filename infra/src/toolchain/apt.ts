@@ -1,7 +1,7 @@
 import { existsSync } from 'node:fs';
 import { chmod, mkdir, mkdtemp, readdir, readFile, rm, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
-import { findProgram, runProgram, runWithRetries, ToolInstallFailed, type Report } from './command.js';
+import { findProgram, readProgram, runProgram, runWithRetries, ToolInstallFailed, type Report } from './command.js';
 
 const UPDATE_MS = 300_000;
 const INSTALL_MS = 600_000;
@@ -148,15 +148,16 @@ const fieldOf = (stanza: string, field: string): readonly string[] => {
   return [...text.replaceAll(/\([^)]*\)/g, '').matchAll(/[a-z0-9][a-z0-9+.-]*(?=(:[a-z0-9]+)?\s*(?:[,|]|$))/g)].map(([name]) => name);
 };
 
-const ASK_MS = 20_000;
+const ASK_MS = 120_000;
 const FORMAT = '$(ORIGIN)|$(LABEL)|$(REPO_URI)|$(SIGNED_BY)';
 
 /** Reports whether this computer runs Debian itself. Derivatives have their own packages and mirrors. */
 export const isDebian = async (): Promise<boolean> => {
   try {
     return /^ID=debian$/m.test(await readFile('/etc/os-release', 'utf8'));
-  } catch {
-    return false; // No such file: not Debian.
+  } catch (problem) {
+    if ((problem as NodeJS.ErrnoException).code !== 'ENOENT') throw problem;
+    return false;
   }
 };
 
@@ -165,7 +166,7 @@ export const isDebian = async (): Promise<boolean> => {
  * Throws ToolInstallFailed if no mirror is configured.
  */
 export const debianSuite = async (suite: string): Promise<string> => {
-  const { text } = await runProgram(['apt-get', 'indextargets', '--format', FORMAT, 'Created-By: Packages'], { timeoutMs: ASK_MS, env: { LC_ALL: 'C' } });
+  const text = await readProgram(['apt-get', 'indextargets', '--format', FORMAT, 'Created-By: Packages'], { timeoutMs: ASK_MS, env: { LC_ALL: 'C' } });
   const source = suiteOfMirror(text, suite);
   if (source === undefined) throw new ToolInstallFailed('No mirror of Debian is known to this computer. Run: apt-get update');
   return source;

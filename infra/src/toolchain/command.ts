@@ -57,6 +57,20 @@ export const runProgram = (argv: readonly [string, ...string[]], options: Comman
     child.on('close', (code) => resolve({ exitCode: code ?? 124, text }));
   });
 
+/** Runs a program whose exit code or output decides something. Throws ToolInstallFailed if it was killed: that is neither a yes nor a no. */
+export const askProgram = async (argv: readonly [string, ...string[]], options: CommandOptions): Promise<Output> => {
+  const output = await runProgram(argv, options);
+  if (output.exitCode !== 124) return output;
+  throw new ToolInstallFailed(`${argv.join(' ')} gave no answer: it was killed, or took more than ${options.timeoutMs / 1000} s. Check this computer's load, and try again.`);
+};
+
+/** Returns the output of a program that succeeds. Throws ToolInstallFailed for any other end. */
+export const readProgram = async (argv: readonly [string, ...string[]], options: CommandOptions): Promise<string> => {
+  const { exitCode, text } = await askProgram(argv, options);
+  if (exitCode !== 0) throw new ToolInstallFailed(`${argv.join(' ')} ended with ${exitCode}.\n${tail(text)}`);
+  return text;
+};
+
 /** Runs it up to three times, since registries and mirrors fail now and then. Throws ToolInstallFailed with the output's end. */
 export const runWithRetries = async (argv: readonly [string, ...string[]], options: CommandOptions, report: Report): Promise<string> => {
   for (const waitMs of [2_000, 5_000, undefined]) {

@@ -1,7 +1,7 @@
-import { existsSync } from 'node:fs';
+import { existsSync, readdirSync } from 'node:fs';
 import { chmod, mkdir, mkdtemp, rename, rm, stat, writeFile } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
-import { runProgram, runWithRetries, type Output, type Report } from './command.js';
+import { readProgram, runProgram, runWithRetries, type Report } from './command.js';
 
 const CHMOD_MS = 60_000;
 
@@ -113,6 +113,12 @@ export interface OfferedSoftware extends InstalledSoftware {
 /** Lists the available versions, with the system's own programs before those to be fetched. The order of versions does not matter. */
 export type ListOffered = (tools: string) => Promise<readonly OfferedSoftware[]>;
 
+/** Returns the versions whose folders, named like `mariadb-10.11`, are complete. @param program as for `installFolder` */
+export const unpackedVersions = (parent: string, name: string, program: string): string[] =>
+  (existsSync(parent) ? readdirSync(parent) : [])
+    .flatMap((folder) => new RegExp(`^${name}-(\\d+\\.\\d+)$`).exec(folder)?.[1] ?? [])
+    .filter((version) => existsSync(join(parent, `${name}-${version}`, program)));
+
 /** Cached versions, by program. */
 const versions = new Map<string, string>();
 
@@ -136,22 +142,25 @@ export const compareVersions = (one: string, other: string): number => {
 
 /** Files that determine apt's output: sources, pins, lists and installed packages. An edited source has no effect until the lists are updated. */
 const STATE_PATHS = ['/etc/apt/sources.list', '/etc/apt/sources.list.d', '/etc/apt/preferences', '/etc/apt/preferences.d', '/var/lib/apt/lists', '/var/lib/dpkg/status'];
-const ASK_MS = 20_000;
+const ASK_MS = 120_000;
 
-const known = new Map<string, { readonly state: string; readonly output: Promise<Output> }>();
+const known = new Map<string, { readonly state: string; readonly output: Promise<string> }>();
 
 /**
  * Returns the output of `apt-cache policy`. It costs half a second of CPU time and is needed for every node, so it is cached until one of
- * `statePaths` changes. The output of a failed or timed-out run is returned but not cached.
+ * `statePaths` changes. Throws ToolInstallFailed if apt fails or times out; that is not cached.
  */
 export const aptPolicy = async (names: readonly string[], statePaths: readonly string[] = STATE_PATHS): Promise<string> => {
   const key = names.join(' ');
   const state = (await Promise.all(statePaths.map(changedAt))).join(' ');
   const before = known.get(key);
-  if (before?.state === state && (await before.output).exitCode === 0) return (await before.output).text;
-  const output = runProgram(['apt-cache', 'policy', ...names], { timeoutMs: ASK_MS, env: { LC_ALL: 'C' } });
+  if (before?.state === state) return before.output;
+  const output = readProgram(['apt-cache', 'policy', ...names], { timeoutMs: ASK_MS, env: { LC_ALL: 'C' } }).catch((problem: unknown) => {
+    known.delete(key);
+    throw problem;
+  });
   known.set(key, { state, output });
-  return (await output).text;
+  return output;
 };
 
 /** Returns an empty string if the path does not exist. */

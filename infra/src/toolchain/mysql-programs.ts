@@ -3,8 +3,8 @@ import { mkdir, readdir, rename, symlink, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { SoftwareNotAvailable } from '@holdfast/domain';
 import { debianSuite, hasApt, isDebian, unpackFromSource, unpackPackage, unpackPackages, unpackWithoutNeeds } from './apt.js';
-import { findProgram, runProgram, ToolInstallFailed, type Report } from './command.js';
-import { aptPolicy, candidateIn, installFolder, writeStarter, writeStarterWithLoader, type ListOffered, type OfferedSoftware } from './install-folder.js';
+import { askProgram, findProgram, runProgram, ToolInstallFailed, type Report } from './command.js';
+import { aptPolicy, candidateIn, installFolder, unpackedVersions, writeStarter, writeStarterWithLoader, type ListOffered, type OfferedSoftware } from './install-folder.js';
 
 /**
  * Server and client as they are packaged: Debian unstable and Ubuntu from 26.04, Ubuntu before, and the vendor's repository
@@ -20,7 +20,7 @@ const MYSQL_PACKAGES: readonly (readonly [string, string])[] = [
 const UNSTABLE = { suite: 'sid', version: '9.7' } as const;
 /** Ubuntu's AppArmor profile confines the server to the package's folders, so it could not use a node's. */
 const CONFINEMENT = { program: '/usr/sbin/mysqld', profile: '/etc/apparmor.d/usr.sbin.mysqld' } as const;
-const ASK_MS = 20_000;
+const ASK_MS = 60_000;
 
 /**
  * MySQL: the server on this computer in the version it tells, then what its package sources have, then Debian's unstable suite. The
@@ -39,11 +39,16 @@ export const offeredMysql: ListOffered = async (tools) => {
   ];
 };
 
+export const unpackedMysql = (tools: string): OfferedSoftware[] =>
+  unpackedVersions(join(tools, 'mysql-family'), 'mysql', join('bin', 'mysqld')).map((version) => {
+    return { version, binDirectory: join(tools, 'mysql-family', `mysql-${version}`, 'bin') };
+  });
+
 /** Collects the system's server and client in one folder. They are started by their original paths, from which the server locates its files. */
 const systemMysql = async (folderOf: (version: string) => string): Promise<OfferedSoftware | undefined> => {
   const [server, client] = [findProgram('mysqld'), findProgram('mysql')];
   if (server === undefined || client === undefined || (server === CONFINEMENT.program && existsSync(CONFINEMENT.profile))) return undefined;
-  const version = mysqlVersionIn((await runProgram([server, '--no-defaults', '--version'], { timeoutMs: ASK_MS })).text);
+  const version = mysqlVersionIn((await askProgram([server, '--no-defaults', '--version'], { timeoutMs: ASK_MS })).text);
   if (version === undefined) return undefined;
   const folder = folderOf(version);
   return { version, binDirectory: join(folder, 'bin'), fetch: () => startSystem(folder, { mysqld: server, mysql: client }) };
@@ -124,9 +129,15 @@ const PROGRAMS: readonly (readonly [string, string])[] = [
 /** MariaDB as Debian's sources of this computer have it, unpacked into the tools when it is first asked for: the system is left as it is. */
 export const offeredMariadb: ListOffered = async (tools) => {
   const version = hasApt() ? candidateIn(await aptPolicy([SERVER_PACKAGE]), SERVER_PACKAGE) : undefined;
-  if (version === undefined) return [];
+  return version === undefined ? [] : [mariadbOffer(tools, version)];
+};
+
+export const unpackedMariadb = (tools: string): OfferedSoftware[] =>
+  unpackedVersions(join(tools, 'mysql-family'), 'mariadb', LAST_MADE).map((version) => mariadbOffer(tools, version));
+
+const mariadbOffer = (tools: string, version: string): OfferedSoftware => {
   const folder = join(tools, 'mysql-family', `mariadb-${version}`);
-  return [{ version, binDirectory: join(folder, 'bin'), fetch: (report) => unpackMariadb(folder, report).then(() => addClients(folder, report)) }];
+  return { version, binDirectory: join(folder, 'bin'), fetch: (report) => unpackMariadb(folder, report).then(() => addClients(folder, report)) };
 };
 
 const unpackMariadb = (folder: string, report: Report): Promise<void> =>

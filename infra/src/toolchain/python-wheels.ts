@@ -2,7 +2,7 @@ import { existsSync } from 'node:fs';
 import { chmod, mkdir, mkdtemp, readdir, rename, rm, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { hasApt, installPackage, unpackPackage } from './apt.js';
-import { findProgram, pythonDirectory, runProgram, runWithRetries, ToolInstallFailed, type Report } from './command.js';
+import { askProgram, findProgram, pythonDirectory, runWithRetries, ToolInstallFailed, type Report } from './command.js';
 
 interface Wheel {
   readonly name: string;
@@ -82,7 +82,7 @@ export const pipCommand = async (work: string, report: Report): Promise<[string,
 };
 
 const works = async (pip: [string, ...string[]]): Promise<boolean> =>
-  (await runProgram([...pip, '--version'], { timeoutMs: 30_000 })).exitCode === 0;
+  (await askProgram([...pip, '--version'], { timeoutMs: 120_000 })).exitCode === 0;
 
 /** A Python wheel that holds programs. */
 export interface PinnedWheel {

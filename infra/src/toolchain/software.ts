@@ -1,11 +1,15 @@
 import { mkdirSync } from 'node:fs';
 import { writeFile } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
+import { setTimeout as delay } from 'node:timers/promises';
 import { SoftwareNotAvailable } from '@holdfast/domain';
 import { hasApt, installPackage, keepServiceOff, unpackPackage, unpackPackages } from './apt.js';
 import { locateHaproxy, runProgram, ToolInstallFailed, type Report } from './command.js';
-import { aptPolicy, askVersion, candidateIn, compareVersions, installFolder, writeStarter, type InstalledSoftware, type ListOffered, type OfferedSoftware } from './install-folder.js';
-import { offeredMariadb, offeredMysql } from './mysql-programs.js';
+import {
+  aptPolicy, askVersion, candidateIn, compareVersions, installFolder, unpackedVersions, writeStarter, type InstalledSoftware, type ListOffered,
+  type OfferedSoftware,
+} from './install-folder.js';
+import { offeredMariadb, offeredMysql, unpackedMariadb, unpackedMysql } from './mysql-programs.js';
 import { newestPostgresqlIsThere, offeredPostgresql, offeredTimescaledb } from './postgresql-programs.js';
 import { ensureWheels, wheelsAreInstalled } from './python-wheels.js';
 import { offeredRedisFamily } from './redis-programs.js';
@@ -66,6 +70,17 @@ const SOFTWARE: Readonly<Record<string, ListOffered>> = {
   valkey: offeredRedisFamily('valkey'),
 };
 
+/** For software whose version apt decides: what is unpacked already. It stays available when apt does not answer, or has moved on to another version. */
+const UNPACKED = new Map<string, (tools: string) => readonly OfferedSoftware[]>([
+  ['mariadb', unpackedMariadb],
+  ['mysql', unpackedMysql],
+  [NAME, (tools) => unpackedVersions(tools, NAME, join('bin', NAME)).map((version) => ({ version, binDirectory: join(tools, `${NAME}-${version}`, 'bin') }))],
+]);
+const unpackedIn = (software: string, tools: string): readonly OfferedSoftware[] => UNPACKED.get(software)?.(tools) ?? [];
+
+/** How long a list waits for apt if a version is unpacked. */
+const LIST_MS = 10_000;
+
 /** Concurrent callers share one fetch. */
 const fetching = new Map<string, Promise<unknown>>();
 
@@ -74,7 +89,8 @@ const fetching = new Map<string, Promise<unknown>>();
  * Throws SoftwareNotAvailable, which lists the available versions, and ToolInstallFailed.
  */
 export const findSoftware = async (software: string, version: string, tools: string, report: Report = () => undefined): Promise<InstalledSoftware> => {
-  const offered = await listOffered(software, tools);
+  const ready = unpackedIn(software, tools).filter((candidate) => candidate.version === version);
+  const offered = ready.length > 0 ? ready : await (version === 'any' ? listOrUnpacked : listOffered)(software, tools);
   const found = version === 'any' ? offered[0] : offered.find((candidate) => candidate.version === version);
   if (!found) throw new SoftwareNotAvailable(software, version, offered.map((candidate) => candidate.version));
   await fetchOnce(found, report);
@@ -83,11 +99,25 @@ export const findSoftware = async (software: string, version: string, tools: str
 
 /** Newest first, each version once; empty for a software that is not known here. What is not installed is fetched when it is asked for. */
 export const listSoftware = async (software: string, tools: string): Promise<readonly InstalledSoftware[]> =>
-  (await listOffered(software, tools)).map(({ version, binDirectory }) => ({ version, binDirectory }));
+  (await listOrUnpacked(software, tools)).map(({ version, binDirectory }) => ({ version, binDirectory }));
+
+const listOrUnpacked = (software: string, tools: string): Promise<readonly OfferedSoftware[]> => {
+  const [ready, listing] = [newestFirst(unpackedIn(software, tools)), listOffered(software, tools)];
+  if (ready.length === 0) return listing;
+  const answer = listing.catch((problem: unknown) => {
+    if (problem instanceof ToolInstallFailed) return ready;
+    throw problem;
+  });
+  return Promise.race([answer, delay(LIST_MS, ready, { ref: false })]);
+};
 
 const listOffered = async (software: string, tools: string): Promise<readonly OfferedSoftware[]> => {
   const list = Object.hasOwn(SOFTWARE, software) ? SOFTWARE[software] : undefined;
-  const newest = [...((await list?.(tools)) ?? [])].sort((one, other) => compareVersions(other.version, one.version));
+  return newestFirst([...((await list?.(tools)) ?? []), ...unpackedIn(software, tools)]);
+};
+
+const newestFirst = (offered: readonly OfferedSoftware[]): readonly OfferedSoftware[] => {
+  const newest = offered.toSorted((one, other) => compareVersions(other.version, one.version));
   return newest.filter((candidate, at) => newest.findIndex(({ version }) => version === candidate.version) === at);
 };
 

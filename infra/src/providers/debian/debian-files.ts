@@ -84,7 +84,8 @@ export class DebianFiles {
 
   async exists(path: string): Promise<boolean> {
     // -e follows links, as stat does.
-    const { exitCode } = await this.shell('[ -e "$1" ]', [this.absolute(path)]);
+    const { exitCode, stderr } = await this.shell('[ -e "$1" ]', [this.absolute(path)]);
+    if (exitCode > 1) throw failure(this.absolute(path), exitCode, stderr);
     return exitCode === 0;
   }
 

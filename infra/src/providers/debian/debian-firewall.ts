@@ -27,7 +27,11 @@ export class DebianFirewall implements Firewall {
   }
 
   async guards(port: number): Promise<boolean> {
-    return (await capture(this.runner, { argv: ['grep', '-q', `tcp dport .* ${port}[ ,]`, RULES], as: 'root', isShort: true, timeoutMs: ASK_MS })).exitCode === 0;
+    const argv: [string, ...string[]] = ['grep', '-q', `tcp dport .* ${port}[ ,]`, RULES];
+    const { exitCode, stderr } = await capture(this.runner, { argv, as: 'root', isShort: true, timeoutMs: ASK_MS });
+    // grep ends with 2 if there is no file of rules.
+    if (exitCode > 2) throw new CommandFailed(this.runner.machineId, argv, exitCode, stderr.trim());
+    return exitCode === 0;
   }
 
   async open(): Promise<void> {

@@ -109,7 +109,12 @@ export class DebianSoftware {
   }
 
   private async find(entry: PackagedSoftware, version: string): Promise<OfferedPackage> {
-    const found = choose(offeredPackages(entry, await this.offers.read(() => this.askApt())), version);
+    const policy = await this.offers.read(() => this.askApt()).catch((problem: unknown) => {
+      // An update repairs damaged lists. If apt then fails again, that is reported.
+      if (problem instanceof CommandFailed && typeof problem.exitCode === 'number') return '';
+      throw problem;
+    });
+    const found = choose(offeredPackages(entry, policy), version);
     if (found) return found;
     // The package lists may be missing or outdated.
     await this.asRoot(UPDATE_OLD_LISTS, [], UPDATE_MS);
@@ -124,7 +129,9 @@ export class DebianSoftware {
   }
 
   private async askApt(): Promise<string> {
-    return (await capture(this.runner, { argv: ['sh', '-c', ASK_APT], as: 'account', isShort: true, timeoutMs: ASK_MS })).stdout;
+    const { exitCode, stdout, stderr } = await capture(this.runner, { argv: ['sh', '-c', ASK_APT], as: 'account', isShort: true, timeoutMs: ASK_MS });
+    if (exitCode !== 0) throw new CommandFailed(this.runner.machineId, ['apt-cache', 'policy'], exitCode, withoutCredentials(stderr).trim());
+    return stdout;
   }
 
   /** Also checks the version: a previous user of the machine may have installed another. */
@@ -299,7 +306,7 @@ const compare = (one: string, other: string): number => {
 const LEADING = SOFTWARE_TABLE.flatMap(({ packagings }) => packagings.map(({ leading }) => leading.replaceAll('.', String.raw`\.`).replace('#', '[0-9]+')));
 
 /** A script for `sh -c` that asks apt of all software at once; `policy` of each package on standard output. Reads only. */
-export const ASK_APT = `apt-cache pkgnames | grep -xE '${LEADING.join('|')}' | sort | LC_ALL=C xargs -r apt-cache policy`;
+export const ASK_APT = `names=$(apt-cache pkgnames) && echo "$names" | grep -xE '${LEADING.join('|')}' | sort | LC_ALL=C xargs -r apt-cache policy`;
 
 /** Caches apt's package versions for identical machines, such as those from one image. */
 export class PackageOffers {

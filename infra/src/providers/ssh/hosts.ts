@@ -255,21 +255,26 @@ const isUp = async (transport: SshTransport): Promise<boolean> => {
 
 /**
  * Returns the versions available on all these hosts, newest first, because any host may be chosen. Unreachable hosts are ignored.
+ * Throws MachineUnreachable if no host answers.
  */
 export const offeredVersions = async (transports: readonly SshTransport[], software: string): Promise<string[]> => {
   const entry = packagedSoftware(software);
   if (entry === undefined) return [];
+  const problems: string[] = [];
   const ofEach = await Promise.all(
     transports.map(async (transport) => {
       try {
         const policy = await tellHost(transport, 'Asking for packages', { script: ASK_APT, as: 'login', timeoutMs: 2 * ASK_MS });
         return offeredPackages(entry, policy).map(({ version }) => version);
       } catch (error) {
-        if (problemOf(error) === undefined) throw error;
+        const problem = problemOf(error);
+        if (problem === undefined) throw error;
+        problems.push(problem.detail);
         return undefined;
       }
     }),
   );
+  if (problems.length > 0 && problems.length === transports.length) throw new MachineUnreachable(`None of the ${problems.length} free hosts answers. ${problems[0]}`);
   const [first = [], ...others] = ofEach.filter((versions) => versions !== undefined);
   return first.filter((version) => others.every((versions) => versions.includes(version)));
 };
