@@ -4,10 +4,11 @@ import {
   type MigrationReading, type MigrationReadings, type MigrationSource, type Migrator, type OnTables, type Precheck, type ReplicationReading, type Side,
   type TableProgress, type Validation, type ClusterEvent, type EngineNode,
 } from '@holdfast/domain';
-import type { EndpointActivities, MigrationActivities, StepContext } from '@holdfast/workflows/contracts';
+import { PRIMARY_LOST, type EndpointActivities, type MigrationActivities, type StepContext } from '@holdfast/workflows/contracts';
 import { Context } from '@temporalio/activity';
 import { engineFor, engineNode, ensureCredentials, findAuthority, hasServed, providerFor, type ClusterAccess, type OpenCluster } from './lib/cluster-access.js';
 import { ConditionNotMet, presentable, problemOf, Refused } from './lib/failures.js';
+import { whilePrimaryLives } from './lib/lost-node.js';
 import { cancellationSignal } from './lib/poll.js';
 
 export interface MigrationPorts {
@@ -157,8 +158,15 @@ export class MigrationActivitiesOnDriver implements MigrationActivities {
 
   async switchWrites(context: StepContext, to: Side, facts: readonly ClusterEvent[]): ReturnType<MigrationActivities['switchWrites']> {
     await this.clusters.ledger.record(context, facts);
-    await this.openSide(context, to);
-    return this.endpoint.routeEndpoint(context);
+    const work = (): ReturnType<MigrationActivities['switchWrites']> => this.openSide(context, to).then(() => this.endpoint.routeEndpoint(context));
+    const open = await this.clusters.open(context);
+    // Without an automatic failover a person is needed anyway, who may rather bring the primary back and retry.
+    if (to === 'source' || !open.cluster.autoFailover) return work();
+    const primary = servingPrimaryOf(open.cluster);
+    return whilePrimaryLives(open, primary.id, await this.clusters.credentials(context), work).catch((error: unknown) => {
+      if (!(error instanceof ConditionNotMet) || error.code !== PRIMARY_LOST) throw error;
+      throw new ConditionNotMet(PRIMARY_LOST, `${error.message} ${adviceWithoutPrimary(open.cluster.name)}`, primary.name, true);
+    });
   }
 
   async cleanUpSide(context: StepContext, side: Side): Promise<void> {
@@ -205,6 +213,10 @@ export class MigrationActivitiesOnDriver implements MigrationActivities {
     if (migration !== undefined) await this.clusters.secrets.destroy(inputReference(clusterId, migration.configuredBy, ''));
   }
 }
+
+const adviceWithoutPrimary = (name: string): string =>
+  `The cut-over is recorded, and the failover opens the cluster. An asynchronous replica may lack the source's last writes, so keep the source. ` +
+  `If the primary returns instead, open it with: ./holdfast migrations finish ${name}`;
 
 /** Reads the state of the replication without a lock. What keeps it from being read is its `problem`. */
 export const observeMigration = async (ports: Pick<ClusterAccess, 'secrets' | 'drivers'>, cluster: ExistingCluster, writer: Side, signal: AbortSignal): Promise<ReplicationReading> => {

@@ -67,6 +67,22 @@ describe('the undo of a hand-over', () => {
   });
 });
 
+describe('the switch of a cut-over', () => {
+  it('ends for good when the primary is lost, so that a failover can begin', async () => {
+    const { scene } = await migrating(MIGRATION);
+    scene.world.lost.set(scene.id(1), 'machine');
+    const message = expect.stringContaining('migrations finish orders');
+    expect(await scene.failureOf((a, c) => a.switchWrites(c, 'target', []))).toMatchObject({ type: 'primary-lost', nonRetryable: true, message });
+  });
+
+  it('is tried again while the primary answers, or no failover would follow', async () => {
+    const { scene: answering } = await migrating(MIGRATION, { open: away });
+    const { scene: manual } = await migrating([...MIGRATION, fact('SettingsChanged', { autoFailover: false })]);
+    manual.world.lost.set(manual.id(1), 'machine');
+    for (const scene of [answering, manual]) expect(await scene.failureOf((a, c) => a.switchWrites(c, 'target', []))).toMatchObject({ nonRetryable: false });
+  });
+});
+
 describe('finishing', () => {
   it('lets clients through that a skipped switch has left waiting', async () => {
     const { scene } = await migrating(MIGRATION);

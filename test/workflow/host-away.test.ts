@@ -36,6 +36,7 @@ describe('an operation on a computer that is gone can be ended', () => {
   let undoing: Started;
   let committed: Started;
   let slow: Started;
+  let switching: Started;
   let release: (value: unknown) => void;
 
   // Both wait for a minute before they say that nobody is there.
@@ -45,7 +46,18 @@ describe('an operation on a computer that is gone can be ended', () => {
     committed = await harness.start(onHost('gone', request), { resume: { direction: 'forward', journal: after('close-endpoint', 'stop-nodes'), cause } });
     const behaviour = hanging(nthOf('destroy-machines', 1), new Promise((resolve) => (release = resolve)));
     slow = await harness.start(onHost('slow', request), { behaviour, resume: { direction: 'forward', journal: after('close-endpoint', 'stop-nodes'), cause } });
-    await Promise.all([undoing.stuck(), committed.stuck(), slow.stuck()]);
+    const handedOver = after('preflight', 'hold-writes', 'hand-over');
+    switching = await harness.start(onHost('gone', requestFor('cut-over-migration')), { resume: { direction: 'forward', journal: handedOver, cause } });
+    await Promise.all([undoing.stuck(), committed.stuck(), slow.stuck(), switching.stuck()]);
+  }, TIMEOUT_MS);
+
+  it("in a cut-over's switch, which has recorded its event before it can be skipped", async () => {
+    expect(switching.world.of('OperationStuck')).toEqual([expect.objectContaining({ step: 'switch', answers: ['retry', 'skip', 'abort'] })]);
+    expect(switching.world.clusterEvents.filter(({ type }) => type === 'MigrationCutOver')).toHaveLength(1);
+    await switching.answer('skip', 'switch');
+    await switching.until('the report begins', ({ journal }) => journal.reduce(evolveJournal, EMPTY_JOURNAL).steps.at(-1)?.name === 'report');
+    await switching.answer('skip', 'report');
+    expect(await switching.result()).toBe('succeeded');
   }, TIMEOUT_MS);
 
   it('before its point of no return: what cannot be undone there is skipped', async () => {

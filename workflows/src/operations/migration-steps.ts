@@ -96,8 +96,10 @@ export const switchWrites = (given: Given, to: Side, fact?: () => ClusterFact): 
     nodes: [servingPrimaryOf(cluster)],
     deadline: '2m',
     writes: 'paused',
-    do: ({ migration }) => {
+    do: async ({ migration, record, patched }) => {
       if (fact === undefined) return migration.switchWrites(to, []);
+      // Any worker can record it, so it is there before the step can be skipped because the machines' computer is away.
+      if (patched('switch-recorded-first')) return record(fact()).then(() => migration.switchWrites(to, []));
       const { type, ...data } = fact();
       return migration.switchWrites(to, [{ type, data: { clusterId: cluster.id, ...data } } as ClusterEvent]);
     },
