@@ -106,6 +106,16 @@ it('reports that backups fail, and that they have recovered', async () => {
   await runUntil(() => expect([posts.slice(-2).map(({ body }): unknown => JSON.parse(body)), mailLines.includes('The bucket is full.')]).toMatchObject([[{ type: 'backups.failing' }, { type: 'backups.recovered' }], true]));
 }, 120_000);
 
+it('reports what has happened since the event store was restored, and nothing from before', async () => {
+  const before = [accepted().length, mailed().length] as const;
+  await runUntil(async () => expect((await store.pool.query('select distinct position from notifications.checkpoints')).rows).toEqual([{ position: await store.head() }]));
+  // After a restore, the checkpoints are ahead of every fact.
+  await store.pool.query(`update notifications.checkpoints set position = '0000ffffffffffff-0000ffffffffffff'`);
+  await end('restored');
+  await holdsSoon(async () => expect(await store.head()).toBe((await store.readStream('cluster-c')).at(-1)?.position));
+  await runUntil(() => expect([accepted().slice(before[0]), mailed().slice(before[1])]).toEqual([['restored'], ['restored']]));
+}, 120_000);
+
 it('sends no password to a mail server that cannot encrypt', async () => {
   const [mail] = notifiersOf({ ...ADDRESSES, HOLDFAST_SMTP_URL: `smtp://user:hidden@${hostOf(smtp)}` });
   await expect(mail?.send({ id: '1', type: 'test', timestamp: '', subject: 'Test', text: '', data: {} })).rejects.toThrow(/STARTTLS/);

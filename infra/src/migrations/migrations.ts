@@ -254,4 +254,9 @@ export const MIGRATIONS: readonly Migration[] = [
     breaksOlderPrograms: false,
     sql: 'alter table access.api_tokens add column last_used_at timestamptz',
   },
+  // When a channel last read the facts: see services/worker/src/notifications.ts.
+  {
+    breaksOlderPrograms: false,
+    sql: 'alter table notifications.checkpoints add column read_at timestamptz not null default now()',
+  },
 ];

@@ -2,7 +2,7 @@ import { factId } from '@holdfast/activities';
 import {
   ALERT_RULES, ALERT_SETTINGS_STREAM_PREFIX, ALERT_TYPES, alertSettingsStream, clusterStream, DEFAULT_PROJECT, KEEPER, messageOf, NotificationRefused, operationStream, PositionLost,
   projectOfCluster, type AlertChannel, type AlertEvent, type AlertSettingsEvent, type AuditEvent, type Clock, type ClusterEvent, type EventStore, type Notification, type Notifier,
-  type Position, type RecordedFact,
+  POSITION_START, type Position, type RecordedFact,
 } from '@holdfast/domain';
 import { withCommandsIn } from '@holdfast/infra/configuration';
 import type { ProjectChannels } from '@holdfast/infra/notifiers';
@@ -117,24 +117,37 @@ export class Notifications {
     const { notifier } = channel;
     const { rows } = await pool.query<{ position: Position }>('select position from notifications.checkpoints where channel = $1', [notifier.channel]);
     // A new channel does not report the past.
-    let after = rows[0]?.position ?? (await this.save(notifier, channel.added?.position ?? (await store.head())));
+    let after = rows[0]?.position ?? (await this.save(notifier, await store.now(), channel.added?.position ?? (await store.head())));
     try {
       while (!signal.aborted) {
         channel.idle = new AbortController();
-        const head = await store.head();
+        const [readAt, head] = await Promise.all([store.now(), store.head()]);
         const { facts, next } = await store.readAll({ after, limit: PAGE, types: typesFor(notifier) });
         for (const fact of facts.filter((each) => isFor(channel, each))) {
           if (!channel.sentEarly.delete(fact.id)) await this.deliver(channel, fact, signal);
-          await this.save(notifier, fact.position);
+          await this.save(notifier, readAt, fact.position);
         }
         const isDone = next >= head || next === after;
-        if (next !== after) after = await this.save(notifier, next);
+        if (next !== after) after = await this.save(notifier, readAt, next);
         if (isDone) await pause(IDLE_MS, AbortSignal.any([signal, channel.idle.signal]));
       }
     } catch (error) {
-      // The event store was restored from a backup.
-      if (error instanceof PositionLost) await this.save(notifier, await store.head());
+      if (error instanceof PositionLost) await this.rewind(notifier);
       throw error;
+    }
+  }
+
+  /** After a restore of the event store: moves the checkpoint to just before the first fact that is newer than the channel's last read. */
+  private async rewind(notifier: Notifier): Promise<void> {
+    const { store, pool } = this.storage;
+    const { rows } = await pool.query<{ read_at: Date }>('select read_at from notifications.checkpoints where channel = $1', [notifier.channel]);
+    const readAt = rows[0]?.read_at ?? (await store.now());
+    let after = POSITION_START;
+    for (;;) {
+      const { facts, next } = await store.readAll({ after, limit: PAGE, types: typesFor(notifier) });
+      const first = facts.findIndex(({ at }) => Date.parse(at) >= readAt.getTime());
+      if (first !== -1 || next === after) return void (await this.save(notifier, readAt, facts[first - 1]?.position ?? after));
+      after = next;
     }
   }
 
@@ -203,8 +216,13 @@ export class Notifications {
     await this.storage.store.append(alertSettingsStream(project), 'any', [{ id: factId(channel.id, id), ...skipped, schemaVersion: 1, meta: { actor: 'system:alerts', correlationId: id } }]);
   }
 
-  private async save({ channel }: Notifier, position: Position): Promise<Position> {
-    await this.storage.pool.query('insert into notifications.checkpoints values ($1, $2) on conflict (channel) do update set position = $2, problem = null, failing_since = null', [channel, position]);
+  /** @param readAt the event store's time before the facts up to `position` were read */
+  private async save({ channel }: Notifier, readAt: Date, position: Position): Promise<Position> {
+    await this.storage.pool.query(
+      `insert into notifications.checkpoints (channel, position, read_at) values ($1, $2, $3)
+       on conflict (channel) do update set position = $2, read_at = $3, problem = null, failing_since = null`,
+      [channel, position, readAt],
+    );
     return position;
   }
 }
