@@ -1,7 +1,7 @@
 // The embedded event store as a part of the stack, as the unprivileged user when root runs the tests.
 import { afterAll, beforeAll, describe, expect, it, jest } from '@jest/globals';
 import { spawnSync } from 'node:child_process';
-import { chmodSync, chownSync, mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync, statSync, symlinkSync, writeFileSync } from 'node:fs';
+import { chmodSync, chownSync, existsSync, mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync, statSync, symlinkSync, writeFileSync } from 'node:fs';
 import { createServer } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -87,9 +87,10 @@ if (process.getuid?.() === 0) {
       chownSync(theirs, NOBODY, NOBODY);
       return { theirs, roots };
     };
-    const holdfast = (theirs: string, ...argv: string[]) => {
+    const holdfast = (theirs: string, ...argv: string[]) => holdfastWith({}, theirs, ...argv);
+    const holdfastWith = (changes: NodeJS.ProcessEnv, theirs: string, ...argv: string[]) => {
       const env = { ...places.env, HOLDFAST_HOME: theirs, HOLDFAST_TOOLS: join(theirs, 'tools'), HOLDFAST_DATABASE_URL: readConfiguration(places.env, REPOSITORY).databaseUrl };
-      return spawnSync(process.execPath, [join(REPOSITORY, 'services/cli/dist/main.js'), ...argv], { env, encoding: 'utf8', timeout: 100_000 });
+      return spawnSync(process.execPath, [join(REPOSITORY, 'services/cli/dist/main.js'), ...argv], { env: { ...env, DOCKER_HOST: `unix://${home}/no-docker`, ...changes }, encoding: 'utf8', timeout: 100_000 });
     };
 
     it('writes the token through no link, and leaves it to that user', () => {
@@ -110,9 +111,47 @@ if (process.getuid?.() === 0) {
       expect(readdirSync(roots)).toEqual(['worker.json']);
     });
 
+    it('writes no key and no backup through a link, and restores nothing there', () => {
+      const { theirs, roots } = hostileHome({ keys: '.', run: '.', 'worker-host': 'worker.json' });
+      mkdirSync(join(roots, 'backup'));
+      const withTools = (...argv: string[]) => holdfastWith({ HOLDFAST_TOOLS: places.tools }, theirs, ...argv);
+      withTools('doctor');
+      withTools('control-plane', 'backup', '--to', theirs, '--recipient', 'age1wrong');
+      expect(readdirSync(roots)).toEqual(['backup', 'worker.json']);
+      expect(withTools('recover', '--discard').stderr).toContain('runuser -u nobody');
+    });
+
+    it('resets it, and removes nothing that a link leads to', () => {
+      const { theirs, roots } = hostileHome({ local: '.', run: '.' });
+      mkdirSync(join(roots, 'machines/cl-1-n1'), { recursive: true });
+      holdfast(theirs, 'reset', '--yes');
+      expect([readdirSync(roots), readdirSync(join(roots, 'machines'))]).toEqual([['machines', 'worker.json'], ['cl-1-n1']]);
+      const plain = hostileHome({}).theirs;
+      expect([holdfast(plain, 'reset', '--yes').status, existsSync(join(plain, 'event-store'))]).toEqual([0, false]);
+    });
+
     it('installs no service that runs as root because a link leads to a folder of root', () => {
       expect(ownerOf(hostileHome({ keys: '.' }).theirs)).toBe('nobody');
     });
+  });
+
+  it("root, in its own home, follows no link in the folder of the event store, which belongs to the servers' user", async () => {
+    const [own, roots] = [mkdtempSync(join(home, 'own-')), mkdtempSync(join(home, 'roots-'))];
+    chmodSync(own, 0o755);
+    const other = new EventStorePart(stackPlaces({ ...places.env, HOLDFAST_HOME: own }, REPOSITORY));
+    writeFileSync(join(roots, 'secret'), 'secret-of-root');
+    mkdirSync(join(own, 'event-store'));
+    chownSync(join(own, 'event-store'), 65_534, 65_534);
+    symlinkSync(join(roots, 'secret'), join(own, 'event-store/password'));
+    await part.stop();
+    try {
+      await expect(other.start()).rejects.toThrow();
+      expect(statSync(join(roots, 'secret')).uid).toBe(0);
+      expect(() => readConfiguration({ HOLDFAST_HOME: own }, REPOSITORY)).toThrow('is a link');
+    } finally {
+      await other.kill();
+      await part.start();
+    }
   });
 }
 

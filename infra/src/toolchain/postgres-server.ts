@@ -1,10 +1,11 @@
 import { execFile, execFileSync, spawn } from 'node:child_process';
 import { randomBytes } from 'node:crypto';
-import { chownSync, closeSync, existsSync, mkdirSync, openSync, readFileSync, renameSync, rmSync, writeFileSync } from 'node:fs';
+import { chownSync, closeSync, existsSync, fchownSync, mkdirSync, openSync, readFileSync, renameSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
 import { promisify } from 'node:util';
 import { Client } from 'pg';
+import { readUnlinkedFile, withUnlinkedFile } from '../configuration/unlinked-file.js';
 import { argumentsOf, processIds, readProc, readProcLink } from '../processes/index.js';
 
 export interface EmbeddedPostgresOptions {
@@ -42,7 +43,7 @@ export class EmbeddedPostgres {
   /** With the password; never log it. The server must have been initialised. */
   get url(): string {
     const { host, port, database } = this.options;
-    return `postgresql://${USER}:${readFileSync(this.passwordFile, 'utf8').trim()}@${host}:${port}/${database}`;
+    return `postgresql://${USER}:${readUnlinkedFile(this.passwordFile)}@${host}:${port}/${database}`;
   }
 
   /** Runs initdb if necessary and starts the server. Returns its PID when it accepts connections. */
@@ -97,18 +98,18 @@ export class EmbeddedPostgres {
     await Promise.all(orphans.map((orphan) => gone(orphan, KILLED_TIMEOUT_MS)));
     const file = join(this.data, PID_FILE);
     // PostgreSQL assumes that any process of its user with that PID is a running server, even a zombie.
-    if (this.pid() === undefined && existsSync(`/proc/${pidIn(file)}`)) rmSync(file, { force: true });
+    if (this.pid() === undefined && existsSync(`/proc/${pidIn(file)}`)) await this.remove(file);
   }
 
   private async initialise(): Promise<void> {
     if (existsSync(join(this.data, 'PG_VERSION'))) return;
-    const { directory, programs } = this.options;
+    const { directory, programs, runAs } = this.options;
     mkdirSync(directory, { recursive: true, mode: 0o700 });
-    this.give(directory);
+    if (runAs !== undefined) chownSync(directory, runAs.uid, runAs.gid);
     const unfinished = `${this.data}.unfinished`;
-    rmSync(unfinished, { recursive: true, force: true });
-    if (!existsSync(this.passwordFile)) writeFileSync(this.passwordFile, `${randomBytes(24).toString('base64url')}\n`, { mode: 0o600 });
-    this.give(this.passwordFile);
+    await this.remove(unfinished);
+    if (!existsSync(this.passwordFile)) writeFileSync(this.passwordFile, `${randomBytes(24).toString('base64url')}\n`, { mode: 0o600, flag: 'wx' });
+    if (runAs !== undefined) withUnlinkedFile(this.passwordFile, (descriptor) => fchownSync(descriptor, runAs.uid, runAs.gid));
     await promisify(execFile)(
       join(programs, 'initdb'),
       [
@@ -176,8 +177,9 @@ export class EmbeddedPostgres {
     }
   }
 
-  private give(path: string): void {
-    if (this.options.runAs !== undefined) chownSync(path, this.options.runAs.uid, this.options.runAs.gid);
+  /** Removes with the rights of the server's user, who owns the folder and could lead root elsewhere with a link. */
+  private async remove(path: string): Promise<void> {
+    await promisify(execFile)('rm', ['-rf', '--', path], { timeout: INITDB_TIMEOUT_MS, cwd: '/', env: environment(), ...this.options.runAs });
   }
 }
 
@@ -255,8 +257,10 @@ const lookUp = (name: string): RunAs | undefined => {
   if (uid !== undefined && gid !== undefined) return { uid: Number(uid), gid: Number(gid) };
   try {
     return { uid: number(['-u', name]), gid: number(['-g', name]) };
-  } catch {
-    return undefined; // `id` ends with 1 for a name that does not exist.
+  } catch (error) {
+    // `id` ends with 1 for a name that does not exist.
+    if ((error as { status?: number | null }).status !== 1) throw error;
+    return undefined;
   }
 };
 

@@ -1,6 +1,7 @@
 import { createHash } from 'node:crypto';
-import { mkdirSync, writeFileSync } from 'node:fs';
+import { existsSync, mkdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
+import { asOwnerOfHome } from '@holdfast/infra/configuration';
 import { Option, type Command } from 'commander';
 import type { components } from '../api/schema.generated.js';
 import { HoldfastApi } from '../client/holdfast-api.js';
@@ -47,11 +48,14 @@ export const readCredentials = async (context: CliContext, cluster: string, { ad
 /** Writes the cluster's CA certificate to a file for client programs and returns the path. Returns undefined if the cluster has no CA. */
 const saveAuthority = (context: CliContext, { authority }: Shown): string | undefined => {
   if (authority === undefined) return undefined;
-  const folder = join(context.configuration().home, 'authorities');
-  mkdirSync(folder, { recursive: true });
+  const { home } = context.configuration();
+  const folder = join(home, 'authorities');
   // The certificate is public. The file is named by its content, so repeated calls reuse it.
   const file = join(folder, `${createHash('sha256').update(authority).digest('hex').slice(0, 16)}.pem`);
-  writeFileSync(file, authority);
+  asOwnerOfHome(home, file, () => {
+    mkdirSync(folder, { recursive: true });
+    if (!existsSync(file) || readFileSync(file, 'utf8') !== authority) writeFileSync(file, authority);
+  });
   return file;
 };
 

@@ -1,6 +1,6 @@
 import { existsSync } from 'node:fs';
 import type { MachineListing, MachineStanding, Provider } from '@holdfast/domain';
-import { loadOrCreateKeyFile, readConfiguration } from '@holdfast/infra/configuration';
+import { asOwnerOfHome, loadOrCreateKeyFile, readConfiguration } from '@holdfast/infra/configuration';
 import type { DockerProvider } from '@holdfast/infra/providers/docker';
 import type { LocalProvider } from '@holdfast/infra/providers/local';
 import type { StackPlaces } from './stack-places.js';
@@ -113,9 +113,10 @@ const onOwnHosts = async <T>({ env, repository }: StackPlaces, work: (provider: 
     import('@holdfast/infra/secrets'),
     import('@holdfast/infra/providers'),
   ]);
+  const key = asOwnerOfHome(configuration.home, configuration.keys.secrets, () => loadOrCreateKeyFile(configuration.keys.secrets));
   const storage = openStorage(configuration, { maxConnections: 2 });
   const { store, pool } = storage;
-  const secrets = new PostgresSecrets(pool, loadOrCreateKeyFile(configuration.keys.secrets));
+  const secrets = new PostgresSecrets(pool, key);
   const provider = new Ssh({ registry: new EventStoreHostRegistry(store, secrets, ACTOR), limits: LIMITS });
   try {
     return await work(inEpoch(provider, store));

@@ -32,11 +32,11 @@ export const isService = ({ home, env }: StackPlaces): boolean =>
 export const ownerOfTools = ({ home, tools }: StackPlaces): RunAs | undefined => (tools.startsWith(`${home}/`) ? ownerOfHome(home) : undefined);
 
 /** Called before parts are started without the service, since they write to the home with the caller's rights. Throws ServiceFailure. */
-export const refuseHomeAsRoot = ({ home }: StackPlaces): void => {
+export const refuseHomeAsRoot = ({ home }: StackPlaces, command = 'up'): void => {
   const owner = ownerOfHome(home);
   if (owner === undefined) return;
   const user = textOf('id', '-nu', String(owner.uid));
-  throw new ServiceFailure(`The user ${user} owns ${home} and can put symbolic links there, so root starts nothing in it. Repeat the command as that user: runuser -u ${user} -- ./holdfast up`);
+  throw new ServiceFailure(`The user ${user} owns ${home} and can put symbolic links there, so root starts nothing in it. Repeat the command as that user: runuser -u ${user} -- ./holdfast ${command}`);
 };
 
 /** Runs `down` as the owner of the home, whose files say which processes to end. Throws ServiceFailure. */

@@ -7,8 +7,8 @@ import { InvalidArgumentError, Option, type Command } from 'commander';
 import { addLeaf, type Leaf, type Running } from '../leaf.js';
 import { millisecondsOf, showDuration } from '../output/format.js';
 import { CliFailure, EXIT } from '../problem.js';
+import { becomeOwnerOfHome } from '../stack/home-owner.js';
 import { runAlone } from '../stack/processes.js';
-import { refuseToolsAsRoot } from '../stack/service.js';
 import { scheduleFile, stackPlaces, withStorage, type StackPlaces } from '../stack/stack-places.js';
 
 /** Describes a backup, which is an age-encrypted tar archive of manifest.json, event-store.dump, keys/ and worker-host, and in format 2 facts.jsonl. */
@@ -112,7 +112,7 @@ const PACK = 'umask 077; tar -c -C "$1" manifest.json event-store.dump $6 -C "$2
 const backUp = async (places: StackPlaces, { to, recipient }: Target, origin: Origin): Promise<string> => {
   const { home, configuration: { installation } } = places;
   refuseWhileRecovering(home);
-  refuseToolsAsRoot(places);
+  becomeOwnerOfHome(places);
   // The value is not shown: it may be the private key.
   if (!/^age1[a-z0-9]+$/.test(recipient)) throw refused('invalid-recipient', 'The recipient must be a public key, age1…, as age-keygen prints it.');
   // Not created here: that would hide a file system that is not mounted.

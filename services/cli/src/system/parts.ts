@@ -1,12 +1,13 @@
 import { existsSync, readdirSync, rmSync, statSync } from 'node:fs';
 import { join, resolve } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
-import { refuseWhileRecovering } from '@holdfast/infra/configuration';
+import { ownerOfHome, refuseWhileRecovering } from '@holdfast/infra/configuration';
 import { InvalidArgumentError, Option } from 'commander';
 import { insist, type CliContext } from '../context.js';
 import type { Leaf } from '../leaf.js';
 import { escapeLine } from '../output/format.js';
 import { CliFailure, EXIT } from '../problem.js';
+import { becomeOwnerOfHome } from '../stack/home-owner.js';
 import { destroyMachines, giveHostsBack, stopMachines } from '../stack/machines.js';
 import { PART_NAMES, readFrom, tailLog, type PartStatus } from '../stack/part.js';
 import { hasLostSupervisor, isService, isShutdown } from '../stack/service.js';
@@ -24,6 +25,7 @@ export const downCommand: Leaf<{ clusters?: boolean }> = {
     await stack.stop();
     // Otherwise the databases would be killed with the computer, and recover for minutes at the next boot.
     if (options.clusters === true || (await isShutdown(stack.places))) {
+      becomeOwnerOfHome(stack.places);
       const machines = await stopMachines(stack.places);
       context.say(`${machines} machines of clusters stopped`);
     }
@@ -44,18 +46,35 @@ export const resetCommand: Leaf<object> = {
     const { home, configuration } = stack.places;
     refuseWhileRecovering(home);
     await insist(context, `All clusters of ${home} and their data will be removed for good. So will the backups in that folder; others will be readable only with a recovery file.`);
-    const hosts = await giveBack(context, stack);
-    await stack.stop();
+    const isOwn = ownerOfHome(home) === undefined;
+    const hosts = await (isOwn ? giveBack : giveBackAsOwner)(context, stack);
+    if (isOwn) await stack.stop();
     const machines = await destroyMachines(stack.places);
     const removed = [...STATE.map((name) => join(home, name)), configuration.machinesDirectory, configuration.tokenFile]
       .map((path) => resolve(path))
       .filter((path, index, all) => all.indexOf(path) === index && existsSync(path));
     for (const path of removed) rmSync(path, { recursive: true, force: true });
     // A service starts the parts again as its own user, who may not be able to make the folder.
-    if (!isService(stack.places) && existsSync(home) && readdirSync(home).length === 0) rmSync(home, { recursive: true });
+    if (isOwn && !isService(stack.places) && existsSync(home) && readdirSync(home).length === 0) rmSync(home, { recursive: true });
     context.document({ home, machines: machines + hosts, removed });
     context.print(`Removed ${machines + hosts} machines of clusters and the state in ${home}.\nNext: ./holdfast up\n`);
   },
+};
+
+/** For root in another user's home. Only root can stop the service, so that comes first; the event store is then started again without it. */
+const giveBackAsOwner = async (context: CliContext, stack: Stack): Promise<number> => {
+  const { home, configuration } = stack.places;
+  const store = stack.part('event-store');
+  const wasRunning = (await store?.status())?.state === 'running';
+  await stack.stop();
+  if (!resolve(configuration.tokenFile).startsWith(`${home}/`)) rmSync(configuration.tokenFile, { force: true });
+  becomeOwnerOfHome(stack.places);
+  try {
+    if (wasRunning) await store?.start();
+    return await giveBack(context, stack);
+  } finally {
+    await store?.stop();
+  }
 };
 
 /** Releases the SSH hosts while the facts and keys still exist, and returns how many were released. Stops the worker first, so that it claims no more. */

@@ -9,7 +9,7 @@ import { Option } from 'commander';
 import type { CliContext } from '../context.js';
 import type { Leaf } from '../leaf.js';
 import { runAlone } from '../stack/processes.js';
-import { refuseToolsAsRoot } from '../stack/service.js';
+import { refuseHomeAsRoot } from '../stack/service.js';
 import { withStorage, type StackPlaces } from '../stack/stack-places.js';
 import { checkEntrance, makeHome, Stack } from '../stack/stack.js';
 import { FACTS_FILE, FORMATS, refused, runScript, type Manifest } from './own-backup.js';
@@ -42,7 +42,7 @@ export const recoverCommand: Leaf<{ identity?: string; confirm?: string; discard
   run: async (context, [backup], { identity, confirm, discard }) => {
     const stack = new Stack(context.env, context.repository);
     const { home, elsewhere, configuration } = stack.places;
-    refuseToolsAsRoot(stack.places);
+    refuseHomeAsRoot(stack.places, 'recover …');
     if ((backup === undefined) !== (identity === undefined)) throw refused('malformed-command', 'Give the backup and --identity together.');
     if (configuration.eventStoreUrl !== configuration.databaseUrl) throw refused('recovery-needs-own-parts', 'A recovery restores the facts into the database. Unset HOLDFAST_EVENT_STORE_URL.');
     // The former control plane's workers and workflows may still be there.
