@@ -1,39 +1,32 @@
-// Follows docs/upgrading.md in a clone of this repository. HOLDFAST_TEST_UPGRADE_FROM names the earlier commit.
-import { execFile } from 'node:child_process';
+// Follows docs/upgrading.md in a copy of this repository. HOLDFAST_TEST_UPGRADE_FROM names the earlier commit, which git must have.
+import { execFile, execFileSync, spawnSync } from 'node:child_process';
 import { chmodSync, mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
 import { afterAll, beforeAll, describe, expect, it } from '@jest/globals';
 import { operationStream, primaryOf, replicasOf, type ClusterNode } from '@holdfast/domain';
+import { findSoftware } from '@holdfast/infra/toolchain';
 import type { Writer } from '../../services/cli/src/demo/write-gap.js';
 import { isolatedEnvironment } from '../../services/cli/src/stack/stack-places.js';
 import { Stack } from '../../services/cli/src/stack/stack.js';
 import { eventually } from '../support/api-client.js';
-import { provenBackups, run } from '../support/backups.js';
+import { backupsOf, provenBackups, run } from '../support/backups.js';
+import { checkOut, requireCommit, SHARE_PACKAGES } from '../support/earlier-release.js';
 import { toolsDirectory } from '../support/event-store-server.js';
 import { freePorts } from '../support/free-ports.js';
 import { REPOSITORY_ROOT } from '../support/repository-root.js';
 import { TestStack } from '../support/test-stack.js';
 import { leftovers, onNode, readCluster, serversSayWhatFactsSay, stepStarted, stopWriters, writeThroughEndpoint } from '../support/truth.js';
 
-const FROM = process.env['HOLDFAST_TEST_UPGRADE_FROM'] ?? 'HEAD~1';
+const FROM = process.env['HOLDFAST_TEST_UPGRADE_FROM'] ?? 'b7a1cc57';
 const LIMIT_MS = 600_000;
 const [GROWING, SWITCHING] = ['upgraded-growing', 'upgraded-switching'];
 
-const CLONE = `
-git clone --quiet --shared --no-checkout "$SOURCE" .
-for modules in $(cd "$SOURCE" && find . -maxdepth 3 -name node_modules -prune); do
-  mkdir -p "$modules"
-  cp -alT "$SOURCE/$modules" "$modules" 2>/dev/null || cp -aT "$SOURCE/$modules" "$modules"
-done
-rm -f node_modules/.holdfast-*
-# Earlier versions did not have these types, and do not compile with them.
-rm -rf node_modules/@types/ms`;
-/** The stamp keeps ./holdfast from installing packages, whose files are shared with this repository. */
-const checkOut = (commit: string): string => `
-git checkout --quiet "$(git -C "$SOURCE" rev-parse --verify "${commit}^{commit}")"
-sha256sum <package-lock.json | cut -d ' ' -f 1 >node_modules/.holdfast-installed`;
+const COMMIT = requireCommit(FROM);
+/** Whether the earlier version could back up clusters and its control plane, and had proposals. */
+const HAS_BACKUPS = spawnSync('git', ['cat-file', '-e', `${COMMIT}:services/api/src/proposals`], { cwd: REPOSITORY_ROOT }).status === 0;
+const SAVED = 'upgraded-saved';
 
 describe(`an installation of ${FROM}`, () => {
   const [clone, home] = [mkdtempSync(join(tmpdir(), 'holdfast-clone-')), mkdtempSync(join(tmpdir(), 'holdfast-stack-'))];
@@ -42,9 +35,13 @@ describe(`an installation of ${FROM}`, () => {
   let stack: TestStack;
   let writers: Writer[];
   let operations: string[];
+  let recovered: Stack | undefined;
+  let saved: { readonly clusterId: string; readonly time: string; readonly backupId: string };
+  let controlPlaneBackup: string;
+  let proposalId: string;
 
-  const shell = async (script: string): Promise<string> =>
-    (await promisify(execFile)('sh', ['-ec', script], { cwd: clone, env: { ...parts.places.env, SOURCE: REPOSITORY_ROOT } })).stdout.trim();
+  const shell = async (script: string, { places }: Stack = parts): Promise<string> =>
+    (await promisify(execFile)('sh', ['-ec', script], { cwd: clone, env: { ...places.env, SOURCE: REPOSITORY_ROOT } })).stdout.trim();
   const pidOf = async (name: string, node: ClusterNode, query: string): Promise<number | undefined> =>
     onNode(stack, await readCluster(stack, name), node, async (client) => (await client.query<{ pid: number }>(query)).rows[0]?.pid);
   const freeze = (pid: number | undefined): void => {
@@ -74,19 +71,47 @@ describe(`an installation of ${FROM}`, () => {
     return operation;
   };
 
+  const sql = (name: string, text: string, where?: Stack): Promise<string> => shell(`./holdfast psql ${name} -- -XAtqc "${text}"`, where);
+  const ordersIn = (name: string): Promise<string> => sql(name, `select string_agg(id::text, ' ' order by id) from orders`);
+
+  /** Order 1 is in the first backup, and order 2 was committed by `time`. Order 3 came later, and is in the last backup. */
+  const backUpAndDelete = async (): Promise<typeof saved> => {
+    await stack.deploy(SAVED, { mode: 'single', nodes: 1 });
+    await sql(SAVED, 'create table orders as select 1 as id');
+    await shell(`./holdfast backups configure ${SAVED} local && ./holdfast backups schedule ${SAVED} local --every 1d`);
+    const { cluster, items } = await provenBackups(stack, SAVED, 1);
+    await sql(SAVED, 'insert into orders values (2)');
+    const time = new Date(Date.now() + 1).toISOString();
+    await sql(SAVED, 'insert into orders values (3)');
+    await eventually('the log is archived', LIMIT_MS, async () => (await backupsOf(stack, SAVED)).restorable.find(({ to }) => to > time));
+    await shell(`./holdfast backups recovery-file ${SAVED} saved.recovery.json && ./holdfast clusters delete ${SAVED} --confirm ${SAVED} --wait`);
+    return { clusterId: cluster.id, time, backupId: String(items.at(-1)?.id) };
+  };
+  const backUpControlPlane = async (): Promise<string> => {
+    const keygen = join((await findSoftware('age', 'any', parts.places.tools)).binDirectory, 'age-keygen');
+    execFileSync(keygen, ['-o', join(clone, 'identity')], { stdio: 'pipe' });
+    return shell(`./holdfast control-plane backup --to . --recipient "$('${keygen}' -y identity)"`);
+  };
+
   beforeAll(async () => {
     chmodSync(clone, 0o755);
     const [api = 0, temporal = 0, temporalUi = 0, eventStore = 0] = await freePorts(4);
     parts = new Stack({ ...isolatedEnvironment(home, { api, temporal, temporalUi, eventStore }), HOLDFAST_TOOLS: toolsDirectory() }, clone);
-    await shell(`${CLONE}${checkOut(FROM)}\n./holdfast up --yes`);
+    await shell(`${SHARE_PACKAGES}${checkOut(COMMIT)}\n./holdfast up --yes`);
     stack = TestStack.attach(parts);
-    await Promise.all([stack.deploy(GROWING, { nodes: 2, replication: 'sync' }), stack.deploy(SWITCHING)]);
+    const saving = HAS_BACKUPS && backUpAndDelete().then((result) => (saved = result));
+    await Promise.all([stack.deploy(GROWING, { nodes: 2, replication: 'sync' }), stack.deploy(SWITCHING), saving]);
+    if (HAS_BACKUPS) {
+      ({ id: proposalId } = JSON.parse(await shell(`./holdfast clusters stop ${GROWING} --propose --json`)) as { id: string });
+      controlPlaneBackup = await backUpControlPlane();
+    }
     writers = await Promise.all([GROWING, SWITCHING].map((name) => writeThroughEndpoint(stack, name)));
     operations = [await holdAddition(), await holdSwitchover()];
   }, LIMIT_MS);
   afterAll(async () => {
     thaw();
     await stopWriters();
+    await recovered?.stop();
     await (stack ?? parts).stop();
     for (const folder of [clone, home]) rmSync(folder, { recursive: true, force: true });
   }, LIMIT_MS);
@@ -100,6 +125,8 @@ describe(`an installation of ${FROM}`, () => {
     thaw();
     for (const operation of operations) {
       await stack.succeeded(operation);
+      const { subjects } = (await stack.api.get(`/operations/${operation}`)).body['plan'] as unknown as { subjects: { target: boolean }[] };
+      expect(subjects.filter(({ target }) => target)).toMatchObject([{ role: 'replica' }]);
       // Its history was replayed: it was not started again from its journal.
       expect((await stack.store.readStream(operationStream(operation))).map(({ type }) => type)).not.toContain('OperationResumed');
     }
@@ -117,15 +144,46 @@ describe(`an installation of ${FROM}`, () => {
     await serversSayWhatFactsSay(stack, GROWING);
   }, LIMIT_MS);
 
-  it('backs such a cluster up, and proves the backup', async () => {
-    await run(stack, `backups configure ${GROWING} local`);
-    await run(stack, `backups create ${GROWING} --wait`);
-    await provenBackups(stack, GROWING, 1);
+  it('backs such a cluster up, proves the backup, and deletes the cluster with a last one', async () => {
+    const { id } = await readCluster(stack, SWITCHING);
+    await run(stack, `backups configure ${SWITCHING} local`);
+    await run(stack, `backups create ${SWITCHING} --wait`);
+    await provenBackups(stack, SWITCHING, 1);
+    expect(await run(stack, `clusters delete ${SWITCHING} --confirm ${SWITCHING} --wait`)).toContain(`clusters undelete ${SWITCHING}`);
+    expect(await leftovers(stack, `${id}-n`)).toEqual({ processes: [], directories: [] });
   }, LIMIT_MS);
 
-  it.each([GROWING, SWITCHING])('deletes %s with a last backup', async (name) => {
-    const { id } = await readCluster(stack, name);
-    expect(await run(stack, `clusters delete ${name} --confirm ${name} --wait`)).toContain(`clusters undelete ${name}`);
-    expect(await leftovers(stack, `${id}-n`)).toEqual({ processes: [], directories: [] });
+  if (!HAS_BACKUPS) return;
+
+  it('shows its open proposal', async () => {
+    const { body } = await stack.api.get(`/proposals/${proposalId}`);
+    expect(body).toMatchObject({ state: 'open', plan: { subjects: expect.any(Array) }, newPlan: { plan: { subjects: { length: 3 } } } });
+  }, LIMIT_MS);
+
+  it('restores its backups to a time, and brings back the cluster that it has deleted', async () => {
+    await run(stack, `backups restore ${saved.clusterId} --name upgraded-earlier --at ${saved.time} --wait`);
+    await run(stack, `clusters undelete ${SAVED} --wait`);
+    expect([await ordersIn('upgraded-earlier'), await ordersIn(SAVED)]).toEqual(['1 2', '1 2 3']);
+  }, LIMIT_MS);
+
+  it('restores a backup with its recovery file', async () => {
+    const { cluster } = JSON.parse(await shell('./holdfast backups import saved.recovery.json --json')) as { cluster: { id: string } };
+    const restore = `backups restore ${cluster.id} --name upgraded-imported --backup ${saved.backupId}`;
+    await eventually('the import is listed', LIMIT_MS, () => run(stack, `${restore} --plan-only`));
+    await run(stack, `${restore} --wait`);
+    expect(await ordersIn('upgraded-imported')).toBe('1');
+  }, LIMIT_MS);
+
+  it('is recovered from the backup of its control plane, with its secrets and its audit', async () => {
+    await sql(GROWING, 'create table kept as select 7 as id');
+    await shell('./holdfast down');
+    const [api = 0, temporal = 0, temporalUi = 0, eventStore = 0] = await freePorts(4);
+    const { tools, configuration } = parts.places;
+    const env = isolatedEnvironment(join(clone, 'recovered'), { api, temporal, temporalUi, eventStore });
+    recovered = new Stack({ ...env, HOLDFAST_TOOLS: tools, HOLDFAST_MACHINES: configuration.machinesDirectory }, clone);
+    const { confirmation } = JSON.parse(await shell(`./holdfast recover '${controlPlaneBackup}' --identity identity --json`, recovered)) as { confirmation: string };
+    await shell(`./holdfast recover --confirm ${confirmation} && ./holdfast up --yes`, recovered);
+    expect(await sql(GROWING, 'table kept', recovered)).toBe('7');
+    expect(JSON.parse(await shell('./holdfast audit verify --json', recovered))).toMatchObject({ verdict: 'intact' });
   }, LIMIT_MS);
 });
