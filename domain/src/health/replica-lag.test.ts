@@ -104,6 +104,13 @@ describe('the standing of a replica', () => {
   it('outlasts a short break of replication, and returns from a long one as soon as it has caught up', () => {
     expect(changes(fresh, ['broken', 7], ['keeping-up', 3], ['broken', 20], ['undecided', 5], ['keeping-up', 5])).toEqual([18, 35]);
   });
+  it('waits ten seconds, and no longer, when its replication breaks again and again', () => {
+    const breaks = Array.from({ length: 4 }, (): [ReplicaProgress, number][] => [
+      ['broken', 10],
+      ['keeping-up', 90],
+    ]).flat();
+    expect(changes(fresh, ...breaks)).toEqual([8, 10, 108, 120, 208, 220, 308, 320]);
+  });
   it('is taken over from the previous watcher', () => {
     expect(readings('lagging', 'wrong-role', 'healthy').map((stored) => changes(firstStanding(stored), ['undecided', 5], ['keeping-up', 20]))).toEqual([
       [15],

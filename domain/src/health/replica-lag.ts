@@ -64,7 +64,9 @@ export type ReplicaProgress = 'behind' | 'keeping-up' | 'broken' | 'undecided';
 /** As long as the endpoint's own check waits, so that a switchover costs no readers. */
 const BROKEN_MS = 8_000;
 const HOLD_MS_MIN = 10_000;
-const HOLD_MS_MAX = 5 * 60_000;
+const HOLD_AFTER_LAG = { firstMs: HOLD_MS_MIN, maxMs: 5 * 60_000 };
+/** Short, because restarts and repairs break replication too. */
+const HOLD_AFTER_BREAK = { firstMs: 0, maxMs: HOLD_MS_MIN };
 /** A replica that leaves again within this time of its return must keep up twice as long. */
 const RELAPSE_MS = 15 * 60_000;
 
@@ -77,16 +79,16 @@ export const firstStanding = (stored: NodeFinding | undefined): ReaderStanding =
 export const nextStanding = (before: ReaderStanding, progress: ReplicaProgress, nowMs: number): ReaderStanding => {
   const { brokenSinceMs = nowMs, keptUpSinceMs = nowMs, ...standing } = before;
   if (progress === 'undecided') return standing;
-  if (progress === 'behind') return leave(standing, HOLD_MS_MIN, nowMs);
-  if (progress === 'broken') return { ...(nowMs - brokenSinceMs >= BROKEN_MS ? leave(standing, 0, nowMs) : standing), brokenSinceMs };
+  if (progress === 'behind') return leave(standing, HOLD_AFTER_LAG, nowMs);
+  if (progress === 'broken') return { ...(nowMs - brokenSinceMs >= BROKEN_MS ? leave(standing, HOLD_AFTER_BREAK, nowMs) : standing), brokenSinceMs };
   if (!standing.isOut) return standing;
   return nowMs - keptUpSinceMs >= standing.holdMs ? { ...standing, isOut: false, returnedAtMs: nowMs } : { ...standing, keptUpSinceMs };
 };
 
-const leave = (standing: ReaderStanding, firstHoldMs: number, nowMs: number): ReaderStanding => {
+const leave = (standing: ReaderStanding, hold: typeof HOLD_AFTER_LAG, nowMs: number): ReaderStanding => {
   if (standing.isOut) return standing;
   const isRelapse = nowMs - (standing.returnedAtMs ?? -Infinity) < RELAPSE_MS;
-  return { isOut: true, holdMs: isRelapse ? Math.min(Math.max(2 * standing.holdMs, HOLD_MS_MIN), HOLD_MS_MAX) : firstHoldMs };
+  return { isOut: true, holdMs: isRelapse ? Math.min(Math.max(2 * standing.holdMs, HOLD_MS_MIN), hold.maxMs) : hold.firstMs };
 };
 
 export const isNotReplicating = ({ condition }: NodeFinding): boolean => condition === 'replication-broken' || condition === 'wrong-role';
