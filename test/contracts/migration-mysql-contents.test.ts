@@ -5,7 +5,7 @@ import { mysqlHarness } from './engine-mysql.harness.js';
 import { request } from './machine.harness.js';
 import { localHarness } from './machine.local-harness.js';
 import { handOverSteps, newJob } from './migration.contract.js';
-import { carriedContents, namedDifferences } from './migration-mysql.contents.js';
+import { carriedAccounts, carriedContents, namedDifferences } from './migration-mysql.contents.js';
 import { replicatedEvents } from './migration-mysql.events.js';
 import { type Scene, TEST_MS } from './migration-mysql.scene.js';
 
@@ -31,6 +31,7 @@ afterAll(() => destroy(), TEST_MS);
 
 describe(`the validation of a source of ${software}`, () => namedDifferences(scene));
 describe('the copy', () => carriedContents(scene));
+describe('the copy of accounts', () => carriedAccounts(scene));
 describe('replication into the cluster', () => replicatedEvents(scene, 'source'));
 describe('replication back to the source', () => {
   beforeAll(async () => {

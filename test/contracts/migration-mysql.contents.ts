@@ -110,10 +110,9 @@ const ACCOUNTS_OF = {
 export const carriedContents = (scene: Scene): void => {
   const { migrator, isMariadb } = scene;
   const differences = async (): Promise<unknown> => (await migrator.compare(scene.job, 'source', () => undefined)).differences;
-  const logIn = async (name: string, password = 'pw'): Promise<unknown> => {
-    const client = await connectTo(scene.job.target.machine.address, scene.job.target.port, { user: name, password });
-    return client.query('SELECT COUNT(*) AS count FROM shop.customers').finally(() => client.close());
-  };
+  const trust = (): Promise<unknown> => runOn(scene, 'target', 'SELECT @@global.log_bin_trust_function_creators');
+  let trustBefore: unknown;
+  beforeAll(async () => void (trustBefore = await trust()));
 
   it(
     'takes a routine that was created with ANSI_QUOTES',
@@ -138,6 +137,7 @@ export const carriedContents = (scene: Scene): void => {
       await scene.foreign.sql('USE shop', ...accounts, ...(isMariadb ? [] : JSON_VALUES), ...TABLES);
       await migrator.copy(scene.job, () => undefined);
       expect(await differences()).toEqual([]);
+      expect(await trust()).toEqual(trustBefore);
     },
     TEST_MS,
   );
@@ -181,6 +181,15 @@ export const carriedContents = (scene: Scene): void => {
       TEST_MS,
     );
   }
+};
+
+/** Follows `carriedContents`, which makes the copy. */
+export const carriedAccounts = (scene: Scene): void => {
+  const { migrator, isMariadb } = scene;
+  const logIn = async (name: string, password = 'pw'): Promise<unknown> => {
+    const client = await connectTo(scene.job.target.machine.address, scene.job.target.port, { user: name, password });
+    return client.query('SELECT COUNT(*) AS count FROM shop.customers').finally(() => client.close());
+  };
 
   it(
     'keeps the requirements, limits and password rules of accounts',

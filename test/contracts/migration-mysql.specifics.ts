@@ -100,7 +100,7 @@ const prechecks = (mariadb: boolean): void => {
     ['settings amber', ...set('time_zone', "'+03:00'", 'DEFAULT')],
     ['settings amber', ...set('sql_mode', "'ANSI'", 'DEFAULT')],
     ['settings amber', ...set('character_set_server', 'latin1', 'utf8mb4')],
-    ['storage-engines red', ...table('(id INT PRIMARY KEY) ENGINE = MyISAM')],
+    ['storage-engines red', ...table('(id INT PRIMARY KEY) ENGINE = MEMORY')],
     ['primary-keys amber', ...table('(id INT)')],
     ['float-columns amber', ...table('(id FLOAT PRIMARY KEY)')],
     ['foreign-keys red', 'CREATE DATABASE far; CREATE TABLE far.parent (id INT PRIMARY KEY); CREATE TABLE shop.odd (id INT PRIMARY KEY, FOREIGN KEY (id) REFERENCES far.parent (id))', 'DROP TABLE shop.odd; DROP DATABASE far'],

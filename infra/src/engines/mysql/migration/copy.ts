@@ -1,7 +1,9 @@
 import { type MigrationJob, MigrationRefused, type OnTables, type TableProgress } from '@holdfast/domain';
+import { readIfThere } from '../../../engine-support/kept-data.js';
 import { NodeNotAnswering } from '../../../engine-support/node-errors.js';
 import { LONGEST_MS, STALL_MS, waitFor, whileChanging } from '../../../engine-support/waiting.js';
 import type { Session } from '../dialect.js';
+import { LAYOUT } from '../layout.js';
 import { killConnection, listConnections, readState } from '../state.js';
 import { carryAccounts, NO_SUCH_GRANT } from './account-updates.js';
 import { anywhere, closingOwner, clusterGrants, creatingApplier, isReserved, openingOwner, ownerOf, stateDatabaseOf } from './accounts.js';
@@ -188,7 +190,13 @@ const runLoad = async (servers: Servers, dump: readonly string[], stdin = '', on
 export const endLoad = async (servers: Servers): Promise<void> => {
   await servers.ask('target', closingOwner(servers), { tolerated: NO_SUCH_GRANT });
   await servers.onTarget((session) => endSessionsOf(session, ownerOf(servers.job)));
-  await trustFunctions(servers, false);
+  if (!(await isConfiguredToTrust(servers))) await trustFunctions(servers, false);
+};
+
+/** The last value in the server's files counts. */
+const isConfiguredToTrust = async ({ machine }: Servers): Promise<boolean> => {
+  const files = await Promise.all([LAYOUT.config, LAYOUT.parameters].map((path) => readIfThere(machine, path)));
+  return /^(1|ON|TRUE)$/i.test([...files.join('\n').matchAll(/log_bin_trust_function_creators="?(\w+)/g)].at(-1)?.[1] ?? '');
 };
 
 export const endSessionsOf = async (session: Session, account: string): Promise<void> => {
