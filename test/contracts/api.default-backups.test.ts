@@ -2,7 +2,7 @@
 import { randomBytes, randomUUID } from 'node:crypto';
 import { afterAll, beforeAll, describe, expect, it } from '@jest/globals';
 import type { BackupPorts } from '@holdfast/activities';
-import { accessTo, CLUSTER_FOLD, clusterStream, readBackups, recordBackups, type ExistingCluster, type Secrets } from '@holdfast/domain';
+import { accessTo, backupKeyReference, CLUSTER_FOLD, clusterStream, readBackups, recordBackups, type ExistingCluster, type Secrets } from '@holdfast/domain';
 import { PostgresSecrets } from '@holdfast/infra/secrets';
 import { pino } from 'pino';
 import { refuseShellWithSharedLogin } from '../../services/api/src/backups/shared-login.js';
@@ -141,6 +141,18 @@ describe('just after a deployment', () => {
     await api.post('/clusters/steady/backups', {});
     expectProblem(await api.request('DELETE', '/clusters/steady', { confirm: 'steady' }), 409, 'cluster-busy');
     expect(answers).toHaveLength(before + 1);
+  });
+
+  it('a repository that is set up while its cluster is being deleted is purged with its key', async () => {
+    const id = await deploy('too-late');
+    const [running, keeper] = [await clusterOf(id), keeperOf(id)];
+    await api.request('DELETE', '/clusters/too-late', { confirm: 'too-late', noBackup: true });
+    await api.facts.deleted(id);
+    await keeper.look(running);
+    expect(await placesOf(id)).toHaveLength(1);
+    await keeper.look(await clusterOf(id));
+    expect(await readBackups(api.store, id)).toMatchObject({ isDestroyed: true, repositories: [] });
+    await expect(secrets.get(backupKeyReference(id))).rejects.toThrow('There is no secret');
   });
 
   it('the backup that gave way begins again once the operation has ended', async () => {

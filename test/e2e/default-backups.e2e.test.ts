@@ -5,6 +5,7 @@ import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it } from '@jest/globals';
 import { eventually } from '../support/api-client.js';
 import { backupsOf, provenBackups, run } from '../support/backups.js';
+import { MigrationScene, startSource } from '../support/migration-scene.js';
 import { TestStack } from '../support/test-stack.js';
 import { readCluster } from '../support/truth.js';
 
@@ -90,6 +91,26 @@ describe(`a new cluster of ${ENGINE}`, () => {
       expect(repositories).toMatchObject([{ url: expect.stringContaining(folder), schedule: { keeps: '7 days' } }, { isRetired: true }]);
       await run(stack, `backups recovery-file ${NAME} ${folder}/recovery.json`);
       expect(JSON.parse(readFileSync(`${folder}/recovery.json`, 'utf8')).repositories).toMatchObject([{ location: { url: folder } }]);
+    },
+    LIMIT_MS,
+  );
+
+  it(
+    'is the target of a live migration at once, and is backed up after it',
+    async () => {
+      const name = `${NAME}-moved`;
+      const foreign = await startSource(ENGINE);
+      try {
+        await stack.deploy(name, { engine: ENGINE, version: undefined, mode: 'single', nodes: 1 });
+        const scene = new MigrationScene(stack, name, foreign);
+        await eventually('its first backup begins', 120_000, async () => (await backupsOf(stack, name)).operationId);
+        await scene.configure();
+        await scene.run('start', await scene.validate());
+        for (const verb of ['compare', 'cut-over', 'finish']) await scene.run(verb);
+        expect((await provenBackups(stack, name, 1)).problem).toBeUndefined();
+      } finally {
+        await foreign.destroy();
+      }
     },
     LIMIT_MS,
   );

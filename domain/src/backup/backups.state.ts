@@ -162,7 +162,9 @@ export const evolveBackups = (state: ClusterBackups, { type, data }: BackupEvent
     case 'BackupScheduleChanged':
     case 'RepositoryConfigured': {
       const { id, location, schedule, defaultOf } = data.repository;
-      const others = state.repositories.filter((other) => other.id !== id).map((other) => (retires(type, data.repository, other) ? { ...other, isRetired: true as const } : other));
+      const others = state.repositories
+        .filter((other) => other.id !== id)
+        .map((other) => (retires(type, data.repository, other) ? { ...other, isRetired: true as const } : other));
       const scheduled = (schedule !== undefined || type === 'BackupScheduleChanged') && { wasScheduled: true as const };
       const shared = defaultOf === 'installation' && { hasHadSharedLogin: true as const };
       const newLogin = type === 'RepositoryConfigured' && location.kind === 's3' && { attackedAt: undefined };

@@ -133,7 +133,10 @@ export class BackupKeeper {
     };
     await check('Backups are not kept', () => this.requireOurs(cluster));
     if (problems.size > 0) return this.report(problems);
-    await check('Setting up the default repository', () => this.settleDefault(cluster));
+    let isSetUp = false;
+    await check('Setting up the default repository', async () => void (isSetUp = await this.settleDefault(cluster)));
+    // That takes seconds, in which a script may have stopped or deleted the cluster. The next tick sees the cluster as it is then.
+    if (isSetUp) return;
     await this.access.expire();
     const state = await this.access.read();
     const before = (await this.ports.backups.readings.read(cluster.id)).restorableUntil ?? {};
@@ -155,26 +158,27 @@ export class BackupKeeper {
     if (until !== undefined && performance.now() - this.reached.atMs > STANDSTILL_MS_MAX) {
       problems.set(GAP, `The archived log has a gap after ${until}. A new backup is taken, from which times can be restored again.`);
     }
-    for (const problem of cluster.status === 'running' ? problemsInFacts(cluster, state, this.ports.clock.now(), this.lastWork.wasInterrupted) : []) problems.set(problem, problem);
+    const inFacts = cluster.status === 'running' ? problemsInFacts(cluster, state, this.ports.clock.now(), this.lastWork.wasInterrupted) : [];
+    for (const problem of inFacts) problems.set(problem, problem);
     const { attackedAt } = await this.access.read();
     if (attackedAt !== undefined) problems.set(ATTACK, `Somebody with the bucket's login had deleted or replaced backups, which were recovered at ${attackedAt}. See "After an attack" in docs/backup-repositories.md.`);
     await this.report(problems);
   }
 
-  /** Sets up a new cluster's default repository. If the cluster was deleted meanwhile, gives up the key and the folder that this has made. */
-  private async settleDefault(cluster: ExistingCluster): Promise<void> {
-    if (cluster.defaultBackups?.outcome !== 'scheduled') return;
+  /** Returns true if it has set up a new cluster's default repository. If the cluster was deleted meanwhile, gives up the key and the folder. */
+  private async settleDefault(cluster: ExistingCluster): Promise<boolean> {
+    if (cluster.defaultBackups?.outcome !== 'scheduled') return false;
     const now = this.ports.clock.now().toISOString();
     if (cluster.status === 'deleted') {
       await this.access.record(({ retention, isDestroyed, backups }) =>
         retention ?? isDestroyed ?? backups[0] ? [] : [{ type: 'BackupsRetained', data: { until: now, days: 0 } }],
       );
-      return;
+      return false;
     }
     // An undeletion first gets its former repositories.
-    if (!isDefaultPending(cluster, await this.access.read()) || makesCluster(cluster.busyWith?.kind ?? '')) return;
+    if (!isDefaultPending(cluster, await this.access.read()) || makesCluster(cluster.busyWith?.kind ?? '')) return false;
     this.hasTriedDefault = true;
-    await setUpPendingDefault(this.ports, cluster, { meta: this.access.meta, newId: randomUUID });
+    return (await setUpPendingDefault(this.ports, cluster, { meta: this.access.meta, newId: randomUUID })).wasScheduled === true;
   }
 
   private async releaseRemoved(cluster: ExistingCluster, repository: Repository): Promise<void> {

@@ -20,9 +20,7 @@ export const backupWarningsOf = ({ name, supportLevel, defaultBackups }: DeployC
       ];
     }
     case 'no-repository':
-      return [
-        `No backups: there is no default repository. Set one first with ./holdfast backups set-default, or run ./holdfast backups configure ${name} afterwards.`,
-      ];
+      return [`No backups: there is no default repository. Run ./holdfast backups set-default first, or ./holdfast backups configure ${name} afterwards.`];
     case 'declined':
       return [`No backups, as requested. To start them later: ./holdfast backups use-default ${name}`];
     case 'off':

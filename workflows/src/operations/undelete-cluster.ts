@@ -5,7 +5,7 @@ import { conflict } from '../lib/plan-operation.js';
 import { deployCluster } from './deploy-cluster.js';
 import { deploymentFrom, refuseDeployment } from './restore-backup.js';
 
-const INPUT = { noBackups: { ...NO_BACKUPS_FIELD, description: 'Schedule no backups. By default it gets its former schedules, or else the default one.' } } as const;
+const INPUT = { noBackups: { ...NO_BACKUPS_FIELD, description: 'Schedule no backups, not even those that it had.' } } as const;
 
 /** A cluster keeps its schedules, and also the decision to have none. One that had neither is treated as a new cluster. */
 const formerBackups = ({ cluster, backups }: BackupSubject): Pick<DeployClusterInput, 'defaultBackups'> => {

@@ -11,7 +11,8 @@ export const refuseShellWithSharedLogin = async (store: Pick<EventStore, 'readSt
   throw new Problem(
     403,
     'forbidden',
-    `The nodes of ${cluster.name} hold the login of the installation’s default repository, which other projects use too, so a terminal needs a token of the installation. ` +
+    `The nodes of ${cluster.name} hold the login of the installation’s default repository, which other projects use too, ` +
+      'so a terminal needs a token of the installation. ' +
       'Clusters that are deployed after the project has a default repository of its own are not affected.',
   );
 };

@@ -69,7 +69,8 @@ class ClustersService {
   private async view(history: ExistingHistory): Promise<ClusterView> {
     const [seen, subject] = await Promise.all([this.readModels.readingsOf(history.clusterId), this.locator.withBackups(history.cluster)]);
     const { summary, problem, needsRecoveryFile } = viewBackups(subject);
-    return { ...viewCluster(history, seen), backups: { summary, ...(needsRecoveryFile && { needsRecoveryFile }), ...(problem && { failingSince: problem.since }) } };
+    const backups = { summary, ...(needsRecoveryFile && { needsRecoveryFile }), ...(problem && { failingSince: problem.since }) };
+    return { ...viewCluster(history, seen), backups };
   }
 
   async changeSettings(context: RequestContext, cluster: string, { reason, ...settings }: SettingsChange & { readonly reason?: string | undefined }): Promise<ClusterView> {

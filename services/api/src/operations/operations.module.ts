@@ -238,8 +238,10 @@ class PlansController {
     {
       provide: OperationPlanner,
       inject: [Offers, ClusterLocator, API_DEPENDENCIES],
-      useFactory: (offers: Offers, locator: ClusterLocator, ports: ApiDependencies) =>
-        new (ports.backsUpByDefault === true ? PatientPlanner : OperationPlanner)(offers, locator, (project, request) => withDefaultBackups(ports, project, request)),
+      useFactory: (offers: Offers, locator: ClusterLocator, ports: ApiDependencies) => {
+        const Planner = ports.backsUpByDefault === true ? PatientPlanner : OperationPlanner;
+        return new Planner(offers, locator, (project, request) => withDefaultBackups(ports, project, request));
+      },
     },
     {
       provide: OperationAcceptance,

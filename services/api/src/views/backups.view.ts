@@ -49,7 +49,7 @@ export const backupsView = z
     restorable: z.array(z.object({ from: z.iso.datetime(), to: z.iso.datetime() })).meta({ description: 'Times between two ranges cannot be restored.' }),
     hasPointInTime: z.boolean().meta({ description: 'Whether the engine, in this mode, can be restored to times between its backups.' }),
     needsRecoveryFile: z.boolean(),
-    isScheduled: z.boolean().meta({ description: 'Whether Holdfast takes backups by itself; also while a new cluster’s default repository is being set up.' }),
+    isScheduled: z.boolean().meta({ description: 'Whether Holdfast takes backups by itself, or is about to.' }),
     keptUntil: z.iso.datetime().optional().meta({ description: 'Of a deleted cluster.' }),
     operationId: z.string().optional().meta({ description: 'The backup, proof or deletion of a backup that runs now.' }),
     inspection: inspectionView.optional(),
