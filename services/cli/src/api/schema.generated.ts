@@ -2512,7 +2512,7 @@ export interface components {
                  */
                 until: string;
             };
-            /** @description Whether Holdfast takes backups by itself; also while a new cluster’s default repository is being set up. */
+            /** @description Whether Holdfast takes backups by itself, or is about to. */
             isScheduled: boolean;
             /** @description Newest first. */
             items: components["schemas"]["Backup"][];
@@ -3116,7 +3116,7 @@ export interface components {
         } | {
             input?: {
                 /**
-                 * @description Schedule no backups. By default it gets its former schedules, or else the default one.
+                 * @description Schedule no backups, not even those that it had.
                  * @enum {boolean}
                  */
                 noBackups?: true;
@@ -5280,7 +5280,7 @@ export interface components {
             cluster?: string;
             input?: {
                 /**
-                 * @description Schedule no backups. By default it gets its former schedules, or else the default one.
+                 * @description Schedule no backups, not even those that it had.
                  * @enum {boolean}
                  */
                 noBackups?: true;
@@ -5961,7 +5961,7 @@ export interface components {
         };
         UndeleteClusterBody: {
             /**
-             * @description Schedule no backups. By default it gets its former schedules, or else the default one.
+             * @description Schedule no backups, not even those that it had.
              * @enum {boolean}
              */
             noBackups?: true;
