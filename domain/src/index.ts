@@ -11,6 +11,7 @@ export * from './backup/default-repository.js';
 export * from './backup/scheduled-work.js';
 export * from './catalogue/engine-traits.js';
 export * from './catalogue/engines.js';
+export * from './catalogue/parameters/change.js';
 export * from './catalogue/providers.js';
 export * from './operation/operation.state.js';
 export * from './cluster/cluster.shape.js';

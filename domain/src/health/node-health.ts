@@ -38,7 +38,10 @@ export const judgeDisk = ({ name }: Pick<ClusterNode, 'name'>, { diskFreeBytes, 
     : { condition: 'healthy', evidence: `${name}: its disk is nearly full: ${mib(diskFreeBytes)} of ${mib(diskTotalBytes)} are free. A server without disk takes no writes.`, isDiskShort: true };
 
 /** A node of a cluster with one primary. */
-export const judgeReplicated = ({ name, role }: ClusterNode, seen: OwnHealth): NodeFinding => {
+export const judgeReplicated = (node: ClusterNode, seen: OwnHealth): NodeFinding =>
+  seen.reachable && seen.pendingRestart !== undefined ? { ...judgeServer(node, seen), pendingRestart: seen.pendingRestart } : judgeServer(node, seen);
+
+const judgeServer = ({ name, role }: ClusterNode, seen: OwnHealth): NodeFinding => {
   if (!seen.reachable) {
     const { because, problem: evidence } = seen;
     return because === 'starting' || because === 'full' ? { condition: 'not-serving', evidence } : { condition: 'unreachable', evidence, isDown: because === 'down' };
@@ -94,7 +97,7 @@ export const isExpected = (cluster: ExistingCluster, { id, name, role, status }:
   const word = statusWord(cluster);
   if (word === 'deleting' || status === 'fenced') return true;
   if (word === 'stopping' || ('nodeId' in input && input.nodeId === id)) return lastedMs <= AWAY_MS_MAX;
-  const mayPause = plan.expectedWritePauseMs > 0 || role === 'replica' || role === 'shard-replica';
+  const mayPause = plan.expectedWritePauseMs > 0 || word === 'deploying' || role === 'replica' || role === 'shard-replica';
   return mayPause && plan.nodesTouched.includes(name) && lastedMs <= EXPECTED_MS_MAX;
 };
 
@@ -109,6 +112,7 @@ export interface NodeHealthNow {
   /** What was seen; mostly absent for a healthy node. */
   readonly evidence?: string;
   readonly since?: string;
+  readonly pendingRestart?: readonly string[];
 }
 
 /** Undefined for a node that need not serve. */
@@ -117,6 +121,6 @@ export const healthOfNode = (node: ClusterNode, { nodes, lostAt }: ClusterReadin
   if (lostAt !== undefined) return { condition: 'unknown', evidence: `${node.name}: nobody watches it, since no worker runs.`, since: lostAt };
   const reading = nodes.find(({ nodeId }) => nodeId === node.id);
   if (reading === undefined) return { condition: 'unknown', evidence: `${node.name}: it was not looked at yet.` };
-  const { condition, evidence, since } = reading;
-  return { condition, since, ...(evidence === '' ? {} : { evidence }) };
+  const { condition, evidence, since, pendingRestart } = reading;
+  return { condition, since, ...(evidence === '' ? {} : { evidence }), ...(pendingRestart && { pendingRestart }) };
 };

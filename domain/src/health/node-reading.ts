@@ -19,6 +19,8 @@ export interface NodeFinding {
   readonly isQuiet?: boolean;
   /** Healthy and lagging nodes only: the disk is nearly full. */
   readonly isDiskShort?: boolean;
+  /** Parameters whose configured values are not in force until the server restarts. */
+  readonly pendingRestart?: readonly string[];
   /** Of a shard's primary by the facts: the servers have made it a replica. */
   readonly isDemoted?: boolean;
 }

@@ -259,4 +259,9 @@ export const MIGRATIONS: readonly Migration[] = [
     breaksOlderPrograms: false,
     sql: 'alter table notifications.checkpoints add column read_at timestamptz not null default now()',
   },
+  // The parameters that wait for a restart of each node.
+  {
+    breaksOlderPrograms: false,
+    sql: 'alter table node_health.readings add column if not exists pending_restart text[]',
+  },
 ];

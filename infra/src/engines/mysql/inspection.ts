@@ -10,6 +10,7 @@ import { REMOVE_NOTES, Sandbox } from './backups/sandbox.js';
 import { cleanUp } from './backups/take.js';
 import type { Dialect } from './dialect.js';
 import { LAYOUT, pathOn, pathsOf } from './layout.js';
+import { shareParameters } from './parameters.js';
 import { refusingClear } from './primary.js';
 import { lines, renderServer, type Server } from './server.js';
 import { withSession, type Row, type Session } from './session.js';
@@ -34,6 +35,7 @@ const serveReadOnly = async (server: Server, inspection: SecondServer, statement
   const ask: Ask = (work) => withSession(dialect, { ...node, port }, credentials.superuser, work, { timeoutMs: QUERY_TIMEOUT_MS });
   const argv = [await server.program(node, dialect.serverProgram), `--defaults-file=${config}`] as const;
   await serveInspection(inspection, { argv, stopSignal: 'SIGTERM' }, async () => (await ask(readState)).readOnly);
+  await ask((session) => shareParameters(session, node));
   return ask;
 };
 

@@ -7,6 +7,7 @@ import { LAYOUT, pathOn } from './layout.js';
 import { PREPARED_TRANSACTIONS_MIN, prepareReplay, recoverUnpacked, refuseIfImpossible, replayTo, roomForPrepared, unpack } from './restore.js';
 import { inWorkFolder, Sandbox } from './sandbox.js';
 import { isInRecovery, type Server } from './server.js';
+import { shareParameters } from './settings-inspected.js';
 import { quoteIdentifier, quoteLiteral, withSession } from './sql.js';
 import { clientUserOf, scramVerifier, userOf } from './users.js';
 
@@ -70,6 +71,7 @@ export const inspectorOfBackups = (server: Server): BackupInspector => {
       const sandbox = sandboxOf(job);
       await recoverUnpacked(sandbox, job, plan, true);
       await sandbox.stop();
+      await shareParameters(job.node, `${LAYOUT.sandbox}/data`);
     },
     serve: (job) => serveReadOnly(server, job, ['fsync=off', ...Object.entries(roomForPrepared(job, PREPARED_TRANSACTIONS_MIN)).map((setting) => setting.join('='))]),
     name: nameObjects,

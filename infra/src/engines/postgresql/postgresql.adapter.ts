@@ -6,6 +6,7 @@ import {
 import { copyForInspection, endInspection } from '../../engine-support/kept-data.js';
 import { postgresqlBackups } from './backups.js';
 import { certify, configure, setSyncPolicy } from './settings.js';
+import { prepareRestart } from './settings-limits.js';
 import { compareRows } from './compare-rows.js';
 import { cloneFrom, COPY_STALL_TIMEOUT_MS } from './copy.js';
 import { health, probe, releaseReplica, reserveReplica, tablesLostBySwitchover } from './streaming.js';
@@ -90,6 +91,10 @@ export class PostgresqlEngine implements ReplicatedEngine {
 
   configure(node: EngineNode, settings: NodeSettings, credentials: EngineCredentials): Promise<Configured> {
     return configure(this.server, node, settings, credentials);
+  }
+
+  prepareRestart(node: EngineNode, credentials: EngineCredentials): Promise<void> {
+    return prepareRestart(node, credentials);
   }
 
   tablesLostBySwitchover(primary: EngineNode, credentials: EngineCredentials): Promise<readonly LocalTable[]> {

@@ -4,6 +4,7 @@ import { CERTIFICATE_FILES } from '../../engine-support/connection-checks.js';
 import { LOG_TAIL_LINES, ServerDidNotStart, WrongNodeState } from '../../engine-support/node-errors.js';
 import { type Flavour, LAYOUT, majorOf, pathOn, SERVICE } from './layout.js';
 import { type ControlData, parseControlData } from './log-position.js';
+import { STARTER, STARTER_SCRIPT } from './settings-starter.js';
 import { CANNOT_CONNECT_NOW, errorCode, isConnectionProblem, oneRow, type Session, withSession } from './sql.js';
 import { readIfThere } from '../../engine-support/kept-data.js';
 import { waitFor, whileWriting } from '../../engine-support/waiting.js';
@@ -100,9 +101,12 @@ export class Server {
    */
   async ensureRunning(node: EngineNode): Promise<void> {
     if (await this.isRunning(node)) return;
+    await node.machine.writeFile(STARTER, STARTER_SCRIPT, { mode: 0o600 });
     const spec: ServiceSpec = {
       name: SERVICE,
       argv: [
+        'sh',
+        ...[pathOn(node, STARTER), await this.program(node, 'pg_controldata'), pathOn(node, '.')],
         await this.program(node, 'postgres'),
         ...['-D', pathOn(node, LAYOUT.data)],
         ...['-c', `config_file=${pathOn(node, LAYOUT.config)}`],

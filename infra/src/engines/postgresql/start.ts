@@ -7,6 +7,7 @@ import { LAYOUT, pathOn, slotNameOf } from './layout.js';
 import { completeLocale, localeOptions } from './locale.js';
 import { compareLsn } from './log-position.js';
 import { isInRecovery, TOOL_TIMEOUT_MS, type Server } from './server.js';
+import { raiseToUpstream } from './settings-limits.js';
 import { prepareForUsers, reloadConfiguration, waitUntilInForce } from './settings.js';
 import { isConnectionProblem, oneRow, withSession, type Session } from './sql.js';
 import { scramVerifier } from './users.js';
@@ -90,6 +91,7 @@ export const followUpstream = async (server: Server, node: EngineNode, upstream:
     if (running) await reloadConfiguration(session);
     await waitUntilInForce(node, session, 'primary_conninfo', conninfoOf(settings));
   });
+  await raiseToUpstream(server, node, upstream, credentials);
 };
 
 /**

@@ -9,6 +9,7 @@ import { slotNameOf, SERVICE } from './layout.js';
 import { readLocales } from './locale.js';
 import { lagBytes, parseLsn } from './log-position.js';
 import { findRefusal, type Server } from './server.js';
+import { pendingRestartSince } from './settings-pending.js';
 import { CANNOT_CONNECT_NOW, errorCode, inEachDatabase, isConnectionProblem, oneRow, OWN_APPLICATION_NAME, SQLSTATE, TOO_MANY_CONNECTIONS, withSession, type Session } from './sql.js';
 
 /** A replica that can stream does so within a second; one that first replays much is waited for elsewhere. */
@@ -138,6 +139,7 @@ interface OwnState extends Record<string, unknown> {
   readonly received: string | null;
   readonly streaming: boolean;
   readonly version: string;
+  readonly loaded: string;
 }
 
 const OWN_STATE = `
@@ -145,7 +147,7 @@ const OWN_STATE = `
          (case when replica then coalesce(pg_last_wal_replay_lsn(), '0/0') else pg_current_wal_lsn() end)::text as position,
          (case when replica then pg_last_wal_receive_lsn() end)::text as received,
          exists (select from pg_stat_wal_receiver where status = 'streaming') and not ${REPLAY_IS_PAUSED} as streaming,
-         current_setting('server_version') as version
+         current_setting('server_version') as version, pg_conf_load_time()::text as loaded
   from (select pg_is_in_recovery() as replica) as self`;
 
 /** Only a server that runs gives these answers. */
@@ -165,11 +167,11 @@ export const probe = (node: ServerAddress, superuser: EngineCredentials['superus
   new KeptProbe((work, broken) => withSession(node, superuser, work, { connectTimeoutMs: PROBE_TIMEOUT_MS, queryTimeoutMs: PROBE_TIMEOUT_MS, onBroken: broken }), lookAtItself, { onBroken, refusals: REFUSALS });
 
 const lookAt = async (session: Session): Promise<NodeHealth> => {
-  const own = await lookAtItself(session);
+  const own = await lookAtItself(session, false);
   return { ...own, replicas: own.role === 'replica' ? [] : await replicasOf(session, own.position) };
 };
 
-const lookAtItself = async (session: Session): Promise<Extract<OwnHealth, { reachable: true }>> => {
+const lookAtItself = async (session: Session, isProbe = true): Promise<Extract<OwnHealth, { reachable: true }>> => {
   const own = await oneRow<OwnState>(session, OWN_STATE);
   return {
     reachable: true,
@@ -179,6 +181,7 @@ const lookAtItself = async (session: Session): Promise<Extract<OwnHealth, { reac
     replayLagBytes: own.received === null ? 0 : lagBytes(own.received, own.position),
     logBytes: Math.max(...[own.position, own.received ?? '0/0'].map((position) => Number(parseLsn(position)))),
     serverVersion: own.version,
+    ...(isProbe ? await pendingRestartSince(session, own.loaded) : {}),
   };
 };
 

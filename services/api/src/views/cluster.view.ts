@@ -10,6 +10,7 @@ import { operationState, stepProblem } from './operation.view.js';
 
 const evidence = z.string().optional().meta({ description: 'What was seen; absent where all is well.' });
 const since = z.iso.datetime().optional();
+const pendingRestart = z.array(z.string()).readonly().optional().meta({ description: 'Parameters that are not in force until the server restarts.' });
 const changeNote = z.object({ by: z.string(), at: z.string(), reason: z.string().optional() });
 const maintenance = changeNote
   .extend({ until: z.iso.datetime() })
@@ -38,7 +39,7 @@ export const nodeView = z
     kept: keptData.optional(),
     inspectionPort: z.int().optional().meta({ description: 'Port of the read-only server on its kept data, while there is one.' }),
     health: z
-      .object({ condition: z.enum(NODE_CONDITIONS), evidence, since })
+      .object({ condition: z.enum(NODE_CONDITIONS), evidence, since, pendingRestart })
       .optional()
       .meta({ description: 'What its server was found to do a second ago. `unknown`: nobody can tell. Absent for a node that need not serve yet, and with `at`.' }),
     maintenance,

@@ -10,6 +10,7 @@ import { escapeLine, millisecondsOf, renderTable, showBytes, showTime, type Colu
 import { CliFailure, EXIT } from '../problem.js';
 import { showCredentials } from './credentials.js';
 import { maxLag, readersOf } from './max-lag.js';
+import { pendingRestartLines } from './pending-restarts.js';
 
 export const addClusterCommands = (program: Command, running: Running, verb?: string): Promise<void> => {
   const noun = program.command('clusters').summary('Clusters: deploy, look at, connect to, protect, configure, fail over, repair, stop, start, delete').description('Clusters: deploy, look at, connect to, protect, configure, fail over, repair, stop, start, delete.');
@@ -218,6 +219,7 @@ const renderCluster = (cluster: ClusterView, context: CliContext, at: string | u
     ...cluster.nodes.flatMap(({ name, address, inspectionPort }) => (inspectionPort === undefined ? [] : [`Inspection    ${address}:${inspectionPort}, until ./holdfast nodes end-inspection ${name}`])),
     ...(cluster.alternativeNames.length === 0 ? [] : [`Names         ${cluster.alternativeNames.join(', ')}`]),
     ...(parameters.length === 0 ? [] : [`Parameters    ${parameters.map(([name, value]) => `${name}=${value}`).join(', ')}`]),
+    ...pendingRestartLines(cluster),
     `Operation     ${operation === undefined ? 'none' : `${operation.kind} (${operation.id})`}`,
   ].map(escapeLine);
   const nodes = renderTable(cluster.nodes, nodeColumns, { terminal: context.atTerminal, headers: context.options.headers !== false });

@@ -9,6 +9,7 @@ import { readDuration, readSize, valueOrText } from '../parts/grammar.js';
 import { DataTable, Row, Section } from '../parts/page.js';
 import { lossLimitOf, useCluster, useEngines } from './cluster.js';
 import { LagLimit } from './lag-limit.js';
+import { PendingRestarts } from './pending-restarts.js';
 import { AutoFailoverRow, ProtectionRow, SupportRow, useSettings } from './settings-rows.js';
 import { offersOf } from './wishes.js';
 
@@ -112,6 +113,7 @@ const Parameters = ({ cluster }: { cluster: Cluster }): ReactNode => {
   const rows = Object.entries(cluster.parameters);
   return (
     <Section title="Server parameters" description="They apply to every server, also to those that join later." actions={<OperationButton wish={{ ...wish, verb: 'Set parameters', ask: ['set'] }} />}>
+      <PendingRestarts cluster={cluster} />
       {rows.length === 0 ? (
         <Text c="dimmed">All parameters have Holdfast’s values.</Text>
       ) : (

@@ -4,6 +4,7 @@ import { format } from 'mysql2';
 import { BackupDamaged, BackupRefused, listArchived, requireWitness, runFor, sandboxLog, startSandbox, throwIfDamaged, unpack, WORKSPACE, WORKSPACE_DATA } from '../../../engine-support/backup-workspace.js';
 import { renderAccounts } from '../accounts.js';
 import { lines, type Server } from '../server.js';
+import { installComponents } from '../components.js';
 import type { Dialect, Row, Session, Setting } from '../dialect.js';
 import { pathOn } from '../layout.js';
 import { positionIn } from '../mariadb-copy.js';
@@ -204,6 +205,8 @@ export class Sandbox implements Session {
     await runFor(job, ['mkdir', '-m', '700', FILES]);
     await startSandbox(job, [await this.server.program(node, dialect.serverProgram), `--defaults-file=${pathOn(node, CONFIG)}`], DAMAGE, () => this.answers());
     await restoreOtherEngines(this, job);
+    // The log after the backup may define a view that needs them.
+    await installComponents(this);
   }
 
   private async answers(): Promise<boolean> {

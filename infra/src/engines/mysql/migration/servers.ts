@@ -116,7 +116,9 @@ export class Servers {
 
   /** A client of the target on its own machine. */
   async targetClient(user: string): Promise<string[]> {
-    return [await this.server.program(this.job.target, this.dialect.clientProgram), '--no-defaults', '--protocol=socket', `--socket=${LAYOUT.data}/server.sock`, `--user=${user}`, ...CLIENT_OPTIONS];
+    // The limits that users have set are not meant for a copy.
+    const unlimited = `--init-command=SET ${this.isMariadb ? 'max_statement_time' : 'max_execution_time'} = 0, wait_timeout = 28800`;
+    return [await this.server.program(this.job.target, this.dialect.clientProgram), '--no-defaults', '--protocol=socket', `--socket=${LAYOUT.data}/server.sock`, `--user=${user}`, ...CLIENT_OPTIONS, unlimited];
   }
 
   private async askSource(statements: readonly string[], { timeoutMs = ASK_TIMEOUT_MS, tolerated = [] }: Asking): Promise<Row[][]> {
