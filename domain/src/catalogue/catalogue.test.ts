@@ -1,6 +1,6 @@
 import { capabilitiesOf, defaultVersionOf, ENGINES, findEngine, findTraits, portsOfCluster, portsOfNode, traitsOf, workingModes, workingReplication } from './engines.js';
 import { DEFAULT_PLAN, findPlan, findProvider, HOURS_PER_MONTH, PLANS, PROVIDERS } from './providers.js';
-import { whyParameterIsClosed } from './engine-traits.js';
+import { whyParameterIsClosed } from './parameters/change.js';
 
 describe('the catalogue', () => {
   it('finds what it has and nothing else', () => {

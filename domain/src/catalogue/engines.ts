@@ -69,7 +69,7 @@ const POSTGRESQL_TRAITS: EngineTraits = {
   fencing: 'stop',
   switchoverPauseMs: 600,
   localTables: 'unlogged tables',
-  onlyRaised: { max_connections: 200, max_worker_processes: 32, max_prepared_transactions: 0, max_locks_per_transaction: 64, max_wal_senders: 32 },
+  sharedLimits: { max_connections: 200, max_worker_processes: 32, max_prepared_transactions: 0, max_locks_per_transaction: 64, max_wal_senders: 32 },
 };
 
 const POSTGRESQL_CAPABILITIES: EngineCapabilities = {

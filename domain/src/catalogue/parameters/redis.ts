@@ -1,0 +1,64 @@
+import { choice, either, matching, powerOf, quantityOf, switchOf, wholeNumber, type ValueRule } from './value-rules.js';
+
+const INT_MAX = 2_147_483_647;
+const flag = switchOf(/^(?:yes|no)$/i, 'yes', 'no');
+
+/** To the server `1m` is 1,000,000 bytes and `1mb` is 1,048,576. Other spellings become the latter. */
+const size: ValueRule = (text) => {
+  if (/^\d+(?:b|[kmg]b?)?$/i.test(text)) return { value: text };
+  const { amount, unit } = quantityOf(text);
+  const bytes = amount * 1024 ** (powerOf(unit) ?? NaN);
+  if (!Number.isSafeInteger(bytes) || bytes < 0) return { expected: 'a size such as 64mb' };
+  return { value: bytes % 1024 ** 2 === 0 ? `${bytes / 1024 ** 2}mb` : String(bytes) };
+};
+
+/** With a small limit, the server would disconnect replicas and Holdfast. */
+const clientsMemory: ValueRule = (text) => {
+  const read = size(text);
+  return matching(/^(?:0|[1-9]\d*(?:mb?|gb?))$/i, '0 (no limit) or whole megabytes such as 64mb')('value' in read ? read.value : text);
+};
+
+/**
+ * Valkey and Redis settings that users may set. None affects replication, durability, authentication or file locations.
+ * All can be changed at run time: https://valkey.io/topics/valkey.conf/
+ */
+export const REDIS_SETTINGS: Readonly<Record<string, ValueRule>> = {
+  'maxmemory-policy': choice(
+    'noeviction, allkeys-lru, allkeys-lfu, allkeys-random, volatile-lru, volatile-lfu, volatile-random, volatile-ttl, allkeys-lrm, volatile-lrm',
+  ),
+  'maxmemory-samples': wholeNumber(1, 64),
+  'maxmemory-clients': either(clientsMemory, matching(/^(?:[1-9]\d?|100)%$/, 'a percentage')),
+  // Replicas and Holdfast connect, too.
+  maxclients: wholeNumber(100, INT_MAX),
+  timeout: wholeNumber(0, INT_MAX),
+  'notify-keyspace-events': matching(/^[A-Za-z$]*$/, 'letters such as KEA'),
+  'tracking-table-max-keys': wholeNumber(0),
+  'busy-reply-threshold': wholeNumber(0),
+  'slowlog-log-slower-than': wholeNumber(-1),
+  'slowlog-max-len': wholeNumber(0),
+  'latency-monitor-threshold': wholeNumber(0),
+  'latency-tracking': flag,
+  // The server takes any number, and then uses the nearest of these.
+  hz: wholeNumber(1, 500),
+  'dynamic-hz': flag,
+  activedefrag: flag,
+  'active-expire-effort': wholeNumber(1, 10),
+  'lfu-decay-time': wholeNumber(0, INT_MAX),
+  'lfu-log-factor': wholeNumber(0, INT_MAX),
+  'lazyfree-lazy-eviction': flag,
+  'lazyfree-lazy-expire': flag,
+  'lazyfree-lazy-server-del': flag,
+  'lazyfree-lazy-user-del': flag,
+  'lazyfree-lazy-user-flush': flag,
+  'hash-max-listpack-entries': wholeNumber(0),
+  'hash-max-listpack-value': size,
+  'list-max-listpack-size': wholeNumber(-5, INT_MAX),
+  'list-compress-depth': wholeNumber(0, INT_MAX),
+  'set-max-intset-entries': wholeNumber(0),
+  'set-max-listpack-entries': wholeNumber(0),
+  'set-max-listpack-value': wholeNumber(0),
+  'zset-max-listpack-entries': wholeNumber(0),
+  'zset-max-listpack-value': size,
+  'stream-node-max-bytes': size,
+  'stream-node-max-entries': wholeNumber(0),
+};
