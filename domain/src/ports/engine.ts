@@ -85,8 +85,12 @@ export interface NodeSettings {
 
 /** What `configure` found and could not change by itself. */
 export interface Configured {
-  /** Parameters whose new values are in force only after a restart. */
+  /** Parameters whose new values a restart would put in force now. A replica cannot go below its primary in some, and does not list those. */
   readonly restartNeeded: readonly string[];
+  /** Of a primary: those of `restartNeeded` that a switchover cannot lower, since every replica needs at least the primary's value. */
+  readonly stillHigher?: readonly string[];
+  /** A sentence for the user about something that could not be set up. */
+  readonly notice?: string;
   /** Users who changed their own password, so that the stored one no longer works. */
   readonly changedPasswords: readonly LoginWithOwnPassword[];
 }
@@ -138,6 +142,8 @@ export type NodeHealth =
       /** On a primary: the connected replicas. */
       readonly replicas: readonly ReplicaView[];
       readonly serverVersion: string;
+      /** Only from a probe: parameters whose configured values are not in force until the server restarts. Absent if there are none. */
+      readonly pendingRestart?: readonly string[];
     };
 
 /** A table that is not replicated. */
@@ -266,6 +272,8 @@ export interface ReplicatedEngine {
    * server rejects.
    */
   configure(node: EngineNode, settings: NodeSettings, credentials: EngineCredentials): Promise<Configured>;
+  /** Shortens the stop of a primary that is about to be restarted (PostgreSQL: a checkpoint). */
+  prepareRestart?(node: EngineNode, credentials: EngineCredentials): Promise<void>;
   /** Creates a probe without connecting. `onBroken` is called if the connection breaks between checks, which may mean that the server died. */
   probe(node: ServerAddress, superuser: EngineCredentials['superuser'], onBroken?: () => void): NodeProbe<OwnHealth>;
   /**

@@ -28,20 +28,22 @@ interface OwnParameter {
 const MARK = '# holdfast ';
 
 /**
- * Changes parameters on a running server and in its configuration file. Skips values that are already set.
+ * Changes parameters on a running server and in its configuration file. Values that the file has already are set again, since an
+ * administrator may have changed them. Returns all values that users have set on the node.
  *
  * @throws ParameterRefused for a name that users may not set (before anything is changed), and for a value that the server rejects
  */
-export const changeParameters = async (node: EngineNode, changes: ServerParameters, store: ParameterStore): Promise<void> => {
+export const changeParameters = async (node: EngineNode, changes: ServerParameters, store: ParameterStore): Promise<ReadonlyMap<string, string>> => {
   const { family, read, tell, isConnectionProblem } = store;
   const [closed] = Object.entries(changes).flatMap(([name, value]) => whyParameterIsClosed(family, name, value) ?? []);
   if (closed !== undefined) throw new ParameterRefused(node.name, closed);
   const known = await ownParametersOf(node, store.path);
-  const wanted = Object.entries(changes).filter(([name, value]) => known.get(name)?.unsure === true || (known.get(name)?.value ?? null) !== value);
-  if (wanted.length === 0) return;
+  const differs = ([name, value]: [string, string | null]): boolean => known.get(name)?.unsure === true || (known.get(name)?.value ?? null) !== value;
+  const changed = Object.entries(changes).filter(differs);
+  const wanted = Object.entries(changes).filter((change) => change[1] !== null || differs(change));
   // Save the original values first: a retry after a crash would mistake the new values for them.
-  for (const [name] of wanted) known.set(name, { ...(known.get(name) ?? { before: await read(name) }), unsure: true });
-  await save(node, known, store);
+  for (const [name] of changed) known.set(name, { ...(known.get(name) ?? { before: await read(name) }), unsure: true });
+  if (changed.length > 0) await save(node, known, store);
   for (const [name, value] of wanted) {
     const { before } = known.get(name) as OwnParameter;
     try {
@@ -52,8 +54,12 @@ export const changeParameters = async (node: EngineNode, changes: ServerParamete
     }
     known.set(name, value === null ? { before } : { value, before });
   }
-  await save(node, known, store);
+  if (changed.length > 0) await save(node, known, store);
+  return new Map(valuesOf(known));
 };
+
+const valuesOf = (known: ReadonlyMap<string, OwnParameter>): (readonly [string, string])[] =>
+  [...known].flatMap(([name, { value }]) => (value === undefined ? [] : [[name, value] as const]));
 
 /** Returns the parameters that users have set on the node, for copying to another node. */
 export const peoplesParametersOf = async (node: EngineNode, path: string): Promise<ServerParameters> =>
@@ -65,6 +71,5 @@ const ownParametersOf = async ({ machine }: EngineNode, path: string): Promise<M
 };
 
 const save = async ({ machine }: EngineNode, known: ReadonlyMap<string, OwnParameter>, { path, render }: ParameterStore): Promise<void> => {
-  const set = [...known].flatMap(([name, { value }]) => (value === undefined ? [] : [[name, value] as const]));
-  await machine.writeFile(path, `${MARK}${JSON.stringify(Object.fromEntries(known))}\n${render(set)}`, { mode: 0o600 });
+  await machine.writeFile(path, `${MARK}${JSON.stringify(Object.fromEntries(known))}\n${render(valuesOf(known))}`, { mode: 0o600 });
 };

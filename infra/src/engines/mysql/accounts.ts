@@ -27,6 +27,7 @@ const account = (dialect: Dialect, login: Login, credentials: EngineCredentials,
 export const renderAccounts = (dialect: Dialect, credentials: EngineCredentials): string =>
   [
     'SET sql_log_bin = 0',
+    dialect.ownSession,
     ...dialect.removeOpenAccounts,
     ...account(dialect, credentials.superuser, credentials, ['GRANT ALL PRIVILEGES ON *.* TO $ WITH GRANT OPTION']),
     ...account(dialect, backupLogin(credentials), credentials, [`GRANT ${dialect.copyRights} ON *.* TO $`]),

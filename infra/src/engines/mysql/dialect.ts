@@ -60,6 +60,10 @@ export interface Copying {
 /** Name and value of a server's setting. */
 export type Setting = readonly [string, string];
 
+/** Parts of `Dialect.ownSession`. The client escapes values with backslashes, and the administrator's procedures keep the mode that they were created in. */
+export const OWN_SQL_MODE = 'STRICT_TRANS_TABLES,ERROR_FOR_DIVISION_BY_ZERO,NO_ENGINE_SUBSTITUTION';
+export const OWN_VARIABLES = "time_zone = '+00:00', wait_timeout = 28800";
+
 /** The differences between MariaDB and MySQL. The rest of the driver uses only SQL that both support. */
 export interface Dialect {
   readonly software: 'mariadb' | 'mysql';
@@ -73,6 +77,8 @@ export interface Dialect {
   settings(memoryBytes: number): readonly Setting[];
   /** Settings that depend on the role. Written to the configuration, and applied to a running server in this order. */
   roleSettings(role: Role): readonly Setting[];
+  /** One line that shields a session of the driver from the values that users have given to the server's variables. */
+  readonly ownSession: string;
   /** Statement that makes the server read-only. It waits for commits in progress. */
   readonly refuseWrites: string;
   /** How many replicas a commit waits for. Throws NotASyncPolicy for a rule that the server cannot keep. */

@@ -2,7 +2,7 @@ import { createHash } from 'node:crypto';
 import { MARIADB_REPLICA_CHECK } from '@holdfast/domain';
 import { NotASyncPolicy } from '../../engine-support/node-errors.js';
 import { mariadbAdministration, renderCheckAccount } from './accounts.js';
-import type { Dialect, Gap, Row, Session } from './dialect.js';
+import { OWN_SQL_MODE, OWN_VARIABLES, type Dialect, type Gap, type Row, type Session } from './dialect.js';
 import { pathsOf } from './layout.js';
 import { copyByBackup } from './mariadb-copy.js';
 import { unappliedBytes } from './state.js';
@@ -124,6 +124,7 @@ export const MARIADB: Dialect = {
     ['read_only', role === 'primary' && !isClosed ? '0' : '1'],
     ['event_scheduler', role === 'primary' && !isClosed ? 'ON' : 'OFF'],
   ],
+  ownSession: `SET SESSION sql_mode = '${OWN_SQL_MODE},NO_AUTO_CREATE_USER', max_statement_time = 0, tx_isolation = 'REPEATABLE-READ', ${OWN_VARIABLES}`,
   refuseWrites: 'SET GLOBAL read_only = 1',
   // MariaDB waits for any one replica, and cannot wait for more.
   requiredAcksOf: (policy) => {

@@ -4,7 +4,7 @@ import { MYSQL_REPLICA_CHECK, type EngineCredentials } from '@holdfast/domain';
 import { escape } from 'mysql2';
 import { NotASyncPolicy, WrongNodeState } from '../../engine-support/node-errors.js';
 import { mysqlAdministration, renderCheckAccount } from './accounts.js';
-import type { Dialect, Login, Row, Session, Setting } from './dialect.js';
+import { OWN_SQL_MODE, OWN_VARIABLES, type Dialect, type Login, type Row, type Session, type Setting } from './dialect.js';
 import { pathsOf } from './layout.js';
 import { copyByClone } from './mysql-copy.js';
 import { unappliedBytes } from './state.js';
@@ -118,6 +118,7 @@ export const MYSQL: Dialect = {
     role === 'primary' ? ['read_only', isClosed ? '1' : '0'] : ['super_read_only', '1'],
     ['event_scheduler', role === 'primary' && !isClosed ? 'ON' : 'OFF'],
   ],
+  ownSession: `SET SESSION sql_mode = '${OWN_SQL_MODE}', max_execution_time = 0, transaction_isolation = 'REPEATABLE-READ', ${OWN_VARIABLES}`,
   refuseWrites: 'SET GLOBAL super_read_only = 1',
   requiredAcksOf: (policy) => {
     const { required, among } = policy;

@@ -6,11 +6,10 @@ import { CERTIFICATE_FILES, isOnLoopback } from '../../engine-support/connection
 import { readIfThere } from '../../engine-support/kept-data.js';
 import { PromotionTimedOut, ReplicaNotReady, SettingNotInForce, StopTimedOut, WrongNodeState } from '../../engine-support/node-errors.js';
 import { waitFor } from '../../engine-support/waiting.js';
-import { ensureUsers } from './accounts.js';
 import { countTransactions } from './backups/archive.js';
 import type { Dialect } from './dialect.js';
 import { addressOf, lasting, LAYOUT, pathOn, roleOf, type Address, type Role } from './layout.js';
-import { applyRole, type Server } from './server.js';
+import { applyRole, prepareForUsers, type Server } from './server.js';
 import { errorCode, isConnectionProblem, withSession, withSessionAt, type Row, type Session } from './session.js';
 import { whyBlocked } from './lag.js';
 import { killConnection, listConnections, readState } from './state.js';
@@ -31,7 +30,7 @@ export const startAsPrimary = async (server: Server, node: EngineNode, credentia
   }
   await server.start(node, credentials);
   await withSession(server.dialect, node, credentials.superuser, async (session) => {
-    await ensureUsers(session, credentials);
+    await prepareForUsers(session, credentials);
     await refuseClear(session, node, credentials);
     if (isRestored) await takeOverEvents(session, node);
   });

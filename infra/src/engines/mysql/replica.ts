@@ -4,6 +4,7 @@ import { CERTIFICATE_FILES } from '../../engine-support/connection-checks.js';
 import { ReplicaNotReady, WrongNodeState } from '../../engine-support/node-errors.js';
 import { waitFor, whileWriting } from '../../engine-support/waiting.js';
 import { releaseAllReplicas, reserveReplica, toolPassword } from './accounts.js';
+import { installComponents } from './components.js';
 import { firstUnarchived } from './backups/archiver.js';
 import { clearForCopy, condemnData } from './data-directory.js';
 import type { Copying, Dialect, Gap } from './dialect.js';
@@ -60,6 +61,8 @@ export const followUpstream = async (server: Server, node: EngineNode, upstream:
   await server.start(node, credentials);
   await withSession(server.dialect, node, credentials.superuser, async (session) => {
     await applyRole(session, role);
+    // It may have been away when the others got them.
+    await installComponents(session);
     if (role.seed !== undefined) await plant(session, role.seed);
     const gap = await pointTo(server, session, node, upstream, credentials);
     if (gap !== undefined) throw new ReplicaNotReady(node.name, `${gap.problem}. It must be copied anew.`);

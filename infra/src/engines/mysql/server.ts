@@ -1,15 +1,17 @@
 import { createHash } from 'node:crypto';
-import { CommandFailed, type Configured, type EngineCredentials, type EngineNode, type LoginWithOwnPassword, type NodeSettings, type ServerParameters } from '@holdfast/domain';
+import { CommandFailed, type Configured, type EngineCredentials, type EngineNode, type LoginWithOwnPassword, type NodeSettings } from '@holdfast/domain';
 import { escape } from 'mysql2';
 import { checkRestored } from '../../engine-support/backup-workspace.js';
-import { LOG_TAIL_LINES, ParameterRefused, ServerDidNotStart, StopTimedOut, WrongNodeState } from '../../engine-support/node-errors.js';
-import { changeParameters } from '../../engine-support/own-parameters.js';
+import { LOG_TAIL_LINES, ServerDidNotStart, StopTimedOut, WrongNodeState } from '../../engine-support/node-errors.js';
 import { waitFor, whileWriting } from '../../engine-support/waiting.js';
 import { ensureUsers, renderAccounts } from './accounts.js';
+import { installComponents } from './components.js';
 import type { Dialect, Setting } from './dialect.js';
 import { adminPortOf, LAYOUT, pathOn, pathsOf, roleOf, SERVICE, type Role, type ServerPaths } from './layout.js';
+import { DEFAULTS, setParameters } from './parameters.js';
 import { errorCode, isConnectionProblem, withSession, type Login, type Session } from './session.js';
 import { readState, type ReplicationState } from './state.js';
+import { awaitTimeZones, loadTimeZones } from './time-zones.js';
 
 /** Startup fails if the server keeps exiting for this long. */
 const GONE_TIMEOUT_MS = 60_000;
@@ -143,6 +145,10 @@ export const configureServer = (
   keepsUsers: boolean,
 ): Promise<Configured> =>
   withSession(dialect, node, credentials.superuser, async (session) => {
+    await installComponents(session);
+    const loadsZones = keepsUsers || (await isGaleraMember(session));
+    const hasZones = !loadsZones || (await loadTimeZones(session));
+    if (!loadsZones) await awaitTimeZones(session, parameters['time_zone'] ?? 'SYSTEM');
     await setParameters(session, node, parameters);
     if (!keepsUsers) return { restartNeeded: [], changedPasswords: [] };
     await ensureUsers(session, credentials);
@@ -150,8 +156,21 @@ export const configureServer = (
     for (const [kind, login] of logins) if (resetPasswords.includes(kind)) await session.query(`ALTER USER ${escape(login.user)}@'%' ${dialect.identifiedBy(login, credentials)}`);
     const changedPasswords: LoginWithOwnPassword[] = [];
     for (const [kind, login] of logins) if (!(await isLetIn(dialect, node, login))) changedPasswords.push(kind);
-    return { restartNeeded: [], changedPasswords };
+    return { restartNeeded: [], changedPasswords, ...(hasZones ? {} : { notice: NO_ZONES }) };
   });
+
+const NO_ZONES = 'Named time zones are unknown to the servers: install the package tzdata where the worker runs, and configure the cluster again.';
+
+/** Galera replicates only InnoDB tables, and MariaDB keeps its time zones in others. */
+const isGaleraMember = async (session: Session): Promise<boolean> =>
+  session.dialect.software === 'mariadb' && (await session.query('SELECT @@global.wsrep_on AS is_on'))[0]?.['is_on'] === '1';
+
+/** Gives the first server of a cluster what applications expect of it. The others get that with their copies. */
+export const prepareForUsers = async (session: Session, credentials: EngineCredentials): Promise<void> => {
+  await installComponents(session);
+  await loadTimeZones(session);
+  await ensureUsers(session, credentials);
+};
 
 export const loginsOf = ({ application, administrator }: EngineCredentials): (readonly [LoginWithOwnPassword, Login])[] => [
   ['application', application],
@@ -166,23 +185,6 @@ const isLetIn = async (dialect: Dialect, node: EngineNode, { user, password }: L
     if (errorCode(error) === 'ER_ACCESS_DENIED_ERROR') return false;
     throw error;
   }
-};
-
-/** Characters that option files do not read literally. */
-const UNWRITABLE = /["\\\r\n\0]/;
-
-const setParameters = async (session: Session, node: EngineNode, parameters: ServerParameters): Promise<void> => {
-  const unwritable = Object.entries(parameters).find(([, value]) => value !== null && UNWRITABLE.test(value));
-  if (unwritable !== undefined) throw new ParameterRefused(node.name, `a value of ${unwritable[0]} must not contain quotes, backslashes or line breaks.`);
-  await changeParameters(node, parameters, {
-    path: LAYOUT.parameters,
-    family: 'mysql',
-    render: (set) => renderParameters(session.dialect, set),
-    read: async (name) => (await session.query(`SELECT @@global.${name} AS value`))[0]?.['value'] ?? '',
-    // The server rejects quoted values for numeric variables.
-    tell: async (name, value) => void (await session.query(`SET GLOBAL ${name} = ${/^-?\d+(\.\d+)?$/.test(value) ? value : escape(value)}`)),
-    isConnectionProblem,
-  });
 };
 
 const MIB = 1024 * 1024;
@@ -228,7 +230,7 @@ export const renderServer = (dialect: Dialect, { address, port, memoryBytes, pat
     ['skip_name_resolve', '1'],
     // Otherwise CREATE TABLE could put its file anywhere, even in another server's data directory. MySQL disables this by default.
     ...(dialect.software === 'mariadb' ? [['symbolic_links', '0'] as const] : []),
-    ['character_set_server', 'utf8mb4'],
+    ...Object.entries(DEFAULTS),
     ['innodb_buffer_pool_size', String(bufferPoolBytes(memoryBytes))],
     ['innodb_flush_log_at_trx_commit', '1'],
   ])}`;
@@ -252,10 +254,3 @@ export const includeParameters = ({ paths }: ServerSource): string => `!include 
 
 const renderConfig = (dialect: Dialect, source: ConfigSource): string =>
   `${renderServer(dialect, source)}${lines([...replication(source), ...dialect.settings(source.memoryBytes), ...dialect.roleSettings(source.role)])}${includeParameters(source)}`;
-
-/** Options whose names differ from those of the variables that they set. */
-const OPTIONS: Readonly<Record<string, string>> = { time_zone: 'default_time_zone' };
-
-/** With the `loose` prefix, a server version that does not know a parameter still starts. */
-const renderParameters = (dialect: Dialect, parameters: readonly Setting[]): string =>
-  `[${dialect.serverProgram}]\n${parameters.map(([name, value]) => `loose_${OPTIONS[name] ?? name}="${value}"\n`).join('')}`;

@@ -42,6 +42,7 @@ export const withSessionAt = async <T>(dialect: Dialect, name: string, address: 
     // A connection that breaks is reported by the query that was under way.
     connection.on('error', options.onBroken ?? (() => undefined));
     const open = connection;
+    await ask(name, open, dialect.ownSession, [], options.timeoutMs ?? QUERY_TIMEOUT_MS);
     return await work({ dialect, nodeName: name, authority, lockName: lockNameOf(login), query: (sql, values = [], timeoutMs = options.timeoutMs ?? QUERY_TIMEOUT_MS) => ask(name, open, sql, values, timeoutMs) });
   } catch (error) {
     if (error instanceof NodeNotAnswering || !isConnectionProblem(error)) throw unprovenOr(at, error, errorCode(error));

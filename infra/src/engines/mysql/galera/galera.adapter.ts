@@ -1,7 +1,6 @@
 import { randomUUID } from 'node:crypto';
 import type { Configured, EngineCredentials, EngineNode, GroupStart, GroupStartOptions, KeptData, MemberHealth, MultiPrimaryEngine, NodeProbe, NodeSettings, RowComparison, ServerAddress, ServerIdentity } from '@holdfast/domain';
 import { WrongNodeState } from '../../../engine-support/node-errors.js';
-import { ensureUsers } from '../accounts.js';
 import { refuseClear, reloadCertificate, writeIdentity } from '../primary.js';
 import { compareMembers } from '../compare-rows.js';
 import { clearForCopy, condemnData, discardData } from '../data-directory.js';
@@ -9,7 +8,7 @@ import { findGroup, isFull, isInGroup, type SeenMember } from '../group-start.js
 import { MysqlBackups } from '../backups/backups.js';
 import { LAYOUT } from '../layout.js';
 import { MARIADB } from '../mariadb.dialect.js';
-import { configureServer } from '../server.js';
+import { configureServer, prepareForUsers } from '../server.js';
 import { withSession } from '../session.js';
 import { groupAddress, keepAllowlist, membershipOf, peersOf, type Membership } from './configuration.js';
 import { allowToBegin, forgetHistory, memberHealth, MemberServer, notedState, probe, renderPosition, savedState, type SavedState } from './member-server.js';
@@ -113,7 +112,7 @@ export const bootstrapGroup = async (joining: Joining): Promise<void> => {
   }
   await endBeginning(joining);
   await withSession(MARIADB, node, credentials.superuser, async (session) => {
-    await ensureUsers(session, credentials);
+    await prepareForUsers(session, credentials);
     await refuseClear(session, node, credentials);
   });
 };

@@ -2,7 +2,6 @@ import { randomUUID } from 'node:crypto';
 import type { Configured, EngineCredentials, EngineNode, GroupStart, GroupStartOptions, KeptData, MemberHealth, MultiPrimaryEngine, NodeProbe, NodeSettings, RowComparison, ServerAddress, ServerIdentity } from '@holdfast/domain';
 import { ServerDidNotStart, WrongNodeState } from '../../../engine-support/node-errors.js';
 import { waitFor, whileWriting } from '../../../engine-support/waiting.js';
-import { ensureUsers } from '../accounts.js';
 import { refuseClear, reloadCertificate, writeIdentity } from '../primary.js';
 import { compareMembers } from '../compare-rows.js';
 import { clearForCopy, condemnData, discardData } from '../data-directory.js';
@@ -11,7 +10,7 @@ import { MysqlBackups } from '../backups/backups.js';
 import { LAYOUT } from '../layout.js';
 import { copyByClone } from '../mysql-copy.js';
 import { missingIn, MYSQL } from '../mysql.dialect.js';
-import { configureServer } from '../server.js';
+import { configureServer, prepareForUsers } from '../server.js';
 import { withSession } from '../session.js';
 import { APPLIER_CHANNEL, memberHealth, MemberServer, PATIENT, probe } from './member-server.js';
 import { MEMBERS_FILE, type Membership, membershipOf, peersOf } from './configuration.js';
@@ -130,7 +129,7 @@ export const bootstrapGroup = async (joining: Joining): Promise<void> => {
   }
   await becomeMember(joining);
   await withSession(MYSQL, node, credentials.superuser, async (session) => {
-    await ensureUsers(session, credentials);
+    await prepareForUsers(session, credentials);
     await refuseClear(session, node, credentials);
   });
 };
