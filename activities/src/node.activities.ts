@@ -1,6 +1,6 @@
 import {
-  allNodesOf, CLIENT_LOGINS, CommandFailed, endpointMachineId, loginOf, LOGINS, poolPasswordReference, primaryOf, readBackups, SoftwareNotAvailable, traitsOf,
-  type Configured, type EngineCredentials, type EngineNode, type EventStore, type LoginWithOwnPassword,
+  allNodesOf, CLIENT_LOGINS, CommandFailed, endpointMachineId, loginOf, LOGINS, mayNeedRestart, poolPasswordReference, primaryOf, readBackups,
+  SoftwareNotAvailable, traitsOf, type Configured, type EngineCredentials, type EngineNode, type EventStore, type LoginWithOwnPassword,
   type NodeSettings, type ReplicatedEngine, type ServerParameters,
 } from '@holdfast/domain';
 import type { BackupActivities, EngineActivities, StepContext } from '@holdfast/workflows/contracts';
@@ -17,11 +17,10 @@ import {
 import { ConditionNotMet, problemOf, Refused, toApplicationFailure } from './lib/failures.js';
 import { isLost } from './lib/lost-node.js';
 import { cancellationSignal, forAll } from './lib/poll.js';
+import { restartFollower, restartIfNeeded, STOP_TIMEOUT_MS } from './lib/restarts.js';
 
 /** Pause before a failed flush of the log is tried once more. */
 const FLUSH_AGAIN_MS = 5_000;
-/** A clean shutdown flushes memory to disk. No client waits for the node meanwhile. */
-const STOP_TIMEOUT_MS = 120_000;
 
 /** Installs, starts and stops a single server. */
 export class NodeActivities implements Pick<EngineActivities, 'installEngine' | 'startPrimary' | 'stopNode' | 'startNode'> {
@@ -103,7 +102,8 @@ const nodeDriver = ({ drivers }: ClusterAccess, { cluster, engine }: OpenCluster
 };
 
 /** Manages server parameters and users. */
-export class ConfigurationActivities implements Pick<EngineActivities, 'configureNode' | 'activatePasswords' | 'restoreParameters'> {
+export class ConfigurationActivities
+  implements Pick<EngineActivities, 'configureNode' | 'activatePasswords' | 'restoreParameters' | 'prepareRestart' | 'restartReplica'> {
   constructor(
     private readonly clusters: ClusterAccess,
     private readonly ports: Ports,
@@ -118,6 +118,21 @@ export class ConfigurationActivities implements Pick<EngineActivities, 'configur
     for (const login of logins) await this.clusters.secrets.activateNext(loginOf(cluster, login).reference);
     // Its server would go on accepting the former password.
     await closeInspection(accessFor(this.ports, context), cluster);
+  }
+
+  async prepareRestart(context: StepContext, nodeId: string): Promise<void> {
+    const open = await this.clusters.open(context);
+    const [node, credentials] = [await claimedNode(open, nodeId), await this.clusters.credentials(context)];
+    // An earlier attempt may have ended between the stop and the start.
+    await open.engine.start(node, credentials);
+    await open.engine.prepareRestart?.(node, credentials);
+  }
+
+  async restartReplica(context: StepContext, nodeId: string, when?: 'after-primary'): Promise<void> {
+    const open = await this.clusters.open(context);
+    const [node, credentials] = [await claimedNode(open, nodeId), await this.clusters.credentials(context)];
+    await open.engine.start(node, credentials);
+    await (when === 'after-primary' ? restartFollower : restartIfNeeded)(open, node, credentials);
   }
 
   /** Restores one parameter at a time: a name that the node refuses was never set, and can be skipped. */
@@ -148,10 +163,15 @@ const withNextPasswords = async (clusters: ClusterAccess, context: StepContext, 
   return { ...current, application: await next('application', application), ...(administrator === undefined ? {} : { administrator: await next('administrator', administrator) }) };
 };
 
-/** Applies the cluster's parameters to a node that joined or rejoined. Parameters are not replicated. */
+/** Applies the cluster's parameters to a node that joined or rejoined, and restarts a replica if one needs that. Parameters are not replicated. */
 export const adoptParameters = async (clusters: ClusterAccess, open: OpenCluster, node: EngineNode, credentials: EngineCredentials): Promise<void> => {
   const { parameters } = open.cluster;
-  if (parameters !== undefined) await driverOf(clusters, open).configure(node, { parameters }, credentials);
+  if (parameters === undefined) return;
+  const { restartNeeded } = await driverOf(clusters, open).configure(node, { parameters }, credentials);
+  if (restartNeeded.length === 0) return;
+  // The successor in a failover does not stream, and its promotion must not wait.
+  const health = await open.engine.health(node, credentials);
+  if (health.reachable && health.streaming) await restartFollower(open, node, credentials);
 };
 
 const driverOf = ({ drivers }: ClusterAccess, { cluster, engine }: OpenCluster): Pick<ReplicatedEngine, 'configure'> => {
@@ -200,6 +220,10 @@ export class SwapActivities implements Pick<BackupActivities, 'shutOutClients' |
     const nodes = await nodesInReach(open, cluster.nodes.filter(({ status }) => status === 'active').map(({ id }) => id));
     const writer = await claimedNode(open, (primaryOf(cluster) ?? memberOf(cluster, nodes[0]?.name ?? '')).id);
     await forAll(nodes, (node) => adoptParameters(this.clusters, open, node, credentials));
+    if (Object.keys(cluster.parameters ?? {}).some((name) => mayNeedRestart(cluster.engine, name))) {
+      await restartIfNeeded(open, writer, credentials);
+      await forAll(nodes, (node) => restartFollower(open, node, credentials));
+    }
     for (const login of CLIENT_LOGINS.filter((kind) => credentials[kind] !== undefined)) {
       const logins = await acceptedLogins(secrets, loginOf(cluster, login));
       const { user } = LOGINS[login];

@@ -1,5 +1,6 @@
 import { ADDITION, replicasBehind, SUCCESSOR_GONE, SYNC_REPLICAS_REQUIRED, type ClusterNode, type EngineNode, type MoveOptions, type NodeReading, type Shard, type ShardedEngine, type ShardNodeHealth } from '@holdfast/domain';
 import type { FailoverAllowances, ShardActivities, ShardOrder, StepContext } from '@holdfast/workflows/contracts';
+import { adoptParameters } from './node.activities.js';
 import { Context } from '@temporalio/activity';
 import type { WatchRecord } from './journal.activities.js';
 import { expectSilent } from './lib/leases.js';
@@ -23,7 +24,10 @@ export class ShardActivitiesOnDriver implements ShardActivities {
 
   async startEmptyNode(context: StepContext, nodeId: string): Promise<void> {
     const { driver, open, credentials } = await shardsOf(this.clusters, context);
-    await driver.startEmpty(await engineNode(open, nodeId), open.cluster.replication === 'sync' ? SYNC_REPLICAS_REQUIRED : 0, credentials);
+    const node = await engineNode(open, nodeId);
+    await driver.startEmpty(node, open.cluster.replication === 'sync' ? SYNC_REPLICAS_REQUIRED : 0, credentials);
+    // The primary of a new shard has no upstream to copy them from.
+    await adoptParameters(this.clusters, open, node, credentials);
   }
 
   async formCluster(context: StepContext, orders: readonly ShardOrder[]): Promise<void> {

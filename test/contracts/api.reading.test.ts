@@ -160,7 +160,7 @@ describe('a cluster', () => {
     const { steps, input } = (await api.get(`/operations/${step.operationId}`)).body;
     expect(input).toEqual({ set: { work_mem: '8MB' }, unset: ['jit'] });
     expect(steps.map((each: { name: string; notice?: string }) => [each.name, each.notice])).toEqual([['preflight', undefined], ['configure', notice], ['publish', undefined], ['restart-replicas', undefined]]);
-    expectProblem(await api.post('/clusters/configured/configure', { set: { max_connections: '1' } }), 422, 'only-raised');
+    expectProblem(await api.post('/clusters/configured/configure', { set: { max_connections: '1' } }), 422, 'parameter-refused');
     expectProblem(await api.post('/clusters/configured/configure', { set: { work_mem: 8 } }), 400, 'malformed-request');
   });
 });

@@ -87,7 +87,9 @@ afterAll(async () => {
 });
 
 it('shows the chosen time, read-only and with today’s passwords, and suggests moments from the log', async () => {
+  await engine.configure(node, { parameters: { [isPostgresql ? 'timezone' : 'time_zone']: 'Asia/Tokyo' } }, FORMER);
   const shown = await show(begin);
+  expect(await onCopy(isPostgresql ? 'show timezone' : 'select @@time_zone')).toEqual(['Asia/Tokyo']);
   expect(shown).toMatchObject({ source: 'repository', searched: expect.stringContaining('was searched from') });
   moments = shown.moments.toSorted((one, other) => one.at.localeCompare(other.at));
   expect(moments.map(({ what }) => what.replace('.public', ''))).toEqual(['a change of 1200 rows (app.orders)', expect.stringMatching(/^TRUNCATE .*carts/), expect.stringMatching(/^DROP .*orders/), 'DROP DATABASE (other)']);

@@ -20,7 +20,11 @@ interface ReadingRow {
   since: Date;
   announced: NodeCondition;
   log_bytes: string | null;
+  pending_restart: string[] | null;
 }
+
+const toRow = ({ nodeId, logBytes, pendingRestart, ...reading }: KeptReading): object =>
+  ({ node_id: nodeId, log_bytes: logBytes, pending_restart: pendingRestart, ...reading });
 
 const toReading = (row: ReadingRow & { node_id: string }): KeptReading => ({
   nodeId: row.node_id,
@@ -29,6 +33,7 @@ const toReading = (row: ReadingRow & { node_id: string }): KeptReading => ({
   since: row.since.toISOString(),
   announced: row.announced,
   ...(row.log_bytes === null ? {} : { logBytes: Number(row.log_bytes) }),
+  ...(row.pending_restart === null ? {} : { pendingRestart: row.pending_restart }),
 });
 
 /**
@@ -101,12 +106,14 @@ export class NodeReadings {
           delete from node_health.readings using held where readings.cluster_id = held.cluster_id
             and node_id not in (select node_id from jsonb_to_recordset($3::jsonb) as kept (node_id text))),
         stored as (
-          insert into node_health.readings (node_id, cluster_id, condition, evidence, since, announced, log_bytes)
-          select node_id, cluster_id, condition, evidence, since, announced, log_bytes
-          from held, jsonb_to_recordset($3::jsonb) as kept (node_id text, condition text, evidence text, since timestamptz, announced text, log_bytes bigint)
-          on conflict (node_id) do update set condition = excluded.condition, evidence = excluded.evidence, since = excluded.since, announced = excluded.announced, log_bytes = excluded.log_bytes)
+          insert into node_health.readings (node_id, cluster_id, condition, evidence, since, announced, log_bytes, pending_restart)
+          select node_id, cluster_id, condition, evidence, since, announced, log_bytes, pending_restart
+          from held, jsonb_to_recordset($3::jsonb)
+            as kept (node_id text, condition text, evidence text, since timestamptz, announced text, log_bytes bigint, pending_restart text[])
+          on conflict (node_id) do update set condition = excluded.condition, evidence = excluded.evidence, since = excluded.since, announced = excluded.announced, log_bytes = excluded.log_bytes,
+            pending_restart = excluded.pending_restart)
         select exists (select from held) as held`,
-      values: [worker, clusterId, JSON.stringify(readings.map(({ nodeId, logBytes, ...reading }) => ({ node_id: nodeId, log_bytes: logBytes, ...reading })))],
+      values: [worker, clusterId, JSON.stringify(readings.map(toRow))],
     });
     return rows[0]?.held === true;
   }
@@ -132,7 +139,7 @@ export class NodeReadings {
     const { rows } = await this.pool.query<ReadingRow & { lost_at: Date | null }>({
       name: 'readings-of-clusters',
       text: `
-        select lease.cluster_id, case when lease.until <= now() then lease.until end as lost_at, node_id, condition, evidence, since, announced, log_bytes
+        select lease.cluster_id, case when lease.until <= now() then lease.until end as lost_at, node_id, condition, evidence, since, announced, log_bytes, pending_restart
         from node_health.leases lease left join node_health.readings using (cluster_id) where lease.cluster_id = any($1)`,
       values: [clusterIds],
     });

@@ -137,6 +137,10 @@ export interface EngineActivities extends CredentialCalls {
   activatePasswords(context: StepContext, logins: readonly LoginWithOwnPassword[]): Promise<void>;
   /** Sets parameters back to what they were before a change, of which the node may have refused any part. */
   restoreParameters(context: StepContext, nodeId: string, former: ServerParameters): Promise<void>;
+  /** Shortens the stop of a primary that is about to be restarted. */
+  prepareRestart(context: StepContext, nodeId: string): Promise<void>;
+  /** Restarts a replica if that puts a recorded parameter in force. `after-primary`: it first replays the primary's log, which tells it of lowered limits. */
+  restartReplica(context: StepContext, nodeId: string, when?: 'after-primary'): Promise<void>;
 
   /** `unless-lost`, for undos, skips a node that is unreachable or does not start. A later failover or repair handles that node. */
   stopNode(context: StepContext, nodeId: string, how?: 'unless-lost'): Promise<void>;

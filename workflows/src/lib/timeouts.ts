@@ -65,6 +65,8 @@ export const ENGINE_TIMEOUTS: TimeoutsOf<EngineActivities> = {
   revokePasswords: '5m',
   destroyPasswords: '1m',
   restoreParameters: '5m',
+  prepareRestart: '15m',
+  restartReplica: '24d',
   stopNode: '5m',
   startNode: '5m',
 };

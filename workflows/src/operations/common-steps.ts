@@ -1,7 +1,10 @@
-import { nextNodes, type ClusterNode, type ClusterShape, type DeployClusterInput, type NodeRole, type RestoreSource } from '@holdfast/domain';
+import {
+  mayNeedRestart, nextNodes, type ClusterNode, type ClusterShape, type DeployClusterInput, type NodeRole, type RestoreSource, type ServerParameters,
+} from '@holdfast/domain';
 import type { ShardOrder } from '../contracts/engine-activities.js';
 import type { RunbookGiven } from '../lib/operation.js';
 import { namesOf } from '../lib/plan-operation.js';
+import { restartReplicas, restartsOf } from './restart-steps.js';
 
 /** A node that an operation makes: its names follow from the cluster, so the plan and the workflow agree on them. */
 export const newNodes = (cluster: ClusterShape, places: readonly { readonly role: NodeRole; readonly shard?: number; readonly plan?: string }[], plan: string): ClusterNode[] =>
@@ -148,22 +151,39 @@ export const stopNodes = ({ cluster, step }: Pick<RunbookGiven, 'cluster' | 'ste
   });
 };
 
+/** Puts the source's parameters in force on the nodes of a restored cluster, of which the first is the primary. */
+const setParameters = ({ cluster, step }: Pick<RunbookGiven, 'cluster' | 'step'>, nodes: readonly ClusterNode[], parameters: ServerParameters): void => {
+  const configured = step('set-parameters', {
+    title: 'Set the parameters that the source has.',
+    nodes,
+    deadline: '5m',
+    do: async ({ engine, record, each }) => {
+      const found = await each(nodes, ({ id }) => engine.configureNode(id, { parameters }));
+      await record({ type: 'ParametersChanged', parameters });
+      return { restarts: restartsOf(nodes, found) };
+    },
+    noUndo: GOES_WITH_THE_MACHINE,
+  });
+  if (!Object.keys(parameters).some((name) => mayNeedRestart(cluster.engine, name))) return;
+  const [primary, ...replicas] = nodes as [ClusterNode, ...ClusterNode[]];
+  step('restart-nodes', {
+    title: 'Restart the servers if a parameter needs it.',
+    nodes,
+    deadline: '30m',
+    do: async (tools) => {
+      await restartReplicas(tools, primary, replicas);
+      if (configured.result.restarts[primary.id]?.restartNeeded.length === 0) return;
+      await tools.engine.stopNode(primary.id);
+      await tools.engine.startNode(primary.id);
+      await restartReplicas(tools, primary, replicas, 'after-primary');
+    },
+    noUndo: GOES_WITH_THE_MACHINE,
+  });
+};
+
 /** Point of no return: clients may have written, so the cluster is only ended by delete-cluster. */
-export const publishCluster = ({ input: { source }, step, forwardStep }: RunbookGiven<DeployClusterInput>, nodes: readonly ClusterNode[]): void => {
-  const parameters = source?.parameters;
-  if (parameters !== undefined) {
-    step('set-parameters', {
-      title: 'Set the parameters that the source has.',
-      nodes,
-      deadline: '5m',
-      do: async ({ engine, record, each }) => {
-        const pending = (await each(nodes, ({ id }) => engine.configureNode(id, { parameters }))).flatMap(({ restartNeeded }) => restartNeeded);
-        await record({ type: 'ParametersChanged', parameters });
-        return pending.length === 0 ? {} : { notice: `In force after a restart: ${[...new Set(pending)].join(', ')}.` };
-      },
-      noUndo: GOES_WITH_THE_MACHINE,
-    });
-  }
+export const publishCluster = ({ cluster, input: { source }, step, forwardStep }: RunbookGiven<DeployClusterInput>, nodes: readonly ClusterNode[]): void => {
+  if (source?.parameters !== undefined) setParameters({ cluster, step }, nodes, source.parameters);
   forwardStep('publish', { title: 'Declare the cluster running.', deadline: '1m', writes: 'possible', do: ({ record }) => record({ type: 'ClusterDeployed' }) });
   if (source?.isUndeletion !== true) return;
   forwardStep('resume-backups', { title: 'Configure the repositories and schedules that it had.', deadline: '15m', writes: 'possible', skippable: true, do: ({ backups }) => backups.inheritRepositories(source) });

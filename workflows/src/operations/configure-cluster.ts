@@ -1,12 +1,18 @@
-import { LOGINS, replicasOf, servingPrimaryOf, traitsOf, whyParameterIsClosed, type ClusterShape, type Configured, type Fault, type ServerParameters } from '@holdfast/domain';
-import { operation, type InputOf, type RunbookGiven, type RunbookSummary } from '../lib/operation.js';
+import {
+  LOGINS, loweredLimits, mayNeedRestart, parameterNameOf, readParameter, replicasOf, servingPrimaryOf, traitsOf, whyParameterIsClosed, whyParametersConflict,
+  type ClusterShape, type Configured, type Fault, type ServerParameters,
+} from '@holdfast/domain';
+import { NOBODY } from '../contracts/activity-context.js';
+import { operation, type InputOf, type RunbookGiven, type RunbookSummary, type StepResult } from '../lib/operation.js';
 import { invalid } from '../lib/plan-operation.js';
 import { ONLY_READS, shardsOf } from './common-steps.js';
+import { restartReplicas, restartsOf, type Restarts } from './restart-steps.js';
 import { unfinishedRotation } from './rotate-credentials.js';
 
 const INPUT = {
   set: { type: 'pairs', option: '--set <name=value>', description: 'Parameters of the servers, by the engine’s own names.' },
   unset: { type: 'texts', option: '--unset <name>', description: 'Parameters that go back to Holdfast’s values.' },
+  restart: { type: 'flag', description: 'PostgreSQL: restart the primary too, if a parameter is waiting for that. Its clients are disconnected.' },
   resetPassword: { type: 'choice', of: ['application', 'administrator'], description: 'Who gets a new password, which Holdfast then shows. `administrator` needs the permission `credentials.administrator`, too.' },
 } as const;
 
@@ -14,13 +20,19 @@ type Input = InputOf<typeof INPUT>;
 
 export const configureCluster = operation({
   name: 'configure-cluster',
-  summary: 'Changes parameters of all servers, and restores the rights of Holdfast’s own users. The primary is not restarted.',
+  summary: 'Changes parameters of all servers, and restores the rights of Holdfast’s own users.',
   route: 'POST /v1/clusters/{cluster}/configure',
   permission: 'cluster.configure',
   // Otherwise a user who may only configure servers could lock out the owner of the data.
   furtherPermission: ({ resetPassword }) => (resetPassword === 'administrator' ? 'credentials.administrator' : undefined),
   command: 'clusters configure <cluster>',
-  examples: ['shop --set work_mem=16MB --set max_connections=300 --wait', 'shop --unset work_mem --plan-only', 'shop --reset-password application', 'shop'],
+  examples: [
+    'shop --set work_mem=16MB --set max_connections=300 --wait',
+    'shop --unset work_mem --plan-only',
+    'shop --restart',
+    'shop --reset-password application',
+    'shop',
+  ],
   confirm: false,
   input: INPUT,
   refuse: ({ cluster, input }) => {
@@ -33,42 +45,60 @@ export const configureCluster = operation({
 
 /** A cluster's state must not grow without end. */
 const PARAMETERS_MAX = 200;
-/** Servers accept other spellings of a parameter, but the drivers' rules match only this one. */
+const NO_RESTART = 'No parameter of this engine waits for a restart: leave out --restart.';
+const NAME_RULE = 'names are of letters, digits, dots, hyphens and underscores.';
 const NAME = /^[a-z][a-z0-9_.-]{0,99}$/;
 
-const changeOf = ({ set = {}, unset = [] }: Input): ServerParameters => ({ ...set, ...Object.fromEntries(unset.map((name) => [name, null])) });
+const hasRestarts = ({ engine, mode }: ClusterShape): boolean =>
+  traitsOf(engine).sharedLimits !== undefined && (mode === 'single' || mode === 'primary-replica');
+
+/** The change in the spelling that is recorded, and that the servers accept. */
+const changeOf = (cluster: ClusterShape, { set = {}, unset = [] }: Input): ServerParameters => {
+  const values = Object.entries(set).map(([given, text]) => {
+    const name = parameterNameOf(cluster.engine, given);
+    const read = readParameter(cluster, name, text);
+    return [name, 'value' in read ? read.value : text] as const;
+  });
+  return { ...Object.fromEntries(values), ...Object.fromEntries(unset.map((given) => [parameterNameOf(cluster.engine, given), null])) };
+};
 
 const faultsOf = (cluster: ClusterShape, input: Input): Fault[] => {
-  const { family, onlyRaised = {} } = traitsOf(cluster.engine);
-  const change = changeOf(input);
+  const change = changeOf(cluster, input);
+  const recorded = (name: string): string => parameterNameOf(cluster.engine, name);
+  const [set, unset] = [Object.keys(input.set ?? {}).map(recorded), (input.unset ?? []).map(recorded)];
   const wrong = Object.keys(change).filter((name) => !NAME.test(name));
-  const closed = Object.entries(change).flatMap(([name, value]) => (wrong.includes(name) ? [] : (whyParameterIsClosed(family, name, value) ?? [])));
-  const twice = (input.unset ?? []).filter((name) => input.set !== undefined && name in input.set);
-  const lowered = Object.entries(change).filter(([name, value]) => {
-    const first = onlyRaised[name];
-    return first !== undefined && Number(value ?? first) < Number(cluster.parameters?.[name] ?? first);
+  const refused = Object.entries(change).map(([name, value]) => {
+    if (value === null) return whyParameterIsClosed(traitsOf(cluster.engine).family, name, value);
+    const read = readParameter(cluster, name, value);
+    return 'refusal' in read ? read.refusal : undefined;
   });
+  const count = Object.keys({ ...cluster.parameters, ...change }).length;
+  const fault = (code: string, detail: string | undefined, field = 'set'): Fault[] => (detail === undefined ? [] : [{ field, code, detail }]);
   return [
-    ...wrong.map((name) => ({ field: 'set', code: 'invalid-parameter', detail: `No parameter has the name ${JSON.stringify(name)}: names are of lower-case letters, digits, dots, hyphens and underscores.` })),
-    ...closed.map((why) => ({ field: 'set', code: 'parameter-refused', detail: why })),
-    ...twice.map((name) => ({ field: 'unset', code: 'set-and-unset', detail: `${name} cannot be both set and unset.` })),
-    ...lowered.map(([name]) => ({ field: 'set', code: 'only-raised', detail: `${name} can only be raised; it is ${cluster.parameters?.[name] ?? onlyRaised[name]}. A replica with less than its primary does not start.` })),
-    ...(Object.keys({ ...cluster.parameters, ...change }).length > PARAMETERS_MAX ? [{ field: 'set', code: 'too-many-parameters', detail: `At most ${PARAMETERS_MAX} parameters can be set.` }] : []),
+    ...fault('no-restart', input.restart === true && !hasRestarts(cluster) ? NO_RESTART : undefined, 'restart'),
+    ...wrong.flatMap((name) => fault('invalid-parameter', `No parameter has the name ${JSON.stringify(name)}: ${NAME_RULE}`)),
+    ...[...refused, whyParametersConflict(cluster, change)].flatMap((why) => fault('parameter-refused', why)),
+    ...set.filter((name, at) => set.indexOf(name) !== at).flatMap((name) => fault('invalid-parameter', `${name} is set twice, in different spellings.`)),
+    ...unset.filter((name) => set.includes(name)).flatMap((name) => fault('set-and-unset', `${name} cannot be both set and unset.`, 'unset')),
+    ...fault('too-many-parameters', count > PARAMETERS_MAX ? `At most ${PARAMETERS_MAX} parameters can be set.` : undefined),
   ];
 };
 
 /**
  * Changes the servers one at a time while writes continue. The first server rejects a forbidden parameter before anything changes. Replicas
- * are restarted if a new value needs it: a replica that allows fewer connections than its primary stops replaying. Nodes that join later get the
- * same values. With no changes, reapplies the recorded settings and creates the administrator if an older cluster has none.
+ * are restarted if a new value needs it. The primary is restarted only on request, or for a lower limit such as max_connections: no replica
+ * may go below its primary, so a switchover cannot lower one. Nodes that join later get the same values. With no changes, reapplies the
+ * recorded settings, and adds what a cluster of an earlier release lacks.
  */
-const configure = ({ cluster, input, step, forwardStep }: RunbookGiven<Input>): RunbookSummary => {
+const configure = (given: RunbookGiven<Input>): RunbookSummary => {
+  const { cluster, input, step, forwardStep } = given;
   const { nodes } = cluster;
-  const change = changeOf(input);
+  const change = changeOf(cluster, input);
   const names = Object.keys(change);
   const former = Object.fromEntries(names.map((name) => [name, cluster.parameters?.[name] ?? null]));
   const { resetPassword } = input;
   const primaryFirst = [...nodes].sort((one, other) => Number(other.role === 'primary') - Number(one.role === 'primary'));
+  const mayRestartPrimary = hasRestarts(cluster) && (input.restart === true || loweredLimits(cluster, change).length > 0);
 
   step('preflight', {
     title: 'Check that every node serves.',
@@ -88,7 +118,8 @@ const configure = ({ cluster, input, step, forwardStep }: RunbookGiven<Input>): 
     do: async ({ engine }) => {
       const found: Configured[] = [];
       for (const { id } of primaryFirst) found.push(await engine.configureNode(id, { parameters: change }));
-      return { restartNeeded: [...new Set(found.flatMap(({ restartNeeded }) => restartNeeded))], notice: noticeOf(found, resetPassword) };
+      const restartNeeded = [...new Set(found.flatMap((node) => node.restartNeeded))];
+      return { restartNeeded, restarts: restartsOf(primaryFirst, found), notice: noticeOf(given, found, mayRestartPrimary) };
     },
     ...(names.length === 0
       ? { noUndo: 'Servers are only what they were to be before.' }
@@ -108,24 +139,7 @@ const configure = ({ cluster, input, step, forwardStep }: RunbookGiven<Input>): 
     deadline: '1m',
     do: ({ record }) => record({ type: 'ParametersChanged', parameters: change }),
   });
-  const replicas = replicasOf(cluster);
-  const restarts = traitsOf(cluster.engine).onlyRaised !== undefined && replicas.length > 0;
-  if (restarts) {
-    const [primary, replicaIds] = [servingPrimaryOf(cluster), replicas.map(({ id }) => id)];
-    forwardStep('restart-replicas', {
-      title: 'Restart the replicas, one after the other, where a new value needs it.',
-      nodes: replicas,
-      deadline: '30m',
-      do: async ({ engine }) => {
-        for (const id of configured.result.restartNeeded.length === 0 ? [] : replicaIds) {
-          await engine.stopNode(id);
-          await engine.startNode(id);
-          await engine.verifyReplication(primary.id, [id]);
-        }
-        await engine.verifyReplication(primary.id, replicaIds);
-      },
-    });
-  }
+  const replicaWarnings = hasRestarts(cluster) ? raiseReplicas(given, names, configured) : [];
   if (resetPassword !== undefined) {
     forwardStep('reset-password', {
       title: `Give ${LOGINS[resetPassword].user} a new password.`,
@@ -138,25 +152,113 @@ const configure = ({ cluster, input, step, forwardStep }: RunbookGiven<Input>): 
       },
     });
   }
+  if (mayRestartPrimary) restartPrimary(given, configured);
   return {
     nodesTouched: nodes,
     whenLate: 'undo',
-    dataAtRisk: 'Nothing: the primary is not restarted.',
+    ...(mayRestartPrimary && { writePauseMs: RESTART_MS }),
+    dataAtRisk: mayRestartPrimary ? 'Nothing: servers are shut down cleanly.' : 'Nothing: the primary is not restarted.',
     warnings: [
-      ...(restarts ? [`Where a parameter needs it, replicas are restarted: their clients must reconnect${cluster.replication === 'sync' && replicas.length === 1 ? ', and commits wait for a moment' : ''}.`] : []),
+      ...replicaWarnings,
+      ...(mayRestartPrimary ? [primaryWarning(given, change)] : []),
       ...(resetPassword === undefined ? [] : [`Clients that log in as ${LOGINS[resetPassword].user} are refused until they have the new password, which \`clusters connect\` shows then.`]),
     ],
     undo: names.length === 0 ? 'There is nothing to undo.' : 'Set the former values again.',
   };
 };
 
-/** Reports pending restarts and passwords that users have changed. */
-const noticeOf = (found: readonly Configured[], resetPassword: Input['resetPassword']): string | undefined => {
-  const restart = [...new Set(found.flatMap(({ restartNeeded }) => restartNeeded))];
-  const changed = [...new Set(found.flatMap(({ changedPasswords }) => changedPasswords))].filter((login) => login !== resetPassword);
+/** `restarts` is absent in the journal of an operation that an earlier release began. */
+type Found = StepResult<{ readonly restartNeeded: readonly string[]; readonly restarts?: Restarts }>;
+
+/** Lists the step that restarts replicas, and returns its warnings. A restart that an earlier change left pending waits for a request without changes. */
+const raiseReplicas = ({ cluster, input, forwardStep }: RunbookGiven<Input>, names: readonly string[], configured: Found): string[] => {
+  const replicas = replicasOf(cluster);
+  if (replicas.length === 0) return [];
+  const [primary, replicaIds] = [servingPrimaryOf(cluster), replicas.map(({ id }) => id)];
+  const isForAll = names.length === 0 || input.restart === true || loweredLimits(cluster, changeOf(cluster, input)).length > 0;
+  forwardStep('restart-replicas', {
+    title: 'Restart the replicas, one after the other, where a new value needs it.',
+    nodes: replicas,
+    deadline: '30m',
+    do: async (tools) => {
+      const { engine } = tools;
+      const { restartNeeded, restarts } = configured.result;
+      if (tools.patched('restarts-by-node')) {
+        const waiting = replicas.filter(({ id }) => (restarts?.[id]?.restartNeeded ?? restartNeeded).some((name) => isForAll || names.includes(name)));
+        await restartReplicas(tools, primary, waiting);
+      } else {
+        for (const id of restartNeeded.length === 0 ? [] : replicaIds) {
+          await engine.stopNode(id);
+          await engine.startNode(id);
+          await engine.verifyReplication(primary.id, [id]);
+        }
+      }
+      await engine.verifyReplication(primary.id, replicaIds);
+    },
+    skippable: 'by-watcher',
+  });
+  if (!isForAll && !names.some((name) => mayNeedRestart(cluster.engine, name))) return [];
+  const commits = cluster.replication === 'sync' && replicas.length === 1 ? ', and commits wait for a moment' : '';
+  return [`Where a parameter needs it, replicas are restarted: their clients must reconnect${commits}.`];
+};
+
+/** A rough guess for the plan. */
+const RESTART_MS = 3_000;
+
+const needsRestart = (input: Input, found: Restarts[string] | undefined): boolean =>
+  found !== undefined && (found.stillHigher !== undefined || (input.restart === true && found.restartNeeded.length > 0));
+
+/** A failover may come between any two of these steps: every node starts with the limits that its log needs, and what is left shows as a pending restart. */
+const restartPrimary = ({ cluster, input, forwardStep }: RunbookGiven<Input>, configured: Found): void => {
+  const [primary, replicas] = [servingPrimaryOf(cluster), replicasOf(cluster)];
+  const isNeeded = (): boolean => needsRestart(input, configured.result.restarts?.[primary.id]);
+  const common = { nodes: [primary], skippable: 'by-watcher' } as const;
+  forwardStep('prepare-restart', {
+    ...common,
+    title: `Prepare ${primary.name}, so that the write pause is short.`,
+    deadline: '15m',
+    do: async ({ engine }) => (isNeeded() ? engine.prepareRestart(primary.id) : undefined),
+  });
+  forwardStep('restart-primary', {
+    ...common,
+    title: `Restart ${primary.name} if a parameter needs it. New connections wait meanwhile.`,
+    deadline: '10m',
+    writes: 'paused',
+    do: async ({ engine, endpoint }) => {
+      if (!isNeeded()) return;
+      await (cluster.pool === undefined ? endpoint.routeEndpoint({ writesTo: NOBODY }) : endpoint.holdPooledWrites());
+      await engine.stopNode(primary.id);
+      await engine.startNode(primary.id);
+    },
+  });
+  forwardStep('open-endpoint', { ...common, title: `Lead clients to ${primary.name} again.`, deadline: '2m', do: ({ endpoint }) => endpoint.routeEndpoint() });
+  if (replicas.length === 0) return;
+  forwardStep('lower-replicas', {
+    ...common,
+    title: 'Restart the replicas, one after the other, where they waited for the primary to lower a limit.',
+    nodes: replicas,
+    deadline: '30m',
+    do: (tools) => restartReplicas(tools, primary, isNeeded() ? replicas : [], 'after-primary'),
+  });
+};
+
+const primaryWarning = ({ cluster, input }: RunbookGiven<Input>, change: ServerParameters): string => {
+  const lowered = loweredLimits(cluster, change).join(' or ');
+  const when = input.restart === true ? 'a parameter is waiting for that' : `it runs with a higher ${lowered}, which a switchover cannot lower`;
+  return `The primary is restarted if ${when}. Its clients must reconnect.`;
+};
+
+/** Reports the restart that stays pending, and passwords that users have changed. @param found the primary's first */
+const noticeOf = ({ cluster, input }: RunbookGiven<Input>, found: readonly Configured[], mayRestartPrimary: boolean): string | undefined => {
+  const [primary] = found;
+  const pending = primary === undefined || (mayRestartPrimary && needsRestart(input, primary)) ? [] : primary.restartNeeded;
+  const switchover = replicasOf(cluster).length > 0 && primary?.stillHigher === undefined ? 'Promote a replica, or run' : 'Run';
+  const advice = `${switchover} ./holdfast clusters configure ${cluster.name} --restart`;
+  const changed = [...new Set(found.flatMap(({ changedPasswords }) => changedPasswords))].filter((login) => login !== input.resetPassword);
   const sentences = [
-    ...(restart.length === 0 ? [] : [`In force once the primary was restarted, as by a switchover: ${restart.join(', ')}.`]),
+    ...(pending.length === 0 ? [] : [`Not in force on the primary yet: ${pending.join(', ')}. ${advice}.`]),
     ...changed.map((login) => `${LOGINS[login].user} has given itself another password than the one that Holdfast shows (resetPassword makes a new one).`),
+    ...new Set(found.flatMap(({ notice }) => notice ?? [])),
   ];
   return sentences.length === 0 ? undefined : sentences.join(' ');
 };

@@ -1,5 +1,7 @@
 import { X509Certificate } from 'node:crypto';
-import { whyParameterIsClosed, type Configured, type EngineCredentials, type EngineNode, type NodeSettings, type ServerIdentity, type SyncPolicy } from '@holdfast/domain';
+import {
+  namesIn, whyParameterIsClosed, type Configured, type EngineCredentials, type EngineNode, type NodeSettings, type ServerIdentity, type SyncPolicy,
+} from '@holdfast/domain';
 import { CERTIFICATE_FILES, ServerNotProven } from '../../engine-support/connection-checks.js';
 import { ParameterRefused, SettingNotInForce } from '../../engine-support/node-errors.js';
 import { waitFor } from '../../engine-support/waiting.js';
@@ -7,6 +9,7 @@ import { renderSyncConfig, synchronousStandbyNames } from './configuration.js';
 import { LAYOUT, majorOf, pathOn, SERVICE } from './layout.js';
 import { resetLogin, usersWithOtherPassword } from './passwords.js';
 import { isInRecovery, TOOL_TIMEOUT_MS, type Server } from './server.js';
+import { resetLimits, restartsOf } from './settings-limits.js';
 import { inEachDatabase, isConnectionProblem, oneRow, OWNED_RELOADABLE, quoteIdentifier, quoteLiteral, resetOwnedSettings, withSession, type Session } from './sql.js';
 import { ensureAdministratorFunctions, ensureDatabase, ensureUsers, userOf } from './users.js';
 
@@ -15,7 +18,8 @@ const IN_FORCE_TIMEOUT_MS = 15_000;
 /** Groups of the manual's chapter "Server Configuration", as pg_settings names them, whose parameters are for users. */
 const OPEN_CATEGORIES =
   /^(?:Autovacuum|Client Connection Defaults \/ (?:Locale and Formatting|Statement Behavior)|Connections and Authentication \/ TCP Settings|Lock Management|Query Tuning|Reporting and Logging \/ (?:What|When) to Log|Resource Usage|Statistics|Vacuuming|Write-Ahead Log \/ (?:Checkpoints|Settings))/;
-const FURTHER_OPEN_PARAMETERS = /^(?:max_connections|hot_standby_feedback|max_slot_wal_keep_size|max_standby_.*|track_commit_timestamp|(?:auto_explain|pg_stat_statements|plpgsql|timescaledb)\..*)$/;
+const FURTHER_OPEN_PARAMETERS =
+  /^(?:max_connections|max_wal_senders|hot_standby_feedback|max_slot_wal_keep_size|max_standby_.*|track_commit_timestamp|(?:auto_explain|pg_stat_statements|plpgsql|timescaledb)\..*)$/;
 /**
  * Applies configuration files, parameters, users and privileges to a running node, changing only what differs.
  * Everything that a reload can change is in effect on return.
@@ -28,15 +32,16 @@ export const configure = async (server: Server, node: EngineNode, settings: Node
     return found;
   });
   if (forNextStart.length > 0) await refuseUnlessItStarts(server, node, forNextStart);
-  await server.writeConfiguration(node, credentials, node);
+  await server.writeConfiguration(node, credentials, (await node.machine.fileExists(LAYOUT.sharedConfig)) ? undefined : node);
+  await resetLimits(node, settings.parameters ?? {});
   const isPrimary = await withSession(node, credentials.superuser, async (session) => !(await isInRecovery(session)));
   if (isPrimary) await prepareForUsers(server, node, credentials);
   return withSession(node, credentials.superuser, async (session) => {
+    if (isPrimary && typeof settings.parameters?.['transaction_timeout'] === 'string') await exemptFromTransactionTimeout(session, credentials);
     for (const [name, value] of parameters) await setParameter(node, session, name, value);
     for (const login of isPrimary ? (settings.resetPasswords ?? []) : []) await resetLogin(session, credentials, login);
     await reloadAndWait(node, session);
-    const pending = await session.query<{ name: string }>('select name from pg_settings where pending_restart order by name');
-    return { restartNeeded: pending.map(({ name }) => name), changedPasswords: await usersWithOtherPassword(session, credentials) };
+    return { ...(await restartsOf(server, node, session)), changedPasswords: await usersWithOtherPassword(session, credentials) };
   });
 };
 
@@ -89,10 +94,21 @@ const refuseUnlessItStarts = async (server: Server, node: EngineNode, settings: 
   throw new ParameterRefused(node.name, `PostgreSQL would not start again on this machine with ${settings.join(', ')}: ${reason}`);
 };
 
+/** The driver's connections turn the other timeouts off themselves. Servers before 17 would refuse a connection that names this one. */
+const exemptFromTransactionTimeout = async (session: Session, { superuser, replication }: EngineCredentials): Promise<void> => {
+  for (const { user } of [superuser, replication]) await session.query(`alter role ${quoteIdentifier(user)} set transaction_timeout = 0`);
+};
+
+/** The open parameters whose elements ALTER SYSTEM quotes (GUC_LIST_QUOTE): one literal would become one name, commas and all. */
+const QUOTED_LISTS = ['search_path', 'temp_tablespaces'];
+
+const literalsOf = (name: string, value: string): string =>
+  ((QUOTED_LISTS.includes(name) ? namesIn(value) : undefined) ?? [value]).map(quoteLiteral).join(', ');
+
 /** ALTER SYSTEM validates the value before storing it. Copies of the node inherit the setting. */
 const setParameter = async (node: EngineNode, session: Session, name: string, value: string | null): Promise<void> => {
   try {
-    await session.query(value === null ? `alter system reset ${quoteIdentifier(name)}` : `alter system set ${quoteIdentifier(name)} = ${quoteLiteral(value)}`);
+    await session.query(value === null ? `alter system reset ${quoteIdentifier(name)}` : `alter system set ${quoteIdentifier(name)} = ${literalsOf(name, value)}`);
   } catch (error) {
     if (isConnectionProblem(error)) throw error;
     throw new ParameterRefused(node.name, `PostgreSQL refuses ${name} = ${value ?? 'default'}: ${error instanceof Error ? error.message : String(error)}`);

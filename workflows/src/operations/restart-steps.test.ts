@@ -1,0 +1,54 @@
+import { clusterToPlan, type Configured } from '@holdfast/domain';
+import { CLUSTER_ID, existing, servingCluster } from '../../../domain/src/cluster/cluster.test-support.js';
+import type { StepTools } from '../lib/operation.js';
+import { givenOf, readRunbook } from '../lib/plan-operation.js';
+import { configureCluster } from './configure-cluster.js';
+
+type Found = Pick<Configured, 'restartNeeded' | 'stillHigher'>;
+const NONE: Found = { restartNeeded: [] };
+const WAITS: Found = { restartNeeded: ['max_connections'] };
+
+/** Runs the steps on a primary and a replica that answer as given, and returns the calls that restart a server or hold clients. */
+const restarts = async (input: object, found: readonly [primary: Found, replica: Found]): Promise<string[]> => {
+  const context = { clusterId: CLUSTER_ID, generation: 1, offer: { engineVersions: ['18'] } };
+  const cluster = clusterToPlan(existing(...servingCluster({ nodes: 2 })), { kind: configureCluster.name, input }, context);
+  const calls: string[] = [];
+  const indexOf = (id: string): number => cluster.nodes.findIndex((node) => node.id === id);
+  const noting = (name: string) => async (id: string, when?: string) =>
+    void calls.push([name, indexOf(id) === 0 ? 'primary' : 'replica', when].join(' ').trim());
+  const nothing = async (): Promise<void> => undefined;
+  const engine = {
+    ...{ verifyReplication: nothing, prepareRestart: nothing, stopNode: noting('stop'), startNode: noting('start'), restartReplica: noting('restart') },
+    configureNode: async (id: string) => ({ ...found[indexOf(id)], changedPasswords: [] }),
+  };
+  const endpoint = { routeEndpoint: async (routing?: object) => void calls.push(routing === undefined ? 'open' : 'hold') };
+  const results = new Map<string, unknown>();
+  const tools = { engine, endpoint, record: nothing, patched: () => true } as unknown as StepTools;
+  for (const step of readRunbook(configureCluster, givenOf(configureCluster, cluster, input), results).steps)
+    results.set(step.planned.name, await step.do(tools));
+  return calls;
+};
+
+describe('configure-cluster', () => {
+  it('restarts only the replicas for a higher limit, and the primary after them on request', async () => {
+    const set = { max_connections: '300' };
+    expect(await restarts({ set }, [WAITS, WAITS])).toEqual(['restart replica']);
+    expect(await restarts({ restart: true }, [WAITS, WAITS])).toEqual([
+      'restart replica',
+      'hold',
+      'stop primary',
+      'start primary',
+      'open',
+      'restart replica after-primary',
+    ]);
+  });
+  it('restarts the primary first for a lower limit, unless it never ran with the higher one', async () => {
+    const set = { max_connections: '100' };
+    const higher = { ...WAITS, stillHigher: ['max_connections'] };
+    expect(await restarts({ set }, [higher, NONE])).toEqual(['hold', 'stop primary', 'start primary', 'open', 'restart replica after-primary']);
+    expect(await restarts({ set }, [WAITS, WAITS])).toEqual(['restart replica', 'open']);
+  });
+  it('restarts nothing for a reloadable change, whatever else is pending', async () => {
+    expect(await restarts({ set: { work_mem: '16MB' } }, [WAITS, WAITS])).toEqual([]);
+  });
+});
