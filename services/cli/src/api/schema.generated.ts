@@ -577,7 +577,7 @@ export interface paths {
         };
         get?: never;
         put?: never;
-        /** Changes parameters of all servers, and restores the rights of Holdfast’s own users. The primary is not restarted. */
+        /** Changes parameters of all servers, and restores the rights of Holdfast’s own users. */
         post: operations["configurecluster.request"];
         delete?: never;
         options?: never;
@@ -2908,6 +2908,11 @@ export interface components {
                  * @enum {string}
                  */
                 resetPassword?: "application" | "administrator";
+                /**
+                 * @description PostgreSQL: restart the primary too, if a parameter is waiting for that. Its clients are disconnected.
+                 * @enum {boolean}
+                 */
+                restart?: true;
                 /** @description Parameters of the servers, by the engine’s own names. */
                 set?: {
                     [key: string]: string;
@@ -3297,6 +3302,11 @@ export interface components {
              * @enum {string}
              */
             resetPassword?: "application" | "administrator";
+            /**
+             * @description PostgreSQL: restart the primary too, if a parameter is waiting for that. Its clients are disconnected.
+             * @enum {boolean}
+             */
+            restart?: true;
             /** @description Parameters of the servers, by the engine’s own names. */
             set?: {
                 [key: string]: string;
@@ -3895,6 +3905,8 @@ export interface components {
                 condition: "healthy" | "closed" | "replication-broken" | "wrong-role" | "not-serving" | "unreachable" | "unknown" | "lagging";
                 /** @description What was seen; absent where all is well. */
                 evidence?: string;
+                /** @description Parameters that are not in force until the server restarts. */
+                readonly pendingRestart?: string[];
                 /** Format: date-time */
                 since?: string;
             };
@@ -4236,6 +4248,8 @@ export interface components {
                 condition: "healthy" | "closed" | "replication-broken" | "wrong-role" | "not-serving" | "unreachable" | "unknown" | "lagging";
                 /** @description What was seen; absent where all is well. */
                 evidence?: string;
+                /** @description Parameters that are not in force until the server restarts. */
+                readonly pendingRestart?: string[];
                 /** Format: date-time */
                 since?: string;
             };
@@ -4970,6 +4984,11 @@ export interface components {
                  * @enum {string}
                  */
                 resetPassword?: "application" | "administrator";
+                /**
+                 * @description PostgreSQL: restart the primary too, if a parameter is waiting for that. Its clients are disconnected.
+                 * @enum {boolean}
+                 */
+                restart?: true;
                 /** @description Parameters of the servers, by the engine’s own names. */
                 set?: {
                     [key: string]: string;
@@ -7443,7 +7462,7 @@ export interface operations {
             };
         };
         responses: {
-            /** @description Changes parameters of all servers, and restores the rights of Holdfast’s own users. The primary is not restarted. */
+            /** @description Changes parameters of all servers, and restores the rights of Holdfast’s own users. */
             202: {
                 headers: {
                     [name: string]: unknown;
