@@ -290,8 +290,9 @@ export const whyLossNeedsConsent = (cluster: ExistingCluster, lossBytes: number)
   const isSync = cluster.replication === 'sync';
   const advice = `Bring the primary back, or accept that loss: ./holdfast clusters fail-over ${cluster.name}${isSync ? ' --allow-data-loss' : ''}.`;
   if (cluster.hasSoleCopy === true) return `No replica has caught up since the last failover, so the replicas may lack acknowledged commits. ${advice}`;
-  if (confirmsCommits(cluster)) return undefined;
-  if (isSync && Number.isNaN(lossBytes)) return `No replica confirmed what the primary wrote last, and how much they lack is not known. ${advice}`;
+  // Valkey and Redis acknowledge a write before a replica has it, also in a synchronous cluster.
+  if (confirmsCommits(cluster) && traitsOf(cluster.engine).family !== 'redis') return undefined;
+  if (isSync && !confirmsCommits(cluster) && Number.isNaN(lossBytes)) return `No replica confirmed what the primary wrote last, and how much they lack is not known. ${advice}`;
   return lossBytes > cluster.maxLossBytes ? `Every replica that answers lacks at least ${lossBytes} bytes of what the primary had written, and ${cluster.maxLossBytes} may be lost without asking. ${advice}` : undefined;
 };
 

@@ -148,7 +148,7 @@ const settingsBody = z
     terminationProtection: z.boolean().optional().meta({ description: 'Refuses every deletion while it is on. Needs the permission `settings.protect`.' }),
     supportLevel: z.literal([1, 2, 3]).optional().meta({ description: 'How long scheduled backups are kept from now on. Once a month; needs the permission `backup.configure`.' }),
     autoFailover: z.boolean().optional().meta({ description: 'Lets a replica take over from a primary that is lost, without asking anybody. This and what follows need the permission `cluster.fail-over`.' }),
-    maxLossBytes: asSize(z.int().min(0)).optional().meta({ description: 'Asynchronous clusters: no replica takes over by itself that lacks more than this of the log that the primary had a second before. Without effect in MySQL and MariaDB, which do not count bytes.' }),
+    maxLossBytes: asSize(z.int().min(0)).optional().meta({ description: 'Asynchronous clusters, and all of Valkey and Redis: no replica takes over by itself that lacks more than this of the log that the primary had a second before. Without effect in MySQL and MariaDB, which do not count bytes.' }),
     failoversPerHour: z.int().min(1).max(FAILOVERS_PER_HOUR_MAX).optional().meta({ description: 'After so many within an hour automatic failover is switched off, and a person is asked.' }),
     replaceAfterMs: asDuration(z.int().min(0)).optional().meta({ description: 'Groups and shards: a node is replaced when its machine has not answered for so long; 0: never. Needs the permissions `node.add` and `node.remove`.' }),
     maxLagMs: asDuration(z.int().min(MAX_LAG_RANGE_MS.min, LAG_RANGE).max(MAX_LAG_RANGE_MS.max, LAG_RANGE)).optional().meta({

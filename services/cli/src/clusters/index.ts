@@ -176,9 +176,9 @@ type Note = NonNullable<ClusterView['settingsChanged']>[string];
 const noteText = (note: Note | undefined, context: CliContext): string =>
   note === undefined ? '' : ` (${note.by}, ${showTime(note.at, context.atTerminal)}${note.reason === undefined ? '' : `: ${note.reason}`})`;
 
-const failoverLine = ({ autoFailover, leased, maxLossBytes = 0, failoversPerHour, replication, settingsChanged = {} }: ClusterView, context: CliContext): string => {
+const failoverLine = ({ engine, autoFailover, leased, maxLossBytes = 0, failoversPerHour, replication, settingsChanged = {} }: ClusterView, context: CliContext): string => {
   if (autoFailover !== true) return `Failover      only by a person${noteText(settingsChanged['autoFailover'], context)}`;
-  return `Failover      automatic${leased === true ? ', also when the primary’s machine is silent' : ''}, ${failoversPerHour} an hour at most${replication === 'async' ? `, with a known loss of at most ${showBytes(maxLossBytes)}` : ''}`;
+  return `Failover      automatic${leased === true ? ', also when the primary’s machine is silent' : ''}, ${failoversPerHour} an hour at most${replication === 'async' || ['valkey', 'redis'].includes(engine) ? `, with a known loss of at most ${showBytes(maxLossBytes)}` : ''}`;
 };
 
 const replacementLines = ({ replaceAfterMs, settingsChanged = {} }: ClusterView, context: CliContext): string[] =>
@@ -259,7 +259,7 @@ const autoFailover: Leaf<{ reason?: string; maxLoss?: number; perHour?: number }
     './holdfast clusters auto-failover shop on --max-loss 64MiB --per-hour 5',
   ],
   options: [
-    new Option('--max-loss <size>', 'asynchronous clusters: how much log an automatic failover may lose, such as 0 or 64MiB').argParser(bytesOf),
+    new Option('--max-loss <size>', 'asynchronous clusters, Valkey and Redis: how much log an automatic failover may lose, such as 0 or 64MiB').argParser(bytesOf),
     new Option('--per-hour <number>', 'so many failovers within an hour, then a person is asked').argParser(numberOf),
     reasonOption(),
   ],
