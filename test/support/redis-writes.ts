@@ -58,7 +58,8 @@ const NEWER: readonly Word[][] = commands(`
   HPEXPIREAT cart ${FAR}000 FIELDS 1 d; HPERSIST cart FIELDS 1 d; HGETEX cart EX 9999 FIELDS 1 e; HSETEX cart EX 9999 FIELDS 1 g 7
   HGETDEL cart FIELDS 1 f; HINCRBY cart a 1; SET lock mine; DELIFEQ lock mine; MSETEX 1 several 1 EX 9999; VADD vectors VALUES 2 1 2 point`);
 
-const nameOf = ([name, second]: readonly Word[]): string => String(['XGROUP', 'FUNCTION'].includes(String(name)) ? `${name}|${second}` : name).toLowerCase();
+const nameOf = ([name, second]: readonly Word[]): string =>
+  String(['XGROUP', 'FUNCTION'].includes(String(name)) ? `${String(name)}|${String(second)}` : name).toLowerCase();
 
 /**
  * Replaces the server's data by running each write that is among `known`, on one connection.

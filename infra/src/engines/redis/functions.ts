@@ -5,7 +5,9 @@ import type { Session } from './session.js';
 /** The code of each library of functions, sorted. It need not be valid as UTF-8. */
 export const librariesOn = async (session: Session): Promise<Buffer[]> => {
   const libraries = (await session.bytes('FUNCTION', 'LIST', 'WITHCODE')) as Buffer[][];
-  return libraries.flatMap((fields) => fields[fields.findLastIndex((field) => String(field) === 'library_code') + 1] ?? []).sort(Buffer.compare);
+  return libraries
+    .flatMap((fields) => fields[fields.findLastIndex((field) => String(field) === 'library_code') + 1] ?? [])
+    .sort((one, other) => one.compare(other));
 };
 
 export const haveSameLibraries = async (one: Session, other: Session): Promise<boolean> => {

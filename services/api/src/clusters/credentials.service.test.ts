@@ -47,6 +47,10 @@ describe('a sharded cluster', () => {
     const first = { host: '127.0.0.1', port: 6379, url: 'redis://app:p%20w@127.0.0.1:6379' };
     expect(await reveal(serving)).toMatchObject({ readWrite: first, readOnly: first, seeds: viewCluster(serving).seeds });
   });
+  it('says whether clients may leave the user out', async () => {
+    const allowed = { ...serving, cluster: { ...serving.cluster, parameters: { 'default-user': 'yes' } } };
+    expect([(await reveal(serving)).userOptional, (await reveal(allowed)).userOptional]).toEqual([undefined, true]);
+  });
   it('has none before a node serves', async () => {
     await expect(reveal(history(REQUESTED, ...nodes.flatMap(nodeEvents)))).rejects.toMatchObject({ code: 'cluster-not-running' });
   });

@@ -15,6 +15,7 @@ export const credentialsView = z
     version: z.string(),
     user: z.string(),
     password: z.string(),
+    userOptional: z.literal(true).optional().meta({ description: 'Valkey and Redis with `default-user=yes`: clients may send the password alone.' }),
     formerValidUntil: z.string().optional().meta({ description: 'After a rotation: when the former password is due to be retired. Absent once every server refuses it.' }),
     database: z.string().optional().meta({ description: 'Absent where the engine has no named databases.' }),
     readWrite: address,
@@ -64,6 +65,7 @@ export class CredentialsService {
     return {
       ...{ engine, version, ...login, readWrite: at(addresses.readWrite), readOnly: at(addresses.readOnly), ...directOf(cluster, traits, login, isEncrypted) },
       ...(cluster.pool === undefined ? {} : { pooled: at({ host: addresses.readWrite.host, port: cluster.pool.port }) }),
+      ...(kind === 'application' && cluster.parameters?.['default-user'] === 'yes' ? { userOptional: true as const } : {}),
       ...(formerValidUntil === undefined ? {} : { formerValidUntil }),
       ...(authority === undefined ? {} : { authority }),
       ...(addresses.seeds === undefined ? {} : { seeds: addresses.seeds }),

@@ -73,7 +73,7 @@ export const canWaitForReplica = (engine: string): boolean => engine !== 'valkey
 export const lossLimitOf = (engine: string, maxLossBytes: number): string =>
   engine === 'mysql' || engine === 'mariadb'
     ? 'A replica takes over however much it lacks: the loss limit does not apply to this engine.'
-    : `With asynchronous replication, no replica takes over by itself that is known to lack more than ${showBytes(maxLossBytes)}.`;
+    : `${canWaitForReplica(engine) ? 'With asynchronous replication, no' : 'No'} replica takes over by itself that is known to lack more than ${showBytes(maxLossBytes)}.`;
 
 export const MODE_TITLES: Readonly<Record<Cluster['mode'], string>> = { single: 'Single node', 'primary-replica': 'Primary and replicas', 'multi-primary': 'Multi-primary', sharded: 'Sharded' };
 

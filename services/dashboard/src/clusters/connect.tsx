@@ -56,6 +56,7 @@ const Revealed = ({ name, credentials }: { name: string; credentials: Credential
         {{
           User: <Copyable text={user} what="the user" />,
           Password: <Copyable text={password} shown={masked(password)} what="the password" />,
+          'Without a user': credentials.userOptional && 'Clients may also send the password alone.',
           Database: database && <Copyable text={database} what="the database" />,
           'Former password': formerValidUntil && <>Valid until <Time at={formerValidUntil} exact /></>,
         }}
