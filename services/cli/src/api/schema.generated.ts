@@ -3396,6 +3396,11 @@ export interface components {
             /** @description Only of a sharded cluster: `host:port` of each node that serves. Both addresses are then the first of them, since each node leads to all. */
             seeds?: string[];
             user: string;
+            /**
+             * @description Valkey and Redis with `default-user=yes`: clients may send the password alone.
+             * @enum {boolean}
+             */
+            userOptional?: true;
             version: string;
         };
         CutOverMigrationBody: {
@@ -5825,7 +5830,7 @@ export interface components {
             failoversPerHour?: number;
             /** @description A replica or member that is further behind is `lagging`, and leaves the read-only address. Needs the permission `cluster.configure`. */
             maxLagMs?: number;
-            /** @description Asynchronous clusters: no replica takes over by itself that lacks more than this of the log that the primary had a second before. Without effect in MySQL and MariaDB, which do not count bytes. */
+            /** @description Asynchronous clusters, and all of Valkey and Redis: no replica takes over by itself that lacks more than this of the log that the primary had a second before. Without effect in MySQL and MariaDB, which do not count bytes. */
             maxLossBytes?: number;
             /** @description Why; goes into the facts. */
             reason?: string;
