@@ -13,7 +13,7 @@ import { parseLsn } from './log-position.js';
 
 /** initdb's default, which Holdfast never changes. */
 export const SEGMENT_BYTES = 16 * 1024 ** 2;
-const SEGMENT_NAME = /^log\/(\d+)\/([0-9A-F]{8})([0-9A-F]{8})([0-9A-F]{8})-([0-9A-F]{16})-(\w+)-(\d{1,13})\.(wal|mark)$/;
+const SEGMENT_NAME = /^log\/(\d+)\/([0-9A-F]{8})([0-9A-F]{8})(000000[0-9A-F]{2})-([0-9A-F]{16})-(\w+)-(\d{1,13})\.(wal|mark)$/;
 const HISTORY_NAME = /^log\/(\d+)\/([0-9A-F]{8})-([0-9A-F]{16})-([0-9A-F]{8})-([0-9A-F]{16})-(\w+)-(\d{1,13})\.history$/;
 
 /** `timeline`, which began at `timelineStart`, is that of the backup's end. */
@@ -124,13 +124,24 @@ const findReplay = (backup: ServerBackup, archived: readonly string[], promotedB
   return { untilMs: Math.max(consistentMs, segmentMs, markMs), timeline, segments, witnesses, histories: path.slice(1).flatMap(({ histories }) => histories.slice(0, 1)) };
 };
 
-/** From a branch to its most recently promoted descendant, among those that contain the log up to `from`. */
-const newestPath = (branch: Branch, from: bigint, promotedBeforeMs: number): Branch[] => {
-  const paths = [...branch.children]
-    .filter((child) => child.start >= from && promotedMs(child) <= promotedBeforeMs && !isOfFormerTwin(branch, promotedMs(child)))
-    .map((child) => newestPath(child, from, promotedBeforeMs));
-  const [newest = []] = paths.sort((one, other) => Math.max(...other.map(promotedMs)) - Math.max(...one.map(promotedMs)));
-  return [branch, ...newest];
+/** From a branch to its most recently promoted descendant, among those that contain the log up to `from`. Visits each branch once. */
+const newestPath = (root: Branch, from: bigint, promotedBeforeMs: number): Branch[] => {
+  const childrenOf = (branch: Branch): Branch[] =>
+    [...branch.children].filter(
+      (child) => child.start >= (branch === root ? from : branch.start) && promotedMs(child) <= promotedBeforeMs && !isOfFormerTwin(branch, promotedMs(child)),
+    );
+  const reached = new Set([root]);
+  for (const branch of reached) for (const child of childrenOf(branch)) reached.add(child);
+  const ways = new Map<Branch | undefined, { readonly next: Branch | undefined; readonly newestMs: number }>();
+  const newestMs = (branch: Branch | undefined): number => ways.get(branch)?.newestMs ?? 0;
+  // A child has a higher timeline than its parents.
+  for (const branch of [...reached].sort((one, other) => other.timeline - one.timeline)) {
+    const [next] = childrenOf(branch).sort((one, other) => newestMs(other) - newestMs(one));
+    ways.set(branch, { next, newestMs: Math.max(promotedMs(branch), newestMs(next)) });
+  }
+  const path: Branch[] = [];
+  for (let branch: Branch | undefined = root; branch !== undefined; branch = ways.get(branch)?.next) path.push(branch);
+  return path;
 };
 
 const promotedMs = ({ histories }: Branch): number => histories[0]?.timeMs ?? 0;
@@ -163,10 +174,10 @@ const parse = (archived: readonly string[]): Map<string, Branch> => {
       const [, system = '', timeline = '', start = '', parent = '', parentStart = '', node = '', time] = history;
       const branch = branchOf(system, timeline, start);
       branch.histories.push({ name, file: `${timeline}.history`, node, timeMs: Number(time) });
-      branch.histories.sort((one, other) => other.timeMs - one.timeMs);
       if (parent < timeline) branchOf(system, parent, parentStart).children.add(branch);
     }
   }
+  for (const { histories } of branches.values()) histories.sort((one, other) => other.timeMs - one.timeMs);
   parsed.set(archived, branches);
   return branches;
 };

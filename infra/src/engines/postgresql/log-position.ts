@@ -79,14 +79,18 @@ export const parseControlData = (output: string): ControlData => {
     if (value === undefined || value === '') throw new UnreadableControlData(label);
     return value;
   };
+  const number = (label: string): number => {
+    if (!/^\d{1,10}$/.test(field(label))) throw new UnreadableControlData(label);
+    return Number(field(label));
+  };
   return {
     state: field('Database cluster state'),
     systemIdentifier: field('Database system identifier'),
     checkpoint: field('Latest checkpoint location'),
-    timeline: Number(field("Latest checkpoint's TimeLineID")),
+    timeline: number("Latest checkpoint's TimeLineID"),
     minRecoveryEnd: field('Minimum recovery ending location'),
-    minRecoveryTimeline: Number(field("Min recovery ending loc's timeline")),
-    segmentBytes: Number(field('Bytes per WAL segment')),
+    minRecoveryTimeline: number("Min recovery ending loc's timeline"),
+    segmentBytes: number('Bytes per WAL segment'),
   };
 };
 
