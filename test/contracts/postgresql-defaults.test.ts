@@ -19,7 +19,8 @@ beforeAll(async () => {
 });
 afterAll(() => scene.close());
 
-const LETTERS = String.raw`select similarity('Москва', 'москва'), to_tsvector('english', 'the “quick” fox’s den')::text, upper('ёжé'), 'ΑΘΗΝΑ' ilike 'αθηνα', 'ж' ~ '^\w$'`;
+const LETTERS = String.raw`select similarity('Москва', 'москва'), to_tsvector('english', 'the “quick” fox’s den')::text,
+  upper('ёжé'), 'ΑΘΗΝΑ' ilike 'αθηνα', 'ж' ~ '^\w$'`;
 const KNOWN_LETTERS = [1, `'den':5 'fox':3 'quick':2`, 'ЁЖÉ', true, true];
 const ORDER = `select string_agg(word, ' ' order by word) from unnest('{Zebra,äpfel,birne}'::text[]) as word`;
 const STEMS = `select to_tsvector('running foxes') @@ to_tsquery('run & fox')`;
@@ -84,7 +85,8 @@ describe('after a rotation', () => {
   });
 
   it('owners, default privileges, settings and "$user" are as before', async () => {
-    const sql = `create table made (); select current_user, relowner::regrole::text, relnamespace::regnamespace::text, has_table_privilege('public', oid, 'select'),
+    const sql = `create table made (); select current_user, relowner::regrole::text, relnamespace::regnamespace::text,
+      has_table_privilege('public', oid, 'select'),
       current_setting('work_mem') from pg_class where relname = 'made'`;
     expect([await run(primary, alternate, sql), await run(primary, alternate, MEMBERSHIPS)]).toEqual([['app', 'app', 'app', true, '777kB'], [0]]);
   });

@@ -1,14 +1,18 @@
 import { randomBytes } from 'node:crypto';
-import type { EngineNode, RowComparison } from '@holdfast/domain';
+import pg from 'pg';
+import { type EngineNode, messageOf, type RowComparison } from '@holdfast/domain';
 import { unlessAborted } from '../../engine-support/waiting.js';
 import type { Copy } from './copy.js';
 import { waitUntilCaughtUp } from './start.js';
-import { errorCode, type Login, oneRow, quoteIdentifier, quoteLiteral, type Session, withSession } from './sql.js';
+import { errorCode, isGarbled, type Login, oneRow, quoteIdentifier, quoteLiteral, type Session, TAKES_CONNECTIONS, withSession } from './sql.js';
 import { scramVerifier } from './users.js';
 
 /** Planning a query may run functions of the table's owner, so each owner's tables are read by a new role that has no more rights than the owner. */
 const READER_PREFIX = 'holdfast_compare_';
 const NOT_PERMITTED = '42501';
+const LIMIT_EXCEEDED = '54000';
+const TOO_LARGE = /^invalid memory alloc request size (?:1\d|2[01])\d{8}$/;
+const DATABASE_IS_FULL = /too many connections for database/;
 const STILL_REFERENCED = '2BP01';
 /** 8 MiB. Short statements hold no lock or snapshot for long. */
 const CHUNK_PAGES = 1024;
@@ -18,25 +22,39 @@ const ROUNDS = 3;
 const CLEANUP_MS = 1_000;
 /** A chunk's values may be stored out of line, and be much larger than its pages. */
 const LIMITS = { queryTimeoutMs: 10 * 60_000 };
-/** Dropped, renamed or replaced, locked, or in conflict with recovery. */
-const BUSY = ['42P01', '3F000', '42809', '55P03', '40001', '40P01'];
+/** Dropped, renamed, replaced or emptied, locked, or in conflict with recovery. */
+const BUSY = ['42P01', '3F000', '42809', '55000', '55P03', '40001', '40P01'];
 /** Corrupted data, a corrupted index, a missing file. */
 const DAMAGED = ['XX001', 'XX002', '58P01'];
 /** Both servers must print values alike. */
 const BEGIN = `begin read only; set local lock_timeout = '2s'; set local timezone = 'UTC'; set local datestyle = 'ISO'; set local intervalstyle = 'postgres';
-  set local extra_float_digits = 3; set local bytea_output = 'hex'; set local lc_monetary = 'C'; set local jit = off; set local row_security = off`;
+  set local extra_float_digits = 3; set local bytea_output = 'hex'; set local lc_monetary = 'C'; set local jit = off; set local row_security = off;
+  set local enable_tidscan = on`;
 
 /** The role pg_database_owner can have no members. */
 const TABLES = `
   from pg_class c join pg_namespace n on n.oid = relnamespace join pg_database on datname = current_database()
     join pg_roles r on r.oid = case relowner when 'pg_database_owner'::regrole then datdba else relowner end
-  where relkind = 'r' and relpersistence = 'p' and nspname not in ('pg_catalog', 'information_schema')`;
+  where relkind in ('r', 'm') and relispopulated and relpersistence = 'p'
+    and (nspname not in ('pg_catalog', 'information_schema') or c.oid = 'pg_largeobject'::regclass and pg_relation_size('pg_largeobject') > 0)`;
+/** BYPASSRLS gives an owner nothing, unless it may read a table of somebody else that has row security. It can lift that of its own tables anyway. */
+const MAY_BYPASS = `bool_or(relforcerowsecurity) and not rolsuper and not exists (select from pg_class other
+  where other.relrowsecurity and not pg_has_role(r.oid, other.relowner, 'usage') and has_any_column_privilege(r.oid, other.oid, 'select'))`;
 const OWNERS = `
-  select rolname as owner, rolsuper as "isSuperuser", string_agg(distinct quote_ident(nspname), ',') as schemas,
-    json_agg(json_build_object('name', format('%I.%I', nspname, relname), 'pages', pg_relation_size(c.oid) / current_setting('block_size')::int)) as tables
-  ${TABLES} group by 1, 2 order by 1`;
+  select rolname as owner, rolsuper as "isSuperuser", string_agg(distinct quote_ident(nspname), ',') as schemas, ${MAY_BYPASS} as "mayBypass",
+    json_agg(json_build_object('name', format('%I.%I', nspname, relname), 'isView', relkind = 'm',
+      'pages', pg_relation_size(c.oid) / current_setting('block_size')::int)) as tables
+  ${TABLES} group by 1, 2, r.oid order by 1`;
 
-type Owner = { readonly owner: string; readonly isSuperuser: boolean; readonly schemas: string; readonly tables: readonly { readonly name: string; readonly pages: number | null }[] };
+const DATABASES = `
+  select datname as database,
+    case when not datallowconn then 'it allows no connections' when not (${TAKES_CONNECTIONS}) then 'its encoding cannot be converted to UTF-8' end as obstacle
+  from pg_database where datname <> 'template0' and datconnlimit <> -2 order by 1`;
+const GARBLED = 'its name is not valid UTF-8';
+
+type Table = { readonly name: string; readonly isView: boolean; readonly pages: number | null };
+type Owner = Readonly<{ owner: string; isSuperuser: boolean; mayBypass: boolean; schemas: string; tables: readonly Table[] }>;
+type Found = { readonly different: string[]; readonly skipped: string[] };
 
 interface Pair {
   /** The superuser on the primary. It only takes locks, and reads no table of a user. */
@@ -61,32 +79,35 @@ export const compareRows = ({ server, node, upstream, credentials, signal }: Cop
       await superuser.query(`select pg_logical_emit_message(true, 'holdfast', '')`);
       await waitUntilCaughtUp(server, node, upstream, credentials, signal);
     };
-    const found = { different: [] as string[], skipped: [] as string[] };
+    const found: Found = { different: [], skipped: [] };
     const cleanUp = (): Promise<void> => dropReaders(superuser, upstream, credentials.superuser);
     try {
-      for (const { database } of await superuser.query<{ database: string }>('select datname as database from pg_database where datallowconn and datconnlimit <> -2 order by 1')) {
+      for (const { database, obstacle } of await superuser.query<{ database: string; obstacle: string | null }>(DATABASES)) {
+        if (obstacle !== null || isGarbled(database)) {
+          found.skipped.push(`${database} (${obstacle ?? GARBLED})`);
+          continue;
+        }
         const inDatabase = <T>(work: (session: Session) => Promise<T>): Promise<T> => withSession(upstream, { ...credentials.superuser, database }, (session) => unlessAborted(work(session), signal), LIMITS);
         for (const owner of await inDatabase((session) => session.query<Owner>(OWNERS))) {
           await cleanUp();
           const login = await inDatabase((session) => createReader(session, database, owner));
           await catchUp();
           const compare = async (guard: Session, primary: Session, replica: Session): Promise<void> => {
-            for (const { name, pages } of owner.tables) {
-              try {
-                const skippedPages = await compareTable({ guard, owner: owner.owner, primary, replica, catchUp, signal }, name, Number(pages));
-                if (skippedPages === 'different') found.different.push(`${database}.${name}`);
-                else if (skippedPages > 0) found.skipped.push(`${database}.${name} (${skippedPages} pages were being changed)`);
-              } catch (error) {
-                if (errorCode(error) !== NOT_PERMITTED) throw error;
-                found.skipped.push(`${database}.${name} (row security or a missing privilege prevents reading it)`);
-              }
-            }
+            for (const table of owner.tables) await noteTable({ guard, owner: owner.owner, primary, replica, catchUp, signal }, database, table, found);
           };
-          await inDatabase(async (guard) => {
-            // The database owner could set transaction_timeout (version 17 and later), which would release the locks.
-            await guard.query(`select set_config(name, '0', false) from pg_settings where name = 'transaction_timeout'`);
-            await withSession(upstream, login, (primary) => withSession(node, login, (replica) => unlessAborted(compare(guard, primary, replica), signal), LIMITS), LIMITS);
-          });
+          try {
+            await inDatabase(async (guard) => {
+              // The database owner could set transaction_timeout (version 17 and later), which would release the locks.
+              await guard.query(`select set_config(name, '0', false) from pg_settings where name = 'transaction_timeout'`);
+              const onReplica = (primary: Session): Promise<void> =>
+                withSession(node, login, (replica) => unlessAborted(compare(guard, primary, replica), signal), LIMITS);
+              await withSession(upstream, login, onReplica, LIMITS);
+            });
+          } catch (error) {
+            if (!DATABASE_IS_FULL.test(messageOf(error))) throw error;
+            found.skipped.push(`${database} (its connection limit is reached)`);
+            break;
+          }
         }
       }
       return { different: found.different.sort(), skipped: found.skipped.sort() };
@@ -96,13 +117,37 @@ export const compareRows = ({ server, node, upstream, credentials, signal }: Cop
     }
   });
 
-const createReader = async (session: Session, database: string, { owner, isSuperuser, schemas, tables }: Owner): Promise<Login> => {
+/** Compares one table, and notes the result unless it is the same on both servers. */
+const noteTable = async (pair: Pair, database: string, table: Table, found: Found): Promise<void> => {
+  const name = `${database}.${table.name}`;
+  const skip = (why: string): void => void found.skipped.push(`${name} (${why})`);
+  if (isGarbled(table.name)) return skip(GARBLED);
+  try {
+    const skippedPages = await compareTable(pair, table);
+    if (skippedPages === 'different') found.different.push(name);
+    else if (skippedPages > 0) skip(`${skippedPages} pages were being changed`);
+  } catch (error) {
+    if (errorCode(error) === NOT_PERMITTED) return skip('row security or a missing privilege prevents reading it');
+    if (errorCode(error) === LIMIT_EXCEEDED || TOO_LARGE.test(messageOf(error))) return skip('a row is larger than 1 GB as text');
+    if (error instanceof pg.DatabaseError) error.message += `, while comparing ${name}`;
+    throw error;
+  }
+};
+
+const createReader = async (session: Session, database: string, { owner, isSuperuser, mayBypass, schemas, tables }: Owner): Promise<Login> => {
   const [user, password] = [READER_PREFIX + randomBytes(8).toString('hex'), randomBytes(24).toString('hex')];
+  // The name as this session must spell it, which differs if the database has another encoding than the name.
+  const { spelled, hasTimeout } = await oneRow<{ spelled: string; hasTimeout: boolean }>(
+    session,
+    `select current_database() as spelled, current_setting('transaction_timeout', true) is not null as "hasTimeout"`,
+  );
   // A member of a superuser could become that superuser.
   const rights = isSuperuser ? [`usage on schema ${schemas}`, `select on ${tables.map(({ name }) => name).join(',')}`] : [quoteIdentifier(owner)];
-  const grants = [`connect on database ${quoteIdentifier(database)}`, ...rights].map((right) => `grant ${right} to ${user}`);
+  const grants = [`connect on database ${quoteIdentifier(spelled)}`, ...rights].map((right) => `grant ${right} to ${user}`);
+  const settings = hasTimeout ? [`alter role ${user} set transaction_timeout = 0`] : [];
   await session.query('set synchronous_commit = local; set track_activities = off');
-  await session.query([`create role ${user} login password ${quoteLiteral(scramVerifier(password))}`, ...grants].join(';'));
+  const create = `create role ${user} login ${mayBypass ? 'bypassrls' : ''} password ${quoteLiteral(scramVerifier(password))}`;
+  await session.query([create, ...grants, ...settings].join(';'));
   return { user, password, database, isUnprivileged: true };
 };
 
@@ -125,14 +170,15 @@ const dropReaders = async (session: Session, primary: EngineNode, superuser: Log
 };
 
 /** Returns how many pages could not be compared, unless one differs. */
-const compareTable = async (pair: Pair, table: string, pages: number): Promise<number | 'different'> => {
+const compareTable = async (pair: Pair, table: Table): Promise<number | 'different'> => {
+  const pages = Number(table.pages);
   let skipped = 0;
   for (let first = 0; first < pages; first += CHUNK_PAGES) {
     let open = Array.from({ length: Math.min(CHUNK_PAGES, pages - first) }, (_, index) => first + index);
     let different = open;
     for (let round = 0; round < ROUNDS && open.length > 0; round += 1) {
       pair.signal.throwIfAborted();
-      const verdictOf = (await whilePinned(pair, table, () => compareChunk(pair, table, first))) ?? (() => 'busy');
+      const verdictOf = (await whilePinned(pair, table, () => compareChunk(pair, table.name, first))) ?? (() => 'busy');
       open = open.filter((page) => verdictOf(page) !== 'same');
       different = different.filter((page) => verdictOf(page) === 'different');
     }
@@ -146,12 +192,13 @@ const compareTable = async (pair: Pair, table: string, pages: number): Promise<n
  * Runs the work while the name is certain to mean a table of this owner; returns undefined if it does not, or is busy. The owner of its schema could otherwise
  * put a view in its place, whose functions would run with the reader's rights.
  */
-const whilePinned = async <T>({ guard, owner }: Pair, table: string, work: () => Promise<T>): Promise<T | undefined> => {
+const whilePinned = async <T>({ guard, owner }: Pair, { name: table, isView }: Table, work: () => Promise<T>): Promise<T | undefined> => {
   await guard.query(`begin; set local lock_timeout = '2s'`);
   try {
     // A lock on the table does not keep its schema from being renamed.
     const schemas = await guard.query('select from pg_namespace where nspname = (parse_ident($1))[1] for key share', [table]);
-    await guard.query(`lock table only ${table} in access share mode`);
+    // LOCK refuses a materialized view. PREPARE takes the same lock, and plans nothing.
+    await guard.query(isView ? `prepare pin as select from only ${table}; deallocate pin` : `lock table only ${table} in access share mode`);
     const tables = await guard.query(`select ${TABLES} and c.oid = to_regclass($1) and rolname = $2`, [table, owner]);
     return schemas.length > 0 && tables.length > 0 ? await work() : undefined;
   } catch (error) {

@@ -8,7 +8,7 @@ import { PREPARED_TRANSACTIONS_MIN, prepareReplay, recoverUnpacked, refuseIfImpo
 import { inWorkFolder, Sandbox } from './sandbox.js';
 import { isInRecovery, type Server } from './server.js';
 import { shareParameters } from './settings-inspected.js';
-import { quoteIdentifier, quoteLiteral, withSession } from './sql.js';
+import { isGarbled, quoteIdentifier, quoteLiteral, TAKES_CONNECTIONS, withSession } from './sql.js';
 import { clientUserOf, scramVerifier, userOf } from './users.js';
 
 /** Given as arguments, which override the node's configuration and what ALTER SYSTEM left in the copy. */
@@ -17,6 +17,9 @@ const ISOLATED = ['primary_conninfo=', 'primary_slot_name=', 'restore_command=',
 /** For data from before the first rotation of credentials. One line, as single-user mode reads it. */
 const createAlternate = ({ user, account }: { readonly user: string; readonly account: string }): string =>
   `do $$ begin create role ${quoteIdentifier(user)} in role ${quoteIdentifier(account)}; alter role ${quoteIdentifier(user)} set role = ${quoteLiteral(account)}; exception when duplicate_object or undefined_object then null; end $$\n`;
+
+/** Nobody could open a database later, since the server is read-only. */
+const OPEN_DATABASES = `update pg_catalog.pg_database set datallowconn = true, datconnlimit = -1 where datname <> 'template0' and datconnlimit <> -2\n`;
 
 /** Runs the copy as a standby without an upstream: unlike `default_transaction_read_only`, no session can turn that off. */
 export const serveReadOnly = async (server: Server, inspection: SecondServer, settings: readonly string[] = []): Promise<void> => {
@@ -41,7 +44,8 @@ export const serveReadOnly = async (server: Server, inspection: SecondServer, se
   // Single-user mode recovers from a crash and sets the passwords while no client can connect. A role may be younger than the data.
   await machine.run({
     argv: [postgres, '--single', ...options('exit_on_error=on', 'search_path=pg_catalog,pg_temp', 'default_transaction_read_only=off', 'log_statement=none', 'log_min_duration_statement=-1', 'log_min_error_statement=panic'), 'template1'],
-    stdin: alternates.map(createAlternate).join('') + logins.map(({ user, password }) => `update pg_catalog.pg_authid set rolpassword = ${quoteLiteral(scramVerifier(password))}, rolvaliduntil = null, rolcanlogin = true where rolname = ${quoteLiteral(user)}\n`).join(''),
+    stdin: OPEN_DATABASES + alternates.map(createAlternate).join('') +
+      logins.map(({ user, password }) => `update pg_catalog.pg_authid set rolpassword = ${quoteLiteral(scramVerifier(password))}, rolvaliduntil = null, rolcanlogin = true where rolname = ${quoteLiteral(user)}\n`).join(''),
     timeoutMs: COPY_TIMEOUT_MS,
     signal,
   });
@@ -121,9 +125,11 @@ const search = async (sandbox: Sandbox, waldump: string, segments: Replay['segme
 const nameObjects = async ({ node, port, credentials: { superuser } }: InspectionJob, objects: readonly string[]): Promise<Record<string, string>> => {
   const names: Record<string, string> = {};
   const ask = (database: string, sql: string, ids: readonly string[]): Promise<{ id: string; name: string }[]> => withSession({ ...node, port }, { ...superuser, database }, (session) => session.query(sql, [ids]));
-  const databases = await ask('postgres', 'select oid::text as id, datname as name from pg_database where datallowconn and datconnlimit <> -2 and oid::text = any($1::text[])', objects.map((object) => object.replace(/\/.*/, '')));
+  const wanted = `select oid::text as id, datname as name from pg_database where ${TAKES_CONNECTIONS} and oid::text = any($1::text[])`;
+  const databases = await ask('postgres', wanted, objects.map((object) => object.replace(/\/.*/, '')));
   for (const database of databases) {
     names[database.id] = database.name;
+    if (isGarbled(database.name)) continue;
     const tables = await ask(database.name, "select relfilenode::text as id, oid::regclass::text as name from pg_class where relkind in ('r', 'm') and relfilenode::text = any($1::text[])", objects.map((object) => object.replace(/.*\//, '')));
     for (const { id, name } of tables) names[`${database.id}/${id}`] = `${database.name}.${name}`;
   }

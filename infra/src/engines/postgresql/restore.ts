@@ -1,5 +1,5 @@
 import { CLIENT_LOGINS, CommandFailed, type EngineCredentials, POOL_LOOKUP, POSTGRESQL_CHECK, type RestoreJob, type ServerBackup, type StoredObject } from '@holdfast/domain';
-import { BackupDamaged, BackupRefused, listArchived, requireWitness, throwIfDamaged, withinRoom } from '../../engine-support/backup-workspace.js';
+import { BackupDamaged, BackupRefused, listArchived, requireWitness, withinRoom } from '../../engine-support/backup-workspace.js';
 import { NotEnoughDisk, WrongNodeState } from '../../engine-support/node-errors.js';
 import { readIfThere } from '../../engine-support/kept-data.js';
 import { detailsOf, planReplay, type Replay } from './archived-log.js';
@@ -9,7 +9,8 @@ import { LAYOUT, majorOf } from './layout.js';
 import { forgetMigrations } from './migration/target.js';
 import { setLogins } from './passwords.js';
 import { renameDirectory } from './start.js';
-import { DAMAGE, inWorkFolder, Sandbox } from './sandbox.js';
+import { readAllTables } from './read-tables.js';
+import { inWorkFolder, Sandbox } from './sandbox.js';
 import type { Server } from './server.js';
 import type { Session } from './sql.js';
 import { ensureUsers, resetPassword, userOf } from './users.js';
@@ -53,27 +54,11 @@ export const restore = async (server: Server, job: RestoreJob): Promise<void> =>
   });
 };
 
-/**
- * COPY reads every row and TOASTed value, and so checks their pages' checksums. Unlike a query, it is not planned, so it runs no function of a
- * table's owner. A prepared transaction would never release its lock.
- */
-const READ_TABLES = String.raw`
-select format('copy %s to ''/dev/null''', oid::regclass) from pg_class
-where relkind = 'r' and relpersistence = 'p' and not exists (select from pg_locks where relation = pg_class.oid and mode = 'AccessExclusiveLock') \gexec`;
-
 export const verify = (server: Server, job: RestoreJob): Promise<string> =>
   withRestored(server, job, 'verify', async (sandbox) => {
-    const databases = await sandbox.session.query<{ datname: string }>('select datname from pg_database where datallowconn and datconnlimit <> -2');
-    let [tables, rows] = [0, 0];
-    for (const { datname } of databases) {
-      const output = await sandbox.psql(READ_TABLES, datname).catch(async (error: unknown) => {
-        if (error instanceof CommandFailed) throwIfDamaged(job.node, await sandbox.log(), DAMAGE);
-        throw error;
-      });
-      for (const [, count] of output.matchAll(/^COPY (\d+)$/gm)) [tables, rows] = [tables + 1, rows + Number(count)];
-    }
+    const { databases, tables, rows } = await readAllTables(sandbox, job.node);
     await sandbox.stop();
-    return `All files match their checksums, the server recovered${job.at === undefined ? '' : ` to ${job.at}`}, and ${rows} rows were read from ${tables} tables and catalogs in ${databases.length} databases.`;
+    return `All files match their checksums, the server recovered${job.at === undefined ? '' : ` to ${job.at}`}, and ${rows} rows were read from ${tables} tables and catalogs in ${databases} databases.`;
   });
 
 const lastOf = ({ chain }: RestoreJob): ServerBackup => chain.at(-1) ?? chain[0];

@@ -107,11 +107,20 @@ export class Sandbox {
     await this.shell('"$@"', await this.server.program(this.job.node, program), ...values);
   }
 
-  async psql(script: string, database = 'postgres', user = this.job.credentials.superuser.user): Promise<string> {
+  psql(script: string, database = 'postgres', user = this.job.credentials.superuser.user): Promise<string> {
+    return this.runPsql(script, { PGUSER: user, PGDATABASE: database, PGCLIENTENCODING: 'UTF8' });
+  }
+
+  /** For a script in ASCII. It works in every encoding, and on text that is not valid in its database's. */
+  psqlWithoutConversion(script: string, database: string): Promise<string> {
+    return this.runPsql(script, { PGUSER: this.job.credentials.superuser.user, PGDATABASE: database, PGCLIENTENCODING: 'SQL_ASCII' });
+  }
+
+  private async runPsql(script: string, env: Readonly<Record<string, string>>): Promise<string> {
     const { node, signal } = this.job;
     const { stdout } = await node.machine.run({
       argv: [await this.server.program(node, 'psql'), '-XAtw', '-v', 'ON_ERROR_STOP=1', '-v', 'VERBOSITY=terse'],
-      env: { PGHOST: SOCKET_DIRECTORY, PGUSER: user, PGDATABASE: database, PGOPTIONS: ownOptions({}), PGCLIENTENCODING: 'UTF8' },
+      env: { PGHOST: SOCKET_DIRECTORY, PGOPTIONS: ownOptions({}), ...env },
       ...{ stdin: script, cwd: this.data, timeoutMs: COPY_TIMEOUT_MS, signal },
     });
     return stdout;

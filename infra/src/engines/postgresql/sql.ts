@@ -74,6 +74,8 @@ const OWN_SETTINGS = [
   'default_transaction_read_only=off',
   'statement_timeout=0',
   'lock_timeout=0',
+  'exit_on_error=off',
+  'quote_all_identifiers=off',
   'idle_session_timeout=0',
   'idle_in_transaction_session_timeout=0',
   'default_transaction_isolation=read\\ committed',
@@ -94,7 +96,7 @@ export const withSession = async <T>(node: ServerAddress, login: Login, work: (s
   try {
     return await withConnection(node, login, work, options, {});
   } catch (error) {
-    if (errorCode(error) !== TOO_MANY_CONNECTIONS) throw error;
+    if (errorCode(error) !== TOO_MANY_CONNECTIONS || login.isUnprivileged === true) throw error;
     return withConnection(node, login, work, options, { replication: 'database' });
   }
 };
@@ -132,8 +134,14 @@ const withConnection = async <T>(
   // Holdfast's servers use SCRAM. A request for another method comes from a different program that has taken the port of a stopped server.
   const { connection } = client as unknown as { readonly connection: EventEmitter & { readonly stream: Socket } };
   for (const request of ['authenticationCleartextPassword', 'authenticationMD5Password']) connection.prependListener(request, () => (wantsToReadIt = true));
+  let hasAnyBytes = false;
+  connection.on('parameterStatus', ({ parameterName, parameterValue }: Record<string, string>) => {
+    if (parameterName === 'server_encoding') hasAnyBytes = parameterValue === 'SQL_ASCII';
+  });
   try {
     await client.connect();
+    // Otherwise one name that is not UTF-8 would fail every statement that lists it.
+    if (hasAnyBytes) await withAnswerLimit(node.name, socket, () => client.query(`set client_encoding = 'SQL_ASCII'`));
     return await work({
       fingerprint: connection.stream instanceof TLSSocket ? connection.stream.getPeerX509Certificate()?.fingerprint256 : undefined,
       query: async <R extends Row>(sql: string, values: readonly Value[] = []) => {
@@ -154,13 +162,16 @@ const withConnection = async <T>(
   }
 };
 
-/**
- * Does the same in each database that takes connections, one after the other. One that is dropped meanwhile is left out, and so is one whose
- * dropping was interrupted (connection limit -2).
- */
+/** For pg_database. The limit -2 marks a database whose dropping was interrupted. MULE_INTERNAL cannot be converted to UTF-8, which the driver asks for. */
+export const TAKES_CONNECTIONS = `datallowconn and datconnlimit <> -2 and pg_encoding_to_char(encoding) <> 'MULE_INTERNAL'`;
+
+/** Whether a name from the server had bytes that are not UTF-8. It can be shown, but not sent back. */
+export const isGarbled = (name: string): boolean => name.includes('\uFFFD');
+
+/** Does the same in each database that takes connections, one after the other. One that is dropped meanwhile is left out. */
 export const inEachDatabase = async (node: ServerAddress, login: Login, work: (session: Session) => Promise<void>): Promise<void> => {
   const databases = await withSession(node, login, (session) =>
-    session.query<{ datname: string }>('select datname from pg_database where datallowconn and datconnlimit <> -2 order by datname'),
+    session.query<{ datname: string }>(`select datname from pg_database where ${TAKES_CONNECTIONS} order by datname`),
   );
   for (const { datname: database } of databases) {
     try {
