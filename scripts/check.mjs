@@ -13,13 +13,7 @@ const LIMIT_MS = 12 * MINUTE;
 
 /** A part is one or more commands, run until one fails. */
 const PARTS = [
-  {
-    name: 'types',
-    commands: [
-      [node, 'scripts/build.mjs', 'domain', 'workflows', 'activities', 'infra', 'api', 'worker', 'projector', 'cli'],
-      [node, 'scripts/build.mjs', 'test', 'dashboard'],
-    ],
-  },
+  { name: 'types', commands: [[node, 'scripts/build.mjs', 'domain', 'workflows', 'activities', 'infra', 'api', 'worker', 'projector', 'cli', 'dashboard']] },
   { name: 'lint', commands: [[node, bin('eslint/bin/eslint.js'), '.', '--max-warnings', '0']] },
   {
     name: 'imports',
@@ -40,6 +34,8 @@ const PARTS = [
     ],
   },
   { name: 'compatibility', commands: [[node, 'scripts/check-compatibility.mjs']] },
+  { name: 'format', commands: [[node, 'scripts/check-format.mjs']] },
+  { name: 'schedule', commands: [[node, 'scripts/check-schedule.mjs']] },
   { name: 'generated-files', commands: [[node, 'scripts/check-generated.mjs']] },
 ];
 

@@ -6,24 +6,26 @@ import { setTimeout as delay } from 'node:timers/promises';
 import { pathToFileURL } from 'node:url';
 import { parseArgs } from 'node:util';
 import { countCheck, countJest } from './lib/counts.mjs';
+import { inOrder } from './lib/order.mjs';
 import { makeOwnFolder, removeOwnFolder } from './lib/own-folder.mjs';
 import { openRecord } from './lib/record.mjs';
 import { collectResults } from './lib/results.mjs';
 import { nodeProgram, root, runLimited } from './lib/run-limited.mjs';
-import { runSuites } from './lib/run-suites.mjs';
-import { cellSuites, fileSuites, inOrder, PARTS } from './lib/suites.mjs';
+import { predictRun, runSuites } from './lib/run-suites.mjs';
+import { fileSuites, listCellSuites, PARTS } from './lib/suites.mjs';
 import { clock, lineOf, plural, summaryOf, sumOf } from './lib/summary.mjs';
-import { changedPaths } from './lib/working-tree.mjs';
+import { changedPaths, hasCommit, turnOf } from './lib/working-tree.mjs';
 
 const HELP = `./holdfast test [NAME …] [options]
-  Without a name: check, unit tests, API, workflows, PostgreSQL and Valkey, the whole life of a cluster, three kills.
+  Without a name: check, unit tests, API, workflows, the life of a PostgreSQL and a Valkey cluster, a failover, a restore, three kills.
   NAME                 a part (${PARTS.join(', ')}) or a suite, such as contract/api
   --all                every engine, version, machine and mode, and all cells of test/chaos; what has passed with the same files is not run again
   --again              with --all: runs it all the same
-  --within MINUTES     with --all: starts only what was measured and ends in this time; what ./holdfast test runs is always started
+  --within MINUTES     with --all: starts only what is expected to end in this time; what ./holdfast test runs is always started
+  --since COMMIT       with --all: what changed after this commit is tested first; by default the branch, or the last 12 hours of main
   --repeat-failed      runs a suite that failed once more, by itself; when it passes then, it counts as passed and is listed as unstable
   --record             writes how long suites took to test/durations.json
-  --list               prints the suites in their order, and runs nothing`;
+  --list               prints the suites in their order, with --within those that fit, and runs nothing`;
 
 const MINUTE = 60_000;
 const LANES = Number(process.env.HOLDFAST_TEST_LANES ?? 2);
@@ -32,9 +34,8 @@ const LIMIT_FACTOR = 5;
 const LIMIT_MS_MIN = 15 * MINUTE;
 /** HOLDFAST_CHAOS may select every cell, so allow a whole day. */
 const LIMIT_MS = process.env.HOLDFAST_CHAOS === undefined ? 0 : 24 * 60 * MINUTE;
-const MARGIN = 1.25;
 /** Suites that are still running this long after the --within deadline are stopped. */
-const OVERTIME_MS = 7 * MINUTE;
+const OVERTIME_MS = 4 * MINUTE;
 const ALIVE_MS = 2 * MINUTE;
 const INSTALL_TRIES = 3;
 
@@ -50,12 +51,14 @@ const refuse = (why) => {
 
 const readArguments = () => {
   const flag = { type: 'boolean', default: false };
+  const text = { type: 'string' };
   try {
     const { values, positionals } = parseArgs({
       allowPositionals: true,
-      options: { all: flag, again: flag, within: { type: 'string' }, 'repeat-failed': flag, record: flag, list: flag, yes: flag, help: { ...flag, short: 'h' } },
+      options: { all: flag, again: flag, within: text, since: text, 'repeat-failed': flag, record: flag, list: flag, yes: flag, help: { ...flag, short: 'h' } },
     });
     if (values.within !== undefined && !(Number(values.within) > 0)) throw new Error('--within needs a number of minutes.');
+    if (values.since !== undefined && !hasCommit(values.since)) throw new Error(`--since needs a commit, and this clone has no ${values.since}.`);
     return { ...values, names: positionals };
   } catch (problem) {
     return refuse(`${problem.message}\n${HELP}`);
@@ -64,20 +67,26 @@ const readArguments = () => {
 
 /** Returns the requested suites. A name without --all stands for its suites without the further engines, versions and cells. */
 const choose = (suites, { names, all }) => {
-  const isNamed = (suite, name) => [suite.part, suite.name].includes(name) || suite.name.startsWith(`${name} `);
+  const isNamed = (suite, name) => [suite.part, suite.name].includes(name) || [' ', '.'].some((mark) => suite.name.startsWith(`${name}${mark}`));
   const unknown = names.filter((name) => !suites.some((suite) => isNamed(suite, name)));
   if (unknown.length > 0) refuse(`There is no part or suite ${unknown.join(', ')}. Parts: ${PARTS.join(', ')}. Suites: ./holdfast test --all --list`);
   if (names.length === 0) return suites.filter(({ tier }) => all || tier === 'first');
   return suites.filter((suite) => names.some((name) => isNamed(suite, name) && (all || suite.name === name || ['first', 'usual'].includes(suite.tier))));
 };
 
-/** Derives the chaos cells from the plans of operations. The sources must compile. */
-const listCells = async () => {
-  const argv = [node, '--conditions=holdfast-source', '--import', 'tsx', 'test/chaos/list-groups.ts'];
-  const lines = [];
-  const { exitCode, output } = await runLimited(argv, { timeoutMs: 2 * MINUTE, logFile: join(logs, 'cells.log'), onLine: (line) => lines.push(line) });
-  if (exitCode !== 0) throw new Error(`The cells of test/chaos could not be listed:\n${output}`);
-  return cellSuites(lines.filter((line) => line.startsWith('{')).map((line) => JSON.parse(line)));
+/** The upgrade test builds earlier commits, which a shallow clone lacks. */
+const canRun = ({ name, env }) => {
+  const commit = env.HOLDFAST_TEST_UPGRADE_FROM;
+  if (commit === undefined || hasCommit(commit)) return true;
+  say(`${name} is left out: this clone lacks commit ${commit}. To get it: git fetch --unshallow`);
+  return false;
+};
+
+/** With a time limit, only the suites that are expected to start, each with its time. */
+const listOf = (suites, within) => {
+  const listed = within === undefined ? suites : predictRun(suites, { lanes: LANES, limitMs: Number(within) * MINUTE });
+  const start = ({ startMs }) => (startMs === undefined ? '' : `${clock(startMs).padStart(6)}  `);
+  return listed.map((suite) => `${start(suite)}${suite.reason.padEnd(8)} ${clock(suite.expectedMs).padStart(6)}  ${suite.name}`).join('\n');
 };
 
 /** Compiles what the installer needs, then installs the programs that tests use. Returns the environment variables that locate them. */
@@ -107,8 +116,8 @@ const jestCommand = (suite, jsonFile) => [
   // A test that failed may leave a client that writes for ever.
   '--forceExit',
   ...(suite.lanes > 1 ? [`--maxWorkers=${suite.lanes}`] : ['--runInBand']),
-  // `check` runs the tidy test already.
-  ...(suite.part === 'unit' ? ['--testPathIgnorePatterns', '/node_modules/', 'test/tidy\\.test'] : []),
+  // `check` runs these already, with coverage.
+  ...(suite.part === 'unit' ? ['--testPathIgnorePatterns', '/node_modules/', 'test/tidy\\.test', '<rootDir>/(domain|workflows)/src/'] : []),
   ...(suite.files.length > 0 ? ['--runTestsByPath', ...suite.files.map((file) => join(root, file))] : []),
 ];
 
@@ -151,9 +160,10 @@ const main = async () => {
       return otherwise;
     }
   };
-  const cells = options.all && process.env.HOLDFAST_CHAOS === undefined ? await prepare('cells', listCells, []) : [];
-  const suites = inOrder(choose([...fileSuites(), ...cells], options).map(record.expect), { paths: changedPaths(), seed: record.tree });
-  if (options.list) return say(suites.map(({ tier, expectedMs, name }) => `${tier.padEnd(8)} ${clock(expectedMs).padStart(6)}  ${name}`).join('\n'));
+  const cells = options.all && process.env.HOLDFAST_CHAOS === undefined ? await prepare('cells', listCellSuites, []) : [];
+  const chosen = choose([...fileSuites(), ...cells], options).filter(canRun);
+  const suites = inOrder(chosen.map(record.expect), { paths: changedPaths(root, options.since), turn: turnOf() });
+  if (options.list) return say(listOf(suites, options.within));
 
   const isDone = (suite) => options.all && !options.again && record.passedBefore(suite) !== undefined;
   const done = suites.filter(isDone);
@@ -177,7 +187,7 @@ const main = async () => {
     say(lineOf(result, since()));
     return result;
   };
-  const waiting = suites.filter((suite) => !isDone(suite)).map((suite) => ({ ...suite, expectedMs: suite.expectedMs * MARGIN }));
+  const waiting = suites.filter((suite) => !isDone(suite));
   const collected = collectResults({ run, remember: record.remember, repeatsFailed: options['repeat-failed'], lanes: LANES });
   const notStarted = await runSuites(waiting, { lanes: LANES, deadline, run: collected.runAndKeep, stop: stopping.signal });
   results.push(...collected.results.values());

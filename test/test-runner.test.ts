@@ -38,8 +38,6 @@ interface Runner {
     unstable: Suite[];
     runAndKeep: (suite: Suite) => Promise<Suite | undefined>;
   };
-  fileSuites(env?: NodeJS.ProcessEnv): Suite[];
-  inOrder(suites: readonly Suite[], options?: { paths?: readonly string[]; seed?: string }): Suite[];
   treeId(except?: readonly string[], folder?: string): string | undefined;
   changedPaths(folder?: string): string[];
   makeOwnFolder(): string;
@@ -50,7 +48,7 @@ let folder: string;
 let runner: Runner;
 beforeAll(async () => {
   folder = mkdtempSync(join(tmpdir(), 'test-runner-'));
-  const parts = await Promise.all(['counts', 'run-limited', 'run-suites', 'results', 'suites', 'working-tree', 'own-folder'].map((name) => import(join(repository, `scripts/lib/${name}.mjs`)) as Promise<object>));
+  const parts = await Promise.all(['counts', 'run-limited', 'run-suites', 'results', 'working-tree', 'own-folder'].map((name) => import(join(repository, `scripts/lib/${name}.mjs`)) as Promise<object>));
   runner = Object.assign({}, ...parts) as Runner;
 });
 afterAll(() => rmSync(folder, { recursive: true, force: true }));
@@ -144,22 +142,6 @@ it('a folder of a suite is removed with the processes that work in it', async ()
 describe('the suites', () => {
   const named = (name: string, changes: Partial<Suite> = {}): Suite => ({ name, part: name, tier: 'usual', files: [], env: {}, lanes: 1, uses: [], expectedMs: 10, ...changes });
 
-  it('are every test file, at least once', () => {
-    const tested = new Set(runner.fileSuites({}).flatMap(({ files }) => files));
-    const files = execFileSync('git', ['ls-files', '--cached', '--others', '--exclude-standard', 'test/contracts', 'test/machines', 'test/e2e', 'test/chaos'], { cwd: repository, encoding: 'utf8' }).split('\n');
-    const ofUnitTests = /^test\/chaos\/(?!.*\.chaos\.)/;
-    expect(files.filter((file) => file.endsWith('.test.ts') && existsSync(join(repository, file)) && !ofUnitTests.test(file) && !tested.has(file))).toEqual([]);
-  });
-  it('begin with what the change touches, and otherwise in an order that the files decide', () => {
-    const names = ['contract/engine-redis', 'contract/engine-mysql', 'e2e/promote-node', 'e2e/add-node', 'machines/cluster.ssh', 'machines/cluster.docker'];
-    const order = (paths: string[], seed = 'a'): string[] => runner.inOrder(names.map((name) => named(name)), { paths, seed }).map(({ name }) => name);
-    expect(order(['infra/src/engines/redis/session.ts'])[0]).toBe('contract/engine-redis');
-    expect(order(['infra/src/providers/ssh/hosts.ts'])[0]).toBe('machines/cluster.ssh');
-    expect(order(['workflows/src/promote-node.workflow.ts'])[0]).toBe('e2e/promote-node');
-    expect(order([])).toEqual(order([]));
-    expect(new Set(['a', 'b', 'c', 'd', 'e', 'f'].map((seed) => order([], seed)[0])).size).toBeGreaterThan(1);
-  });
-
   it('run beside each other as far as lanes and what they share allow, and only when they are expected to end in time', async () => {
     let now = 0;
     const log: string[] = [];
@@ -179,11 +161,10 @@ describe('the suites', () => {
       named('docker-2', { uses: ['docker'] }),
       named('small'),
       named('long', { expectedMs: 1000 }),
-      { ...named('never-measured'), isMeasured: false },
       named('must', { tier: 'first', expectedMs: 1000 }),
     ];
     const left = await runner.runSuites(suites, { lanes: 2, deadline: 500, run, now: () => now });
-    expect(left.map(({ name }) => name)).toEqual(['long', 'never-measured']);
+    expect(left.map(({ name }) => name)).toEqual(['long']);
     expect(log.slice(0, 3)).toEqual(['both', 'docker-1', 'docker-1+small']);
     expect(log.filter((line) => line.split('+').includes('must'))).not.toEqual([]);
     expect(log.filter((line) => line.includes('docker-1') && line.includes('docker-2'))).toEqual([]);
@@ -243,7 +224,7 @@ describe('the files that are tested', () => {
     git(folder, 'clone', '-q', origin, clone);
     expect([runner.treeId([], clone), runner.changedPaths(clone)]).toEqual([before, ['lately', 'new']]);
     git(folder, 'clone', '-q', '--depth', '1', `file://${origin}`, shallow);
-    expect([runner.treeId([], shallow), runner.changedPaths(shallow)]).toEqual([before, []]);
+    expect([runner.treeId([], shallow), runner.changedPaths(shallow)]).toEqual([before, ['lately', 'new', 'old']]);
     git(clone, 'checkout', '-q', '-b', 'branch');
     commit(clone, 'of-the-branch', '2026-01-03T02:00:00Z');
     expect(runner.changedPaths(clone)).toEqual(['of-the-branch']);

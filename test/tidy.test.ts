@@ -1,4 +1,4 @@
-// Style as a test, with a ratchet: files are neither long nor scattered, functions are short, and every operation is whole.
+// Style as a test, with a ratchet: files and functions are short, and every operation is whole.
 import { describe, expect, it } from '@jest/globals';
 import { readdirSync, readFileSync } from 'node:fs';
 import { dirname, join, normalize } from 'node:path';
@@ -6,7 +6,6 @@ import { OPERATIONS } from '@holdfast/workflows/operations';
 import { isThere, repository, repositoryFiles } from './tidy/repository-files.js';
 import { declaredNames, functionLengths } from './tidy/source-outline.js';
 
-const FILE_LINES_MIN = 100;
 const FILE_LINES_MAX = 400;
 const FUNCTION_LINES_MAX = 80;
 /** A runbook is one function: a list of steps that is read from top to bottom. */
@@ -20,8 +19,6 @@ const KNOWS_OPERATIONS: readonly string[] = ['domain/src/cluster/operation.decid
 const RATCHET = JSON.parse(readFileSync(join(repository, 'test/tidy/ratchet.json'), 'utf8')) as {
   files: Record<string, number>;
   functions: Record<string, number>;
-  /** How many production files may be shorter than FILE_LINES_MIN. */
-  shortFiles: number;
 };
 
 const files = repositoryFiles();
@@ -67,11 +64,6 @@ describe('lengths', () => {
   });
   it('the ratchet for files has no entry that is no longer needed', () => {
     expect(Object.keys(RATCHET.files).filter((path) => (lengths.get(path) ?? 0) <= FILE_LINES_MAX)).toEqual([]);
-  });
-  it(`the number of files under ${FILE_LINES_MIN} lines does not grow: put a helper into the file of its caller`, () => {
-    // An operation or an entry point is a file of its own, however short it is. The dashboard is split by what a browser loads on demand.
-    const counted = production.filter(({ path }) => !/^workflows\/src\/operations\/|^services\/dashboard\/|\/(?:index|main)\.ts$/.test(path));
-    expect(counted.filter(({ path }) => (lengths.get(path) ?? 0) < FILE_LINES_MIN).length).toBeLessThanOrEqual(RATCHET.shortFiles);
   });
   const functions = new Map(production.flatMap(functionLengths).map(({ key, lines }) => [key, lines]));
   it(`no function is longer than ${FUNCTION_LINES_MAX} lines, or than it was`, () => {

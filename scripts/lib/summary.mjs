@@ -29,12 +29,14 @@ export const summaryOf = ({ results, notStarted, unstable, sinceMs }) => {
   const slowest = [...results].sort((one, other) => other.durationMs - one.durationMs).slice(0, SLOWEST);
   const names = (suites) => `${suites.slice(0, NAMES_SHOWN).map(({ name }) => name).join(', ')}${suites.length > NAMES_SHOWN ? ', …' : ''}`;
   const endedEarly = results.filter(({ stopped }) => stopped).map(({ suite }) => suite);
+  const guards = notStarted.filter(({ reason }) => reason === 'changed');
   return [
     '',
     ...parts,
     ...(results.length > SLOWEST ? ['', 'Slowest suites:', ...slowest.map(({ suite, durationMs }) => `${clock(durationMs).padStart(6)}  ${suite.name}`)] : []),
     ...(endedEarly.length > 0 ? ['', `Ended before they were done, because the time was over: ${names(endedEarly)}.`] : []),
-    ...(notStarted.length > 0 ? ['', `Not run, because no time was left or their duration is unknown: ${plural(notStarted.length, 'suite')} (${names(notStarted)}). ./holdfast test --all goes on with them.`] : []),
+    ...(notStarted.length > 0 ? ['', `Not run, because no time was left: ${plural(notStarted.length, 'suite')}. ./holdfast test --all goes on with them.`] : []),
+    ...(guards.length > 0 ? [`Of these, ${guards.length} guard what was changed: ${names(guards)}.`] : []),
     ...(unstable.length > 0 ? ['', `Unstable: failed at first and passed when run again by itself: ${names(unstable)}. See the failures above.`] : []),
     '',
     `Took ${clock(sinceMs)}. Whole output: tmp/test/.`,

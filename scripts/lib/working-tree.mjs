@@ -35,12 +35,28 @@ export const treeId = (except = [], folder = root) => {
   }
 };
 
+/** Returns the files that are or would be committed. Throws without git. */
+export const projectFiles = (folder = root) => {
+  const listed = git(folder, ['ls-files', '--cached', '--others', '--exclude-standard', '-z']);
+  if (listed === undefined) throw new Error(`git cannot list the files of ${folder}. Run this in a clone of the repository.`);
+  return listed.split('\0').filter((path) => path !== '' && existsSync(join(folder, path)));
+};
+
+export const hasCommit = (commit, folder = root) => git(folder, ['cat-file', '-e', `${commit}^{commit}`]) !== undefined;
+
+/** The rotation's turn: the number of commits. A shallow clone cannot count them, and takes a number from the commit's id. */
+export const turnOf = (folder = root) =>
+  git(folder, ['rev-parse', '--is-shallow-repository']) === 'true'
+    ? Number.parseInt(git(folder, ['rev-parse', 'HEAD']).slice(0, 6), 16)
+    : Number(git(folder, ['rev-list', '--count', 'HEAD']) ?? 0);
+
 /**
- * Returns the paths that have uncommitted changes, or were changed by commits since the branch diverged from origin/HEAD
- * or, on that branch itself, in the last hours before its newest commit. A clone of one commit yields only uncommitted paths.
+ * Returns the paths that have uncommitted changes, or were changed by commits after `since`. By default that is where the branch diverged from
+ * origin/HEAD or, on that branch itself, some hours before its newest commit. In a clone of one commit every path may have changed.
  */
-export const changedPaths = (folder = root) => {
-  const base = baseOf(folder);
+export const changedPaths = (folder = root, since = undefined) => {
+  const base = since ?? baseOf(folder);
+  if (since === undefined && git(folder, ['rev-list', '--count', '--max-count=2', 'HEAD']) === '1') return projectFiles(folder).sort();
   const committed = base === undefined ? '' : (git(folder, ['diff', '--name-only', '--no-renames', '-z', base, 'HEAD']) ?? '');
   const uncommitted = git(folder, ['status', '--porcelain', '--untracked-files=all', '--no-renames', '-z']) ?? '';
   return [...new Set([...committed.split('\0'), ...uncommitted.split('\0').map((line) => line.slice(3))])].filter((path) => path !== '').sort();
@@ -53,6 +69,6 @@ const baseOf = (folder) => {
   const newest = Number(git(folder, ['show', '-s', '--format=%ct', 'HEAD']));
   if (!(newest > 0)) return undefined;
   const before = git(folder, ['rev-list', '--first-parent', '--max-count=1', `--before=${newest - CHANGE_HOURS * 3600}`, 'HEAD']);
-  // If every commit is more recent, use the oldest available. In a clone of one commit that is the commit itself, and nothing has changed.
+  // If every commit is more recent, use the oldest available.
   return before || git(folder, ['rev-list', '--first-parent', '--max-parents=0', 'HEAD'])?.split('\n').at(-1);
 };

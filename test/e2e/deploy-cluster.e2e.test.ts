@@ -3,7 +3,7 @@ import { operationStream } from '@holdfast/domain';
 import { leftovers, onNode, readCluster, readClusterById, serversSayWhatFactsSay, stepStarted } from '../support/truth.js';
 import { TestStack } from '../support/test-stack.js';
 
-describe('deploy-cluster on real servers', () => {
+describe('deploy-cluster and remove-node on real servers', () => {
   let stack: TestStack;
 
   beforeAll(async () => {
@@ -40,13 +40,24 @@ describe('deploy-cluster on real servers', () => {
   });
 
   it('waits for a replica at each commit when synchronous', async () => {
-    await stack.deploy('ledger', { nodes: 2, replication: 'sync' });
+    await stack.deploy('ledger', { replication: 'sync' });
     await serversSayWhatFactsSay(stack, 'ledger');
     const cluster = await readCluster(stack, 'ledger');
     const primary = cluster.nodes.find((node) => node.role === 'primary');
     if (primary === undefined) throw new Error('There is no primary.');
     const states = await onNode(stack, cluster, primary, async (client) => (await client.query<{ state: string }>('select sync_state as state from pg_stat_replication')).rows);
-    expect(states).toEqual([{ state: 'quorum' }]);
+    expect(states).toEqual([{ state: 'quorum' }, { state: 'quorum' }]);
+  }, 180_000);
+
+  it('removes a synchronous replica without a trace, but neither the last one nor the primary', async () => {
+    const { nodes } = await readCluster(stack, 'ledger');
+    const [first, last] = nodes.filter(({ role }) => role === 'replica');
+    const remove = (name?: string) => stack.api.request('DELETE', `/clusters/ledger/nodes/${name}`, { confirm: name });
+    await stack.succeeded(String((await remove(first?.name)).body['operation']?.['id']));
+    await serversSayWhatFactsSay(stack, 'ledger');
+    expect(await leftovers(stack, first?.id ?? '')).toEqual({ processes: [], directories: [] });
+    expect((await remove(nodes.find(({ role }) => role === 'primary')?.name)).body).toMatchObject({ status: 409, code: 'node-is-primary' });
+    expect((await remove(last?.name)).body).toMatchObject({ status: 409, code: 'last-sync-replica' });
   }, 180_000);
 
   it('makes a single node', async () => {

@@ -1,7 +1,7 @@
 import { resolveHome } from '@holdfast/infra/configuration';
 import { locateTemporal } from '@holdfast/infra/toolchain';
 import { SEARCH_ATTRIBUTES } from '@holdfast/workflows/contracts';
-import { defineSearchAttributeKey, SearchAttributeType } from '@temporalio/common';
+import { defineSearchAttributeKey, SearchAttributeType, type DataConverter } from '@temporalio/common';
 import { TestWorkflowEnvironment } from '@temporalio/testing';
 import { Runtime, DefaultLogger } from '@temporalio/worker';
 import { freePort } from './free-ports.js';
@@ -30,7 +30,7 @@ export const temporalProgram = (): string => {
 export const TEMPORAL_SPEED = ['--dynamic-config-value', 'history.transferProcessorMaxPollRPS=1000'] as const;
 
 /** A Temporal dev server of its own on a free port, in memory; up in about half a second. `teardown()` ends it. */
-export const startTemporal = async (): Promise<TestWorkflowEnvironment> => {
+export const startTemporal = async (dataConverter?: DataConverter): Promise<TestWorkflowEnvironment> => {
   if (Runtime._instance === undefined) Runtime.install({ logger: new DefaultLogger('ERROR') });
   return TestWorkflowEnvironment.createLocal({
     server: {
@@ -41,6 +41,6 @@ export const startTemporal = async (): Promise<TestWorkflowEnvironment> => {
       log: { format: 'pretty', level: 'never' },
       extraArgs: [...TEMPORAL_SPEED],
     },
-    client: { identity: 'tests' },
+    client: { identity: 'tests', ...(dataConverter === undefined ? {} : { dataConverter }) },
   });
 };

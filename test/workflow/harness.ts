@@ -1,7 +1,10 @@
-import { readFileSync } from 'node:fs';
+import { mkdtempSync, readFileSync, rmSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
 import { afterAll, beforeAll } from '@jest/globals';
 import { ownCallsOnly, type AllActivities } from '@holdfast/activities';
 import type { ClusterEvent, OperationPlan, OperatorVerb } from '@holdfast/domain';
+import { createDataConverter } from '@holdfast/infra/temporal';
 import {
   ANSWER_UPDATE,
   operationStart,
@@ -11,7 +14,7 @@ import {
   type ResumeOrder,
 } from '@holdfast/workflows/contracts';
 import { WorkflowFailedError, WorkflowUpdateFailedError, type WorkflowHandle } from '@temporalio/client';
-import { ApplicationFailure } from '@temporalio/common';
+import { ApplicationFailure, type DataConverter } from '@temporalio/common';
 import type { TestWorkflowEnvironment } from '@temporalio/testing';
 import { Worker, type WorkerOptions } from '@temporalio/worker';
 import { pino } from 'pino';
@@ -90,17 +93,21 @@ export class Started {
   }
 }
 
-/** A Temporal server and a worker with fake activities for all tests of a file. */
+/** A Temporal server and a worker with fake activities for all tests of a file. Payloads are signed; unencrypted, so that histories can be read. */
 export class Harness {
   private env: TestWorkflowEnvironment | undefined;
   private readonly worlds = new Map<string, FakeOperation>();
   private readonly workers: { readonly worker: Worker; readonly running: Promise<void> }[] = [];
   private started = 0;
+  private dataConverter: DataConverter = {};
 
   /** @param edit changes the bundle, to shorten a time that no plan sets */
   constructor(entry?: string, edit = (code: string): string => code) {
     beforeAll(async () => {
-      this.env = await startTemporal();
+      const keys = mkdtempSync(join(tmpdir(), 'holdfast-keys-'));
+      this.dataConverter = createDataConverter(join(keys, 'codec.key'), false);
+      rmSync(keys, { recursive: true });
+      this.env = await startTemporal(this.dataConverter);
       await this.startWorker(TASK_QUEUE, { workflowBundle: { code: edit(readFileSync(workflowBundle(entry), 'utf8')) } });
     }, 120_000);
     afterAll(async () => {
@@ -118,6 +125,7 @@ export class Harness {
       identity: 'tests',
       taskQueue,
       ...more,
+      dataConverter: this.dataConverter,
       interceptors: { activity: [ownCallsOnly] },
       activities: fakeActivities((operationId) => this.world(operationId)),
       // Cancellation travels with heartbeats.

@@ -1,0 +1,107 @@
+// Which suites guard which source. CI runs them for the paths that changed, the first of each row first.
+// A path takes the row with its longest prefix. A name stands for a suite with all its variants; `*` stands for any text.
+
+const PROVIDERS = ['machines/machine.ssh', 'machines/cluster.ssh', 'machines/machine.docker', 'machines/cluster.docker'];
+const MIGRATIONS = ['e2e/migration', 'contract/activities', 'e2e/migration-faults', 'e2e/migration-fast', 'browser/migration'];
+const BACKUPS = ['e2e/backups', 'e2e/undelete-cluster', 'contract/backup-keeper', 'e2e/restore-in-place', 'e2e/inspect-backup', 'e2e/backup-faults'];
+const FAILOVERS = ['chaos/failover', 'e2e/health', 'contract/watcher', 'e2e/losses', 'e2e/failover-report', 'chaos/failover-faults', 'e2e/lost-meanwhile'];
+const ALERTS = ['contract/alerts', 'contract/notifications', 'e2e/alerts', 'browser/alerts'];
+const PEOPLE = ['contract/api*', 'contract/proposals', 'browser/people'];
+const UPGRADES = ['e2e/upgrade b7a1cc57', 'e2e/upgrade 738a419b'];
+const OPERATIONS = ['e2e/deploy-cluster', 'e2e/add-node', 'e2e/promote-node', 'e2e/delete-cluster', 'e2e/restrict-access', 'e2e/resync-cluster'];
+const SHARDS = ['e2e/sharded-cluster', 'e2e/synchronous-shards', 'chaos/resharding', 'e2e/groups-and-shards valkey'];
+const GROUPS = ['e2e/multi-primary-cluster', 'e2e/groups-and-shards', 'e2e/five-members'];
+const POSTGRESQL_BACKUPS = ['contract/backups-postgresql', 'contract/backup-inspection postgresql-*', 'contract/backups-node-faults', ...BACKUPS];
+
+export const GUARDS = {
+  'domain/': ['contract/api*', 'contract/activities', 'contract/projections', ...UPGRADES],
+  'domain/src/alert/': ALERTS,
+  'domain/src/backup/': BACKUPS,
+  'domain/src/grammar/': ['contract/cli', 'contract/api*'],
+  'domain/src/health/': FAILOVERS,
+  'domain/src/migration/': MIGRATIONS,
+  'domain/src/people/': PEOPLE,
+
+  'workflows/': ['workflow/*', 'contract/dispatcher', 'chaos/step-failures', 'chaos/kill-matrix', 'e2e/durability', 'e2e/without-temporal', ...UPGRADES],
+  'workflows/src/operations/': ['workflow/runbooks.*', ...OPERATIONS, 'chaos/step-failures', 'e2e/every-engine', ...UPGRADES, ...SHARDS, ...GROUPS],
+  'workflows/src/operations/cut-over-migration': MIGRATIONS,
+  'workflows/src/operations/migration-steps': MIGRATIONS,
+  'workflows/src/operations/fail-over-cluster': FAILOVERS,
+  'workflows/src/operations/restore-': BACKUPS,
+
+  'activities/': ['contract/activities', ...OPERATIONS, 'e2e/every-engine', 'chaos/step-failures', 'chaos/leaked-machine'],
+  'activities/src/backup': BACKUPS,
+  'activities/src/lib/backup-': BACKUPS,
+  'activities/src/credential': ['e2e/rotate-credentials', 'contract/activities'],
+  'activities/src/group': GROUPS,
+  'activities/src/migration': MIGRATIONS,
+  'activities/src/pool': ['e2e/enable-pool'],
+  'activities/src/recovery': ['contract/activities', ...FAILOVERS],
+  'activities/src/shard': SHARDS,
+
+  'infra/': ['contract/stack', 'contract/secrets', 'contract/api*'],
+  'infra/src/access/': PEOPLE,
+  'infra/src/audit/': ['contract/audit', 'browser/audit', 'e2e/recover'],
+  'infra/src/endpoints/haproxy/': ['contract/endpoint*', 'e2e/restrict-access', 'contract/engine-groups', 'contract/engine-redis.sharded'],
+  'infra/src/endpoints/pgbouncer/': ['e2e/enable-pool'],
+  'infra/src/engine-support/': ['e2e/every-engine', 'contract/backup-inspection', 'contract/engine-*', 'contract/backups-*'],
+  'infra/src/engines/mysql/': [
+    ...['contract/engine-mysql.mariadb', 'contract/engine-mysql.mysql', 'e2e/every-engine m*', 'contract/engine-groups'],
+    ...['contract/switchover', 'contract/passwords', 'contract/watcher', 'e2e/failover-report m*', 'e2e/resync-cluster m*'],
+  ],
+  'infra/src/engines/mysql/backups/': ['contract/backups-mysql*', 'e2e/undelete-cluster m*', 'contract/backup-inspection m*', 'e2e/restore-in-place m*'],
+  'infra/src/engines/mysql/galera/': ['contract/engine-groups mariadb', 'e2e/multi-primary-cluster mariadb', 'e2e/groups-and-shards mariadb'],
+  'infra/src/engines/mysql/group-replication/': ['contract/engine-groups mysql', 'e2e/multi-primary-cluster mysql', 'e2e/groups-and-shards mysql'],
+  'infra/src/engines/mysql/migration/': [
+    'contract/migration-mysql* mysql',
+    'contract/migration-mysql* mariadb',
+    'e2e/migration mysql',
+    'e2e/migration mariadb',
+  ],
+  'infra/src/engines/postgresql/': [
+    ...['contract/engine-postgresql', 'contract/postgresql-*', 'contract/passwords', 'contract/switchover', 'contract/engine-timescaledb'],
+    ...['e2e/rotate-credentials postgresql', 'e2e/resync-cluster postgresql', 'e2e/disk-full', 'machines/engine-postgresql.docker'],
+  ],
+  'infra/src/engines/postgresql/archiv': POSTGRESQL_BACKUPS,
+  'infra/src/engines/postgresql/backups': POSTGRESQL_BACKUPS,
+  'infra/src/engines/postgresql/restore': POSTGRESQL_BACKUPS,
+  'infra/src/engines/postgresql/sandbox': POSTGRESQL_BACKUPS,
+  'infra/src/engines/postgresql/migration/': ['contract/migration-postgresql*', 'e2e/migration postgresql', 'e2e/migration-fast', 'e2e/migration-faults'],
+  'infra/src/engines/redis/': ['contract/engine-redis*', 'e2e/every-engine valkey', 'contract/backups-redis', 'contract/passwords', ...SHARDS],
+  'infra/src/engines/redis/migration/': ['contract/migration-redis*', 'e2e/migration valkey'],
+  'infra/src/event-store-': ['contract/event-store*', 'e2e/kurrentdb'],
+  'infra/src/hosts/': ['contract/ssh-hosts', 'machines/provider.ssh'],
+  'infra/src/migrations/': ['contract/projections', ...UPGRADES, 'contract/event-store*'],
+  'infra/src/notifiers/': ALERTS,
+  'infra/src/providers/': ['contract/provider', 'contract/takeover', 'e2e/recover', 'e2e/unknown-machines'],
+  'infra/src/providers/debian/': [...PROVIDERS, 'machines/firewall.*', 'machines/silent-primary.*', 'model/leases'],
+  'infra/src/providers/docker/': ['machines/provider.docker', 'machines/debian-image.docker', 'machines/*.docker', 'machines/cluster.docker'],
+  'infra/src/providers/local/': ['contract/machine', 'contract/provider', 'contract/takeover', 'contract/machine-reaper'],
+  'infra/src/providers/ssh/': ['contract/ssh-*', 'machines/provider.ssh', 'machines/*.ssh'],
+  'infra/src/read-models/': ['contract/projections', 'contract/audit', 'contract/alerts', 'contract/node-samples', 'contract/api*'],
+  'infra/src/relay/': ['contract/node-access', 'browser/node'],
+  'infra/src/repositories/': ['contract/repositories*', 'contract/object-lock', 'e2e/backups', 'e2e/backup-faults'],
+  'infra/src/storage/': ['contract/event-store-copy', 'e2e/kurrentdb', 'contract/stack'],
+  'infra/src/temporal/': ['contract/temporal-*', 'contract/dispatcher', 'workflow/*', 'e2e/temporal-ui'],
+  'infra/src/toolchain/': ['contract/toolchain', 'contract/provider', 'contract/stack', 'e2e/every-engine'],
+
+  'services/api/': ['contract/api*', 'contract/cli', 'contract/proposals', 'contract/node-access', 'contract/audit', 'browser/clusters'],
+  'services/api/src/alerts/': ALERTS,
+  'services/api/src/backups/': ['contract/api*', ...BACKUPS],
+  'services/cli/': ['contract/cli', 'contract/stack'],
+  'services/cli/src/stack/': ['contract/stack', ...UPGRADES, 'machines/service.docker', 'machines/systemd-hosts'],
+  'services/cli/src/system/': ['contract/stack', 'contract/cli', 'e2e/recover', ...UPGRADES, 'machines/compose'],
+  'services/dashboard/': ['browser/screens', 'browser/clusters', 'browser/*'],
+  'services/projector/': ['contract/projections', 'contract/alerts', 'contract/api*'],
+  'services/worker/': ['contract/dispatcher', ...FAILOVERS, 'e2e/without-temporal', 'e2e/several-workers', 'e2e/recover', 'e2e/unknown-machines'],
+  'services/worker/src/alerting': ALERTS,
+  'services/worker/src/notifications': ALERTS,
+  'services/worker/src/backup-': ['contract/backup-keeper', ...BACKUPS],
+
+  'deploy/': ['machines/compose'],
+  'docker-compose.yml': ['machines/compose'],
+  Dockerfile: ['machines/compose'],
+  'docs/production.md': ['machines/compose', 'machines/systemd-hosts'],
+  holdfast: ['contract/cli', 'contract/stack'],
+  'test/model/': ['model/leases'],
+};
