@@ -3,9 +3,18 @@
 
 const PROVIDERS = ['machines/machine.ssh', 'machines/cluster.ssh', 'machines/machine.docker', 'machines/cluster.docker'];
 const MIGRATIONS = ['e2e/migration', 'contract/activities', 'e2e/migration-faults', 'e2e/migration-fast', 'browser/migration'];
-const BACKUPS = ['e2e/backups', 'e2e/undelete-cluster', 'contract/backup-keeper', 'e2e/restore-in-place', 'e2e/inspect-backup', 'e2e/backup-faults'];
+const BACKUPS = [
+  'e2e/backups',
+  'e2e/default-backups',
+  'e2e/undelete-cluster',
+  'contract/backup-keeper',
+  'e2e/restore-in-place',
+  'e2e/inspect-backup',
+  'e2e/backup-faults',
+];
 const FAILOVERS = ['chaos/failover', 'e2e/health', 'contract/watcher', 'e2e/losses', 'e2e/failover-report', 'chaos/failover-faults', 'e2e/lost-meanwhile'];
 const ALERTS = ['contract/alerts', 'contract/notifications', 'e2e/alerts', 'browser/alerts'];
+const PARAMETERS = ['contract/parameters-*', 'e2e/parameters'];
 const PEOPLE = ['contract/api*', 'contract/proposals', 'browser/people'];
 const UPGRADES = ['e2e/upgrade b7a1cc57', 'e2e/upgrade 738a419b'];
 const OPERATIONS = ['e2e/deploy-cluster', 'e2e/add-node', 'e2e/promote-node', 'e2e/delete-cluster', 'e2e/restrict-access', 'e2e/resync-cluster'];
@@ -17,13 +26,15 @@ export const GUARDS = {
   'domain/': ['contract/api*', 'contract/activities', 'contract/projections', ...UPGRADES],
   'domain/src/alert/': ALERTS,
   'domain/src/backup/': BACKUPS,
-  'domain/src/grammar/': ['contract/cli', 'contract/api*'],
-  'domain/src/health/': FAILOVERS,
+  'domain/src/catalogue/parameters/': PARAMETERS,
+  'domain/src/grammar/': ['contract/input', 'contract/cli', 'contract/api*'],
+  'domain/src/health/': ['contract/replica-lag', ...FAILOVERS],
   'domain/src/migration/': MIGRATIONS,
   'domain/src/people/': PEOPLE,
 
   'workflows/': ['workflow/*', 'contract/dispatcher', 'chaos/step-failures', 'chaos/kill-matrix', 'e2e/durability', 'e2e/without-temporal', ...UPGRADES],
   'workflows/src/operations/': ['workflow/runbooks.*', ...OPERATIONS, 'chaos/step-failures', 'e2e/every-engine', ...UPGRADES, ...SHARDS, ...GROUPS],
+  'workflows/src/operations/configure-cluster': PARAMETERS,
   'workflows/src/operations/cut-over-migration': MIGRATIONS,
   'workflows/src/operations/migration-steps': MIGRATIONS,
   'workflows/src/operations/fail-over-cluster': FAILOVERS,
@@ -42,11 +53,17 @@ export const GUARDS = {
   'infra/': ['contract/stack', 'contract/secrets', 'contract/api*'],
   'infra/src/access/': PEOPLE,
   'infra/src/audit/': ['contract/audit', 'browser/audit', 'e2e/recover'],
-  'infra/src/endpoints/haproxy/': ['contract/endpoint*', 'e2e/restrict-access', 'contract/engine-groups', 'contract/engine-redis.sharded'],
+  'infra/src/endpoints/haproxy/': [
+    'contract/endpoint*',
+    'contract/replica-lag',
+    'e2e/restrict-access',
+    'contract/engine-groups',
+    'contract/engine-redis.sharded',
+  ],
   'infra/src/endpoints/pgbouncer/': ['e2e/enable-pool'],
   'infra/src/engine-support/': ['e2e/every-engine', 'contract/backup-inspection', 'contract/engine-*', 'contract/backups-*'],
   'infra/src/engines/mysql/': [
-    ...['contract/engine-mysql.mariadb', 'contract/engine-mysql.mysql', 'e2e/every-engine m*', 'contract/engine-groups'],
+    ...['contract/engine-mysql.mariadb', 'contract/parameters-mysql', 'contract/engine-mysql.mysql', 'e2e/every-engine m*', 'contract/engine-groups'],
     ...['contract/switchover', 'contract/passwords', 'contract/watcher', 'e2e/failover-report m*', 'e2e/resync-cluster m*'],
   ],
   'infra/src/engines/mysql/backups/': ['contract/backups-mysql*', 'e2e/undelete-cluster m*', 'contract/backup-inspection m*', 'e2e/restore-in-place m*'],
@@ -59,7 +76,14 @@ export const GUARDS = {
     'e2e/migration mariadb',
   ],
   'infra/src/engines/postgresql/': [
-    ...['contract/engine-postgresql', 'contract/postgresql-*', 'contract/passwords', 'contract/switchover', 'contract/engine-timescaledb'],
+    ...[
+      'contract/engine-postgresql',
+      'contract/postgresql-*',
+      'contract/parameters-postgresql',
+      'contract/passwords',
+      'contract/switchover',
+      'contract/engine-timescaledb',
+    ],
     ...['e2e/rotate-credentials postgresql', 'e2e/resync-cluster postgresql', 'e2e/disk-full', 'machines/engine-postgresql.docker'],
   ],
   'infra/src/engines/postgresql/archiv': POSTGRESQL_BACKUPS,
@@ -67,8 +91,15 @@ export const GUARDS = {
   'infra/src/engines/postgresql/restore': POSTGRESQL_BACKUPS,
   'infra/src/engines/postgresql/sandbox': POSTGRESQL_BACKUPS,
   'infra/src/engines/postgresql/migration/': ['contract/migration-postgresql*', 'e2e/migration postgresql', 'e2e/migration-fast', 'e2e/migration-faults'],
-  'infra/src/engines/redis/': ['contract/engine-redis*', 'e2e/every-engine valkey', 'contract/backups-redis', 'contract/passwords', ...SHARDS],
-  'infra/src/engines/redis/migration/': ['contract/migration-redis*', 'e2e/migration valkey'],
+  'infra/src/engines/redis/': [
+    'contract/engine-redis*',
+    'contract/redis-applications',
+    'e2e/every-engine valkey',
+    'contract/backups-redis',
+    'contract/passwords',
+    ...SHARDS,
+  ],
+  'infra/src/engines/redis/migration/': ['contract/migration-redis*', 'contract/redis-migrated-writes', 'e2e/migration valkey'],
   'infra/src/event-store-': ['contract/event-store*', 'e2e/kurrentdb'],
   'infra/src/hosts/': ['contract/ssh-hosts', 'machines/provider.ssh'],
   'infra/src/migrations/': ['contract/projections', ...UPGRADES, 'contract/event-store*'],
@@ -88,7 +119,8 @@ export const GUARDS = {
   'services/api/': ['contract/api*', 'contract/cli', 'contract/proposals', 'contract/node-access', 'contract/audit', 'browser/clusters'],
   'services/api/src/alerts/': ALERTS,
   'services/api/src/backups/': ['contract/api*', ...BACKUPS],
-  'services/cli/': ['contract/cli', 'contract/stack'],
+  'services/api/src/http/': ['contract/input', 'contract/api*'],
+  'services/cli/': ['contract/cli', 'contract/input', 'contract/stack'],
   'services/cli/src/stack/': ['contract/stack', ...UPGRADES, 'machines/service.docker', 'machines/systemd-hosts'],
   'services/cli/src/system/': ['contract/stack', 'contract/cli', 'e2e/recover', ...UPGRADES, 'machines/compose'],
   'services/dashboard/': ['browser/screens', 'browser/clusters', 'browser/*'],
