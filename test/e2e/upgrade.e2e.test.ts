@@ -12,7 +12,7 @@ import { isolatedEnvironment } from '../../services/cli/src/stack/stack-places.j
 import { Stack } from '../../services/cli/src/stack/stack.js';
 import { eventually } from '../support/api-client.js';
 import { backupsOf, provenBackups, run } from '../support/backups.js';
-import { checkOut, requireCommit, SHARE_PACKAGES } from '../support/earlier-release.js';
+import { addFormerPackages, checkOut, requireCommit, SHARE_PACKAGES } from '../support/earlier-release.js';
 import { toolsDirectory } from '../support/event-store-server.js';
 import { freePorts } from '../support/free-ports.js';
 import { REPOSITORY_ROOT } from '../support/repository-root.js';
@@ -24,8 +24,11 @@ const LIMIT_MS = 600_000;
 const [GROWING, SWITCHING] = ['upgraded-growing', 'upgraded-switching'];
 
 const COMMIT = requireCommit(FROM);
+const had = (path: string): boolean => spawnSync('git', ['cat-file', '-e', `${COMMIT}:${path}`], { cwd: REPOSITORY_ROOT }).status === 0;
+/** Histories with unsigned payloads are refused, and their operations go on from their journals. */
+const SIGNS_PAYLOADS = had('docs/decisions/0045-signed-payloads.md');
 /** Whether the earlier version could back up clusters and its control plane, and had proposals. */
-const HAS_BACKUPS = spawnSync('git', ['cat-file', '-e', `${COMMIT}:services/api/src/proposals`], { cwd: REPOSITORY_ROOT }).status === 0;
+const HAS_BACKUPS = had('services/api/src/proposals');
 const SAVED = 'upgraded-saved';
 
 describe(`an installation of ${FROM}`, () => {
@@ -76,9 +79,9 @@ describe(`an installation of ${FROM}`, () => {
 
   /** Order 1 is in the first backup, and order 2 was committed by `time`. Order 3 came later, and is in the last backup. */
   const backUpAndDelete = async (): Promise<typeof saved> => {
-    await stack.deploy(SAVED, { mode: 'single', nodes: 1 });
+    await stack.deploy(SAVED, { mode: 'single', nodes: 1, supportLevel: 2 });
     await sql(SAVED, 'create table orders as select 1 as id');
-    await shell(`./holdfast backups configure ${SAVED} local && ./holdfast backups schedule ${SAVED} local --every 1d`);
+    await shell(`./holdfast backups configure ${SAVED} local`);
     const { cluster, items } = await provenBackups(stack, SAVED, 1);
     await sql(SAVED, 'insert into orders values (2)');
     const time = new Date(Date.now() + 1).toISOString();
@@ -86,6 +89,10 @@ describe(`an installation of ${FROM}`, () => {
     await eventually('the log is archived', LIMIT_MS, async () => (await backupsOf(stack, SAVED)).restorable.find(({ to }) => to > time));
     await shell(`./holdfast backups recovery-file ${SAVED} saved.recovery.json && ./holdfast clusters delete ${SAVED} --confirm ${SAVED} --wait`);
     return { clusterId: cluster.id, time, backupId: String(items.at(-1)?.id) };
+  };
+  const restore = async (words: string): Promise<void> => {
+    await eventually('a worker has listed the repository', 90_000, () => run(stack, `backups restore ${words} --plan-only`));
+    await run(stack, `backups restore ${words} --wait`);
   };
   const backUpControlPlane = async (): Promise<string> => {
     const keygen = join((await findSoftware('age', 'any', parts.places.tools)).binDirectory, 'age-keygen');
@@ -97,7 +104,7 @@ describe(`an installation of ${FROM}`, () => {
     chmodSync(clone, 0o755);
     const [api = 0, temporal = 0, temporalUi = 0, eventStore = 0] = await freePorts(4);
     parts = new Stack({ ...isolatedEnvironment(home, { api, temporal, temporalUi, eventStore }), HOLDFAST_TOOLS: toolsDirectory() }, clone);
-    await shell(`${SHARE_PACKAGES}${checkOut(COMMIT)}\n./holdfast up --yes`);
+    await shell(`${SHARE_PACKAGES}${checkOut(COMMIT)}${addFormerPackages(COMMIT)}\n./holdfast up --yes`);
     stack = TestStack.attach(parts);
     const saving = HAS_BACKUPS && backUpAndDelete().then((result) => (saved = result));
     await Promise.all([stack.deploy(GROWING, { nodes: 2, replication: 'sync' }), stack.deploy(SWITCHING), saving]);
@@ -127,8 +134,8 @@ describe(`an installation of ${FROM}`, () => {
       await stack.succeeded(operation);
       const { subjects } = (await stack.api.get(`/operations/${operation}`)).body['plan'] as unknown as { subjects: { target: boolean }[] };
       expect(subjects.filter(({ target }) => target)).toMatchObject([{ role: 'replica' }]);
-      // Its history was replayed: it was not started again from its journal.
-      expect((await stack.store.readStream(operationStream(operation))).map(({ type }) => type)).not.toContain('OperationResumed');
+      const wasReplayed = (await stack.store.readStream(operationStream(operation))).every(({ type }) => type !== 'OperationResumed');
+      expect(wasReplayed).toBe(SIGNS_PAYLOADS);
     }
     for (const name of [GROWING, SWITCHING]) await serversSayWhatFactsSay(stack, name);
     expect(await Promise.all(writers.map((writer) => writer.stop()))).toMatchObject([{ missingIds: [], brokenCount: 0 }, { missingIds: [] }]);
@@ -137,6 +144,8 @@ describe(`an installation of ${FROM}`, () => {
   }, LIMIT_MS);
 
   it('promotes a node that the earlier version has made', async () => {
+    // A writer that a failed test has left would take the same ids.
+    await stopWriters();
     const writer = await writeThroughEndpoint(stack, GROWING);
     await stack.succeeded(await promote(GROWING, replicasOf(await readCluster(stack, GROWING))[0] as ClusterNode));
     await writer.nextAcknowledged(LIMIT_MS);
@@ -157,20 +166,17 @@ describe(`an installation of ${FROM}`, () => {
 
   it('shows its open proposal', async () => {
     const { body } = await stack.api.get(`/proposals/${proposalId}`);
-    expect(body).toMatchObject({ state: 'open', plan: { subjects: expect.any(Array) }, newPlan: { plan: { subjects: { length: 3 } } } });
+    expect(body).toMatchObject({ state: 'open', plan: { subjects: expect.any(Array) }, newPlan: { plan: { subjects: [{}, {}, {}] } } });
   }, LIMIT_MS);
 
   it('restores its backups to a time, and brings back the cluster that it has deleted', async () => {
-    await run(stack, `backups restore ${saved.clusterId} --name upgraded-earlier --at ${saved.time} --wait`);
-    await run(stack, `clusters undelete ${SAVED} --wait`);
+    await Promise.all([restore(`${saved.clusterId} --name upgraded-earlier --at ${saved.time}`), run(stack, `clusters undelete ${SAVED} --wait`)]);
     expect([await ordersIn('upgraded-earlier'), await ordersIn(SAVED)]).toEqual(['1 2', '1 2 3']);
   }, LIMIT_MS);
 
   it('restores a backup with its recovery file', async () => {
     const { cluster } = JSON.parse(await shell('./holdfast backups import saved.recovery.json --json')) as { cluster: { id: string } };
-    const restore = `backups restore ${cluster.id} --name upgraded-imported --backup ${saved.backupId}`;
-    await eventually('the import is listed', LIMIT_MS, () => run(stack, `${restore} --plan-only`));
-    await run(stack, `${restore} --wait`);
+    await restore(`${cluster.id} --name upgraded-imported --backup ${saved.backupId}`);
     expect(await ordersIn('upgraded-imported')).toBe('1');
   }, LIMIT_MS);
 

@@ -1,4 +1,6 @@
-import { spawnSync } from 'node:child_process';
+import { execFileSync, spawnSync } from 'node:child_process';
+import { existsSync } from 'node:fs';
+import { join } from 'node:path';
 import { REPOSITORY_ROOT } from './repository-root.js';
 
 /** Returns the full id of a commit. Throws with what to do if this clone lacks it, as a shallow clone or an unpacked archive does. */
@@ -28,3 +30,24 @@ git -C "$SOURCE" archive ${commit} >.archive
 tar -xvmf .archive --exclude=services/dashboard --exclude=test/histories >.sources
 rm -rf .archive services/dashboard
 sha256sum <package-lock.json | cut -d ' ' -f 1 >node_modules/.holdfast-installed`;
+
+interface LockedPackage {
+  readonly version: string;
+  readonly integrity?: string;
+  readonly dev?: true;
+  readonly optional?: true;
+}
+
+/** Returns a shell script that adds the npm packages which a commit runs with and which are no longer installed. They are checked against its lock file. */
+export const addFormerPackages = (commit: string): string => {
+  const lock = execFileSync('git', ['show', `${commit}:package-lock.json`], { cwd: REPOSITORY_ROOT, encoding: 'utf8', maxBuffer: 16 * 1024 ** 2 });
+  return Object.entries((JSON.parse(lock) as { packages: Record<string, LockedPackage> }).packages)
+    .filter(([path, { integrity, dev, optional }]) => integrity !== undefined && !dev && !optional && !existsSync(join(REPOSITORY_ROOT, path)))
+    .map(
+      ([path, { version, integrity = '' }]) => `
+archive=$(npm pack --silent --ignore-scripts --prefer-offline ${path.replace(/.*node_modules\//, '')}@${version})
+echo "${Buffer.from(integrity.replace('sha512-', ''), 'base64').toString('hex')}  $archive" | sha512sum --check --quiet
+mkdir -p ${path} && tar -xzf "$archive" -C ${path} --strip-components=1`,
+    )
+    .join('');
+};
