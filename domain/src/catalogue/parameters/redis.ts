@@ -23,6 +23,8 @@ const clientsMemory: ValueRule = (text) => {
  * All can be changed at run time: https://valkey.io/topics/valkey.conf/
  */
 export const REDIS_SETTINGS: Readonly<Record<string, ValueRule>> = {
+  // The exception: Holdfast's own, which admits clients that send the application's password without a user name.
+  'default-user': switchOf(/^(?:yes|no)$/, 'yes', 'no'),
   'maxmemory-policy': choice(
     'noeviction, allkeys-lru, allkeys-lfu, allkeys-random, volatile-lru, volatile-lfu, volatile-random, volatile-ttl, allkeys-lrm, volatile-lrm',
   ),

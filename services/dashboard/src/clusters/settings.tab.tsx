@@ -10,6 +10,7 @@ import { DataTable, Row, Section } from '../parts/page.js';
 import { lossLimitOf, useCluster, useEngines } from './cluster.js';
 import { LagLimit } from './lag-limit.js';
 import { PendingRestarts } from './pending-restarts.js';
+import { DefaultUserRow } from './default-user-row.js';
 import { AutoFailoverRow, ProtectionRow, SupportRow, useSettings } from './settings-rows.js';
 import { offersOf } from './wishes.js';
 
@@ -29,6 +30,7 @@ export const SettingsTab = (): ReactNode => {
           <LagLimit cluster={cluster} />
           <Maintenance cluster={cluster} />
           <Pool cluster={cluster} />
+          <DefaultUserRow cluster={cluster} />
           {cluster.endpoint && (
             <Row title="Endpoint" description="If the machine of the two addresses is lost, a new one can be made.">
               <OperationButton wish={{ command: 'clusters replace-endpoint', verb: 'Replace endpoint', title: `Replace the endpoint of ${cluster.name}`, cluster }} />
@@ -62,7 +64,7 @@ const FailoverLimits = ({ cluster }: { cluster: Cluster }): ReactNode => {
   return (
     <Row title="Limits of automatic failover" description={`${lossLimitOf(cluster.engine, maxLossBytes)} At most ${plural(failoversPerHour, 'failover')} may begin in an hour.`}>
       <FormButton label="Edit limits" title="Limits of automatic failover" permission="cluster.fail-over" change={change} submit={submit}>
-        <TextInput name="loss" label="Log that may be lost, in MiB" description="In an asynchronous cluster, no replica that is known to lack more takes over by itself." required data-autofocus defaultValue={maxLossBytes / MIB} />
+        <TextInput name="loss" label="Log that may be lost, in MiB" description="In an asynchronous cluster, and in any of Valkey or Redis, no replica that is known to lack more takes over by itself." required data-autofocus defaultValue={maxLossBytes / MIB} />
         <NumberInput name="count" label="Failovers in an hour" description="After so many, automatic failover is switched off." required hideControls min={1} defaultValue={failoversPerHour} />
       </FormButton>
     </Row>
