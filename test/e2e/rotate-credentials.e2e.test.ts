@@ -118,10 +118,13 @@ describe(`rotate-credentials of ${CHOSEN}`, () => {
   }, LIMIT_MS);
 
   it('keeps both passwords through add-node, a restart, a repair and configure', async () => {
+    const isRedis = traitsOf(ENGINE).family === 'redis';
+    if (isRedis) expect(await stack.cli('clusters', 'configure', NAME, '--set', 'default-user=yes', '--wait')).toMatchObject({ exitCode: 0 });
     await run('nodes', MODE === 'sharded' ? { shard: 1 } : {});
     await run('stop', { confirm: NAME });
     for (const path of ['start', 'repair', 'configure']) await run(path);
     await expectLogins([first, await shown()]);
+    if (isRedis) await expectLogins([first, await shown()].map((url) => Object.assign(new URL(url), { username: '' }).href));
   }, 2 * LIMIT_MS);
 
   it('goes on when the worker is killed half way, and retires the old password when its time is over', async () => {
