@@ -1,0 +1,79 @@
+// What people type and paste into dialogs, on the real API and event store. No operation runs: the tests look at what is accepted.
+import { randomUUID } from 'node:crypto';
+import { clusterStream, readBackups, recordBackups, type TakenBackup } from '@holdfast/domain';
+import { afterAll, afterEach, beforeAll, expect, it, jest } from '@jest/globals';
+import { FakeBackups } from '../contracts/activities.backup-fakes.js';
+import { FakeWorld } from '../contracts/activities.fakes.js';
+import { ApiHarness } from '../contracts/api.harness.js';
+import { button, confirm, DashboardBrowser, LAUNCH_MS, listen } from './browser.js';
+
+jest.setTimeout(120_000);
+
+let api: ApiHarness;
+let browser: DashboardBrowser;
+let origin: string;
+
+beforeAll(async () => {
+  browser = await DashboardBrowser.launch();
+  const secrets = { put: async (): Promise<void> => undefined, get: async (): Promise<string> => 'key', ensure: async (): Promise<string> => 'key' };
+  api = await ApiHarness.open({ backups: new FakeBackups(new FakeWorld(), () => new Date()).ports, secrets });
+  api.project();
+  origin = await listen(api);
+}, LAUNCH_MS);
+afterEach(() => browser.closePages());
+afterAll(() => Promise.all([browser.close(), api.close()]));
+
+const deploy = async (name: string, more: object = {}): Promise<string> => {
+  const { id } = (await api.post('/clusters', { name, engine: 'postgresql', version: '18', nodes: 3, ...more })).body.operation.cluster;
+  await api.facts.deployed(id);
+  return id;
+};
+const lastInput = async (clusterId: string): Promise<unknown> =>
+  ((await api.store.readStream(clusterStream(clusterId))).findLast(({ type }) => type === 'OperationAccepted')?.data as { input: unknown }).input;
+
+it('sends only the changes of an allowlist, and names what goes', async () => {
+  const clusterId = await deploy('listed', { allow: ['127.0.0.1', '203.0.113.0/24'] });
+  const page = await browser.open(origin, '/clusters/listed/security', api.token);
+  await button(page, 'Remove 203.0.113.0/24').click();
+  await page.getByLabel('Address or range').fill('10.0.0.1; 10.0.0.2');
+  await page.keyboard.press('Enter');
+  await button(page, 'Review and apply').click();
+  await page.getByText('Removed from the allowlist: 203.0.113.0/24.').waitFor();
+  await page.getByText('access add listed 10.0.0.1 10.0.0.2 --remove 203.0.113.0/24').waitFor({ state: 'attached' });
+  await confirm(page);
+  expect(await lastInput(clusterId)).toMatchObject({ add: ['10.0.0.1', '10.0.0.2'], allow: ['10.0.0.1', '10.0.0.2', '127.0.0.1'] });
+});
+
+it('reads a duration with its units', async () => {
+  const clusterId = await deploy('rotated');
+  const page = await browser.open(origin, '/clusters/rotated/security', api.token);
+  await button(page, 'Rotate password').click();
+  await page.getByLabel('Grace').fill('1h30m');
+  await confirm(page, 'rotated');
+  expect(await lastInput(clusterId)).toMatchObject({ graceMs: 5_400_000 });
+});
+
+it('refuses an ambiguous time for a restore, and accepts the one that the page shows', async () => {
+  const clusterId = await deploy('saved');
+  await api.request('PUT', '/clusters/saved/backup-repository', { kind: 's3', url: 's3://bucket' });
+  const at = '2026-01-26T07:40:18.579Z';
+  const backup: TakenBackup = {
+    ...{ id: 'b-1', repositoryId: String((await readBackups(api.store, clusterId)).archiveId), origin: 'manual', startedAt: at, durationMs: 1 },
+    shape: { version: '18', mode: 'primary-replica', nodes: 3, supportLevel: 1 },
+    parts: [{ objects: [], isIncremental: false, consistentAt: at, dataBytes: 1, details: {} }],
+  };
+  await recordBackups(api.store, { clusterId, meta: { actor: 'test', correlationId: 'test' }, newId: randomUUID }, () => [
+    { type: 'BackupTaken', data: { backup } },
+  ]);
+  const page = await browser.open(origin, '/clusters/saved/backups', api.token);
+  const shown = await page.getByRole('table').locator(`time[datetime="${at}"]`).first().innerText();
+  expect(shown).toBe('26 Jan 2026, 07:40:18 UTC');
+  await button(page, 'Restore as a new cluster').click();
+  const dialog = page.getByRole('dialog');
+  await dialog.getByLabel('Time, in UTC').fill('05/01/2026');
+  await dialog.getByText('2026-01-05 or 2026-05-01').first().waitFor();
+  expect(await dialog.locator('button[type=submit]').isDisabled()).toBe(true);
+  await dialog.getByLabel('Time, in UTC').fill(shown);
+  await confirm(page);
+  expect(await lastInput((await api.get('/clusters/saved-restored')).body.id)).toMatchObject({ source: { backupId: 'b-1' } });
+});
