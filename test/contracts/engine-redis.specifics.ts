@@ -136,7 +136,7 @@ const people = (context: Context): void => {
     }
     await expect(engine.removeUser?.([cluster.primary], application.user, credentials)).rejects.toMatchObject({ name: 'InvalidUser' });
     for (const name of ['dir', 'masterauth', 'appendonly', 'replicaof', 'min-replicas-to-write', 'replica-serve-stale-data']) {
-      await expect(engine.configure(cluster.primary, { parameters: { [name]: 'x' } }, credentials)).rejects.toThrow('Possible are maxmemory-policy,');
+      await expect(engine.configure(cluster.primary, { parameters: { [name]: 'x' } }, credentials)).rejects.toThrow(/Possible are .*maxmemory-policy,/);
     }
     for (const [name, value] of [['maxclients', '1'], ['maxmemory-clients', '1'], ['maxmemory-clients', '100kb']] as const) {
       await expect(engine.configure(cluster.primary, { parameters: { [name]: value } }, credentials)).rejects.toThrow(`${name} must be`);
