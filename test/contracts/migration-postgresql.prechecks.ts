@@ -52,9 +52,10 @@ export const precheckTests = (scene: Scene): void =>
   describe('the prechecks', () => {
     const validate = (source: Partial<MigrationJob['source']> = {}, wanted: MigrationMethod | null = 'live') =>
       scene.migrator.validate({ ...scene.job, source: { ...scene.job.source, databases: [], ...source } }, wanted ?? undefined);
-    /** The superuser of the source always loses its rights. */
+    /** The superuser of the source always loses its rights, and only the source has prepared transactions. */
     const failing = async (source?: Partial<MigrationJob['source']>): Promise<string> =>
-      (await validate(source)).checks.flatMap(({ id, level, fix }) => (level === 'green' || id === 'role-rights' ? [] : `${level} ${id}${fix ? '' : ' without a fix'}`)).sort().join();
+      (await validate(source)).checks
+        .flatMap(({ id, level, fix }) => (level === 'green' || ['role-rights', 'server-limits'].includes(id) ? [] : `${level} ${id}${fix ? '' : ' without a fix'}`)).sort().join();
     const failingWith = async (breaks: string, mends: string, database?: string, source?: Partial<MigrationJob['source']>): Promise<string> => {
       await scene.foreign.sql(breaks, database);
       return failing(source).finally(() => scene.foreign.sql(mends, database));

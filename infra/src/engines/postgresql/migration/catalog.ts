@@ -35,22 +35,34 @@ export const replicatedTables = (job: Job): string => `${RELATIONS} and c.relkin
 
 const IS_IDENTITY_INDEX = `i.indrelid = c.oid and i.indisvalid and i.indimmediate and case c.relreplident when 'd' then i.indisprimary when 'i' then i.indisreplident else false end`;
 const COLUMNS = `pg_attribute a where a.attrelid = c.oid and a.attnum > 0 and not a.attisdropped`;
-const WITHOUT_EQUALITY = ['json', 'xml', 'point', 'polygon', 'box', 'line', 'lseg', 'path', 'circle'].flatMap((type) => [type, `${type}[]`]);
+
+/** Whether the column `a` is or contains a type without a default operator class, such as json or point. Domains, arrays and composite types are unfolded. */
+const LACKS_EQUALITY = `exists (
+  with recursive parts(type) as (
+    select a.atttypid union
+    select part from parts join pg_type t on t.oid = type, lateral (
+      select t.typbasetype where t.typtype = 'd' union all select t.typelem where t.typtype = 'b' and t.typcategory = 'A'
+      union all select atttypid from pg_attribute where attrelid = t.typrelid and attnum > 0 and not attisdropped) as contained(part))
+  select from parts join pg_type t on t.oid = type where t.typtype = 'b' and t.typcategory <> 'A' and not exists (
+    select from pg_opclass join pg_am m on m.oid = opcmethod where opcdefault and amname in ('btree', 'hash')
+      and (opcintype = t.oid or opcintype in (select casttarget from pg_cast where castsource = t.oid and castmethod = 'b' and castcontext = 'i'))))`;
 
 /**
  * Once such a table is published, its UPDATE and DELETE fail: it has no replica identity, or, from version 18 on, one with a generated column. Or they
  * cannot be applied, because whole rows must be compared and a type has no equality.
  */
 export const LACKS_IDENTITY = `case when c.relreplident = 'f'
-  then exists (select from ${COLUMNS} and (a.attgenerated <> '' or a.atttypid = any(${textArray(WITHOUT_EQUALITY)}::regtype[]) and not exists (select from pg_index where indrelid = c.oid and indisprimary)))
+  then exists (select from ${COLUMNS} and (a.attgenerated <> ''
+    or not exists (select from pg_index where indrelid = c.oid and indisprimary and indimmediate) and ${LACKS_EQUALITY}))
   else not exists (select from pg_index i where ${IS_IDENTITY_INDEX} and not exists (select from ${COLUMNS} and a.attgenerated <> '' and a.attnum = any(i.indkey))) end`;
 
 /** The binary form of other types may hold object IDs, which differ between servers, or may not exist. */
 const HAS_PORTABLE_BINARY = `exists (select from pg_type t left join pg_type e on e.oid = t.typelem where t.oid = a.atttypid
   and (t.typtype = 'e' or t.oid < 10000 and t.typtype <> 'c' and t.typname !~ '^_?reg' and coalesce(e.typsend, t.typsend)::oid <> 0))`;
 
-/** The operators of other types are not in the search path. */
-const IS_BUILT_IN = `exists (select from pg_type t where t.oid = a.atttypid and (t.oid < 10000 or t.typtype = 'e'))`;
+/** The operators of other types are not in the search path. Text in SQL_ASCII may not be UTF-8, in which keys are passed. */
+const IS_BUILT_IN = `exists (select from pg_type t where t.oid = a.atttypid and (t.oid < 10000 or t.typtype = 'e')
+  and (a.attcollation = 0 or current_setting('server_encoding') <> 'SQL_ASCII'))`;
 
 const TABLE = {
   schema: NAME,

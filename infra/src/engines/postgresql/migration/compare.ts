@@ -5,6 +5,7 @@ import { z } from 'zod';
 import type { MigrationComparison, MigrationJob, OnTables, Side, TableDifference, TableProgress } from '@holdfast/domain';
 import { quoteIdentifier, quoteLiteral } from '../sql.js';
 import { differingDefinitions, firstFew, quotedName, type Table, tablesOf } from './catalog.js';
+import { changedOnSourceAlone } from './later-changes.js';
 import { type Link, LONG_STATEMENT_MS, onSide, withLink } from './links.js';
 import { type Pair, waitUntilApplied, withPair } from './replication.js';
 
@@ -53,6 +54,12 @@ export const compare = async (job: MigrationJob, writer: Side, onTables: OnTable
       differences.push(...definitions.map(({ table, problem }) => ({ table: `${database}.${table}`, problem, keys: [] })));
       // A changed definition may have stopped replication, and no row can be judged then.
       if (definitions.length > 0) return void skipped.push(`The rows of ${database} (its definitions differ)`);
+      if (isLive && writer === 'source') {
+        const { objects, roles } = await changedOnSourceAlone(job, database, pair.writer, pair.reader);
+        const problem = 'Its definition or privileges have changed on the source alone.';
+        differences.push(...objects.map((name) => ({ table: `${database}.${name}`, problem, keys: [] })));
+        skipped.push(...roles.map((name) => `${name} (changed on the source since ${database} was copied; repeat that in the cluster)`));
+      }
       if (isLive) await waitUntilApplied(pair, APPLY_MS);
       const [own, others] = await onBoth(pair, (link) => link.row(LARGE_OBJECTS, { count: z.number(), hash: z.string() }));
       if (own.hash !== others.hash) differences.push({ table: `${database}.pg_catalog.pg_largeobject`, problem: `Large objects were created or removed, which is not replicated: the ${writer} has ${own.count}, the other side ${others.count}.`, keys: [] });

@@ -12,11 +12,13 @@ import { quoteIdentifier, quoteLiteral } from '../sql.js';
 import { positionOfCopy, serveBaseCopy } from './base-copy.js';
 import { HAS_ADMINISTRATOR_SCHEMA, inWords, IS_USER_SCHEMA, quotedName, type Table, tablesOf } from './catalog.js';
 import { admitReaders, fence, refuseIfInUse, withServer } from './fence.js';
+import { readDefinitionState } from './later-changes.js';
 import {
   allEnded, conninfo, databaseOn, FILES, type Link, LONG_STATEMENT_MS, migrationLogin, nameOf, onSide, onSource, onTarget, plpgsql, SideFailed, slotOf, sourceConninfo, withLink,
   withLinks, withoutPasswords, writePrivateFile,
 } from './links.js';
 import { applyErrors, CATCH_UP_MS, dropSlots, enable, isSubscribed, LOCK_NOT_AVAILABLE, type Pair, publish, refuseIfDefinitionsDiffer, subscribe, unsubscribe, waitUntilApplied, withPair } from './replication.js';
+import { addSettings, differingServerSettings } from './source-settings.js';
 import { cleanUpTarget, copyRoles, createDatabase, erase, ownersRoleOf, prepareDatabase, refuseUnlessEmpty, setSubscriberSettings } from './target.js';
 
 const MIB = 1024 ** 2;
@@ -36,6 +38,8 @@ interface Copy {
   readonly server: Server;
   readonly job: MigrationJob;
   readonly database: string;
+  /** The client encoding of the programs on both sides. */
+  readonly encoding?: string;
   readonly progress: Progress;
   readonly report: () => void;
 }
@@ -103,15 +107,22 @@ const copyDatabase = async (each: Copy): Promise<void> => {
         preparedSchemas: await prepareDatabase(server, job, source, target),
         isHoldfast: (await source.texts(`select 1 where ${HAS_ADMINISTRATOR_SCHEMA}`)).length > 0,
       };
+      const [state, encoding] = [isLive ? await readDefinitionState(source) : undefined, await transferEncoding(source, plan.tables)];
       await source.run('commit');
-      await whileWatching(each, source, target, (signal) => transfer({ ...each, job: { ...job, signal } }, plan, target));
+      await whileWatching(each, source, target, (signal) => transfer({ ...each, encoding, job: { ...job, signal } }, plan, target));
       if (!isLive) return;
       const pair = { job, database, writer: source, reader: target };
       await refuseIfDefinitionsDiffer(pair, false);
-      await subscribe(pair);
+      await subscribe(pair, state);
       await enable(pair);
     });
   });
+};
+
+/** The database's own encoding needs no conversion, which can fail for stored text. But names reach the programs as UTF-8. */
+const transferEncoding = async (source: Link, tables: readonly Table[]): Promise<string> => {
+  const { own } = await source.row(`select current_setting('server_encoding') as own`, { own: z.string().regex(/^\w+$/) });
+  return own === 'SQL_ASCII' || tables.every(({ schema, name, columns }) => /^[ -~]*$/.test([schema, name, ...columns].join())) ? own : 'UTF8';
 };
 
 /** The slots begin before the base copy, so they have every transaction that it lacks. */
@@ -131,6 +142,7 @@ const subscribeBaseCopy = async ({ server, job, database }: Copy): Promise<void>
   await withPair(job, database, 'source', async (pair) => {
     const { reader } = pair;
     await reader.run(`grant all on database ${quoteIdentifier(databaseOn(job, 'target', database))} to ${nameOf(job)}`);
+    await addSettings(reader, (await differingServerSettings(job, database, reader)).carried, databaseOn(job, 'target', database));
     for (const extension of server.flavour.extensions) await reader.run(`create extension if not exists ${extension} schema public`);
     await withLink(onSide(job, 'target', database, { isUnprivileged: true }), (owner) => owner.run(shareWithApplication(job)));
     await refuseIfDefinitionsDiffer(pair, false);
@@ -225,7 +237,8 @@ const SCRIPTS = {
     grep -aEv "$2" all.list > first.list || :`,
   restore: '"$BIN/pg_restore" -w --no-tablespaces -d "$TARGET" "$@" definitions',
   smallTables: '"$BIN/pg_dump" -w -Fc -Z0 --section=data -d "$SOURCE" "$@" | "$BIN/pg_restore" -w --exit-on-error -d "$TARGET"',
-  rows: '"$BIN/psql" -Xqw -v ON_ERROR_STOP=1 -d "$SOURCE" -c "$1" -c "$2" | "$BIN/psql" -Xqw -v ON_ERROR_STOP=1 -d "$TARGET" -1 -c "$3" -c "$4"',
+  rows: '"$BIN/psql" -Xqw -v ON_ERROR_STOP=1 -d "$SOURCE" -c "$NO_TIMEOUT" -c "$1" -c "$2" | ' +
+    '"$BIN/psql" -Xqw -v ON_ERROR_STOP=1 -d "$TARGET" -1 -c "$3" -c "$4"',
   analyze: '"$BIN/psql" -Xqw -d "$TARGET" -c "set client_min_messages = error" -c analyze',
 } as const;
 
@@ -298,7 +311,11 @@ const TRANSIENT = /connection to server|closed the connection|no connection|term
 /** Both sides must read and print values alike, and a row that row security hides must be an error. */
 const VALUE_SETTINGS = ['datestyle=ISO', 'intervalstyle=postgres', 'extra_float_digits=3', 'lc_monetary=C', 'xmloption=content', 'row_security=off', 'lock_timeout=0'];
 
-const runScript = async ({ server, job, database }: Copy, jobs: number, script: keyof typeof SCRIPTS, values: readonly string[], mayFail = false): Promise<void> => {
+/** Not a connection option, because older versions reject the name. */
+const NO_TIMEOUT = plpgsql(`begin perform set_config(name, '0', false) from pg_settings where name = 'transaction_timeout'; end`);
+
+const runScript = async (each: Copy, jobs: number, script: keyof typeof SCRIPTS, values: readonly string[], mayFail = false): Promise<void> => {
+  const { server, job, database, encoding = 'UTF8' } = each;
   const { target, signal } = job;
   const encryption: Record<string, string> = isOnLoopback(target) || target.authority === undefined ? { sslmode: 'disable' } : { sslmode: 'verify-full', sslrootcert: pathOn(target, CERTIFICATE_FILES.authority) };
   const login = { host: target.machine.address, port: target.port, user: nameOf(job), dbname: databaseOn(job, 'target', database), passfile: pathOn(target, FILES.targetPassword) };
@@ -307,7 +324,7 @@ const runScript = async ({ server, job, database }: Copy, jobs: number, script: 
     BIN: (await server.program(target, '')).slice(0, -1),
     SOURCE: sourceConninfo(job, database, {}, VALUE_SETTINGS),
     TARGET: conninfo({ ...login, ...encryption }, [...VALUE_SETTINGS, 'synchronous_commit=off', sortMemory]),
-    LC_ALL: 'C',
+    ...{ NO_TIMEOUT, PGCLIENTENCODING: encoding, LC_ALL: 'C' },
   };
   const { exitCode, stderr } = await target.machine.exec({ argv: ['bash', '-eo', 'pipefail', '-c', SCRIPTS[script], 'bash', ...values], env, cwd: pathOn(target, LAYOUT.migration), timeoutMs: LONGEST_MS, signal });
   const text = withoutPasswords(job, stderr.trim()).slice(0, 8_000);

@@ -146,6 +146,8 @@ export interface LinkOptions {
   readonly isUnprivileged?: boolean;
   /** On the source: a connection that takes replication commands too. */
   readonly isReplication?: boolean;
+  /** On the source: the session overrides its settings only by SET, so `reset_val` in pg_settings is what clients get. */
+  readonly keepsDefaults?: boolean;
 }
 
 /** @param database its name on the source */
@@ -156,6 +158,7 @@ export const onSide = (job: Job, side: Side, database: string, options: LinkOpti
 const sessionSettings = (timeoutMs: number): string => `
   set statement_timeout = ${timeoutMs}; set lock_timeout = '3s'; set timezone = 'UTC'; set datestyle = 'ISO'; set intervalstyle = 'postgres'; set extra_float_digits = 3;
   set bytea_output = 'hex'; set lc_monetary = 'C'; set jit = off; set row_security = off; set standard_conforming_strings = on; set max_parallel_workers_per_gather = 0;
+  set quote_all_identifiers = off; set exit_on_error = off; set array_nulls = on;
   do 'begin perform set_config(name, ''0'', false) from pg_settings where name in (''idle_session_timeout'', ''transaction_timeout''); end'`;
 
 /** Keeps passwords and verifiers out of the log, and out of the views that the administrator can read. */
@@ -208,19 +211,20 @@ const DBLINK = `
 export const onSource = (job: Job, database: string, options: LinkOptions = {}): Opener => (job.psql === undefined ? byDblink(job, database, options) : byPsql(job, job.psql, database, options));
 
 const byDblink =
-  (job: Job, database: string, { timeoutMs = STATEMENT_TIMEOUT_MS, isReplication = false }: LinkOptions): Opener =>
+  (job: Job, database: string, { timeoutMs = STATEMENT_TIMEOUT_MS, isReplication = false, keepsDefaults = false }: LinkOptions): Opener =>
   (use) =>
     withTargetSession(job, job.credentials.superuser, Math.max(timeoutMs, CONNECT_TIMEOUT_MS), async (session) => {
       await session.query(`${UNSEEN}; ${DBLINK}; set statement_timeout = ${CONNECT_TIMEOUT_MS}`);
       await ensureAuthority(job, session);
-      const conninfo = sourceConninfo(job, database, { password: job.source.password, ...(isReplication ? { replication: 'database' } : {}) });
+      const kind = { ...(isReplication && { replication: 'database' }), ...(keepsDefaults && { options: '' }) };
+      const conninfo = sourceConninfo(job, database, { password: job.source.password, ...kind });
       const link = linkOf(job, 'source', (sql, columns = ['result']) => session.query(`select * from pg_temp.ask($1) as answer(${columns.map((column) => `${column} text`).join(',')})`, [sql]));
       await unlessAborted(session.query('select pg_temp.connect($1)', [conninfo]), job.signal).catch((error: unknown) => {
         throw failureOf(job, 'source', errorCode(error) === QUERY_CANCELED ? new Error(`it did not answer within ${CONNECT_TIMEOUT_MS / 1000} s.`) : error);
       });
       // Only now, so that a newer attempt that has to do without the target's server finds this connection on the source.
       await claim(job, session);
-      await link.run(sessionSettings(timeoutMs));
+      await link.run(`${keepsDefaults ? 'set search_path = pg_catalog, pg_temp;' : ''} ${sessionSettings(timeoutMs)}`);
       await session.query(`set statement_timeout = ${timeoutMs + GRACE_MS / 2}`);
       await use(link);
     });
@@ -266,7 +270,7 @@ const SESSION_OPTIONS = ['search_path=pg_catalog,pg_temp', 'default_transaction_
 export const conninfo = (values: Readonly<Record<string, string | number>>, settings: readonly string[] = []): string =>
   Object.entries({
     ...values,
-    options: [...SESSION_OPTIONS, ...settings].map((setting) => `-c ${setting}`).join(' '),
+    options: values['options'] ?? [...SESSION_OPTIONS, ...settings].map((setting) => `-c ${setting}`).join(' '),
     ...{ connect_timeout: CONNECT_TIMEOUT_MS / 1000, keepalives_idle: 10, keepalives_interval: 5, keepalives_count: 4 },
   })
     .map(([key, value]) => `${key}=${quoteConninfo(String(value))}`)

@@ -37,11 +37,27 @@ const NEVER_CARRIED = [
   addedTo('pg_event_trigger', 'event trigger', 'evtname'),
   `select 'publication ' || pubname from pg_publication where pubname !~ '^holdfast_migration_'`,
   `select 'subscription ' || subname from pg_subscription join pg_database d on d.oid = subdbid where datname = current_database() and subname !~ '^holdfast_migration_'`,
+  `select 'replication slot ' || slot_name from pg_replication_slots where database = current_database() and slot_name !~ '^holdfast_migration_'`,
+  `select 'the mark as a template' from pg_database where datname = current_database() and datistemplate and datname !~ '^template[01]$'`,
 ].join(' union all ');
+
+/** The role that initdb has created becomes Holdfast's superuser. */
+const LOST_BY_BASE_COPY = `${NEVER_CARRIED}
+  union all select distinct 'default privileges of ' || defaclrole::regrole from pg_default_acl where defaclrole = 10`;
+
+/** The objects of pg_catalog whose privileges are not those of initdb. */
+const changedPrivileges = (catalog: string, prefix: string, type: string): string => `
+  select 'privileges on ' || o.oid::${type} from ${catalog} o left join pg_init_privs on (classoid, objoid, objsubid) = (o.tableoid, o.oid, 0)
+  where o.oid < 16384 and ${prefix}namespace = 'pg_catalog'::regnamespace and ${prefix}acl is not null
+    and (select not (${prefix}acl @> initial and ${prefix}acl <@ initial)
+         from coalesce(initprivs, acldefault('${prefix === 'pro' ? 'f' : 'r'}', ${prefix}owner)) as initial)`;
 
 /** A base copy has the others. */
 const NOT_CARRIED = [
   NEVER_CARRIED,
+  `select 'connection limit ' || datconnlimit from pg_database where datname = current_database() and datconnlimit >= 0`,
+  changedPrivileges('pg_proc', 'pro', 'regprocedure'),
+  changedPrivileges('pg_class', 'rel', 'regclass'),
   `select 'user mapping for ' || usename || ' on ' || srvname from pg_user_mappings`,
   `select 'tablespace ' || spcname from pg_tablespace where oid in (select reltablespace from pg_class where not relisshared)`,
   `select 'security label of ' || objname from pg_seclabels`,
@@ -101,13 +117,20 @@ const warningChecks = (job: Job, method: MigrationMethod | undefined): ObjectChe
     fix: (first) => `After the cut-over: REFRESH MATERIALIZED VIEW ${first};`,
   },
   {
-    id: 'not-carried', level: 'amber', found: 'Objects that are not carried over', sql: method === 'fast' ? NEVER_CARRIED : NOT_CARRIED,
+    id: 'not-carried', level: 'amber', found: 'Objects that are not carried over', sql: method === 'fast' ? LOST_BY_BASE_COPY : NOT_CARRIED,
     fix: () => 'Create those that you need after the cut-over. Disable the subscriptions of the source before it: the fence does not stop them.',
   },
   {
     id: 'triggers', level: 'amber', methods: REPLICATING, found: 'Triggers that also fire for replicated changes, and so on both sides',
     sql: `select format('%I on %s', tgname, tgrelid::regclass) from pg_trigger where tgenabled in ('A', 'R') and tgrelid in (select c.oid from ${RELATIONS})`,
     fix: () => 'Unless that is what they are for: ALTER TABLE table ENABLE TRIGGER trigger;',
+  },
+  {
+    id: 'truncate', level: 'amber', methods: REPLICATING,
+    found: 'Tables whose TRUNCATE would stop replication, because a partitioned, unlogged or excluded table refers to them',
+    sql: `select ${QUOTED_NAME} from ${replicatedTables(job)}
+      and c.oid in (select confrelid from pg_constraint where contype = 'f' and conrelid not in (select c.oid from ${replicatedTables(job)}))`,
+    fix: (first) => `During the migration, empty them with DELETE FROM ${first}; and not with TRUNCATE.`,
   },
   {
     id: 'invalid-objects', level: 'amber', methods: ['live', 'offline'], found: 'Invalid indexes, which are left out, and constraints that stay unvalidated',

@@ -4,7 +4,9 @@ import type { MigrationMethod, Precheck, Validation } from '@holdfast/domain';
 import { majorOf } from '../layout.js';
 import { type Server, TOOL_TIMEOUT_MS } from '../server.js';
 import { quoteIdentifier, quoteLiteral } from '../sql.js';
-import { firstFew, NAME, RELATIONS } from './catalog.js';
+import { inWords, NAME, RELATIONS } from './catalog.js';
+import { check, noneOf } from './checks.js';
+import { differenceChecks, lostByRoles } from './difference-checks.js';
 import { clientSessions, IS_CLOSED } from './fence.js';
 import { databaseOn, type Job, type Link, nameOf, onSource, onTarget, SideFailed, sourceConninfo, textArray, withLink, withLinks } from './links.js';
 import { inventory, objectChecks } from './object-checks.js';
@@ -22,11 +24,6 @@ const RATES = { copyBytesPerMs: (30 * MIB) / 1000, compareBytesPerMs: (45 * MIB)
 const OWN_DATABASES = ['rdsadmin', 'cloudsqladmin', 'azure_maintenance', 'azure_sys', '_supabase', '_aiven'];
 
 const size = (bytes: number): string => `${Math.ceil(bytes / MIB).toLocaleString('en')} MiB`;
-const check = (id: string, level: Precheck['level'], found: string, fix: string, objects: readonly string[] = []): Precheck =>
-  level === 'green' ? { id, level, found } : { id, level, found, fix, ...(objects.length > 0 ? { objects: firstFew(objects) } : {}) };
-/** A check that is green if there are no such objects. */
-const noneOf = (id: string, level: Precheck['level'], what: string, objects: readonly string[], fix: string): Precheck =>
-  check(id, objects.length > 0 ? level : 'green', `${what}: ${objects.length || 'none'}.`, fix, objects);
 const redUnless = (isFit: boolean): Precheck['level'] => (isFit ? 'green' : 'red');
 
 export const validate = async (server: Server, job: Job, wanted: MigrationMethod | undefined): Promise<Validation> => {
@@ -105,6 +102,7 @@ const examine = async (server: Server, given: Job, wanted: MigrationMethod | und
     ...objectFindings(job, method, found),
     noneOf('hypertables', 'red', 'Hypertables, whose chunks logical replication does not follow, and whose catalogue only a superuser can restore', hypertables, 'Copy their rows into plain tables on the source, migrate those, and call create_hypertable after the cut-over.'),
     ...(await roleChecks(job, source, target, found)),
+    ...(await differenceChecks(job, method, source, target)),
     ...(await targetChecks(server, job, target, found, { sizeBytes, system: facts.system })),
   ];
   return { method, checks, sourceVersion: version, databases, sizeBytes, copyMs };
@@ -278,9 +276,11 @@ const roleChecks = async (job: Job, source: Link, target: Link, databases: reado
   );
   const copied = roles.filter(({ name }) => !isReserved(name) && !existing.includes(name));
   const owners = [...new Set(listed(databases, 'owners'))].filter((name) => isReserved(name) && name !== 'pg_database_owner');
+  const lost = await lostByRoles(source, copied.map(({ name }) => name), [job.credentials.application.user]);
   return [
+    noneOf('role-details', 'amber', 'Comments, memberships and privileges on parameters that roles lose', lost, 'Grant them after the copy.'),
     noneOf('reserved-owners', 'red', 'Owners of objects whose names are reserved in the cluster', owners, 'Rename the role on the source, or give its objects to another: REASSIGN OWNED BY role TO other;'),
-    noneOf('own-roles', 'amber', "Roles that the cluster has itself, and that keep the cluster's passwords", roles.flatMap((role) => (copied.includes(role) ? [] : role.name)), "After the cut-over, give their clients the cluster's credentials."),
+    noneOf('own-roles', 'amber', "Roles that the cluster has itself, and that keep the cluster's passwords, limits and rights", roles.flatMap((role) => (copied.includes(role) ? [] : role.name)), "After the cut-over, give their clients the cluster's credentials."),
     noneOf('role-rights', 'amber', 'Roles that are carried over without their special rights, such as SUPERUSER, CREATEDB or BYPASSRLS', copied.flatMap(({ name, isSpecial }) => (isSpecial ? name : [])), 'Use the administrator for what needs such rights.'),
     noneOf('passwords', 'amber', 'Roles whose password cannot be read or is not SCRAM, and that cannot log in to the cluster', copied.flatMap(({ name, canLogin }) => (canLogin && !verifiers.has(name) ? name : [])), `GRANT pg_read_all_data TO ${userOf(job)}; or set their passwords as the administrator after the copy: \\password role`),
   ];
@@ -308,12 +308,17 @@ const targetChecks = async (server: Server, job: Job, target: Link, databases: r
     if (!ours.isTrusted && ![...UNTRUSTED_EXTENSIONS, ...server.flavour.extensions].includes(name)) return `${extension} (only for superusers)`;
     return version.localeCompare(ours.version, 'en', { numeric: true }) > 0 ? `${extension} (the cluster has ${ours.version})` : [];
   });
+  const updated = [...new Set(listed(databases, 'extensions'))].flatMap((extension) => {
+    const ours = offered.find(({ name }) => extension.startsWith(`${name} `));
+    return ours === undefined || extension === `${ours.name} ${ours.version}` ? [] : `${extension} (${ours.version})`;
+  });
   const neededBytes = ROOM_FACTOR * source.sizeBytes - ownBytes;
   const freeBytes = metrics.map(({ diskFreeBytes }) => diskFreeBytes);
   const tools = Number(/\d+/.exec(dump.stdout)?.[0]);
   return [
     check('same-server', redUnless(system !== source.system), `The source has the system identifier ${source.system ?? '(hidden)'}, and the cluster ${system}.`, 'Migrate into a cluster that is neither the source nor a copy of it.'),
     noneOf('extensions', 'red', 'Extensions that cannot be created in the cluster', extensions, 'On the source: DROP EXTENSION name;'),
+    check('extension-versions', 'green', `Extensions that a copy of the rows creates in another version: ${inWords(updated) || 'none'}.`, ''),
     noneOf('collations', 'red', "Collations of columns that the cluster's machine lacks", [...new Set(listed(databases, 'collations'))].filter((name) => !collations.includes(name)), "Install their locales on the cluster's machines before you deploy, or give the columns other collations."),
     check('disk-space', redUnless(Math.min(...freeBytes) >= neededBytes), `The source has ${size(source.sizeBytes)}. Each node needs ${size(Math.max(neededBytes, 0))}, and the fullest has ${size(Math.min(...freeBytes))} free.`, 'Use larger machines, or exclude tables.', nodes.flatMap(({ name }, at) => ((freeBytes[at] ?? 0) < neededBytes ? name : []))),
     noneOf('empty-target', 'red', 'Databases of the cluster that hold data', used, 'Migrate into a new cluster.'),

@@ -8,6 +8,7 @@ import { quoteIdentifier, quoteLiteral, SQLSTATE } from '../sql.js';
 import { scramVerifier } from '../users.js';
 import { differingDefinitions, inWords, LACKS_IDENTITY, NAME, PLAIN_NAME, QUOTED_NAME, quotedName, RELATIONS, replicatedTables } from './catalog.js';
 import { admitReaders, clientSessions, dismissReaders, IS_CLOSED, MAY_END, refuseIfInUse, withServer } from './fence.js';
+import { changedOnSourceAlone, type DefinitionState, readDefinitionState, saveBaseline } from './later-changes.js';
 import {
   allEnded, conninfo, databaseOn, ensureOwnRole, type Job, type Link, type LinkOptions, nameOf, onSide, otherThan, plpgsql, reverseRoleOf, SideFailed,
   slotOf, sourceConninfo, withLinks, withoutPasswords,
@@ -54,8 +55,10 @@ end`),
 /**
  * Creates a subscription that has no slot and is disabled. On the target it runs as the migration's role, which cannot change it, and it finds the
  * password in a file, so that no replica or backup has it.
+ *
+ * @param copied the source's definitions when they were copied; by default those that it has now
  */
-export const subscribe = async ({ job, database, reader }: Pair): Promise<void> => {
+export const subscribe = async ({ job, database, writer, reader }: Pair, copied?: DefinitionState): Promise<void> => {
   const name = slotOf(job, database);
   const { version, isForced } = await reader.row(
     `select current_setting('server_version_num')::int as version, exists (select from pg_class where relforcerowsecurity) as "isForced"`,
@@ -69,6 +72,7 @@ export const subscribe = async ({ job, database, reader }: Pair): Promise<void> 
   const connection = isTarget ? sourceConninfo(job, database, {}, [SENDER_TIMEOUT]) : reverseConninfo(job, database);
   await reader.run(`drop subscription if exists ${name}; create subscription ${name} connection ${quoteLiteral(connection)} publication ${nameOf(job)} with (${options.join(',')});
     ${isTarget ? `alter subscription ${name} owner to ${nameOf(job)}` : ''}`);
+  if (isTarget) await saveBaseline(job, database, copied ?? (await readDefinitionState(writer)), reader);
 };
 
 /** A sender that decodes a large transaction speaks only after half of this, which must be within the subscriber's wal_receiver_timeout. One whose subscriber has vanished holds the slot this long. */
@@ -78,7 +82,9 @@ const SENDER_TIMEOUT = 'wal_sender_timeout=30s';
 const reverseConninfo = (job: Job, database: string): string => {
   const { machine, port, authority } = job.target;
   const login = { user: reverseRoleOf(job), password: job.reversePassword, dbname: databaseOn(job, 'target', database) };
-  return conninfo({ host: machine.address, port, ...login, ...(authority === undefined ? {} : { sslmode: 'require', channel_binding: 'require' }) }, [SENDER_TIMEOUT]);
+  // A subscriber before version 15 does not ask for these itself.
+  const settings = [SENDER_TIMEOUT, 'datestyle=ISO', 'intervalstyle=postgres', 'extra_float_digits=3'];
+  return conninfo({ host: machine.address, port, ...login, ...(authority === undefined ? {} : { sslmode: 'require', channel_binding: 'require' }) }, settings);
 };
 
 export const enable = async ({ job, database, reader }: Pair): Promise<void> => {
@@ -90,7 +96,9 @@ export const enable = async ({ job, database, reader }: Pair): Promise<void> => 
 export const unsubscribe = async (job: Job, database: string, link: Link): Promise<void> => {
   const name = slotOf(job, database);
   if ((await link.texts(`select subname from ${subscriptionOf(job, database)}`)).length === 0) return;
-  await link.run(`alter subscription ${name} disable; alter subscription ${name} set (slot_name = none); drop subscription ${name}`);
+  // The comment would outlive the subscription.
+  await link.run(`comment on subscription ${name} is null; alter subscription ${name} disable;
+    alter subscription ${name} set (slot_name = none); drop subscription ${name}`);
 };
 
 /** @param pattern of the names, a regular expression */
@@ -150,6 +158,15 @@ export const refuseIfDefinitionsDiffer = async (pair: Pair, isLive = true): Prom
   if (missing.length > 0) throw new MigrationRefused(`${inWords(missing)} of ${pair.database} did not exist when replication began, and would lose rows. ${remedy}`);
 };
 
+/** Roles are only reported: some services change theirs all the time, and would never let a cut-over pass. */
+const refuseIfSourceChanged = async ({ job, database, writer, reader }: Pair): Promise<void> => {
+  const { objects, roles } = await changedOnSourceAlone(job, database, writer, reader);
+  const changed = (names: readonly string[]): string =>
+    `Since ${database} was copied, these have changed on the source and not in the cluster: ${inWords(names)}.`;
+  if (roles.length > 0) job.log({ side: 'source', level: 'warning', text: `${changed(roles)} Repeat the changes as the administrator.` });
+  if (objects.length > 0) throw new MigrationRefused(`${changed(objects)} Undo each change, or make it on both sides.`);
+};
+
 export const prepare = async (job: Job, from: Side, reverse: boolean): Promise<void> => {
   await withServer(job, from, async (link) => {
     const sessions = await link.texts(`select format('%s of %s', pid, usename) from ${clientSessions(job, from)} and not ${MAY_END}`);
@@ -157,6 +174,7 @@ export const prepare = async (job: Job, from: Side, reverse: boolean): Promise<v
   });
   await inEachPair(job, from, async (pair) => {
     await refuseIfDefinitionsDiffer(pair);
+    if (from === 'source') await refuseIfSourceChanged(pair);
     if (!(await isSubscribed(job, pair.database, pair.reader))) throw new MigrationRefused(`The ${pair.reader.side} does not replicate ${pair.database} from the ${from}, so it may lack writes.`);
     await waitUntilApplied(pair, CATCH_UP_MS);
   });

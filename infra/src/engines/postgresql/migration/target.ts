@@ -3,20 +3,22 @@ import { z } from 'zod';
 import { alternateUser, type EngineCredentials, messageOf, MigrationRefused, POOL_LOOKUP } from '@holdfast/domain';
 import { MIGRATION_SETTINGS } from '../configuration.js';
 import { LAYOUT, majorOf } from '../layout.js';
+import { UNICODE } from '../locale.js';
 import { POOL_LOOKUP_FUNCTION } from '../passwords.js';
 import type { Server } from '../server.js';
 import { prepareForUsers } from '../settings.js';
-import { quoteIdentifier, quoteLiteral } from '../sql.js';
+import { isGarbled, quoteIdentifier, quoteLiteral, TAKES_CONNECTIONS } from '../sql.js';
 import { ADMINISTRATOR_EXTENSIONS, scramVerifier } from '../users.js';
 import { FUNCTIONS, inWords, NAME, RELATIONS } from './catalog.js';
 import { closedDatabases, dismissReaders, setAccess } from './fence.js';
 import { databaseOn, ensureOwnRole, type Job, type Link, migrationLogin, nameOf, onTarget, plpgsql, reverseRoleOf, textArray, withLink } from './links.js';
 import { dropSlots } from './replication.js';
+import { addSettings, differingServerSettings, settingsOfDatabase, settingsOfRoles } from './source-settings.js';
 
 /** A setting of each database that a migration has created, with the migration's id. No other database is ever erased. */
 export const MARK = 'holdfast.migration';
 export const roleMark = ({ id }: Job): string => quoteLiteral(`Copied by the migration ${id}.`);
-const DATABASES = 'pg_database d where datallowconn and not datistemplate and datconnlimit <> -2';
+const DATABASES = `pg_database d where ${TAKES_CONNECTIONS} and not datistemplate`;
 const isCopied = (job: Job): string => `(datname = '${nameOf(job)}' or exists (select from pg_db_role_setting where setdatabase = d.oid and setrole = 0 and '${MARK}=${job.id}' = any(setconfig)))`;
 
 /** Extensions that only a superuser can create, and that give no way out of the database. */
@@ -50,20 +52,30 @@ export const refuseUnlessEmpty = async (job: Job, target: Link): Promise<void> =
 /** The role that lets owners create objects in every schema during the restore. Only then can a role that is no superuser hand the objects over to them. */
 export const ownersRoleOf = (job: Job): string => `${nameOf(job)}_owners`;
 
-const ROLE = { name: NAME, canLogin: z.boolean(), inherits: z.boolean(), limit: z.int(), until: z.string().nullable(), memberOf: z.array(NAME), isOwner: z.boolean() };
+const MEMBERSHIP = z.object({ role: NAME, mayGrant: z.boolean(), inherits: z.boolean(), maySet: z.boolean() });
+const ROLE = {
+  name: NAME, canLogin: z.boolean(), inherits: z.boolean(), limit: z.int(), until: z.string().nullable(), memberOf: z.array(MEMBERSHIP), isOwner: z.boolean(),
+};
 
 /** The server records no dependencies on the role that initdb has created. */
 const rolesQuery = (job: Job): string => `
   select rolname as name, rolcanlogin as "canLogin", rolinherit as inherits, rolconnlimit as limit, rolvaliduntil::text as until,
-    array(select distinct pg_get_userbyid(roleid) from pg_auth_members m where member = r.oid
-          and (to_jsonb(m) ->> 'inherit_option' is distinct from 'false' or to_jsonb(m) ->> 'set_option' = 'true')) as "memberOf",
+    array(select json_build_object('role', pg_get_userbyid(roleid), 'mayGrant', bool_or(admin_option),
+            'inherits', bool_or(inherits), 'maySet', bool_or(may_set))
+          from pg_auth_members m, to_jsonb(m) as j,
+            lateral (select coalesce((j ->> 'inherit_option')::bool, r.rolinherit), coalesce((j ->> 'set_option')::bool, true)) as options(inherits, may_set)
+          where member = r.oid group by roleid having bool_or(inherits or may_set)) as "memberOf",
     r.oid = 10 or exists (select from pg_database d where datname = any(${textArray(job.source.databases)})
       and (datdba = r.oid or exists (select from pg_shdepend where dbid = d.oid and refobjid = r.oid and deptype = 'o'))) as "isOwner"
   from pg_roles r order by 1`;
 
+/** Override the settings that a database brings along. With array_nulls off, NULL in an array would arrive as the word. */
+const APPLY_SETTINGS = ['array_nulls = on', 'xmloption = content', 'role = none', 'lock_timeout = 0', 'idle_session_timeout = 0', 'exit_on_error = off'];
+
 /** Creates the source's roles without their special rights, and the migration's own. A role that the cluster has already keeps its password. */
 export const copyRoles = async (job: Job, source: Link, target: Link): Promise<void> => {
   const [own, owners, application] = [nameOf(job), ownersRoleOf(job), job.credentials.application.user];
+  const major = majorOf(job.target.engineVersion);
   const isReserved = await reservedRoles(job, target);
   const roles = (await source.rows(rolesQuery(job), ROLE)).filter(({ name }) => !isReserved(name));
   const verifiers = await verifiersOf(source);
@@ -73,6 +85,7 @@ export const copyRoles = async (job: Job, source: Link, target: Link): Promise<v
   const copied = roles.filter(({ name }) => !kept.includes(name));
   const statements = [owners, ...copied.map(({ name }) => name)].flatMap((name) => (existing.includes(name) ? [] : `create role ${quoteIdentifier(name)}`));
   statements.push(`alter role ${own} login bypassrls password ${quoteLiteral(scramVerifier(migrationLogin(job).password))}`);
+  for (const setting of [...APPLY_SETTINGS, ...(major >= 17 ? ['transaction_timeout = 0'] : [])]) statements.push(`alter role ${own} set ${setting}`);
   for (const { name, canLogin, inherits, limit, until } of copied) {
     const verifier = verifiers.get(name);
     const attributes = `${canLogin ? '' : 'no'}login ${inherits ? '' : 'no'}inherit connection limit ${limit} ${until === null ? '' : `valid until ${quoteLiteral(until)}`}`;
@@ -82,17 +95,23 @@ export const copyRoles = async (job: Job, source: Link, target: Link): Promise<v
   const grant = (role: string, member: string, option = ''): string =>
     plpgsql(`begin if not pg_has_role(${quoteLiteral(role)}, ${quoteLiteral(member)}, 'member') then grant ${quoteIdentifier(role)} to ${quoteIdentifier(member)} ${option}; end if; end`);
   const mayBeJoined = [...copied.map(({ name }) => name), application, ...HARMLESS_ROLES];
-  for (const { name, memberOf } of roles) for (const role of memberOf) if (mayBeJoined.includes(role)) statements.push(grant(role, name));
+  const optionsOf = ({ mayGrant, inherits, maySet }: z.infer<typeof MEMBERSHIP>): string =>
+    major >= 16 ? `with ${mayGrant ? 'admin true,' : ''} inherit ${inherits}, set ${maySet}` : mayGrant ? 'with admin option' : '';
+  for (const { name, memberOf } of roles) {
+    // A membership among the cluster's own roles outlasts a cancellation, so it keeps its options.
+    const isOwn = (role: string): boolean => kept.includes(role) && kept.includes(name);
+    for (const each of memberOf) if (mayBeJoined.includes(each.role)) statements.push(grant(each.role, name, isOwn(each.role) ? '' : optionsOf(each)));
+  }
   for (const { name, isOwner } of copied) {
     if (job.credentials.administrator) statements.push(grant(name, job.credentials.administrator.username, 'with admin option'));
     // If the source has a role of the application's name, that role keeps the rights that it has there.
     if (isOwner && !roles.some((role) => role.name === application)) statements.push(grant(name, application));
   }
   for (const name of new Set([application, ...roles.flatMap((role) => (role.isOwner || copied.includes(role) ? role.name : []))])) {
-    statements.push(grant(name, own), grant(owners, name, majorOf(job.target.engineVersion) >= 16 ? 'with inherit true' : ''));
+    statements.push(grant(name, own), grant(owners, name, major >= 16 ? 'with inherit true' : ''));
   }
   await target.run(statements.join(';'));
-  await copySettings(source, target, 'setdatabase = 0', '0', copied.map(({ name }) => name));
+  await addSettings(target, (await settingsOfRoles(source)).filter(({ role }) => copied.some(({ name }) => name === role)));
 };
 
 /** The cluster accepts only SCRAM, so MD5 verifiers are of no use. */
@@ -102,44 +121,33 @@ export const verifiersOf = async (source: Link): Promise<Map<string, string>> =>
   return new Map(rows.map(({ name, verifier }) => [name, verifier]));
 };
 
-/** Only what every user may set: a parameter of a library that is not loaded yet could be one for superusers. */
-const IS_OPEN_SETTING = `(name in (select name from pg_settings where context = 'user' and name <> 'local_preload_libraries')
-  or name ~ '^\\w+[.]' and lower(split_part(name, '.', 1)) not in (select lower(name) from pg_available_extensions union select unnest('{auto_explain,holdfast,plperl,pltcl}'::text[])))`;
-
-/** Writes to the catalogue, because ALTER … SET would quote a list such as search_path as one value. @param roles the empty name means all roles */
-const copySettings = async (source: Link, target: Link, where: string, databaseOid: string, roles: readonly string[]): Promise<void> => {
-  const settings = await source.rows(
-    `select coalesce(rolname, '') as role, unnest(setconfig) as setting from pg_db_role_setting left join pg_roles on oid = setrole where ${where}`,
-    { role: z.string(), setting: z.string() },
-  );
-  await target.run(`
-    insert into pg_db_role_setting select ${databaseOid}, coalesce(r.oid, 0), array_agg(setting)
-    from json_to_recordset(${quoteLiteral(JSON.stringify(settings.filter(({ role }) => roles.includes(role))))}) as each(role text, setting text)
-      left join pg_roles r on rolname = role, split_part(setting, '=', 1) as name
-    where ${IS_OPEN_SETTING} and (role = '' or r.oid is not null)
-      and not exists (select from pg_db_role_setting where setdatabase = ${databaseOid} and setrole = coalesce(r.oid, 0)) group by 2`);
-};
-
-const LOCALE = { encoding: z.string(), collate: z.string(), ctype: z.string(), provider: z.string(), locale: z.string() };
+const LOCALE = { encoding: z.string(), collate: z.string(), ctype: z.string(), provider: z.string(), locale: z.string(), rules: z.string().nullable() };
 
 /** The options of CREATE DATABASE that come closest to the source's, and whether text then sorts as it does there. */
 export const localeFor = async (job: Job, source: Link, target: Link): Promise<{ options: string; isSame: boolean; wanted: string }> => {
-  const { encoding, collate, ctype, provider, locale } = await source.row(
+  const { encoding, collate, ctype, provider, locale, rules } = await source.row(
     `select pg_encoding_to_char(encoding) as encoding, datcollate as collate, datctype as ctype, coalesce(j ->> 'datlocprovider', 'c') as provider,
-       coalesce(j ->> 'datlocale', j ->> 'daticulocale', datcollate) as locale from pg_database d, to_jsonb(d) as j where datname = current_database()`,
+       coalesce(j ->> 'datlocale', j ->> 'daticulocale', datcollate) as locale, j ->> 'daticurules' as rules
+     from pg_database d, to_jsonb(d) as j where datname = current_database()`,
     LOCALE,
   );
   const normal = (name: string): string => name.toLowerCase().replaceAll('-', '');
   const installed = ['C', 'POSIX', ...(await target.texts(`select coalesce(collcollate, '') from pg_collation where collprovider = 'c'`))].map(normal);
-  const hasIcu = majorOf(job.target.engineVersion) >= 15 && encoding === 'UTF8' && (await target.texts(`select 1 from pg_collation where collprovider = 'i' limit 1`)).length > 0;
-  const hasLibc = [collate, ctype].every((name) => installed.includes(normal(name)));
-  const base = `encoding ${quoteLiteral(encoding)} lc_collate ${quoteLiteral(hasLibc ? collate : 'C')} lc_ctype ${quoteLiteral(hasLibc ? ctype : 'C')}`;
+  const hasIcu = majorOf(job.target.engineVersion) >= 15 && (encoding === 'UTF8' || provider === 'i') &&
+    (await target.texts(`select 1 from pg_collation where collprovider = 'i' limit 1`)).length > 0;
+  const has = (name: string): boolean => installed.includes(normal(name));
+  // With C, text search would know only the letters of ASCII.
+  const letters = has(ctype) ? ctype : encoding === 'UTF8' && has(UNICODE) ? UNICODE : 'C';
+  const base = `encoding ${quoteLiteral(encoding)} lc_collate ${quoteLiteral(has(collate) ? collate : 'C')} lc_ctype ${quoteLiteral(letters)}`;
   const libc = majorOf(job.target.engineVersion) >= 15 ? `${base} locale_provider libc` : base;
   if (provider === 'b') return { options: `${base} locale_provider builtin builtin_locale ${quoteLiteral(locale)}`, isSame: true, wanted: locale };
-  if (provider === 'c' && hasLibc) return { options: libc, isSame: true, wanted: locale };
+  if (provider === 'c' && has(collate)) return { options: libc, isSame: has(ctype), wanted: has(ctype) ? locale : ctype };
   const tag = provider === 'i' ? locale : (/^[a-z]{2,3}_[A-Z]{2}/.exec(locale)?.[0].replace('_', '-') ?? 'und');
-  return { options: hasIcu ? `${base} locale_provider icu icu_locale ${quoteLiteral(tag)}` : libc, isSame: hasIcu && provider === 'i', wanted: locale };
+  const icu = `${base} locale_provider icu icu_locale ${quoteLiteral(tag)} ${rules === null ? '' : `icu_rules ${quoteLiteral(rules)}`}`;
+  return { options: hasIcu ? icu : libc, isSame: hasIcu && provider === 'i', wanted: locale };
 };
+
+const GRANT = z.object({ role: NAME, privilege: z.enum(['CREATE', 'CONNECT', 'TEMPORARY']), mayGrant: z.boolean() });
 
 /** Replaces the database by an empty, closed one like the source's. It gets its name and its mark in one transaction. */
 export const createDatabase = async (job: Job, database: string, source: Link, target: Link): Promise<void> => {
@@ -147,19 +155,27 @@ export const createDatabase = async (job: Job, database: string, source: Link, t
   if (/^(?:template[01]|postgres)$/.test(name)) throw new MigrationRefused(`The database ${name} cannot be migrated.`);
   const { owner, comment, grants } = await source.row(
     `select pg_get_userbyid(datdba) as owner, coalesce(shobj_description(oid, 'pg_database'), '') as comment,
-       array(select json_build_object('role', coalesce(rolname, 'public'), 'privilege', privilege_type) from aclexplode(coalesce(datacl, acldefault('d', datdba))) left join pg_roles r on r.oid = grantee) as grants
+       array(select json_build_object('role', coalesce(rolname, 'public'), 'privilege', privilege_type, 'mayGrant', is_grantable)
+             from aclexplode(coalesce(datacl, acldefault('d', datdba))) left join pg_roles r on r.oid = grantee) as grants
      from pg_database where datname = current_database()`,
-    { owner: NAME, comment: z.string(), grants: z.array(z.object({ role: NAME, privilege: z.enum(['CREATE', 'CONNECT', 'TEMPORARY']) })) },
+    { owner: NAME, comment: z.string(), grants: z.array(GRANT) },
   );
   const isReserved = await reservedRoles(job, target);
   const roles = (await target.texts('select rolname from pg_roles')).filter((role) => !isReserved(role));
   const { options } = await localeFor(job, source, target);
   for (const each of [own, name]) await target.run(`drop database if exists ${quoteIdentifier(each)} with (force)`);
   await target.run(`create database ${own} template template0 owner ${quoteIdentifier(roles.includes(owner) ? owner : job.credentials.application.user)} ${options}`);
-  await copySettings(source, target, 'setdatabase = (select oid from pg_database where datname = current_database())', `(select oid from pg_database where datname = '${own}')`, ['', ...roles]);
+  // The roles that the cluster has itself get their settings here, so that these go with the database if the migration is cancelled.
+  const kept = await target.texts(`select rolname from pg_roles where shobj_description(oid, 'pg_authid') is distinct from ${roleMark(job)}`);
+  const ofKept = (await settingsOfRoles(source)).filter(({ role }) => kept.includes(role));
+  const settings = [...(await settingsOfDatabase(source)), ...ofKept, ...(await differingServerSettings(job, database, target)).carried];
+  await addSettings(target, settings.filter(({ role }) => role === '' || roles.includes(role)), own);
+  const granted = grants
+    .filter(({ role }) => ['public', ...roles].includes(role))
+    .map(({ role, privilege, mayGrant }) => `grant ${privilege} on database ${own} to ${quoteIdentifier(role)} ${mayGrant ? 'with grant option' : ''};`);
   await target.run(`
     revoke all on database ${own} from public; grant all on database ${own} to ${own};
-    ${grants.flatMap(({ role, privilege }) => (['public', ...roles].includes(role) ? `grant ${privilege} on database ${own} to ${quoteIdentifier(role)};` : [])).join('')}
+    ${granted.join('')}
     comment on database ${own} is ${quoteLiteral(comment)}; alter database ${own} set ${MARK} = '${job.id}';
     ${setAccess(textArray([own]), 'closed')}; alter database ${own} rename to ${quoteIdentifier(name)}`);
 };
@@ -206,7 +222,8 @@ declare
   name name; heir name := (select rolname from pg_database join pg_roles r on r.oid = datdba where datname = current_database() and not rolsuper);
 begin
   for name in select subname from pg_subscription join pg_database d on d.oid = subdbid where datname = current_database() and subname ~ '^holdfast_migration_${id}_' loop
-    execute format('alter subscription %I disable; alter subscription %1$I set (slot_name = none); drop subscription %1$I', name);
+    execute format('comment on subscription %I is null; alter subscription %1$I disable;
+      alter subscription %1$I set (slot_name = none); drop subscription %1$I', name);
   end loop;
   for name in select pubname from pg_publication where pubname ~ '^holdfast_migration_${id}$' loop execute format('drop publication %I', name); end loop;
   for name in select nspname from pg_namespace where nspname ~ '^holdfast_migration_${id}$' loop execute format('drop schema %I cascade', name); end loop;
@@ -247,9 +264,10 @@ export const cleanUpTarget = (job: Job): Promise<void> =>
 export const forgetMigrations = async (psql: (script: string, database?: string) => Promise<string>): Promise<void> => {
   const anyId = '[0-9a-f]{12}';
   if ((await psql(`select 1 from pg_db_role_setting, unnest(setconfig) as setting where starts_with(setting, '${MARK}=') limit 1`)).trim() === '') return;
-  const databases = JSON.parse(await psql(`select json_agg(datname) from ${DATABASES}`)) as string[];
-  for (const database of databases) await psql(`${forgetInDatabase(anyId)}; alter database ${quoteIdentifier(database)} reset ${MARK}`, database);
-  await psql(`${dropRoles(anyId)}; ${setAccess(textArray(databases), 'open')}`);
+  const databases = (JSON.parse(await psql(`select json_agg(datname) from ${DATABASES}`)) as string[]).filter((name) => !isGarbled(name));
+  for (const database of databases) await psql(forgetInDatabase(anyId), database);
+  const unmark = databases.map((database) => `alter database ${quoteIdentifier(database)} reset ${MARK};`).join('');
+  await psql(`${unmark} ${dropRoles(anyId)}; ${setAccess(textArray(databases), 'open')}`);
 };
 
 export const erase = async (server: Server, job: Job): Promise<void> => {
