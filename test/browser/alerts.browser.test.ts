@@ -55,7 +55,7 @@ it('shows and counts alerts as they come, answers them, changes a rule, and test
   await view('Channels');
   await button('Add a webhook').press('Enter');
   await page.getByLabel('Name').fill('pager');
-  await page.getByLabel('URL').fill('http://169.254.169.254/');
+  await page.getByLabel('URL').fill(hooks.url.replace('127.0.0.1', '127.0.0.2'));
   await page.keyboard.press('Enter');
   await page.getByText('is not a public one').waitFor();
   await page.getByLabel('URL').fill(`${hooks.url}/pager`);

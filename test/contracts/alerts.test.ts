@@ -3,7 +3,7 @@ import { spawn, type ChildProcess } from 'node:child_process';
 import { createHmac, randomBytes } from 'node:crypto';
 import { once } from 'node:events';
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
-import { connect, createServer, type AddressInfo } from 'node:net';
+import { connect, createServer, isIP, type AddressInfo } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { PassThrough } from 'node:stream';
@@ -262,12 +262,17 @@ describe('a channel', () => {
     expect((await api.store.pool.query('select from secrets.secrets where reference ~ $1', [`${replies[0]?.body.id}|${replies[1]?.body.id}`])).rowCount).toBe(0);
   });
 
+  // The rule alone, which connects nowhere: if it were broken, a test through the API could reach these addresses.
   it.each([
-    ...['127.0.0.2', '2130706434', '0x7f.2', '0.0.0.0', '[::1]', '[::]', '[::ffff:10.0.0.1]', '[::10.0.0.1]', '[64:ff9b::a00:1]', '[2002:a00:1::]', '[fd00:ec2::254]', '[fe80::1]'].map((host) => `http://${host}/`),
-    ...['169.254.169.254', '10.0.0.1', '172.17.0.1:7400', '192.168.1.1', '100.100.100.200', 'nowhere.invalid'].map((host) => `https://${host}/`),
-    'smtp://10.0.0.1',
-    'smtp://0x7f.2',
-  ])('cannot lead to %s', async (url) => {
+    ...['0.0.0.0', '[::1]', '[::]', '[::ffff:10.0.0.1]', '[::10.0.0.1]', '[64:ff9b::a00:1]', '[2002:a00:1::]', '[fd00:ec2::254]', '[fe80::1]'],
+    ...['169.254.169.254', '10.0.0.1', '172.17.0.1', '192.168.1.1', '100.100.100.200', 'nowhere.invalid'],
+  ])('may not have the host %s', async (host) => {
+    const resolve = async (name: string) => (isIP(name) === 0 ? [] : [{ address: name, family: isIP(name) }]);
+    const channels = new ProjectChannels({ get: async () => '', put: async () => undefined, destroy: async () => undefined }, ['127.0.0.1'], resolve);
+    await expect(channels.check(new URL(`https://${host}/`))).rejects.toMatchObject({ name: 'DestinationRefused' });
+  });
+
+  it.each(['http://127.0.0.2/', 'http://2130706434/', 'http://0x7f.2/', 'smtp://127.0.0.2', 'smtp://0x7f.2'])('cannot lead to %s', async (url) => {
     const body = url.startsWith('smtp') ? { kind: 'mail', from: 'a@example.org', to: ['b@example.org'] } : { kind: 'webhook' };
     expectProblem(await api.post('/alert-channels', { ...body, name: 'probe', url }), 422, 'destination-refused');
   });
@@ -277,7 +282,7 @@ describe('a channel', () => {
   });
 
   it.each(['webhook', 'mail'] as const)('of kind %s connects to the address that was checked, and checks it for each message', async (kind) => {
-    const answers = [['127.0.0.1'], ['127.0.0.1', '169.254.169.254']];
+    const answers = [['127.0.0.1'], ['127.0.0.1', '127.0.0.2']];
     const address = { kind, url: (kind === 'mail' ? smtpUrl : `${hooks.url}/rebound`).replace('127.0.0.1', 'rebinds.invalid'), secret: 'whsec_AAAA', from: 'a@example.org', to: 'b@example.org' };
     const secrets = { get: async () => JSON.stringify(address), put: async () => undefined, destroy: async () => undefined };
     const notifier = new ProjectChannels(secrets, ['127.0.0.1'], async () => (answers.shift() ?? []).map((each) => ({ address: each, family: 4 }))).notifier('id');

@@ -66,7 +66,7 @@ describe(`a live migration of ${ENGINE}`, () => {
     expect((await stack.api.post(`${scene.route}/start`, {})).body).toMatchObject({ code: 'source-not-fit' });
   }, LIMIT_MS);
 
-  it.each(['169.254.169.254', 'localhost'])('does not connect to %s at the port of Holdfast’s database', async (host) => {
+  it.each(['127.0.0.1', 'localhost'])('does not connect to %s at the port of Holdfast’s database', async (host) => {
     await scene.configure({ host, port: Number(new URL(stack.configuration.databaseUrl).port) });
     expect(await stack.ended(await scene.request('validate'), LIMIT_MS)).toBe('failed');
     expect(await scene.view()).toMatchObject({ validation: { checks: [{ id: 'address', level: 'red' }] } });
