@@ -29,6 +29,8 @@ const CHOICES = {
   'contract/backups-redis': { setting: 'HOLDFAST_TEST_REDIS', usual: ['valkey-9'], further: ['redis-7', 'valkey-8', 'redis-8'] },
   'contract/migration-redis': { setting: 'HOLDFAST_TEST_MIGRATE_REDIS', usual: ['redis-7 valkey-9'], further: ['redis-7 valkey-8', 'valkey-9 valkey-9', 'redis-7 redis-8', 'valkey-8 valkey-8'] },
   'contract/backups-mysql': { setting: 'HOLDFAST_TEST_ENGINES', usual: ['mariadb'], further: ['mysql', 'mariadb-group', 'mysql-group'] },
+  'contract/backups-mysql-contents': { setting: 'HOLDFAST_TEST_ENGINES', usual: ['mariadb', 'mysql'] },
+  'contract/migration-mysql-contents': { setting: 'HOLDFAST_TEST_ENGINES', usual: ['mariadb', 'mysql'] },
   'contract/migration-mysql': { setting: 'HOLDFAST_TEST_ENGINES', usual: ['mariadb'], further: ['mysql'] },
   'contract/migration-postgresql': { setting: 'HOLDFAST_TEST_MIGRATION', usual: ['14-postgresql-18'], further: ['16-timescaledb-17'] },
   'contract/repositories': { setting: 'HOLDFAST_TEST_REPOSITORY', usual: ['local', 's3'], further: ['borg-ssh', 'local-ssh', 'borg'] },
