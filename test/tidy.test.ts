@@ -52,7 +52,7 @@ describe('an operation', () => {
     expect(readdirSync(join(repository, 'docs/operations')).filter((page) => !names.includes(page.replace(/\.md$/, '')))).toEqual([]);
   });
   it('stands in the list of operations', () => {
-    const steps = ['index', 'common-steps', 'migration-steps', 'refusals', 'every-operation', 'lives'];
+    const steps = ['index', 'common-steps', 'migration-steps', 'restart-steps', 'default-backups', 'refusals', 'every-operation', 'lives'];
     expect([...new Set(runbooks)].filter((name) => name !== '' && !names.includes(name) && !steps.includes(name))).toEqual([]);
   });
 });

@@ -5,6 +5,7 @@ export * from './alert/alert-settings.js';
 export * from './alert/alerts.decide.js';
 export * from './alert/alerts.state.js';
 export * from './approval/proposals.js';
+export * from './backup/backup-choice.js';
 export * from './backup/backups.rules.js';
 export * from './backup/backups.state.js';
 export * from './backup/default-repository.js';

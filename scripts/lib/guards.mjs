@@ -84,7 +84,7 @@ export const GUARDS = {
       'contract/switchover',
       'contract/engine-timescaledb',
     ],
-    ...['e2e/rotate-credentials postgresql', 'e2e/resync-cluster postgresql', 'e2e/disk-full', 'machines/engine-postgresql.docker'],
+    ...['e2e/rotate-credentials postgresql', 'e2e/resync-cluster postgresql', 'e2e/locale', 'e2e/disk-full', 'machines/engine-postgresql.docker'],
   ],
   'infra/src/engines/postgresql/archiv': POSTGRESQL_BACKUPS,
   'infra/src/engines/postgresql/backups': POSTGRESQL_BACKUPS,

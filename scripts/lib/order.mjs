@@ -54,13 +54,14 @@ const inRotation = (suites, turn) => {
 
 const startingAt = (ring, at) => [...ring.slice(at), ...ring.slice(0, at)];
 
-/** A large change does not fit into one run. So each changed row gets its first suite before any gets its second. */
+/** A large change does not fit into one run. So each changed row gets its first suite before any gets its second, the shortest first. */
 const guarding = (suites, paths) => {
   const rows = new Set(paths.filter((path) => !path.endsWith('.test.ts') && !path.includes('.generated.')).map((path) => rowOf(path)));
   const lists = [...rows].filter((row) => row !== undefined).map((row) => suitesOfRow(GUARDS[row], suites));
   lists.push(...changedTests(suites, paths));
   const ranked = lists.flatMap((list) => list.map((suite, rank) => ({ suite, rank })));
-  return [...new Set(ranked.sort((one, other) => one.rank - other.rank).map(({ suite }) => suite))];
+  ranked.sort((one, other) => one.rank - other.rank || one.suite.expectedMs - other.suite.expectedMs);
+  return [...new Set(ranked.map(({ suite }) => suite))];
 };
 
 /** The first variant of each name in the row's order, then the second of each, and so on. Further variants take turns with the rotation. */

@@ -4,7 +4,8 @@ import type { ExistingCluster } from '../cluster/cluster.state.js';
 import type { DeployClusterInput } from '../cluster/deployment.rules.js';
 import { localeChoiceOf } from '../cluster/locale.js';
 import { accept, refuse, type Decision, type Refusal } from '../kernel/decision.js';
-import type { Moment, ObjectLock, RepositoryKind, RepositoryLocation } from '../ports/backups.js';
+import type { Moment, ObjectLock, RepositoryLocation } from '../ports/backups.js';
+import type { RepositoryKind } from './backup-choice.js';
 import { chainOf, currentRepository, findBackup, isStale, MANIFEST, repositoryOf, retires, timeOf, type Backup, type BackupEvent, type BackupInspection, type BackupReading, type BackupSchedule, type ClusterBackups, type Proof, type Repository } from './backups.state.js';
 
 const HOUR_MS = 3_600_000;

@@ -1,6 +1,7 @@
 import type { DeployClusterInput } from '../cluster/deployment.rules.js';
 import type { FactMetadata } from '../kernel/fact.js';
-import type { DefaultScope, RepositoryAccess, RepositoryKind, RepositoryLocation, RepositoryLogin, ServerBackup, ShownCopy } from '../ports/backups.js';
+import type { RepositoryAccess, RepositoryLocation, RepositoryLogin, ServerBackup, ShownCopy } from '../ports/backups.js';
+import type { DefaultScope, RepositoryKind } from './backup-choice.js';
 import { VersionConflict, type EventStore, type StateFold } from '../ports/event-store.js';
 import type { Secrets } from '../ports/secrets.js';
 

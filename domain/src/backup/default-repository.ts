@@ -2,7 +2,8 @@
 import type { ClusterShape } from '../cluster/cluster.shape.js';
 import type { FactMetadata } from '../kernel/fact.js';
 import { projectOfCluster } from '../people/people.js';
-import type { BackupRepositories, DefaultScope, RepositoryLocation } from '../ports/backups.js';
+import type { BackupRepositories, RepositoryLocation } from '../ports/backups.js';
+import type { DefaultScope } from './backup-choice.js';
 import type { EventStore, StateFold } from '../ports/event-store.js';
 import type { Secrets } from '../ports/secrets.js';
 import { DEFAULT_SCHEDULE, isDefaultPending, repositoryEvents } from './backups.rules.js';

@@ -1,5 +1,5 @@
 import type { ClusterMode, Replication } from '../catalogue/engine-traits.js';
-import type { DefaultBackups } from '../ports/backups.js';
+import type { DefaultBackups } from '../backup/backup-choice.js';
 import type { MachineAddresses } from '../ports/machine.js';
 import type { ClientLogins } from './logins.js';
 import type { Migration } from '../migration/migration.state.js';

@@ -2,7 +2,7 @@ import type { CatalogueEngine, ClusterMode, Replication } from '../catalogue/eng
 import { capabilitiesOf, deployableEngines, ENGINES, findEngine, workingModes, workingReplication } from '../catalogue/engines.js';
 import { findPlan, findProvider, PLANS, PROVIDERS } from '../catalogue/providers.js';
 import { refuse, type Fault, type Refusal } from '../kernel/decision.js';
-import type { DefaultBackups } from '../ports/backups.js';
+import type { DefaultBackups } from '../backup/backup-choice.js';
 import type { MachineSupply } from '../ports/provider.js';
 import { alternativeNamesFault } from './certificates.js';
 import type { ServerParameters } from './cluster.shape.js';

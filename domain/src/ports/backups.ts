@@ -1,7 +1,6 @@
+import type { RepositoryKind } from '../backup/backup-choice.js';
 import type { CopyProgress, EngineCredentials, EngineNode } from './engine.js';
 import type { Command, Machine } from './machine.js';
-
-export type RepositoryKind = 'local' | 'borg' | 's3';
 
 /** Where a cluster's backups are stored. Holds no secret. */
 export interface RepositoryLocation {
@@ -17,15 +16,6 @@ export interface RepositoryLocation {
   /** S3: false for services that refuse the CRC32 headers of newer clients. */
   readonly checksums?: boolean;
 }
-
-/** Whose default a repository is. `folder`: that of provider `local`. */
-export type DefaultScope = 'project' | 'installation' | 'folder';
-
-/** How a new cluster is backed up, as decided when it was requested. */
-export type DefaultBackups =
-  | { readonly outcome: 'scheduled'; readonly scope: DefaultScope; readonly kind: RepositoryKind; readonly url: string }
-  /** `inherited`: an undeleted cluster gets the schedules that it had. `off`: the installation schedules none by default. */
-  | { readonly outcome: 'inherited' | 'declined' | 'off' | 'no-repository' };
 
 export interface RepositoryLogin {
   readonly accessKeyId?: string;

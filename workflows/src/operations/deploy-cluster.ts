@@ -2,7 +2,7 @@ import {
   allowlistFaults, canonicalLocaleChoice, DEFAULT_PLAN, defaultVersionOf, DEPLOYMENT, deploymentFaults, findEngine, findProvider, MEMBERS_MIN, SHARDS_MIN, type ClusterNode,
   type ClusterShape, type DeployClusterInput, type Fault,
 } from '@holdfast/domain';
-import { backupWarningsOf, DECLINED, NO_BACKUPS_FIELD } from '../lib/default-backups.js';
+import { backupWarningsOf, DECLINED, NO_BACKUPS_FIELD } from './default-backups.js';
 import { operation, type InputOf, type RunbookGiven, type RunbookSummary } from '../lib/operation.js';
 import { invalid, namesOf } from '../lib/plan-operation.js';
 import { evenGroupWarnings, GOES_WITH_THE_MACHINE, makeNodes, NEW_CLUSTER, newNodes, newShards, ONLY_READS, openEndpoint, publishCluster, shardsOf } from './common-steps.js';

@@ -1,5 +1,5 @@
 import { chooseRestorePoint, deploymentFaults, deploymentLike, findProvider, timeOf, type BackupSubject, type DeployClusterInput, type Fault } from '@holdfast/domain';
-import { DECLINED, NO_BACKUPS_FIELD } from '../lib/default-backups.js';
+import { DECLINED, NO_BACKUPS_FIELD } from './default-backups.js';
 import { operation, type InputOf, type Operation, type Resolved } from '../lib/operation.js';
 import { invalid } from '../lib/plan-operation.js';
 import { deployCluster } from './deploy-cluster.js';

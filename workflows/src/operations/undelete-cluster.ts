@@ -1,5 +1,5 @@
 import type { BackupSubject, DeployClusterInput } from '@holdfast/domain';
-import { DECLINED, NO_BACKUPS_FIELD } from '../lib/default-backups.js';
+import { DECLINED, NO_BACKUPS_FIELD } from './default-backups.js';
 import { operation } from '../lib/operation.js';
 import { conflict } from '../lib/plan-operation.js';
 import { deployCluster } from './deploy-cluster.js';

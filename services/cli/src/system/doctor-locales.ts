@@ -1,6 +1,6 @@
 import { messageOf, traitsOf } from '@holdfast/domain';
 import type { HoldfastApi } from '../client/holdfast-api.js';
-import type { Finding } from './doctor.js';
+import type { Finding } from './finding.js';
 
 const NAMES_SHOWN = 10;
 const WAY_OUT =

@@ -18,6 +18,7 @@ import { withStorage, type StackPlaces } from '../stack/stack-places.js';
 import { Stack, withoutPassword } from '../stack/stack.js';
 import { findSupervisors } from '../stack/supervisor.js';
 import { checkLocales } from './doctor-locales.js';
+import type { Finding } from './finding.js';
 import { scheduleStatus } from './own-backup.js';
 
 export const doctorCommand: Leaf<object> = {
@@ -110,15 +111,6 @@ const checkOperations = async (context: CliContext): Promise<readonly Finding[]>
     return []; // `checkParts` tells why the API does not answer, or refuses the token.
   }
 };
-
-/** The result of one check. `note`: it works, or is not needed now, but is worth knowing. */
-export interface Finding {
-  readonly what: string;
-  readonly verdict: 'good' | 'note' | 'bad';
-  readonly found: string;
-  /** What to do; absent when there is nothing to do. */
-  readonly advice?: string;
-}
 
 const good = (what: string, found: string): Finding => ({ what, verdict: 'good', found });
 const note = (what: string, found: string, advice: string): Finding => ({ what, verdict: 'note', found, advice });
