@@ -219,8 +219,11 @@ export class SwapActivities implements Pick<BackupActivities, 'shutOutClients' |
     const credentials = await this.clusters.credentials(context);
     const nodes = await nodesInReach(open, cluster.nodes.filter(({ status }) => status === 'active').map(({ id }) => id));
     const writer = await claimedNode(open, (primaryOf(cluster) ?? memberOf(cluster, nodes[0]?.name ?? '')).id);
+    const mayRestart = Object.keys(cluster.parameters ?? {}).some((name) => mayNeedRestart(cluster.engine, name));
+    // An earlier attempt may have ended between a stop and its start.
+    if (mayRestart) await forAll(nodes, (node) => engine.start(node, credentials));
     await forAll(nodes, (node) => adoptParameters(this.clusters, open, node, credentials));
-    if (Object.keys(cluster.parameters ?? {}).some((name) => mayNeedRestart(cluster.engine, name))) {
+    if (mayRestart) {
       await restartIfNeeded(open, writer, credentials);
       await forAll(nodes, (node) => restartFollower(open, node, credentials));
     }

@@ -63,7 +63,7 @@ export class LagWatch {
     if (limitMs === undefined) return probed.finding;
     const nodes = watchedNodes(cluster);
     this.keepOnly(nodes);
-    this.noteWrites(nodes, node, probed, limitMs);
+    this.noteWrites(nodes, node, probed, limitMs, gauge);
     const follower = this.followers.get(node.id);
     if (follower === undefined) return probed.finding;
     const { finding, position, askedAtMs } = probed;
@@ -97,13 +97,17 @@ export class LagWatch {
     }
   }
 
-  private noteWrites(nodes: readonly ClusterNode[], { id }: ClusterNode, { finding, position }: Probed, limitMs: number): void {
+  private noteWrites(nodes: readonly ClusterNode[], { id }: ClusterNode, { finding, position }: Probed, limitMs: number, gauge: ClusterGauge): void {
     this.written.delete(id);
     if (position === undefined || finding.condition !== 'healthy' || finding.isDemoted === true) return;
     this.written.set(id, position);
     for (const { backlogs } of nodes.flatMap((node) => this.followers.get(node.id) ?? [])) {
       const backlog = backlogs.get(id);
-      if (backlog !== undefined) backlogs.set(id, withMark(backlog, { atMs: performance.now(), position }, limitMs));
+      if (backlog === undefined) continue;
+      // The upstream no longer has what it had, as after a fast migration has replaced its files. No replica will ever get that.
+      const last = backlog.marks.at(-1);
+      const hasGoneBack = last !== undefined && !gauge.hasReached(position, last.position);
+      backlogs.set(id, withMark(hasGoneBack ? NO_BACKLOG : backlog, { atMs: performance.now(), position }, limitMs));
     }
   }
 
