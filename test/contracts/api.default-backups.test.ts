@@ -1,6 +1,6 @@
 // Backups by default: the API, the keeper and the alerts on the real event store, with repositories in memory.
 import { randomBytes, randomUUID } from 'node:crypto';
-import { afterAll, beforeAll, describe, expect, it } from '@jest/globals';
+import { afterAll, beforeAll, describe, expect, it, jest } from '@jest/globals';
 import type { BackupPorts } from '@holdfast/activities';
 import { accessTo, backupKeyReference, CLUSTER_FOLD, clusterStream, readBackups, recordBackups, type ExistingCluster, type Secrets } from '@holdfast/domain';
 import { PostgresSecrets } from '@holdfast/infra/secrets';
@@ -163,6 +163,54 @@ describe('just after a deployment', () => {
     await api.facts.succeeded(id);
     expect(await scheduledWork(id, keeper)).not.toBe(first);
   }, 120_000);
+
+  it('the first backup no longer gives way once it has done so for half an hour', async () => {
+    const id = await deploy('starved');
+    const [keeper, realNow, cancelled] = [keeperOf(id), performance.now.bind(performance), [] as boolean[]];
+    const clock = jest.spyOn(performance, 'now');
+    try {
+      for (let round = 1; round <= 4; round += 1) {
+        const operationId = await scheduledWork(id, keeper);
+        expect((await api.post('/clusters/starved/nodes', {})).status).toBe(202);
+        cancelled.push(answers.at(-1)?.operationId === operationId);
+        await api.facts.succeeded(id);
+        await keeper.tick(undefined);
+        clock.mockImplementation(() => realNow() + round * 20 * 60_000);
+      }
+    } finally {
+      clock.mockRestore();
+    }
+    expect(cancelled).toEqual([true, true, true, false]);
+  }, 120_000);
+
+  it('a backup follows the cut-over of a migration, although the empty cluster was backed up on the same day', async () => {
+    const id = await deploy('migrated');
+    await api.request('PUT', `/clusters/${id}/backup-repository`, { kind: 's3', url: 's3://own' });
+    const backUp = async (backupId: string): Promise<void> => {
+      const at = (await api.store.now()).toISOString();
+      await recordBackups(api.store, { clusterId: id, meta: { actor: 'test', correlationId: 'test' }, newId: randomUUID }, ({ repositories }) => {
+        const parts = [{ objects: [], isIncremental: false, consistentAt: at, dataBytes: 1, details: {} }];
+        const backup = { id: backupId, repositoryId: repositories[0]?.id, origin: 'scheduled', startedAt: at, durationMs: 1, parts };
+        return [{ type: 'BackupTaken', data: { backup: { ...backup, proof: { outcome: 'proven', at } } } }] as never;
+      });
+    };
+    const begun = async (): Promise<string | undefined> => {
+      await keeperOf(id).tick(undefined);
+      return (await clusterOf(id)).backupWork?.kind;
+    };
+    await backUp('b-empty');
+    expect(await begun()).toBeUndefined();
+    const facts = [
+      ['MigrationConfigured', { configuredBy: 'test', source: { host: 'source', port: 5432, tls: 'disable', databases: [], excludedTables: [] } }],
+      ['MigrationValidated', { method: 'live', checks: [] }],
+      ['MigrationCutOver', { hasWayBack: false }],
+    ] as const;
+    for (const [type, data] of facts) await api.facts.append(id, { type, data: { clusterId: id, ...data } } as never);
+    expect(await begun()).toBe('back-up-cluster');
+    await backUp('b-migrated');
+    await answer({ operationId: String((await clusterOf(id)).backupWork?.operationId), verb: 'cancel', actor: 'test', step: 'take-backup' });
+    expect(await begun()).toBeUndefined();
+  });
 
   it.each([
     ['its schedule', {}, 'inherited'],

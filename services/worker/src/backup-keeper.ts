@@ -270,8 +270,8 @@ export class BackupKeeper {
     for (const [key, atMs] of this.begunAt) if (performance.now() - atMs >= RETRY_MS) this.begunAt.delete(key);
     // Read the backups after the cluster, so that they include what the last operation recorded.
     const state = await this.access.read();
-    const due = this.due(state, eraOf(cluster)).find(({ key }) => !this.begunAt.has(key));
-    const isFirst = isFirstBackupDue(cluster, state);
+    const due = this.due(cluster, state).find(({ key }) => !this.begunAt.has(key));
+    const isFirst = isFirstBackupDue(cluster, state) && !this.lastWork.isStarved;
     if (due === undefined || this.lastWork.isPausing || (isFirst && cluster.busyWith !== undefined)) return;
     const { key, reason } = due;
     const request = { ...due.request, input: { ...due.request.input, ...(isFirst && { isFirst }) } };
@@ -287,10 +287,14 @@ export class BackupKeeper {
     this.lastWork.begun(key, operationId);
   }
 
-  private due(state: ClusterBackups, era: number): { key: string; request: OperationRequest; reason: string }[] {
-    const now = this.ports.clock.now();
+  private due(cluster: ExistingCluster, state: ClusterBackups): { key: string; request: OperationRequest; reason: string }[] {
+    const [now, era] = [this.ports.clock.now(), eraOf(cluster)];
     const backups = state.repositories.flatMap((repository) => {
       const { id, schedule, location } = repository;
+      if (lacksMigratedData(cluster, state, repository)) {
+        const request = { kind: backUpCluster.name, input: { to: location.kind, scheduled: true } };
+        return [{ key: `${id} migrated ${cluster.migration?.validation?.at}`, request, reason: 'No backup has the migrated data.' }];
+      }
       const hasGap = id === state.archiveId && this.reported?.includes(GAP) === true;
       if (schedule === undefined || !(hasGap || isBackupDue(state, repository, now, era))) return [];
       // Snapshots are retained by count, so each must be a full backup. A schedule that nobody has asked for must not keep a manual backup from being deleted.
@@ -315,6 +319,13 @@ export class BackupKeeper {
 const ATTACK = 'Attack';
 const GAP = 'Gap in the log';
 const subjectOf = ({ location }: Repository): string => `Repository ${location.kind} (${location.url})`;
+
+/** Whether a migration was cut over, and the repository's backups are all of the empty cluster. None is taken between the last validation and the cut-over. */
+const lacksMigratedData = ({ migration }: ExistingCluster, { backups }: ClusterBackups, { id, schedule, isRetired }: Repository): boolean => {
+  const validatedAt = migration?.phase === 'cut-over' || migration?.phase === 'finished' ? migration.validation?.at : undefined;
+  if (validatedAt === undefined || schedule === undefined || isRetired === true) return false;
+  return !backups.some(({ repositoryId, startedAt }) => repositoryId === id && Date.parse(startedAt) >= Date.parse(validatedAt));
+};
 
 /** @param wasInterrupted the last backup has not failed, but made room for a user's operation */
 const problemsInFacts = (cluster: ExistingCluster, state: ClusterBackups, now: Date, wasInterrupted: boolean): string[] =>
