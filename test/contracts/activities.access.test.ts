@@ -108,6 +108,16 @@ describe('the pool', () => {
   });
 });
 
+describe('nodes that are about to be swapped in', () => {
+  it('are started before they are configured, since an earlier attempt may have ended in a restart', async () => {
+    const scene = await sceneAt(serving);
+    await scene.write([{ type: 'ParametersChanged', data: { clusterId: scene.clusterId, parameters: { max_connections: '300' } } }]);
+    scene.world.server(THIRD.name).state = 'stopped';
+    await scene.run((a, c) => a.adoptSettings(c));
+    expect(scene.world.calls.find((call) => call.includes(THIRD.name))).toBe(`start ${THIRD.name}`);
+  });
+});
+
 describe('an old password', () => {
   it.each(['revokePasswords', 'removeFormerPassword'] as const)('does not outlive %s in an inspection', async (activity) => {
     const scene = await sceneAt(withKeptData);
