@@ -2,7 +2,7 @@ import { expect, it } from '@jest/globals';
 import type { EngineDrivers } from '@holdfast/activities';
 import { portsOfNode, type EngineNode } from '@holdfast/domain';
 import { GaleraEngine, GroupReplicationEngine } from '@holdfast/infra/engines/mysql';
-import { addressBehind, ask, connectTo, MYSQL_CREDENTIALS, mysqlHarness, PORT, rowsOf, type Client } from './engine-mysql.harness.js';
+import { addressBehind, ask, connectTo, inOneSession, MYSQL_CREDENTIALS, mysqlHarness, PORT, rowsOf, type Client } from './engine-mysql.harness.js';
 import { deploy, never, readRows } from './engine.harness.js';
 import { eventually, request } from './machine.harness.js';
 import type { LocalHarness } from './machine.local-harness.js';
@@ -58,6 +58,9 @@ const holding = async ({ machine, port }: EngineNode, statement: string, login?:
   await client.query(statement);
   return client;
 };
+
+const waitsOn = (node: EngineNode): Promise<unknown> =>
+  Promise.all(['SELECT STATE FROM information_schema.PROCESSLIST', 'SELECT trx_state FROM information_schema.INNODB_TRX'].map((sql) => ask(node, sql)));
 
 export const mysqlCases = (sceneOf: () => LagScene): void => {
   it('delivers KILL QUERY to the server of the session, and keeps an address on its server between connections', async () => {
@@ -115,6 +118,22 @@ export const replicatedCases = (software: Software, sceneOf: () => LagScene, loc
     await scene.write();
     await scene.watched.seen(blocked, 'lagging');
     await scene.close();
+    await harness.engine.promote(blocked, MYSQL_CREDENTIALS);
+    expect(await readRows(harness, blocked)).toEqual(await readRows(harness, primary));
+  });
+
+  it("promotes a replica whose applier meets a reader's row lock only during the promotion", async () => {
+    const scene = sceneOf();
+    const [primary, , blocked] = scene.servers.nodes;
+    const harness = harnessOf(software, localOf());
+    await scene.close();
+    await harness.engine.waitUntilCaughtUp(blocked, primary, MYSQL_CREDENTIALS, never());
+    const delay = software === 'mariadb' ? 'CHANGE MASTER TO MASTER_DELAY = 4' : 'CHANGE REPLICATION SOURCE TO SOURCE_DELAY = 4';
+    await inOneSession(blocked, ['STOP REPLICA', delay, 'START REPLICA']);
+    const reader = await holding(blocked, 'BEGIN');
+    await reader.query('SELECT * FROM row_written LOCK IN SHARE MODE');
+    await scene.write();
+    await eventually('the write has arrived', async () => /_DELAY seconds|LOCK WAIT/.test(JSON.stringify(await waitsOn(blocked))));
     await harness.engine.promote(blocked, MYSQL_CREDENTIALS);
     expect(await readRows(harness, blocked)).toEqual(await readRows(harness, primary));
   });

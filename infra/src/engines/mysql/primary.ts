@@ -16,6 +16,8 @@ import { killConnection, listConnections, readState } from './state.js';
 
 /** Promotion first applies the relay log, which can be large after a failover. */
 const APPLY_TIMEOUT_MS = 10 * 60_000;
+/** InnoDB refreshes its list of transactions only when nobody has read it for 100 ms. */
+const LOCK_CHECK_INTERVAL_MS = 250;
 /** Older ones are in the archive of the binary log, if there is one. */
 const PROMOTIONS_MAX = 20;
 
@@ -105,13 +107,16 @@ const applyReceived = async (session: Session, node: EngineNode, credentials: En
   if ((await readState(session)).upstream === undefined) return;
   await session.query('STOP REPLICA IO_THREAD');
   await session.query('START REPLICA SQL_THREAD');
+  let lockCheckAt = 0;
   await waitFor(
     async () => {
       const { upstream, applied } = await readState(session);
       if (upstream === undefined || session.dialect.hasReached(applied, upstream.received)) return true;
       if (upstream.applyError !== 0) throw new ReplicaNotReady(node.name, `it cannot apply all that it received: ${upstream.problem}`);
+      if (performance.now() < lockCheckAt) return undefined;
       // A reader's lock must not hold up the promotion.
       if ((await whyBlocked(session)) !== undefined) await endClients(session, credentials);
+      lockCheckAt = performance.now() + LOCK_CHECK_INTERVAL_MS;
       return undefined;
     },
     { timeoutMs: APPLY_TIMEOUT_MS, onTimeout: () => new PromotionTimedOut(node.name, 'it has not applied all that it received.') },
