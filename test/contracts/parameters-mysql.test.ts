@@ -125,6 +125,15 @@ describe.each(byName([...ENGINES], process.env['HOLDFAST_TEST_ENGINES'] ?? 'mari
       TIMEOUT_MS,
     );
 
+    it("goes back to Holdfast's value of a variable that is unset", async () => {
+      const trusted = (): Promise<unknown[]> => asApplication(primary, 'SELECT @@log_bin_trust_function_creators');
+      await configure({ log_bin_trust_function_creators: 'OFF' });
+      await configure({ long_query_time: '2' });
+      const whileSet = await trusted();
+      await configure({ log_bin_trust_function_creators: null });
+      expect([whileSet, await trusted()]).toEqual([['0'], ['1']]);
+    });
+
     it('sets a recorded value again that the administrator has changed', async () => {
       await configure({ long_query_time: '3' });
       await ask(primary, "CALL holdfast.set_variable('long_query_time', '7')");

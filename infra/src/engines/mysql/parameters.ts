@@ -21,8 +21,9 @@ const UNWRITABLE = /["\\\r\n\0]/;
 export const setParameters = async (session: Session, node: EngineNode, parameters: ServerParameters): Promise<void> => {
   const unwritable = Object.entries(parameters).find(([, value]) => value !== null && UNWRITABLE.test(value));
   if (unwritable !== undefined) throw new ParameterRefused(node.name, `a value of ${unwritable[0]} must not contain quotes, backslashes or line breaks.`);
-  // A server of an earlier release has not read this from its configuration yet.
-  await tell(session, 'log_bin_trust_function_creators', parameters['log_bin_trust_function_creators'] ?? DEFAULTS.log_bin_trust_function_creators);
+  const { log_bin_trust_function_creators: usersTrust } = await peoplesParametersOf(node, LAYOUT.parameters);
+  // A server of an earlier release has not read this from its configuration yet. It is also the value that an unset goes back to.
+  if (typeof usersTrust !== 'string') await tell(session, 'log_bin_trust_function_creators', DEFAULTS.log_bin_trust_function_creators);
   const inForce = await changeParameters(node, parameters, {
     path: LAYOUT.parameters,
     family: 'mysql',
