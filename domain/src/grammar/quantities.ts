@@ -41,6 +41,8 @@ const PERIODS_MS: ReadonlyMap<string, number> = new Map([
 ]);
 
 const DURATION_PART = new RegExp(`(${NUMBER}) ?([a-z]+),? ?(?:and )?`, 'gy');
+/** An `m` in the place of months: `1y6m`, `1m15d`. */
+const M_AS_MONTH = /\d ?y[a-z]*,? ?[\d.]+ ?m$|\d ?m,? ?[\d.]+ ?[dw]/;
 const NOT_A_DURATION = 'Expected a duration such as 90s, 10m, 1h30m or 7d.';
 
 /**
@@ -59,9 +61,10 @@ export const readDuration = (text: string, bareMs?: number): Reading<number> => 
   if (/^\d+:\d\d$/.test(words)) return { problem: `${words} could be hours and minutes, or minutes and seconds. Write units, as in 1h30m.` };
   if (/month|\d ?mos?$|^p[^t]*m/.test(words)) return { problem: 'Months differ in length. Write days, such as 30d.' };
   if (words !== '' && /^[\d.]+ ?M$/.test(text.trim())) return { problem: 'M could be minutes or months. Write m for minutes, or days such as 30d.' };
+  if (M_AS_MONTH.test(words)) return { problem: 'Here m could be minutes or months. Write min, or days such as 30d.' };
   return sumOf(
     words
-      .replace(/^(\d+):([0-5]\d):([0-5]\d)$/, '$1h$2m$3s')
+      .replace(/(?<=^| )(\d+):([0-5]\d):([0-5]\d)$/, '$1h$2m$3s')
       .replace(/^p([\d.ywd]*)t?/, '$1')
       .replace(/^an? /, '1 '),
   );
@@ -85,7 +88,7 @@ export const writeDuration = (ms: number): string => {
   return parts.join('') || '0';
 };
 
-const SIZE = new RegExp(`^(${NUMBER}) ?(?:([kmgt])i?b?|(b|bytes?))?$`);
+const SIZE = new RegExp(`^(${NUMBER}) ?(?:([kmgt])(?:i?b?|(?:ilo|ega|iga|era|ibi|ebi)bytes?)|(b|bytes?))?$`);
 
 /**
  * Reads a size as bytes: `16MB`, `16 MiB`, `1.5G`. Every unit is a power of 1024, as in the settings of PostgreSQL and MySQL.

@@ -16,6 +16,9 @@ export const URL_LENGTH_MAX = 2_000;
 export const mapReading = <T, R>(reading: Reading<T>, convert: (value: T) => R): Reading<R> =>
   reading.problem === undefined ? { value: convert(reading.value) } : reading;
 
+/** Without the quotes that a value has in JSON, SQL or an `.env` file, and without spaces around them. */
+export const unquoted = (text: string): string => text.trim().replace(/^(["'])(.*)\1$/, '$2');
+
 /** Lower case with single spaces. Returns an empty text, which no grammar accepts, if the value is too long. */
 export const wordsOf = (text: string): string => {
   const trimmed = text.trim();

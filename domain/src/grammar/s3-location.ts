@@ -17,6 +17,7 @@ const AMAZON = /^(?:(.+)\.)?s3(?:\.dualstack)?(?:[.-]([a-z]{2}(?:-[a-z]+)+-\d))?
 const VIRTUAL_HOSTS: readonly RegExp[] = [
   /^(.+)\.(s3\.([a-z\d-]+)\.(?:backblazeb2\.com|wasabisys\.com|scw\.cloud|io\.cloud\.ovh\.net))$/,
   /^(.+)\.(([a-z\d-]+)\.(?:digitaloceanspaces|your-objectstorage|linodeobjects)\.com)$/,
+  /^(.+)\.(s3(?:-fips|(?=\.cn-))\.([a-z\d-]+)\.amazonaws\.com(?:\.cn)?)$/,
   /^(.+)\.(storage\.googleapis\.com|s3\.wasabisys\.com|[\da-f]{32}\.r2\.cloudflarestorage\.com)$/,
 ];
 

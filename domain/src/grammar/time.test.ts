@@ -25,6 +25,13 @@ describe('a time', () => {
     ['Sat Dec 26 2026 08:40:18 GMT+0100 (Central European Standard Time)', '2026-12-26T07:40:18Z'],
     ['December 25th, 2026 at 11:40 PM PST', '2026-12-26T07:40Z'],
     ['5 Sept 2026, 09:40:18 GMT+2', '2026-09-05T07:40:18Z'],
+    ['2026-12-26 07:40 (UTC)', '2026-12-26T07:40Z'],
+    ['Dec 26, 2026 02:40 (UTC-5)', '2026-12-26T07:40Z'],
+    ['2026-12-26T08:40:18+01:00[Europe/Berlin]', '2026-12-26T07:40:18Z'],
+    ['2026-07-01 03:40 America/New_York', '2026-07-01T07:40Z'],
+    ['2026-12-26 13:10 Asia/Kolkata', '2026-12-26T07:40Z'],
+    ['2026-12-26 07:40 Etc/UTC', '2026-12-26T07:40Z'],
+    ['"2026-12-26T07:40:18Z"', '2026-12-26T07:40:18Z'],
     ['1798270818', '2026-12-26T07:40:18Z'],
     ['@1798270818.579', '2026-12-26T07:40:18.579Z'],
     ['1798270818579', '2026-12-26T07:40:18.579Z'],
@@ -32,6 +39,7 @@ describe('a time', () => {
     ['10 minutes ago', '2026-12-26T07:50Z'],
     ['an hour ago', '2026-12-26T07:00Z'],
     ['now-1h30m', '2026-12-26T06:30Z'],
+    ['10 minutes from now', '2026-12-26T08:10Z'],
     ['in 2 days', '2026-12-28T08:00Z'],
     ['2h', '2026-12-26T06:00Z'],
   ])('%j means the same in every zone', (text, clean) => {
@@ -47,6 +55,9 @@ describe('a time', () => {
     ['26.12.2026', '2026-12-25T23:00Z'],
     ['12/26/2026 12:30 am', '2026-12-25T23:30Z'],
     ['05/05/2026', '2026-05-04T22:00Z'],
+    ['today', '2026-12-25T23:00Z'],
+    ['Yesterday 14:00', '2026-12-25T13:00Z'],
+    ['tomorrow at 9:30 am', '2026-12-27T08:30Z'],
     ['2026-12', '2026-11-30T23:00Z'],
     ['2027', '2026-12-31T23:00Z'],
   ])('%j is in the zone of the user, and is refused where that is unknown', (text, clean) => {
@@ -76,9 +87,16 @@ describe('a time', () => {
     ['1M', 'minutes or months'],
     ['10 ago', 'no unit'],
     ['in 9000 years', 'outside the years'],
-    ['yesterday', 'Expected a time'],
+    ['2026-12-26 07:40 (CST)', 'unknown or ambiguous'],
+    ['2026-12-26 07:40 Europe/Atlantis', 'unknown or ambiguous'],
+    ['2026-11-01 01:30 America/New_York', 'occurs twice'],
+    ['last week', 'Expected a time'],
     ['', 'Expected a time'],
   ])('%j is refused with its cause', (text, cause) => expect(readTime(text, BERLIN).problem).toContain(cause));
+
+  it('that is today begins at the midnight of the user, also while UTC has another day', () => {
+    expect(readTime('today', { ...BERLIN, nowMs: Date.parse('2026-12-26T23:30Z') })).toEqual({ value: '2026-12-26T23:00:00.000Z' });
+  });
 
   it('that is a duration points into the future where an end is asked for', () => {
     expect(readTime('90d', { nowMs, direction: 'future' })).toEqual({ value: '2027-03-26T08:00:00.000Z' });

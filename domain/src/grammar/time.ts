@@ -1,6 +1,6 @@
 import { NOT_A_TIME, readDate } from './calendar.js';
 import { DAY_MS, HOUR_MS, MINUTE_MS, readDuration, SECOND_MS } from './quantities.js';
-import { mapReading, wordsOf, type Reading } from './reading.js';
+import { mapReading, unquoted, wordsOf, type Reading } from './reading.js';
 
 /** What the meaning of a time depends on. */
 export interface TimeContext {
@@ -22,8 +22,9 @@ const [FIRST_MS, LAST_MS] = [Date.parse('0001-01-01T00:00:00Z'), Date.parse('999
 
 /** Reads a time, and returns it as RFC 3339 in UTC with milliseconds. Finer digits are cut off. */
 export const readTime = (text: string, context: TimeContext): Reading<string> => {
-  const words = wordsOf(text);
-  const time = unixTime(words) ?? relativeTime(words === '' ? '' : text.trim(), context) ?? calendarTime(words, context);
+  const given = unquoted(text);
+  const words = wordsOf(given);
+  const time = unixTime(words) ?? relativeTime(words === '' ? '' : given.trim(), context) ?? namedDay(words, context) ?? calendarTime(words, context);
   if (time.problem !== undefined) return time;
   return time.value >= FIRST_MS && time.value <= LAST_MS
     ? { value: new Date(time.value).toISOString() }
@@ -44,7 +45,7 @@ const millisecondsOf = (fraction = ''): number => Number(fraction.padEnd(3, '0')
 const relativeTime = (text: string, { nowMs, direction }: TimeContext): Reading<number> | undefined => {
   if (/^now$/i.test(text)) return { value: nowMs };
   const past = /^(?:now\s*)?-(.+)$/i.exec(text) ?? /^(.+)\sago$/i.exec(text);
-  const future = /^(?:(?:now\s*)?\+|in\s)(.+)$/i.exec(text);
+  const future = /^(?:(?:now\s*)?\+|in\s)(.+)$/i.exec(text) ?? /^(.+)\sfrom now$/i.exec(text);
   const marked = (past ?? future)?.[1];
   // Without a unit, 07:40:00 is a time of day, and `daily` is no time at all.
   if (marked === undefined && !/^[\d.,]+\s*[a-z]/i.test(text)) return undefined;
@@ -54,7 +55,19 @@ const relativeTime = (text: string, { nowMs, direction }: TimeContext): Reading<
   return mapReading(duration, (ms) => (isPast ? nowMs - ms : nowMs + ms));
 };
 
-const CLOCK = String.raw`(\d\d?):(\d\d)(?::(\d\d)(?:[.,](\d+))?)?(?: ?([ap])\.?m\.?)?`;
+const DAYS = ['yesterday', 'today', 'tomorrow'];
+
+/** `today`, `yesterday 14:00`: the word stands for a date of the user's calendar. */
+const namedDay = (words: string, context: TimeContext): Reading<number> | undefined => {
+  const day = DAYS.find((name) => words.startsWith(name));
+  if (day === undefined) return undefined;
+  const { nowMs, offsetAt } = context;
+  if (offsetAt === undefined) return { problem: `The word ${day} has no zone, so its date is not known. Write the date, or a duration such as 1d.` };
+  const date = new Date(nowMs + offsetAt(nowMs) * MINUTE_MS + (DAYS.indexOf(day) - 1) * DAY_MS).toISOString().slice(0, 10);
+  return calendarTime(date + words.slice(day.length), context);
+};
+
+const CLOCK = String.raw`(\d\d?):(\d\d)(?::(\d\d)(?:[.,](\d+))?)?(?: ?([ap])\.?m(?![a-y])\.?)?`;
 const DATE_AND_CLOCK = new RegExp(`^(?:(.*?)(?:,? at |,? |[t_]))??${CLOCK}(.*)$`);
 
 const calendarTime = (words: string, context: TimeContext): Reading<number> => {
@@ -64,7 +77,7 @@ const calendarTime = (words: string, context: TimeContext): Reading<number> => {
   );
   const [, before = '', hour = '0', minute = '0', second = '0', fraction, half, after = ''] = DATE_AND_CLOCK.exec(spelledOut) ?? dateAlone(spelledOut);
   // `date` and git print the year after the time of day, and JavaScript adds the name of the zone in brackets.
-  const rest = after.replace(/ \(.*\)$/, '');
+  const [, rest = after, inBrackets = ''] = /^(.*?) ?[([](.*)[)\]]$/.exec(after) ?? [];
   const [year = ''] = /[a-z]/.test(before) ? (/ \d{4}\b/.exec(rest) ?? []) : [];
   if (before === '' && words !== '') return { problem: 'The time has no date. Write it as in 2026-11-21 12:00.' };
   const date = readDate(before + year);
@@ -72,8 +85,10 @@ const calendarTime = (words: string, context: TimeContext): Reading<number> => {
   const clock = clockOf([hour, minute, second].map(Number), half);
   if (clock.problem !== undefined) return clock;
   const wallMs = date.value + clock.value + millisecondsOf(fraction);
-  const zone = rest.replace(year, '').trim();
-  return zone === '' ? inZoneOfUser(wallMs, context) : mapReading(offsetOf(zone), (minutes) => wallMs - minutes * MINUTE_MS);
+  const zone = rest.replace(year, '').trim() || inBrackets;
+  if (zone === '') return inZone(wallMs, context.offsetAt);
+  const offsetAt = offsetsOfPlace(zone);
+  return offsetAt === undefined ? mapReading(offsetOf(zone), (minutes) => wallMs - minutes * MINUTE_MS) : inZone(wallMs, offsetAt);
 };
 
 /** A date without a time of day, in the groups of DATE_AND_CLOCK. */
@@ -106,16 +121,32 @@ const offsetOf = (zone: string): Reading<number> => {
   return { problem: /^[a-z/_]+$/.test(zone) ? 'The time zone is unknown or ambiguous. Write Z for UTC, or an offset such as +01:00.' : NOT_A_TIME };
 };
 
-const inZoneOfUser = (wallMs: number, { offsetAt }: TimeContext): Reading<number> => {
+/** The offsets of a zone such as `europe/berlin`, or undefined if there is no zone of that name. */
+const offsetsOfPlace = (timeZone: string): TimeContext['offsetAt'] => {
+  // Without digits: the sign of Etc/GMT+1 is the opposite of what most people expect.
+  if (!/^[a-z]+\/[a-z/_-]+$/.test(timeZone)) return undefined;
+  try {
+    const format = new Intl.DateTimeFormat('en', { timeZone, timeZoneName: 'longOffset' });
+    return (ms) => {
+      // Some runtimes write the offset zero as a bare GMT.
+      const [, sign, hours, minutes] = /GMT([+-])(\d\d):(\d\d)/.exec(`${format.format(ms)}+00:00`) as RegExpExecArray;
+      return (sign === '+' ? 1 : -1) * (Number(hours) * 60 + Number(minutes));
+    };
+  } catch {
+    return undefined;
+  }
+};
+
+const inZone = (wallMs: number, offsetAt: TimeContext['offsetAt']): Reading<number> => {
   const wall = new Date(wallMs).toISOString().slice(0, 19);
   if (offsetAt === undefined) return { problem: `The time has no zone. Write ${wall}Z for UTC, or add an offset such as +01:00.` };
   // The offsets of the day before and the day after are the only ones that can apply.
   const offsets = new Set([offsetAt(wallMs - DAY_MS), offsetAt(wallMs + DAY_MS)]);
   const [first, second] = [...offsets].filter((offset) => offsetAt(wallMs - offset * MINUTE_MS) === offset).map((offset) => wallMs - offset * MINUTE_MS);
-  if (first === undefined) return { problem: `${wall} does not exist in your time zone: the clocks went forward. Add an offset such as +01:00.` };
+  if (first === undefined) return { problem: `${wall} does not exist in this time zone: the clocks went forward. Add an offset such as +01:00.` };
   if (second === undefined) return { value: first };
   const both = [first, second].map((ms) => new Date(ms).toISOString()).join(' or ');
-  return { problem: `${wall} occurs twice in your time zone: the clocks went back. Write ${both}.` };
+  return { problem: `${wall} occurs twice in this time zone: the clocks went back. Write ${both}.` };
 };
 
 /** Reads a time of day in UTC, such as `3:00`, `03:00:00Z` or `3am`, and returns `HH:MM`. */

@@ -7,6 +7,7 @@ describe('a duration', () => {
     [5_400_000, ['90m', '1h30m', '1.5h', '1,5 h', ' 1 hour, 30 minutes ', '1H and 30min', '01:30:00', 'PT1H30M', '5400s']],
     [604_800_000, ['7d', '1w', 'weekly', 'a week', 'P7D']],
     [86_400_000, ['daily', '24 hrs']],
+    [93_600_000, ['1 day 02:00:00', '1 day, 2:00:00']],
     [0, ['0', '0s']],
   ])('of %d ms has many forms', (value, forms) => expect(forms.map((text) => readDuration(text))).toEqual(forms.map(() => ({ value }))));
 
@@ -16,6 +17,8 @@ describe('a duration', () => {
     ['90', 'no unit'],
     ['1:30', 'hours and minutes'],
     ['1M', 'minutes or months'],
+    ['1y6m', 'minutes or months'],
+    ['1M15d', 'minutes or months'],
     ['P1M', 'Months differ'],
     ['1,500s', 'thousands'],
     ['1e30d', 'too large'],
@@ -31,7 +34,7 @@ describe('a duration', () => {
 
 describe('a size', () => {
   it('has units that are powers of 1024', () => {
-    for (const text of ['16777216', '16777216 bytes', '16MiB', '16MB', '16 mb', '16M', '16Mi', '16384kB'])
+    for (const text of ['16777216', '16777216 bytes', '16MiB', '16MB', '16 mb', '16M', '16Mi', '16384kB', '16 megabytes'])
       expect(readSize(text)).toEqual({ value: 16 * 2 ** 20 });
     expect([readSize('1.5GiB').value, readSize('2', 1024).value, readSize('2B', 1024).value]).toEqual([1.5 * 2 ** 30, 2048, 2]);
   });
