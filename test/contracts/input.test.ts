@@ -275,6 +275,10 @@ describe('a file', () => {
     const env = { HOLDFAST_API_URL: `${await api.app.getUrl()}\r`, HOLDFAST_TOKEN_FILE: fromWindows(`${api.token}\n`) };
     expect(await cli.holdfast(['clusters', 'show', 'shop'], { env })).toMatchObject({ code: 0 });
   });
+
+  it.each(['null', '[]', '{"name":"shop"}', '{"key":"k","repositories":[{}]}'])('with %s is refused as no recovery file', async (text) => {
+    expect(await holdfast('backups import', fileWith(text))).toMatchObject(refused('is not a recovery file'));
+  });
 });
 
 it.each(['/session', '/clusters', '/codec/decode'])('a body for %s that is nested too deeply is refused unparsed', async (path) => {

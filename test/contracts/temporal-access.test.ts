@@ -1,6 +1,6 @@
 // Access to a Temporal that requires TLS, a client certificate and an API key. e2e/several-workers runs a whole installation on it.
 import { execFileSync } from 'node:child_process';
-import { readFileSync } from 'node:fs';
+import { readFileSync, writeFileSync } from 'node:fs';
 import { afterAll, beforeAll, describe, expect, it } from '@jest/globals';
 import { ConfigurationError, readConfiguration } from '@holdfast/infra/configuration';
 import { checkTemporal, connectTemporal, ensureSearchAttributes, type TemporalClient } from '@holdfast/infra/temporal';
@@ -34,6 +34,16 @@ afterAll(async () => {
 it('takes certificates as text too, and empty variables as unset', () =>
   check({ TEMPORAL_TLS: '', TEMPORAL_TLS_SERVER_CA_CERT_PATH: '', TEMPORAL_TLS_SERVER_CA_CERT_DATA: readFileSync(temporal.file('authority.crt'), 'utf8') }));
 
+it.each(['utf8', 'utf16le'] as const)('takes files that were saved on Windows, in %s', (encoding) => {
+  const saved = (name: string): string => {
+    const text = `\ufeff${readFileSync(temporal.file(name), 'utf8').replaceAll('\n', '\r\n')}`;
+    writeFileSync(temporal.file(`${name}.${encoding}`), text, encoding);
+    return temporal.file(`${name}.${encoding}`);
+  };
+  const pair = { TEMPORAL_TLS_CLIENT_CERT_PATH: saved('client.crt'), TEMPORAL_TLS_CLIENT_KEY_PATH: saved('client.crt.key') };
+  return check({ ...pair, TEMPORAL_TLS_SERVER_CA_CERT_PATH: saved('authority.crt'), TEMPORAL_API_KEY: `${temporal.env['TEMPORAL_API_KEY']}\r` });
+});
+
 describe('says in one sentence what to do about', () => {
   it.each<[string, () => NodeJS.ProcessEnv, RegExp]>([
     ["a server's certificate from another authority", () => ({ TEMPORAL_TLS_SERVER_CA_CERT_PATH: temporal.file('other-authority.crt') }), /not trusted here; set TEMPORAL_TLS_SERVER_CA_CERT_PATH/],
@@ -60,7 +70,7 @@ it.each<[string, () => NodeJS.ProcessEnv, string]>([
   ['the key of another certificate', () => ({ TEMPORAL_TLS_CLIENT_KEY_PATH: temporal.file('other-client.crt.key') }), 'key values mismatch'],
   ['a file that is missing', () => ({ TEMPORAL_TLS_SERVER_CA_CERT_PATH: temporal.file('absent.crt') }), 'absent.crt'],
   ['a file that is no certificate', () => ({ TEMPORAL_TLS_SERVER_CA_CERT_PATH: temporal.file('haproxy.cfg') }), 'PEM files'],
-  ['a key with a line break, without quoting it,', () => ({ TEMPORAL_API_KEY: 'key\n' }), 'TEMPORAL_API_KEY holds a character that is not printable'],
+  ['a key with a line break, without quoting it,', () => ({ TEMPORAL_API_KEY: 'key\nmore' }), 'TEMPORAL_API_KEY holds a character that is not printable'],
   ['not verifying the server', () => ({ TEMPORAL_TLS_DISABLE_HOST_VERIFICATION: 'true' }), 'is not supported'],
 ])('refuses %s before it connects', (_, changes, sentence) => {
   expect(() => connect(changes())).toThrow(ConfigurationError);

@@ -1,5 +1,6 @@
 import { X509Certificate } from 'node:crypto';
 import { createSecureContext } from 'node:tls';
+import { cleanPem, readTextFile } from '@holdfast/domain/grammar';
 import { Client, Connection, isGrpcServiceError, type ConnectionOptions } from '@temporalio/client';
 import type { DataConverter } from '@temporalio/common';
 import { loadClientConnectConfig, type ClientConnectConfig } from '@temporalio/envconfig';
@@ -41,16 +42,26 @@ const readAccess = (variables: Readonly<Record<string, string>>): ClientConnectC
   if (has('CLIENT_CERT') !== has('CLIENT_KEY')) throw new ConfigurationError('A client certificate for Temporal needs its key: set both TEMPORAL_TLS_CLIENT_CERT_PATH and TEMPORAL_TLS_CLIENT_KEY_PATH.');
   // gRPC would quote the value in its error.
   const [garbled] = Object.entries(variables).find(([name, value]) => /^TEMPORAL_(API_KEY|GRPC_META_)/.test(name) && /[^ -~]/.test(value)) ?? [];
-  if (garbled !== undefined) throw new ConfigurationError(`${garbled} holds a character that is not printable ASCII, such as a line break at its end. Remove it.`);
+  if (garbled !== undefined) throw new ConfigurationError(`${garbled} holds a character that is not printable ASCII, such as a line break. Remove it.`);
   try {
     const { connectionOptions } = loadClientConnectConfig({ disableFile: true, overrideEnvVars: variables });
-    const { serverRootCACertificate: authority, clientCertPair: pair } = typeof connectionOptions.tls === 'object' ? (connectionOptions.tls ?? {}) : {};
+    const { tls } = connectionOptions;
+    if (typeof tls !== 'object' || tls === null) return connectionOptions;
+    const authority = tls.serverRootCACertificate && pemOf(tls.serverRootCACertificate);
+    const pair = tls.clientCertPair && { crt: pemOf(tls.clientCertPair.crt), key: pemOf(tls.clientCertPair.key) };
     if (authority !== undefined) new X509Certificate(authority);
-    if (pair !== undefined) createSecureContext({ cert: Buffer.from(pair.crt), key: Buffer.from(pair.key) });
-    return connectionOptions;
+    if (pair !== undefined) createSecureContext({ cert: pair.crt, key: pair.key });
+    return { ...connectionOptions, tls: { ...tls, serverRootCACertificate: authority, clientCertPair: pair } };
   } catch (error) {
     throw new ConfigurationError(`The certificates for Temporal cannot be used (${(error as Error).message}); check that the TEMPORAL_TLS_… variables name readable PEM files, and that the key belongs to the certificate.`);
   }
+};
+
+/** The SDK passes the bytes of a file on as they are: see docs/input.md for what they may be. */
+const pemOf = (bytes: Uint8Array): Buffer => {
+  const { value, problem } = readTextFile(bytes);
+  if (problem !== undefined) throw new Error('one is not text in UTF-8 or UTF-16');
+  return Buffer.from(cleanPem(value));
 };
 
 /** Temporal cannot be used. The message is one sentence that says why, and what to do. */

@@ -171,13 +171,20 @@ const importBackups: Leaf<{ sshKey?: string }> = {
   options: [SSH_KEY],
   run: async (context, [file = ''], { sshKey }) => {
     const body = withFile(file, () => {
-      const saved = JSON.parse(textIn(file)) as components['schemas']['RecoveryFile'];
+      const saved = JSON.parse(textIn(file)) as unknown;
+      if (!isRecoveryFile(saved)) throw malformed(`${file} is not a recovery file. Give the file that ./holdfast backups recovery-file has saved.`);
       return { ...saved, repositories: saved.repositories.map((each) => ({ ...each, login: each.login ?? loginFor(context, each.location.kind, each.location.hostKey && sshKey) })) };
     });
     const view = await new HoldfastApi(context, REPOSITORY_TIMEOUT_MS).send<Backups>('POST', '/v1/backups/import', body);
     print(context, view);
     context.print(`Next          ./holdfast backups restore ${view.cluster.id} --name ${view.cluster.name}\n`);
   },
+};
+
+/** Checks what is needed to choose the logins. The API checks the rest. */
+const isRecoveryFile = (content: unknown): content is components['schemas']['RecoveryFile'] => {
+  const { repositories } = (content ?? {}) as { repositories?: ({ location?: { kind?: unknown } | null } | null)[] };
+  return Array.isArray(repositories) && repositories.every((each) => typeof each?.location?.kind === 'string');
 };
 
 const loginFor = (context: CliContext, kind: string | undefined, sshKey: string | undefined): object => {

@@ -12,6 +12,7 @@ import { runAlone } from '../stack/processes.js';
 import { refuseHomeAsRoot } from '../stack/service.js';
 import { withStorage, type StackPlaces } from '../stack/stack-places.js';
 import { checkEntrance, makeHome, Stack } from '../stack/stack.js';
+import { identityArgument } from './age-identity.js';
 import { FACTS_FILE, FORMATS, refused, runScript, type Manifest } from './own-backup.js';
 import { installTools } from './up.js';
 
@@ -76,7 +77,8 @@ const restore = async (context: CliContext, stack: Stack, backup: string, identi
     makeHome(places);
     checkEntrance(places);
     // With --ignore-zeros tar reads to the end, so that age authenticates the whole file.
-    await runScript(places, `Opening ${backup}`, 'age --decrypt --identity "$1" "$2" | tar -x --ignore-zeros --no-same-owner -C "$3"', identity, backup, work);
+    const opening = `age --decrypt --identity ${identityArgument(identity)} "$2" | tar -x --ignore-zeros --no-same-owner -C "$3"`;
+    await runScript(places, `Opening ${backup}`, opening, identity, backup, work);
     const manifest = JSON.parse(readFileSync(join(work, 'manifest.json'), 'utf8')) as Manifest;
     if (!Object.values(FORMATS).includes(manifest.format)) throw refused('unknown-format', `${backup} has format ${manifest.format}. Use the version of Holdfast that wrote it.`);
     for (const name of ['keys', 'worker-host']) renameSync(join(work, name), join(home, name));
