@@ -112,8 +112,7 @@ it('[26] a cluster is restored to a second', async () => {
   const page = await open('/clusters/saved/backups');
   await page.getByText('Restorable to any second').waitFor();
   await button(page, 'Restore as a new cluster').click();
-  // The browser leaves out seconds that are zero.
-  await page.getByRole('dialog').getByLabel('Time, in UTC').fill(between.slice(0, 19).replace(/:00$/, ''));
+  await page.getByRole('dialog').getByLabel('Time, in UTC').fill(between.slice(0, 19));
   await page.getByText(`--at ${between}`).waitFor({ state: 'attached' });
   expect(await checkScreen(page, 'restore')).toEqual([]);
   await confirm(page);
