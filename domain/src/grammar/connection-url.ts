@@ -1,5 +1,5 @@
 import { readHostAndPort, type HostAndPort } from './addresses.js';
-import { URL_LENGTH_MAX, type Reading } from './reading.js';
+import { unquoted, URL_LENGTH_MAX, type Reading } from './reading.js';
 
 /** The parts of a URL, decoded. Parts that are absent are empty. */
 export interface UrlParts extends HostAndPort {
@@ -15,11 +15,11 @@ export interface UrlParts extends HostAndPort {
 
 export const isUrl = (text: string): boolean => text.includes('://');
 
-/** Splits a URL, which may stand in quotes as in an `.env` file. No problem repeats any part of it, since it may hold a password. */
+/** Splits a URL, which may be a whole line of an `.env` file. No problem repeats any part of it, since it may hold a password. */
 export const readUrl = (text: string): Reading<UrlParts> => {
   if (text.length > URL_LENGTH_MAX) return { problem: `A URL has at most ${URL_LENGTH_MAX} characters.` };
-  const unquoted = text.trim().replace(/^(["'])(.*)\1$/, '$2');
-  const [, scheme, authority = '', rest = ''] = /^(?:jdbc:)?([a-z][a-z\d+]*):\/\/([^/?#\n]*)(.*)$/i.exec(unquoted) ?? [];
+  const url = unquoted(text.replace(/^\s*(?:export )?\w+=/, ''));
+  const [, scheme, authority = '', rest = ''] = /^(?:jdbc:)?([a-z][a-z\d+]*):\/\/([^/?#\n]*)(.*)$/i.exec(url) ?? [];
   if (scheme === undefined) return { problem: 'Expected one URL of the form scheme://user:password@host:port/path.' };
   // Otherwise the beginning of such a password would be taken for the port, and its end for the path.
   if (/[@#]/.test(rest)) return { problem: 'The URL is ambiguous. In a user name or password, write / as %2F, ? as %3F, # as %23 and @ as %40.' };

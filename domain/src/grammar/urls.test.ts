@@ -37,6 +37,7 @@ describe('the URL of a database', () => {
     ['jdbc:postgresql://host/db?user=u&password=p&sslmode=prefer', { protocol: 'postgresql', user: 'u', password: 'p', database: 'db', tls: 'unclear' }],
     ['MySQL://host?ssl-mode=VERIFY_IDENTITY&ssl-ca=ca.pem', { protocol: 'mysql', tls: 'verify-full', namesAuthority: true }],
     ['redis://:p@host/0', { protocol: 'redis', password: 'p', tls: 'disable' }],
+    ['export DATABASE_URL="mysql://u:p@host"', { protocol: 'mysql', user: 'u', password: 'p' }],
     ['rediss://host/3', { protocol: 'redis', database: '3', tls: 'verify-full' }],
   ])('%s is read', (text, parts) => expect(readConnectionUrl(text)).toEqual({ value: { host: 'host', namesAuthority: false, ...parts } }));
 
@@ -76,6 +77,8 @@ describe('a location in S3', () => {
     ['https://shop.s3.eu-central-1.amazonaws.com/a/b', { region: 'eu-central-1' }],
     ['https://s3-us-west-2.amazonaws.com/shop/a/b', { region: 'us-west-2' }],
     ['https://shop.fra1.digitaloceanspaces.com/a/b', { endpoint: 'https://fra1.digitaloceanspaces.com', region: 'fra1', pathStyle: false }],
+    ['https://shop.s3.cn-north-1.amazonaws.com.cn/a/b', { endpoint: 'https://s3.cn-north-1.amazonaws.com.cn', region: 'cn-north-1', pathStyle: false }],
+    ['https://shop.s3-fips.us-east-1.amazonaws.com/a/b', { endpoint: 'https://s3-fips.us-east-1.amazonaws.com', region: 'us-east-1', pathStyle: false }],
     ['https://s3.example.org/shop/a/b', { endpoint: 'https://s3.example.org' }],
     ['http://[::1]:9000/shop/a/b', { endpoint: 'http://[::1]:9000' }],
   ])('%s is read', (text, rest) => expect(readS3Location(text)).toEqual({ value: { url: 's3://shop/a/b', ...rest } }));
