@@ -2,7 +2,8 @@
 import { randomBytes, randomUUID } from 'node:crypto';
 import { afterAll, beforeAll, describe, expect, it, jest } from '@jest/globals';
 import type { BackupPorts } from '@holdfast/activities';
-import { accessTo, backupKeyReference, CLUSTER_FOLD, clusterStream, readBackups, recordBackups, type ExistingCluster, type Secrets } from '@holdfast/domain';
+import { accessTo, backupKeyReference, CLUSTER_FOLD, clusterStream, credentialsStream, readBackups, recordBackups } from '@holdfast/domain';
+import type { ExistingCluster, Secrets } from '@holdfast/domain';
 import { PostgresSecrets } from '@holdfast/infra/secrets';
 import { pino } from 'pino';
 import { refuseShellWithSharedLogin } from '../../services/api/src/backups/shared-login.js';
@@ -14,7 +15,7 @@ import { FakeBackups } from './activities.backup-fakes.js';
 import { FakeWorld } from './activities.fakes.js';
 import { AlertScene } from './alerts.scene.js';
 import { ApiHarness, expectProblem, type Reply } from './api.harness.js';
-import { join, type Headers } from './api.people-support.js';
+import { inProject, join, tokenOf, type Headers } from './api.people-support.js';
 
 const backups = new FakeBackups(new FakeWorld(), () => new Date());
 const answers: { operationId: string; verb: string }[] = [];
@@ -35,6 +36,17 @@ const placesOf = async (id: string): Promise<string[]> => {
   const accesses = await Promise.all((await readBackups(api.store, id)).repositories.map((repository) => accessTo(secrets, id, repository)));
   return accesses.map(({ location, login }) => `${location.url} ${login.accessKeyId}`);
 };
+
+const recordBackup = async (id: string): Promise<void> => {
+  const at = new Date().toISOString();
+  await recordBackups(api.store, { clusterId: id, meta: { actor: 'test', correlationId: 'test' }, newId: randomUUID }, ({ repositories }) => {
+    const parts = [{ objects: [], isIncremental: false, consistentAt: at, dataBytes: 1, details: {} }] as const;
+    const shape = { version: '18', mode: 'primary-replica', nodes: 3, supportLevel: 1 } as const;
+    const backup = { id: 'b-1', repositoryId: String(repositories[0]?.id), origin: 'last', startedAt: at, durationMs: 1, shape, parts } as const;
+    return [{ type: 'BackupTaken', data: { backup } }];
+  });
+};
+const shell = async (id: string, role?: string): Promise<void> => refuseShellWithSharedLogin(api.store, { token: { role } } as never, await clusterOf(id));
 
 /** A keeper that has just started, as after a crash. It has no machines, so it can only set up repositories and accept operations. */
 const keeperOf = (id: string): BackupKeeper => {
@@ -143,6 +155,15 @@ describe('just after a deployment', () => {
     expect(answers).toHaveLength(before + 1);
   });
 
+  it('a token that may only verify backups cancels no scheduled backup', async () => {
+    const id = await deploy('guarded');
+    await scheduledWork(id);
+    await recordBackup(id);
+    const verifier = await tokenOf(api, {}, { name: 'verifier', permissions: ['backup.verify'] });
+    expectProblem(await api.post('/clusters/guarded/backups/verify', {}, verifier), 409, 'cluster-busy');
+    expect((await api.post('/clusters/guarded/backups/verify', {})).status).toBe(202);
+  });
+
   it('a repository that is set up while its cluster is being deleted is purged with its key', async () => {
     const id = await deploy('too-late');
     const [running, keeper] = [await clusterOf(id), keeperOf(id)];
@@ -219,13 +240,7 @@ describe('just after a deployment', () => {
     const id = await deploy(outcome === 'declined' ? 'back-without' : 'back-with', changes);
     const { name } = await clusterOf(id);
     await api.request('PUT', `/clusters/${id}/backup-repository`, { kind: 'local' });
-    const at = new Date().toISOString();
-    await recordBackups(api.store, { clusterId: id, meta: { actor: 'test', correlationId: 'test' }, newId: randomUUID }, ({ repositories }) => {
-      const parts = [{ objects: [], isIncremental: false, consistentAt: at, dataBytes: 1, details: {} }] as const;
-      const shape = { version: '18', mode: 'primary-replica', nodes: 3, supportLevel: 1 } as const;
-      const backup = { id: 'b-1', repositoryId: String(repositories[0]?.id), origin: 'last', startedAt: at, durationMs: 1, shape, parts } as const;
-      return [{ type: 'BackupTaken', data: { backup } }];
-    });
+    await recordBackup(id);
     await api.request('DELETE', `/clusters/${id}`, { confirm: name });
     await api.facts.deleted(id);
     const { cluster } = (await api.post(`/clusters/${name}/undelete`, {})).body.operation;
@@ -259,8 +274,37 @@ describe('default repositories', () => {
     const { rows } = await api.store.pool.query(`select 1 from event_store.events as event where event::text like '%secret-of-%'`);
     expect([rows, JSON.stringify([api.log, (await api.get('/default-repositories')).body]).includes('secret-of-')]).toEqual([[], false]);
 
-    const shell = async (id: string, role?: string): Promise<void> => refuseShellWithSharedLogin(api.store, { token: { role } } as never, await clusterOf(id));
     await expect(shell(ofBlue, 'owner')).rejects.toThrow('needs a token of the installation');
     await expect(Promise.all([shell(ofRed, 'admin'), shell(ofBlue)])).resolves.toHaveLength(2);
+  }, 120_000);
+});
+
+describe('no member gets a shell beside the login of the installation’s default', () => {
+  beforeAll(async () => void (await setDefault('installation', 's3://all', 'all-3')));
+
+  it('on a cluster that is restored from there', async () => {
+    const id = await deploy('origin', { noBackups: true }, red);
+    expect((await api.post('/clusters/origin/backup-repository/default', {}, red)).status).toBe(200);
+    await recordBackup(id);
+    const { cluster } = (await api.post('/clusters/origin/restores', { name: 'copy', backup: 'b-1', noBackups: true }, red)).body.operation;
+    await expect(shell(cluster.id, 'admin')).rejects.toThrow('needs a token of the installation');
+  });
+
+  it('by opening it first', async () => {
+    const id = await deploy('entered', { noBackups: true }, red);
+    await shell(id, 'admin');
+    const meta = { actor: 'person:red/rose', correlationId: 'test' };
+    await api.store.append(credentialsStream(id), 'any', [{ id: randomUUID(), type: 'TerminalOpened', schemaVersion: 1, data: { clusterId: id }, meta }]);
+    expectProblem(await api.post('/clusters/entered/backup-repository/default', {}, red), 403, 'forbidden');
+    expect(await placesOf(id)).toEqual([]);
+    expect((await api.post('/clusters/entered/backup-repository/default', {}, inProject('red'))).status).toBe(200);
+  });
+
+  it('while the project’s default is not set up, and could still be removed', async () => {
+    await setDefault('project', 's3://red', 'red-2', red);
+    const id = await deploy('waiting', {}, red);
+    await expect(shell(id, 'admin')).rejects.toThrow('once its backup repository is set up');
+    await scheduledWork(id);
+    await expect(shell(id, 'admin')).resolves.toBeUndefined();
   }, 120_000);
 });

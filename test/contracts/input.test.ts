@@ -231,6 +231,12 @@ describe('the source of a migration', () => {
     expect((await holdfast('migrations configure shop --plan-only --host', URL)).err).toContain('--url-file');
   });
 
+  it('is refused if the URL of a Redis may have a password in the place of the user', async () => {
+    const { status, body } = await api.post('/clusters/shop/migrations', { host: 'redis://ss-word@db.example.org' });
+    expect([status, body.detail]).toEqual([400, expect.stringContaining('redis://:password@host')]);
+    expect(JSON.stringify(body)).not.toContain('ss-word');
+  });
+
   it('has its password stored as a secret, and nowhere else', async () => {
     const clusterId = await deploy('target');
     expectProblem(await api.post('/proposals', { operation: 'configure-migration', cluster: 'target', input: { host: URL } }), 422, 'secret-in-proposal');
@@ -284,6 +290,16 @@ describe('a file', () => {
 it.each(['/session', '/clusters', '/codec/decode'])('a body for %s that is nested too deeply is refused unparsed', async (path) => {
   // The brackets are never closed: a parser would report that instead.
   expect(expectProblem(await api.post(path, '['.repeat(800_000)), 400, 'malformed-request').errors).toMatchObject([{ code: 'too-deep' }]);
+});
+
+it.each([
+  ['/tokens', { name: 'many', permissions: 'a,'.repeat(25_000) }, 1],
+  ['/clusters/shop/migrations', { host: 'db', databases: Array(25_000).fill(0) }, 1],
+  ['/session', Object.fromEntries(Array.from({ length: 25_000 }, (_, at) => [`k${at}`, 0])), 100],
+])('a body for %s with thousands of errors gets a short refusal', async (path, body, most) => {
+  const { status, body: problem } = await api.post(path, body);
+  expect(status).toBe(400);
+  expect(problem.errors.length).toBeLessThanOrEqual(most);
 });
 
 it('a list says how to get the rows that it leaves out, and --json stays as it is', async () => {
