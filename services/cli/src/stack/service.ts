@@ -1,4 +1,4 @@
-import { execFileSync } from 'node:child_process';
+import { execFileSync, spawnSync } from 'node:child_process';
 import { chmodSync, closeSync, constants, existsSync, fchownSync, lchownSync, lstatSync, mkdirSync, openSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { firstClosedFolder, ownerOfHome } from '@holdfast/infra/configuration';
@@ -14,6 +14,7 @@ export const SERVICE = 'holdfast.service';
 const UNIT_FILE = `/etc/systemd/system/${SERVICE}`;
 const ENVIRONMENT_FOLDER = '/etc/holdfast';
 const ENVIRONMENT_FILE = `${ENVIRONMENT_FOLDER}/environment`;
+const DOCKER_LINE = 'SupplementaryGroups=docker';
 /** `up` may download programs. */
 const START_MS = 900_000;
 const STOP_MS = 300_000;
@@ -27,6 +28,13 @@ export class ServiceFailure extends Error {
 /** Reports whether the service runs this home's parts. False within the service itself, whose commands do the work. */
 export const isService = ({ home, env }: StackPlaces): boolean =>
   env['HOLDFAST_SERVICE'] === undefined && existsSync(UNIT_FILE) && readFileSync(UNIT_FILE, 'utf8').split('\n').includes(homeLine(home));
+
+/** Reports whether this home's service was installed with access to Docker. */
+export const serviceHasDocker = (places: StackPlaces): boolean => isService(places) && readFileSync(UNIT_FILE, 'utf8').split('\n').includes(DOCKER_LINE);
+
+/** False for a user ID without an account, for which `id` fails. */
+export const isInGroup = (uid: number, gid: number): boolean =>
+  (spawnSync('id', ['-G', String(uid)], { timeout: CALL_MS, encoding: 'utf8' }).stdout ?? '').trim().split(' ').includes(String(gid));
 
 /** Under root, returns the user who owns the home if the installed programs are in it. That user can replace them, so root must not run them. */
 export const ownerOfTools = ({ home, tools }: StackPlaces): RunAs | undefined => (tools.startsWith(`${home}/`) ? ownerOfHome(home) : undefined);
@@ -141,7 +149,7 @@ After=network-online.target docker.service
 [Service]
 Type=exec
 User=${user}
-${docker ? 'SupplementaryGroups=docker\n' : ''}EnvironmentFile=${ENVIRONMENT_FILE}
+${docker ? `${DOCKER_LINE}\n` : ''}EnvironmentFile=${ENVIRONMENT_FILE}
 ${homeLine(places.home)}
 Environment=${quote(`HOLDFAST_TOOLS=${places.tools}`)}
 Environment=HOLDFAST_SERVICE=${SERVICE}
