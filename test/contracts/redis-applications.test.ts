@@ -76,6 +76,16 @@ describe.each(SERVERS)('applications on %s %s', (flavour, version) => {
     await holdsSoon(async () => expect([(await primary.machine.serviceStatus('redis')).pid === pid, await run(primary, 'GET old')]).toEqual([false, '2']));
   });
 
+  it('have the payloads of RESTORE checked, also by a server that an earlier version has started', async () => {
+    const configOf = async (): Promise<string> => (await primary.machine.run({ argv: ['cat', 'server.conf'], timeoutMs: PATIENCE_MS })).stdout;
+    await primary.machine.writeFile('server.conf', (await configOf()).replace(/^sanitize-dump-payload.*\n/m, ''), { mode: 0o600 });
+    // The newest Valkey no longer has the setting.
+    if (String(await run(primary, 'CONFIG GET sanitize-dump-payload')) !== '') await run(primary, 'CONFIG SET sanitize-dump-payload no');
+    await engine.configure(primary, {}, credentials);
+    expect(await configOf()).toMatch(/^sanitize-dump-payload clients$/m);
+    expect(await run(primary, 'CONFIG GET sanitize-dump-payload')).not.toContain('no');
+  });
+
   it('may send what common libraries send, also where an earlier version has made their user', async () => {
     await run(primary, `ACL SETUSER ${application.user} -client|list -swapdb`);
     await engine.configure(primary, {}, credentials);

@@ -10,6 +10,7 @@ import { EXPIRES_SOON_MS, FIELDS_EXPIRE, KEY_HASH } from './key-hash.js';
 import { FLAVOURS, LAYOUT, type RedisFlavour } from './layout.js';
 import { RedisMigrator } from './migration/migrator.js';
 import { findRival, hasMore } from './most-advanced.js';
+import { checkRestorePayloads } from './restore-checks.js';
 import { fence, prepareSwitchover, promote, setSyncPolicy, startAsPrimary, unfence, waitForPosition } from './primary.js';
 import { cloneFrom, condemnData, findDivergence, followUpstream, rejoinAsReplica, requireRoomForCopy, waitUntilCaughtUp, type Copy } from './replica.js';
 import { Server } from './server.js';
@@ -22,6 +23,7 @@ import { ensureOwnUsers, PASSWORDS, releaseReplica, removeUser, reserveReplica, 
 export const configure = async (node: EngineNode, { parameters = {}, resetPasswords = [] }: NodeSettings, credentials: EngineCredentials): Promise<Configured> => {
   const { [DEFAULT_USER_PARAMETER]: defaultUser, ...ofServer } = parameters;
   await setParameters(node, ofServer, credentials);
+  await checkRestorePayloads(node, credentials);
   if (defaultUser !== undefined) await setDefaultUser(node, defaultUser, credentials);
   return { restartNeeded: [], changedPasswords: await ensureOwnUsers(node, resetPasswords, credentials) };
 };
