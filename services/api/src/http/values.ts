@@ -29,12 +29,24 @@ export const asDuration = (schema: z.ZodType<number>, unitMs = 1): z.ZodType<num
 /** A number of bytes, or a text such as `16MB`. */
 export const asSize = (schema: z.ZodType<number>): z.ZodType<number> => readBy(readSize, schema);
 
+/** Above the limit of every list, so that each keeps its own message. */
+const LIST_ENTRIES_MAX = 20_000;
+
+/** Refuses a huge list before its entries are checked: the schema would make an error for each. */
+export const boundedList = <Schema extends z.ZodType>(schema: Schema, read = (given: unknown): unknown => given): z.ZodType<z.output<Schema>> =>
+  z.preprocess((given, context) => {
+    const list = read(given);
+    const isHuge = Array.isArray(list) && list.length > LIST_ENTRIES_MAX;
+    if (isHuge) context.addIssue({ code: 'custom', message: `A list of ${list.length} entries is too long.`, params: { code: 'too-big' } });
+    return list;
+  }, schema);
+
 /** A list whose entries hold no commas or spaces. It may be one text, and each text may hold several entries. */
 export const asList = <Schema extends z.ZodType>(schema: Schema): z.ZodType<z.output<Schema>> =>
-  z.preprocess((given) => {
+  boundedList(schema, (given) => {
     const list: unknown = typeof given === 'string' ? [given] : given;
     return Array.isArray(list) && list.every((entry) => typeof entry === 'string') ? splitLists(list) : list;
-  }, schema);
+  });
 
 /** The API does not know the caller's zone, so a time must name one or be relative. */
 export const timeAt = (text: string, direction: TimeContext['direction']): Reading<string> => readTime(text, { nowMs: Date.now(), direction });

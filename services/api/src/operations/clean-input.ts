@@ -4,7 +4,7 @@ import { cleanEngine, cleanName, cleanPlan, cleanVersion } from '@holdfast/domai
 import { canonicalNetworks } from '@holdfast/infra/networks';
 import type { Operation } from '@holdfast/workflows/operations';
 import { z } from 'zod';
-import { asList, cleanedBy, timeAt, trimmed } from '../http/values.js';
+import { asList, boundedList, cleanedBy, timeAt, trimmed } from '../http/values.js';
 import { Problem, refused } from '../problems/problem.js';
 
 type Input = Readonly<Record<string, unknown>>;
@@ -28,7 +28,7 @@ export const textField = (name: string, text: z.ZodString): z.ZodType<string> =>
 
 export const textsField = (name: string, text: z.ZodString, entriesMax: number): z.ZodType<string[]> => {
   const list = z.array(trimmed(text)).max(entriesMax);
-  return WORD_LISTS.includes(name) ? asList(list) : list;
+  return WORD_LISTS.includes(name) ? asList(list) : boundedList(list);
 };
 
 /** Adds the cleaning that depends on several fields. It is part of the schema, so that a password in a URL is a secret before anything else sees it. */

@@ -23,8 +23,15 @@ export class Problem extends Error {
 /** Value of Retry-After while a part is unavailable. */
 const RETRY_AFTER_SECONDS = 2;
 
-export const malformed = (errors: readonly Fault[]): Problem =>
-  new Problem(400, 'malformed-request', errors.map((fault) => (fault.field === '' ? fault.detail : `${fault.field}: ${fault.detail}`)).join(' '), { errors });
+export const malformed = (faults: readonly Fault[]): Problem => {
+  const errors = faults.slice(0, FAULTS_MAX);
+  const sentences = errors.map((fault) => (fault.field === '' ? fault.detail : `${fault.field}: ${fault.detail}`));
+  const rest = faults.length > FAULTS_MAX ? [`${faults.length - FAULTS_MAX} more errors are not listed.`] : [];
+  return new Problem(400, 'malformed-request', [...sentences, ...rest].join(' '), { errors });
+};
+
+/** A body can have a fault in every few bytes, and the response would be many times its size. */
+const FAULTS_MAX = 100;
 
 export const unavailable = (code: string, detail: string): Problem =>
   new Problem(503, code, detail, {}, { 'retry-after': String(RETRY_AFTER_SECONDS) });
@@ -120,7 +127,7 @@ export const problemDocument = z
     instance: z.string(),
     code: z.string().meta({ description: 'Stable; for programs.' }),
     correlationId: z.string().meta({ description: 'Finds the request in the log.' }),
-    errors: z.array(fault).optional().meta({ description: 'All faults of the request.' }),
+    errors: z.array(fault).optional().meta({ description: 'The faults of the request; of a malformed one, the first 100.' }),
     operationId: z.string().optional().meta({ description: 'The operation that stands in the way.' }),
   })
   .meta({ id: 'Problem' });
