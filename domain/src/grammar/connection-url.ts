@@ -81,6 +81,8 @@ export const readConnectionUrl = (text: string): Reading<Connection> => {
     return { problem: 'The URL names a host, port or socket in its query. Write it as scheme://host:port.' };
   if (parameter('sslcert', 'ssl-cert') !== '') return { problem: 'Holdfast cannot log in with a client certificate. Use an account with a password.' };
   const path = url.value.path.replace(/\/$/, '');
+  // Otherwise the password would be recorded and shown as a part of the database's name.
+  if (/[;&\s](?:password|pwd)=/i.test(path)) return { problem: 'The URL has a password in its path. Write it as scheme://user:password@host/database.' };
   const named = {
     user: parameter('user') || url.value.user,
     password: parameter('password') || url.value.password,
@@ -96,4 +98,4 @@ export const readConnectionUrl = (text: string): Reading<Connection> => {
 
 /** Whether a text is a URL that may hold a password, and so must not be shown. */
 export const mayHoldPassword = (text: string): boolean =>
-  isUrl(text) && (/password=/i.test(text) || text.slice(text.indexOf('://') + 3, text.lastIndexOf('@') + 1).includes(':'));
+  isUrl(text) && (/password=|(?:redis|valkey)s?:\/\/[^/]*@/i.test(text) || text.slice(text.indexOf('://') + 3, text.lastIndexOf('@') + 1).includes(':'));

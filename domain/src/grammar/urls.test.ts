@@ -47,6 +47,8 @@ describe('the URL of a database', () => {
     ['postgres://u:secret@a,b/db', 'Several hosts'],
     ['postgres://u:secret@host/db?port=1', 'in its query'],
     ['postgres://u:secret@host/db?sslcert=me.pem', 'client certificate'],
+    ['jdbc:mysql://host/db;user=u;password=secret', 'in its path'],
+    ['postgres://u@host/db&password=secret', 'in its path'],
     ['mongodb://u:secret@host/db', 'begins with postgres://'],
     ['u:secret@host', 'Expected one URL'],
   ])('%s is refused without repeating the password', (text, cause) => {
@@ -67,6 +69,7 @@ describe('the URL of a database', () => {
   it('is known to hold a password', () => {
     const texts = ['redis://:p@h', 'mysql://h/?password=p', 'postgres://u:1/2@h', 'postgres://u@h:5432/db', 'postgres://h:5432', 'h:5432'];
     expect(texts.map(mayHoldPassword)).toEqual([true, true, true, false, false, false]);
+    expect(['rediss://p@h', 'redis://h:6379'].map(mayHoldPassword)).toEqual([true, false]);
   });
 });
 

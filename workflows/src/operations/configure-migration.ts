@@ -94,6 +94,10 @@ const fromUrl = (source: Source): Expansion => {
   const url = readConnectionUrl(source.host);
   if (url.problem !== undefined) return { faults: [fault('host', url.problem)] };
   const { database, tls: mode, namesAuthority, ...login } = url.value;
+  // Such a text is the password to redis-cli, and the user to other clients. A user is recorded and shown.
+  if (login.protocol === 'redis' && login.user !== undefined && (login.password ?? source.password ?? source.user) === undefined) {
+    return { faults: [fault('host', 'The text before @ may be a user or a password. Write redis://:password@host, or name the user with --user.')] };
+  }
   const tls = source.tls ?? mode;
   if (tls === 'unclear')
     return { faults: [fault('tls', 'Holdfast does not have the TLS mode of the URL. Set tls (--tls) to verify-full, require or disable.')] };
