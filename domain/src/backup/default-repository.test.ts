@@ -102,6 +102,13 @@ describe('setting up the default', () => {
     expect(installation.stored.get(domain.repositoryLoginReference(CLUSTER_ID, id))).toBe('{"accessKeyId":"s3://all"}');
   });
 
+  it('records nothing if the caller refuses it after the test', async () => {
+    const installation = new Installation();
+    const confirm = (): Promise<void> => Promise.reject(new Error(`refused after ${installation.checks.length} test`));
+    await expect(domain.setUpPendingDefault(installation.ports, cluster, { ...installation.recording, confirm })).rejects.toThrow('refused after 1 test');
+    expect(installation.streams.size).toBe(0);
+  });
+
   it('keeps the key and the backups of a cluster that has used the folder by hand', async () => {
     const installation = new Installation();
     installation.stored.set(domain.backupKeyReference(CLUSTER_ID), 'former key');

@@ -80,6 +80,8 @@ export interface DefaultRepositoryPorts {
 interface Recording {
   readonly meta: FactMetadata;
   readonly newId: () => string;
+  /** Called after the repository's test, which takes seconds, and before the cluster gets the login. Throws to refuse. */
+  readonly confirm?: (chosen: DefaultRepository) => Promise<void>;
 }
 
 /**
@@ -111,6 +113,7 @@ export const adoptDefault = (
     const login = loginReference === undefined ? '{}' : await secrets.get(loginReference);
     const mustExist = state.backups.some(({ repositoryId }) => repositoryId === id);
     await backups.repositories.open({ clusterId: id, location, key, login: JSON.parse(login) as object }).check({ mustExist });
+    await recording.confirm?.(chosen);
     await secrets.put(repositoryLoginReference(cluster.id, id), login);
     return repositoryEvents(cluster, state, repository);
   });

@@ -29,6 +29,7 @@ import { notFound, Problem, refused } from '../problems/problem.js';
 import { backupsView, repositoryKind, viewBackups, type BackupsView } from '../views/backups.view.js';
 import { defaultBackupsOn } from './new-clusters.js';
 import { location, login } from './repository-input.js';
+import { refuseSharedLoginAfterShell } from './shared-login.js';
 
 const defaultBody = location.extend({ login: login.optional(), reason }).meta({ id: 'DefaultRepositoryBody' });
 type DefaultBody = z.infer<typeof defaultBody>;
@@ -102,7 +103,10 @@ export class DefaultRepositoriesController {
   async use(@Context() context: RequestContext, @Param('cluster') name: string, @Body({ schema: reasonBody }) body: ReasonBody): Promise<BackupsView> {
     const { cluster } = await this.locator.findOr404(context, name);
     if (cluster.status === 'deploying') throw new Problem(409, 'cluster-not-running', `Cluster ${cluster.name} is not deployed yet.`);
-    await adoptDefault(this.ports, cluster, { meta: metaOf(context, body?.reason), newId: v4 }, async (state) => {
+    const confirm = async ({ scope }: DefaultRepository): Promise<void> => {
+      if (scope === 'installation') await refuseSharedLoginAfterShell(this.ports.store, context, cluster);
+    };
+    await adoptDefault(this.ports, cluster, { meta: metaOf(context, body?.reason), newId: v4, confirm }, async (state) => {
       if (areBackupsClosed(cluster, state) || cluster.busyWith?.kind === DELETION)
         throw new Problem(409, 'cluster-deleted', `Cluster ${cluster.name} is deleted.`);
       const found = await findDefaultRepository(this.ports, cluster);

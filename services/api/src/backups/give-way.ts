@@ -1,5 +1,6 @@
 import { setTimeout as delay } from 'node:timers/promises';
-import { KEEPER, mustGiveWay, type Cluster, type OperationJournal, type OperationRequest } from '@holdfast/domain';
+import { BACKUP, isBackupWork, KEEPER, mustGiveWay, type Cluster, type OperationJournal, type OperationRequest } from '@holdfast/domain';
+import { allows } from '../access/permissions.js';
 import type { RequestContext } from '../http/requests.js';
 import type { OperationReader } from '../operations/view-operation.js';
 import { Problem } from '../problems/problem.js';
@@ -32,6 +33,9 @@ export class ScheduledWork {
     const { meta, data } = (await this.reader.read(context, operationId)).accepted;
     const need = mustGiveWay(cluster, { actor: meta.actor, isFirst: 'isFirst' in data.input }, request.kind);
     if (need === undefined) return false;
+    // Otherwise a token that may only verify or inspect backups could keep every scheduled backup from finishing.
+    const mayEndBackup = ['backup.create', 'operation.answer'].some((permission) => allows(context.token, permission));
+    if (data.kind === BACKUP && isBackupWork(request.kind) && !mayEndBackup) return false;
     const reason = `It gives way to ${request.kind}, which ${context.actor} has requested.`;
     const deadline = performance.now() + WAIT_MS[need];
     for (let unanswered = 0; unanswered < UNANSWERED_MAX && performance.now() < deadline; await delay(INTERVAL_MS)) {
