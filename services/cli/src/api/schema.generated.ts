@@ -4558,7 +4558,7 @@ export interface components {
             correlationId: string;
             /** @description A sentence that says what would be allowed. */
             detail: string;
-            /** @description All faults of the request. */
+            /** @description The faults of the request; of a malformed one, the first 100. */
             errors?: components["schemas"]["Fault"][];
             instance: string;
             /** @description The operation that stands in the way. */
