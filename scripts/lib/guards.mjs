@@ -1,5 +1,6 @@
 // Which suites guard which source. CI runs them for the paths that changed, the first of each row first.
-// A path takes the row with its longest prefix. A name stands for a suite with all its variants; `*` stands for any text.
+// A path takes the row with its longest prefix, and the rows of subjects (`*word`) that occur in it.
+// A name stands for a suite with all its variants; `*` stands for any text.
 
 const PROVIDERS = ['machines/machine.ssh', 'machines/cluster.ssh', 'machines/machine.docker', 'machines/cluster.docker'];
 const MIGRATIONS = ['e2e/migration', 'contract/activities', 'e2e/migration-faults', 'e2e/migration-fast', 'browser/migration'];
@@ -23,10 +24,14 @@ const GROUPS = ['e2e/multi-primary-cluster', 'e2e/groups-and-shards', 'e2e/five-
 const POSTGRESQL_BACKUPS = ['contract/backups-postgresql', 'contract/backup-inspection postgresql-*', 'contract/backups-node-faults', ...BACKUPS];
 
 export const GUARDS = {
+  '*-migration.ts': MIGRATIONS,
+  '*lag.ts': ['contract/replica-lag'],
+  '*locale': ['e2e/locale', 'contract/postgresql-defaults'],
+  '*parameters': PARAMETERS,
+
   'domain/': ['contract/api*', 'contract/activities', 'contract/projections', ...UPGRADES],
   'domain/src/alert/': ALERTS,
   'domain/src/backup/': BACKUPS,
-  'domain/src/catalogue/parameters/': PARAMETERS,
   'domain/src/grammar/': ['contract/input', 'contract/cli', 'contract/api*'],
   'domain/src/health/': ['contract/replica-lag', ...FAILOVERS],
   'domain/src/migration/': MIGRATIONS,
@@ -35,7 +40,6 @@ export const GUARDS = {
   'workflows/': ['workflow/*', 'contract/dispatcher', 'chaos/step-failures', 'chaos/kill-matrix', 'e2e/durability', 'e2e/without-temporal', ...UPGRADES],
   'workflows/src/operations/': ['workflow/runbooks.*', ...OPERATIONS, 'chaos/step-failures', 'e2e/every-engine', ...UPGRADES, ...SHARDS, ...GROUPS],
   'workflows/src/operations/configure-cluster': PARAMETERS,
-  'workflows/src/operations/cut-over-migration': MIGRATIONS,
   'workflows/src/operations/migration-steps': MIGRATIONS,
   'workflows/src/operations/fail-over-cluster': FAILOVERS,
   'workflows/src/operations/restore-': BACKUPS,
@@ -53,6 +57,7 @@ export const GUARDS = {
   'infra/': ['contract/stack', 'contract/secrets', 'contract/api*'],
   'infra/src/access/': PEOPLE,
   'infra/src/audit/': ['contract/audit', 'browser/audit', 'e2e/recover'],
+  'infra/src/configuration/': ['contract/stack', 'contract/temporal-access', 'contract/cli'],
   'infra/src/endpoints/haproxy/': [
     'contract/endpoint*',
     'contract/replica-lag',
@@ -116,17 +121,20 @@ export const GUARDS = {
   'infra/src/temporal/': ['contract/temporal-*', 'contract/dispatcher', 'workflow/*', 'e2e/temporal-ui'],
   'infra/src/toolchain/': ['contract/toolchain', 'contract/provider', 'contract/stack', 'e2e/every-engine'],
 
-  'services/api/': ['contract/api*', 'contract/cli', 'contract/proposals', 'contract/node-access', 'contract/audit', 'browser/clusters'],
+  'services/api/': ['contract/api*', 'contract/input', 'contract/cli', 'contract/proposals', 'contract/node-access', 'contract/audit', 'browser/clusters'],
   'services/api/src/alerts/': ALERTS,
   'services/api/src/backups/': ['contract/api*', ...BACKUPS],
   'services/api/src/http/': ['contract/input', 'contract/api*'],
   'services/cli/': ['contract/cli', 'contract/input', 'contract/stack'],
+  'services/cli/src/database/': ['contract/cli', 'contract/backups-mysql-contents'],
   'services/cli/src/stack/': ['contract/stack', ...UPGRADES, 'machines/service.docker', 'machines/systemd-hosts'],
   'services/cli/src/system/': ['contract/stack', 'contract/cli', 'e2e/recover', ...UPGRADES, 'machines/compose'],
   'services/dashboard/': ['browser/screens', 'browser/clusters', 'browser/*'],
   'services/projector/': ['contract/projections', 'contract/alerts', 'contract/api*'],
   'services/worker/': ['contract/dispatcher', ...FAILOVERS, 'e2e/without-temporal', 'e2e/several-workers', 'e2e/recover', 'e2e/unknown-machines'],
   'services/worker/src/alerting': ALERTS,
+  'services/worker/src/lag-watch': ['contract/replica-lag'],
+  'services/worker/src/withholding': ['contract/replica-lag'],
   'services/worker/src/notifications': ALERTS,
   'services/worker/src/backup-': ['contract/backup-keeper', ...BACKUPS],
 
@@ -135,5 +143,6 @@ export const GUARDS = {
   Dockerfile: ['machines/compose'],
   'docs/production.md': ['machines/compose', 'machines/systemd-hosts'],
   holdfast: ['contract/cli', 'contract/stack'],
+  'package-lock.json': ['workflow/*', 'contract/dispatcher', 'browser/screens', 'contract/repositories s3', 'contract/ssh-*', 'e2e/every-engine', ...UPGRADES],
   'test/model/': ['model/leases'],
 };

@@ -15,11 +15,15 @@ export const standsFor = (name, suite) => {
   return new RegExp(`^${text}(?: |$)`).test(suite.name);
 };
 
-/** Returns the key of the table's row for a path, or undefined. */
-export const rowOf = (path, guards = GUARDS) =>
-  Object.keys(guards)
-    .filter((prefix) => path.startsWith(prefix))
-    .sort((one, other) => other.length - one.length)[0];
+/** Reports whether a key of the table covers the path: as its prefix or, with a leading `*`, anywhere in it. */
+export const covers = (key, path) => (key.startsWith('*') ? path.includes(key.slice(1)) : path.startsWith(key));
+
+/** Returns the keys of a path's rows: its longest prefix, and each subject in it. */
+export const rowsOf = (path, guards = GUARDS) => {
+  const keys = Object.keys(guards).filter((key) => covers(key, path));
+  const prefixes = keys.filter((key) => !key.startsWith('*')).sort((one, other) => other.length - one.length);
+  return prefixes.length === 0 ? [] : [prefixes[0], ...keys.filter((key) => key.startsWith('*'))];
+};
 
 /**
  * Orders suites that have `expectedMs`, and gives each its `reason`: `first`, `changed` or `rotation`.
@@ -56,8 +60,8 @@ const startingAt = (ring, at) => [...ring.slice(at), ...ring.slice(0, at)];
 
 /** A large change does not fit into one run. So each changed row gets its first suite before any gets its second, the shortest first. */
 const guarding = (suites, paths) => {
-  const rows = new Set(paths.filter((path) => !path.endsWith('.test.ts') && !path.includes('.generated.')).map((path) => rowOf(path)));
-  const lists = [...rows].filter((row) => row !== undefined).map((row) => suitesOfRow(GUARDS[row], suites));
+  const rows = new Set(paths.filter((path) => !path.endsWith('.test.ts') && !path.includes('.generated.')).flatMap((path) => rowsOf(path)));
+  const lists = [...rows].map((row) => suitesOfRow(GUARDS[row], suites));
   lists.push(...changedTests(suites, paths));
   const ranked = lists.flatMap((list) => list.map((suite, rank) => ({ suite, rank })));
   ranked.sort((one, other) => one.rank - other.rank || one.suite.expectedMs - other.suite.expectedMs);

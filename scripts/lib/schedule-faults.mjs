@@ -1,6 +1,6 @@
 // Finds what would keep a test out of CI.
 import { GUARDS } from './guards.mjs';
-import { inOrder, rowOf, standsFor, TURN_MS } from './order.mjs';
+import { covers, inOrder, rowsOf, standsFor, TURN_MS } from './order.mjs';
 import { predictRun } from './run-suites.mjs';
 
 /** What `.ci/run` leaves to the suites on a new machine. */
@@ -19,8 +19,8 @@ const UNIT_TEST =
 export const scheduleFaults = ({ suites, files, guards = GUARDS }) => {
   const inSuites = new Set(suites.flatMap((suite) => suite.files));
   const withoutSuite = files.filter((file) => file.endsWith('.test.ts') && !UNIT_TEST.test(file) && !inSuites.has(file));
-  const withoutRow = files.filter((file) => SOURCE.test(file) && file.includes('/src/') && rowOf(file, guards) === undefined);
-  const emptyRows = Object.keys(guards).filter((prefix) => !files.some((file) => file.startsWith(prefix)));
+  const withoutRow = files.filter((file) => SOURCE.test(file) && file.includes('/src/') && rowsOf(file, guards).length === 0);
+  const emptyRows = Object.keys(guards).filter((prefix) => !files.some((file) => covers(prefix, file)));
   const names = [...new Set(Object.values(guards).flat())];
   const unknownNames = names.filter((name) => !suites.some((suite) => standsFor(name, suite)));
   const inNoRow = suites.filter((suite) => suite.tier !== 'first' && !suite.isCells && !names.some((name) => standsFor(name, suite)));
@@ -29,7 +29,7 @@ export const scheduleFaults = ({ suites, files, guards = GUARDS }) => {
     ...neverChosen(suites).map(({ name, expectedMs }) => `CI never chooses ${name}, which takes ${Math.ceil(expectedMs / 60_000)} minutes. Split it.`),
     ...inNoRow.map(({ name }) => `No change makes CI choose ${name}. Add it to a row of scripts/lib/guards.mjs.`),
     ...withoutRow.map((file) => `No suite guards ${file}. Add a row to scripts/lib/guards.mjs.`),
-    ...emptyRows.map((prefix) => `scripts/lib/guards.mjs has a row for ${prefix}, but no path begins so.`),
+    ...emptyRows.map((prefix) => `scripts/lib/guards.mjs has a row for ${prefix}, which covers no file.`),
     ...unknownNames.map((name) => `scripts/lib/guards.mjs names ${name}, which is no suite.`),
   ];
 };

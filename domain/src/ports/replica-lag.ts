@@ -12,7 +12,7 @@ export interface LagDiagnosis {
 /** What the watcher needs from an engine to measure and explain the lag of a replica or a member of a group. Changes nothing. */
 export interface LagGauge {
   /** Reports whether a server at `position` has applied everything up to `goal`. True if they belong to different histories. */
-  hasReached(position: LogPosition, goal: LogPosition): boolean;
+  readonly hasReached: (position: LogPosition, goal: LogPosition) => boolean;
   /** Opens a connection of its own, and throws if the server does not answer. @param goals the newest positions of the servers that it follows */
   diagnose(server: ServerAddress, superuser: EngineCredentials['superuser'], goals: readonly LogPosition[]): Promise<LagDiagnosis>;
 }
