@@ -32,6 +32,7 @@ RUN rm -r test services/dashboard && npm prune --omit=dev --no-save --ignore-scr
 # PostgreSQL 18, for the backup of the control plane and for `holdfast psql`. The programs of backups are Debian's.
 FROM packages AS tools
 COPY domain/src domain/src
+COPY infra/src/configuration/unlinked-file.ts infra/src/configuration/
 COPY infra/src/processes infra/src/processes
 COPY infra/src/toolchain infra/src/toolchain
 RUN node --import=tsx --conditions=holdfast-source --input-type=module --eval " \

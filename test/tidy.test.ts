@@ -110,6 +110,18 @@ describe('nothing is left over:', () => {
   });
 });
 
+it('the Dockerfile copies into its stage of tools every file that the installer imports', () => {
+  const dockerfile = readFileSync(join(repository, 'Dockerfile'), 'utf8');
+  const stage = dockerfile.split(/^FROM /m).find((text) => text.startsWith('packages AS tools')) ?? '';
+  const copied = [...stage.matchAll(/^COPY (\S+)/gm)].map((match) => match[1] ?? '');
+  const isCopied = (path: string): boolean => copied.some((prefix) => path.startsWith(prefix));
+  const imported = production
+    .filter(({ path }) => isCopied(path))
+    .flatMap(({ path, text }) => [...text.matchAll(/from '(\.[^']+)\.js'/g)].map((match) => join(dirname(path), `${match[1]}.ts`)));
+  expect(imported.length).toBeGreaterThan(0);
+  expect(imported.filter((path) => !isCopied(path))).toEqual([]);
+});
+
 describe('pages', () => {
   const links = pages.flatMap((page) =>
     [...page.text.replaceAll(/```[\s\S]*?```/g, '').matchAll(/\]\((?!https?:|mailto:|#)([^)\s#]+)(?:#[^)]*)?\)/g)].map((match) => [page.path, match[1] ?? ''] as const),
