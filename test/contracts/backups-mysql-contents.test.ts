@@ -1,6 +1,6 @@
 // Backups, proofs, comparisons and dumps of whatever users can store. HOLDFAST_TEST_ENGINES is mariadb or mysql.
 import { execFileSync } from 'node:child_process';
-import type { EngineNode } from '@holdfast/domain';
+import { type EngineNode, type Machine, WorkerStopping } from '@holdfast/domain';
 import { MARIADB, MYSQL, MysqlEngine } from '@holdfast/infra/engines/mysql';
 import { toolsDirectory } from '../support/event-store-server.js';
 import { BackupScene, NEW_CREDENTIALS } from './backups-engines.scene.js';
@@ -61,6 +61,12 @@ const dumpAs = (login: { user: string; password: string }, ...more: string[]): R
   return api.holdfast(['dump', 'shop', ...more], { env: { HOLDFAST_TOOLS: toolsDirectory() } });
 };
 
+/** The node, with something done before each call of one method of its machine. */
+const before = (node: EngineNode, method: 'upload' | 'ensureService', act: () => Promise<unknown>): EngineNode => {
+  const call = (...args: unknown[]): Promise<unknown> => act().then(() => Reflect.apply(node.machine[method], node.machine, args));
+  return { ...node, machine: new Proxy<Machine>(node.machine, { get: (target, name) => (name === method ? call : Reflect.get(target, name, target)) }) };
+};
+
 beforeAll(async () => {
   await Promise.all([scene.open(), api.open()]);
   [primary, replica] = [await scene.installed('stores-1'), await scene.installed('stores-2')];
@@ -118,6 +124,44 @@ it(
 );
 
 it(
+  'gives a new replica the rows of every storage engine while they change, also after an interruption',
+  async () => {
+    await inOneSession(primary, [
+      'USE app',
+      'CREATE TABLE counts (id INT PRIMARY KEY, n INT, value FLOAT) ENGINE = MyISAM',
+      'INSERT INTO counts VALUES (1, 0, 16777215)',
+      'CREATE TABLE united (id INT NOT NULL) ENGINE = MERGE UNION = (in_MyISAM)',
+    ]);
+    const node = await scene.installed('stores-4');
+    const writes = [
+      'UPDATE app.counts SET n = n + 1',
+      'UPDATE app.in_MyISAM SET id = id + 1 LIMIT 1',
+      ...ENGINES.map((name) => `INSERT INTO app.in_${name} SELECT n FROM app.counts`),
+    ];
+    let isWriting = true;
+    const writing = (async (): Promise<void> => {
+      while (isWriting) await inOneSession(primary, [...writes, 'DO SLEEP(0.2)']);
+    })();
+    try {
+      const worker = new AbortController();
+      const stopping = before(node, 'upload', async () => worker.abort(new WorkerStopping()));
+      await expect(engine.cloneFrom(stopping, primary, CREDENTIALS, worker.signal)).rejects.toThrow();
+      await join(harness, node, primary);
+    } finally {
+      isWriting = false;
+      await writing;
+    }
+    await engine.waitUntilCaughtUp(node, primary, CREDENTIALS, never());
+    expect(await rowsIn(node, 'app')).toEqual(await rowsIn(primary, 'app'));
+    for (const sql of ['SELECT n, value + 0e0 FROM app.counts', 'SELECT * FROM app.united', `SELECT @@global.gtid_${isMariadb ? 'current_pos' : 'executed'}`]) {
+      expect(await inOneSession(node, [sql])).toEqual(await inOneSession(primary, [sql]));
+    }
+    await scene.remove(node);
+  },
+  TEST_MS,
+);
+
+it(
   "finds a replica's difference in the last digit of a FLOAT, and in a value that is larger than max_allowed_packet",
   async () => {
     const different = async (): Promise<readonly string[]> => (await engine.compareRows(replica, primary, CREDENTIALS, never())).different;
@@ -129,3 +173,19 @@ it(
   },
   TEST_MS,
 );
+
+if (!isMariadb) {
+  it(
+    'does not let a new replica follow that lacks the rows of a first MyISAM table, created during its copy',
+    async () => {
+      await inOneSession(primary, ['SET GLOBAL max_allowed_packet = DEFAULT', 'DROP DATABASE app', 'CREATE DATABASE app']);
+      const node = await scene.installed('stores-5');
+      const create = (): Promise<unknown> => inOneSession(primary, ['CREATE TABLE app.late (id INT) ENGINE = MyISAM', 'INSERT INTO app.late VALUES (1)']);
+      await engine.cloneFrom(before(node, 'ensureService', create), primary, CREDENTIALS, never());
+      await expect(engine.followUpstream(node, primary, CREDENTIALS)).rejects.toThrow(/lacks the rows of `app`.`late`/);
+      expect(await engine.rejoinAsReplica(node, primary, CREDENTIALS, never())).toEqual({ way: 'clone' });
+      expect(await inOneSession(node, ['SELECT id FROM app.late'])).toEqual([{ id: 1 }]);
+    },
+    TEST_MS,
+  );
+}

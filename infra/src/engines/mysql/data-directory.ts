@@ -46,6 +46,8 @@ export const clearForCopy = async ({ server, node, upstream }: { readonly server
   await requireRoom(node, upstream, state);
   await mark(node, state);
   await server.stopInAnyCase(node);
+  // An interrupted copy may still write to the data directory.
+  await machine.removeService(COPY_SERVICE);
   const { kept, isMoved } = state;
   if (kept && isMoved !== true) {
     await moveToKept(machine, kept, await existing(machine, kept.contents === 'data' ? LAYOUT.data : `${LAYOUT.data}/binlog.*`));

@@ -70,23 +70,30 @@ exec 3>&1
  * needs space for a whole archive. Returns the copy's position. A failure or cancellation stops all of its processes.
  */
 export const copyByBackup = async (copying: Copying): Promise<string> => {
-  const { server, node, upstream, signal, onProgress } = copying;
-  const from = `copy-for-${node.name}`;
+  const { server, node, signal, onProgress } = copying;
   const data = pathOn(node, LAYOUT.data);
-  for (const [machine, folder] of [[upstream.machine, from], [node.machine, LAYOUT.copy]] as const) await machine.removePath(folder);
-  try {
-    await upstream.machine.run({ argv: ['mkdir', '-p', '-m', '700', from, `${from}/parts`, `${from}/scratch`], timeoutMs: TOOL_TIMEOUT_MS });
-    await node.machine.run({ argv: ['mkdir', '-m', '700', LAYOUT.copy, data], timeoutMs: TOOL_TIMEOUT_MS });
-    await transfer(copying, from, await backupCommand(copying, from), [await server.program(node, 'mbstream'), '-x', '-C', data]);
-  } finally {
-    await upstream.machine.removePath(from);
-    await node.machine.removePath(LAYOUT.copy);
-  }
+  await node.machine.run({ argv: ['mkdir', '-m', '700', data], timeoutMs: TOOL_TIMEOUT_MS });
+  await streamToNode(copying, (from) => backupCommand(copying, from), [await server.program(node, 'mbstream'), '-x', '-C', data]);
   const prepare = [await server.program(node, 'mariadb-backup'), '--no-defaults', '--prepare', `--target-dir=${data}`] as const;
   const doneBytes = await dataBytes(node.machine);
   // The command prints its progress every few seconds.
   await runWhileWriting(node.machine, LAYOUT.data, { argv: prepare, signal, onOutput: () => onProgress?.({ doneBytes, totalBytes: doneBytes }) });
   return positionIn(await node.machine.readFile(`${LAYOUT.data}/xtrabackup_binlog_info`));
+};
+
+/** Pipes a command on the upstream's machine into one on the node's. @param pack gets a temporary folder, with `scratch` in it */
+export const streamToNode = async (copying: Copying, pack: (folder: string) => Promise<readonly string[]>, unpack: readonly string[]): Promise<void> => {
+  const { node, upstream } = copying;
+  const from = `copy-for-${node.name}`;
+  for (const [machine, folder] of [[upstream.machine, from], [node.machine, LAYOUT.copy]] as const) await machine.removePath(folder);
+  try {
+    await upstream.machine.run({ argv: ['mkdir', '-p', '-m', '700', from, `${from}/parts`, `${from}/scratch`], timeoutMs: TOOL_TIMEOUT_MS });
+    await node.machine.run({ argv: ['mkdir', '-m', '700', LAYOUT.copy], timeoutMs: TOOL_TIMEOUT_MS });
+    await transfer(copying, from, await pack(from), unpack);
+  } finally {
+    await upstream.machine.removePath(from);
+    await node.machine.removePath(LAYOUT.copy);
+  }
 };
 
 /** Prints a backup of `upstream`. The folder and `scratch` in it must exist. */

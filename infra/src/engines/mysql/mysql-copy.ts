@@ -5,8 +5,9 @@ import { LOG_TAIL_LINES, ReplicaNotReady } from '../../engine-support/node-error
 import { readIfThere } from '../../engine-support/kept-data.js';
 import { waitFor } from '../../engine-support/waiting.js';
 import { backupLogin } from './accounts.js';
+import { completeClone, hasOtherTables } from './complete-clone.js';
 import { COPY_SERVICE, dataBytes, isCopying, orderOf } from './data-directory.js';
-import type { Copying } from './dialect.js';
+import type { Copying, Dialect } from './dialect.js';
 import { addressOf, LAYOUT, pathOn } from './layout.js';
 
 const TOOL_TIMEOUT_MS = 120_000;
@@ -17,6 +18,8 @@ const PROGRESS_MS = 2_000;
 /** Options of the temporary receiving server, which holds no data itself. */
 const OPTIONS = ['skip_networking', 'skip_log_bin', 'mysqlx=0', 'performance_schema=OFF', 'secure_file_priv=NULL', 'innodb_buffer_pool_size=16M', 'plugin_load_add=mysql_clone.so'];
 const FILES = { order: LAYOUT.copyOrder, result: `${LAYOUT.scratch}/result`, waiting: `${LAYOUT.scratch}/waiting`, options: `${LAYOUT.scratch}/receiver.cnf`, statements: `${LAYOUT.scratch}/statements.sql` } as const;
+/** Exists if the clone must be completed. */
+const INCOMPLETE = `${LAYOUT.scratch}/incomplete`;
 
 /**
  * Starts the temporary server, runs CLONE, kills the server, and writes the exit code to a file. An upstream serves one clone at a time, so
@@ -54,18 +57,26 @@ exec sleep infinity`;
  * Copies with the CLONE plugin (https://dev.mysql.com/doc/refman/9.7/en/clone-plugin-remote.html). A temporary server without networking clones
  * the upstream into the node's data directory, so the node's own server needs no restart. The copy includes its GTID state.
  * It runs as a service on the machine: it survives a worker crash, and the next call waits for it.
+ *
+ * @param dialect given if the upstream may have rows outside InnoDB, which are then copied too
  */
-export const copyByClone = async (copying: Copying): Promise<string> => {
+export const copyByClone = async (copying: Copying, dialect?: Dialect): Promise<string> => {
   const { node, upstream, signal } = copying;
+  let seed = '';
   try {
-    if (!(await isCopying(node, upstream))) await begin(copying);
+    if (!(await isCopying(node, upstream))) await begin(copying, dialect !== undefined && (await hasOtherTables(dialect, copying)));
     await waitForEnd(copying);
+    if (dialect !== undefined && (await node.machine.fileExists(INCOMPLETE))) {
+      // From here on the clone changes, so the call after an interruption makes a new one.
+      await node.machine.removePath(FILES.order);
+      seed = await completeClone(dialect, copying);
+    }
   } catch (error) {
     if (!(signal.reason instanceof WorkerStopping)) await discard(node);
     throw error;
   }
   await discard(node);
-  return '';
+  return seed;
 };
 
 const discard = async ({ machine }: EngineNode): Promise<void> => {
@@ -73,7 +84,7 @@ const discard = async ({ machine }: EngineNode): Promise<void> => {
   for (const path of [FILES.order, LAYOUT.scratch]) await machine.removePath(path);
 };
 
-const begin = async ({ server, node, upstream, credentials, signal }: Copying): Promise<void> => {
+const begin = async ({ server, node, upstream, credentials, signal }: Copying, isIncomplete: boolean): Promise<void> => {
   const { machine } = node;
   await discard(node);
   const scratch = pathOn(node, LAYOUT.scratch);
@@ -86,6 +97,7 @@ const begin = async ({ server, node, upstream, credentials, signal }: Copying): 
   const data = pathOn(node, LAYOUT.data);
   await machine.writeFile(FILES.options, options.join('\n'), { mode: 0o600 });
   await machine.writeFile(FILES.statements, statements(addressOf(upstream), backupLogin(credentials), data, upstream.authority === undefined ? undefined : pathOn(node, CERTIFICATE_FILES.authority)), { mode: 0o600 });
+  if (isIncomplete) await machine.writeFile(INCOMPLETE, '');
   await machine.writeFile(FILES.order, orderOf(upstream));
   signal.throwIfAborted();
   const argv = ['sh', '-c', RECEIVE, 'sh', mysqld, await server.program(node, 'mysql'), pathOn(node, FILES.options), FILES.statements, data, scratch] as const;

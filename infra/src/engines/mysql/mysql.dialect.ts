@@ -143,7 +143,7 @@ export const MYSQL: Dialect = {
   editAccounts,
   exclusively,
 
-  copy: copyByClone,
+  copy: (copying) => copyByClone(copying, MYSQL),
   // A clone includes its GTID state. Only the replication settings copied from the upstream must be reset.
   plant: async (session) => {
     await session.query('STOP REPLICA');

@@ -4,6 +4,7 @@ import { CERTIFICATE_FILES } from '../../engine-support/connection-checks.js';
 import { ReplicaNotReady, WrongNodeState } from '../../engine-support/node-errors.js';
 import { waitFor, whileWriting } from '../../engine-support/waiting.js';
 import { releaseAllReplicas, reserveReplica, toolPassword } from './accounts.js';
+import { gapInClone } from './complete-clone.js';
 import { installComponents } from './components.js';
 import { firstUnarchived } from './backups/archiver.js';
 import { clearForCopy, condemnData } from './data-directory.js';
@@ -64,7 +65,7 @@ export const followUpstream = async (server: Server, node: EngineNode, upstream:
     // It may have been away when the others got them.
     await installComponents(session);
     if (role.seed !== undefined) await plant(session, role.seed);
-    const gap = await pointTo(server, session, node, upstream, credentials);
+    const gap = (await gapInClone(session, role.seed)) ?? (await pointTo(server, session, node, upstream, credentials));
     if (gap !== undefined) throw new ReplicaNotReady(node.name, `${gap.problem}. It must be copied anew.`);
   });
   await noteFollowing(server, node, upstream, role);
@@ -243,6 +244,8 @@ const goOn = async ({ server, node, upstream, credentials, signal }: Clone, role
     await session.query('STOP REPLICA');
     if (replica.seed === undefined) await session.dialect.standWhereItWrote(session);
     else await session.dialect.plant(session, replica.seed);
+    const lack = await gapInClone(session, replica.seed);
+    if (lack !== undefined) return lack;
     const { applied } = await readState(session);
     const goal = (await withSession(server.dialect, upstream, credentials.superuser, readState)).position;
     return (await pointTo(server, session, node, upstream, credentials)) ?? (await refusal(session, node, upstream, { applied, goal }, signal));

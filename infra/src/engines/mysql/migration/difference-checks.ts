@@ -74,7 +74,7 @@ export const findDifferences = async (servers: Servers, source: SourceServer, ta
       'other-engines',
       'amber',
       otherEngines.map(({ name }) => name),
-      'Tables that become InnoDB because the cluster lacks their engine, or whose rows a new replica of MySQL would not get',
+      'Tables that become InnoDB because the cluster lacks their engine, or whose writes wait while MySQL copies them to a new replica',
       'ALTER TABLE … ENGINE = InnoDB;',
     ],
     [
