@@ -67,10 +67,10 @@ const FIRST = [
   ...['check', 'unit', 'workflow/histories', 'workflow/run-operation', 'contract/api', 'contract/event-store-postgres'],
   ...['e2e/failover-and-restore', 'chaos/kill-matrix'],
 ];
-/** Each file is a suite, except that contract files with the same prefix, such as `api.…`, form one. Engine contracts stay separate. */
+/** Each file is a suite, except that contract files with the same prefix, such as `api.…`, form one. Those of engines and two slow ones stay separate. */
 const FOLDERS = {
   workflow: ['test/workflow', /^(.+)\.test\.ts$/],
-  contract: ['test/contracts', /^(engine-.+|[^.]+)(?:\..*)?\.test\.ts$/],
+  contract: ['test/contracts', /^(engine-.+|api\.projects|api\.any-input|[^.]+)(?:\..*)?\.test\.ts$/],
   machines: ['test/machines', /^(.+)\.test\.ts$/],
   model: ['test/model', /^(.+)\.model\.test\.ts$/],
   e2e: ['test/e2e', /^(.+)\.e2e\.test\.ts$/],
