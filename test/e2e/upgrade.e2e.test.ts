@@ -3,6 +3,7 @@ import { execFile, execFileSync, spawnSync } from 'node:child_process';
 import { chmodSync, mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
+import { setTimeout as delay } from 'node:timers/promises';
 import { promisify } from 'node:util';
 import { afterAll, beforeAll, describe, expect, it } from '@jest/globals';
 import { operationStream, primaryOf, replicasOf, type ClusterNode } from '@holdfast/domain';
@@ -86,7 +87,10 @@ describe(`an installation of ${FROM}`, () => {
     await sql(SAVED, 'insert into orders values (2)');
     const time = new Date(Date.now() + 1).toISOString();
     await sql(SAVED, 'insert into orders values (3)');
-    await eventually('the log is archived', LIMIT_MS, async () => (await backupsOf(stack, SAVED)).restorable.find(({ to }) => to > time));
+    await eventually('the log is archived', LIMIT_MS, async () => {
+      await delay(500);
+      return (await backupsOf(stack, SAVED)).restorable.find(({ to }) => to > time);
+    });
     await shell(`./holdfast backups recovery-file ${SAVED} saved.recovery.json && ./holdfast clusters delete ${SAVED} --confirm ${SAVED} --wait`);
     return { clusterId: cluster.id, time, backupId: String(items.at(-1)?.id) };
   };
