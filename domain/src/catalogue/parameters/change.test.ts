@@ -59,7 +59,7 @@ describe('a value', () => {
     ['postgresql', 'constructor', '1', 'no such parameter'],
     ['postgresql', 'fsync', 'off', "Holdfast's own"],
     ['mysql', 'sql_mode', 'ANSI,NO_AUTO_CREATE_USER', 'a list without NO_AUTO_CREATE_USER'],
-    ['mysql', 'max_allowed_packet', '2G', 'from 1048576 to 1073741824'],
+    ['mysql', 'max_allowed_packet', '2G', 'from 2097152 to 1073741824'],
     ['mysql', 'tmp_table_size', '64 apples', 'of at least 1024'],
     ['mysql', 'max_execution_time', '1', '0 (no limit), or a whole number from 100'],
     ['mysql', 'time_zone', '9', 'an offset such as +09:00'],

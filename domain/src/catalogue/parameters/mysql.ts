@@ -79,8 +79,8 @@ const COMMON: Readonly<Record<string, ValueRule>> = {
   log_bin_trust_function_creators: flag,
   log_queries_not_using_indexes: flag,
   long_query_time: seconds,
-  // Holdfast's own statements need this much.
-  max_allowed_packet: size(KIB * KIB, GIB, KIB),
+  // MySQL's CLONE fails with less, so no replica could be added.
+  max_allowed_packet: size(2 * KIB * KIB, GIB, KIB),
   max_connections: wholeNumber(10, 100_000),
   max_heap_table_size: size(16 * KIB, Infinity, KIB),
   max_prepared_stmt_count: wholeNumber(0, 4_194_304),
