@@ -158,8 +158,19 @@ export class MigrationActivitiesOnDriver implements MigrationActivities {
 
   async switchWrites(context: StepContext, to: Side, facts: readonly ClusterEvent[]): ReturnType<MigrationActivities['switchWrites']> {
     await this.clusters.ledger.record(context, facts);
-    const work = (): ReturnType<MigrationActivities['switchWrites']> => this.openSide(context, to).then(() => this.endpoint.routeEndpoint(context));
     const open = await this.clusters.open(context);
+    const note = (type: 'MigrationLeftClosed' | 'MigrationOpened'): Promise<void> =>
+      this.clusters.ledger.record(context, [{ type, data: { clusterId: context.clusterId } }]);
+    const isLeftClosed = open.cluster.migration?.isLeftClosed === true;
+    const work = async (): ReturnType<MigrationActivities['switchWrites']> => {
+      const told = await this.openSide(context, to).then(() => this.endpoint.routeEndpoint(context)).catch(async (error: unknown) => {
+        // The step may be skipped now, and a primary that returns looks healthy.
+        if (to === 'target' && !isLeftClosed && !(error instanceof StaleFencingToken)) await note('MigrationLeftClosed');
+        throw error;
+      });
+      if (isLeftClosed) await note('MigrationOpened');
+      return told;
+    };
     // Without an automatic failover a person is needed anyway, who may rather bring the primary back and retry.
     if (to === 'source' || !open.cluster.autoFailover) return work();
     const primary = servingPrimaryOf(open.cluster);
@@ -216,7 +227,7 @@ export class MigrationActivitiesOnDriver implements MigrationActivities {
 
 const adviceWithoutPrimary = (name: string): string =>
   `The cut-over is recorded, and the failover opens the cluster. An asynchronous replica may lack the source's last writes, so keep the source. ` +
-  `If the primary returns instead, open it with: ./holdfast migrations finish ${name}`;
+  `If the primary returns instead, open it with: ./holdfast migrations cut-over ${name}`;
 
 /** Reads the state of the replication without a lock. What keeps it from being read is its `problem`. */
 export const observeMigration = async (ports: Pick<ClusterAccess, 'secrets' | 'drivers'>, cluster: ExistingCluster, writer: Side, signal: AbortSignal): Promise<ReplicationReading> => {

@@ -34,6 +34,7 @@ const TYPES: Readonly<Record<FactType | DefaultRepositoryEvent['type'] | Project
   ...{ TerminalOpened: true, TerminalClosed: true },
   ...{ MigrationConfigured: true, MigrationValidated: true, MigrationStarted: true, MigrationWithdrawn: true, MigrationReady: true },
   ...{ MigrationCompared: true, MigrationCutOver: true, MigrationRolledBack: true, MigrationDoubted: true, MigrationEnded: true },
+  ...{ MigrationLeftClosed: true, MigrationOpened: true },
   ...{ NodeUnhealthy: true, NodeHealthy: true },
   ...{ AlertRaised: true, AlertChanged: true, AlertAcknowledged: true, AlertMuted: true, AlertUnmuted: true, AlertResolved: true, AlertRuleChanged: true, AlertChannelAdded: true, AlertChannelRemoved: true, AlertMessageSkipped: true },
   ...{ RepositoryConfigured: true, RepositoryPurged: true, LogArchiveChosen: true, RecoveryFileRevealed: true, BackupsImported: true, BackupObjectsRecovered: true, BackupProblemFound: true, BackupProblemSolved: true },

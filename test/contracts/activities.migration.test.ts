@@ -71,8 +71,20 @@ describe('the switch of a cut-over', () => {
   it('ends for good when the primary is lost, so that a failover can begin', async () => {
     const { scene } = await migrating(MIGRATION);
     scene.world.lost.set(scene.id(1), 'machine');
-    const message = expect.stringContaining('migrations finish orders');
+    const message = expect.stringContaining('migrations cut-over orders');
     expect(await scene.failureOf((a, c) => a.switchWrites(c, 'target', []))).toMatchObject({ type: 'primary-lost', nonRetryable: true, message });
+  });
+
+  it('records that it has left the cluster closed, and that a later one has opened it', async () => {
+    const { scene } = await migrating(REPLICATING);
+    const facts = [fact('MigrationCutOver', { clusterId: scene.clusterId, hasWayBack: true })];
+    Object.assign(scene.ports.drivers.endpoint, { route: async () => undefined });
+    scene.world.lost.set(scene.id(1), 'machine');
+    await scene.failureOf((a, c) => a.switchWrites(c, 'target', facts));
+    expect(await scene.recorded()).toEqual(['MigrationCutOver', 'MigrationLeftClosed']);
+    scene.world.lost.clear();
+    await scene.run((a, c) => a.switchWrites(c, 'target', facts));
+    expect((await scene.recorded()).filter((type) => type.startsWith('Migration'))).toEqual(['MigrationCutOver', 'MigrationLeftClosed', 'MigrationOpened']);
   });
 
   it('is tried again while the primary answers, or no failover would follow', async () => {

@@ -3,7 +3,7 @@ import type { ClusterNode, NodeRole } from '../cluster/cluster.shape.js';
 import { FAILOVER, REPAIR, statusWord, type ExistingCluster } from '../cluster/cluster.state.js';
 import { maintenanceOf, replaceAfterMsOf } from '../cluster/settings.decide.js';
 import { confirmsCommits } from '../cluster/sync-policy.js';
-import { writerOf } from '../migration/migration.state.js';
+import { nextStepOf, writerOf } from '../migration/migration.state.js';
 import type { FailoverTrigger } from './node-reading.js';
 import { healthOfNode, watchedNodes, type ClusterReadings, type NodeCondition, type NodeHealthNow, type NodeReading } from './node-health.js';
 import { adviceForLag, ignoringLag } from './replica-lag.js';
@@ -30,6 +30,10 @@ export const healthOfCluster = (cluster: ExistingCluster, readings: ClusterReadi
   const faults = isWatched ? faultsOf(cluster, readings.nodes) : [];
   const endpoint = isWatched ? lostEndpoint(cluster, readings.nodes) : undefined;
   const [worst] = faults;
+  // A primary that is away comes first: its failover opens the cluster.
+  if (cluster.migration?.isLeftClosed === true && !faults.some((fault) => isPrimary(fault) && fault.condition === 'unreachable')) {
+    return { state: 'degraded', ...told(faults, 'Clients cannot write: the cut-over has not opened the cluster.'), advice: nextStepOf(cluster) };
+  }
   if (worst !== undefined || endpoint !== undefined) {
     const isOnlyLag = worst?.condition === 'lagging';
     const adviceForRest = endpoint === undefined ? adviceForLag : adviceForEndpoint;

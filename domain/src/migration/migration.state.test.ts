@@ -3,7 +3,7 @@ import { eraOf } from '../cluster/cluster.shape.js';
 import { primaryOf, type ExistingCluster } from '../cluster/cluster.state.js';
 import { CLUSTER_ID, existing, MIGRATION, node, servingCluster } from '../cluster/cluster.test-support.js';
 import { inputReference } from '../cluster/logins.js';
-import { neededFailover, neededRepair } from '../health/cluster-health.js';
+import { healthOfCluster, neededFailover, neededRepair } from '../health/cluster-health.js';
 import { allowForMigration, type NodeReading } from '../health/node-health.js';
 import { comparisonCheck, forwardingOf, isPinned, isReplicating, migrationIdOf, nextStepOf, regressedChecks, whyNotFit, writerOf, type Migration, type Precheck } from './migration.state.js';
 
@@ -102,6 +102,21 @@ describe('the watcher', () => {
   it('lets the primary refuse writes only while the source takes them', () => {
     const conditionIn = (cluster: ExistingCluster): unknown => allowForMigration(cluster, primaryOf(cluster) as never, { condition: 'wrong-role', evidence: '' }).condition;
     expect([after(2), after(4), after(6)].map(conditionIn)).toEqual(['wrong-role', 'healthy', 'wrong-role']);
+  });
+
+  it('reports a cluster that its cut-over has left closed, until something opens it', () => {
+    const [closed, nodes] = [fact('MigrationLeftClosed'), seen('healthy', 'healthy', 'healthy')];
+    const serving = (...facts: ClusterEvent[]): ExistingCluster => {
+      const cluster = after(6, ...facts);
+      return { ...cluster, nodes: cluster.nodes.map((each) => ({ ...each, address: '127.0.0.1', port: 5432 })) };
+    };
+    const advice = expect.stringMatching(/migrations cut-over orders$/);
+    expect(healthOfCluster(serving(closed), { nodes })).toEqual({ state: 'degraded', evidence: expect.stringContaining('cannot write'), advice });
+    expect(healthOfCluster(serving(closed), { nodes: seen('wrong-role', 'healthy', 'unreachable') })?.advice).toEqual(advice);
+    expect(healthOfCluster(serving(closed), { nodes: seen('unreachable', 'healthy', 'healthy') })?.advice).toContain('a replica takes over');
+    for (const end of [fact('MigrationOpened'), promoted, rolledBack, fact('MigrationEnded', { phase: 'finished' })]) {
+      expect(healthOfCluster(serving(closed, end), { nodes })).toEqual(healthOfCluster(serving(end), { nodes }));
+    }
   });
 
   it('fails over and repairs by itself from the cut-over on', () => {

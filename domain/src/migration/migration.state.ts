@@ -95,6 +95,8 @@ export interface Migration {
   readonly interruption?: string;
   /** The last operation that let a side take writes again without having restored the replication. */
   readonly doubtedBy?: string;
+  /** The cut-over is recorded, and the cluster could not be opened to clients. */
+  readonly isLeftClosed?: true;
 }
 
 /** In the cluster's stream. */
@@ -109,10 +111,15 @@ export type MigrationEvent =
   | { type: 'MigrationCompared'; data: { clusterId: string } & ComparisonSummary }
   /** `position`: the source's last one, absent if nothing was drained. */
   | { type: 'MigrationCutOver'; data: { clusterId: string; position?: string; hasWayBack: boolean } }
+  /** The switch of a cut-over has failed, and has succeeded later. */
+  | { type: 'MigrationLeftClosed'; data: { clusterId: string } }
+  | { type: 'MigrationOpened'; data: { clusterId: string } }
   | { type: 'MigrationRolledBack'; data: { clusterId: string; position: string; forwardsTo: string } }
   /** A hand-over was undone while a server was away. The replication may or may not go on, so the last comparison no longer counts. */
   | { type: 'MigrationDoubted'; data: { clusterId: string; doubtedBy: string; reason: string } }
   | { type: 'MigrationEnded'; data: { clusterId: string; phase: 'finished' | 'cancelled' } };
+
+const opened = ({ isLeftClosed: _, ...migration }: Migration): Migration => migration;
 
 /** Folds one fact. @param at when it was recorded */
 export const evolveMigration = (before: Migration | undefined, { type, data }: MigrationEvent, at: string): Migration => {
@@ -121,7 +128,7 @@ export const evolveMigration = (before: Migration | undefined, { type, data }: M
   // Operations record the other facts only after this one.
   const migration = before as Migration;
   const isLive = migration.validation?.method !== 'offline';
-  const enter = (phase: MigrationPhase, changes: Partial<Migration> = {}): Migration => ({ ...migration, ...changes, phase, since: at });
+  const enter = (phase: MigrationPhase, changes: Partial<Migration> = {}): Migration => ({ ...opened(migration), ...changes, phase, since: at });
   switch (type) {
     case 'MigrationValidated':
       return { ...migration, validation: { ...(told as Validation), at } };
@@ -135,6 +142,10 @@ export const evolveMigration = (before: Migration | undefined, { type, data }: M
       return { ...migration, comparison: { ...(told as ComparisonSummary), at } };
     case 'MigrationCutOver':
       return enter('cut-over', { hasWayBack: data.hasWayBack });
+    case 'MigrationLeftClosed':
+      return { ...migration, isLeftClosed: true };
+    case 'MigrationOpened':
+      return opened(migration);
     case 'MigrationRolledBack':
       return enter('replicating', { forwardsTo: data.forwardsTo });
     case 'MigrationDoubted': {
@@ -157,7 +168,7 @@ interface Migrated {
 /** Replication positions belong to one server, and its successor may lack the newest changes. */
 export const afterPromotion = (cluster: Migrated): Pick<Migrated, 'migration'> => {
   const { migration } = cluster;
-  return migration !== undefined && writerOf(cluster) !== undefined && migration.phase !== 'waiting' ? { migration: { ...migration, interruption: 'Another node has become the primary.' } } : {};
+  return migration !== undefined && writerOf(cluster) !== undefined && migration.phase !== 'waiting' ? { migration: { ...opened(migration), interruption: 'Another node has become the primary.' } } : {};
 };
 
 /** Whether the cluster's files are replaced between these states: by the copy of a fast migration, or by empty ones when that is removed. */
@@ -224,6 +235,7 @@ export const nextStepOf = ({ name, migration }: Migrated): string => {
   if (migration === undefined || migration.phase === 'cancelled') return `Say where the database is: ${run('configure', ' --host HOST --user USER --password-file FILE')}`;
   const { phase, validation, comparison, interruption } = migration;
   if (phase === 'finished') return 'Nothing is left to do. The source refuses writes, and can be shut down.';
+  if (migration.isLeftClosed === true) return `To open the cluster, repeat the cut-over once its primary answers: ${run('cut-over')}`;
   if (phase === 'cut-over') return `Point the clients to the read-write address in ./holdfast clusters show ${name}. ${isReplicating(migration) ? `To go back: ${run('roll-back')}. When you are content` : 'There is no way back. To clean up'}: ${run('finish')}`;
   if (interruption !== undefined) return `${interruption} The copy may lack changes, so begin again: ${run('cancel')}`;
   if (phase === 'copying') return `Wait for the copy: ${run('show')}`;

@@ -24,6 +24,7 @@ export const cutOverMigration = operation({
     sourceIsGone: SOURCE_IS_GONE,
   },
   refuse: ({ cluster, input }) => {
+    if (cluster.migration?.isLeftClosed === true) return undefined;
     const refusal = unlessIn(cluster, 'replicating', 'waiting');
     if (refusal !== undefined) return refusal;
     if (isOffline(cluster)) return input.sourceIsGone && conflict('nothing-copied', `${cluster.name} has no copy of the source: an offline migration copies during its cut-over.`);
@@ -31,6 +32,11 @@ export const cutOverMigration = operation({
   },
   runbook: (given) => {
     const { cluster, input } = given;
+    if (migrationOf(cluster).isLeftClosed === true) {
+      switchWrites(given, 'target');
+      const dataAtRisk = 'Nothing: the cut-over is recorded already, and the cluster is only opened.';
+      return { nodesTouched: [servingPrimaryOf(cluster)], dataAtRisk, undo: 'As for the first cut-over.' };
+    }
     const summary = isOffline(cluster) ? offline(given, input.accept ?? []) : input.sourceIsGone ? withoutSource(given) : live(given, input.oneWay !== true, input.accept ?? []);
     const reconnect = migrationOf(cluster).forwardsTo === undefined ? `The source refuses writes from then on: its clients get errors until you point them to ${cluster.name}.` : 'Open connections are closed, and clients reconnect to the same address.';
     return { nodesTouched: [servingPrimaryOf(cluster)], whenLate: 'undo', ...summary, warnings: [...summary.warnings, ...(input.sourceIsGone ? [] : [reconnect])] };

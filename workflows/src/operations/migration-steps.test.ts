@@ -75,6 +75,8 @@ describe('the operations of a migration', () => {
     ['cancel', live(5), { sourceIsGone: true }, 'only-copy'],
     ['cancel', live(5), { sourceIsGone: true, allowDataLoss: true }, 'stop-replicating erase-copy record-end'],
     ['cut-over', live(5, fact('MigrationDoubted')), {}, 'not-compared'],
+    ['cut-over', live(6, fact('MigrationLeftClosed')), {}, 'switch report'],
+    ['cut-over', live(6, fact('MigrationLeftClosed'), fact('MigrationOpened')), {}, 'wrong-migration-phase'],
     ['roll-back', live(5), {}, 'wrong-migration-phase'],
     ['roll-back', live(6), {}, 'resolve-source preflight hold-writes hand-over switch settle report'],
     ['roll-back', live(6, fact('MigrationRolledBack'), PROMOTED), {}, 'switch settle report'],
