@@ -116,6 +116,32 @@ it('reports what has happened since the event store was restored, and nothing fr
   await runUntil(() => expect([accepted().slice(before[0]), mailed().slice(before[1])]).toEqual([['restored'], ['restored']]));
 }, 120_000);
 
+it('sends the rest of a page after a restore', async () => {
+  const sent: string[] = [];
+  let isDown = true;
+  const send: Notifier['send'] = async ({ subject }) => {
+    if (isDown && sent.length > 0) throw new Error('The channel is down.');
+    sent.push(subject.replace(/ .*/, ''));
+  };
+  const notifiers: Notifier[] = [{ channel: 'half-way', reports: ['operations'], send }];
+  const checkpoint = async (): Promise<unknown> => (await store.pool.query(`select problem from notifications.checkpoints where channel = 'half-way'`)).rows;
+  const sendUntil = async (assertions: () => unknown): Promise<void> => {
+    const stop = new AbortController();
+    const worker = new Notifications({ store, pool: store.pool }, notifiers, { now: () => new Date() }, pino({ enabled: false })).run(stop.signal);
+    await holdsSoon(async () => void (await assertions())).finally(() => (stop.abort(), worker));
+  };
+  await sendUntil(async () => expect(await checkpoint()).toHaveLength(1));
+  for (const kind of ['one', 'two', 'three']) await end(kind);
+  await holdsSoon(async () => expect(await store.head()).toBe((await store.readStream('cluster-c')).at(-1)?.position));
+  await sendUntil(async () => expect(await checkpoint()).toEqual([{ problem: 'The channel is down.' }]));
+
+  await store.pool.query(`update notifications.checkpoints set position = '0000ffffffffffff-0000ffffffffffff' where channel = 'half-way'`);
+  isDown = false;
+  await end('four');
+  await sendUntil(() => expect(sent).toContain('four'));
+  expect([...new Set(sent)]).toEqual(['one', 'two', 'three', 'four']);
+}, 120_000);
+
 it('sends no password to a mail server that cannot encrypt', async () => {
   const [mail] = notifiersOf({ ...ADDRESSES, HOLDFAST_SMTP_URL: `smtp://user:hidden@${hostOf(smtp)}` });
   await expect(mail?.send({ id: '1', type: 'test', timestamp: '', subject: 'Test', text: '', data: {} })).rejects.toThrow(/STARTTLS/);

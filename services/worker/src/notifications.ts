@@ -123,12 +123,15 @@ export class Notifications {
         channel.idle = new AbortController();
         const [readAt, head] = await Promise.all([store.now(), store.head()]);
         const { facts, next } = await store.readAll({ after, limit: PAGE, types: typesFor(notifier) });
-        for (const fact of facts.filter((each) => isFor(channel, each))) {
-          if (!channel.sentEarly.delete(fact.id)) await this.deliver(channel, fact, signal);
-          await this.save(notifier, readAt, fact.position);
-        }
         const isDone = next >= head || next === after;
-        if (next !== after) after = await this.save(notifier, readAt, next);
+        // After a restore the channel goes on from the saved time, so that must not pass a fact which is still to be sent.
+        const pageEndMs = Math.min(readAt.getTime(), ...(isDone ? [] : facts.slice(-1).map(({ at }) => Date.parse(at))));
+        const wanted = facts.filter((each) => isFor(channel, each));
+        for (const [index, fact] of wanted.entries()) {
+          if (!channel.sentEarly.delete(fact.id)) await this.deliver(channel, fact, signal);
+          await this.save(notifier, new Date(Math.min(pageEndMs, ...wanted.slice(index + 1).map(({ at }) => Date.parse(at)))), fact.position);
+        }
+        if (next !== after) after = await this.save(notifier, new Date(pageEndMs), next);
         if (isDone) await pause(IDLE_MS, AbortSignal.any([signal, channel.idle.signal]));
       }
     } catch (error) {
@@ -216,7 +219,7 @@ export class Notifications {
     await this.storage.store.append(alertSettingsStream(project), 'any', [{ id: factId(channel.id, id), ...skipped, schemaVersion: 1, meta: { actor: 'system:alerts', correlationId: id } }]);
   }
 
-  /** @param readAt the event store's time before the facts up to `position` were read */
+  /** @param readAt a time of the event store that is not later than any fact which is still to be sent */
   private async save({ channel }: Notifier, readAt: Date, position: Position): Promise<Position> {
     await this.storage.pool.query(
       `insert into notifications.checkpoints (channel, position, read_at) values ($1, $2, $3)
