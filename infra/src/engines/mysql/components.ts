@@ -1,4 +1,5 @@
 import type { Session } from './dialect.js';
+import { errorCode, messageOf } from './session.js';
 
 const CLASSIC_HASHING = 'file://component_classic_hashing';
 /** From this version on, MD5() and SHA1() are in a component: https://dev.mysql.com/doc/refman/9.7/en/legacy-hashing-component.html */
@@ -13,4 +14,16 @@ export const installComponents = async (session: Session): Promise<void> => {
   await session.dialect.editAccounts(session, async () => void (await session.query('INSTALL COMPONENT ?', [CLASSIC_HASHING])));
   // `editAccounts` has turned it off, and the caller may go on with statements that replicas need.
   await session.query('SET sql_log_bin = 1');
+};
+
+/** For the path of a failover, which must not depend on them. Returns a notice if the server cannot load a component's file. */
+export const tryToInstallComponents = async (session: Session): Promise<string | undefined> => {
+  try {
+    await installComponents(session);
+    return undefined;
+  } catch (error) {
+    if (!['ER_CANT_OPEN_LIBRARY', 'ER_COMPONENTS_CANT_LOAD'].includes(errorCode(error))) throw error;
+    await session.query('SET sql_log_bin = 1');
+    return `${session.nodeName} lacks MD5() and SHA1(): ${messageOf(error)}. Install MySQL's components on its machine, and configure the cluster again.`;
+  }
 };

@@ -5,7 +5,7 @@ import { checkRestored } from '../../engine-support/backup-workspace.js';
 import { LOG_TAIL_LINES, ServerDidNotStart, StopTimedOut, WrongNodeState } from '../../engine-support/node-errors.js';
 import { waitFor, whileWriting } from '../../engine-support/waiting.js';
 import { ensureUsers, renderAccounts } from './accounts.js';
-import { installComponents } from './components.js';
+import { installComponents, tryToInstallComponents } from './components.js';
 import type { Dialect, Setting } from './dialect.js';
 import { adminPortOf, LAYOUT, pathOn, pathsOf, roleOf, SERVICE, type Role, type ServerPaths } from './layout.js';
 import { DEFAULTS, setParameters } from './parameters.js';
@@ -145,18 +145,20 @@ export const configureServer = (
   keepsUsers: boolean,
 ): Promise<Configured> =>
   withSession(dialect, node, credentials.superuser, async (session) => {
-    await installComponents(session);
+    const lacking = await tryToInstallComponents(session);
     const loadsZones = keepsUsers || (await isGaleraMember(session));
     const hasZones = !loadsZones || (await loadTimeZones(session));
     if (!loadsZones) await awaitTimeZones(session, parameters['time_zone'] ?? 'SYSTEM');
     await setParameters(session, node, parameters);
-    if (!keepsUsers) return { restartNeeded: [], changedPasswords: [] };
+    const notice = [lacking, !hasZones && NO_ZONES].filter(Boolean).join(' ');
+    const told = notice === '' ? {} : { notice };
+    if (!keepsUsers) return { restartNeeded: [], changedPasswords: [], ...told };
     await ensureUsers(session, credentials);
     const logins = loginsOf(credentials);
     for (const [kind, login] of logins) if (resetPasswords.includes(kind)) await session.query(`ALTER USER ${escape(login.user)}@'%' ${dialect.identifiedBy(login, credentials)}`);
     const changedPasswords: LoginWithOwnPassword[] = [];
     for (const [kind, login] of logins) if (!(await isLetIn(dialect, node, login))) changedPasswords.push(kind);
-    return { restartNeeded: [], changedPasswords, ...(hasZones ? {} : { notice: NO_ZONES }) };
+    return { restartNeeded: [], changedPasswords, ...told };
   });
 
 const NO_ZONES = 'Named time zones are unknown to the servers: install the package tzdata where the worker runs, and configure the cluster again.';
