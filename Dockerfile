@@ -5,7 +5,7 @@ ARG BASE_IMAGE=node:24-bookworm-slim
 FROM ${BASE_IMAGE} AS system
 RUN apt-get -q -o Acquire::Retries=3 update \
  && DEBIAN_FRONTEND=noninteractive apt-get -q -y -o Acquire::Retries=3 install --no-install-recommends \
-      age borgbackup ca-certificates curl haproxy openssh-client openssl pv rclone tini zstd \
+      age borgbackup ca-certificates curl haproxy openssh-client openssl pv rclone tini tzdata zstd \
  && apt-get clean && rm -rf /var/lib/apt/lists/*
 WORKDIR /opt/holdfast
 

@@ -14,10 +14,11 @@ const LEAVE_TIMEOUT_MS = 120_000;
 export class GroupActivitiesOnDriver implements GroupActivities {
   constructor(private readonly clusters: ClusterAccess) {}
 
-  async bootstrapGroup(context: StepContext, nodeId: string, memberIds: readonly string[]): Promise<void> {
+  async bootstrapGroup(context: StepContext, nodeId: string, memberIds: readonly string[]): Promise<{ notice: string } | undefined> {
     const { driver, open, credentials } = await groupOf(this.clusters, context);
     await driver.bootstrapGroup(await engineNode(open, nodeId), await engineNodes(open, memberIds), credentials);
     await this.clusters.ledger.record(context, [{ type: 'MemberJoined', data: { clusterId: context.clusterId, nodeId } }]);
+    return open.engine.noticeOfFirstStart?.();
   }
 
   async joinGroup(context: StepContext, nodeId: string, memberIds: readonly string[]): Promise<void> {

@@ -17,7 +17,7 @@ import {
 import { ConditionNotMet, problemOf, Refused, toApplicationFailure } from './lib/failures.js';
 import { isLost } from './lib/lost-node.js';
 import { cancellationSignal, forAll } from './lib/poll.js';
-import { restartFollower, restartIfNeeded, STOP_TIMEOUT_MS } from './lib/restarts.js';
+import { restartFollower, restartIfNeeded, STOP_TIMEOUT_MS, type Turn } from './lib/restarts.js';
 
 /** Pause before a failed flush of the log is tried once more. */
 const FLUSH_AGAIN_MS = 5_000;
@@ -46,10 +46,11 @@ export class NodeActivities implements Pick<EngineActivities, 'installEngine' | 
     await this.clusters.ledger.record(context, [...(certificate === null ? [] : [{ type: 'NodeCertified' as const, data: { ...about, ...certificate } }]), { type: 'NodeConfigured', data: about }]);
   }
 
-  async startPrimary(context: StepContext, nodeId: string): Promise<void> {
+  async startPrimary(context: StepContext, nodeId: string): Promise<{ notice: string } | undefined> {
     const open = await this.clusters.open(context);
     await open.engine.startAsPrimary(await engineNode(open, nodeId), await this.clusters.credentials(context));
     await this.clusters.ledger.record(context, [{ type: 'PrimaryStarted', data: { clusterId: context.clusterId, nodeId } }]);
+    return open.engine.noticeOfFirstStart?.();
   }
 
   /** Does nothing if the node has never served or its machine is gone. */
@@ -164,14 +165,16 @@ const withNextPasswords = async (clusters: ClusterAccess, context: StepContext, 
 };
 
 /** Applies the cluster's parameters to a node that joined or rejoined, and restarts a replica if one needs that. Parameters are not replicated. */
-export const adoptParameters = async (clusters: ClusterAccess, open: OpenCluster, node: EngineNode, credentials: EngineCredentials): Promise<void> => {
+export const adoptParameters = async (
+  clusters: ClusterAccess, open: OpenCluster, node: EngineNode, credentials: EngineCredentials, turn?: Turn,
+): Promise<void> => {
   const { parameters } = open.cluster;
   if (parameters === undefined) return;
   const { restartNeeded } = await driverOf(clusters, open).configure(node, { parameters }, credentials);
   if (restartNeeded.length === 0) return;
   // The successor in a failover does not stream, and its promotion must not wait.
   const health = await open.engine.health(node, credentials);
-  if (health.reachable && health.streaming) await restartFollower(open, node, credentials);
+  if (health.reachable && health.streaming) await restartFollower(open, node, credentials, turn);
 };
 
 const driverOf = ({ drivers }: ClusterAccess, { cluster, engine }: OpenCluster): Pick<ReplicatedEngine, 'configure'> => {

@@ -9,6 +9,7 @@ import { interruptBackup } from './lib/backup-access.js';
 import { expectSilent, grantAgain, isLeased, outlastLease, primaryServes } from './lib/leases.js';
 import { expectNoRival, expectRoutedByFacts, isLost, whileEndpointLives, whilePrimaryLives } from './lib/lost-node.js';
 import { cancellationSignal, onEach, showProgress } from './lib/poll.js';
+import { oneAtATime } from './lib/restarts.js';
 import { ConditionNotMet, presentable } from './lib/failures.js';
 import { claimedNode, engineNode, isGone, memberOf, nodesInReach, type OpenCluster, type ClusterAccess } from './lib/cluster-access.js';
 
@@ -166,6 +167,8 @@ export class RecoveryActivities implements Recovery {
     const open = await this.clusters.open(context);
     const [primary, credentials] = [await engineNode(open, primaryId), await this.clusters.credentials(context)];
     const inReach = await nodesInReach(open, replicaIds);
+    // Synchronous commits and readers need a replica that runs.
+    const restarts = oneAtATime();
     await whilePrimaryLives(open, primaryId, credentials, () => onEach(inReach, async (node) => {
       const member = memberOf(open.cluster, node.name);
       if (node.machine.leases !== undefined) {
@@ -176,7 +179,7 @@ export class RecoveryActivities implements Recovery {
       await announceReturn(this.clusters, context, open, member.id, primary);
       // Also for a streaming replica, which may follow the wrong upstream. The driver checks.
       const rejoined = await open.engine.rejoinAsReplica(node, primary, credentials, cancellationSignal(), showProgress());
-      await adoptParameters(this.clusters, open, node, credentials);
+      await adoptParameters(this.clusters, open, node, credentials, restarts);
       // The policy takes effect at a promotion. A replica that was offline may have an outdated one.
       if (open.cluster.replication === 'sync') await open.engine.setSyncPolicy(node, syncPolicyOf(open.cluster, open.cluster.nodes.map(({ name }) => name)), credentials);
       // An undo may have failed to re-enable confirmations on this replica.

@@ -1,6 +1,7 @@
 import { createPublicKey, generateKeyPairSync } from 'node:crypto';
-import { afterAll, beforeAll, describe, expect, it } from '@jest/globals';
-import { secretReference } from '@holdfast/domain';
+import { afterAll, beforeAll, describe, expect, it, jest } from '@jest/globals';
+import { secretReference, type ReplicatedEngine } from '@holdfast/domain';
+import { MYSQL, MysqlEngine } from '@holdfast/infra/engines/mysql';
 import { PostgresEventStore } from '@holdfast/infra/event-store-postgres';
 import { AnswerSigner } from '@holdfast/infra/temporal';
 import { startEventStoreServer, type EventStoreServer } from '../support/event-store-server.js';
@@ -115,6 +116,35 @@ describe('nodes that are about to be swapped in', () => {
     scene.world.server(THIRD.name).state = 'stopped';
     await scene.run((a, c) => a.adoptSettings(c));
     expect(scene.world.calls.find((call) => call.includes(THIRD.name))).toBe(`start ${THIRD.name}`);
+  });
+});
+
+describe('a repair', () => {
+  it('restarts one replica at a time for pending parameters', async () => {
+    const scene = await sceneAt(serving);
+    await scene.write([{ type: 'ParametersChanged', data: { clusterId: scene.clusterId, parameters: { max_connections: '300' } } }]);
+    const calls: string[] = [];
+    const noting = (call: string) => async () => void calls.push(call);
+    const configure = async (): Promise<object> => ({ restartNeeded: ['max_connections'], changedPasswords: [] });
+    Object.assign(scene.ports.drivers.engines['postgresql']!.replicated, { configure, stopCleanly: noting('stop'), start: noting('start') });
+    await scene.run((a, c, id) => a.mendReplicas(c, id(1), [id(2), id(3)]));
+    expect(calls).toEqual(['stop', 'start', 'stop', 'start']);
+  });
+});
+
+describe('the first server of a cluster', () => {
+  it('is started with a notice if the worker has no time zones for MySQL', async () => {
+    const [mysql, scene, group] = [new MysqlEngine(MYSQL) as ReplicatedEngine, await sceneAt(serving), new Scene(store, keys)];
+    await group.installedAs('multi-primary');
+    const noticeOfFirstStart = mysql.noticeOfFirstStart?.bind(mysql);
+    for (const { ports } of [scene, group]) Object.assign(ports.drivers.engines['postgresql']!.replicated, { noticeOfFirstStart });
+    const env = jest.replaceProperty(process, 'env', { ...process.env, TZDIR: '/nonexistent' });
+    try {
+      const told = [await scene.run((a, c, id) => a.startPrimary(c, id(1))), await group.run((a, c, id) => a.bootstrapGroup(c, id(1), [id(1)]))];
+      expect(told).toEqual(Array(2).fill({ notice: expect.stringContaining('tzdata') }));
+    } finally {
+      env.restore();
+    }
   });
 });
 

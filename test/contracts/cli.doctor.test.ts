@@ -1,5 +1,5 @@
 import { execFileSync } from 'node:child_process';
-import { mkdirSync, mkdtempSync, rmSync } from 'node:fs';
+import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it } from '@jest/globals';
@@ -27,6 +27,14 @@ describe('the doctor', () => {
     const disks = (await checkInstallation(places)).filter(({ what }) => what === 'disk');
     expect(disks).toHaveLength(2);
     expect(disks).toContainEqual(expect.objectContaining({ verdict: 'bad', found: `0.0 GiB free for ${small}/local`, advice: expect.stringContaining('HOLDFAST_MACHINES') }));
+  }, 60_000);
+
+  it('says that the computer of a worker has no time zones', async () => {
+    const env = { ...process.env, HOLDFAST_HOME: join(folder, 'home'), DOCKER_HOST: `unix://${folder}/no-docker`, TZDIR: folder };
+    const found = async (): Promise<unknown> => (await checkInstallation(stackPlaces(env, REPOSITORY_ROOT))).filter(({ what }) => what === 'time zones');
+    expect(await found()).toMatchObject([{ verdict: 'note', advice: expect.stringContaining('tzdata') }]);
+    writeFileSync(join(folder, 'tzdata.zi'), '# version 2025b\n');
+    expect(await found()).toEqual([]);
   }, 60_000);
 
   it.each([

@@ -251,6 +251,8 @@ export interface ReplicatedEngine {
   certify?(node: EngineNode, identity: ServerIdentity, credentials?: EngineCredentials): Promise<boolean>;
   /** Creates the data directory, configuration and users, and starts the server. Returns when it accepts writes. */
   startAsPrimary(node: EngineNode, credentials: EngineCredentials): Promise<void>;
+  /** Says what this worker cannot give the first server of a cluster, in any mode, and what to do about it. */
+  noticeOfFirstStart?(): Promise<{ notice: string } | undefined>;
   /** Makes the upstream retain the log that the replica needs (PostgreSQL: a physical replication slot). */
   reserveReplica(upstream: EngineNode, replicaName: string, credentials: EngineCredentials): Promise<void>;
   /** Undoes `reserveReplica`. */

@@ -27,7 +27,7 @@ export interface EngineActivities extends CredentialCalls {
    */
   certifyNode(context: StepContext, nodeId: string, refuseClear: boolean): Promise<NodeCertificate | null>;
   /** Generates any missing passwords. Fact PrimaryStarted. */
-  startPrimary(context: StepContext, nodeId: string): Promise<void>;
+  startPrimary(context: StepContext, nodeId: string): Promise<{ notice: string } | undefined>;
   /** Makes the upstream retain log for these replicas (PostgreSQL: replication slots). */
   reserveReplicas(context: StepContext, upstreamId: string, replicaIds: readonly string[]): Promise<void>;
   /** Undoes `reserveReplicas`. Does nothing if the upstream is gone, or is both inactive and stopped. */
@@ -177,7 +177,7 @@ export interface CredentialCalls {
  */
 export interface GroupActivities {
   /** Bootstraps the group and generates any missing passwords. Fact MemberJoined. */
-  bootstrapGroup(context: StepContext, nodeId: string, memberIds: readonly string[]): Promise<void>;
+  bootstrapGroup(context: StepContext, nodeId: string, memberIds: readonly string[]): Promise<{ notice: string } | undefined>;
   /** The node gets the group's state and takes writes. Fact MemberJoined. */
   joinGroup(context: StepContext, nodeId: string, memberIds: readonly string[]): Promise<void>;
   /** Updates the member list on each running node of `nodeIds`, without a restart. */

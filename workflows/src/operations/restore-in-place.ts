@@ -83,8 +83,9 @@ const startCopy = (given: Given): void => {
     deadline: '1h',
     do: async ({ engine, group }) => {
       if (!isGroup) return engine.startPrimary(firstId);
-      await group.bootstrapGroup(firstId, ids);
+      const told = await group.bootstrapGroup(firstId, ids);
       for (const id of otherIds) await group.joinGroup(id, ids);
+      return told;
     },
     noUndo: GOES_WITH_THE_MACHINE,
   });

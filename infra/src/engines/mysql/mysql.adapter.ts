@@ -16,6 +16,7 @@ import { MysqlMigrator } from './migration/migrator.js';
 import { cloneFrom, condemnReplica, dropLog, findDivergence, followUpstream, hasMore, rejoinAsReplica, setConfirming, waitUntilCaughtUp } from './replica.js';
 import { withSession } from './session.js';
 import { health, killConnection, listConnections, probe } from './state.js';
+import { findZoneinfo } from './zoneinfo.js';
 
 /**
  * MariaDB or MySQL with replication by transaction identifiers, on any machine: one driver, and a dialect for what they do differently. It works by files and programs on the machine
@@ -42,6 +43,12 @@ export class MysqlEngine implements ReplicatedEngine {
 
   startAsPrimary(node: EngineNode, credentials: EngineCredentials): Promise<void> {
     return startAsPrimary(this.server, node, credentials);
+  }
+
+  async noticeOfFirstStart(): Promise<{ notice: string } | undefined> {
+    if ((await findZoneinfo()) !== undefined) return undefined;
+    const remedy = 'Install the package tzdata where the worker runs, then run ./holdfast clusters configure for this cluster.';
+    return { notice: `No time zones were loaded, since the worker's computer has none. Without them CONVERT_TZ gives NULL for named zones. ${remedy}` };
   }
 
   reserveReplica(upstream: EngineNode, replicaName: string, credentials: EngineCredentials): Promise<void> {

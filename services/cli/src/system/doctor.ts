@@ -129,11 +129,24 @@ export const checkInstallation = async (places: StackPlaces): Promise<readonly F
   ...(places.elsewhere.temporal ? [] : [await checkProgram(places, 'Temporal', locateTemporal(places.tools, places.env), ['--version'], 'Run: ./holdfast up')]),
   await checkProgram(places, 'PostgreSQL', within(locatePostgres(places.tools), 'postgres'), ['--version'], 'Run: ./holdfast up'),
   await checkProgram(places, 'HAProxy', locateHaproxy(places.tools), ['-v'], 'Run: ./holdfast up'),
+  ...(runsHere('worker', places) || isInContainer(places) ? await checkTimeZones(places) : []),
   checkHome(places),
   checkEntrance(places),
   ...checkDisks([places.home, ...(await machineFolders(places))]),
   checkMemory(),
 ];
+
+/** The worker loads them into MySQL and MariaDB. */
+const checkTimeZones = async ({ env }: StackPlaces): Promise<Finding[]> => {
+  const { findZoneinfo } = await import('@holdfast/infra/engines/mysql');
+  const advice = 'Run: apt-get install tzdata, then ./holdfast clusters configure NAME for each MySQL or MariaDB cluster';
+  try {
+    if ((await findZoneinfo(env['TZDIR'])) !== undefined) return [];
+    return [note('time zones', 'this computer has none, so MySQL and MariaDB get no named zones', advice)];
+  } catch (problem) {
+    return [note('time zones', `cannot be read: ${messageOf(problem)}`, advice)];
+  }
+};
 
 const within = (folder: string | undefined, program: string): string | undefined => (folder === undefined ? undefined : join(folder, program));
 
