@@ -5,7 +5,7 @@ import { ReplicaNotReady, WrongNodeState } from '../../engine-support/node-error
 import { waitFor, whileWriting } from '../../engine-support/waiting.js';
 import { releaseAllReplicas, reserveReplica, toolPassword } from './accounts.js';
 import { gapInClone } from './complete-clone.js';
-import { installComponents } from './components.js';
+import { tryToInstallComponents } from './components.js';
 import { firstUnarchived } from './backups/archiver.js';
 import { clearForCopy, condemnData } from './data-directory.js';
 import type { Copying, Dialect, Gap } from './dialect.js';
@@ -62,8 +62,8 @@ export const followUpstream = async (server: Server, node: EngineNode, upstream:
   await server.start(node, credentials);
   await withSession(server.dialect, node, credentials.superuser, async (session) => {
     await applyRole(session, role);
-    // It may have been away when the others got them.
-    await installComponents(session);
+    // It may have been away when the others got them. If it cannot load them, it follows all the same, and `configure` says so.
+    await tryToInstallComponents(session);
     if (role.seed !== undefined) await plant(session, role.seed);
     const gap = (await gapInClone(session, role.seed)) ?? (await pointTo(server, session, node, upstream, credentials));
     if (gap !== undefined) throw new ReplicaNotReady(node.name, `${gap.problem}. It must be copied anew.`);
