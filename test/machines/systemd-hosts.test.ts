@@ -98,7 +98,7 @@ describe('Holdfast on two hosts with systemd', () => {
     await on(second, page.take('Further hosts'));
     expect(await runningOn(second)).toEqual(['worker']);
     expect(await on(second, "ps -o user= -p $(pgrep -d , -f 'dist/mai[n].js')")).toBe('holdfast');
-    expect((await on(second, 'cd /opt/holdfast/.holdfast; ls keys; test ! -e admin-token')).split('\n')).toEqual(['answer-signing.pub', 'codec.key', 'secrets.key']);
+    expect((await on(second, 'cd /opt/holdfast/.holdfast; ls keys; test ! -e admin-token')).split('\n')).toEqual(['answer-signing.pub', 'audit-signing.pub', 'codec.key', 'secrets.key']);
   }, TEST_MS);
 
   it("deploys a cluster while only the second host's worker runs", async () => {
