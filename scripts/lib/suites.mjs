@@ -62,7 +62,7 @@ const CHOICES = {
   'e2e/sharded-cluster': { setting: 'HOLDFAST_TEST_SHARDS', usual: ['valkey-9'], further: ['valkey-8', 'redis-8', 'redis-7'] },
 };
 
-/** What else `./holdfast test` runs. Together with the installation it must fit into ten minutes on two cores. */
+/** What else `./holdfast test` runs. Keep it short: the goal is ten minutes on two cores, with the installation. */
 const FIRST = [
   ...['check', 'unit', 'workflow/histories', 'workflow/run-operation', 'contract/api', 'contract/event-store-postgres'],
   ...['e2e/failover-and-restore', 'chaos/kill-matrix'],
