@@ -1,3 +1,4 @@
+import type { CaptureTrait } from '../cluster/change-capture.js';
 import type { PROTOCOLS } from '../grammar/connection-url.js';
 import type { MemberCheck } from '../ports/endpoint.js';
 import type { ClientSpec } from './client-spec.js';
@@ -91,6 +92,8 @@ export interface EngineTraits {
   readonly client: ClientSpec;
   readonly parameters: ParameterSpec;
   readonly migration: MigrationTraits;
+  /** Absent if the engine has no change data capture. */
+  readonly changeCapture?: CaptureTrait;
   /** Whether `sync` acknowledges a commit only once a replica has it, so that a failover loses none. */
   readonly syncCommitSurvivesFailover: boolean;
   /** What that promise assumes, as a sentence for the failover report. */

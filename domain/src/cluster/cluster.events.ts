@@ -4,8 +4,9 @@ import type { MigrationEvent } from '../migration/migration.state.js';
 import type { OperationPlan, StepProblem } from '../operation/operation.state.js';
 import type { Divergence } from '../ports/engine.js';
 import type { MachineAddresses } from '../ports/machine.js';
+import type { CaptureObjects } from './change-capture.js';
 import type { ClusterNode, ClusterPool, ClusterSettings, ClusterShape, KeptData, NodeCertificate, NodeRole, ServerParameters } from './cluster.shape.js';
-import type { ClientLogin, LoginWithOwnPassword } from './logins.js';
+import type { ClientLogin, ShownLogin } from './logins.js';
 
 /** Everything that happens to one cluster, in stream `cluster-{id}`. The stream is also the lock: see OperationAccepted. */
 export type ClusterEvent = ClusterLifeEvent | ClusterNodeEvent | MigrationEvent | OperationBoundaryEvent;
@@ -52,9 +53,9 @@ export type ClusterLifeEvent =
   /** New parameter values for all nodes; null restores Holdfast's default. Other parameters are unchanged. */
   | { type: 'ParametersChanged'; data: { clusterId: string; parameters: ServerParameters } }
   /** Clients are given this login from now on. */
-  | { type: 'CredentialsRotated'; data: { clusterId: string; login: LoginWithOwnPassword } & ClientLogin }
+  | { type: 'CredentialsRotated'; data: { clusterId: string; login: ShownLogin } & ClientLogin }
   /** Every server refuses the login's former passwords. */
-  | { type: 'CredentialsRetired'; data: { clusterId: string; login: LoginWithOwnPassword } }
+  | { type: 'CredentialsRetired'; data: { clusterId: string; login: ShownLogin } }
   /** How many replicas confirm each commit of a synchronous cluster. 0: no replica was streaming, so commits are only on the primary. */
   | { type: 'SyncPolicyChanged'; data: { clusterId: string; required: number } }
   /** Who may connect from now on: addresses and ranges in canonical form. Empty: everybody. */
@@ -64,6 +65,10 @@ export type ClusterLifeEvent =
   /** Also when the pool gets a new certificate. */
   | { type: 'PoolOpened'; data: { clusterId: string } & ClusterPool }
   | { type: 'PoolClosed'; data: { clusterId: string } }
+  /** The publications and slots are added to earlier ones. `reference`: the password of the login `cdc`, unless capture was on before. */
+  | { type: 'ChangeCaptureEnabled'; data: { clusterId: string; reference: string } & CaptureObjects }
+  | { type: 'ChangeCaptureDisabled'; data: { clusterId: string } }
+  | { type: 'CaptureSlotDropped'; data: { clusterId: string; slot: string } }
   /** A check of a failover did not pass. `code` is that of the step's problem. */
   | { type: 'FailoverRefused'; data: { clusterId: string; code: string; findings: FailoverFindings } }
   /** Replicas were compared with the primary, and left as they were. */
@@ -181,7 +186,7 @@ export interface OperationAcceptedData {
 export interface CredentialsRevealed {
   type: 'CredentialsRevealed';
   /** `login` is absent before version 0.2, and then means the application. */
-  data: { clusterId: string; login?: LoginWithOwnPassword };
+  data: { clusterId: string; login?: ShownLogin };
 }
 
 export const credentialsStream = (clusterId: string): string => `credentials-${clusterId}`;

@@ -1,6 +1,7 @@
 import type { ClusterMode, Replication } from '../catalogue/engine-traits.js';
 import type { DefaultBackups } from '../backup/backup-choice.js';
 import type { MachineAddresses } from '../ports/machine.js';
+import type { CaptureObjects } from './change-capture.js';
 import type { ClientLogins } from './logins.js';
 import type { Migration } from '../migration/migration.state.js';
 
@@ -175,6 +176,8 @@ export interface ClusterShape extends ClusterSettings {
   readonly nodesEverReserved: number;
   readonly endpoint?: ClusterEndpoint;
   readonly pool?: ClusterPool;
+  /** Present while change data capture is on: what Holdfast has created for it. Consumers may have created more slots. */
+  readonly changeCapture?: CaptureObjects;
   readonly migration?: Migration;
   /** In a stopped group: the member that has all transactions. */
   readonly lastStoppedId?: string;

@@ -1,9 +1,10 @@
 import type { RecordedFact } from '../kernel/fact.js';
 import { afterPromotion, evolveMigration, replacesFiles, type MigrationEvent } from '../migration/migration.state.js';
 import type { StateFold } from '../ports/event-store.js';
+import { joinCaptureObjects, NO_CAPTURE_OBJECTS, withoutChangeCapture } from './change-capture.js';
 import { withinAside, type ClusterEvent, type ClusterLifeEvent, type ClusterNodeEvent, type OperationBoundaryEvent } from './cluster.events.js';
 import { exchangeNodes, type ChangeNote, type ClusterNode, type ClusterSettings, type ClusterShape } from './cluster.shape.js';
-import { loginOf } from './logins.js';
+import { loginOf, LOGINS } from './logins.js';
 import { modeWithOnePrimary, topologyOf } from './topology.js';
 
 export type OperationOutcome = 'running' | 'succeeded' | 'failed' | 'cancelled' | 'undone';
@@ -51,7 +52,10 @@ export const evolveCluster = (cluster: Cluster, event: Told<ClusterEvent>): Clus
   if (cluster.status === 'absent') return cluster;
   const inner = withinAside(event);
   if (inner !== undefined) return exchangeNodes(evolveCluster(exchangeNodes(cluster), inner) as ExistingCluster);
-  if (event.type === 'NodesSwapped') return { ...exchangeNodes(cluster), swaps: [...(cluster.swaps ?? []), { at: noteOf(event).at, replacedIds: event.data.replacedIds }] };
+  if (event.type === 'NodesSwapped') {
+    // The log of the other nodes does not continue what consumers have read.
+    return { ...withoutChangeCapture(exchangeNodes(cluster)), swaps: [...(cluster.swaps ?? []), { at: noteOf(event).at, replacedIds: event.data.replacedIds }] };
+  }
   if (isBoundary(event)) return evolveBoundary(cluster, event);
   if (isMigrationEvent(event)) return evolveMigrated(cluster, event, noteOf(event).at);
   if (isNodeEvent(event)) return evolveNode(cluster, event);
@@ -67,7 +71,7 @@ export const foldCluster = (events: Iterable<ClusterEvent>): Cluster => {
 /** How the event store keeps the state of a cluster's stream. A test fails when `shape` must be raised. */
 export const CLUSTER_FOLD: StateFold<Cluster> = {
   name: 'cluster',
-  shape: 9,
+  shape: 10,
   initial: ABSENT_CLUSTER,
   evolve: (cluster, fact) => evolveCluster(cluster, fact as unknown as ClusterEvent),
 };
@@ -155,6 +159,22 @@ const evolveLogins = (cluster: ExistingCluster, event: ClusterLifeEvent): Existi
       const { user, reference } = loginOf(cluster, event.data.login);
       return { ...cluster, logins: { ...cluster.logins, [event.data.login]: { user, reference } } };
     }
+    default:
+      return evolveCapture(cluster, event);
+  }
+};
+
+const evolveCapture = (cluster: ExistingCluster, event: ClusterLifeEvent): ExistingCluster => {
+  const { changeCapture, logins } = cluster;
+  switch (event.type) {
+    case 'ChangeCaptureEnabled': {
+      const cdc = logins?.cdc ?? { user: LOGINS.cdc.user, reference: event.data.reference };
+      return { ...cluster, logins: { ...logins, cdc }, changeCapture: joinCaptureObjects(changeCapture ?? NO_CAPTURE_OBJECTS, event.data) };
+    }
+    case 'ChangeCaptureDisabled':
+      return withoutChangeCapture(cluster);
+    case 'CaptureSlotDropped':
+      return { ...cluster, ...(changeCapture && { changeCapture: { ...changeCapture, slots: changeCapture.slots.filter(({ name }) => name !== event.data.slot) } }) };
     default:
       return cluster;
   }

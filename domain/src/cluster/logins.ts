@@ -5,6 +5,8 @@ export const LOGINS = {
   application: { user: 'app', database: 'app' },
   /** Manages databases and users, and is no superuser. Clusters of versions before 0.2 have none until they are configured. */
   administrator: { user: 'admin' },
+  /** Reads changes for capture tools. Exists only while change data capture is on. */
+  cdc: { user: 'holdfast_cdc' },
 } as const;
 
 export type LoginKind = keyof typeof LOGINS;
@@ -31,6 +33,10 @@ export const secretPrefix = (clusterId: string): string => `cluster/${clusterId}
 export const CLIENT_LOGINS = ['application', 'administrator'] as const;
 export type LoginWithOwnPassword = (typeof CLIENT_LOGINS)[number];
 
+/** The logins whose passwords are shown and rotated. */
+export const SHOWN_LOGINS = [...CLIENT_LOGINS, 'cdc'] as const;
+export type ShownLogin = (typeof SHOWN_LOGINS)[number];
+
 /** A user name, and the reference of its password. */
 export interface StoredLogin {
   readonly user: string;
@@ -45,14 +51,14 @@ export interface ClientLogin extends StoredLogin {
   readonly formerValidUntil?: string;
 }
 
-export type ClientLogins = Readonly<Partial<Record<LoginWithOwnPassword, ClientLogin>>>;
+export type ClientLogins = Readonly<Partial<Record<ShownLogin, ClientLogin>>>;
 
 interface WithLogins {
   readonly id: string;
   readonly logins?: ClientLogins;
 }
 
-export const loginOf = ({ id, logins }: WithLogins, login: LoginWithOwnPassword): ClientLogin => logins?.[login] ?? { user: LOGINS[login].user, reference: secretReference(id, login) };
+export const loginOf = ({ id, logins }: WithLogins, login: ShownLogin): ClientLogin => logins?.[login] ?? { user: LOGINS[login].user, reference: secretReference(id, login) };
 
 /** Each rotation has a secret of its own, so that one fact switches user name and password together. */
 export const rotationReference = (clusterId: string, operationId: string): string => `${secretPrefix(clusterId)}rotation/${operationId}/password`;
@@ -61,8 +67,8 @@ export const rotationReference = (clusterId: string, operationId: string): strin
 export const alternateUser = (user: string): string => `${user}_alt`;
 
 /** The logins whose grace period is over, and whose former password a server may still accept. */
-export const loginsToRetire = (cluster: WithLogins, now: Date): LoginWithOwnPassword[] =>
-  CLIENT_LOGINS.filter((login) => {
+export const loginsToRetire = (cluster: WithLogins, now: Date): ShownLogin[] =>
+  SHOWN_LOGINS.filter((login) => {
     const { formerValidUntil } = loginOf(cluster, login);
     return formerValidUntil !== undefined && Date.parse(formerValidUntil) <= now.getTime();
   });

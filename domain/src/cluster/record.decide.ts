@@ -102,6 +102,8 @@ const isRecorded = (cluster: ExistingCluster, event: ClusterEvent): boolean => {
       return loginOf(cluster, event.data.login).reference === event.data.reference;
     case 'CredentialsRetired':
       return loginOf(cluster, event.data.login).formerValidUntil === undefined;
+    case 'ChangeCaptureDisabled':
+      return cluster.changeCapture === undefined;
     case 'NodeDrained':
       return findNode(cluster, event.data.nodeId)?.drained === true;
     case 'NodeUndrained':

@@ -1,5 +1,6 @@
 import type { Topology } from '../cluster/topology.js';
 import type { EngineBackups } from './backups.js';
+import type { ChangeCapture } from './change-capture.js';
 import type { ClientPasswords, ReplicatedEngine } from './engine.js';
 import type { MultiPrimaryEngine, ShardedEngine } from './group-engines.js';
 import type { Migrator } from './migrator.js';
@@ -21,6 +22,7 @@ export interface DriverParts {
   readonly lag?: LagGauge;
   readonly backups?: EngineBackups;
   readonly migrator?: Migrator;
+  readonly changeCapture?: ChangeCapture;
 }
 
 /** The driver of an engine in one topology. */
