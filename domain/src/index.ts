@@ -12,6 +12,7 @@ export * from './backup/default-repository.js';
 export * from './backup/scheduled-work.js';
 export * from './catalogue/engine-traits.js';
 export * from './catalogue/engines.js';
+export * from './catalogue/evidence.js';
 export * from './catalogue/client-spec.js';
 export * from './catalogue/member-checks.js';
 export * from './catalogue/parameters/parameter-spec.js';

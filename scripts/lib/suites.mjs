@@ -24,6 +24,7 @@ const CHOICES = {
   'contract/engine-postgresql': { setting: 'HOLDFAST_TEST_POSTGRESQL', usual: ['18', '15'], further: ['17', '16', '14'] },
   'contract/engine-timescaledb': { setting: 'HOLDFAST_TEST_POSTGRESQL', usual: ['all'] },
   'contract/engine-redis': { setting: 'HOLDFAST_TEST_REDIS', usual: ['valkey-9', 'redis-7'], further: ['valkey-8', 'redis-8'] },
+  'contract/engine-redis.sharded': { setting: 'HOLDFAST_TEST_REDIS', usual: ['valkey-9', 'redis-7'], further: ['valkey-8', 'redis-8'] },
   'contract/node-samples': { setting: 'HOLDFAST_TEST_ENGINES', usual: ['postgresql'], further: ['valkey', 'mariadb', 'mysql'] },
   'contract/engine-groups': { setting: 'HOLDFAST_TEST_GROUPS', usual: ['mariadb', 'mysql'] },
   'contract/backups-redis': { setting: 'HOLDFAST_TEST_REDIS', usual: ['valkey-9'], further: ['redis-7', 'valkey-8', 'redis-8'] },

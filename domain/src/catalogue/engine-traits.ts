@@ -2,6 +2,7 @@ import type { CaptureTrait } from '../cluster/change-capture.js';
 import type { PROTOCOLS } from '../grammar/connection-url.js';
 import type { MemberCheck } from '../ports/endpoint.js';
 import type { ClientSpec } from './client-spec.js';
+import type { Evidence, Unmaintained } from './evidence.js';
 import type { ParameterSpec } from './parameters/parameter-spec.js';
 
 /** One engine as people see it, and as plans and activities need it. */
@@ -17,6 +18,11 @@ export interface CatalogueEngine {
   readonly capabilities: EngineCapabilities;
   /** Capabilities that differ, by version. */
   readonly exceptions?: Readonly<Record<string, Partial<EngineCapabilities>>>;
+  /** The suites that pass on its real servers. What is built and that none of them shows is a preview. */
+  readonly tested?: readonly Evidence[];
+  /** By version: untested modes that a release deployed without `--preview`. They never need the flag. */
+  readonly releasedUntested?: Readonly<Record<string, readonly ClusterMode[]>>;
+  readonly unmaintained?: Unmaintained;
   /** Absent if no driver supports the engine. */
   readonly traits?: EngineTraits;
   /** Why it cannot be deployed; absent when it can. */
@@ -34,7 +40,10 @@ export type ClusterMode = 'single' | 'primary-replica' | 'multi-primary' | 'shar
 /** When a commit is acknowledged: `async` by the primary alone, `sync` once at least one replica has it; what that promises is the engine's `syncPromise`. */
 export type Replication = 'async' | 'sync';
 
-/** `works`: built, and tested on real servers. `not-built`: the engine can, Holdfast cannot yet. `not-in-engine`: the engine has no such thing. */
+/**
+ * What a description declares. `works`: built; users are told so only with evidence, see `supportOf`.
+ * `not-built`: the engine can, Holdfast cannot yet. `not-in-engine`: the engine has no such thing.
+ */
 export type Standing = 'works' | 'not-built' | 'not-in-engine';
 
 /** What Holdfast can do with one version of an engine. Refusals, plans and the catalogue's answers come from here. */

@@ -2,6 +2,7 @@ import { checksOfReplicas, NOTHING_BUILT, type CatalogueEngine, type EngineCapab
 import { GALERA_CHECK, GROUP_REPLICATION_CHECK, MARIADB_REPLICA_CHECK, MYSQL_REPLICA_CHECK } from './spec/checks.js';
 import { MARIADB_CLIENT, MYSQL_CLIENT } from './spec/client.js';
 import { parametersOf } from './spec/parameters.js';
+import { MARIADB_TESTED, MYSQL_TESTED } from './spec/tested.js';
 import { MARIADB_VARIABLES, MYSQL_VARIABLES } from './spec/variables.js';
 
 export const MYSQL_TRAITS: EngineTraits = {
@@ -60,6 +61,8 @@ export const MYSQL_FAMILY: readonly CatalogueEngine[] = [
     description: 'A widely used relational database.',
     // The contract tests run on 9.7. The other versions need a package source that has them; Debian does not.
     versions: ['9.7', '8.4', '8.0'],
+    tested: MYSQL_TESTED,
+    releasedUntested: { '8.4': ['single', 'primary-replica'], '8.0': ['single', 'primary-replica'] },
     capabilities: MYSQL_CAPABILITIES,
     exceptions: { '8.4': WITHOUT_GROUPS, '8.0': WITHOUT_GROUPS },
     traits: {
@@ -76,6 +79,7 @@ export const MYSQL_FAMILY: readonly CatalogueEngine[] = [
     description: 'The open-source relational database.',
     // The version in Debian 12, on which the contract tests run.
     versions: ['10.11'],
+    tested: MARIADB_TESTED,
     capabilities: MYSQL_CAPABILITIES,
     traits: {
       ...MYSQL_TRAITS,

@@ -2,6 +2,7 @@ import { checksOfReplicas, NOTHING_BUILT, type CatalogueEngine, type EngineCapab
 import { POSTGRESQL_CHECK } from './spec/check.js';
 import { CLIENT } from './spec/client.js';
 import { PARAMETERS } from './spec/parameters.js';
+import { POSTGRESQL_TESTED, TIMESCALEDB_TESTED } from './spec/tested.js';
 
 const POSTGRESQL_TRAITS: EngineTraits = {
   shortName: 'pg',
@@ -46,6 +47,8 @@ export const POSTGRESQL_FAMILY: readonly CatalogueEngine[] = [
     aliases: ['postgres', 'pg', 'pgsql', 'psql'],
     description: 'A powerful, open-source object-relational database system, known for reliability, data integrity and performance.',
     versions: ['18', '17', '16', '15', '14'],
+    tested: POSTGRESQL_TESTED,
+    unmaintained: { versions: ['14'], reason: 'It reached its end of life in November 2026.', instead: 'a newer version of PostgreSQL' },
     capabilities: POSTGRESQL_CAPABILITIES,
     traits: POSTGRESQL_TRAITS,
   },
@@ -56,6 +59,7 @@ export const POSTGRESQL_FAMILY: readonly CatalogueEngine[] = [
     description:
       'PostgreSQL for time-series data. Its version is that of PostgreSQL; what the extension can do depends on its licence (docs/compatibility.md).',
     versions: ['17'],
+    tested: TIMESCALEDB_TESTED,
     capabilities: POSTGRESQL_CAPABILITIES,
     traits: { ...POSTGRESQL_TRAITS, shortName: 'ts', switchoverPauseMs: 1_500 },
   },

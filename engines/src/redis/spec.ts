@@ -2,6 +2,7 @@ import { checksOfReplicas, NOTHING_BUILT, type CatalogueEngine, type EngineCapab
 import { REDIS_CHECK } from './spec/check.js';
 import { clientOf } from './spec/client.js';
 import { PARAMETERS } from './spec/parameters.js';
+import { REDIS_TESTED, VALKEY_TESTED } from './spec/tested.js';
 
 const REDIS_TRAITS: EngineTraits = {
   shortName: 'rd',
@@ -48,6 +49,7 @@ export const REDIS_FAMILY: readonly CatalogueEngine[] = [
     title: 'Redis',
     description: 'An in-memory database, cache and message broker.',
     versions: ['8', '7'],
+    tested: REDIS_TESTED,
     capabilities: REDIS_CAPABILITIES,
     traits: REDIS_TRAITS,
   },
@@ -56,6 +58,7 @@ export const REDIS_FAMILY: readonly CatalogueEngine[] = [
     title: 'Valkey',
     description: 'A flexible distributed key-value datastore.',
     versions: ['9', '8'],
+    tested: VALKEY_TESTED,
     capabilities: REDIS_CAPABILITIES,
     traits: { ...REDIS_TRAITS, shortName: 'vk', client: clientOf('valkey') },
   },
