@@ -37,12 +37,17 @@ const server = createServer(({ url = '' }, response) => {
 beforeAll(async () => {
   await installMissing({ gpg: 'gpg', 'gpg-agent': 'gpg-agent' });
   for (const name of ['own', 'maker', 'other', 'expired'] as const) keys[name] = publisher.newKey(name, name === 'expired' ? '1d' : 'never');
-  publisher.publish(join(served, 'own'), 'bookworm', keys.own, { 'toydb-15': '15.1' });
+  publisher.publish(join(served, 'own'), 'bookworm', keys.own, { 'toydb-15': '15.1', toypool: '1.18.0-1' });
   for (const name of ['maker', 'other', 'expired'] as const) {
-    publisher.publish(join(served, `maker.test/by-${name}/debian`), 'bookworm-toy', keys[name], { 'toydb-15': '15.9', 'toydb-18': '18.1' });
+    publisher.publish(join(served, `maker.test/by-${name}/debian`), 'bookworm-toy', keys[name], {
+      'toydb-15': '15.9',
+      'toydb-18': '18.1',
+      toypool: '1.27.0-1',
+    });
     writeWithFolder(join(served, `maker.test/${name}.asc`), publisher.publicKeys(keys[name]));
   }
   writeWithFolder(join(served, 'maker.test/both.asc'), publisher.publicKeys(keys.maker, keys.other));
+  writeWithFolder(join(served, 'key.asc'), publisher.publicKeys(keys.other));
   writeWithFolder(join(served, 'maker.test/page.asc'), '<html>Please come back later.</html>');
   await once(server.listen(0, '127.0.0.1'), 'listening');
   mirror = `http://127.0.0.1:${(server.address() as AddressInfo).port}`;
@@ -68,9 +73,10 @@ interface Maker {
   readonly signer?: keyof typeof keys;
   readonly pinned?: keyof typeof keys;
   readonly isAllowed?: boolean;
+  readonly mirrorKey?: string;
 }
 
-const settingsOf = ({ keyFile = 'maker', signer = 'maker', pinned = 'maker', isAllowed = true }: Maker = {}): PackageSettings => {
+const settingsOf = ({ keyFile = 'maker', signer = 'maker', pinned = 'maker', isAllowed = true, mirrorKey }: Maker = {}): PackageSettings => {
   const source = { id: 'toydb', url: `https://maker.test/by-${signer}/{system}`, suite: '{release}-toy', component: 'main' };
   const sources = [{ ...source, keyUrl: `https://maker.test/${keyFile}.asc`, fingerprint: keys[pinned] }];
   const recipe: PackageRecipe = {
@@ -82,12 +88,19 @@ const settingsOf = ({ keyFile = 'maker', signer = 'maker', pinned = 'maker', isA
     versions: ['18', '16', '15'],
     fromMaker: [{ versions: ['18', '15'], releases: ['bookworm'], architectures: ['amd64', 'arm64'], sources }],
   };
-  return { recipes: [recipe], makerSources: { isAllowed, mirror } };
+  const pool: PackageRecipe = {
+    ...recipe,
+    software: 'toypool',
+    packagings: [{ leading: 'toypool', companions: [] }],
+    versionParts: 2,
+    fromMaker: [{ versions: ['1.26', '1.27'], releases: ['bookworm'], architectures: ['amd64', 'arm64'], sources }],
+  };
+  return { recipes: [recipe, pool], makerSources: { isAllowed, mirror, ...(mirrorKey !== undefined && { mirrorKey }) } };
 };
 
 const install = (host: AptHost, version: string, maker?: Maker): Promise<string> => new DebianSoftware(host.runner, settingsOf(maker)).ensure('toydb', version);
 const installedOn = async (host: AptHost): Promise<string[]> =>
-  (await host.shell("dpkg-query --show --showformat='${Package}=${Version} '")).match(/toydb\S+/g) ?? [];
+  (await host.shell("dpkg-query --show --showformat='${Package}=${Version} '")).match(/toy\S+/g) ?? [];
 const askedOfMaker = (): string[] => asked.filter((path) => path.startsWith('/maker.test'));
 
 describe('the plan for a host without package lists', () => {
@@ -153,7 +166,40 @@ describe('an installation', () => {
   });
 });
 
+describe('a package whose name has no version', () => {
+  const ensure = (host: AptHost, version: string, maker?: Maker): Promise<string> =>
+    new DebianSoftware(host.runner, settingsOf(maker)).ensure('toypool', version);
+
+  it("comes from its maker if the newest is wanted and the host's own is outdated, unless makers are forbidden", async () => {
+    const host = freshHost();
+    await ensure(host, 'newest', { isAllowed: false });
+    expect([await installedOn(host), askedOfMaker()]).toEqual([['toypool=1.18.0-1'], []]);
+    await ensure(host, 'newest');
+    expect(await installedOn(host)).toEqual(['toypool=1.27.0-1']);
+    asked = [];
+    await ensure(host, 'newest');
+    expect(asked).toEqual([]);
+  });
+
+  it("is never replaced by another version if the host's owner installed it", async () => {
+    const host = freshHost();
+    await host.shell('apt-get update && apt-get -y install toypool');
+    expect(await offeredVersions([host.transport], 'toypool', settingsOf())).toEqual(['1.18']);
+    host.write('var/lib/holdfast/before/packages', 'toypool\n');
+    await expect(ensure(host, '1.27')).rejects.toThrow('The host had toypool 1.18 before Holdfast used it');
+    await ensure(host, 'newest');
+    expect([await installedOn(host), askedOfMaker()]).toEqual([['toypool=1.18.0-1'], []]);
+  });
+});
+
 describe('a key', () => {
+  it("of a mirror that signs again replaces the maker's, and is pinned too", async () => {
+    const host = freshHost();
+    await expect(install(host, '18', { signer: 'other', mirrorKey: keys.own })).rejects.toMatchObject({ name: 'PackageKeyRefused' });
+    await install(host, '18', { signer: 'other', mirrorKey: keys.other });
+    expect(await installedOn(host)).toEqual(['toydb-18=18.1']);
+  });
+
   it.each<[string, Maker, () => string]>([
     ['that is not the pinned one', { keyFile: 'other', signer: 'other' }, () => `must be the valid key ${keys.maker}. Its fingerprint is ${keys.other}.`],
     ['that has expired', { keyFile: 'expired', signer: 'expired', pinned: 'expired' }, () => 'It expired on 2024-01-02.'],

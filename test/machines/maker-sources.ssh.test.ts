@@ -1,67 +1,91 @@
-// A fresh Debian 12 server gets PostgreSQL 18 by the real recipe, from a mirror on its own disk whose key replaces the maker's.
-import { execFileSync } from 'node:child_process';
-import { mkdtempSync, rmSync } from 'node:fs';
+// Fresh Debian 12 servers with empty package lists get the default PostgreSQL and a current PgBouncer by the real recipes, from a mirror.
+import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, beforeAll, expect, it } from '@jest/globals';
-import type { PackageRecipe } from '@holdfast/domain';
-import { PACKAGE_RECIPES } from '@holdfast/engines/packages';
-import { SshHosts, SshProvider } from '@holdfast/infra/providers/ssh';
-import { request } from '../contracts/machine.harness.js';
-import { AptPublisher, writeWithFolder } from '../support/apt-repository.js';
-import { installMissing } from '../support/debian-packages.js';
-import { startRegistry, type TestRegistry } from '../support/host-registry.js';
+import { clientUrl } from '../support/client-url.js';
+import { connectTo } from '../support/pooled-clients.js';
 import { startSshContainers, type SshContainers } from '../support/ssh-containers.js';
+import { TestStack } from '../support/test-stack.js';
+import { readCluster, serversSayWhatFactsSay } from '../support/truth.js';
+import { startMakerMirror, type MakerMirror } from './maker-mirror.js';
 
-const MIRROR = '/var/tmp/mirror';
-const folder = mkdtempSync(join(tmpdir(), 'holdfast-mirror-'));
-const publisher = new AptPublisher();
-let registry: TestRegistry;
+const LIMIT_MS = 600_000;
+const folder = mkdtempSync(join(tmpdir(), 'holdfast-hosts-'));
+const asTheyWere = new Map<string, readonly string[]>();
 let containers: SshContainers;
-let provider: SshProvider;
-let address: string;
+let mirror: MakerMirror;
+let stack: TestStack;
 
-const signedWith = (fingerprint: string): readonly PackageRecipe[] =>
-  PACKAGE_RECIPES.map(({ fromMaker = [], ...recipe }) => ({
-    ...recipe,
-    fromMaker: fromMaker.map((offer) => ({ ...offer, sources: offer.sources.map((source) => ({ ...source, fingerprint })) })),
-  }));
+const cli = async (line: string): Promise<string> => {
+  const { exitCode, stdout, stderr } = await stack.cli(...line.split(' '));
+  expect({ exitCode, stderr }).toMatchObject({ exitCode: 0 });
+  return stdout;
+};
+const operation = async (line: string): Promise<void> =>
+  stack.succeeded((JSON.parse(await cli(`${line} --json --no-wait`)) as { operationId: string }).operationId, LIMIT_MS);
+const makersFiles = (address: string): Promise<string> =>
+  containers.inside(address, 'find', '/etc/apt', '/var/lib/apt', '-name', '*maker*', '-o', '-name', '*pgdg*');
 
 beforeAll(async () => {
-  await installMissing({ gpg: 'gpg', 'gpg-agent': 'gpg-agent' });
-  const key = publisher.newKey('maker');
-  publisher.publish(join(folder, 'apt.postgresql.org/pub/repos/apt'), 'bookworm-pgdg', key, { 'postgresql-18': '18.1-1' });
-  writeWithFolder(join(folder, 'www.postgresql.org/media/keys/ACCC4CF8.asc'), publisher.publicKeys(key));
-  [registry, containers] = await Promise.all([startRegistry(), startSshContainers()]);
-  ({ address } = await containers.start({ sudo: 'without-password' }));
-  const archive = execFileSync('tar', ['-C', folder, '-cz', '.']).toString('base64');
-  const fill = `mkdir ${MIRROR} && echo "$1" | base64 -d | tar -C ${MIRROR} -xz && chmod -R a+rX ${MIRROR} && rm -rf /var/lib/apt/lists/*`;
-  await containers.inside(address, 'sh', '-c', fill, 'sh', archive);
-  await registry.add(address, 22, 'admin', containers.privateKey);
-  const hosts = new SshHosts(registry.registry);
-  for (const host of await registry.registry.list()) await hosts.check(host);
-  await hosts.close();
-  provider = new SshProvider({ registry: registry.registry, recipes: signedWith(key), makerSources: { isAllowed: true, mirror: `copy:${MIRROR}` } });
-}, 600_000);
+  containers = await startSshContainers();
+  const { address: mirrorAddress } = await containers.start();
+  mirror = await startMakerMirror({ address: mirrorAddress, pid: await containers.initOf(mirrorAddress) });
+  stack = await TestStack.start(mirror.env);
+  writeFileSync(join(folder, 'key'), containers.privateKey, { mode: 0o600 });
+  for (const { address, user } of await Promise.all([containers.start(), containers.start(), containers.start({ sudo: 'without-password' })])) {
+    await containers.inside(address, 'sh', '-c', 'rm -rf /var/lib/apt/lists/*');
+    asTheyWere.set(address, await containers.stateOf(address));
+    await cli(`hosts add ${address} --user ${user} --key ${join(folder, 'key')}`);
+  }
+}, 1_200_000);
 
 afterAll(async () => {
-  await provider?.close();
-  await Promise.all([containers?.stop(), registry?.stop()]);
-  publisher.close();
+  await stack?.stop();
+  mirror?.stop();
+  await containers?.stop();
   rmSync(folder, { recursive: true, force: true });
-}, 120_000);
+}, 200_000);
 
-it('offers, installs and removes a version that only the maker has', async () => {
-  const packages = (): Promise<string> => containers.inside(address, 'dpkg-query', '--show', '--showformat=${Package} ${db:Status-Status}\\n');
-  const makersFiles = (): Promise<string> => containers.inside(address, 'find', '/etc/apt', '/var/lib/apt', '-name', '*maker*', '-o', '-name', '*pgdg*');
-  const before = await packages();
-  expect(await provider.softwareVersions('postgresql')).toEqual(['18', '17', '16', '15', '14']);
-  const machine = await provider.create(request());
-  expect(await machine.ensureSoftware('postgresql', '18')).toEqual({ binDirectory: '/usr/lib/postgresql/18/bin' });
-  expect(await packages()).toContain('postgresql-18 installed');
-  expect(await makersFiles()).toContain('holdfast-maker-postgresql.sources');
-  await provider.destroy(machine.id);
-  expect([await packages(), await makersFiles()]).toEqual([before, '']);
-  // The catalogue also has Redis 8, which would be offered if the host's lists were still missing.
-  expect(await provider.softwareVersions('redis')).toEqual(['7']);
-}, 600_000);
+it(
+  'refuses a version that no source has in the plan, with the versions that exist',
+  async () => {
+    const { exitCode, stderr } = await stack.cli(...'clusters deploy shop --engine valkey --version 9 --provider ssh --nodes 2'.split(' '));
+    expect([exitCode, stderr]).toEqual([1, expect.stringMatching(/9.*\b8\b/)]);
+  },
+  LIMIT_MS,
+);
+
+it(
+  'deploys the default version, which only the maker has',
+  async () => {
+    await operation('clusters deploy shop --engine postgresql --provider ssh --nodes 2');
+    await serversSayWhatFactsSay(stack, 'shop');
+    const { nodes, version } = await readCluster(stack, 'shop');
+    expect([version, nodes.length]).toEqual(['18', 2]);
+    for (const { address } of nodes) expect(await makersFiles(String(address))).toContain('holdfast-maker-postgresql.sources');
+  },
+  LIMIT_MS,
+);
+
+it(
+  "gives it a pool that has named prepared statements, which Debian 12's PgBouncer lacks",
+  async () => {
+    await operation('clusters enable-pool shop');
+    const url = clientUrl((await stack.api.get('/clusters/shop/credentials')).body, 'pooled');
+    const clients = [await connectTo(url), await connectTo(url)];
+    // Both get the same server connection, on which an old PgBouncer would prepare the name twice.
+    for (const client of clients) expect((await client.query({ name: 'same', text: 'select $1::int as n', values: [7] })).rows).toEqual([{ n: 7 }]);
+    await Promise.all(clients.map((client) => client.end()));
+  },
+  LIMIT_MS,
+);
+
+it(
+  "leaves the servers as they were, without the maker's source",
+  async () => {
+    await operation('clusters delete shop --confirm shop --no-backup');
+    for (const [address, state] of asTheyWere) expect([await containers.stateOf(address), await makersFiles(address)]).toEqual([state, '']);
+  },
+  LIMIT_MS,
+);

@@ -7,7 +7,7 @@ import type { Job, MachineRunner } from '../../infra/src/providers/debian/machin
 import type { SshTransport } from '../../infra/src/providers/ssh/ssh-transport.js';
 import { writeWithFolder } from './apt-repository.js';
 
-const FOLDERS = ['etc/apt', 'var/lib/apt', 'var/lib/dpkg', 'var/cache/apt', 'var/log', 'usr/sbin'];
+const FOLDERS = ['etc/apt', 'var/lib', 'var/cache/apt', 'var/log', 'usr/sbin'];
 const ENTER = `for path in ${FOLDERS.join(' ')} etc/os-release; do mount --bind "$0/$path" "/$path" || exit 99; done; exec "$@"`;
 const SETTINGS = 'APT::Sandbox::User "root";\nAcquire::Retries::Delay "false";\nAcquire::http::Timeout "2";\nAcquire::Languages "none";\n';
 const installed = (name: string): string =>

@@ -16,7 +16,15 @@ const sha256Of = (content: string | Buffer): string => createHash('sha256').upda
 /** Keys and signatures are made at this time, so that a key that is valid for a day has expired. */
 const LONG_AGO = '20240101T000000!';
 
-/** Makes keys, and apt repositories of empty packages that are signed with them. */
+/** A package with files. */
+export interface FilledPackage {
+  readonly version: string;
+  readonly depends: string;
+  /** Writes its files below this folder. */
+  readonly fill: (root: string) => void;
+}
+
+/** Makes keys, and apt repositories that are signed with them. */
 export class AptPublisher {
   private readonly home = mkdtempSync(join(tmpdir(), 'gnupg-'));
 
@@ -30,10 +38,10 @@ export class AptPublisher {
     return this.gpg(['--armor', '--export', ...fingerprints]);
   }
 
-  /** @param packages versions by name */
-  publish(folder: string, suite: string, fingerprint: string, packages: Readonly<Record<string, string>>): void {
+  /** @param packages by name; one that has only a version is empty */
+  publish(folder: string, suite: string, fingerprint: string, packages: Readonly<Record<string, string | FilledPackage>>): void {
     const index = Object.entries(packages)
-      .map(([name, version]) => this.build(folder, name, version))
+      .map(([name, one]) => this.build(folder, name, typeof one === 'string' ? { version: one } : one))
       .join('\n');
     const indexPath = `main/binary-${ARCHITECTURE}/Packages`;
     writeWithFolder(join(folder, 'dists', suite, indexPath), index);
@@ -48,9 +56,11 @@ export class AptPublisher {
   }
 
   /** Returns the package's entry in the index. */
-  private build(folder: string, name: string, version: string): string {
-    const control = `Package: ${name}\nVersion: ${version}\nArchitecture: all\nMaintainer: Test <test@example.test>\nDescription: empty\n`;
+  private build(folder: string, name: string, { version, depends, fill }: Partial<FilledPackage>): string {
+    const needs = depends === undefined ? '' : `Depends: ${depends}\n`;
+    const control = `Package: ${name}\nVersion: ${version}\nArchitecture: all\n${needs}Maintainer: Test <test@example.test>\nDescription: for tests\n`;
     const tree = join(this.home, 'trees', name);
+    fill?.(tree);
     writeWithFolder(join(tree, 'DEBIAN/control'), control);
     mkdirSync(folder, { recursive: true });
     const file = join(folder, `${name}.deb`);

@@ -122,6 +122,7 @@ export interface Machine {
 
   /**
    * Installs software, e.g. ('postgresql', '18'), and returns the directory of its programs.
+   * The version `any` takes what is at hand; `newest` may add a package source to get a current one.
    * Throws SoftwareNotAvailable when the machine's sources do not have it.
    */
   ensureSoftware(software: string, version: string): Promise<{ binDirectory: string }>;
@@ -200,8 +201,9 @@ export class SoftwareNotAvailable extends Error {
     readonly software: string,
     readonly version: string,
     readonly available: readonly string[],
+    why = `Available: ${available.join(', ') || 'none'}.`,
   ) {
-    super(`${software} ${version} is not available on this machine. Available: ${available.join(', ') || 'none'}.`);
+    super(`${software} ${version} is not available on this machine. ${why}`);
   }
 }
 

@@ -47,7 +47,7 @@ export interface PackageRecipe {
   readonly accounts?: readonly string[];
   /** Packages that the image of Docker machines downloads in advance, from its release and from that release's backports. */
   readonly cached?: { readonly release?: readonly string[]; readonly backports?: readonly string[] };
-  /** Used only for a version that a host's own sources lack. */
+  /** Used only for a version that a host's own sources lack; for the version `newest`, if they lack the first one that is listed. */
   readonly fromMaker?: readonly MakerOffer[];
   /** The supported versions. While a host's sources do not answer, a plan refuses none of them. */
   readonly versions?: readonly string[];
@@ -58,4 +58,6 @@ export interface MakerSourcePolicy {
   readonly isAllowed: boolean;
   /** Serves `https://HOST/PATH` of every maker as `MIRROR/HOST/PATH`. */
   readonly mirror?: string;
+  /** For a mirror that signs again: the fingerprint of its key, which it serves as `MIRROR/key.asc`. */
+  readonly mirrorKey?: string;
 }

@@ -1,7 +1,7 @@
 import type { AptSource, PackageRecipe } from '@holdfast/domain';
 
 /** https://www.postgresql.org/download/linux/debian/ */
-const PGDG: AptSource = {
+export const PGDG: AptSource = {
   id: 'postgresql',
   url: 'https://apt.postgresql.org/pub/repos/apt',
   suite: '{release}-pgdg',
@@ -20,7 +20,7 @@ const TIMESCALE: AptSource = {
   fingerprint: '1005FB68604CE9B8F6879CF759F18EDF47F24417',
 };
 
-const PLATFORMS = { releases: ['bookworm', 'trixie', 'jammy', 'noble'], architectures: ['amd64', 'arm64'] } as const;
+export const PLATFORMS = { releases: ['bookworm', 'trixie', 'jammy', 'noble'], architectures: ['amd64', 'arm64'] } as const;
 const LAYOUT = { versionParts: 1, programs: { in: '/usr/lib/postgresql/#/bin' }, units: ['postgresql.service'], accounts: ['postgres', 'ssl-cert'] } as const;
 
 export const POSTGRESQL_RECIPES: readonly PackageRecipe[] = [

@@ -47,6 +47,12 @@ describe("makers' package sources", () => {
     const env = { HOLDFAST_MAKER_SOURCES: 'no', HOLDFAST_PACKAGE_MIRROR: 'https://apt.test/apt/' };
     expect(readConfiguration(env, '/').makerSources).toEqual({ isAllowed: false, mirror: 'https://apt.test/apt' });
   });
+  it("take a mirror's own key as gpg prints it, and only with a mirror", () => {
+    const env = { HOLDFAST_PACKAGE_MIRROR: 'https://apt.test', HOLDFAST_PACKAGE_MIRROR_KEY: 'ab12 '.repeat(10) };
+    expect(readConfiguration(env, '/').makerSources.mirrorKey).toBe('AB12'.repeat(10));
+    expect(() => readConfiguration({ ...env, HOLDFAST_PACKAGE_MIRROR_KEY: 'ACCC4CF8' }, '/')).toThrow('40 hexadecimal digits');
+    expect(() => readConfiguration({ ...env, HOLDFAST_PACKAGE_MIRROR: '' }, '/')).toThrow('HOLDFAST_PACKAGE_MIRROR must be set');
+  });
   it.each(['apt.test', 'https://me:s3cret@apt.test', 'https://apt.test/a b'])('refuse the mirror %s', (url) => {
     expect(() => readConfiguration({ HOLDFAST_PACKAGE_MIRROR: url }, '/')).toThrow(/^HOLDFAST_PACKAGE_MIRROR must be an address(?!.*s3cret)/);
   });

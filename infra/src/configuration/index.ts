@@ -157,7 +157,7 @@ export const readConfiguration = (given: NodeJS.ProcessEnv, repository: string):
     parts: someOf('HOLDFAST_PARTS', env, ['api', 'worker', 'projector']),
     trustedProxies: listOf(env['HOLDFAST_TRUSTED_PROXIES']),
     migrationNetworks: networks('HOLDFAST_MIGRATION_NETWORKS', env),
-    makerSources: { isAllowed: yesOrNo('HOLDFAST_MAKER_SOURCES', env, true), ...packageMirror(env) },
+    makerSources: { isAllowed: yesOrNo('HOLDFAST_MAKER_SOURCES', env, true), ...packageMirror(env), ...mirrorKey(env) },
     terminals: {
       providers: listOf(env['HOLDFAST_TERMINALS']).length > 0 ? someOf('HOLDFAST_TERMINALS', env, ['local', 'docker', 'ssh']) : ['docker', 'ssh'],
       forOperators: yesOrNo('HOLDFAST_TERMINALS_FOR_OPERATORS', env, false),
@@ -219,6 +219,14 @@ const packageMirror = ({ HOLDFAST_PACKAGE_MIRROR: url }: NodeJS.ProcessEnv): { m
   if (!url) return {};
   if (/^https?:\/\/[^\s@?#/][^\s@?#]*$/.test(url) && URL.canParse(url)) return { mirror: url.replace(/\/+$/, '') };
   throw new ConfigurationError("HOLDFAST_PACKAGE_MIRROR must be an address such as https://apt.example.org/makers. A login goes into the hosts' apt_auth.conf.");
+};
+
+const mirrorKey = ({ HOLDFAST_PACKAGE_MIRROR: url, HOLDFAST_PACKAGE_MIRROR_KEY: key }: NodeJS.ProcessEnv): { mirrorKey?: string } => {
+  if (!key) return {};
+  if (!url) throw new ConfigurationError('HOLDFAST_PACKAGE_MIRROR must be set when HOLDFAST_PACKAGE_MIRROR_KEY is.');
+  const fingerprint = key.replaceAll(/\s/g, '').toUpperCase();
+  if (/^[0-9A-F]{40}$/.test(fingerprint)) return { mirrorKey: fingerprint };
+  throw new ConfigurationError('HOLDFAST_PACKAGE_MIRROR_KEY must be a fingerprint of 40 hexadecimal digits, as `gpg --show-keys key.asc` prints it.');
 };
 
 const oidc = ({ HOLDFAST_OIDC_ISSUER: issuer = '', HOLDFAST_OIDC_CLIENT_ID: clientId, HOLDFAST_OIDC_CLIENT_SECRET: clientSecret, HOLDFAST_OIDC_NAME: name, HOLDFAST_PUBLIC_URL: ownUrl }: NodeJS.ProcessEnv): OidcSettings | undefined => {

@@ -22,11 +22,11 @@ export interface Program extends Installed {
 /** Installs the newest PgBouncer that the machine can get. If its source fails or is late, the oldest will do: a cluster must start without that source. */
 export const installProgram = async (machine: Machine, patienceMs?: number): Promise<Installed> => {
   const pathOf = async (version: string): Promise<string> => `${(await machine.ensureSoftware(SOFTWARE, version)).binDirectory}/pgbouncer`;
-  const newest = pathOf('any');
+  const newest = pathOf('newest');
   const late = patienceMs === undefined ? [] : [delay(patienceMs, `It took more than ${patienceMs / 1000} s.`, { ref: false })];
   const whyOld = await Promise.race([newest.then(() => undefined, messageOf), ...late]);
   // If there is no old one either, the outcome of the newest counts.
-  const path = await (whyOld === undefined ? newest : Promise.any([newest, pathOf(OLDEST)]).catch(() => newest));
+  const path = await (whyOld === undefined ? newest : Promise.any([newest, pathOf(OLDEST).catch(() => pathOf('any'))]).catch(() => newest));
   const installed = { path, ...(whyOld !== undefined && { whyOld }) };
   await machine.writeFile(PROGRAM_FILE, JSON.stringify(installed));
   return installed;

@@ -1,7 +1,8 @@
 import { CommandFailed, SoftwareNotAvailable, type AptSource, type PackageRecipe, type Packaging } from '@holdfast/domain';
 import { ROOT_DIRECTORY } from './transport.js';
 import { capture, type MachineRunner } from './machine-runner.js';
-import { ADD_SOURCE, argumentsOf, ASK_PLATFORM, isKeyRefusal, makerOffers, PackageKeyRefused, platformIn, sourceFor } from './maker-sources.js';
+import { ADD_SOURCE, argumentsOf, ASK_PLATFORM, isKeyRefusal, makerOffers, PackageKeyRefused, platformIn, sourceFor, type Platform } from './maker-sources.js';
+import { askOwnersPackages, ownersVersionIn } from './owners-packages.js';
 import { policyScript, recipeOf, type PackageSettings } from './package-recipes.js';
 
 /** Converts a package version to the form used in requests; undefined if the package is not this packaging's leading package. */
@@ -41,12 +42,37 @@ export class DebianSoftware {
     if (known !== undefined) return known;
     const entry = recipeOf(this.settings.recipes, software);
     if (!entry) throw new SoftwareNotAvailable(software, version, []);
+    if (version === 'newest') return this.ensure(software, await this.newestOf(entry));
     let offered = await this.find(entry, version);
     if (!(await this.isInstalled(entry, offered))) offered = await this.install(entry, offered, version);
     if (entry.profile !== undefined) await this.asRoot(ADMIT_OUR_FOLDER, [entry.profile], ASK_MS);
     const directory = await this.binDirectory(entry, offered.version);
     this.present.set(key, directory);
     return directory;
+  }
+
+  /** Adds the maker's source if the machine's own have only an outdated version. */
+  private async newestOf(entry: PackageRecipe): Promise<string> {
+    const owners = await this.ownersVersion(entry);
+    if (owners !== undefined) return owners;
+    const { version: own } = await this.find(entry, 'any');
+    const platform = platformIn(await this.ask(ASK_PLATFORM, ['dpkg', '--print-architecture']));
+    const [offer] = makerOffers(entry, platform, this.settings.makerSources);
+    const [current] = offer?.versions ?? [];
+    if (offer === undefined || current === undefined || compare(own, current) >= 0) return own;
+    await this.addSources(offer.sources, platform);
+    return choose(offeredPackages(entry, await this.askApt()), 'any')?.version ?? own;
+  }
+
+  private async ownersVersion(entry: PackageRecipe): Promise<string | undefined> {
+    return ownersVersionIn(entry, await this.ask(askOwnersPackages(entry, 'claimed'), ['dpkg-query', '--show']));
+  }
+
+  private async spareOwners(entry: PackageRecipe, version: string): Promise<void> {
+    const owners = version === 'any' ? undefined : await this.ownersVersion(entry);
+    if (owners === undefined || owners === version) return;
+    const why = `The host had ${entry.software} ${owners} before Holdfast used it, and apt would replace that. Remove it, or use another host.`;
+    throw new SoftwareNotAvailable(entry.software, version, [owners], why);
   }
 
   private async find(entry: PackageRecipe, version: string): Promise<OfferedPackage> {
@@ -81,12 +107,17 @@ export class DebianSoftware {
     const offer = offers.find(({ versions }) => versions.includes(version));
     const available = newestFirst([...own.map((one) => one.version), ...offers.flatMap((one) => one.versions)]);
     if (!offer) throw new SoftwareNotAvailable(entry.software, version, available);
-    await this.ensure('gpg', 'any');
-    for (const source of offer.sources) await this.addSource(sourceFor(source, platform, makerSources?.mirror));
+    await this.spareOwners(entry, version);
+    await this.addSources(offer.sources, platform);
     const offered = offeredPackages(entry, await this.askApt());
     const found = choose(offered, version);
     if (!found) throw new SoftwareNotAvailable(entry.software, version, offered.map((candidate) => candidate.version));
     return found;
+  }
+
+  private async addSources(sources: readonly AptSource[], platform: Platform): Promise<void> {
+    await this.ensure('gpg', 'any');
+    for (const source of sources) await this.addSource(sourceFor(source, platform, this.settings.makerSources));
   }
 
   private async addSource(source: AptSource): Promise<void> {
@@ -121,6 +152,7 @@ export class DebianSoftware {
   }
 
   private async install(entry: PackageRecipe, first: OfferedPackage, version: string): Promise<OfferedPackage> {
+    await this.spareOwners(entry, version);
     let offered = first;
     for (let attempt = 1; ; attempt++) {
       try {

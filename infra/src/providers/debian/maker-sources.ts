@@ -21,10 +21,12 @@ export const makerOffers = (recipe: PackageRecipe, platform: Platform, policy: M
   );
 
 /** Fills in the platform and the mirror. */
-export const sourceFor = (source: AptSource, { system, release }: Platform, mirror: string | undefined): AptSource => {
+export const sourceFor = (source: AptSource, { system, release }: Platform, policy: MakerSourcePolicy | undefined): AptSource => {
+  const { mirror, mirrorKey } = policy ?? {};
   const filled = (text: string): string => text.replace('{system}', system).replace('{release}', release);
   const mirrored = (url: string): string => (mirror === undefined ? url : `${mirror}/${url.replace(/^https?:\/\//, '')}`);
-  return { ...source, url: mirrored(filled(source.url)), keyUrl: mirrored(source.keyUrl), suite: filled(source.suite) };
+  const key = mirrorKey === undefined ? { keyUrl: mirrored(source.keyUrl) } : { keyUrl: `${mirror}/key.asc`, fingerprint: mirrorKey };
+  return { ...source, ...key, url: mirrored(filled(source.url)), suite: filled(source.suite) };
 };
 
 /** Defines `lists_of [APT OPTIONS]`, which prints how the names of each source's package lists begin. Needs no network. */

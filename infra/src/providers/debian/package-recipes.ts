@@ -22,7 +22,6 @@ const IN_SBIN = { versionParts: 2, programs: { in: '/usr/sbin' } } as const;
 /** Programs that belong to no engine. Names as of Debian 12 and Ubuntu 24.04 (packages.debian.org, packages.ubuntu.com). */
 const TOOL_RECIPES: readonly PackageRecipe[] = [
   tool('haproxy', ['haproxy'], { ...IN_SBIN, units: ['haproxy.service'], accounts: ['haproxy'], cached: { release: ['haproxy'] } }),
-  tool('pgbouncer', ['pgbouncer'], { ...IN_SBIN, units: ['pgbouncer.service', 'pgbouncer.socket'], accounts: ['postgres', 'ssl-cert'] }),
   tool('age', ['age', 'zstd', 'pv']),
   tool('borg', ['borgbackup']),
   tool('rclone', ['rclone', 'ca-certificates']),

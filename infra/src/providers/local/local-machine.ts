@@ -80,7 +80,8 @@ export class LocalMachine implements Machine {
   }
 
   async ensureSoftware(software: string, version: string): Promise<{ binDirectory: string }> {
-    return { binDirectory: (await findSoftware(software, version, this.toolsDirectory, undefined, this.services.programFolders())).binDirectory };
+    const wanted = version === 'newest' ? 'any' : version;
+    return { binDirectory: (await findSoftware(software, wanted, this.toolsDirectory, undefined, this.services.programFolders())).binDirectory };
   }
 
   async ensureService(spec: ServiceSpec): Promise<void> {

@@ -1,6 +1,7 @@
 import { MachineUnreachable, type PackageRecipe } from '@holdfast/domain';
 import { newestFirst, offeredPackages } from '../debian/debian-software.js';
 import { ASK_PLATFORM, LISTS_OF, makerOffers, platformIn } from '../debian/maker-sources.js';
+import { askOwnersPackages, ownersVersionIn } from '../debian/owners-packages.js';
 import { policyScript, recipeOf, type PackageSettings } from '../debian/package-recipes.js';
 import { askHost, problemOf, tellHost } from './hosts.js';
 import type { SshTransport } from './ssh-transport.js';
@@ -38,9 +39,12 @@ export const offeredVersions = async (transports: readonly SshTransport[], softw
 };
 
 const versionsOn = async (transport: SshTransport, recipe: PackageRecipe, { recipes, makerSources }: PackageSettings): Promise<string[]> => {
-  const script = `${policyScript(recipes)} || exit\n${ASK_LISTS}\n${ASK_PLATFORM}`;
+  const script = `${policyScript(recipes)} || exit\n${ASK_LISTS}\n${askOwnersPackages(recipe, 'free')}\n${ASK_PLATFORM}`;
   const ask = (): Promise<string> => tellHost(transport, 'Asking for packages', { script, as: 'login', timeoutMs: ASK_MS });
   let answer = await ask();
+  const owners = ownersVersionIn(recipe, answer);
+  // Another version would replace the server of the host's owner.
+  if (owners !== undefined) return [owners];
   if (answer.includes(LISTS_MISSING)) {
     // The next answer shows whether the update succeeded.
     await askHost(transport, { script: UPDATE, timeoutMs: ASK_MS });
