@@ -165,8 +165,8 @@ const scenesOf = (engineId: string, newest: string, machine: MachineKind): Scene
   if (engine === undefined) return [];
   const modes = [...new Set(engine.versions.flatMap((version) => workingModes(engine, version)))].filter((mode) => mode !== 'single');
   return modes.flatMap((mode) => {
-    // The newest that has the mode; elsewhere the one that its machines' source has.
-    const version = (machine === 'local' ? engine.versions : [newest]).find((each) => workingModes(engine, each).includes(mode));
+    // The default, or else the newest that has the mode; elsewhere the one that its machines' source has.
+    const version = (machine === 'local' ? [newest, ...engine.versions] : [newest]).find((each) => workingModes(engine, each).includes(mode));
     return version === undefined ? [] : [{ engine: engineId, version, mode, machine }];
   });
 };

@@ -12,8 +12,10 @@ export interface CatalogueEngine {
   readonly description: string;
   /** Other names that people type for it. */
   readonly aliases?: readonly string[];
-  /** Versions that a request names, newest first; the first is the default. */
+  /** Versions that a request names, newest first. */
   readonly versions: readonly [string, ...string[]];
+  /** The version of a request that names none; the newest when absent. */
+  readonly defaultVersion?: string;
   /** Of every version that `exceptions` does not list. */
   readonly capabilities: EngineCapabilities;
   /** Capabilities that differ, by version. */

@@ -1,7 +1,7 @@
 import { topologyOf } from '../cluster/topology.js';
 import { working, type CatalogueEngine, type ClusterMode, type EngineCapabilities, type EngineSpec, type Replication } from './engine-traits.js';
 
-export const defaultVersionOf = (engine: CatalogueEngine): string => engine.versions[0];
+export const defaultVersionOf = (engine: CatalogueEngine): string => engine.defaultVersion ?? engine.versions[0];
 
 /** Returns the capabilities of one version of the engine. */
 export const capabilitiesOf = (engine: CatalogueEngine, version: string): EngineCapabilities => ({
