@@ -7,6 +7,7 @@ import { debianSuite, hasApt, isDebian, unpackFromSource, unpackPackage, unpackP
 import { askProgram, findProgram, isExecutable, runProgram, ToolInstallFailed, type Report } from './command.js';
 import { installedFromConda, offeredByConda, type CondaBuild } from './conda.js';
 import { aptPolicy, candidateIn, installFolder, unpackedVersions, writeStarter, writeStarterWithLoader, type ListOffered, type OfferedSoftware } from './install-folder.js';
+import { GALERA_LIBRARY, isFromSuite, MARIADB_SUITE, serverOptions, unpackMariadbSuite } from './mariadb-suite.js';
 
 /**
  * Server and client as they are packaged: Debian unstable and Ubuntu from 26.04, Ubuntu before, and the vendor's repository
@@ -134,8 +135,6 @@ const MARIADB_PACKAGES = [SERVER_PACKAGE, 'mariadb-client-core', 'mariadb-backup
 const TRANSFER_PACKAGES = ['socat', 'lsof', 'procps'];
 /** Needed only for the state transfer scripts; its other files and dependencies are for a system-wide server. */
 const SCRIPTS_PACKAGE = 'mariadb-server';
-/** Created last, so it marks a complete folder. Folders without it predate Galera support. */
-const LAST_MADE = join('bin', 'libgalera_smm.so');
 /** Program and where its package has it. */
 const PROGRAMS: readonly (readonly [string, string])[] = [
   ['mariadbd', 'usr/sbin/mariadbd'],
@@ -145,33 +144,38 @@ const PROGRAMS: readonly (readonly [string, string])[] = [
   ['mariadb-install-db', 'usr/bin/mariadb-install-db'],
 ];
 
-/** MariaDB as Debian's sources of this computer have it, unpacked into the tools when it is first asked for: the system is left as it is. */
+/** MariaDB as this computer's sources have it, then Debian 13's, unpacked into the tools when it is first asked for: the system is left as it is. */
 export const offeredMariadb: ListOffered = async (tools) => {
   const version = hasApt() ? candidateIn(await aptPolicy([SERVER_PACKAGE]), SERVER_PACKAGE) : undefined;
-  return version === undefined ? [] : [mariadbOffer(tools, version)];
+  const hasSuites = hasApt() && (await isDebian());
+  return [
+    ...(version === undefined ? [] : [mariadbOffer(tools, version)]),
+    ...(hasSuites ? [mariadbOffer(tools, MARIADB_SUITE.version, unpackMariadbSuite)] : []),
+  ];
 };
 
 export const unpackedMariadb = (tools: string): OfferedSoftware[] =>
-  unpackedVersions(join(tools, 'mysql-family'), 'mariadb', LAST_MADE).map((version) => mariadbOffer(tools, version));
+  unpackedVersions(join(tools, 'mysql-family'), 'mariadb', GALERA_LIBRARY).map((version) => mariadbOffer(tools, version));
 
-const mariadbOffer = (tools: string, version: string): OfferedSoftware => {
+const mariadbOffer = (tools: string, version: string, unpack = unpackMariadb): OfferedSoftware => {
   const folder = join(tools, 'mysql-family', `mariadb-${version}`);
-  return { version, binDirectory: join(folder, 'bin'), fetch: (report) => unpackMariadb(folder, report).then(() => addClients(folder, report)) };
+  return { version, binDirectory: join(folder, 'bin'), fetch: (report) => unpack(folder, report).then(() => addClients(folder, report)) };
 };
 
 const unpackMariadb = (folder: string, report: Report): Promise<void> =>
-  installFolder(folder, LAST_MADE, async (made, scratch) => {
+  installFolder(folder, GALERA_LIBRARY, async (made, scratch) => {
     report('Unpacking MariaDB into the tools …');
     await unpackPackages([...MARIADB_PACKAGES, ...TRANSFER_PACKAGES], made, join(scratch, 'apt'), report);
     await unpackWithoutNeeds([SCRIPTS_PACKAGE], made, join(scratch, 'apt'), report);
-    for (const [name, path] of PROGRAMS) await writeStarter(made, name, path, OWN_FILES[name]);
+    for (const [name, path] of PROGRAMS) await writeStarter(made, name, path, mariadbFiles(made)[name]);
     const tried = await runProgram([join(made, 'bin', 'mariadbd'), '--no-defaults', '--version'], { timeoutMs: ASK_MS });
     if (tried.exitCode !== 0) throw new ToolInstallFailed(`The unpacked MariaDB does not start: ${tried.text.trim()}`);
-    await symlink(join('..', 'usr', 'lib', 'galera', 'libgalera_smm.so'), join(made, LAST_MADE));
+    await symlink(join('..', 'usr', 'lib', 'galera', 'libgalera_smm.so'), join(made, GALERA_LIBRARY));
   });
 
 /** Added to the folder instead of replacing it: servers may run from one that an earlier version has unpacked. */
 const addClients = async (folder: string, report: Report): Promise<void> => {
+  if (isFromSuite(folder)) return;
   for (const name of ['mariadb-binlog', 'mariadb-dump']) {
     const [starter, program] = [join(folder, 'bin', name), `client/usr/bin/${name}`];
     // Earlier versions wrote a starter for a mariadb-dump that they had not unpacked.
@@ -182,7 +186,7 @@ const addClients = async (folder: string, report: Report): Promise<void> => {
 };
 
 /** Options that tell a program where its own files are, since it was not built for this folder. They come after --defaults-file. */
-const OWN_FILES: Readonly<Record<string, string>> = {
-  mariadbd: '--basedir="$root/usr" --lc-messages-dir="$root/usr/share/mysql" --character-sets-dir="$root/usr/share/mysql/charsets"',
+const mariadbFiles = (made: string): Readonly<Record<string, string>> => ({
+  mariadbd: serverOptions(made),
   'mariadb-install-db': '--basedir="$root/usr"',
-};
+});

@@ -72,5 +72,5 @@ it('pip that does not answer is not taken for missing', async () => {
 it('a version that is unpacked stays available when apt has moved on', async () => {
   unpackMariadb();
   script('path/apt-cache', String.raw`printf 'mariadb-server-core:\n  Candidate: 1:11.4.2-1\n'`);
-  expect(await versionsOf('mariadb')).toEqual(['11.4', '10.11']);
+  expect(await versionsOf('mariadb')).toEqual(expect.arrayContaining(['11.4', '10.11']));
 });
