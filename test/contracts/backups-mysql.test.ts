@@ -3,15 +3,15 @@ import { type EngineNode, type LogArchiving, type ServerBackup } from '@holdfast
 import { findEngine } from '@holdfast/engines/specs';
 import { GaleraEngine, GroupReplicationEngine, MARIADB, MYSQL, MysqlEngine } from '@holdfast/engines/mysql';
 import { holdsSoon } from '../support/holds-soon.js';
+import { mysqlChoice } from '../support/mysql-versions.js';
 import { BackupScene, dyingAtSandbox, leftovers, NEW_CREDENTIALS } from './backups-engines.scene.js';
 import { ask, connectTo, inOneSession, MYSQL_CREDENTIALS as CREDENTIALS, mysqlHarness, PORT } from './engine-mysql.harness.js';
 import { join, never, readRows, switchOver, Writer, writeRows } from './engine.harness.js';
 import { eventually } from './machine.harness.js';
 import { identityFor } from './node-identity.js';
 
-// HOLDFAST_TEST_ENGINES is one of mariadb, mysql, mariadb-group and mysql-group.
-const [software, group] = (process.env['HOLDFAST_TEST_ENGINES'] ?? 'mariadb').split('-') as ['mariadb' | 'mysql', 'group'?];
-const version = software === 'mariadb' ? '10.11' : '9.7';
+// HOLDFAST_TEST_ENGINES is one of mariadb, mysql, mariadb-group and mysql-group, or names a version too: mysql-8.4, mariadb-11.8-group.
+const { software, version, isGroup: group } = mysqlChoice(process.env['HOLDFAST_TEST_ENGINES'] ?? 'mariadb');
 const TEST_MS = 600_000;
 const ROWS = 'SELECT id FROM app.row_written ORDER BY id';
 const EVENTS = "SELECT CONCAT(EVENT_NAME, ' ', STATUS) FROM information_schema.EVENTS ORDER BY 1";

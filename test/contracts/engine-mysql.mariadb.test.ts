@@ -1,3 +1,4 @@
+import { mariadbDefaults } from './engine-mariadb.defaults.js';
 import { mysqlHarness } from './engine-mysql.harness.js';
 import { MARIADB_WORDS, mysqlSpecifics } from './engine-mysql.specifics.js';
 import { replicatedEngineContract } from './engine.contract.js';
@@ -6,12 +7,15 @@ import type { EngineHarness } from './engine.harness.js';
 import { request } from './machine.harness.js';
 import { localHarness } from './machine.local-harness.js';
 
-/** Unpacked from Debian's packages where it is missing. */
+/** Unpacked from Debian's packages where it is missing; 11.8 from those of Debian 13. */
+const VERSION = process.env['HOLDFAST_TEST_MARIADB'] ?? '10.11';
+
 const onLocalMachines = async (): Promise<EngineHarness> => {
   const local = await localHarness();
-  return mysqlHarness('mariadb', '10.11', (name, port) => local.provider.create({ ...request([port], name) }), local.destroy);
+  return mysqlHarness('mariadb', VERSION, (name, port) => local.provider.create({ ...request([port], name) }), local.destroy);
 };
 
-replicatedEngineContract('MariaDB 10.11', onLocalMachines);
-mysqlSpecifics('MariaDB 10.11', onLocalMachines, MARIADB_WORDS);
-successors('MariaDB 10.11', onLocalMachines);
+replicatedEngineContract(`MariaDB ${VERSION}`, onLocalMachines);
+mysqlSpecifics(`MariaDB ${VERSION}`, onLocalMachines, MARIADB_WORDS);
+mariadbDefaults(`MariaDB ${VERSION}`, onLocalMachines);
+successors(`MariaDB ${VERSION}`, onLocalMachines);

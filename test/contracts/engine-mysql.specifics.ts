@@ -12,6 +12,8 @@ import { eventually } from './machine.harness.js';
 
 const { superuser, replication, application, administrator } = MYSQL_CREDENTIALS;
 const SECRETS = [superuser, replication, application, administrator].map(({ password }) => password);
+/** MySQL picks a plugin at random for an unknown account, and 8.4 also picks one that it has turned off. */
+const REFUSED = /Access denied|Plugin 'mysql_native_password' is not loaded/;
 
 /** What the two dialects word differently. */
 export interface Words {
@@ -86,7 +88,7 @@ const users = (context: MysqlContext): void => {
     const { port } = context.cluster.primary;
     for (const login of [superuser, application]) (await connectTo(address, port, login)).close();
     const strangers = [{ ...application, password: application.password.slice(1) }, { user: 'root', password: '' }, { user: '', password: '' }, replication];
-    for (const login of strangers) await expect(connectTo(address, port, login)).rejects.toThrow(/Access denied/);
+    for (const login of strangers) await expect(connectTo(address, port, login)).rejects.toThrow(REFUSED);
   });
 
   it.each([`SELECT * FROM ${context.words.accounts}`, 'SET GLOBAL read_only = 0', 'STOP REPLICA', 'CREATE DATABASE another', 'CREATE TABLE another.t (id INT)', "SELECT 1 INTO OUTFILE 'x'"])(
@@ -381,7 +383,7 @@ const removal = (context: MysqlContext): void => {
     await eventually('nobody is fed', async () => (await ask(cluster.primary, context.words.listReplicas)).length === 0);
     await eventually('the replica is refused', async () => {
       const [status] = await ask(replica, 'SHOW REPLICA STATUS');
-      return String(status?.['Last_IO_Error']).includes('Access denied');
+      return REFUSED.test(String(status?.['Last_IO_Error']));
     });
     expect(await harness.engine.health(cluster.primary, harness.credentials)).toMatchObject({ replicas: [] });
   }, TEST_TIMEOUT_MS);

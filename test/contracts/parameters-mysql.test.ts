@@ -1,9 +1,9 @@
-// What applications expect of a new server, and variables that they set. HOLDFAST_TEST_ENGINES: `mariadb`, `mysql`, or both (the default).
+// What applications expect of a new server, and variables that they set. HOLDFAST_TEST_ENGINES: `mariadb`, `mysql`, both (the default), or one such as `mysql-8.4`.
 import { type EngineNode, type ServerParameters } from '@holdfast/domain';
 import { traitsOf } from '@holdfast/engines/specs';
 import { GaleraEngine, GroupReplicationEngine } from '@holdfast/engines/mysql';
-import { byName } from '../support/by-name.js';
 import { holdsSoon } from '../support/holds-soon.js';
+import { mysqlChoice } from '../support/mysql-versions.js';
 import { ask, connectTo, inOneSession, MYSQL_CREDENTIALS as credentials, mysqlHarness, PORT } from './engine-mysql.harness.js';
 import { deploy, type EngineHarness, join, never, PATIENCE_MS, switchOver } from './engine.harness.js';
 import { request } from './machine.harness.js';
@@ -11,22 +11,19 @@ import { localHarness, type LocalHarness } from './machine.local-harness.js';
 import { installWithCertificate } from './node-identity.js';
 
 const TIMEOUT_MS = 300_000;
-const ENGINES = [
-  {
-    name: 'mariadb',
-    version: '10.11',
+const ENGINES = {
+  mariadb: {
     Group: GaleraEngine,
     mode: 'ORACLE,NO_BACKSLASH_ESCAPES,EMPTY_STRING_IS_NULL',
     timeLimit: { max_statement_time: '0.001' },
   },
-  {
-    name: 'mysql',
-    version: '9.7',
+  mysql: {
     Group: GroupReplicationEngine,
     mode: 'ANSI,NO_BACKSLASH_ESCAPES,PAD_CHAR_TO_FULL_LENGTH',
     timeLimit: { max_execution_time: '1' },
   },
-] as const;
+} as const;
+const CHOSEN = (process.env['HOLDFAST_TEST_ENGINES'] ?? 'mariadb,mysql').split(',').map(mysqlChoice);
 
 /** Runs the statements as the application, and returns the first row of the last. */
 const asApplication = async (node: EngineNode, ...statements: string[]): Promise<unknown[]> => {
@@ -52,10 +49,12 @@ const makeOld = (node: EngineNode, software: string, isReplica = false): Promise
     software === 'mariadb' ? 'SET wsrep_on = OFF' : 'SET GLOBAL super_read_only = 0',
     ...['time_zone', 'time_zone_name', 'time_zone_transition', 'time_zone_transition_type'].map((table) => `DELETE FROM mysql.${table}`),
     'SET GLOBAL log_bin_trust_function_creators = 0',
-    ...(software === 'mysql' ? ["UNINSTALL COMPONENT 'file://component_classic_hashing'", `SET GLOBAL super_read_only = ${Number(isReplica)}`] : []),
+    ...(software === 'mysql' && !node.engineVersion.startsWith('8.') ? ["UNINSTALL COMPONENT 'file://component_classic_hashing'"] : []),
+    ...(software === 'mysql' ? [`SET GLOBAL super_read_only = ${Number(isReplica)}`] : []),
   ]);
 
-describe.each(byName([...ENGINES], process.env['HOLDFAST_TEST_ENGINES'] ?? 'mariadb,mysql'))('$name', ({ name: software, version, Group, mode, timeLimit }) => {
+describe.each(CHOSEN)('$software $version', ({ software, version }) => {
+  const { Group, mode, timeLimit } = ENGINES[software];
   let local: LocalHarness;
 
   describe('with a replica', () => {
@@ -145,7 +144,7 @@ describe.each(byName([...ENGINES], process.env['HOLDFAST_TEST_ENGINES'] ?? 'mari
     it(
       'restarts, copies, switches over and compares whatever the sessions of applications are told',
       async () => {
-        const parameters = { sql_mode: mode, wait_timeout: '1', transaction_isolation: 'SERIALIZABLE', ...timeLimit };
+        const parameters = { sql_mode: mode, wait_timeout: '1', transaction_isolation: 'SERIALIZABLE', collation_server: 'latin1_bin', ...timeLimit };
         await configure(parameters);
         expect(await asApplication(primary, 'SELECT @@global.sql_mode')).toEqual([expect.stringContaining('ANSI_QUOTES')]);
         await restart(replica);
@@ -182,6 +181,7 @@ describe.each(byName([...ENGINES], process.env['HOLDFAST_TEST_ENGINES'] ?? 'mari
         const [first, second] = members;
         for (const node of members) await installWithCertificate(engine, node);
         await engine.bootstrapGroup(first, members, credentials);
+        await ask(first, "SET GLOBAL collation_server = 'utf8mb4_bin'");
         await engine.joinGroup(second, members, credentials, never());
         for (const node of members) expect(await asApplication(node, ORDINARY)).toEqual(EXPECTED);
 

@@ -75,7 +75,7 @@ export const ensureUsers = async (session: Session, credentials: EngineCredentia
 const openCheckAccount = async (session: Session): Promise<void> => {
   const { account: user } = MYSQL_REPLICA_CHECK;
   const closed = await session.query("SELECT 1 FROM mysql.user WHERE User = ? AND Host = '%' AND authentication_string <> ''", [user]);
-  if (closed.length > 0) await session.query(`ALTER USER ${escape(user)}@'%' ${session.dialect.noPassword}`);
+  if (closed.length > 0) await session.query(session.dialect.clearPassword(`${escape(user)}@'%'`));
 };
 
 /** Creates the replica's account on this upstream only, without binary logging. */

@@ -71,6 +71,8 @@ export interface Dialect {
   readonly serverProgram: string;
   /** Name of the client's program. */
   readonly clientProgram: string;
+  /** Options, without dashes, that let the client in over the local socket although the server's certificate has expired. */
+  readonly socketOptions: readonly string[];
   /** A second port for the driver alone, see `adminPortOf`. */
   adminSettings(address: string, port: number): readonly Setting[];
   /** Settings that only this dialect has, besides those of the role. */
@@ -90,6 +92,8 @@ export interface Dialect {
   identifiedBy(login: Login, credentials: EngineCredentials): string;
   /** The clause for an account without a password. */
   readonly noPassword: string;
+  /** Returns the statement that removes an account's password, also on replicas. @param name the account, quoted */
+  clearPassword(name: string): string;
   readonly passwords: {
     hashOf(login: Login, credentials: EngineCredentials): string;
     /** Returns one hash for each password that the account accepts. */
@@ -136,6 +140,8 @@ export interface Dialect {
   readonly changeUpstream: string;
   /** Suffix of `changeUpstream`, with `?` for the CA file that verifies the upstream. */
   readonly checkUpstream: string;
+  /** Suffix of `changeUpstream` for an upstream without a certificate of the cluster. */
+  readonly plainUpstream?: string;
   /** Reports whether the server can load a certificate without a restart. @param ask runs a statement and returns its result as text */
   takesCertificate(ask: (sql: string) => Promise<string>): Promise<boolean>;
   /** Statements that have the running server read its key and certificate again. @param identity path of the file that holds both */

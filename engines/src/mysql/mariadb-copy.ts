@@ -1,3 +1,5 @@
+import type { EngineNode } from '@holdfast/domain';
+import { readIfThere } from '@holdfast/infra/machine-files';
 import { CERTIFICATE_FILES } from '../kit/connection-checks.js';
 import { WrongNodeState } from '../kit/node-errors.js';
 import { runWhileWriting, waitFor } from '@holdfast/infra/waiting';
@@ -78,8 +80,12 @@ export const copyByBackup = async (copying: Copying): Promise<string> => {
   const doneBytes = await dataBytes(node.machine);
   // The command prints its progress every few seconds.
   await runWhileWriting(node.machine, LAYOUT.data, { argv: prepare, signal, onOutput: () => onProgress?.({ doneBytes, totalBytes: doneBytes }) });
-  return positionIn(await node.machine.readFile(`${LAYOUT.data}/xtrabackup_binlog_info`));
+  return notedPosition(node, LAYOUT.data);
 };
+
+/** Returns the position that mariadb-backup noted in a copy. The file's name changed with MariaDB 11.1. */
+export const notedPosition = async ({ machine }: EngineNode, folder: string): Promise<string> =>
+  positionIn((await readIfThere(machine, `${folder}/mariadb_backup_binlog_info`)) ?? (await machine.readFile(`${folder}/xtrabackup_binlog_info`)));
 
 /** Pipes a command on the upstream's machine into one on the node's. @param pack gets a temporary folder, with `scratch` in it */
 export const streamToNode = async (copying: Copying, pack: (folder: string) => Promise<readonly string[]>, unpack: readonly string[]): Promise<void> => {

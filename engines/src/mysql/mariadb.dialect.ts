@@ -104,6 +104,8 @@ export const MARIADB: Dialect = {
   software: 'mariadb',
   serverProgram: 'mariadbd',
   clientProgram: 'mariadb',
+  // Since 11.4 the client verifies the certificate there, too.
+  socketOptions: ['skip-ssl'],
   // https://mariadb.com/kb/en/thread-pool-system-status-variables/#extra_port
   adminSettings: (_address, port) => [['extra_port', String(port)], ['extra_max_connections', '10']],
   settings: () => [
@@ -111,6 +113,8 @@ export const MARIADB: Dialect = {
     ['log_slave_updates', '1'],
     ['gtid_strict_mode', '1'],
     ['slave_net_timeout', '10'],
+    // Since 11.4 no binary log expires until a replica has connected, so a single server's or a replica's disk would fill up.
+    ['loose_slave_connections_needed_for_purge', '0'],
     // Parallel apply, in commit order, shortens a failover, which waits until the relay log is applied. MySQL does this by default.
     ['slave_parallel_threads', '4'],
     ['slave_parallel_mode', 'optimistic'],
@@ -141,6 +145,7 @@ export const MARIADB: Dialect = {
   identifiedBy: ({ password }) => `IDENTIFIED VIA mysql_native_password USING '${hashOf(password)}'`,
   passwords,
   noPassword: NO_PASSWORD,
+  clearPassword: (name) => `ALTER USER ${name} ${NO_PASSWORD}`,
   checkAccount: renderCheckAccount(MARIADB_REPLICA_CHECK, NO_PASSWORD, ['SLAVE MONITOR ON *.*']),
   administration: mariadbAdministration,
   protection: undefined,
@@ -195,8 +200,11 @@ export const MARIADB: Dialect = {
     return gapBetween(position, { name: upstream.nodeName, position: row?.['position'] ?? '', applied: row?.['applied'] ?? '', first: await firstInLog(upstream) });
   },
   changeUpstream: 'CHANGE MASTER TO MASTER_HOST = ?, MASTER_PORT = ?, MASTER_USER = ?, MASTER_PASSWORD = ?, MASTER_CONNECT_RETRY = 1, MASTER_HEARTBEAT_PERIOD = 2, MASTER_USE_GTID = slave_pos',
+  // Since 11.4 replicas encrypt by default, with the certificate that the upstream made for itself.
+  plainUpstream: ', MASTER_SSL = 0',
   checkUpstream: ', MASTER_SSL = 1, MASTER_SSL_CA = ?, MASTER_SSL_VERIFY_SERVER_CERT = 1',
-  takesCertificate: async (ask) => (await ask('SELECT @@have_ssl')) === 'YES',
+  // FLUSH SSL reads the files that the server was started with. Since 11.4 one without any has TLS, too.
+  takesCertificate: async (ask) => (await ask("SELECT @@have_ssl = 'YES' AND @@ssl_cert <> ''")) === '1',
   // Without LOCAL the statement is logged, and on a replica that stops replication.
   // A member of a group that has no majority refuses FLUSH in a session that replicates.
   reloadCertificate: () => 'SET SESSION wsrep_on = OFF; FLUSH LOCAL SSL',

@@ -1,4 +1,4 @@
-import { CommandFailed, type EngineNode, WorkerStopping } from '@holdfast/domain';
+import { CommandFailed, type EngineCredentials, type EngineNode, WorkerStopping } from '@holdfast/domain';
 import { escape } from 'mysql2';
 import { CERTIFICATE_FILES } from '../kit/connection-checks.js';
 import { LOG_TAIL_LINES, ReplicaNotReady } from '../kit/node-errors.js';
@@ -9,6 +9,7 @@ import { completeClone, hasOtherTables } from './complete-clone.js';
 import { COPY_SERVICE, dataBytes, isCopying, orderOf } from './data-directory.js';
 import type { Copying, Dialect } from './dialect.js';
 import { addressOf, LAYOUT, pathOn } from './layout.js';
+import { withSession } from './session.js';
 
 const TOOL_TIMEOUT_MS = 120_000;
 /** A copy fails only when it stalls. */
@@ -17,8 +18,6 @@ const LOOK_MS = 100;
 const PROGRESS_MS = 2_000;
 /** Options of the temporary receiving server, which holds no data itself. */
 const OPTIONS = ['skip_networking', 'skip_log_bin', 'mysqlx=0', 'performance_schema=OFF', 'secure_file_priv=NULL', 'innodb_buffer_pool_size=16M', 'plugin_load_add=mysql_clone.so'];
-/** CLONE needs the upstream's character set, and not every build defaults to it: conda-forge's has utf8mb3. */
-const CHARACTER_SET = 'character_set_server=utf8mb4';
 const FILES = { order: LAYOUT.copyOrder, result: `${LAYOUT.scratch}/result`, waiting: `${LAYOUT.scratch}/waiting`, options: `${LAYOUT.scratch}/receiver.cnf`, statements: `${LAYOUT.scratch}/statements.sql` } as const;
 /** Exists if the clone must be completed. */
 const INCOMPLETE = `${LAYOUT.scratch}/incomplete`;
@@ -60,15 +59,15 @@ exec sleep infinity`;
  * the upstream into the node's data directory, so the node's own server needs no restart. The copy includes its GTID state.
  * It runs as a service on the machine: it survives a worker crash, and the next call waits for it.
  *
- * @param dialect given if the upstream may have rows outside InnoDB, which are then copied too
+ * @param engines `all` if the upstream may have rows outside InnoDB, which are then copied too
  */
-export const copyByClone = async (copying: Copying, dialect?: Dialect): Promise<string> => {
+export const copyByClone = async (copying: Copying, dialect: Dialect, engines: 'all' | 'innodb'): Promise<string> => {
   const { node, upstream, signal } = copying;
   let seed = '';
   try {
-    if (!(await isCopying(node, upstream))) await begin(copying, dialect !== undefined && (await hasOtherTables(dialect, copying)));
+    if (!(await isCopying(node, upstream))) await begin(copying, dialect, engines === 'all' && (await hasOtherTables(dialect, copying)));
     await waitForEnd(copying);
-    if (dialect !== undefined && (await node.machine.fileExists(INCOMPLETE))) {
+    if (await node.machine.fileExists(INCOMPLETE)) {
       // From here on the clone changes, so the call after an interruption makes a new one.
       await node.machine.removePath(FILES.order);
       seed = await completeClone(dialect, copying);
@@ -86,7 +85,13 @@ const discard = async ({ machine }: EngineNode): Promise<void> => {
   for (const path of [FILES.order, LAYOUT.scratch]) await machine.removePath(path);
 };
 
-const begin = async ({ server, node, upstream, credentials, signal }: Copying, isIncomplete: boolean): Promise<void> => {
+/** CLONE refuses a receiver with another character set or collation than the upstream's, which users can change. A collation sets both. */
+const adoptCollation = async (dialect: Dialect, upstream: EngineNode, { superuser }: EngineCredentials): Promise<string> => {
+  const [row] = await withSession(dialect, upstream, superuser, (session) => session.query('SELECT @@global.collation_server AS name'));
+  return `SET GLOBAL collation_server = ${escape(row?.['name'])};\n`;
+};
+
+const begin = async ({ server, node, upstream, credentials, signal }: Copying, dialect: Dialect, isIncomplete: boolean): Promise<void> => {
   const { machine } = node;
   await discard(node);
   const scratch = pathOn(node, LAYOUT.scratch);
@@ -95,11 +100,13 @@ const begin = async ({ server, node, upstream, credentials, signal }: Copying, i
   const mysqld = await server.program(node, 'mysqld');
   await machine.run({ argv: [mysqld, '--no-defaults', '--initialize-insecure', `--datadir=${receiver}`, `--tmpdir=${scratch}`], timeoutMs: TOOL_TIMEOUT_MS, signal });
   // Socket paths are limited to 107 bytes, so they are relative to the machine's data directory, where commands run.
-  const options = ['[mysqld]', `datadir=${receiver}`, `tmpdir=${scratch}`, 'socket=s', 'pid_file=pid', ...OPTIONS, CHARACTER_SET];
+  const options = ['[mysqld]', `datadir=${receiver}`, `tmpdir=${scratch}`, 'socket=s', 'pid_file=pid', ...OPTIONS];
   options.push('[client]', `socket=${LAYOUT.scratch}/data/s`, 'user=root', '');
   const data = pathOn(node, LAYOUT.data);
   await machine.writeFile(FILES.options, options.join('\n'), { mode: 0o600 });
-  await machine.writeFile(FILES.statements, statements(addressOf(upstream), backupLogin(credentials), data, upstream.authority === undefined ? undefined : pathOn(node, CERTIFICATE_FILES.authority)), { mode: 0o600 });
+  const authority = upstream.authority === undefined ? undefined : pathOn(node, CERTIFICATE_FILES.authority);
+  const clone = statements(addressOf(upstream), backupLogin(credentials), data, authority);
+  await machine.writeFile(FILES.statements, (await adoptCollation(dialect, upstream, credentials)) + clone, { mode: 0o600 });
   if (isIncomplete) await machine.writeFile(INCOMPLETE, '');
   await machine.writeFile(FILES.order, orderOf(upstream));
   signal.throwIfAborted();

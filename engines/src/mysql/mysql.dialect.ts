@@ -109,6 +109,7 @@ export const MYSQL: Dialect = {
   software: 'mysql',
   serverProgram: 'mysqld',
   clientProgram: 'mysql',
+  socketOptions: [],
   // https://dev.mysql.com/doc/refman/9.7/en/administrative-connection-interface.html
   adminSettings: (address, port) => [['admin_address', address], ['admin_port', String(port)]],
   settings,
@@ -134,6 +135,8 @@ export const MYSQL: Dialect = {
   identifiedBy,
   passwords,
   noPassword: NO_PASSWORD,
+  // MySQL 8 logs an ALTER USER without its empty password, and replicas then mark the password as expired.
+  clearPassword: (name) => `SET PASSWORD FOR ${name} = ''`,
   checkAccount: renderCheckAccount(MYSQL_REPLICA_CHECK, NO_PASSWORD, ['REPLICATION CLIENT, SYSTEM_USER ON *.*']),
   administration: mysqlAdministration,
   protection: 'SYSTEM_USER',
@@ -144,7 +147,7 @@ export const MYSQL: Dialect = {
   editAccounts,
   exclusively,
 
-  copy: (copying) => copyByClone(copying, MYSQL),
+  copy: (copying) => copyByClone(copying, MYSQL, 'all'),
   // A clone includes its GTID state. Only the replication settings copied from the upstream must be reset.
   plant: async (session) => {
     await session.query('STOP REPLICA');

@@ -300,7 +300,8 @@ const askOnMachine = async (server: Server, node: EngineNode, { superuser: login
   const program = await server.program(node, server.dialect.clientProgram);
   // The socket path is limited to 107 bytes, so it is relative to the directory where commands run.
   const argv = [program, '--no-defaults', '--protocol=socket', `--socket=${LAYOUT.data}/server.sock`, `--user=${login.user}`, '--batch', '--skip-column-names'] as const;
-  return (await node.machine.run({ argv, env: { MYSQL_PWD: login.password }, stdin: sql, timeoutMs: TOOL_TIMEOUT_MS })).stdout.trim();
+  const options = server.dialect.socketOptions.map((option) => `--${option}`);
+  return (await node.machine.run({ argv: [...argv, ...options], env: { MYSQL_PWD: login.password }, stdin: sql, timeoutMs: TOOL_TIMEOUT_MS })).stdout.trim();
 };
 
 /** Reconnects for each check, because a session keeps the certificate that it started with. */

@@ -90,9 +90,9 @@ const pointTo = async (server: Server, session: Session, node: EngineNode, upstr
   if (!follows) await session.query('STOP REPLICA');
   const gap = await gapOf(await readState(session), session.dialect, upstream, credentials);
   if (gap !== undefined || follows) return gap;
-  const { changeUpstream, checkUpstream } = session.dialect;
+  const { changeUpstream, checkUpstream, plainUpstream = '' } = session.dialect;
   const login = [upstream.machine.address, upstream.port, replicaAccount(node.name), toolPassword(credentials)];
-  if (upstream.authority === undefined) await session.query(changeUpstream, login);
+  if (upstream.authority === undefined) await session.query(changeUpstream + plainUpstream, login);
   else await session.query(changeUpstream + checkUpstream, [...login, pathOn(node, CERTIFICATE_FILES.authority)]);
   // Before it can confirm a commit: `hasMore` would otherwise take its log for that of an older primary.
   const [role, theirs] = await Promise.all([roleOf(node), roleOf(upstream)]);

@@ -6,6 +6,7 @@ import { readIfThere } from '@holdfast/infra/machine-files';
 import { WrongNodeState } from '../../kit/node-errors.js';
 import { waitFor } from '@holdfast/infra/waiting';
 import { backupLogin } from '../accounts.js';
+import type { Dialect } from '../dialect.js';
 import { LAYOUT, pathOn, roleOf } from '../layout.js';
 import type { Server } from '../server.js';
 import { withSession } from '../session.js';
@@ -148,9 +149,9 @@ done
 `;
 
 /** Options for a local client of the node's server. The socket path is relative, because it is limited to 107 bytes. */
-export const renderClientOptions = (credentials: EngineCredentials): string => {
+export const renderClientOptions = ({ socketOptions }: Dialect, credentials: EngineCredentials): string => {
   const { user, password } = backupLogin(credentials);
-  return `[client]\nprotocol=socket\nsocket=${LAYOUT.data}/server.sock\nuser=${user}\npassword=${password}\n`;
+  return `[client]\nprotocol=socket\nsocket=${LAYOUT.data}/server.sock\nuser=${user}\npassword=${password}\n${socketOptions.map((option) => `${option}\n`).join('')}`;
 };
 
 /** Copies closed binary logs as files. It is no replication client, so no commit waits for it. */
@@ -164,7 +165,7 @@ export class BinlogArchiving implements LogArchiving {
     const { machine } = node;
     const { dialect } = this.server;
     const version = createHash('sha256').update(SCRIPT).digest('hex');
-    const options = `# ${version}\n${renderClientOptions(credentials)}`;
+    const options = `# ${version}\n${renderClientOptions(dialect, credentials)}`;
     if ((await readIfThere(machine, FILES.login)) !== options) {
       await this.grantRights(node, credentials);
       await machine.run({ argv: ['mkdir', '-p', '-m', '700', ARCHIVER], timeoutMs: TOOL_TIMEOUT_MS });

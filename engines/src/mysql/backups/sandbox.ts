@@ -7,7 +7,7 @@ import { lines, type Server } from '../server.js';
 import { installComponents } from '../components.js';
 import type { Dialect, Row, Session, Setting } from '../dialect.js';
 import { pathOn } from '../layout.js';
-import { positionIn } from '../mariadb-copy.js';
+import { notedPosition } from '../mariadb-copy.js';
 import { countHoles, countTransactions, planReplay, type ReplayStep, restorableUntil, witnessesOf } from './archive.js';
 import { restoreOtherEngines } from './other-engines.js';
 
@@ -227,9 +227,9 @@ export class Sandbox implements Session {
     return row?.['position'] ?? '';
   }
 
-  /** MariaDB's data holds only what it has replicated; mariadb-backup notes the rest in a file, whose name depends on its version. */
+  /** MariaDB's data holds only what it has replicated; mariadb-backup notes the rest in a file. */
   async position(): Promise<number> {
-    const noted = this.dialect.software === 'mariadb' ? positionIn(await runFor(this.job, ['sh', '-c', `cat ${WORKSPACE_DATA}/*backup_binlog_info`])) : '';
+    const noted = this.dialect.software === 'mariadb' ? await notedPosition(this.job.node, WORKSPACE_DATA) : '';
     return Math.max(countTransactions(await this.gtids()), countTransactions(noted));
   }
 

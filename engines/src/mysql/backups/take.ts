@@ -63,7 +63,7 @@ const copyMariadb = async (server: Server, job: TakeJob, bytes: number, isReplic
 /** A server makes one clone at a time, so this one waits while a new replica is copied. */
 const copyMysql = async (server: Server, job: TakeJob, bytes: number): Promise<Store> => {
   const { node, credentials, repository } = job;
-  await node.machine.writeFile(CLIENT_OPTIONS, renderClientOptions(credentials), { mode: 0o600 });
+  await node.machine.writeFile(CLIENT_OPTIONS, renderClientOptions(server.dialect, credentials), { mode: 0o600 });
   const clone = async (watched: BackupJob): Promise<true | undefined> => {
     try {
       await runFor(watched, [await server.program(node, 'mysql'), `--defaults-file=${CLIENT_OPTIONS}`], { stdin: `CLONE LOCAL DATA DIRECTORY = ${escape(pathOn(node, WORKSPACE_DATA))}` });

@@ -198,7 +198,7 @@ const withDataOf = async ({ server, node, members, credentials }: Joining, donor
   const known = (await machine.fileExists(LAYOUT.unfinished)) ? undefined : await membershipOf(node);
   if (known !== undefined) return { ...group, stage: known.stage === 'new' ? 'new' : 'member' };
   await clearForCopy({ server: server.programs, node, upstream: donor });
-  await copyByClone({ server: server.programs, node, upstream: donor, credentials, signal });
+  await copyByClone({ server: server.programs, node, upstream: donor, credentials, signal }, MYSQL, 'innodb');
   const membership: Membership = { ...group, stage: 'new' };
   await server.save(node, membership, credentials);
   await machine.removePath(LAYOUT.unfinished);
