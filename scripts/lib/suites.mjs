@@ -13,6 +13,9 @@ const CELL_MS = 35_000;
  */
 export const TIERS = ['first', 'usual', 'further', 'last'];
 
+/** The variant without the setting. It has the suite's plain name. */
+const UNSET = Symbol('unset');
+
 /** Files that run once for each value of a setting. Without the setting, as when jest is run by hand, a file chooses by itself. */
 const CHOICES = {
   'workflow/runbooks.groups': { setting: 'HOLDFAST_TEST_RUNBOOKS', usual: ['short'], further: ['all'] },
@@ -26,10 +29,16 @@ const CHOICES = {
   'contract/engine-redis': { setting: 'HOLDFAST_TEST_REDIS', usual: ['valkey-9', 'redis-7'], further: ['valkey-8', 'redis-8'] },
   'contract/engine-redis.sharded': { setting: 'HOLDFAST_TEST_REDIS', usual: ['valkey-9', 'redis-7'], further: ['valkey-8', 'redis-8'] },
   'contract/node-samples': { setting: 'HOLDFAST_TEST_ENGINES', usual: ['postgresql'], further: ['valkey', 'mariadb', 'mysql'] },
+  'contract/engine-mysql.mysql': { setting: 'HOLDFAST_TEST_MYSQL', usual: [UNSET], further: ['8.4', '8.0'] },
+  'contract/engine-mysql.mariadb': { setting: 'HOLDFAST_TEST_MARIADB', usual: [UNSET], further: ['11.8'] },
   'contract/engine-groups': { setting: 'HOLDFAST_TEST_GROUPS', usual: ['mariadb', 'mysql'] },
   'contract/backups-redis': { setting: 'HOLDFAST_TEST_REDIS', usual: ['valkey-9'], further: ['redis-7', 'valkey-8', 'redis-8'] },
   'contract/migration-redis': { setting: 'HOLDFAST_TEST_MIGRATE_REDIS', usual: ['redis-7 valkey-9'], further: ['redis-7 valkey-8', 'valkey-9 valkey-9', 'redis-7 redis-8', 'valkey-8 valkey-8'] },
-  'contract/backups-mysql': { setting: 'HOLDFAST_TEST_ENGINES', usual: ['mariadb'], further: ['mysql', 'mariadb-group', 'mysql-group'] },
+  'contract/backups-mysql': {
+    setting: 'HOLDFAST_TEST_ENGINES',
+    usual: ['mariadb'],
+    further: ['mysql', 'mariadb-group', 'mysql-group', 'mysql-8.4', 'mysql-8.0', 'mariadb-11.8'],
+  },
   'contract/backups-mysql-contents': { setting: 'HOLDFAST_TEST_ENGINES', usual: ['mariadb', 'mysql'] },
   'contract/migration-mysql-contents': { setting: 'HOLDFAST_TEST_ENGINES', usual: ['mariadb', 'mysql'] },
   'contract/parameters-mysql': { setting: 'HOLDFAST_TEST_ENGINES', usual: ['mariadb', 'mysql'] },
@@ -50,7 +59,7 @@ const CHOICES = {
   'e2e/migration-faults': { setting: 'HOLDFAST_TEST_MIGRATION_FAULTS', usual: ['network'], further: ['disks', 'kills'] },
   'e2e/multi-primary-cluster': { setting: 'HOLDFAST_TEST_ENGINES', usual: ['mariadb'], further: ['mysql'] },
   'e2e/inspect-backup': { setting: 'HOLDFAST_TEST_ENGINES', usual: ['postgresql'], further: ['mariadb'] },
-  'e2e/failover-report': { setting: 'HOLDFAST_TEST_ENGINES', usual: ['postgresql', 'mariadb'], further: ['mysql'] },
+  'e2e/failover-report': { setting: 'HOLDFAST_TEST_ENGINES', usual: ['postgresql', 'mariadb'], further: ['mysql', 'mysql 8.4', 'mysql 8.0', 'mariadb 11.8'] },
   'e2e/resync-cluster': { setting: 'HOLDFAST_TEST_ENGINES', usual: ['postgresql'], further: ['valkey', 'mariadb', 'mysql', 'redis'] },
   'e2e/undelete-cluster': { setting: 'HOLDFAST_TEST_ENGINES', usual: ['postgresql', 'valkey', 'mariadb'], further: ['valkey-sharded', 'mysql', 'mariadb-group', 'mysql-group', 'timescaledb', 'redis'] },
   'e2e/groups-and-shards': { setting: 'HOLDFAST_TEST_ENGINES', usual: ['valkey', 'mariadb'], further: ['mysql'] },
@@ -118,7 +127,7 @@ const suite = (name, { choice, ...changes } = {}) => {
 const chosen = (name, env) => {
   const choices = CHOICES[name];
   if (choices === undefined || env[choices.setting] !== undefined) return [{}];
-  return TIERS.flatMap((tier) => (choices[tier] ?? []).map((choice) => ({ choice, tier, env: { [choices.setting]: choice } })));
+  return TIERS.flatMap((tier) => (choices[tier] ?? []).map((choice) => (choice === UNSET ? { tier } : { choice, tier, env: { [choices.setting]: choice } })));
 };
 
 /** Derives the suites of the cells of test/chaos from the plans of operations. Throws if the sources cannot be loaded. */

@@ -1,4 +1,4 @@
-// HOLDFAST_TEST_ENGINES: postgresql (default), mariadb or mysql.
+// HOLDFAST_TEST_ENGINES: postgresql (default), mariadb or mysql, or with a version: `mysql 8.4`.
 import { afterAll, beforeAll, describe, expect, it } from '@jest/globals';
 import { clusterStream, LOGINS, operationStream, replicasOf, secretReference, servingPrimaryOf, type ClusterNode, type Machine } from '@holdfast/domain';
 import { traitsOf } from '@holdfast/engines/specs';
@@ -11,8 +11,8 @@ import { holdsSoon } from '../support/holds-soon.js';
 import { TestStack } from '../support/test-stack.js';
 import { leftovers, readCluster } from '../support/truth.js';
 
-const engine = process.env['HOLDFAST_TEST_ENGINES'] ?? 'postgresql';
-const version = { postgresql: '18', mariadb: '10.11', mysql: '9.7' }[engine];
+const [engine = '', chosenVersion] = (process.env['HOLDFAST_TEST_ENGINES'] ?? 'postgresql').split(' ');
+const version = chosenVersion ?? { postgresql: '18', mariadb: '10.11', mysql: '9.7' }[engine];
 const [family, { inspectionPort }] = [familyOf(engine), traitsOf(engine)];
 const isPostgresql = family === 'postgresql';
 const NAME = 'ledger';

@@ -7,7 +7,7 @@ import { TestStack } from '../support/test-stack.js';
 
 const TABLE = 'holdfast_write_gap';
 const engine = process.env['HOLDFAST_TEST_ENGINES'] ?? 'mariadb';
-const version = findEngine(engine)?.versions[0] ?? '';
+const version = findEngine(engine)?.defaultVersion ?? findEngine(engine)?.versions[0] ?? '';
 
 /** Five servers and two more take minutes on two cores. */
 describe(`a group of five of ${engine}`, () => {

@@ -59,10 +59,10 @@ export const MYSQL_FAMILY: readonly CatalogueEngine[] = [
     id: 'mysql',
     title: 'MySQL',
     description: 'A widely used relational database.',
-    // The contract tests run on 9.7. The other versions need a package source that has them; Debian does not.
     versions: ['9.7', '8.4', '8.0'],
     tested: MYSQL_TESTED,
     releasedUntested: { '8.4': ['single', 'primary-replica'], '8.0': ['single', 'primary-replica'] },
+    unmaintained: { versions: ['8.0'], reason: 'It reached its end of life in April 2026.', instead: 'MySQL 8.4' },
     capabilities: MYSQL_CAPABILITIES,
     exceptions: { '8.4': WITHOUT_GROUPS, '8.0': WITHOUT_GROUPS },
     traits: {
@@ -77,8 +77,9 @@ export const MYSQL_FAMILY: readonly CatalogueEngine[] = [
     title: 'MariaDB',
     aliases: ['maria'],
     description: 'The open-source relational database.',
-    // The version in Debian 12, on which the contract tests run.
-    versions: ['10.11'],
+    versions: ['11.8', '10.11'],
+    // Debian 12 has it, so it needs no other package source. Earlier releases deployed it when no version was named.
+    defaultVersion: '10.11',
     tested: MARIADB_TESTED,
     capabilities: MYSQL_CAPABILITIES,
     traits: {
