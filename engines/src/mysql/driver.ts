@@ -1,4 +1,5 @@
 import type { EngineDrivers, EngineRegistry } from '@holdfast/domain';
+import { mysqlChangeCapture } from './change-capture.js';
 import type { Dialect } from './dialect.js';
 import { GaleraEngine } from './galera/galera.adapter.js';
 import { GroupReplicationEngine } from './group-replication/group-replication.adapter.js';
@@ -11,8 +12,9 @@ import { mysqlMonitor } from './state.js';
 const driversOf = (dialect: Dialect, group: GaleraEngine | GroupReplicationEngine): EngineDrivers => {
   const replicated = new MysqlEngine(dialect);
   const shared = { passwords: replicated.passwords, monitor: mysqlMonitor(dialect), lag: mysqlLag(dialect) };
+  const changeCapture = mysqlChangeCapture(dialect, replicated.passwords);
   return [
-    { ...shared, topology: 'primary-replica', server: replicated, backups: replicated.backups, migrator: replicated.migrator },
+    { ...shared, topology: 'primary-replica', server: replicated, backups: replicated.backups, migrator: replicated.migrator, changeCapture },
     { ...shared, topology: 'group', server: group, backups: group.backups },
   ];
 };

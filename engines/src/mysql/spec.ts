@@ -1,4 +1,5 @@
 import { checksOfReplicas, NOTHING_BUILT, type CatalogueEngine, type EngineCapabilities, type EngineTraits } from '@holdfast/domain';
+import { MARIADB_CAPTURE, MYSQL_CAPTURE } from './spec/change-capture.js';
 import { GALERA_CHECK, GROUP_REPLICATION_CHECK, MARIADB_REPLICA_CHECK, MYSQL_REPLICA_CHECK } from './spec/checks.js';
 import { MARIADB_CLIENT, MYSQL_CLIENT } from './spec/client.js';
 import { parametersOf } from './spec/parameters.js';
@@ -14,6 +15,7 @@ export const MYSQL_TRAITS: EngineTraits = {
   client: MYSQL_CLIENT,
   parameters: parametersOf(MYSQL_VARIABLES),
   migration: { protocol: 'mysql', hasTables: true, copiesFiles: false, isFenceReplicated: false, wayBackTrustsSource: false },
+  changeCapture: MYSQL_CAPTURE,
   syncCommitSurvivesFailover: true,
   failoverCaveat: 'This assumes that no replica restarted after the primary was lost: a restart discards its relay log.',
   countsLogBytes: false,
@@ -86,6 +88,7 @@ export const MYSQL_FAMILY: readonly CatalogueEngine[] = [
       ...MYSQL_TRAITS,
       shortName: 'ma',
       client: MARIADB_CLIENT,
+      changeCapture: MARIADB_CAPTURE,
       parameters: parametersOf(MARIADB_VARIABLES),
       groupChangePauseMs: 2_000,
       firstCertificateRestarts: true,

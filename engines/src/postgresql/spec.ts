@@ -1,4 +1,5 @@
 import { checksOfReplicas, NOTHING_BUILT, type CatalogueEngine, type EngineCapabilities, type EngineTraits } from '@holdfast/domain';
+import { CHANGE_CAPTURE } from './spec/change-capture.js';
 import { POSTGRESQL_CHECK } from './spec/check.js';
 import { CLIENT } from './spec/client.js';
 import { PARAMETERS } from './spec/parameters.js';
@@ -13,6 +14,7 @@ const POSTGRESQL_TRAITS: EngineTraits = {
   client: CLIENT,
   parameters: PARAMETERS,
   migration: { protocol: 'postgresql', hasTables: true, copiesFiles: true, isFenceReplicated: true, wayBackTrustsSource: true },
+  changeCapture: CHANGE_CAPTURE,
   syncCommitSurvivesFailover: true,
   countsLogBytes: true,
   backupsTakeLocks: false,

@@ -7,6 +7,7 @@ import { FormButton } from '../parts/form-button.js';
 import { plural, showDuration, Time } from '../parts/format.js';
 import { readDuration, readSize, valueOrText } from '../parts/grammar.js';
 import { DataTable, Row, Section } from '../parts/page.js';
+import { ChangeCapture } from './change-capture.js';
 import { lossLimitOf, useCluster, useEngines } from './cluster.js';
 import { LagLimit } from './lag-limit.js';
 import { PendingRestarts } from './pending-restarts.js';
@@ -40,6 +41,7 @@ export const SettingsTab = (): ReactNode => {
         </div>
       </Section>
       <Parameters cluster={cluster} />
+      <ChangeCapture cluster={cluster} />
       <Section title="Danger zone">
         <div className="rows">
           <ProtectionRow />
