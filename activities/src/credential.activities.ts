@@ -1,4 +1,4 @@
-import { LOGINS, loginOf, rotationReference, type AcceptedLogins, type ClusterNode, type EngineCredentials, type EngineNode, type LoginWithOwnPassword, type StoredLogin } from '@holdfast/domain';
+import { LOGINS, loginOf, rotationReference, type AcceptedLogins, type ClusterNode, type EngineCredentials, type EngineNode, type ShownLogin, type StoredLogin } from '@holdfast/domain';
 import type { CredentialCalls, Rotation, StepContext } from '@holdfast/workflows/contracts';
 import { Context } from '@temporalio/activity';
 import { tolerating } from './lib/backup-checks.js';
@@ -48,7 +48,7 @@ export class CredentialActivities implements CredentialCalls {
     if (problems.length > 0) throw new ConditionNotMet('password-not-added', `Not every server accepts the new password; the present one stays valid. ${problems.join(' ')} ${remedyFor(account.open)}`, undefined, true);
   }
 
-  async withdrawPassword(context: StepContext, login: LoginWithOwnPassword): Promise<void> {
+  async withdrawPassword(context: StepContext, login: ShownLogin): Promise<void> {
     const account = await openAccount(this.clusters, context, login);
     const problems = await enforce(account, await acceptedLogins(this.clusters.secrets, account.current));
     if (problems.length > 0) Context.current().log.warn('A password that was shown to nobody stays on some servers until the next rotation.', { problems });
@@ -65,14 +65,14 @@ export class CredentialActivities implements CredentialCalls {
     return { formerValidUntil };
   }
 
-  async removeFormerPassword(context: StepContext, login: LoginWithOwnPassword): Promise<void> {
+  async removeFormerPassword(context: StepContext, login: ShownLogin): Promise<void> {
     const account = await openAccount(this.clusters, context, login);
     const problems = await enforce(account, await acceptedLogins(this.clusters.secrets, account.current));
     problems.push(...(await endInspections(this.clusters, this.ports, context, account.open)));
     if (problems.length > 0) throw new ConditionNotMet('password-not-retired', stillAccepted(account, problems), undefined, true);
   }
 
-  async revokePasswords(context: StepContext, login: LoginWithOwnPassword): Promise<{ notice?: string }> {
+  async revokePasswords(context: StepContext, login: ShownLogin): Promise<{ notice?: string }> {
     const account = await openAccount(this.clusters, context, login);
     const { open, name, nodes, credentials } = account;
     const logins = await acceptedLogins(this.clusters.secrets, account.current);
@@ -100,7 +100,7 @@ interface Account {
   readonly writers: readonly ClusterNode[];
 }
 
-const openAccount = async (clusters: ClusterAccess, context: StepContext, login: LoginWithOwnPassword): Promise<Account> => {
+const openAccount = async (clusters: ClusterAccess, context: StepContext, login: ShownLogin): Promise<Account> => {
   const open = await clusters.open(context);
   const { user, reference } = loginOf(open.cluster, login);
   const nodes = open.cluster.nodes.filter(hasServed);

@@ -5,6 +5,7 @@ import type {
 } from '@holdfast/workflows/contracts';
 import { BackupInspectionActivitiesOnDriver } from './backup-inspection.activities.js';
 import { BackupActivitiesOnRepositories } from './backup.activities.js';
+import { CaptureActivities } from './capture.activities.js';
 import { CertificateActivities } from './certificate.activities.js';
 import { CredentialActivities } from './credential.activities.js';
 import { AccessActivities, EndpointActivitiesOnDriver } from './endpoint.activities.js';
@@ -69,6 +70,7 @@ export const createActivities = (ports: ActivityPorts): AllActivities => {
     ...methodsOf<Pick<EngineActivities, keyof CertificateActivities>>(new CertificateActivities(certifier)),
     ...methodsOf<Pick<EngineActivities, keyof ConfigurationActivities>>(new ConfigurationActivities(clusters, ports)),
     ...methodsOf<Pick<EngineActivities, keyof CredentialActivities>>(new CredentialActivities(clusters, ports)),
+    ...methodsOf<Pick<EngineActivities, keyof CaptureActivities>>(new CaptureActivities(clusters)),
     ...methodsOf<Pick<EngineActivities, keyof ReplicationActivities>>(new ReplicationActivities(clusters)),
     ...methodsOf<Pick<EngineActivities, keyof RecoveryActivities>>(new RecoveryActivities(clusters, watches)),
     ...methodsOf<Pick<EngineActivities, keyof ResyncActivities>>(new ResyncActivities(clusters)),

@@ -1,5 +1,5 @@
 import {
-  allNodesOf, CLIENT_LOGINS, CommandFailed, endpointMachineId, loginOf, LOGINS, poolPasswordReference, primaryOf, readBackups,
+  allNodesOf, CLIENT_LOGINS, CommandFailed, endpointMachineId, loginOf, LOGINS, NO_CAPTURE_OBJECTS, poolPasswordReference, primaryOf, readBackups,
   SoftwareNotAvailable, type Configured, type EngineCredentials, type EngineNode, type EventStore, type LoginWithOwnPassword, type NodeSettings,
   type ServerParameters,
 } from '@holdfast/domain';
@@ -9,6 +9,7 @@ import { Context } from '@temporalio/activity';
 import { CATCH_UP_MS_MAX } from './lib/backup-checks.js';
 import { closeInspection } from './lib/backup-inspection.js';
 import { accessFor, type Ports } from './lib/backup-jobs.js';
+import { captureJob } from './lib/capture-job.js';
 import type { Certifier } from './lib/certifier.js';
 import {
   acceptedLogins, claimedNode, engineNode, hasServed, isGone, memberOf, nodesInReach, type ClusterAccess, type OpenCluster,
@@ -203,6 +204,8 @@ export class SwapActivities implements Pick<BackupActivities, 'shutOutClients' |
         await forAll(passwords.areReplicated ? [writer] : nodes, (node) => passwords.set(node, user, logins, credentials));
       }
     }
+    // The swap turns capture off, and these servers may have its login from an earlier time.
+    await open.engine.changeCapture?.disable(await captureJob(open, credentials), cluster.changeCapture ?? NO_CAPTURE_OBJECTS);
     if (cluster.pool !== undefined) await replicated(open).admitPool?.(writer, await secrets.ensure(poolPasswordReference(cluster.id)), credentials);
   }
 

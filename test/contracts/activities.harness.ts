@@ -13,6 +13,7 @@ import { MockActivityEnvironment } from '@temporalio/testing';
 import type { KeyObject } from 'node:crypto';
 import { acceptedOperation, CLUSTER_ID, node, requestedCluster, reservedIn, servingCluster } from '../../domain/src/cluster/cluster.test-support.js';
 import { FakeBackups } from './activities.backup-fakes.js';
+import { fakeCapture } from './activities.capture-fakes.js';
 import { fakeEndpoint, fakeEngine, fakePool, fakeProvider, fakeSecrets, FakeWorld, FlakyStore } from './activities.fakes.js';
 import { fakeGroup, fakePasswords, fakeShards } from './activities.mode-fakes.js';
 
@@ -22,6 +23,7 @@ type Call<R> = (activities: AllActivities, context: StepContext, ids: (ordinal: 
 
 /** One cluster of its own in the shared store, with its fake world, and activities that act in the name of one operation. */
 export class Scene {
+  readonly capture = fakeCapture();
   readonly clusterId = `c-${randomUUID().slice(0, 8)}`;
   operationId = `op-${randomUUID()}`;
   readonly world = new FakeWorld();
@@ -58,7 +60,10 @@ export class Scene {
       drivers: {
         engines: {
           mariadb: [{ topology: 'primary-replica', server: fakeEngine(this.world), passwords, backups }],
-          postgresql: [{ topology: 'primary-replica', server: fakeEngine(this.world), passwords, backups: this.backups.driver }, ...(withModes ? modes : [])],
+          postgresql: [
+            { topology: 'primary-replica', server: fakeEngine(this.world), passwords, backups: this.backups.driver, changeCapture: this.capture },
+            ...(withModes ? modes : []),
+          ],
         },
         providers: { local: fakeProvider(this.world) }, endpoint: fakeEndpoint(this.world), pool: fakePool(this.world) },
       watches: { watchedMsAgo: async () => undefined, kept: async () => this.readings },

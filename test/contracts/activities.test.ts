@@ -6,6 +6,7 @@ import type { AllActivities } from '@holdfast/activities';
 import { MIGRATION_TIMEOUTS } from '../../workflows/src/lib/timeouts.js';
 import { startEventStoreServer, type EventStoreServer } from '../support/event-store-server.js';
 import { BACKUP_ACTIVITIES } from './activities.backup-stages.js';
+import { CAPTURE_ACTIVITIES } from './activities.capture-fakes.js';
 import { Scene } from './activities.harness.js';
 import { MODE_ACTIVITIES } from './activities.mode-stages.js';
 import { deploying, end, fenced, installed, oneAway, primaryLost, promoted, provisioned, serving, syncServing, withKeptData, type Call } from './activities.stages.js';
@@ -107,6 +108,7 @@ const ACTIVITIES: readonly (readonly [keyof AllActivities, (scene: Scene) => Pro
   ['closeEndpoint', serving, (a, c) => a.closeEndpoint(c), []],
   ...MODE_ACTIVITIES,
   ...BACKUP_ACTIVITIES,
+  ...CAPTURE_ACTIVITIES,
   ['endOperation', serving, (a, c) => a.endOperation(c, { type: 'OperationSucceeded', data: end(c) }), ['OperationSucceeded']],
 ];
 

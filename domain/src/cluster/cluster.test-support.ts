@@ -104,9 +104,13 @@ export const servingCluster = (changes: Partial<DeployClusterInput> = {}): Clust
   succeeded('op-deploy', 'deploy-cluster'),
 ];
 
+const CAPTURE_ENABLED: ClusterEvent = { type: 'ChangeCaptureEnabled', data: { clusterId: CLUSTER_ID, reference: 'capture', publications: [], slots: [] } };
+
 /** What must have happened before the operation can begin. */
 const BEFORE: Readonly<Record<string, ClusterEvent>> = {
   'disable-pool': { type: 'PoolOpened', data: { clusterId: CLUSTER_ID, port: 6432 } },
+  'disable-cdc': CAPTURE_ENABLED,
+  'drop-cdc-slot': CAPTURE_ENABLED,
   'start-cluster': { type: 'ClusterStopped', data: { clusterId: CLUSTER_ID } },
   'undrain-node': { type: 'NodeDrained', data: { clusterId: CLUSTER_ID, nodeId: node(2).nodeId } },
   'retire-credentials': {
@@ -167,4 +171,11 @@ export const newClusterInput = (kind: string, changes: Partial<DeployClusterInpu
 };
 
 /** The fields without which an operation has no plan. */
-export const requiredOf = (fields: object): object => ({ ...('host' in fields && { host: SOURCE.host, user: SOURCE.user }), ...('allow' in fields && { allow: ['203.0.113.0/24'] }), ...('backup' in fields && { backup: 'b-1' }), ...('forwardMs' in fields && { at: '2027-01-01T04:00:00.000Z', forMs: 3_600_000 }), ...('at' in fields && !('forwardMs' in fields) && { backupAt: '2027-01-01T03:00:00.000Z' }) });
+export const requiredOf = (fields: object): object => ({
+  ...('slot' in fields && { slot: 'debezium' }),
+  ...('host' in fields && { host: SOURCE.host, user: SOURCE.user }),
+  ...('allow' in fields && { allow: ['203.0.113.0/24'] }),
+  ...('backup' in fields && { backup: 'b-1' }),
+  ...('forwardMs' in fields && { at: '2027-01-01T04:00:00.000Z', forMs: 3_600_000 }),
+  ...('at' in fields && !('forwardMs' in fields) && { backupAt: '2027-01-01T03:00:00.000Z' }),
+});

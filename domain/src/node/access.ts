@@ -1,3 +1,4 @@
+import type { CaptureStatus } from '../ports/change-capture.js';
 import type { LogPlace, ServiceLogLine } from '../ports/machine.js';
 import type { DatabaseLocale } from '../cluster/locale.js';
 import type { NodeSample } from './samples.js';
@@ -8,6 +9,7 @@ export interface NodeCalls {
   nextSamples: [{ clusterId: string }, readonly NodeSample[]];
   readLog: [NodeAddress & { place: LogPlace }, readonly ServiceLogLine[]];
   readLocales: [NodeAddress, readonly DatabaseLocale[]];
+  readCapture: [NodeAddress, CaptureStatus];
   openTerminal: [NodeAddress & TerminalKey & { actor: string; size: TerminalSize }, null];
   /** Waits a few seconds for output after this many characters. */
   readTerminal: [TerminalKey & { offset: number }, TerminalOutput];

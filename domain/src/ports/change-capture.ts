@@ -19,6 +19,8 @@ export interface SlotStatus extends CaptureSlot {
   /** The server has removed log that the slot needs, so its consumer must start over. */
   readonly isLost: boolean;
   readonly survivesFailover: boolean;
+  /** A sentence: why it is lost, or would not survive a failover. */
+  readonly problem?: string;
 }
 
 export interface BinaryLogStatus {
@@ -33,6 +35,8 @@ export interface BinaryLogStatus {
   readonly sizeBytes: number;
   /** The connections of the capture login that read the log. */
   readonly consumerCount: number;
+  /** A sentence: what a consumer does that endangers the cluster. */
+  readonly problem?: string;
 }
 
 export interface CaptureStatus {
@@ -59,5 +63,6 @@ export interface ChangeCapture {
    * Objects of a database that does not exist are skipped.
    */
   disable(job: CaptureJob, objects: CaptureObjects): Promise<void>;
-  read(primary: ServerAddress, superuser: EngineCredentials['superuser']): Promise<CaptureStatus>;
+  /** @param replicas the active ones, which tell whether a slot survives a failover. Their servers may be down. */
+  read(primary: ServerAddress, superuser: EngineCredentials['superuser'], replicas?: readonly ServerAddress[]): Promise<CaptureStatus>;
 }

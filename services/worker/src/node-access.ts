@@ -8,6 +8,7 @@ import {
 } from '@holdfast/domain';
 import { serveCalls, type CallHandlers, type RequestOf } from '@holdfast/infra/relay';
 import type { Pool } from 'pg';
+import { CaptureReader } from './capture-reader.js';
 import { serverAndLogin } from './cluster-watch.js';
 import { repeat } from './repeat.js';
 import type { Sampler, SamplerParts } from './sampler.js';
@@ -74,10 +75,12 @@ export class NodeAccess {
       // Messages of machines are not trusted.
       return cluster && work(cluster).catch((error: unknown) => Promise.reject(new Error(presentable(messageOf(error)))));
     };
+    const captures = new CaptureReader(this.parts);
     return {
       nextSamples: ({ clusterId }) => this.parts.sampler.next(clusterId),
       readLog: (request) => ifWatched(request.clusterId, (cluster) => this.readLog(cluster, request)),
       readLocales: (request) => ifWatched(request.clusterId, (cluster) => this.readLocales(cluster, request)),
+      readCapture: (request) => ifWatched(request.clusterId, (cluster) => captures.read(cluster, request.nodeId)),
       openTerminal: (request) => ifWatched(request.clusterId, (cluster) => this.open(cluster, request)),
       readTerminal: (request) => this.find(request)?.read(request.offset),
       writeTerminal: (request) => this.find(request)?.write(request.text, request.size),

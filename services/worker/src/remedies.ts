@@ -1,7 +1,7 @@
 import { randomUUID } from 'node:crypto';
 import { deterministicUuid, factId } from '@holdfast/activities';
 import {
-  acceptanceFacts, ADDITION, CLIENT_LOGINS, CLUSTER_FOLD, clusterStream, decideOperation, decideSettings, EMPTY_JOURNAL, evolveJournal, failoverTrigger,
+  acceptanceFacts, ADDITION, SHOWN_LOGINS, CLUSTER_FOLD, clusterStream, decideOperation, decideSettings, EMPTY_JOURNAL, evolveJournal, failoverTrigger,
   healthWithoutAdvice, healthStream, loginsToRetire, lostEndpoint, maintenanceOf, neededFailover, neededRepair, neededReplacement, needsCertificates, operationIdOf,
   operationStream, statusWord, topologyOf, VersionConflict, type Clock, type ClusterEvent, type EventStore, type ExistingCluster, type FailoverTrigger,
   type HealthEvent, type NodeReading, type OperationEvent, type OperationJournal, type OperationPlan, type OperationRequest, type OperatorVerb,
@@ -63,7 +63,7 @@ export class Remedies {
       new Remedy(ADDITION, neededReplacement, { min: 5 * 60_000, max: HOUR_MS }),
       new Remedy(renewCertificates.name, (cluster, _, now) => (needsCertificates(cluster, now) ? {} : undefined), { min: HOUR_MS, max: 24 * HOUR_MS }),
       // One remedy per login: neither retirement finishes while a node is down, so one would block the other.
-      ...CLIENT_LOGINS.map((login) => new Remedy(retireCredentials.name, (cluster, _, now) => (loginsToRetire(cluster, now).includes(login) ? { login } : undefined), { min: 15_000, max: 10 * 60_000 })),
+      ...SHOWN_LOGINS.map((login) => new Remedy(retireCredentials.name, (cluster, _, now) => (loginsToRetire(cluster, now).includes(login) ? { login } : undefined), { min: 15_000, max: 10 * 60_000 })),
     ];
   }
 

@@ -22,6 +22,8 @@ const ANSWERS: Readonly<Record<string, (args: readonly unknown[]) => unknown>> =
   confirmByFollowers: () => ({ confirming: ['pg-1'] }),
   replaceShardPrimary: ([replicaIds]) => ({ nodeId: (replicaIds as string[])[0] }),
   mendReplicas: () => ({ leftOut: [] }),
+  preflightCapture: ([wanted]) => ({ absent: wanted }),
+  enableCapture: () => ({ reference: 'capture' }),
   preflightRotation: () => undefined,
   addPassword: () => undefined,
   withdrawPassword: () => undefined,

@@ -1,4 +1,8 @@
-import type { ClusterEvent, Configured, FailoverFindings, LoginWithOwnPassword, Migration, NodeCertificate, NodeSettings, ReplicaDifference, ServerParameters, Side } from '@holdfast/domain';
+import type {
+  ClusterEvent, Configured, FailoverFindings, LoginWithOwnPassword, Migration, NodeCertificate, NodeSettings, ReplicaDifference, ServerParameters, ShownLogin,
+  Side,
+} from '@holdfast/domain';
+import type { CaptureCalls } from './capture-activities.js';
 import type { StepContext } from './activity-context.js';
 
 /** A step returns this as its result, and the failover report reads it from the journal. */
@@ -18,7 +22,7 @@ export interface FailoverAllowances {
  * Engine actions on nodes. Addresses, ports and versions come from the cluster's facts, passwords from Secrets. An activity that needs the primary
  * throws the non-retryable `primary-lost` if the primary is lost and a replica could take over.
  */
-export interface EngineActivities extends CredentialCalls {
+export interface EngineActivities extends CredentialCalls, CaptureCalls {
   /** Installs the engine and a certificate. Facts NodeCertified (if the server supports TLS) and NodeConfigured. */
   installEngine(context: StepContext, nodeId: string): Promise<void>;
   /**
@@ -148,7 +152,7 @@ export interface EngineActivities extends CredentialCalls {
 }
 
 export interface Rotation {
-  readonly login: LoginWithOwnPassword;
+  readonly login: ShownLogin;
   /** The user name that goes with the new password. */
   readonly user: string;
   readonly graceMs: number;
@@ -161,13 +165,13 @@ export interface CredentialCalls {
   /** Returns when every server accepts the new password beside the present one. */
   addPassword(context: StepContext, rotation: Rotation): Promise<void>;
   /** Removes the new password from the reachable servers, and destroys it. */
-  withdrawPassword(context: StepContext, login: LoginWithOwnPassword): Promise<void>;
+  withdrawPassword(context: StepContext, login: ShownLogin): Promise<void>;
   /** Makes the new password the one that Holdfast shows, and begins the grace period. Fact CredentialsRotated. */
   publishPassword(context: StepContext, rotation: Rotation): Promise<{ formerValidUntil: string }>;
   /** Removes old passwords from all reachable servers and ends inspections (fact InspectionEnded). Then throws `password-not-retired` if any server was missed. */
-  removeFormerPassword(context: StepContext, login: LoginWithOwnPassword): Promise<void>;
+  removeFormerPassword(context: StepContext, login: ShownLogin): Promise<void>;
   /** As `removeFormerPassword`, and ends the login's sessions and all pooled ones. Returns a notice instead of throwing when servers were left out. */
-  revokePasswords(context: StepContext, login: LoginWithOwnPassword): Promise<{ notice?: string }>;
+  revokePasswords(context: StepContext, login: ShownLogin): Promise<{ notice?: string }>;
   destroyPasswords(context: StepContext, references: readonly string[]): Promise<void>;
 }
 

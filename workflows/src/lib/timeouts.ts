@@ -64,6 +64,7 @@ export const ENGINE_TIMEOUTS: TimeoutsOf<EngineActivities> = {
   removeFormerPassword: '2m',
   revokePasswords: '5m',
   destroyPasswords: '1m',
+  ...{ preflightCapture: '1m', enableCapture: '5m', withdrawCapture: '2m', disableCapture: '2m', preflightSlotDrop: '1m', dropCaptureSlot: '2m' },
   restoreParameters: '5m',
   prepareRestart: '15m',
   restartReplica: '24d',

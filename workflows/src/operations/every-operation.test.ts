@@ -36,7 +36,7 @@ describe('every operation', () => {
   it.each(OPERATIONS.map((operation) => [operation.name, operation] as const))('%s is declared whole', (_, operation) => {
     expect(operation.summary).toMatch(/^[A-Z].*\.$/);
     expect(operation.route).toMatch(/^(?:POST|PUT|DELETE) \/v1\/clusters/);
-    expect(operation.command).toMatch(/^(?:clusters|nodes|access|credentials|backups|migrations) [a-z-]+ <[a-z]+>$/);
+    expect(operation.command).toMatch(/^(?:clusters|nodes|access|credentials|backups|migrations)(?: [a-z-]+){1,2} <[a-z]+>$/);
     expect(operation.examples.length).toBeGreaterThan(0);
     expect(operationNamed(operation.name)).toBe(operation);
   });
@@ -50,8 +50,8 @@ describe('every plan', () => {
   it('is there for every operation, in each mode that has it', () => {
     const kinds = (shape: Partial<DeployClusterInput>) => [...new Set(plansFor(shape).map(({ kind }) => kind))].sort();
     expect(kinds({ nodes: 3 })).toEqual(OPERATIONS.map(({ name }) => name).sort());
-    expect(kinds({ mode: 'multi-primary', nodes: 4 })).toEqual(OPERATIONS.map(({ name }) => name).filter((name) => !makesCluster(name) && !name.endsWith('-migration') && !['disable-pool', 'enable-pool', 'end-inspection', 'inspect-node', 'inspect-backup', 'end-backup-inspection', 'fail-over-cluster', 'promote-node', 'renew-certificates'].includes(name)).sort());
-    expect(kinds({ mode: 'sharded', shards: 4, replicasPerShard: 2, nodes: 12 })).toEqual(OPERATIONS.map(({ name }) => name).filter((name) => !makesCluster(name) && !name.endsWith('-migration') && !['disable-pool', 'enable-pool', 'end-inspection', 'inspect-node', 'renew-certificates', 'replace-endpoint', 'restore-in-place', 'revert-restore', 'accept-restore'].includes(name)).sort());
+    expect(kinds({ mode: 'multi-primary', nodes: 4 })).toEqual(OPERATIONS.map(({ name }) => name).filter((name) => !makesCluster(name) && !/-migration$|-cdc/.test(name) && !['disable-pool', 'enable-pool', 'end-inspection', 'inspect-node', 'inspect-backup', 'end-backup-inspection', 'fail-over-cluster', 'promote-node', 'renew-certificates'].includes(name)).sort());
+    expect(kinds({ mode: 'sharded', shards: 4, replicasPerShard: 2, nodes: 12 })).toEqual(OPERATIONS.map(({ name }) => name).filter((name) => !makesCluster(name) && !/-migration$|-cdc/.test(name) && !['disable-pool', 'enable-pool', 'end-inspection', 'inspect-node', 'renew-certificates', 'replace-endpoint', 'restore-in-place', 'revert-restore', 'accept-restore'].includes(name)).sort());
   });
   it('has steps with names of their own, sentences, and a deadline', () => {
     everyPlan((plan) => {

@@ -9,8 +9,11 @@ import { cutOverMigration } from './cut-over-migration.js';
 import { deleteBackup } from './delete-backup.js';
 import { deleteCluster } from './delete-cluster.js';
 import { deployCluster } from './deploy-cluster.js';
+import { disableCdc } from './disable-cdc.js';
 import { disablePool } from './disable-pool.js';
 import { drainNode } from './drain-node.js';
+import { dropCdcSlot } from './drop-cdc-slot.js';
+import { enableCdc } from './enable-cdc.js';
 import { enablePool } from './enable-pool.js';
 import { endBackupInspection } from './end-backup-inspection.js';
 import { endInspection } from './end-inspection.js';
@@ -67,6 +70,7 @@ export const OPERATIONS: readonly Operation[] = [
   ...[failOverCluster, repairCluster, replaceEndpoint, configureCluster, restrictAccess, renewCertificates, stopCluster, startCluster, deleteCluster],
   ...[restoreInPlace, revertRestore, acceptRestore],
   ...[inspectBackup, endBackupInspection],
+  ...[enableCdc, disableCdc, dropCdcSlot],
   ...[rotateCredentials, retireCredentials],
   ...[backUpCluster, verifyBackup, restoreBackup, deleteBackup, undeleteCluster],
   ...[configureMigration, validateMigration, startMigration, compareMigration, cutOverMigration, rollBackMigration, finishMigration, cancelMigration],

@@ -169,6 +169,7 @@ export const swapNodes = ({ cluster, step, forwardStep }: Given): Pick<RunbookSu
     warnings: [
       'Connections are closed at the swap. Clients reconnect to the same addresses, with the passwords that Holdfast shows. The direct URL, which lists the nodes, changes.',
       'Users other than app and admin go with the data: one that was dropped or got a new password since can log in as before.',
+      ...(cluster.changeCapture === undefined ? [] : ['Change data capture is turned off. Enable it again afterwards, and let consumers take a new snapshot.']),
       'A full backup follows. Times between the swap and the end of that backup cannot be restored.',
     ],
     undo: `./holdfast backups revert ${name}, until ./holdfast backups accept ${name} is run.`,

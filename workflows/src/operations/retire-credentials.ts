@@ -1,7 +1,7 @@
 import { loginOf } from '@holdfast/domain';
 import { operation, type InputOf } from '../lib/operation.js';
 import { conflict } from '../lib/plan-operation.js';
-import { endingInspections, LOGIN_INPUT, noticeOf, permissionForLogin } from './rotate-credentials.js';
+import { endingInspections, LOGIN_INPUT, noticeOf, nounOf, permissionForLogin } from './rotate-credentials.js';
 
 /** Starts automatically when a rotation's grace period ends: see `Remedies` in the worker. */
 export const retireCredentials = operation<typeof LOGIN_INPUT, InputOf<typeof LOGIN_INPUT>>({
@@ -15,12 +15,12 @@ export const retireCredentials = operation<typeof LOGIN_INPUT, InputOf<typeof LO
   confirm: false,
   input: LOGIN_INPUT,
   refuse: ({ cluster, input: { login = 'application' } }) =>
-    loginOf(cluster, login).formerValidUntil === undefined ? conflict('nothing-to-retire', `The ${login} of ${cluster.name} has no former password that is still valid.`) : undefined,
+    loginOf(cluster, login).formerValidUntil === undefined ? conflict('nothing-to-retire', `The ${nounOf(login)} of ${cluster.name} has no former password that is still valid.`) : undefined,
   runbook: ({ cluster, input: { login = 'application' }, step, forwardStep }) => {
     const { nodes } = cluster;
     const { former } = loginOf(cluster, login);
     step('remove-password', {
-      title: `Have every server refuse the former password of the ${login}.`,
+      title: `Have every server refuse the former password of the ${nounOf(login)}.`,
       nodes,
       deadline: '2m',
       do: ({ engine }) => engine.removeFormerPassword(login),

@@ -1,18 +1,27 @@
-import { alternateUser, CLIENT_LOGINS, LOGINS, loginOf, type ClusterShape, type LoginWithOwnPassword, type Refusal } from '@holdfast/domain';
+import { alternateUser, SHOWN_LOGINS, LOGINS, loginOf, type ClusterShape, type ShownLogin, type Refusal } from '@holdfast/domain';
 import { traitsOf } from '@holdfast/engines/specs';
 import { operation, type InputOf, type RunbookGiven, type RunbookSummary } from '../lib/operation.js';
 import { conflict, invalid, msOf } from '../lib/plan-operation.js';
 import { ONLY_READS } from './common-steps.js';
+import { unlessCapturing } from './disable-cdc.js';
 
 const GRACE_MS = msOf('24h');
 const GRACE_MS_MAX = 30 * GRACE_MS;
 
 export const LOGIN_INPUT = {
-  login: { type: 'choice', of: CLIENT_LOGINS, description: 'Whose password. Default: `application`. `administrator` needs the permission `credentials.administrator`, too.' },
+  login: {
+    type: 'choice',
+    of: SHOWN_LOGINS,
+    description: 'Whose password. Default: `application`. `administrator` and `cdc` need the permission `credentials.administrator`, too.',
+  },
 } as const;
 
 /** Without this, a user who runs an application could lock out the owner of the data. */
-export const permissionForLogin = ({ login }: InputOf<typeof LOGIN_INPUT>): string | undefined => (login === 'administrator' ? 'credentials.administrator' : undefined);
+export const permissionForLogin = ({ login = 'application' }: InputOf<typeof LOGIN_INPUT>): string | undefined =>
+  login === 'application' ? undefined : 'credentials.administrator';
+
+/** What sentences call the login, after "the". */
+export const nounOf = (login: ShownLogin): string => (login === 'cdc' ? 'capture login' : login);
 
 const INPUT = {
   ...LOGIN_INPUT,
@@ -31,7 +40,7 @@ export const rotateCredentials = operation<typeof INPUT, InputOf<typeof INPUT>>(
   input: INPUT,
   refuse: ({ cluster, input: { login = 'application', graceMs = GRACE_MS } }) => {
     if (graceMs > GRACE_MS_MAX) return invalid({ field: 'graceMs', code: 'grace-too-long', detail: 'The grace period is at most 30 days.' });
-    return graceMs === 0 ? undefined : unfinishedRotation(cluster, login);
+    return (login === 'cdc' ? unlessCapturing(cluster) : undefined) ?? (graceMs === 0 ? undefined : unfinishedRotation(cluster, login));
   },
   runbook: (given) => {
     const { login = 'application', graceMs = GRACE_MS } = given.input;
@@ -40,12 +49,12 @@ export const rotateCredentials = operation<typeof INPUT, InputOf<typeof INPUT>>(
 });
 
 /** A login has at most two passwords, and the previous one must stay valid for its grace period. */
-export const unfinishedRotation = (cluster: ClusterShape, login: LoginWithOwnPassword): Refusal | undefined => {
+export const unfinishedRotation = (cluster: ClusterShape, login: ShownLogin): Refusal | undefined => {
   const { formerValidUntil } = loginOf(cluster, login);
   if (formerValidUntil === undefined) return undefined;
   return conflict(
     'rotation-unfinished',
-    `The former password of the ${login} is not retired yet; that is due at ${formerValidUntil}. To retire it now, run ./holdfast credentials retire ${cluster.name} --login ${login}. After a leak, rotate with --grace 0.`,
+    `The former password of the ${nounOf(login)} is not retired yet; that is due at ${formerValidUntil}. To retire it now, run ./holdfast credentials retire ${cluster.name} --login ${login}. After a leak, rotate with --grace 0.`,
   );
 };
 
@@ -56,7 +65,7 @@ export const endingInspections = ({ nodes }: ClusterShape): string[] =>
 export const noticeOf = (sentences: readonly string[]): { notice?: string } => (sentences.length === 0 ? {} : { notice: sentences.join(' ') });
 
 /** Publishes the new password only after every server accepts it. `retire-credentials` later ends the grace period. */
-const overlap = ({ cluster, step, forwardStep }: RunbookGiven, login: LoginWithOwnPassword, graceMs: number): RunbookSummary => {
+const overlap = ({ cluster, step, forwardStep }: RunbookGiven, login: ShownLogin, graceMs: number): RunbookSummary => {
   const { nodes } = cluster;
   const [account, present] = [LOGINS[login].user, loginOf(cluster, login).user];
   const user = !traitsOf(cluster.engine).hasDualPasswords && present === account ? alternateUser(account) : account;
@@ -101,7 +110,7 @@ const inWords = (ms: number): string => {
 };
 
 /** Revokes leaked passwords. The fact is recorded first, so that after any failure the watcher retries until every server refuses them. */
-const revoke = ({ cluster, step, forwardStep }: RunbookGiven, login: LoginWithOwnPassword): RunbookSummary => {
+const revoke = ({ cluster, step, forwardStep }: RunbookGiven, login: ShownLogin): RunbookSummary => {
   const { nodes } = cluster;
   const { user, reference, former } = loginOf(cluster, login);
   const rotation = { login, user, graceMs: 0 };
@@ -116,7 +125,7 @@ const revoke = ({ cluster, step, forwardStep }: RunbookGiven, login: LoginWithOw
   });
   forwardStep('publish', { title: 'Show a new password from now on.', deadline: '1m', do: ({ engine }) => engine.publishPassword(rotation) });
   forwardStep('revoke-passwords', {
-    title: `Have every server that answers accept only the new password, and end the sessions of the ${login}.`,
+    title: `Have every server that answers accept only the new password, and end the sessions of the ${nounOf(login)}.`,
     nodes,
     deadline: '5m',
     do: async ({ engine, record }) => {
@@ -129,8 +138,8 @@ const revoke = ({ cluster, step, forwardStep }: RunbookGiven, login: LoginWithOw
   return {
     nodesTouched: nodes,
     whenLate: 'undo',
-    dataAtRisk: `Open transactions of the ${login} are rolled back.`,
-    warnings: [`Clients of the ${login} are disconnected, and refused until they have the new password, which \`credentials show\` gives.`, ...pooled, ...endingInspections(cluster)],
+    dataAtRisk: `Open transactions of the ${nounOf(login)} are rolled back.`,
+    warnings: [`Clients of the ${nounOf(login)} are disconnected, and refused until they have the new password, which \`credentials show\` gives.`, ...pooled, ...endingInspections(cluster)],
     undo: 'It cannot be undone: give clients the new password.',
   };
 };

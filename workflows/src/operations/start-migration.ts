@@ -25,6 +25,9 @@ export const startMigration = operation({
   refuse: ({ cluster, input: { accept = [] } }) => {
     const refusal = unlessIn(cluster, 'configured');
     if (refusal !== undefined) return refusal;
+    if (cluster.changeCapture !== undefined) {
+      return conflict('cdc-on', `A migration replaces data that capture tools are reading. Run ./holdfast clusters cdc disable ${cluster.name} first.`);
+    }
     const { validation } = migrationOf(cluster);
     const absent = isFast(cluster) && cluster.nodes.find(({ status }) => status !== 'active');
     if (absent) return conflict('node-not-active', `${absent.name} is out of service, and a fast migration replaces the data of every node. Repair the cluster, or remove the node.`);

@@ -140,7 +140,10 @@ const listQuery = z.strictObject({
   deleted: flag.optional().meta({ description: 'With the deleted ones.' }),
 });
 const credentialsQuery = z.strictObject({
-  login: z.enum(['application', 'administrator']).default('application').meta({ description: 'Whose; `administrator` needs the permission `credentials.administrator`, too.' }),
+  login: z
+    .enum(['application', 'administrator', 'cdc'])
+    .default('application')
+    .meta({ description: 'Whose; `administrator` and `cdc` need the permission `credentials.administrator`, too.' }),
 });
 const LAG_RANGE = 'The lag limit must be between 1 second and 7 days.';
 const settingsBody = z

@@ -1,7 +1,7 @@
 import { Inject, Injectable } from '@nestjs/common';
 import {
   allEncrypt, authorityReference, credentialsStream, hasManagedFailover, identityIn, loginOf, LOGINS, SecretNotFound, seedsOf, topologyOf,
-  type CredentialsRevealed, type EngineTraits, type EventStore, type ExistingCluster, type LoginWithOwnPassword, type Secrets,
+  type CredentialsRevealed, type EngineTraits, type EventStore, type ExistingCluster, type ShownLogin, type Secrets,
 } from '@holdfast/domain';
 import { traitsOf } from '@holdfast/engines/specs';
 import { z } from 'zod';
@@ -45,8 +45,8 @@ export class CredentialsService {
   ) {}
 
   /** Records a fact before it returns the password. */
-  async reveal(context: RequestContext, cluster: string, login: LoginWithOwnPassword): Promise<CredentialsView> {
-    if (login === 'administrator' && !allows(context.token, SEE_ADMINISTRATOR)) throw new Problem(403, 'forbidden', `The token does not have the permission ${SEE_ADMINISTRATOR}.`);
+  async reveal(context: RequestContext, cluster: string, login: ShownLogin): Promise<CredentialsView> {
+    if (login !== 'application' && !allows(context.token, SEE_ADMINISTRATOR)) throw new Problem(403, 'forbidden', `The token does not have the permission ${SEE_ADMINISTRATOR}.`);
     const history = await this.locator.findOr404(context, cluster);
     const view = await this.viewOf(history, login);
     const revealed: CredentialsRevealed = { type: 'CredentialsRevealed', data: { clusterId: history.clusterId, login } };
@@ -54,9 +54,12 @@ export class CredentialsService {
     return view;
   }
 
-  private async viewOf({ cluster }: ExistingHistory, kind: LoginWithOwnPassword): Promise<CredentialsView> {
+  private async viewOf({ cluster }: ExistingHistory, kind: ShownLogin): Promise<CredentialsView> {
     const { engine, version, name } = cluster;
     if (cluster.status === 'deleted') throw new Problem(409, 'cluster-deleted', `Cluster ${name} is deleted.`);
+    if (kind === 'cdc' && cluster.changeCapture === undefined) {
+      throw new Problem(409, 'cdc-off', `Change data capture of ${name} is off. To turn it on, run ./holdfast clusters cdc enable ${name}.`);
+    }
     const addresses = addressesOf(cluster);
     if (addresses === undefined) throw new Problem(409, 'cluster-not-running', `Cluster ${name} has no addresses yet.`);
     const traits = traitsOf(engine);
@@ -68,7 +71,7 @@ export class CredentialsService {
     const at = (to: Address): CredentialsView['readWrite'] => ({ host: to.host, port: to.port, url: connectionUrl(traits, [to], login, isEncrypted) });
     return {
       ...{ engine, version, ...login, readWrite: at(addresses.readWrite), readOnly: at(addresses.readOnly), ...directOf(cluster, traits, login, isEncrypted) },
-      ...(cluster.pool === undefined ? {} : { pooled: at({ host: addresses.readWrite.host, port: cluster.pool.port }) }),
+      ...(cluster.pool === undefined || kind === 'cdc' ? {} : { pooled: at({ host: addresses.readWrite.host, port: cluster.pool.port }) }),
       ...(kind === 'application' && cluster.parameters?.['default-user'] === 'yes' ? { userOptional: true as const } : {}),
       ...(formerValidUntil === undefined ? {} : { formerValidUntil }),
       ...(authority === undefined ? {} : { authority }),
@@ -80,11 +83,14 @@ export class CredentialsService {
     return allEncrypt({ nodes }) ? identityIn(await this.secrets.get(authorityReference(id))).certificate : undefined;
   }
 
-  private async password(reference: string, name: string, login: LoginWithOwnPassword): Promise<string> {
+  private async password(reference: string, name: string, login: ShownLogin): Promise<string> {
     try {
       return await this.secrets.get(reference);
     } catch (error) {
       if (error instanceof SecretNotFound && login === 'administrator') throw new Problem(409, 'no-administrator', `Cluster ${name} has no administrator yet. Configure it, without any change, to make one.`);
+      if (error instanceof SecretNotFound && login === 'cdc') {
+        throw new Problem(409, 'password-unknown', `Holdfast no longer has this password. For a new one, run ./holdfast clusters cdc enable ${name}.`);
+      }
       if (error instanceof SecretNotFound) throw new Problem(409, 'cluster-not-running', `Cluster ${name} has no application user yet, or its facts were restored from before a rotation: then rotate with --grace 0.`);
       throw error;
     }

@@ -1,6 +1,6 @@
 import { setTimeout as delay } from 'node:timers/promises';
 import {
-  checkPasswordReference, CLIENT_LOGINS, findNode, loginOf, presentLog, SecretNotFound, secretReference,
+  checkPasswordReference, SHOWN_LOGINS, findNode, loginOf, presentLog, SecretNotFound, secretReference,
   type ClusterNode, type ExistingCluster, type LogLine, type LogPlace, type NodeSample,
 } from '@holdfast/domain';
 import { NoAnswer } from '@holdfast/infra/networks';
@@ -89,7 +89,7 @@ export class NodeGateway {
   }
 
   private async passwordsOf(cluster: ExistingCluster): Promise<string[]> {
-    const ofClients = CLIENT_LOGINS.map((kind) => loginOf(cluster, kind)).flatMap(({ reference, former }) => (former === undefined ? [reference] : [reference, former.reference]));
+    const ofClients = SHOWN_LOGINS.map((kind) => loginOf(cluster, kind)).flatMap(({ reference, former }) => (former === undefined ? [reference] : [reference, former.reference]));
     const references = [secretReference(cluster.id, 'superuser'), secretReference(cluster.id, 'replication'), checkPasswordReference(cluster.id), ...ofClients];
     const passwords: string[] = [];
     for (const reference of references) {

@@ -10,6 +10,7 @@ import { ClusterLocator } from '../clusters/cluster-locator.js';
 import { ClustersModule } from '../clusters/clusters.module.js';
 import { Answers, Context, flag, instant, wholeNumber, type RequestContext } from '../http/requests.js';
 import { malformed } from '../problems/problem.js';
+import { CaptureController } from './capture.controller.js';
 import { LocalesController } from './locales.controller.js';
 import { NodeGateway, type FoundNode } from './node-gateway.js';
 import { Terminals } from './terminals.js';
@@ -172,5 +173,10 @@ class NodesController {
   }
 }
 
-@Module({ imports: [ClustersModule], controllers: [NodesController, LocalesController], providers: [NodeGateway, Logs, Terminals], exports: [NodeGateway] })
+@Module({
+  imports: [ClustersModule],
+  controllers: [NodesController, LocalesController, CaptureController],
+  providers: [NodeGateway, Logs, Terminals],
+  exports: [NodeGateway],
+})
 export class NodesModule {}

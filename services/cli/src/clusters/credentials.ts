@@ -14,6 +14,7 @@ import { escapeLine } from '../output/format.js';
 /** Whose credentials a command uses, and for which address. */
 export interface Whose {
   readonly administrator?: boolean;
+  readonly cdc?: boolean;
   readonly readOnly?: boolean;
   readonly direct?: boolean;
   readonly pooled?: boolean;
@@ -21,6 +22,7 @@ export interface Whose {
 
 const directOption = (): Option => new Option('--direct', 'the addresses of all nodes instead of the endpoint’s; the client finds the primary (PostgreSQL)').conflicts('readOnly');
 const pooledOption = (): Option => new Option('--pooled', 'the pooled read-write address, which enable-pool opens (PostgreSQL)').conflicts(['readOnly', 'direct']);
+const cdcOption = (): Option => new Option('--cdc', 'as the login for change data capture').conflicts(['administrator', 'pooled']);
 export const whoseOptions = (): Option[] => [new Option('--read-only', 'the address that spreads over replicas'), new Option('--administrator', 'as the administrator, who manages databases and users')];
 
 type Shown = components['schemas']['Credentials'];
@@ -28,9 +30,9 @@ type Shown = components['schemas']['Credentials'];
 export type Credentials = Shown & Shown['readWrite'] & { readonly authorityFile?: string };
 
 /** The API records each call as a fact. */
-export const readCredentials = async (context: CliContext, cluster: string, { administrator, readOnly, direct, pooled }: Whose): Promise<Credentials> => {
+export const readCredentials = async (context: CliContext, cluster: string, { administrator, cdc, readOnly, direct, pooled }: Whose): Promise<Credentials> => {
   const api = new HoldfastApi(context);
-  const query = administrator === true ? { login: 'administrator' as const } : {};
+  const query = administrator === true ? { login: 'administrator' as const } : cdc === true ? { login: 'cdc' as const } : {};
   const credentials = await api.answer(api.http.GET('/v1/clusters/{cluster}/credentials', { params: { path: { cluster }, query } }));
   if (direct === true && credentials.direct === undefined) {
     const detail = `Clients of ${credentials.engine} cannot find the primary of ${cluster} by themselves. Leave --direct out.`;
@@ -72,7 +74,7 @@ export const showCredentials = (usage: string, name: string): Leaf<Whose> => ({
   usage,
   summary: 'Show how clients connect: in a terminal user, password and addresses, otherwise only the URL; each use is audited',
   examples: [`DATABASE_URL="$(./holdfast ${name} shop)" npm start`, `./holdfast ${name} shop --read-only`, `./holdfast ${name} shop --direct`, `./holdfast ${name} shop --pooled`, `./holdfast ${name} shop --administrator`, `./holdfast ${name} shop --json`],
-  options: [...whoseOptions(), directOption(), pooledOption()],
+  options: [...whoseOptions(), directOption(), pooledOption(), cdcOption()],
   run: async (context, [cluster = ''], whose) => {
     const credentials = await readCredentials(context, cluster, whose);
     context.document(credentials);
@@ -80,6 +82,7 @@ export const showCredentials = (usage: string, name: string): Leaf<Whose> => ({
     const { url, user, password, database, readWrite, readOnly, pooled, seeds, authorityFile } = credentials;
     const addresses = seeds === undefined ? { 'read-write': `${readWrite.host}:${readWrite.port}`, 'read-only': `${readOnly.host}:${readOnly.port}` } : { seeds: seeds.join(', ') };
     context.rows(Object.entries({ url, user, password, database, ...addresses, ...(pooled && { pooled: `${pooled.host}:${pooled.port}` }), authority: authorityFile, 'old password until': credentials.formerValidUntil }), [{ header: 'what', cell: ([what]) => what }, { header: 'value', cell: ([, value]) => value }]);
+    if (whose.cdc === true) return;
     // A URL among the arguments of a program would show the password to every user of this computer.
     context.say(`To open a session: ./holdfast psql ${escapeLine(cluster)}${whose.administrator === true ? ' --administrator' : ''}`);
   },

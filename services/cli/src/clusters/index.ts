@@ -8,12 +8,14 @@ import { showLogs, showMetrics } from '../nodes/index.js';
 import { addWithOperations } from '../operations/add-with-operations.js';
 import { escapeLine, millisecondsOf, renderTable, showBytes, showTime, type Column } from '../output/format.js';
 import { CliFailure, EXIT } from '../problem.js';
+import { addCaptureCommands } from './cdc.js';
 import { showCredentials } from './credentials.js';
 import { maxLag, readersOf } from './max-lag.js';
 import { pendingRestartLines } from './pending-restarts.js';
 
 export const addClusterCommands = (program: Command, running: Running, verb?: string): Promise<void> => {
   const noun = program.command('clusters').summary('Clusters: deploy, look at, connect to, protect, configure, fail over, repair, stop, start, delete').description('Clusters: deploy, look at, connect to, protect, configure, fail over, repair, stop, start, delete.');
+  addCaptureCommands(noun, running);
   return addWithOperations(noun, running, verb, [listClusters, showCluster, showCredentials('connect <cluster>', 'clusters connect'), supportLevel, protectCluster, autoFailover, autoReplace, maxLag, showFailoverReport, alternativeNames, maintainCluster]);
 };
 

@@ -12,15 +12,21 @@ import { CliFailure, EXIT } from '../problem.js';
 /** Adds the operation commands of a command group, such as `promote <node>` to `nodes`. */
 export const addOperationsOf = (noun: Command, running: Running): void => {
   for (const operation of OPERATIONS) {
-    if (operation.command.startsWith(`${noun.name()} `)) addLeaf(noun, running, leafOf(operation));
+    const [first, second] = operation.command.split(' ');
+    // A command of three words belongs to a group that the noun has added.
+    const group = wordsOf(operation).length > 2 ? noun.commands.find((command) => command.name() === second) : noun;
+    if (first === noun.name() && group !== undefined) addLeaf(group, running, leafOf(operation));
   }
 };
+
+/** The command without its argument. */
+const wordsOf = ({ command }: Operation): string[] => command.replace(/ <.*/, '').split(' ');
 
 type Values = OperationOptions & { readonly cluster?: string } & Readonly<Record<string, unknown>>;
 
 /** The command of one operation, made from its declaration: shows the plan, asks for the name, sends the request, and follows the operation. */
 const leafOf = (operation: Operation): Leaf<Values> => {
-  const [noun = '', ...usage] = operation.command.split(' ');
+  const usage = operation.command.split(' ').slice(wordsOf(operation).length - 1);
   const argument = operation.command.slice(operation.command.indexOf('<') + 1, -1);
   const aboutNode = isAboutNode(operation);
   const listed = Object.entries(operation.input).find(([, { option }]) => option?.startsWith('<') === true);
@@ -28,7 +34,7 @@ const leafOf = (operation: Operation): Leaf<Values> => {
   return {
     usage: [...usage, ...(listed === undefined ? [] : [listed[1].option])].join(' '),
     summary: operation.summary.replace(/\.$/, ''),
-    examples: operation.examples.map((example) => `./holdfast ${noun} ${usage[0]} ${example}`),
+    examples: operation.examples.map((example) => `./holdfast ${wordsOf(operation).join(' ')} ${example}`),
     options: [
       ...(aboutNode ? [new Option('--cluster <cluster>', "the node's cluster; found by the node's name when absent")] : []),
       ...fields.flatMap(([name, field]) => [optionOf(name, field), ...[fileOptionOf(name, field) ?? []].flat()]),

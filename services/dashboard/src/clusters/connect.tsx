@@ -39,7 +39,7 @@ export const Connect = ({ cluster }: { cluster: Cluster }): ReactNode => {
   );
 };
 
-const Revealed = ({ name, credentials }: { name: string; credentials: Credentials }): ReactNode => {
+export const Revealed = ({ name, credentials }: { name: string; credentials: Credentials }): ReactNode => {
   const { user, password, database, authority, formerValidUntil } = credentials;
   const addresses: Record<string, Address | undefined> = { 'Read-write': credentials.readWrite, 'Read-only': credentials.readOnly, ...(credentials.pooled && { Pooled: credentials.pooled }) };
   const [addressName, setAddressName] = useState('Read-write');

@@ -1,0 +1,92 @@
+import {
+  LOGINS,
+  missingCaptureObjects,
+  NO_CAPTURE_OBJECTS,
+  rotationReference,
+  servingPrimaryOf,
+  type CaptureJob,
+  type CaptureObjects,
+  type CaptureStatus,
+  type ChangeCapture,
+  type ExistingCluster,
+} from '@holdfast/domain';
+import type { CaptureCalls, StepContext } from '@holdfast/workflows/contracts';
+import { Context } from '@temporalio/activity';
+import { captureJob } from './lib/capture-job.js';
+import { acceptedLogins, unknownPassword, type ClusterAccess } from './lib/cluster-access.js';
+import { partOf } from './lib/engine-drivers.js';
+import { Refused, toApplicationFailure } from './lib/failures.js';
+import { whilePrimaryLives } from './lib/lost-node.js';
+
+/** Manages the login, publications and slots of change data capture. */
+export class CaptureActivities implements CaptureCalls {
+  constructor(private readonly clusters: ClusterAccess) {}
+
+  preflightCapture(context: StepContext, wanted: CaptureObjects): Promise<{ absent: CaptureObjects }> {
+    return onPrimary(this.clusters, context, async (driver, job) => {
+      const whyNot = await driver.whyNot(job, wanted);
+      if (whyNot !== undefined) throw new Refused({ code: 'capture-refused', detail: whyNot });
+      return { absent: missingCaptureObjects(wanted, await statusOf(driver, job)) };
+    });
+  }
+
+  enableCapture(context: StepContext, wanted: CaptureObjects): Promise<{ reference: string; notice?: string }> {
+    const { secrets } = this.clusters;
+    return onPrimary(this.clusters, context, async (driver, job, { logins }) => {
+      const login = logins?.cdc ?? { user: LOGINS.cdc.user, reference: rotationReference(context.clusterId, context.operationId) };
+      // Also replaces a password that was lost, as after a recovery of the control plane.
+      await secrets.ensure(login.reference);
+      return { reference: login.reference, ...(await driver.enable(job, await acceptedLogins(secrets, login, unknownPassword), wanted)) };
+    });
+  }
+
+  async withdrawCapture(context: StepContext, created: CaptureObjects): Promise<void> {
+    try {
+      await onPrimary(this.clusters, context, (driver, job, { changeCapture }) =>
+        changeCapture === undefined ? driver.disable(job, created) : driver.drop(job, created),
+      );
+    } catch (error) {
+      // Waiting would keep a replica from taking over.
+      if (toApplicationFailure(error).type !== 'primary-lost') throw error;
+      Context.current().log.warn('The primary is lost. Its successor may keep the new publications and slots, and a login whose password nobody has.');
+    }
+    await this.clusters.secrets.destroy(rotationReference(context.clusterId, context.operationId));
+  }
+
+  disableCapture(context: StepContext): Promise<void> {
+    return onPrimary(this.clusters, context, (driver, job, { changeCapture = NO_CAPTURE_OBJECTS }) => driver.disable(job, changeCapture));
+  }
+
+  preflightSlotDrop(context: StepContext, name: string, force: boolean): Promise<void> {
+    return onPrimary(this.clusters, context, async (driver, job, cluster) => {
+      const { slots } = await statusOf(driver, job);
+      const slot = slots.find((each) => each.name === name);
+      if (slot?.isActive === true && !force) {
+        throw new Refused({ code: 'slot-active', detail: `A consumer is connected to the slot ${name} of ${cluster.name}. Stop it first, or add --force.` });
+      }
+      // A recorded slot that the server no longer has is only forgotten.
+      if (slot !== undefined || cluster.changeCapture?.slots.some((each) => each.name === name) === true) return;
+      const known = slots.length === 0 ? 'none' : slots.map((each) => each.name).join(', ');
+      throw new Refused({ code: 'unknown-slot', detail: `Cluster ${cluster.name} has no slot ${name}. It has: ${known}.` });
+    });
+  }
+
+  dropCaptureSlot(context: StepContext, name: string): Promise<void> {
+    return onPrimary(this.clusters, context, async (driver, job) => {
+      const { slots } = await statusOf(driver, job);
+      await driver.drop(job, { publications: [], slots: slots.filter((slot) => slot.name === name) });
+    });
+  }
+}
+
+const statusOf = (driver: ChangeCapture, { primary, credentials }: CaptureJob): Promise<CaptureStatus> => driver.read(primary, credentials.superuser);
+
+const onPrimary = async <R>(
+  clusters: ClusterAccess,
+  context: StepContext,
+  work: (driver: ChangeCapture, job: CaptureJob, cluster: ExistingCluster) => Promise<R>,
+): Promise<R> => {
+  const open = await clusters.open(context);
+  const [driver, credentials] = [partOf(open, 'changeCapture'), await clusters.credentials(context)];
+  return whilePrimaryLives(open, servingPrimaryOf(open.cluster).id, credentials, async () => work(driver, await captureJob(open, credentials), open.cluster));
+};

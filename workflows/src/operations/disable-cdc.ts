@@ -1,0 +1,46 @@
+import { loginOf, servingPrimaryOf, topologyOf, type ClusterShape, type Refusal } from '@holdfast/domain';
+import { operation } from '../lib/operation.js';
+import { conflict } from '../lib/plan-operation.js';
+
+export const unlessCapturing = (cluster: ClusterShape): Refusal | undefined =>
+  cluster.changeCapture !== undefined && topologyOf(cluster).hasOnePrimary
+    ? undefined
+    : conflict('cdc-off', `Change data capture of ${cluster.name} is off. To turn it on, run ./holdfast clusters cdc enable ${cluster.name}.`);
+
+/** The fact comes last, so that a run that fails leaves capture recorded as on, and can be repeated. */
+export const disableCdc = operation({
+  name: 'disable-cdc',
+  summary: 'Turns off change data capture: removes its login, its publications and all consumers’ slots.',
+  route: 'POST /v1/clusters/{cluster}/cdc/disable',
+  permission: 'cdc.disable',
+  command: 'clusters cdc disable <cluster>',
+  examples: ['shop', 'shop --confirm shop --wait'],
+  confirm: true,
+  input: {},
+  refuse: ({ cluster }) => unlessCapturing(cluster),
+  runbook: ({ cluster, step, forwardStep }) => {
+    const { user, reference, former } = loginOf(cluster, 'cdc');
+    step('disable-capture', {
+      title: `Remove the login ${user}, end its sessions, and drop any publications and slots of capture.`,
+      nodes: cluster.nodes,
+      deadline: '2m',
+      do: ({ engine }) => engine.disableCapture(),
+      noUndo: 'What was removed stays removed. Disable or enable capture again.',
+    });
+    forwardStep('publish', {
+      title: 'Record that change data capture is off, and destroy its password.',
+      deadline: '1m',
+      do: async ({ engine, record }) => {
+        await record({ type: 'ChangeCaptureDisabled' });
+        await engine.destroyPasswords(former === undefined ? [reference] : [reference, former.reference]);
+      },
+    });
+    return {
+      nodesTouched: [servingPrimaryOf(cluster)],
+      whenLate: 'undo',
+      dataAtRisk: 'Changes that consumers have not read yet. The data in the cluster stays.',
+      warnings: ['Capture tools are disconnected and refused.'],
+      undo: 'Enable change data capture. The login gets a new password, and consumers may need a new snapshot.',
+    };
+  },
+});
