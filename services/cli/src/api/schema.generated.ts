@@ -568,6 +568,74 @@ export interface paths {
         patch?: never;
         trace?: never;
     };
+    "/v1/clusters/{cluster}/cdc": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        /** Shows change data capture: its user and address, and the publications and slots or the binary log as the primary has them now. */
+        get: operations["capture.capture"];
+        put?: never;
+        post?: never;
+        delete?: never;
+        options?: never;
+        head?: never;
+        patch?: never;
+        trace?: never;
+    };
+    "/v1/clusters/{cluster}/cdc/disable": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        get?: never;
+        put?: never;
+        /** Turns off change data capture: removes its login, its publications and all consumers’ slots. */
+        post: operations["disablecdc.request"];
+        delete?: never;
+        options?: never;
+        head?: never;
+        patch?: never;
+        trace?: never;
+    };
+    "/v1/clusters/{cluster}/cdc/drop-slot": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        get?: never;
+        put?: never;
+        /** Drops the replication slot of a consumer that is gone, so that the server can remove the log that it keeps for it. */
+        post: operations["dropcdcslot.request"];
+        delete?: never;
+        options?: never;
+        head?: never;
+        patch?: never;
+        trace?: never;
+    };
+    "/v1/clusters/{cluster}/cdc/enable": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        get?: never;
+        put?: never;
+        /** Turns on change data capture: creates a login for capture tools, and publications and slots where the engine has them. */
+        post: operations["enablecdc.request"];
+        delete?: never;
+        options?: never;
+        head?: never;
+        patch?: never;
+        trace?: never;
+    };
     "/v1/clusters/{cluster}/configure": {
         parameters: {
             query?: never;
@@ -2589,6 +2657,57 @@ export interface components {
              */
             sourceIsGone?: true;
         };
+        ChangeCapture: {
+            /** @description The read-write address. */
+            address?: {
+                host: string;
+                port: number;
+            };
+            binaryLog?: {
+                /** @description The GTID position after which the log begins. Empty if the log is complete. */
+                beginsAfter: string;
+                consumerCount: number;
+                /** @description The file that the primary writes. Neither it nor the offset is valid on another node. */
+                file: string;
+                offset: number;
+                /** @description The GTID position, which is valid on every node. */
+                position: string;
+                /** @description What a consumer does that endangers the cluster. */
+                problem?: string;
+                /** @description The log is removed earlier when the disk is nearly full. */
+                retentionMs: number;
+                sizeBytes: number;
+            };
+            enabled: boolean;
+            /** @description Why the primary could not be asked for what follows. */
+            problem?: string;
+            readonly publications?: {
+                database: string;
+                name: string;
+            }[];
+            readonly slots?: {
+                database: string;
+                /** @description A consumer is connected. */
+                isActive: boolean;
+                /** @description Its consumer cannot resume, and needs a new slot and a new snapshot. */
+                isLost: boolean;
+                name: string;
+                plugin: string;
+                /** @description Why it is lost, or would not survive a failover. */
+                problem?: string;
+                /** @description The log that the server keeps for it. */
+                retainedBytes: number;
+                survivesFailover: boolean;
+            }[];
+            /** @enum {string} */
+            source?: "slots" | "binary-log";
+            /** @description Whether consumers can resume on a new primary. */
+            survivesFailover?: boolean;
+            /** @description This and the rest only while it is enabled. For the password, see the credentials of the login `cdc`. */
+            user?: string;
+            /** @description Why it cannot be enabled for this engine, version or mode. */
+            whyNot?: string;
+        };
         CheckHostBody: {
             /** @description The fingerprint, read on the host itself, that it may show instead of the pinned one. */
             acceptKey?: string;
@@ -3044,25 +3163,63 @@ export interface components {
         } | {
             input?: {
                 /**
+                 * @description The database of these publications and slots. Default: `app`.
+                 * @example app
+                 */
+                database?: string;
+                /**
+                 * @description The output plugin of these slots. Default: `pgoutput`.
+                 * @example pgoutput
+                 */
+                plugin?: string;
+                /** @description PostgreSQL: publications of all tables of the database to create. */
+                publications?: string[];
+                /** @description PostgreSQL: logical replication slots to create, one for each consumer. */
+                slots?: string[];
+            };
+            /** @enum {string} */
+            operation: "enable-cdc";
+        } | {
+            input?: Record<string, never>;
+            /** @enum {string} */
+            operation: "disable-cdc";
+        } | {
+            input?: {
+                /**
+                 * @description Also if a consumer is connected, which is disconnected.
+                 * @enum {boolean}
+                 */
+                force?: true;
+                /**
+                 * @description The name of the slot, as `clusters cdc show` lists it.
+                 * @example debezium
+                 */
+                slot: string;
+            };
+            /** @enum {string} */
+            operation: "drop-cdc-slot";
+        } | {
+            input?: {
+                /**
                  * @description How long the old password stays valid. Default: 24 hours; at most 30 days. 0, for a leak, also ends the login’s sessions.
                  * @example 3600000
                  */
                 graceMs?: number;
                 /**
-                 * @description Whose password. Default: `application`. `administrator` needs the permission `credentials.administrator`, too.
+                 * @description Whose password. Default: `application`. `administrator` and `cdc` need the permission `credentials.administrator`, too.
                  * @enum {string}
                  */
-                login?: "application" | "administrator";
+                login?: "application" | "administrator" | "cdc";
             };
             /** @enum {string} */
             operation: "rotate-credentials";
         } | {
             input?: {
                 /**
-                 * @description Whose password. Default: `application`. `administrator` needs the permission `credentials.administrator`, too.
+                 * @description Whose password. Default: `application`. `administrator` and `cdc` need the permission `credentials.administrator`, too.
                  * @enum {string}
                  */
-                login?: "application" | "administrator";
+                login?: "application" | "administrator" | "cdc";
             };
             /** @enum {string} */
             operation: "retire-credentials";
@@ -3650,6 +3807,14 @@ export interface components {
             /** @enum {string} */
             operation: "deploy-cluster";
         };
+        DisableCdcBody: {
+            /** @description The name of what it is about, typed. */
+            confirm: string;
+            /** @description The plan that was agreed to: 412 when it would differ now. */
+            planHash?: string;
+            /** @description Why; goes into the facts. */
+            reason?: string;
+        };
         DisablePoolBody: {
             /** @description The name of what it is about, typed. */
             confirm: string;
@@ -3673,6 +3838,44 @@ export interface components {
             planHash?: string;
             /** @description Why; goes into the facts. */
             reason?: string;
+        };
+        DropCdcSlotBody: {
+            /** @description The name of what it is about, typed. */
+            confirm: string;
+            /**
+             * @description Also if a consumer is connected, which is disconnected.
+             * @enum {boolean}
+             */
+            force?: true;
+            /** @description The plan that was agreed to: 412 when it would differ now. */
+            planHash?: string;
+            /** @description Why; goes into the facts. */
+            reason?: string;
+            /**
+             * @description The name of the slot, as `clusters cdc show` lists it.
+             * @example debezium
+             */
+            slot: string;
+        };
+        EnableCdcBody: {
+            /**
+             * @description The database of these publications and slots. Default: `app`.
+             * @example app
+             */
+            database?: string;
+            /** @description The plan that was agreed to: 412 when it would differ now. */
+            planHash?: string;
+            /**
+             * @description The output plugin of these slots. Default: `pgoutput`.
+             * @example pgoutput
+             */
+            plugin?: string;
+            /** @description PostgreSQL: publications of all tables of the database to create. */
+            publications?: string[];
+            /** @description Why; goes into the facts. */
+            reason?: string;
+            /** @description PostgreSQL: logical replication slots to create, one for each consumer. */
+            slots?: string[];
         };
         EnablePoolBody: {
             /**
@@ -4403,7 +4606,7 @@ export interface components {
             undone?: string[];
         };
         /** @enum {string} */
-        OperationKind: "deploy-cluster" | "add-node" | "promote-node" | "remove-node" | "drain-node" | "undrain-node" | "reboot-node" | "inspect-node" | "end-inspection" | "resync-cluster" | "enable-pool" | "disable-pool" | "fail-over-cluster" | "repair-cluster" | "replace-endpoint" | "configure-cluster" | "restrict-access" | "renew-certificates" | "stop-cluster" | "start-cluster" | "delete-cluster" | "restore-in-place" | "revert-restore" | "accept-restore" | "inspect-backup" | "end-backup-inspection" | "rotate-credentials" | "retire-credentials" | "back-up-cluster" | "verify-backup" | "restore-backup" | "delete-backup" | "undelete-cluster" | "configure-migration" | "validate-migration" | "start-migration" | "compare-migration" | "cut-over-migration" | "roll-back-migration" | "finish-migration" | "cancel-migration";
+        OperationKind: "deploy-cluster" | "add-node" | "promote-node" | "remove-node" | "drain-node" | "undrain-node" | "reboot-node" | "inspect-node" | "end-inspection" | "resync-cluster" | "enable-pool" | "disable-pool" | "fail-over-cluster" | "repair-cluster" | "replace-endpoint" | "configure-cluster" | "restrict-access" | "renew-certificates" | "stop-cluster" | "start-cluster" | "delete-cluster" | "restore-in-place" | "revert-restore" | "accept-restore" | "inspect-backup" | "end-backup-inspection" | "enable-cdc" | "disable-cdc" | "drop-cdc-slot" | "rotate-credentials" | "retire-credentials" | "back-up-cluster" | "verify-backup" | "restore-backup" | "delete-backup" | "undelete-cluster" | "configure-migration" | "validate-migration" | "start-migration" | "compare-migration" | "cut-over-migration" | "roll-back-migration" | "finish-migration" | "cancel-migration";
         OperationList: {
             items: components["schemas"]["OperationRow"][];
             nextCursor?: string;
@@ -5207,15 +5410,71 @@ export interface components {
             cluster?: string;
             input?: {
                 /**
+                 * @description The database of these publications and slots. Default: `app`.
+                 * @example app
+                 */
+                database?: string;
+                /**
+                 * @description The output plugin of these slots. Default: `pgoutput`.
+                 * @example pgoutput
+                 */
+                plugin?: string;
+                /** @description PostgreSQL: publications of all tables of the database to create. */
+                publications?: string[];
+                /** @description PostgreSQL: logical replication slots to create, one for each consumer. */
+                slots?: string[];
+            };
+            /** @enum {string} */
+            operation: "enable-cdc";
+            /** @description The plan that was agreed to: 412 when it would differ now. */
+            planHash?: string;
+            /** @description Why; goes into the facts. */
+            reason?: string;
+        } | {
+            /** @description Id or name; absent for a deployment. */
+            cluster?: string;
+            input?: Record<string, never>;
+            /** @enum {string} */
+            operation: "disable-cdc";
+            /** @description The plan that was agreed to: 412 when it would differ now. */
+            planHash?: string;
+            /** @description Why; goes into the facts. */
+            reason?: string;
+        } | {
+            /** @description Id or name; absent for a deployment. */
+            cluster?: string;
+            input?: {
+                /**
+                 * @description Also if a consumer is connected, which is disconnected.
+                 * @enum {boolean}
+                 */
+                force?: true;
+                /**
+                 * @description The name of the slot, as `clusters cdc show` lists it.
+                 * @example debezium
+                 */
+                slot: string;
+            };
+            /** @enum {string} */
+            operation: "drop-cdc-slot";
+            /** @description The plan that was agreed to: 412 when it would differ now. */
+            planHash?: string;
+            /** @description Why; goes into the facts. */
+            reason?: string;
+        } | {
+            /** @description Id or name; absent for a deployment. */
+            cluster?: string;
+            input?: {
+                /**
                  * @description How long the old password stays valid. Default: 24 hours; at most 30 days. 0, for a leak, also ends the login’s sessions.
                  * @example 3600000
                  */
                 graceMs?: number;
                 /**
-                 * @description Whose password. Default: `application`. `administrator` needs the permission `credentials.administrator`, too.
+                 * @description Whose password. Default: `application`. `administrator` and `cdc` need the permission `credentials.administrator`, too.
                  * @enum {string}
                  */
-                login?: "application" | "administrator";
+                login?: "application" | "administrator" | "cdc";
             };
             /** @enum {string} */
             operation: "rotate-credentials";
@@ -5228,10 +5487,10 @@ export interface components {
             cluster?: string;
             input?: {
                 /**
-                 * @description Whose password. Default: `application`. `administrator` needs the permission `credentials.administrator`, too.
+                 * @description Whose password. Default: `application`. `administrator` and `cdc` need the permission `credentials.administrator`, too.
                  * @enum {string}
                  */
-                login?: "application" | "administrator";
+                login?: "application" | "administrator" | "cdc";
             };
             /** @enum {string} */
             operation: "retire-credentials";
@@ -5757,10 +6016,10 @@ export interface components {
         };
         RetireCredentialsBody: {
             /**
-             * @description Whose password. Default: `application`. `administrator` needs the permission `credentials.administrator`, too.
+             * @description Whose password. Default: `application`. `administrator` and `cdc` need the permission `credentials.administrator`, too.
              * @enum {string}
              */
-            login?: "application" | "administrator";
+            login?: "application" | "administrator" | "cdc";
             /** @description The plan that was agreed to: 412 when it would differ now. */
             planHash?: string;
             /** @description Why; goes into the facts. */
@@ -5806,10 +6065,10 @@ export interface components {
              */
             graceMs?: number;
             /**
-             * @description Whose password. Default: `application`. `administrator` needs the permission `credentials.administrator`, too.
+             * @description Whose password. Default: `application`. `administrator` and `cdc` need the permission `credentials.administrator`, too.
              * @enum {string}
              */
-            login?: "application" | "administrator";
+            login?: "application" | "administrator" | "cdc";
             /** @description The plan that was agreed to: 412 when it would differ now. */
             planHash?: string;
             /** @description Why; goes into the facts. */
@@ -5998,7 +6257,7 @@ export interface components {
             /** @description Facts name the actor `token:NAME`. A name is never used twice, also not after the token was revoked. */
             name: string;
             /** @description At most those of the token that creates it, which are also the default. */
-            permissions?: ("access.write" | "alert.answer" | "alert.configure" | "alert.read" | "audit.export" | "audit.read" | "backup.configure" | "backup.create" | "backup.delete" | "backup.destroy" | "backup.download" | "backup.end-inspection" | "backup.import" | "backup.inspect" | "backup.key" | "backup.read" | "backup.restore" | "backup.verify" | "catalogue.read" | "cluster.certify" | "cluster.configure" | "cluster.create" | "cluster.delete" | "cluster.fail-over" | "cluster.logs" | "cluster.maintain" | "cluster.metrics" | "cluster.plan" | "cluster.read" | "cluster.repair" | "cluster.resync" | "cluster.start" | "cluster.stop" | "cluster.undelete" | "codec.decode" | "credentials.administrator" | "credentials.read" | "credentials.retire" | "credentials.rotate" | "endpoint.replace" | "host.read" | "host.write" | "machine.read" | "machine.write" | "member.read" | "member.write" | "metrics.read" | "migration.cancel" | "migration.compare" | "migration.configure" | "migration.cut-over" | "migration.finish" | "migration.logs" | "migration.roll-back" | "migration.start" | "migration.validate" | "node.add" | "node.drain" | "node.end-inspection" | "node.inspect" | "node.promote" | "node.reboot" | "node.remove" | "node.terminal" | "node.undrain" | "notifier.write" | "operation.answer" | "operation.override" | "operation.read" | "pool.disable" | "pool.enable" | "project.four-eyes" | "project.manage" | "proposal.create" | "proposal.decide" | "proposal.read" | "restore.accept" | "restore.replace" | "restore.revert" | "settings.protect" | "token.read" | "token.write")[];
+            permissions?: ("access.write" | "alert.answer" | "alert.configure" | "alert.read" | "audit.export" | "audit.read" | "backup.configure" | "backup.create" | "backup.delete" | "backup.destroy" | "backup.download" | "backup.end-inspection" | "backup.import" | "backup.inspect" | "backup.key" | "backup.read" | "backup.restore" | "backup.verify" | "catalogue.read" | "cdc.disable" | "cdc.drop-slot" | "cdc.enable" | "cluster.certify" | "cluster.configure" | "cluster.create" | "cluster.delete" | "cluster.fail-over" | "cluster.logs" | "cluster.maintain" | "cluster.metrics" | "cluster.plan" | "cluster.read" | "cluster.repair" | "cluster.resync" | "cluster.start" | "cluster.stop" | "cluster.undelete" | "codec.decode" | "credentials.administrator" | "credentials.read" | "credentials.retire" | "credentials.rotate" | "endpoint.replace" | "host.read" | "host.write" | "machine.read" | "machine.write" | "member.read" | "member.write" | "metrics.read" | "migration.cancel" | "migration.compare" | "migration.configure" | "migration.cut-over" | "migration.finish" | "migration.logs" | "migration.roll-back" | "migration.start" | "migration.validate" | "node.add" | "node.drain" | "node.end-inspection" | "node.inspect" | "node.promote" | "node.reboot" | "node.remove" | "node.terminal" | "node.undrain" | "notifier.write" | "operation.answer" | "operation.override" | "operation.read" | "pool.disable" | "pool.enable" | "project.four-eyes" | "project.manage" | "proposal.create" | "proposal.decide" | "proposal.read" | "restore.accept" | "restore.replace" | "restore.revert" | "settings.protect" | "token.read" | "token.write")[];
             /** @description Why; goes into the facts. */
             reason?: string;
             /** @description Id or name of the service account whose token it is; needs the permission `member.write`. By default the token is yours. */
@@ -7472,6 +7731,154 @@ export interface operations {
             };
         };
     };
+    "capture.capture": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path: {
+                cluster: string;
+            };
+            cookie?: never;
+        };
+        requestBody?: never;
+        responses: {
+            /** @description Shows change data capture: its user and address, and the publications and slots or the binary log as the primary has them now. */
+            200: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/json": components["schemas"]["ChangeCapture"];
+                };
+            };
+            /** @description A problem. */
+            default: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+        };
+    };
+    "disablecdc.request": {
+        parameters: {
+            query?: never;
+            header?: {
+                /** @description Makes a repeat of this request answer the same. */
+                "Idempotency-Key"?: string;
+            };
+            path: {
+                /** @description Id or name. */
+                cluster: string;
+            };
+            cookie?: never;
+        };
+        requestBody: {
+            content: {
+                "application/json": components["schemas"]["DisableCdcBody"];
+            };
+        };
+        responses: {
+            /** @description Turns off change data capture: removes its login, its publications and all consumers’ slots. */
+            202: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/json": components["schemas"]["AcceptedOperation"];
+                };
+            };
+            /** @description A problem. */
+            default: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+        };
+    };
+    "dropcdcslot.request": {
+        parameters: {
+            query?: never;
+            header?: {
+                /** @description Makes a repeat of this request answer the same. */
+                "Idempotency-Key"?: string;
+            };
+            path: {
+                /** @description Id or name. */
+                cluster: string;
+            };
+            cookie?: never;
+        };
+        requestBody: {
+            content: {
+                "application/json": components["schemas"]["DropCdcSlotBody"];
+            };
+        };
+        responses: {
+            /** @description Drops the replication slot of a consumer that is gone, so that the server can remove the log that it keeps for it. */
+            202: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/json": components["schemas"]["AcceptedOperation"];
+                };
+            };
+            /** @description A problem. */
+            default: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+        };
+    };
+    "enablecdc.request": {
+        parameters: {
+            query?: never;
+            header?: {
+                /** @description Makes a repeat of this request answer the same. */
+                "Idempotency-Key"?: string;
+            };
+            path: {
+                /** @description Id or name. */
+                cluster: string;
+            };
+            cookie?: never;
+        };
+        requestBody?: {
+            content: {
+                "application/json": components["schemas"]["EnableCdcBody"];
+            };
+        };
+        responses: {
+            /** @description Turns on change data capture: creates a login for capture tools, and publications and slots where the engine has them. */
+            202: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/json": components["schemas"]["AcceptedOperation"];
+                };
+            };
+            /** @description A problem. */
+            default: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+        };
+    };
     "configurecluster.request": {
         parameters: {
             query?: never;
@@ -7514,8 +7921,8 @@ export interface operations {
     "clusters.credentials": {
         parameters: {
             query?: {
-                /** @description Whose; `administrator` needs the permission `credentials.administrator`, too. */
-                login?: "application" | "administrator";
+                /** @description Whose; `administrator` and `cdc` need the permission `credentials.administrator`, too. */
+                login?: "application" | "administrator" | "cdc";
             };
             header?: never;
             path: {
