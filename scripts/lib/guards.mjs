@@ -90,6 +90,7 @@ export const GUARDS = {
       'contract/passwords',
       'contract/switchover',
       'contract/engine-timescaledb',
+      'contract/engine-postgresql.variants',
     ],
     ...['e2e/rotate-credentials postgresql', 'e2e/resync-cluster postgresql', 'e2e/locale', 'e2e/disk-full', 'machines/engine-postgresql.docker'],
   ],

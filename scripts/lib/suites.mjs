@@ -25,6 +25,7 @@ const CHOICES = {
   'contract/backups-postgresql': { setting: 'HOLDFAST_TEST_BACKUPS', usual: ['postgresql-18'], further: ['postgresql-15', 'timescaledb-17'] },
   'contract/backup-inspection': { setting: 'HOLDFAST_TEST_INSPECTION', usual: ['postgresql-18-btrfs', 'mariadb-10.11-ext4'], further: ['postgresql-16-ext4', 'timescaledb-17-xfs', 'mysql-9.7-btrfs'] },
   'contract/engine-postgresql': { setting: 'HOLDFAST_TEST_POSTGRESQL', usual: ['18', '15'], further: ['17', '16', '14'] },
+  'contract/engine-postgresql.variants': { setting: 'HOLDFAST_TEST_VARIANT', usual: ['timescaledb-17'] },
   'contract/engine-timescaledb': { setting: 'HOLDFAST_TEST_POSTGRESQL', usual: ['all'] },
   'contract/engine-redis': { setting: 'HOLDFAST_TEST_REDIS', usual: ['valkey-9', 'redis-7'], further: ['valkey-8', 'redis-8'] },
   'contract/engine-redis.sharded': { setting: 'HOLDFAST_TEST_REDIS', usual: ['valkey-9', 'redis-7'], further: ['valkey-8', 'redis-8'] },
@@ -70,6 +71,13 @@ const CHOICES = {
   'e2e/upgrade': { setting: 'HOLDFAST_TEST_UPGRADE_FROM', usual: ['b7a1cc57', '738a419b'] },
   'e2e/unknown-machines': { setting: 'HOLDFAST_TEST_ENGINES', usual: ['postgresql'], further: ['mariadb', 'mysql', 'valkey'] },
   'e2e/sharded-cluster': { setting: 'HOLDFAST_TEST_SHARDS', usual: ['valkey-9'], further: ['valkey-8', 'redis-8', 'redis-7'] },
+};
+
+/** Variants for servers that are built outside the project. They exist only while the variable names one. */
+const BY_HAND = {
+  HOLDFAST_KEYDB: { 'contract/engine-redis': 'keydb-6', 'contract/backups-redis': 'keydb-6', 'e2e/every-engine': 'keydb', 'e2e/undelete-cluster': 'keydb' },
+  HOLDFAST_HYDRA: { 'contract/engine-postgresql.variants': 'hydra-16', 'contract/backups-postgresql': 'hydra-16', 'e2e/every-engine': 'hydra' },
+  HOLDFAST_TIMESCALEDB: { 'contract/engine-postgresql.variants': 'timescaledb-17-tsl' },
 };
 
 /** What else `./holdfast test` runs. Keep it short: the goal is ten minutes on two cores, with the installation. */
@@ -127,7 +135,9 @@ const suite = (name, { choice, ...changes } = {}) => {
 const chosen = (name, env) => {
   const choices = CHOICES[name];
   if (choices === undefined || env[choices.setting] !== undefined) return [{}];
-  return TIERS.flatMap((tier) => (choices[tier] ?? []).map((choice) => (choice === UNSET ? { tier } : { choice, tier, env: { [choices.setting]: choice } })));
+  const byHand = Object.entries(BY_HAND).flatMap(([variable, variants]) => (env[variable] ? (variants[name] ?? []) : []));
+  const all = { ...choices, further: [...(choices.further ?? []), ...byHand] };
+  return TIERS.flatMap((tier) => (all[tier] ?? []).map((choice) => (choice === UNSET ? { tier } : { choice, tier, env: { [choices.setting]: choice } })));
 };
 
 /** Derives the suites of the cells of test/chaos from the plans of operations. Throws if the sources cannot be loaded. */

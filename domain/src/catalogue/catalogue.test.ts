@@ -31,7 +31,7 @@ describe('the catalogue', () => {
     for (const engine of deployable) for (const version of engine.versions) expect(workingModes(engine, version)).not.toEqual([]);
     // Whose reason is that something cannot be had must say where it could be.
     for (const engine of ENGINES) if (engine.notDeployable !== undefined) expect(engine.notDeployable).toMatch(/\.$/);
-    expect(findEngine('hydra')?.notDeployable).toContain('container image');
+    expect(findEngine('clickhouse')?.notDeployable).toContain("makers' repository");
   });
   it('claims nothing to work for an engine that cannot be deployed', () => {
     for (const engine of ENGINES.filter(({ notDeployable }) => notDeployable !== undefined)) {

@@ -25,6 +25,8 @@ export interface CatalogueEngine {
   /** By version: untested modes that a release deployed without `--preview`. They never need the flag. */
   readonly releasedUntested?: Readonly<Record<string, readonly ClusterMode[]>>;
   readonly unmaintained?: Unmaintained;
+  /** What to do if machines cannot get it, in sentences. */
+  readonly howToInstall?: string;
   /** Absent if no driver supports the engine. */
   readonly traits?: EngineTraits;
   /** Why it cannot be deployed; absent when it can. */
@@ -143,6 +145,8 @@ export interface EngineTraits {
 
 /** What plans need to know of a migration into the engine. */
 export interface MigrationTraits {
+  /** Why nothing can be migrated into the engine, in sentences. Absent if its driver has a migrator. */
+  readonly refusal?: string;
   /** What a source must speak. */
   readonly protocol: (typeof PROTOCOLS)[number];
   /** Whether a source has tables and accounts, and not only keys. */

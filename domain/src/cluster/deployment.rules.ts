@@ -105,7 +105,8 @@ const versionFaults = (engine: CatalogueEngine, version: string, offer: Offer): 
   // Without a free machine, the available versions are unknown. The lack of machines is reported after validation.
   if (offer.machines?.free !== 0 && !offer.engineVersions.includes(version)) {
     const offered = engine.versions.filter((known) => offer.engineVersions.includes(known));
-    return [fault('version', 'version-not-available', `${engine.title} ${version} cannot be had on these machines. Available: ${offered.join(', ') || 'none'}.`)];
+    const detail = `${engine.title} ${version} cannot be had on these machines. Available: ${offered.join(', ') || 'none'}.`;
+    return [fault('version', 'version-not-available', [detail, engine.howToInstall].join(' ').trim())];
   }
   return [];
 };

@@ -9,6 +9,7 @@ import { certify, configure, setSyncPolicy } from './settings.js';
 import { prepareRestart } from './settings-limits.js';
 import { compareRows } from './compare-rows.js';
 import { cloneFrom, COPY_STALL_TIMEOUT_MS } from './copy.js';
+import { Editions } from './editions.js';
 import { health, probe, releaseReplica, reserveReplica, tablesLostBySwitchover } from './streaming.js';
 import { serveReadOnly } from './inspection.js';
 import { FLAVOURS, LAYOUT, type PostgresqlFlavour } from './layout.js';
@@ -42,10 +43,13 @@ export class PostgresqlEngine implements ReplicatedEngine {
   readonly backups: EngineBackups;
   readonly migrator: Migrator;
   private readonly server: Server;
+  private readonly editions: Editions | undefined;
 
   constructor(options: PostgresqlOptions = {}) {
     this.server = new Server(FLAVOURS[options.flavour ?? 'postgresql'], options.clientNetworks ?? defaultClientNetworks, options.copyStallTimeoutMs ?? COPY_STALL_TIMEOUT_MS);
-    this.backups = postgresqlBackups(this.server);
+    this.editions = this.server.flavour.hasEditions && new Editions(this.server);
+    const backups = postgresqlBackups(this.server);
+    this.backups = this.editions?.around(backups) ?? backups;
     this.migrator = postgresqlMigrator(this.server);
   }
 
@@ -57,8 +61,10 @@ export class PostgresqlEngine implements ReplicatedEngine {
     return certify(this.server, node, identity, credentials);
   }
 
-  startAsPrimary(node: EngineNode, credentials: EngineCredentials): Promise<void> {
-    return startAsPrimary(this.server, node, credentials);
+  async startAsPrimary(node: EngineNode, credentials: EngineCredentials): Promise<void> {
+    await this.editions?.preferMakers(node);
+    await startAsPrimary(this.server, node, credentials);
+    await this.editions?.record(node);
   }
 
   reserveReplica(upstream: EngineNode, replicaName: string, credentials: EngineCredentials): Promise<void> {
@@ -69,7 +75,8 @@ export class PostgresqlEngine implements ReplicatedEngine {
     return releaseReplica(upstream, replicaName, credentials);
   }
 
-  cloneFrom(node: EngineNode, upstream: EngineNode, credentials: EngineCredentials, signal: AbortSignal, onProgress?: OnProgress): Promise<void> {
+  async cloneFrom(node: EngineNode, upstream: EngineNode, credentials: EngineCredentials, signal: AbortSignal, onProgress?: OnProgress): Promise<void> {
+    await this.editions?.match(node, upstream);
     return cloneFrom({ server: this.server, node, upstream, credentials, signal, onProgress });
   }
 
@@ -179,7 +186,8 @@ export class PostgresqlEngine implements ReplicatedEngine {
     return promote(this.server, node, credentials);
   }
 
-  rejoinAsReplica(node: EngineNode, upstream: EngineNode, credentials: EngineCredentials, signal: AbortSignal, onProgress?: OnProgress): Promise<Rejoined> {
+  async rejoinAsReplica(node: EngineNode, upstream: EngineNode, credentials: EngineCredentials, signal: AbortSignal, onProgress?: OnProgress): Promise<Rejoined> {
+    await this.editions?.match(node, upstream);
     return rejoinAsReplica({ server: this.server, node, upstream, credentials, signal, onProgress });
   }
 }
