@@ -2,7 +2,7 @@ import { topologyOf, type ClusterMode } from '@holdfast/domain';
 import { ENGINE_DRIVERS } from './drivers.js';
 import { deployableEngines } from './specs.js';
 
-describe.each(deployableEngines().map((engine) => [engine.id, engine] as const))('the drivers of %s', (id, { capabilities }) => {
+describe.each(deployableEngines().map((engine) => [engine.id, engine] as const))('the drivers of %s', (id, { capabilities, traits }) => {
   const drivers = ENGINE_DRIVERS[id] ?? [];
 
   it('are one for each topology that the catalogue offers', () => {
@@ -13,7 +13,7 @@ describe.each(deployableEngines().map((engine) => [engine.id, engine] as const))
 
   it('have the parts that operations and the watcher use', () => {
     for (const driver of drivers) {
-      const parts = ['passwords', 'monitor', 'lag', 'backups', ...(driver.topology === 'primary-replica' ? ['migrator' as const] : [])] as const;
+      const parts = ['passwords', 'monitor', 'lag', 'backups', ...(driver.topology === 'primary-replica' && traits?.migration.refusal === undefined ? ['migrator' as const] : [])] as const;
       expect(parts.filter((part) => driver[part] === undefined)).toEqual([]);
     }
   });

@@ -1,5 +1,5 @@
 import { type CatalogueEngine } from '@holdfast/domain';
-import { deployableEngines } from '@holdfast/engines/specs';
+import { testableEngines } from '../support/testable-engines.js';
 import type { Figure } from './figures.js';
 
 /** What a benchmark is given. */
@@ -47,5 +47,5 @@ export const removeAll = async (): Promise<void> => {
 /** Those that HOLDFAST_BENCH_ENGINES names, such as `mysql,valkey`; all that can be deployed without it. */
 export const benchedEngines = (): readonly CatalogueEngine[] => {
   const wanted = process.env['HOLDFAST_BENCH_ENGINES']?.split(',');
-  return deployableEngines().filter(({ id }) => wanted === undefined || wanted.includes(id));
+  return testableEngines().filter(({ id }) => wanted === undefined || wanted.includes(id));
 };

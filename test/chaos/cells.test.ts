@@ -1,5 +1,5 @@
 import { workingModes } from '@holdfast/domain';
-import { deployableEngines } from '@holdfast/engines/specs';
+import { testableEngines } from '../support/testable-engines.js';
 import { chooseFailures, chooseKills, failureCells, failureName, killCells, killName } from './cells.js';
 import { chooseFaults, SHARD_FAULTS } from './resharding.cells.js';
 
@@ -20,7 +20,7 @@ describe('the kill matrix', () => {
 
   it('has every engine in every mode that some version of it works in', () => {
     const scenes = new Set(kills.map(sceneOf));
-    for (const engine of deployableEngines()) {
+    for (const engine of testableEngines()) {
       const modes = engine.versions.flatMap((version) => workingModes(engine, version)).filter((mode) => mode !== 'single');
       for (const mode of modes) expect(scenes).toContain(`${engine.id}/${mode}/local`);
     }

@@ -11,7 +11,7 @@ import {
   type OperationPlan,
   type OperationRequest,
 } from '@holdfast/domain';
-import { deployableEngines } from '@holdfast/engines/specs';
+import { testableEngines } from '../support/testable-engines.js';
 import { planOperation } from '@holdfast/workflows/operations';
 import { clusterFor, deployInput, existing } from '../../domain/src/cluster/cluster.test-support.js';
 
@@ -154,14 +154,14 @@ const ON_SSH: readonly string[] = ['postgresql/primary-replica', 'valkey/primary
 
 /** Every engine that can be deployed, in every mode that works, on this computer and on Docker, and some on servers over SSH; what is built later brings its scenes along. */
 export const allScenes = (): Scene[] =>
-  deployableEngines().flatMap((engine) => {
+  testableEngines().flatMap((engine) => {
     const debian = DEBIAN_12[engine.id];
     const elsewhere = debian === undefined ? [] : [...scenesOf(engine.id, debian, 'docker'), ...scenesOf(engine.id, debian, 'ssh').filter(({ mode }) => ON_SSH.includes(`${engine.id}/${mode}`))];
     return [...scenesOf(engine.id, defaultVersionOf(engine), 'local'), ...elsewhere];
   });
 
 const scenesOf = (engineId: string, newest: string, machine: MachineKind): Scene[] => {
-  const engine = deployableEngines().find(({ id }) => id === engineId);
+  const engine = testableEngines().find(({ id }) => id === engineId);
   if (engine === undefined) return [];
   const modes = [...new Set(engine.versions.flatMap((version) => workingModes(engine, version)))].filter((mode) => mode !== 'single');
   return modes.flatMap((mode) => {
@@ -191,7 +191,7 @@ export const planOf = (scene: Scene, operation: Operation): OperationPlan => {
 };
 
 const planned = (cluster: Cluster, request: OperationRequest): OperationPlan => {
-  const offer = { engineVersions: deployableEngines().flatMap((engine) => engine.versions) };
+  const offer = { engineVersions: testableEngines().flatMap((engine) => engine.versions) };
   const result = planOperation(cluster, request, { clusterId: 'c-orders-1', generation: 1, offer });
   if (!result.planned) throw new Error(`No plan for ${request.kind}: ${result.refusal.detail}`);
   return result.plan;

@@ -64,7 +64,7 @@ describe(`backups of ${flavour} ${version}`, () => {
   it('refuses a used node, a time, another version, and a sandbox that does not fit', async () => {
     await expect(scene.restore(primary, backup)).rejects.toThrow(/has run already/);
     await expect(scene.verify(replica, backup, { at: backup.consistentAt })).rejects.toThrow(/no point-in-time/);
-    await expect(scene.verify({ ...replica, engineVersion: '6' }, backup)).rejects.toThrow(/same engine and version/);
+    await expect(scene.verify({ ...replica, engineVersion: '99' }, backup)).rejects.toThrow(/same engine and version/);
     await expect(scene.verify(replica, { ...backup, dataBytes: 2 ** 50 })).rejects.toThrow(/free disk space/);
     await expect(scene.verify(replica, { ...backup, details: { ...backup.details, memoryBytes: String(2 ** 50) } })).rejects.toThrow(/of memory/);
   }, TEST_MS);
@@ -76,7 +76,7 @@ describe(`backups of ${flavour} ${version}`, () => {
   }, TEST_MS);
 });
 
-describe(`backups of sharded ${flavour} ${version}`, () => {
+const backupsOfShards = (): void => {
   const engine = new RedisShardedEngine(flavour);
   const scene = new BackupScene(engine, version, [PORT, PORT + 10_000], REDIS_CREDENTIALS);
   const keys = Array.from({ length: 200 }, (_, at) => `key:${at}`);
@@ -129,4 +129,6 @@ describe(`backups of sharded ${flavour} ${version}`, () => {
     expect(await ask(nodes[0], ['CLUSTER', 'NODES'], NEW_CREDENTIALS.superuser)).toMatch(/myself.* connected 7 8192-16383$/m);
     expect(await ask(nodes[2], ['DBSIZE'], NEW_CREDENTIALS.superuser)).toBe(await ask(first, ['DBSIZE']));
   }, TEST_MS);
-});
+};
+
+if (flavour !== 'keydb') describe(`backups of sharded ${flavour} ${version}`, backupsOfShards);

@@ -1,5 +1,5 @@
 import { once } from 'node:events';
-import { readdirSync, statSync, truncateSync } from 'node:fs';
+import { existsSync, readdirSync, statSync, truncateSync } from 'node:fs';
 import { join } from 'node:path';
 import { createClient } from '@redis/client';
 import type { EngineNode, Machine } from '@holdfast/domain';
@@ -88,6 +88,8 @@ export const powerCut = async (node: EngineNode, lose: () => Promise<void> = asy
 };
 
 const endOfLog = ({ machine }: EngineNode): [string, number] => {
+  const single = join(machine.dataDirectory, 'data/appendonly.aof');
+  if (existsSync(single)) return [single, statSync(single).size];
   const folder = join(machine.dataDirectory, 'data/appendonlydir');
   const logs = readdirSync(folder).filter((name) => name.endsWith('.incr.aof')).map((name) => join(folder, name));
   const newest = logs.sort((one, other) => statSync(one).mtimeMs - statSync(other).mtimeMs).at(-1);

@@ -100,8 +100,10 @@ const keeping = (context: Context): void => {
       const { way, kept } = await engine.rejoinAsReplica(former, candidate, credentials, never());
       expect([way, kept?.contents]).toEqual(['clone', 'data']);
       expect(await engine.rejoinAsReplica(former, candidate, credentials, never())).toEqual({ way, kept });
-      const { stdout } = await former.machine.run({ argv: ['sh', '-c', 'cd "$1"/appendonlydir && ls *.manifest && cat *.incr.aof | tr -d "\\r" | tail -n 2', 'sh', kept?.path ?? ''], timeoutMs: PATIENCE_MS });
-      expect(stdout).toBe('appendonly.aof.manifest\n$3\n350\n');
+      const [whole, log] = former.engineVersion === '6' ? ['appendonly.aof', 'appendonly.aof'] : ['appendonly.aof.manifest', '*.incr.aof'];
+      const script = `cd "$1"/appendonlydir && ls ${whole} && cat ${log} | tr -d "\\r" | tail -n 2`;
+      const { stdout } = await former.machine.run({ argv: ['sh', '-c', script, 'sh', kept?.path ?? ''], timeoutMs: PATIENCE_MS });
+      expect(stdout).toBe(`${whole}\n$3\n350\n`);
       expect(await readRows(harness, former)).not.toContain(350);
 
       // And back, with all data: a stop makes a full copy necessary, and nothing is lost by it.

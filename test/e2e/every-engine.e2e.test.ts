@@ -1,6 +1,6 @@
 import { afterAll, beforeAll, describe, expect, it } from '@jest/globals';
 import { capabilitiesOf, defaultVersionOf, type ClusterNode, type ExistingCluster } from '@holdfast/domain';
-import { deployableEngines } from '@holdfast/engines/specs';
+import { testableEngines } from '../support/testable-engines.js';
 import { isMaintained } from '../support/is-maintained.js';
 import { rowsOnNodes } from '../support/rows-on-nodes.js';
 import { leftovers, readCluster, serversSayWhatFactsSay, writeThroughEndpoint } from '../support/truth.js';
@@ -9,7 +9,7 @@ import { TestStack } from '../support/test-stack.js';
 const TABLE = 'holdfast_write_gap';
 /** Which engines to run, e.g. `valkey,mariadb` or `postgresql 16`; default: all that can be deployed, in their default version. */
 const wanted = process.env['HOLDFAST_TEST_ENGINES']?.split(',').map((entry) => entry.trim().split(' '));
-const chosen = deployableEngines()
+const chosen = testableEngines()
   .map((engine) => ({ engine, version: wanted?.find(([id]) => id === engine.id)?.[1] ?? defaultVersionOf(engine) }))
   .filter(({ engine, version }) => (wanted === undefined || wanted.some(([id]) => id === engine.id)) && capabilitiesOf(engine, version).modes['primary-replica'] === 'works')
   .map(({ engine, version }) => [`${engine.id} ${version}`, engine.id, version] as const);

@@ -5,8 +5,9 @@ import { fieldOf, ReplicaNotReady, WrongNodeState } from '../kit/node-errors.js'
 import { waitFor } from '@holdfast/infra/waiting';
 import { SOCKET_UNREACHABLE_CODES } from '@holdfast/infra/networks';
 import { rangesOf, slotsIn, viewOf, whyNotAllSlots, withMembers } from './cluster-view.js';
+import { dialectOf } from './dialect.js';
 import { hasReached, parseInfo, positionOf, readState, stateIn } from './info.js';
-import { type Flavour, LAYOUT, pathOn, roleOf, SERVICE } from './layout.js';
+import { type Flavour, LAYOUT, pathOn, roleOf, SERVICE, SINGLE_LOG } from './layout.js';
 import type { Server } from './server.js';
 import { messageOf, type Session, withSession } from './session.js';
 import { hasRunningMove } from './slot-moves.js';
@@ -26,6 +27,7 @@ const DAMAGE = /Wrong RDB checksum|RDB CRC error|Internal error in RDB reading|W
 /** A server with an append-only file ignores dump.rdb, so the snapshot becomes the base of that file. */
 const AS_APPEND_ONLY = `cd ${WORKSPACE_DATA} && rm ${LAYOUT.users} && mkdir appendonlydir && mv ${SNAPSHOT} appendonlydir/appendonly.aof.1.base.rdb &&
 echo 'file appendonly.aof.1.base.rdb seq 1 type b' > appendonlydir/appendonly.aof.manifest`;
+const AS_SINGLE_LOG = `cd ${WORKSPACE_DATA} && rm ${LAYOUT.users} && mv ${SNAPSHOT} ${SINGLE_LOG}`;
 
 /** Snapshots by BGSAVE, also of shards. A client that fetched one over the network would count as a replica. */
 export class RedisBackups implements EngineBackups {
@@ -73,7 +75,7 @@ export class RedisBackups implements EngineBackups {
       await unpackSnapshot(watched);
       const options = ['--port', '0', '--dir', pathOn(node, WORKSPACE_DATA), '--unixsocket', 'sandbox.sock', '--unixsocketperm', '700', '--appendonly', 'yes', '--save', '', '--sanitize-dump-payload', 'yes'];
       let info = '';
-      await startSandbox(watched, [await this.server.program(node), ...options], DAMAGE, async () => parseInfo((info = await sandboxInfo(node))).get('loading') === '0');
+      await startSandbox(watched, [await this.server.program(node), ...options, ...dialectOf(node).sandboxOptions], DAMAGE, async () => parseInfo((info = await sandboxInfo(node))).get('loading') === '0');
       const keys = [...info.matchAll(/^db\d+:keys=(\d+)/gm)].reduce((sum, [, count]) => sum + Number(count), 0);
       return `${this.flavour.title} loaded the snapshot and checked its checksum. Keys: ${keys}.`;
     };
@@ -159,7 +161,7 @@ const beginSave = async (session: Session): Promise<true | undefined> => {
 const unpackSnapshot = async (job: RestoreJob): Promise<string> => {
   await unpack(job, ['tar', '-xf', '-', '-C', WORKSPACE_DATA]);
   const users = await job.node.machine.readFile(`${WORKSPACE_DATA}/${LAYOUT.users}`);
-  await runFor(job, ['sh', '-c', AS_APPEND_ONLY]);
+  await runFor(job, ['sh', '-c', dialectOf(job.node).hasLogFolder ? AS_APPEND_ONLY : AS_SINGLE_LOG]);
   return users;
 };
 

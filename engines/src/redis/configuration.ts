@@ -1,5 +1,6 @@
 import type { SyncPolicy } from '@holdfast/domain';
 import { NotASyncPolicy } from '../kit/node-errors.js';
+import { REDIS_7 } from './dialect.js';
 
 const MIB = 1024 * 1024;
 
@@ -71,9 +72,10 @@ unixsocketperm 700`;
 export const OWN_SOCKET = 'server.sock';
 
 /** Settings: https://valkey.io/topics/valkey.conf/ */
-export const renderConfig = ({ address, port, memoryBytes, paths, replication, sharded, certificate }: ConfigSource): string => `# Written by Holdfast.
+export const renderConfig = ({ address, port, memoryBytes, paths, replication, sharded, certificate }: ConfigSource, dialect = REDIS_7): string =>
+  `# Written by Holdfast.
 bind ${address}
-bind-source-addr ${address}
+${dialect.settings(address)}
 ${listening(port, certificate)}
 protected-mode yes
 tcp-keepalive 60

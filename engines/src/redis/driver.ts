@@ -14,4 +14,10 @@ const driversOf = (flavour: RedisFlavour): EngineDrivers => {
   ];
 };
 
-export const REDIS_DRIVERS: EngineRegistry = { redis: driversOf('redis'), valkey: driversOf('valkey') };
+const keydb = new RedisEngine('keydb');
+
+export const REDIS_DRIVERS: EngineRegistry = {
+  redis: driversOf('redis'),
+  valkey: driversOf('valkey'),
+  keydb: [{ topology: 'primary-replica', server: keydb, passwords: keydb.passwords, backups: keydb.backups, monitor: REDIS_MONITOR, lag: REDIS_LAG }],
+};

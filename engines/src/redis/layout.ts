@@ -3,8 +3,8 @@ import { readIfThere } from '@holdfast/infra/machine-files';
 import { quoteWord } from './configuration.js';
 import { type Address, addressOf } from './session.js';
 
-/** One family, two servers: they speak the same protocol and keep the same files. */
-export type RedisFlavour = 'valkey' | 'redis';
+/** One family: its servers speak the same protocol. See dialect.ts for what differs. */
+export type RedisFlavour = 'valkey' | 'redis' | 'keydb';
 
 export interface Flavour {
   readonly title: string;
@@ -18,6 +18,7 @@ export interface Flavour {
 export const FLAVOURS: Readonly<Record<RedisFlavour, Flavour>> = {
   valkey: { title: 'Valkey', software: 'valkey', server: 'valkey-server', movesSlotsFrom: 9 },
   redis: { title: 'Redis', software: 'redis', server: 'redis-server' },
+  keydb: { title: 'KeyDB', software: 'keydb', server: 'keydb-server' },
 };
 
 /** The service's name on the machine. */
@@ -59,6 +60,9 @@ export const LAYOUT = {
   /** Holds the id of the migration that has copied data into the cluster. Only that migration may erase the data. */
   migrated: 'migrated',
 } as const;
+
+/** In the data directory: the append-only log of a server that keeps it in one file. */
+export const SINGLE_LOG = 'appendonly.aof';
 
 /** Absolute path on the machine. */
 export const pathOn = (node: EngineNode, relative: string): string => `${node.machine.dataDirectory.replace(/\/+$/, '')}/${relative}`;

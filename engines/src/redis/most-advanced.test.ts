@@ -1,11 +1,16 @@
 import { describe, expect, it } from '@jest/globals';
-import { leadOf } from './most-advanced.js';
+import { afterSnapshot, leadOf } from './most-advanced.js';
 
 const command = (...words: string[]): string => `*${words.length}\r\n${words.map((word) => `$${word.length}\r\n${word}\r\n`).join('')}`;
 const logOf = (first: number, last: number): string => Array.from({ length: last - first + 1 }, (_, at) => command('SET', `key:${first + at}`, 'x')).join('');
 const select = command('SELECT', '0');
 
 describe('the ends of two logs', () => {
+  it('are compared without the snapshot with which a single file begins', () => {
+    const [snapshot, writes] = ['REDIS0009\xff\xff keys\xff12345678', select + command('SET', 'binary', '\xff123456') + select];
+    expect([snapshot + writes, snapshot, writes].map(afterSnapshot)).toEqual([writes, '', writes]);
+  });
+
   it('tell by how much a replica is ahead or behind, wherever its log begins', () => {
     expect(leadOf(select + logOf(50, 100), select + logOf(1, 100))).toBe(0);
     expect(leadOf(select + logOf(50, 100), logOf(1, 99))).toBe(command('SET', 'key:100', 'x').length);

@@ -1,7 +1,8 @@
 /** Decides which of two servers has more data: for the successor of a lost primary, and for a primary that returns after an unclean stop. */
 import type { EngineCredentials, EngineNode } from '@holdfast/domain';
+import { dialectOf } from './dialect.js';
 import { readState, type ReplicationState } from './info.js';
-import { LAYOUT, termOf } from './layout.js';
+import { LAYOUT, SINGLE_LOG, termOf } from './layout.js';
 import { withSession } from './session.js';
 
 export const hasMore = async (replica: EngineNode, other: EngineNode, credentials: EngineCredentials): Promise<boolean> => (await compare(replica, other, credentials)).lead > 0;
@@ -75,20 +76,31 @@ export interface LogEnd {
 }
 
 /** Writes are in files of this name, the newest in the last one: https://valkey.io/topics/persistence/ */
-const SCRIPT = `cd "$1/appendonlydir" || exit 1
-ls -v -- *.incr.aof > "$2"
+const SCRIPT = `cd "$1" && { [ -e ${SINGLE_LOG} ] || cd appendonlydir; } || exit 1
+if [ -e ${SINGLE_LOG} ]; then echo ${SINGLE_LOG}; else ls -v -- *.incr.aof; fi > "$2"
 while read -r file; do tail -c "$3" "$file"; done < "$2" | tail -c "$3" > "$2.end"
 mv "$2.end" "$2"
 LC_ALL=C stat -c %.6Y -- *.aof *.rdb 2> /dev/null | LC_ALL=C sort -n | tail -n 1`;
 
+/** The end marker and checksum of the snapshot with which a single file begins. Writes follow it, the first of which is a SELECT. */
+const SNAPSHOT_END = /\xff[^]{6}(?!\r\n)[^]{2}(?=\*2\r\n\$6\r\nSELECT\r\n|$)/;
+
+/** Returns the writes at the end of a single file. The snapshot before them differs between nodes. */
+export const afterSnapshot = (text: string): string => {
+  const end = SNAPSHOT_END.exec(text);
+  return end === null ? text : text.slice(end.index + end[0].length);
+};
+
 /** @param folder the current or a former data directory */
-export const readLogEnd = async ({ machine }: EngineNode, folder: string = LAYOUT.data): Promise<LogEnd> => {
+export const readLogEnd = async (node: EngineNode, folder: string = LAYOUT.data): Promise<LogEnd> => {
+  const { machine } = node;
   const copy = `${machine.dataDirectory.replace(/\/+$/, '')}/${LAYOUT.logEnd}`;
   const { stdout } = await machine.run({ argv: ['sh', '-c', SCRIPT, 'sh', folder, copy, String(COMPARED_BYTES)], timeoutMs: READ_TIMEOUT_MS });
   const pieces: Uint8Array[] = [];
   for await (const piece of machine.download(LAYOUT.logEnd)) pieces.push(piece);
   await machine.removePath(LAYOUT.logEnd);
-  return { text: Buffer.concat(pieces).toString('latin1'), writtenAt: Number(stdout) };
+  const text = Buffer.concat(pieces).toString('latin1');
+  return { text: dialectOf(node).hasLogFolder ? text : afterSnapshot(text), writtenAt: Number(stdout) };
 };
 
 /** Returns the end of a replica's log. A server that truncates a partial command at its start changes the file's time, so the starter notes the former one. */

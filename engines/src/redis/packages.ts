@@ -10,4 +10,32 @@ const recipeFor = (software: string, suite: 'release' | 'backports'): PackageRec
   cached: { [suite]: [`${software}-server`, `${software}-sentinel`] },
 });
 
-export const REDIS_RECIPES: readonly PackageRecipe[] = [recipeFor('valkey', 'backports'), recipeFor('redis', 'release')];
+/** https://docs.keydb.dev/docs/ppa-deb. The package of the tools has the server, and no service. */
+const KEYDB: PackageRecipe = {
+  software: 'keydb',
+  packagings: [{ leading: 'keydb-tools', companions: [] }],
+  versionParts: 1,
+  programs: { in: '/usr/bin' },
+  units: [],
+  accounts: ['keydb'],
+  fromMaker: [
+    {
+      versions: ['6'],
+      releases: ['bookworm', 'jammy'],
+      architectures: ['amd64', 'arm64'],
+      sources: [
+        {
+          id: 'keydb',
+          url: 'https://download.keydb.dev/open-source-dist',
+          suite: '{release}',
+          component: 'main',
+          keyUrl: 'https://download.keydb.dev/open-source-dist/keyring.gpg',
+          // The maker publishes none. It is that of a copy of the key from 2022, whose id an unrelated installation script confirms.
+          fingerprint: 'E9FD6EF3A492D7B362B06868EFE0AC8B31B6305B',
+        },
+      ],
+    },
+  ],
+};
+
+export const REDIS_RECIPES: readonly PackageRecipe[] = [recipeFor('valkey', 'backports'), recipeFor('redis', 'release'), KEYDB];

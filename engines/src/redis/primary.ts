@@ -182,7 +182,12 @@ export const waitForPosition = async (node: EngineNode, position: LogPosition, c
 export const setSyncPolicy = async (node: EngineNode, policy: SyncPolicy, credentials: EngineCredentials): Promise<void> => {
   const settings = syncSettings(policy);
   await node.machine.writeFile(LAYOUT.sync, renderSync(policy), { mode: 0o600 });
-  await withSession(node, credentials.superuser, (session) => session.ask('CONFIG', 'SET', ...settings.flat()));
+  await withSession(node, credentials.superuser, (session) => setEach(session, settings));
+};
+
+/** KeyDB takes only one setting in a command. */
+const setEach = async (session: Session, settings: readonly (readonly string[])[]): Promise<void> => {
+  for (const setting of settings) await session.ask('CONFIG', 'SET', ...setting);
 };
 
 /** More replicas than there are, so that the server refuses all writes. */
@@ -190,13 +195,13 @@ const MORE_THAN_THERE_ARE = 1_000;
 
 /** Makes the running server refuse writes as a primary, until `applyRequired`. */
 export const refuseWrites = async (session: Session): Promise<void> => {
-  await session.ask('CONFIG', 'SET', ...replicasRequired(MORE_THAN_THERE_ARE).flat());
+  await setEach(session, replicasRequired(MORE_THAN_THERE_ARE));
 };
 
 /** Sets the running server's rule back to that of its file. */
 export const applyRequired = async ({ machine }: EngineNode, session: Session): Promise<void> => {
-  const settings = (await machine.readFile(LAYOUT.sync)).trim().split('\n').flatMap((line) => line.split(' '));
-  await session.ask('CONFIG', 'SET', ...settings);
+  const settings = (await machine.readFile(LAYOUT.sync)).trim().split('\n').map((line) => line.split(' '));
+  await setEach(session, settings);
 };
 
 /** Writes the rule for a node of a shard before its first start. It takes effect when the node is a primary. */

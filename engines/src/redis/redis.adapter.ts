@@ -4,6 +4,7 @@ import type {
 } from '@holdfast/domain';
 import { DEFAULT_USER_PARAMETER, setDefaultUser } from './application-user.js';
 import { RedisBackups } from './backups.js';
+import { type Dialect, dialectOf } from './dialect.js';
 import { haveSameLibraries } from './functions.js';
 import { health, parseInfo, probe } from './info.js';
 import { EXPIRES_SOON_MS, FIELDS_EXPIRE, KEY_HASH } from './key-hash.js';
@@ -31,7 +32,7 @@ export const configure = async (node: EngineNode, { parameters = {}, resetPasswo
 type OnProgress = (progress: CopyProgress) => void;
 
 /**
- * Valkey and Redis 7 and newer with asynchronous replication, on any machine. It uses files on the machine and the servers'
+ * Valkey, KeyDB, and Redis 7 and newer with asynchronous replication, on any machine. It uses files on the machine and the servers'
  * own protocol as the superuser, and keeps no state of its own. See the functions it calls for what each does and throws.
  */
 export class RedisEngine implements ReplicatedEngine {
@@ -176,14 +177,14 @@ const SCAN = `
   return found`;
 
 /** A replica hides expired keys by its own clock, so a key that expires soon is skipped. */
-const HASH = `${KEY_HASH}
+const hashScript = ({ expiry }: Dialect): string => `${KEY_HASH}
   local key = KEYS[1]
   local kind, ttl = redis.call('TYPE', key).ok, redis.call('PTTL', key)
   if kind == 'none' then return kind end
   local is_known = ({ string = 1, list = 1, set = 1, hash = 1, zset = 1, stream = 1 })[kind]
   if not is_known or (ttl >= 0 and ttl < ${EXPIRES_SOON_MS}) or redis.call('MEMORY', 'USAGE', key) > ${KEY_BYTES_MAX} then return '${SKIPPED}' end
   local value = hash(key, kind)
-  return value == '${FIELDS_EXPIRE}' and '${SKIPPED}' or string.format('%s %s %.0f', kind, value, redis.call('PEXPIRETIME', key))`;
+  return value == '${FIELDS_EXPIRE}' and '${SKIPPED}' or string.format('%s %s %.0f', kind, value, ${expiry})`;
 
 interface Pair {
   readonly copy: Copy;
@@ -201,7 +202,7 @@ export const compareRows = (copy: Copy, mode?: 'sharded'): Promise<RowComparison
       // Otherwise the replica of a shard redirects every read.
       if (mode === 'sharded') await replica.ask('READONLY');
       const found = { different: [] as string[], skipped: [] as string[] };
-      if (await librariesDiffer({ copy, primary, replica })) found.different.push('functions');
+      if (dialectOf(copy.node).hasFunctions && (await librariesDiffer({ copy, primary, replica }))) found.different.push('functions');
       const keyspaces = await Promise.all([primary, replica].map((session) => session.text('INFO', 'keyspace')));
       for (const database of parseInfo(keyspaces.join('\n')).keys()) {
         await Promise.all([primary, replica].map((session) => session.ask('SELECT', database.replace('db', ''))));
@@ -229,13 +230,13 @@ const compareDatabase = async (pair: Pair): Promise<number | 'different'> => {
   for (const scanned of [primary, replica]) {
     const isSettled = async (key: Buffer): Promise<boolean> => {
       if (scanned === replica) return (await primary.ask('EXISTS', key)) === 1;
-      const [original, copied] = await Promise.all([hashOf(primary, key), hashOf(replica, key)]);
+      const [original, copied] = await Promise.all([hashOf(copy, primary, key), hashOf(copy, replica, key)]);
       return original === copied && original !== SKIPPED;
     };
     let cursor = '0';
     do {
       copy.signal.throwIfAborted();
-      const [next, names] = (await scanned.ask('EVAL_RO', SCAN, '0', cursor)) as [string, string[]];
+      const [next, names] = (await scanned.ask(dialectOf(copy.node).readingEval, SCAN, '0', cursor)) as [string, string[]];
       const keys = names.map((name) => Buffer.from(name, 'hex'));
       const settled = await Promise.all(keys.map(isSettled));
       for (const key of keys.filter((_, index) => settled[index] !== true)) {
@@ -253,9 +254,9 @@ const compareDatabase = async (pair: Pair): Promise<number | 'different'> => {
 const compareKey = async ({ copy, primary, replica }: Pair, key: Buffer): Promise<'same' | 'different' | typeof SKIPPED> => {
   for (let round = 0; round < ROUNDS; round += 1) {
     await primary.ask('WATCH', key);
-    const original = await hashOf(primary, key);
+    const original = await hashOf(copy, primary, key);
     if (original !== SKIPPED) await waitUntilCaughtUp(copy);
-    const copied = await hashOf(replica, key);
+    const copied = await hashOf(copy, replica, key);
     await primary.ask('MULTI');
     const wasTouched = (await primary.ask('EXEC')) === null;
     if (original === SKIPPED || copied === SKIPPED) return SKIPPED;
@@ -265,4 +266,5 @@ const compareKey = async ({ copy, primary, replica }: Pair, key: Buffer): Promis
   return 'different';
 };
 
-const hashOf = (session: Session, key: Buffer): Promise<unknown> => session.ask('EVAL_RO', HASH, '1', key);
+const hashOf = ({ node }: Copy, session: Session, key: Buffer): Promise<unknown> =>
+  session.ask(dialectOf(node).readingEval, hashScript(dialectOf(node)), '1', key);

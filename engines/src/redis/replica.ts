@@ -4,8 +4,9 @@ import { readIfThere } from '@holdfast/infra/machine-files';
 import { EngineNodeError, NotEnoughDisk, ReplicaNotReady, WrongNodeState } from '../kit/node-errors.js';
 import { waitFor, whileChanging } from '@holdfast/infra/waiting';
 import { parseClusterNodes } from './cluster-view.js';
+import { dialectOf } from './dialect.js';
 import { hasReached, isOfHistory, parseInfo, positionOf, readState, type ReplicationState } from './info.js';
-import { isReplicaOf, LAYOUT, pathOn, replicaOf, roleOf, saveTerm, saveUpstream, SERVICE, termOf } from './layout.js';
+import { isReplicaOf, LAYOUT, pathOn, replicaOf, roleOf, saveTerm, saveUpstream, SERVICE, SINGLE_LOG, termOf } from './layout.js';
 import { leadOf, readLogEnd } from './most-advanced.js';
 import { adoptParameters } from './settings.js';
 import { endClients } from './primary.js';
@@ -192,7 +193,7 @@ export const requireRoomForCopy = async (node: EngineNode, upstream: EngineNode,
 export const condemnData = async (node: EngineNode, primary: EngineNode, credentials: EngineCredentials): Promise<void> => {
   const { machine } = node;
   if (await machine.fileExists(LAYOUT.unfinished)) return;
-  if (await machine.fileExists(`${LAYOUT.data}/${LOG_FOLDER}`)) {
+  if (await machine.fileExists(`${LAYOUT.data}/${dialectOf(node).hasLogFolder ? LOG_FOLDER : SINGLE_LOG}`)) {
     await setAside(node, primary, credentials);
     await keepFormerData(node);
   }
@@ -266,7 +267,7 @@ const KEPT_FILE = `${LAYOUT.former}/kept.json`;
 
 /**
  * Hard-links the node's append-only files. A full copy writes new files and unlinks the old ones, so the links preserve the data, and take
- * no space until then. If the disk has no room for both, keeps only the writes since the last AOF rewrite.
+ * no space until then. If the disk has no room for both, keeps only the writes since the last AOF rewrite. A single file is always kept whole.
  *
  * @throws NotEnoughDisk before anything is changed, when a copy would not fit at all
  */
@@ -274,17 +275,19 @@ export const setAside = async (node: EngineNode, upstream: EngineNode, credentia
   const { machine } = node;
   const copyBytes = await copyBytesOf(node, upstream, credentials);
   await requireRoom(node, upstream, copyBytes);
-  const files = (await hasRoomBesideKept(machine, copyBytes)) ? '*' : '*.incr.aof';
+  const { hasLogFolder } = dialectOf(node);
+  const files = !hasLogFolder ? SINGLE_LOG : (await hasRoomBesideKept(machine, copyBytes)) ? '*' : '*.incr.aof';
   await machine.removePath(LAYOUT.former);
   const script = 'mkdir -p "$2" && cd "$1" && cp -l $3 "$2"';
-  const [from, to] = [LAYOUT.data, LAYOUT.former].map((folder) => pathOn(node, `${folder}/${LOG_FOLDER}`)) as [string, string];
+  const [from, to] = [pathOn(node, hasLogFolder ? `${LAYOUT.data}/${LOG_FOLDER}` : LAYOUT.data), pathOn(node, `${LAYOUT.former}/${LOG_FOLDER}`)];
   await machine.run({ argv: ['sh', '-c', script, 'sh', from, to, files], timeoutMs: FILES_TIMEOUT_MS });
 };
 
 /** Moves what was set aside to the data that is kept for some days. */
 export const keepFormerData = async ({ machine }: EngineNode): Promise<KeptData> => {
   const folder = `${LAYOUT.former}/${LOG_FOLDER}`;
-  const kept = await planToKeep(machine, (await machine.fileExists(`${folder}/appendonly.aof.manifest`)) ? 'data' : 'log');
+  const isWhole = (await machine.fileExists(`${folder}/appendonly.aof.manifest`)) || (await machine.fileExists(`${folder}/${SINGLE_LOG}`));
+  const kept = await planToKeep(machine, isWhole ? 'data' : 'log');
   await machine.writeFile(KEPT_FILE, JSON.stringify(kept));
   await moveToKept(machine, kept, [folder]);
   return kept;

@@ -6,8 +6,9 @@ import { LOG_TAIL_LINES, ServerDidNotStart, StopTimedOut, WrongNodeState } from 
 import { waitFor, whileChanging } from '@holdfast/infra/waiting';
 import { withReplayRights } from './application-user.js';
 import { renderConfig, renderSync } from './configuration.js';
+import { dialectOf } from './dialect.js';
 import { readState, type ReplicationState } from './info.js';
-import { LAYOUT, NOBODY, pathOn, roleOf, saveRole, SERVICE, type Flavour, type Role } from './layout.js';
+import { LAYOUT, NOBODY, pathOn, roleOf, saveRole, SERVICE, SINGLE_LOG, type Flavour, type Role } from './layout.js';
 import { isConnectionProblem, messageOf, withSession } from './session.js';
 import { renderUsers, replicaUser } from './users.js';
 
@@ -48,11 +49,11 @@ export class Server {
       replication: { user: sharded ? credentials.replication.user : replicaUser(credentials, node.name), password: credentials.replication.password },
       ...(node.authority === undefined ? {} : { certificate: { identity: pathOn(node, CERTIFICATE_FILES.identity), authority: pathOn(node, CERTIFICATE_FILES.authority) } }),
       sharded,
-    });
+    }, dialectOf(node));
     const users = (await readIfThere(machine, LAYOUT.users)) ?? '';
     await machine.writeFile(LAYOUT.config, config, { mode: 0o600 });
     // A running server writes this file itself.
-    if (!(await this.isRunning(node))) await machine.writeFile(LAYOUT.users, renderUsers(credentials, users, sharded), { mode: 0o600 });
+    if (!(await this.isRunning(node))) await machine.writeFile(LAYOUT.users, renderUsers(credentials, users, sharded, dialectOf(node)), { mode: 0o600 });
     if (!(await machine.fileExists(LAYOUT.sync))) await machine.writeFile(LAYOUT.sync, renderSync({ required: 0, among: [] }), { mode: 0o600 });
   }
 
@@ -134,7 +135,7 @@ export class Server {
 
   private async callStopOff(node: EngineNode, credentials: EngineCredentials): Promise<void> {
     try {
-      await withSession(node, credentials.superuser, (session) => session.ask('SHUTDOWN', 'ABORT'));
+      if (dialectOf(node).abortsShutdown) await withSession(node, credentials.superuser, (session) => session.ask('SHUTDOWN', 'ABORT'));
     } catch (error) {
       // Either the server has cancelled the stop already, or it has ended after all and is started again below.
       if (!isConnectionProblem(error) && !messageOf(error).includes('No shutdown in progress')) throw error;
@@ -203,7 +204,7 @@ open_by_itself() {
 }
 
 # The server changes the time of its log when it truncates a partial command.
-last=$(ls -t ${LAYOUT.data}/appendonlydir/*.aof 2> /dev/null | head -n 1)
+last=$(ls -t ${LAYOUT.data}/appendonlydir/*.aof ${LAYOUT.data}/${SINGLE_LOG} 2> /dev/null | head -n 1)
 touch -r "\${last:-${LAYOUT.running}}" ${LAYOUT.lastWrite} 2> /dev/null || rm -f ${LAYOUT.lastWrite}
 
 read -r boot < /proc/sys/kernel/random/boot_id

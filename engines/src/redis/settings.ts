@@ -6,10 +6,10 @@ import { ParameterRefused, SettingNotInForce, WrongNodeState } from '../kit/node
 import { changeParameters, peoplesParametersOf } from '../kit/own-parameters.js';
 import { waitFor } from '@holdfast/infra/waiting';
 import { OWN_SOCKET, quoteWord } from './configuration.js';
+import { dialectOf } from './dialect.js';
 import { LAYOUT, pathOn } from './layout.js';
 import type { Server } from './server.js';
 import { isConnectionProblem, withSession } from './session.js';
-import { whyClosed } from './spec/parameters.js';
 
 /** A lower maxclients would lock out replicas and Holdfast. With maxmemory-clients, the server disconnects the largest clients first. */
 const CLIENTS_MIN = 100;
@@ -27,7 +27,7 @@ export const setParameters = async (node: EngineNode, parameters: ServerParamete
   await withSession(node, superuser, (session) =>
     changeParameters(node, parameters, {
       path: LAYOUT.parameters,
-      whyClosed,
+      whyClosed: dialectOf(node).parameters.whyClosed,
       render: (set) => set.map(([name, value]) => `${name} ${quoteWord(value)}\n`).join(''),
       read: async (name) => {
         const answer = (await session.ask('CONFIG', 'GET', name)) as string[];
@@ -59,7 +59,9 @@ export const certify = async (server: Server, node: EngineNode, identity: Server
   if (credentials === undefined || !(await server.isRunning(node))) return true;
   const [own, authority] = [CERTIFICATE_FILES.identity, CERTIFICATE_FILES.authority].map((file) => pathOn(node, file)) as [string, string];
   const { user, password } = credentials.superuser;
-  const answer = await machine.exchange(`${LAYOUT.data}/${OWN_SOCKET}`, commands([['AUTH', user, password], ['CONFIG', 'SET', 'tls-cert-file', own, 'tls-key-file', own, 'tls-ca-cert-file', authority], ['QUIT']]), TOOL_TIMEOUT_MS);
+  // Each makes the server read all files again. KeyDB takes only one setting in a command.
+  const reloads = Object.entries({ 'tls-cert-file': own, 'tls-key-file': own, 'tls-ca-cert-file': authority }).map((setting) => ['CONFIG', 'SET', ...setting]);
+  const answer = await machine.exchange(`${LAYOUT.data}/${OWN_SOCKET}`, commands([['AUTH', user, password], ...reloads, ['QUIT']]), TOOL_TIMEOUT_MS);
   const refusal = /^-(.*)$/m.exec(answer)?.[1];
   if (refusal !== undefined) throw new WrongNodeState(node.name, `it does not take its new certificate: ${refusal}`);
   await waitUntilShown({ ...node, authority: identity.authority }, identity);

@@ -1,8 +1,8 @@
 import { checksOfReplicas, NOTHING_BUILT, type CatalogueEngine, type EngineCapabilities, type EngineTraits } from '@holdfast/domain';
 import { REDIS_CHECK } from './spec/check.js';
 import { clientOf } from './spec/client.js';
-import { PARAMETERS } from './spec/parameters.js';
-import { REDIS_TESTED, VALKEY_TESTED } from './spec/tested.js';
+import { KEYDB_PARAMETERS, PARAMETERS } from './spec/parameters.js';
+import { KEYDB_TESTED, REDIS_TESTED, VALKEY_TESTED } from './spec/tested.js';
 
 const REDIS_TRAITS: EngineTraits = {
   shortName: 'rd',
@@ -40,8 +40,20 @@ const REDIS_CAPABILITIES: EngineCapabilities = {
   allowlist: 'works',
 };
 
-const NO_KEYDB =
-  'No KeyDB server can be had to test its driver on: neither Debian 12 and 13 nor the package registries of Python and npm have one. Valkey takes its place: it speaks the same protocol.';
+const KEYDB_CAPABILITIES: EngineCapabilities = {
+  ...REDIS_CAPABILITIES,
+  modes: { ...REDIS_CAPABILITIES.modes, 'multi-primary': 'not-built', sharded: 'not-built' },
+  encryption: { ...REDIS_CAPABILITIES.encryption, 'multi-primary': 'not-built', sharded: 'not-built' },
+  sharding: 'not-built',
+};
+
+const KEYDB_TRAITS: EngineTraits = {
+  ...REDIS_TRAITS,
+  shortName: 'kd',
+  client: clientOf('keydb'),
+  parameters: KEYDB_PARAMETERS,
+  migration: { ...REDIS_TRAITS.migration, refusal: 'KeyDB cannot read the snapshots of Redis 7 and newer, or of Valkey. Migrate into Valkey instead.' },
+};
 
 export const REDIS_FAMILY: readonly CatalogueEngine[] = [
   {
@@ -67,8 +79,12 @@ export const REDIS_FAMILY: readonly CatalogueEngine[] = [
     title: 'KeyDB',
     description: 'A multithreaded key-value datastore.',
     versions: ['6'],
-    capabilities: NOTHING_BUILT,
-    traits: { ...REDIS_TRAITS, shortName: 'kd', client: clientOf('keydb') },
-    notDeployable: NO_KEYDB,
+    tested: KEYDB_TESTED,
+    unmaintained: { reason: 'Its last release, 6.3.4, is of October 2023.', instead: 'Valkey' },
+    howToInstall:
+      'Its maker has packages for Debian 12 and Ubuntu 22.04; other hosts need a source with keydb-tools. ' +
+      'For provider local, put keydb-server on the PATH or name its folder in HOLDFAST_KEYDB.',
+    capabilities: KEYDB_CAPABILITIES,
+    traits: KEYDB_TRAITS,
   },
 ];

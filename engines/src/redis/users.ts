@@ -1,15 +1,16 @@
 import { createHash } from 'node:crypto';
 import { type ClientPasswords, type EngineCredentials, type EngineNode, type LoginWithOwnPassword } from '@holdfast/domain';
 import { REDIS_CHECK } from './spec/check.js';
-import { alignDefaultUser, allowsDefaultUser, APPLICATION_RIGHTS, defaultUserRule, endDefaultSessions, hasDefaultUser } from './application-user.js';
+import { alignDefaultUser, allowsDefaultUser, applicationRights, defaultUserRule, endDefaultSessions, hasDefaultUser } from './application-user.js';
+import { type Dialect, dialectOf, REDIS_7 } from './dialect.js';
 import { type Session, withSession } from './session.js';
 
 /**
  * The administrator may also inspect the server. It cannot manage users or settings directly, because those commands cannot be restricted
  * (ACL SETUSER gives any right to anybody, CONFIG SET changes any setting, CONFIG GET shows the replication password). Holdfast changes settings.
  */
-const ADMINISTRATOR_RIGHTS = [
-  ...APPLICATION_RIGHTS,
+const administratorRights = (dialect: Dialect): readonly string[] => [
+  ...applicationRights(dialect),
   ...['+client|info', '+slowlog', '+latency', '+memory', '+dbsize', '+acl|users', '+acl|whoami', '+acl|cat', '+acl|genpass'],
 ];
 /** As the documentation of ACLs gives for `masteruser`. No keys, no channels. */
@@ -48,7 +49,7 @@ const nameIn = (line: string): string => line.split(' ')[1] ?? '';
  * Renders the ACL file. Keeps the replica users and unreserved users in `former`, including changed passwords.
  * Members of a sharded cluster share one user.
  */
-export const renderUsers = (credentials: EngineCredentials, former = '', sharded = false): string => {
+export const renderUsers = (credentials: EngineCredentials, former = '', sharded = false, dialect = REDIS_7): string => {
   const { superuser, replication, application, administrator } = credentials;
   const line = (user: string, words: readonly string[]): string => `user ${user} ${words.join(' ')}`;
   const before = former.split('\n').filter((text) => text.startsWith('user '));
@@ -58,14 +59,14 @@ export const renderUsers = (credentials: EngineCredentials, former = '', sharded
   const others = [
     line(REDIS_CHECK.account, CHECK_RULE),
     line(superuser.user, rule(superuser.password, SUPERUSER_RIGHTS)),
-    ...(isThere(application.user) ? [] : [line(application.user, rule(application.password, [...inGrace('application'), ...APPLICATION_RIGHTS]))]),
-    ...(administrator === undefined || isThere(administrator.username) ? [] : [line(administrator.username, rule(administrator.password, [...inGrace('administrator'), ...ADMINISTRATOR_RIGHTS]))]),
+    ...(isThere(application.user) ? [] : [line(application.user, rule(application.password, [...inGrace('application'), ...applicationRights(dialect)]))]),
+    ...(administrator === undefined || isThere(administrator.username) ? [] : [line(administrator.username, rule(administrator.password, [...inGrace('administrator'), ...administratorRights(dialect)]))]),
     ...(sharded ? [line(replication.user, rule(replication.password, MEMBER_RIGHTS))] : []),
     ...before.filter((text) => replicaNameOf(credentials, nameIn(text)) !== undefined),
     ...people,
   ];
   // Every client must authenticate.
-  return [line('default', defaultUserRule(hasDefaultUser(before), others, credentials)), ...others].map((text) => `${text}\n`).join('');
+  return [line('default', defaultUserRule(hasDefaultUser(before), others, credentials, dialect)), ...others].map((text) => `${text}\n`).join('');
 };
 
 /** The lines of a file of users without the accounts whose passwords Holdfast manages. */
@@ -110,8 +111,8 @@ export const ensureOwnUsers = (node: EngineNode, reset: readonly LoginWithOwnPas
     const lines = (await session.ask('ACL', 'LIST')) as string[];
     const changed: LoginWithOwnPassword[] = [];
     for (const [login, user, password, rights] of [
-      ['application', application.user, application.password, APPLICATION_RIGHTS],
-      ['administrator', administrator?.username, administrator?.password, ADMINISTRATOR_RIGHTS],
+      ['application', application.user, application.password, applicationRights(dialectOf(node))],
+      ['administrator', administrator?.username, administrator?.password, administratorRights(dialectOf(node))],
     ] as const) {
       if (user === undefined || password === undefined) continue;
       const own = lines.find((line) => nameIn(line) === user);
@@ -122,7 +123,7 @@ export const ensureOwnUsers = (node: EngineNode, reset: readonly LoginWithOwnPas
         if (!wordsIn(own).includes(hashOf(password))) changed.push(login);
       }
     }
-    await alignDefaultUser(session, credentials);
+    await alignDefaultUser(node, session, credentials);
     await saveIfChanged(session, reset.length > 0 ? [] : lines);
     return changed;
   });
@@ -138,7 +139,7 @@ export const PASSWORDS: ClientPasswords = {
   set: (node, account, logins, credentials) =>
     withSession(node, credentials.superuser, async (session) => {
       await session.ask('ACL', 'SETUSER', account, 'resetpass', ...logins.map(({ password }) => hashOf(password)));
-      await alignDefaultUser(session, credentials);
+      await alignDefaultUser(node, session, credentials);
       await session.ask('ACL', 'SAVE');
     }),
   compare: (node, account, logins, { superuser, application }) =>
@@ -163,7 +164,7 @@ export const admitPeople = (node: EngineNode, credentials: EngineCredentials, ar
       await session.ask('ACL', 'SETUSER', user, areAdmitted ? 'on' : 'off');
       if (!areAdmitted) await session.ask('CLIENT', 'KILL', 'USER', user);
     }
-    await alignDefaultUser(session, credentials);
+    await alignDefaultUser(node, session, credentials);
     if (!areAdmitted && (await allowsDefaultUser(session))) await endDefaultSessions(session);
   });
 
@@ -179,7 +180,7 @@ export const adoptUsers = async (node: EngineNode, upstream: EngineNode, credent
     for (const line of missing) await session.ask('ACL', 'SETUSER', nameIn(line), 'reset', ...wordsIn(line).slice(2));
     const names = wanted.map(nameIn);
     await removeUsers(session, own.map(nameIn).filter((name) => !names.includes(name)));
-    await alignDefaultUser(session, credentials, isDefaultAllowed);
+    await alignDefaultUser(node, session, credentials, isDefaultAllowed);
     await saveIfChanged(session, before);
   });
 };

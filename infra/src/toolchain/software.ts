@@ -11,6 +11,7 @@ import {
   type OfferedSoftware,
 } from './install-folder.js';
 import { offeredMariadb, offeredMysql, unpackedMariadb, unpackedMysql } from './mysql-programs.js';
+import { offeredKeydb } from './own-builds.js';
 import { offeredPgbouncer } from './pgbouncer-programs.js';
 import { ensureStoreBuild, locatePostgres } from './postgresql-builds.js';
 import { newestPostgresqlIsThere, offeredPostgresql, offeredTimescaledb } from './postgresql-programs.js';
@@ -48,6 +49,7 @@ const SOFTWARE: Readonly<Record<string, ListOffered>> = {
   rclone: unpacked('rclone', ['rclone'], ['rclone']),
   ssh: unpacked('ssh', ['openssh-client'], ['ssh'], '-V'),
   haproxy: offeredHaproxy,
+  keydb: offeredKeydb,
   mariadb: offeredMariadb,
   mysql: offeredMysql,
   pgbouncer: offeredPgbouncer,

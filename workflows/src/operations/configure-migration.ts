@@ -118,7 +118,8 @@ const HOST = /^(?:[A-Za-z0-9_](?:[A-Za-z0-9_.-]{0,252})|(?=[^.]*:[^.]*:)[0-9A-Fa
 const NAME = /^[^\p{Cc}\p{Cs}]{1,200}$/u;
 
 const faultsOf = (cluster: ClusterShape, { host, port, user, databases = [], excludedTables = [], method, protocol }: InputOf<typeof FIELDS>): Fault[] => {
-  const { hasTables, copiesFiles, protocol: spoken } = traitsOf(cluster.engine).migration;
+  const { hasTables, copiesFiles, protocol: spoken, refusal } = traitsOf(cluster.engine).migration;
+  if (refusal !== undefined) return [{ field: 'host', code: 'invalid-source', detail: refusal }];
   const rules: readonly (readonly [field: string, holds: boolean, detail: string])[] = [
     ['host', HOST.test(host), 'Expected a DNS name or an IP address, with or without a port, or a URL such as postgres://user@host:5432/db.'],
     ['host', protocol === undefined || protocol === spoken, `A ${protocol} source cannot be migrated into ${cluster.engine}.`],

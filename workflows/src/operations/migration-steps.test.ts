@@ -48,6 +48,13 @@ describe('the operations of a migration', () => {
     expect(outcomeOf('configure', [], { host: 'db.example.org', user: 'migrator', ...fault })).toBe('invalid-source');
   });
 
+  it('refuse an engine that cannot be migrated into, with the reason', () => {
+    const cluster = { ...existing(...servingCluster()), engine: 'keydb', version: '6' };
+    const request = { kind: 'configure-migration', input: { host: 'db.example.org' } };
+    const result = planOperation(cluster, request, { clusterId: CLUSTER_ID, generation: 1, offer: { engineVersions: [] } });
+    expect(result).toMatchObject({ refusal: { code: 'invalid-source', detail: expect.stringContaining('Migrate into Valkey instead') } });
+  });
+
   it.each([
     ['configure', live(4), { host: 'db', user: 'u' }, 'wrong-migration-phase'],
     ['validate', [], {}, 'no-migration'],

@@ -1,5 +1,5 @@
 import { ruleAmong, whyNotOpen, type ParameterSpec } from '@holdfast/domain';
-import { REDIS_SETTINGS } from './settings.js';
+import { KEYDB_SETTINGS, REDIS_SETTINGS } from './settings.js';
 
 export const whyClosed = (name: string): string | undefined => whyNotOpen(name, Object.keys(REDIS_SETTINGS));
 
@@ -9,4 +9,10 @@ export const PARAMETERS: ParameterSpec = {
   whyClosed,
   quotes: `'"`,
   mayNeedRestart: () => false,
+};
+
+export const KEYDB_PARAMETERS: ParameterSpec = {
+  ...PARAMETERS,
+  ruleOf: ruleAmong(KEYDB_SETTINGS),
+  whyClosed: (name) => whyNotOpen(name, Object.keys(KEYDB_SETTINGS)),
 };

@@ -64,3 +64,17 @@ export const REDIS_SETTINGS: Readonly<Record<string, ValueRule>> = {
   'stream-node-max-bytes': size,
   'stream-node-max-entries': wholeNumber(0),
 };
+
+/** Redis 7 has added these, or renamed them. */
+const SINCE_REDIS_7 = /listpack|^(?:maxmemory-clients|busy-reply-threshold|latency-tracking)$/;
+
+export const KEYDB_SETTINGS: Readonly<Record<string, ValueRule>> = {
+  ...Object.fromEntries(Object.entries(REDIS_SETTINGS).filter(([name]) => !SINCE_REDIS_7.test(name))),
+  'maxmemory-policy': choice('noeviction, allkeys-lru, allkeys-lfu, allkeys-random, volatile-lru, volatile-lfu, volatile-random, volatile-ttl'),
+  'lua-time-limit': wholeNumber(0),
+  'hash-max-ziplist-entries': wholeNumber(0),
+  'hash-max-ziplist-value': size,
+  'list-max-ziplist-size': wholeNumber(-5, INT_MAX),
+  'zset-max-ziplist-entries': wholeNumber(0),
+  'zset-max-ziplist-value': size,
+};

@@ -19,3 +19,7 @@ export const VALKEY_TESTED: readonly Evidence[] = [
   { version: '8', suite: 'machines/cluster.docker valkey-sharded', provider: 'docker', shows: ['sharded'] },
   { version: '8', suite: 'machines/cluster.ssh', provider: 'ssh', shows: ['primary-replica'] },
 ];
+
+export const KEYDB_TESTED: readonly Evidence[] = [
+  { version: '6', suite: 'contract/engine-redis keydb-6', shows: SHOWN_BY_CONTRACT.replicas, byHand: 'HOLDFAST_KEYDB' },
+];
