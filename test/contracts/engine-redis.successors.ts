@@ -1,4 +1,4 @@
-import { appendFileSync, readdirSync, utimesSync } from 'node:fs';
+import { appendFileSync, existsSync, readdirSync, utimesSync } from 'node:fs';
 import { join } from 'node:path';
 import type { EngineNode } from '@holdfast/domain';
 import { ask, askConfirmed, powerCut } from './engine-redis.harness.js';
@@ -11,6 +11,8 @@ const HOUR_MS = 3_600_000;
 const count = (primary: EngineNode, replicas: number, times: number): Promise<unknown> => askConfirmed(primary, replicas, Array.from({ length: times }, () => ['INCR', 'counter']));
 
 const logsOf = ({ machine }: EngineNode): string[] => {
+  const single = join(machine.dataDirectory, 'data/appendonly.aof');
+  if (existsSync(single)) return [single];
   const folder = join(machine.dataDirectory, 'data/appendonlydir');
   return readdirSync(folder).filter((name) => /\.(?:aof|rdb)$/.test(name)).map((name) => join(folder, name));
 };
@@ -21,7 +23,7 @@ const dateLogs = (node: EngineNode, ms: number): void => {
 
 /** Leaves a partial command, as a power cut does. The server truncates it at its next start. */
 const tearLog = (node: EngineNode, writtenAtMs: number): void => {
-  appendFileSync(String(logsOf(node).findLast((file) => file.endsWith('.incr.aof'))), '*2\r\n$4\r\nIN');
+  appendFileSync(String(logsOf(node).findLast((file) => file.endsWith('.aof'))), '*2\r\n$4\r\nIN');
   dateLogs(node, writtenAtMs);
 };
 
