@@ -38,4 +38,25 @@ const KEYDB: PackageRecipe = {
   ],
 };
 
-export const REDIS_RECIPES: readonly PackageRecipe[] = [recipeFor('valkey', 'backports'), recipeFor('redis', 'release'), KEYDB];
+const REDIS: PackageRecipe = {
+  ...recipeFor('redis', 'release'),
+  fromMaker: [
+    {
+      versions: ['8'],
+      releases: ['bookworm', 'trixie', 'jammy', 'noble'],
+      architectures: ['amd64', 'arm64'],
+      sources: [
+        {
+          id: 'redis',
+          url: 'https://packages.redis.io/deb',
+          suite: '{release}',
+          component: 'main',
+          keyUrl: 'https://packages.redis.io/gpg',
+          fingerprint: '54318FA4052D1E61A6B6F7BB5F4349D6BF53AA0C',
+        },
+      ],
+    },
+  ],
+};
+
+export const REDIS_RECIPES: readonly PackageRecipe[] = [recipeFor('valkey', 'backports'), REDIS, KEYDB];
