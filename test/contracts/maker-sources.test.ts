@@ -192,6 +192,49 @@ describe('a package whose name has no version', () => {
   });
 });
 
+describe('the editions of TimescaleDB', () => {
+  const [APACHE, MAKERS] = ['pg-17-timescaledb', 'timescaledb-2-pg-17'];
+  beforeAll(() => {
+    publisher.publish(join(served, 'apt.postgresql.org/pub/repos/apt'), 'bookworm-pgdg', keys.other, { 'pg-17': '17.1', [APACHE]: '2.20.0' });
+    publisher.publish(join(served, 'packagecloud.io/timescale/timescaledb/debian'), 'bookworm', keys.other, { [MAKERS]: '2.20.0' });
+  });
+  /** The real recipes, without what would reach outside this host: units, and the settings for packages that are named postgresql. */
+  const renamed = JSON.parse(JSON.stringify(PACKAGE_RECIPES).replaceAll('postgresql-#', 'pg-#')) as PackageRecipe[];
+  const recipes = renamed.map((recipe) => ({ ...recipe, units: [] }));
+  const ensure = (host: AptHost, software: string): Promise<string> =>
+    new DebianSoftware(host.runner, { recipes, makerSources: { isAllowed: true, mirror, mirrorKey: keys.other } }).ensure(software, '17');
+  const editionsOn = async (host: AptHost): Promise<string[]> =>
+    (await host.shell("dpkg-query --show --showformat='${db:Status-Status} ${Package}\\n'")).match(/(?<=^installed ).*timescaledb.*/gm) ?? [];
+
+  it("replace Apache's by the maker's on request, and never the other way", async () => {
+    const host = freshHost();
+    await ensure(host, 'timescaledb');
+    expect(await editionsOn(host)).toEqual([APACHE]);
+    await ensure(host, 'timescaledb-tsl');
+    expect(await editionsOn(host)).toEqual([MAKERS]);
+    await ensure(host, 'timescaledb');
+    expect(await editionsOn(host)).toEqual([MAKERS]);
+  });
+
+  it("leave the package of the host's owner", async () => {
+    const host = freshHost();
+    await ensure(host, 'timescaledb');
+    host.write('var/lib/holdfast/before/packages', `${APACHE}\n`);
+    await expect(ensure(host, 'timescaledb-tsl')).rejects.toMatchObject({ name: 'SoftwareNotAvailable' });
+    expect(await editionsOn(host)).toEqual([APACHE]);
+  });
+});
+
+it('offers software that needs a file only on a host that has it', async () => {
+  const host = freshHost();
+  const settings = { recipes: settingsOf().recipes.map((recipe) => ({ ...recipe, needsFile: '/var/lib/toydb/#/columnar.so', fromMaker: [] })) };
+  expect(await offeredVersions([host.transport], 'toydb', settings)).toEqual([]);
+  await expect(new DebianSoftware(host.runner, settings).ensure('toydb', '15')).rejects.toMatchObject({ name: 'SoftwareNotAvailable' });
+  host.write('var/lib/toydb/15/columnar.so', '');
+  expect(await offeredVersions([host.transport], 'toydb', settings)).toEqual(['15']);
+  expect(await new DebianSoftware(host.runner, settings).ensure('toydb', '15')).toBe('/usr/lib/toydb/15');
+});
+
 describe('a key', () => {
   it("of a mirror that signs again replaces the maker's, and is pinned too", async () => {
     const host = freshHost();

@@ -4,6 +4,8 @@ export interface Packaging {
   readonly leading: string;
   /** What else is installed with it; `#` is the same major. */
   readonly companions: readonly string[];
+  /** Packages with the same files, which are removed if they are installed; `#` is the same major. */
+  readonly replaces?: readonly string[];
 }
 
 /** A maker's apt repository. In `url` and `suite`, `{system}` stands for `debian` or `ubuntu`, and `{release}` for a code name such as `bookworm`. */
@@ -30,7 +32,7 @@ export interface MakerOffer {
 /** How a software is installed on a Debian or Ubuntu machine. */
 export interface PackageRecipe {
   readonly software: string;
-  /** The first packaging that has the requested version is used. */
+  /** One that is installed stays. Otherwise the first that has the requested version is used. */
   readonly packagings: readonly [Packaging, ...Packaging[]];
   /** How many components of a package's version a request specifies. */
   readonly versionParts: 1 | 2;
@@ -39,6 +41,8 @@ export interface PackageRecipe {
    * links, or as wrapper scripts for a server that locates its files by its own path.
    */
   readonly programs: { readonly in: string } | { readonly of: readonly string[]; readonly by?: 'starters' };
+  /** A file that no package has, with `#` for the version. Only machines whose owner has installed it have the software. */
+  readonly needsFile?: string;
   /** The packages' own units, which are never to run: Holdfast writes its own. */
   readonly units: readonly string[];
   /** AppArmor's profile for the server's program, which lets it use no other folders than its packagers'. */

@@ -42,4 +42,12 @@ export const POSTGRESQL_RECIPES: readonly PackageRecipe[] = [
     // The server's source first: once the extension can be found, no more sources are added.
     fromMaker: [{ ...PLATFORMS, versions: ['18', '17', '16'], sources: [PGDG, TIMESCALE] }],
   },
+  // The driver asks for it where a cluster needs the maker's edition: see editions.ts.
+  {
+    ...LAYOUT,
+    software: 'timescaledb-tsl',
+    packagings: [{ leading: 'timescaledb-2-postgresql-#', companions: ['postgresql-#'], replaces: ['postgresql-#-timescaledb'] }],
+    fromMaker: [{ ...PLATFORMS, versions: ['18', '17', '16'], sources: [PGDG, TIMESCALE] }],
+  },
+  { ...LAYOUT, software: 'hydra', packagings: [{ leading: 'postgresql-#', companions: [] }], needsFile: '/usr/lib/postgresql/#/lib/columnar.so' },
 ];

@@ -2,7 +2,7 @@ import { CommandFailed, SoftwareNotAvailable, type AptSource, type PackageRecipe
 import { ROOT_DIRECTORY } from './transport.js';
 import { capture, type MachineRunner } from './machine-runner.js';
 import { ADD_SOURCE, argumentsOf, ASK_PLATFORM, isKeyRefusal, makerOffers, PackageKeyRefused, platformIn, sourceFor, type Platform } from './maker-sources.js';
-import { askOwnersPackages, ownersVersionIn } from './owners-packages.js';
+import { askOwnersAmong, askOwnersPackages, ownersVersionIn } from './owners-packages.js';
 import { policyScript, recipeOf, type PackageSettings } from './package-recipes.js';
 
 /** Converts a package version to the form used in requests; undefined if the package is not this packaging's leading package. */
@@ -43,7 +43,7 @@ export class DebianSoftware {
     const entry = recipeOf(this.settings.recipes, software);
     if (!entry) throw new SoftwareNotAvailable(software, version, []);
     if (version === 'newest') return this.ensure(software, await this.newestOf(entry));
-    let offered = await this.find(entry, version);
+    let offered = (await this.installedPackaging(entry, version)) ?? (await this.findSparingOwners(entry, version));
     if (!(await this.isInstalled(entry, offered))) offered = await this.install(entry, offered, version);
     if (entry.profile !== undefined) await this.asRoot(ADMIT_OUR_FOLDER, [entry.profile], ASK_MS);
     const directory = await this.binDirectory(entry, offered.version);
@@ -73,6 +73,24 @@ export class DebianSoftware {
     if (owners === undefined || owners === version) return;
     const why = `The host had ${entry.software} ${owners} before Holdfast used it, and apt would replace that. Remove it, or use another host.`;
     throw new SoftwareNotAvailable(entry.software, version, [owners], why);
+  }
+
+  /** Packagings of one version may differ in what they can read, so a machine keeps the one that it has. */
+  private async installedPackaging(entry: PackageRecipe, version: string): Promise<OfferedPackage | undefined> {
+    const named = entry.packagings.filter(({ leading }) => leading.includes('#'));
+    if (named.length < 2) return undefined;
+    for (const { leading, companions } of named) {
+      const offered = { version, packageName: leading.replace('#', version), companions: withMajor(companions, version) };
+      if (await this.isInstalled(entry, offered)) return offered;
+    }
+    return undefined;
+  }
+
+  private async findSparingOwners(entry: PackageRecipe, version: string): Promise<OfferedPackage> {
+    const replaced = entry.packagings.flatMap(({ replaces = [] }) => withMajor(replaces, version));
+    const owners = replaced.length === 0 ? '' : (await this.ask(askOwnersAmong(replaced), ['grep'])).trim();
+    if (owners !== '') throw new SoftwareNotAvailable(entry.software, version, [], `The host had ${owners} before Holdfast used it, and apt would remove that.`);
+    return this.find(entry, version);
   }
 
   private async find(entry: PackageRecipe, version: string): Promise<OfferedPackage> {
@@ -185,7 +203,10 @@ const choose = (offered: readonly OfferedPackage[], version: string): OfferedPac
   version === 'any' ? (offered.find(({ from }) => from === undefined) ?? offered[0]) : offered.find((candidate) => candidate.version === version);
 
 /** Pins the exact version if apt would choose another: the suite may have changed since the version was offered. */
-const askedFor = ({ packageName, companions, from }: OfferedPackage): readonly string[] => [from === undefined ? packageName : `${packageName}=${from.packageVersion}`, ...companions];
+const askedFor = ({ packageName, companions, replaces = [], from }: OfferedPackage): readonly string[] =>
+  [from === undefined ? packageName : `${packageName}=${from.packageVersion}`, ...companions, ...replaces.map((name) => `${name}-`)];
+
+const withMajor = (names: readonly string[], major: string): string[] => names.map((name) => name.replace('#', major));
 
 const APT = 'apt-get -q -y -o DPkg::Lock::Timeout=300 -o Acquire::Retries=3 -o Dpkg::Options::=--force-confold -o Dpkg::Options::=--force-confdef';
 
@@ -273,6 +294,8 @@ export interface OfferedPackage {
   readonly version: string;
   readonly packageName: string;
   readonly companions: readonly string[];
+  /** Packages to remove. apt refuses names that it does not know. */
+  readonly replaces?: readonly string[];
   /** The suite and version to request, if apt would otherwise choose another version or not take dependencies from that suite. */
   readonly from?: { readonly suite: string; readonly packageVersion: string };
 }
@@ -287,7 +310,13 @@ interface Ranked extends OfferedPackage {
 /** Returns the versions in `apt-cache policy` output, newest first, each from the machine's preferred source. */
 export const offeredPackages = (entry: PackageRecipe, policy: string): readonly OfferedPackage[] => {
   const known = packagePolicy(policy);
-  const found = entry.packagings.flatMap((packaging) => known.flatMap((one) => offerOf(entry, packaging, one)));
+  const hasFile = ({ version }: Ranked): boolean => entry.needsFile === undefined || policy.includes(`file=${entry.needsFile.replace('#', version)}\n`);
+  const withReplaced = ({ replaces = [] }: Packaging, offer: Ranked): Ranked => {
+    const names = withMajor(replaces, offer.version).filter((name) => known.some(({ packageName }) => packageName === name));
+    return names.length === 0 ? offer : { ...offer, replaces: names };
+  };
+  const offersOf = (packaging: Packaging): Ranked[] => known.flatMap((one) => offerOf(entry, packaging, one)).map((offer) => withReplaced(packaging, offer));
+  const found = entry.packagings.flatMap(offersOf).filter(hasFile);
   const sorted = found.sort((one, other) => compare(other.version, one.version) || Number(one.from !== undefined) - Number(other.from !== undefined) || other.priority - one.priority);
   const first = sorted.filter((candidate, at) => sorted.findIndex(({ version }) => version === candidate.version) === at);
   return first.map(({ priority: _, ...offered }) => offered);

@@ -16,3 +16,6 @@ done`;
 /** The version that the owner has installed, in the form used in requests. */
 export const ownersVersionIn = ({ versionParts }: PackageRecipe, output: string): string | undefined =>
   /^owners=installed (?:\d+:)?(\d+(?:\.\d+)?)/m.exec(output)?.[1]?.split('.').slice(0, versionParts).join('.');
+
+/** A script for `sh -c` that prints those of the packages which a claimed host's owner had installed. Reads only. */
+export const askOwnersAmong = (names: readonly string[]): string => `for name in ${names.join(' ')}; do grep -sxF "$name" ${PACKAGES_BEFORE} || continue; done`;

@@ -36,8 +36,10 @@ export const withTools = (recipes: readonly PackageRecipe[]): readonly PackageRe
 export const recipeOf = (recipes: readonly PackageRecipe[], software: string): PackageRecipe | undefined =>
   withTools(recipes).find((recipe) => recipe.software === software);
 
-/** Returns a script for `sh -c` that prints apt's `policy` of all software at once. Reads only. */
+/** Returns a script for `sh -c` that prints apt's `policy` of all software at once, and which of the needed files exist. Reads only. */
 export const policyScript = (recipes: readonly PackageRecipe[]): string => {
   const names = withTools(recipes).flatMap(({ packagings }) => packagings.map(({ leading }) => leading.replaceAll('.', '\\.').replace('#', '[0-9]+')));
-  return `names=$(apt-cache pkgnames) && echo "$names" | grep -xE '${names.join('|')}' | sort | LC_ALL=C xargs -r apt-cache policy`;
+  const files = recipes.flatMap(({ needsFile }) => needsFile?.replace('#', '[0-9]*') ?? []).join(' ');
+  const listFiles = files && `for file in ${files}; do [ ! -e "$file" ] || echo "file=$file"; done; `;
+  return `${listFiles}names=$(apt-cache pkgnames) && echo "$names" | grep -xE '${names.join('|')}' | sort | LC_ALL=C xargs -r apt-cache policy`;
 };
