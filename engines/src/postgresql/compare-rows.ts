@@ -43,6 +43,7 @@ const MAY_BYPASS = `bool_or(relforcerowsecurity) and not rolsuper and not exists
 const OWNERS = `
   select rolname as owner, rolsuper as "isSuperuser", string_agg(distinct quote_ident(nspname), ',') as schemas, ${MAY_BYPASS} as "mayBypass",
     json_agg(json_build_object('name', format('%I.%I', nspname, relname), 'isView', relkind = 'm',
+      'isColumnar', exists (select from pg_am where pg_am.oid = relam and amname = 'columnar'),
       'pages', pg_relation_size(c.oid) / current_setting('block_size')::int)) as tables
   ${TABLES} group by 1, 2, r.oid order by 1`;
 
@@ -52,7 +53,7 @@ const DATABASES = `
   from pg_database where datname <> 'template0' and datconnlimit <> -2 order by 1`;
 const GARBLED = 'its name is not valid UTF-8';
 
-type Table = { readonly name: string; readonly isView: boolean; readonly pages: number | null };
+type Table = { readonly name: string; readonly isView: boolean; readonly isColumnar: boolean; readonly pages: number | null };
 type Owner = Readonly<{ owner: string; isSuperuser: boolean; mayBypass: boolean; schemas: string; tables: readonly Table[] }>;
 type Found = { readonly different: string[]; readonly skipped: string[] };
 
@@ -122,6 +123,7 @@ const noteTable = async (pair: Pair, database: string, table: Table, found: Foun
   const name = `${database}.${table.name}`;
   const skip = (why: string): void => void found.skipped.push(`${name} (${why})`);
   if (isGarbled(table.name)) return skip(GARBLED);
+  if (table.isColumnar) return skip('a columnar table cannot be read page by page');
   try {
     const skippedPages = await compareTable(pair, table);
     if (skippedPages === 'different') found.different.push(name);

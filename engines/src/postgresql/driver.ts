@@ -10,4 +10,4 @@ const driversOf = (flavour: PostgresqlFlavour): EngineDrivers => {
   return [{ topology: 'primary-replica', server, passwords, backups, migrator, monitor: POSTGRESQL_MONITOR, lag: POSTGRESQL_LAG }];
 };
 
-export const POSTGRESQL_DRIVERS: EngineRegistry = { postgresql: driversOf('postgresql'), timescaledb: driversOf('timescaledb') };
+export const POSTGRESQL_DRIVERS: EngineRegistry = { postgresql: driversOf('postgresql'), timescaledb: driversOf('timescaledb'), hydra: driversOf('hydra') };

@@ -74,11 +74,13 @@ export const slotNameOf = (nodeName: string): string => {
 };
 
 /** Plain PostgreSQL, or PostgreSQL with a preloaded extension. */
-export type PostgresqlFlavour = 'postgresql' | 'timescaledb';
+export type PostgresqlFlavour = 'postgresql' | 'timescaledb' | 'hydra';
 
 export interface Flavour {
   /** The software to install; its versions are PostgreSQL major versions. */
   readonly software: string;
+  /** See editions.ts. */
+  readonly hasEditions?: true;
   /** Libraries that every server loads when it starts. They must be the same on a primary and its replicas. */
   readonly preloaded: readonly string[];
   /** Made in the application's database. */
@@ -89,8 +91,10 @@ export interface Flavour {
 
 export const FLAVOURS: Readonly<Record<PostgresqlFlavour, Flavour>> = {
   postgresql: { software: 'postgresql', preloaded: ['pg_stat_statements'], extensions: [], settings: {} },
+  hydra: { software: 'hydra', preloaded: ['columnar', 'pg_stat_statements'], extensions: ['columnar'], settings: {} },
   timescaledb: {
     software: 'timescaledb',
+    hasEditions: true,
     preloaded: ['timescaledb', 'pg_stat_statements'],
     extensions: ['timescaledb'],
     settings: {

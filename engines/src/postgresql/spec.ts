@@ -1,7 +1,8 @@
-import { checksOfReplicas, NOTHING_BUILT, type CatalogueEngine, type EngineCapabilities, type EngineTraits } from '@holdfast/domain';
+import { checksOfReplicas, type CatalogueEngine, type EngineCapabilities, type EngineTraits } from '@holdfast/domain';
 import { CHANGE_CAPTURE } from './spec/change-capture.js';
 import { POSTGRESQL_CHECK } from './spec/check.js';
 import { CLIENT } from './spec/client.js';
+import { HYDRA, NO_MIGRATION } from './spec/hydra.js';
 import { PARAMETERS } from './spec/parameters.js';
 import { POSTGRESQL_TESTED, TIMESCALEDB_TESTED } from './spec/tested.js';
 
@@ -59,27 +60,15 @@ export const POSTGRESQL_FAMILY: readonly CatalogueEngine[] = [
     title: 'TimescaleDB',
     aliases: ['timescale'],
     description:
-      'PostgreSQL for time-series data. Its version is that of PostgreSQL; what the extension can do depends on its licence (docs/compatibility.md).',
+      'PostgreSQL for time-series data. Its version is that of PostgreSQL; what the extension can do depends on its licence (docs/timescaledb-and-hydra.md).',
     versions: ['17'],
     tested: TIMESCALEDB_TESTED,
     capabilities: POSTGRESQL_CAPABILITIES,
     traits: { ...POSTGRESQL_TRAITS, shortName: 'ts', switchoverPauseMs: 1_500 },
   },
   {
-    id: 'hydra',
-    title: 'Hydra',
-    description: 'Columnar PostgreSQL.',
-    versions: ['1'],
-    capabilities: {
-      ...POSTGRESQL_CAPABILITIES,
-      modes: NOTHING_BUILT.modes,
-      encryption: NOTHING_BUILT.encryption,
-      replication: { async: 'not-built', sync: 'not-built' },
-      pointInTimeRecovery: 'not-built',
-      onlineAdd: 'not-built',
-      allowlist: 'not-built',
-      pool: 'not-built',
-    },
-    notDeployable: 'No source of these machines has its package: Debian has none in any release. Its makers publish a container image and its sources.',
+    ...HYDRA,
+    capabilities: POSTGRESQL_CAPABILITIES,
+    traits: { ...POSTGRESQL_TRAITS, shortName: 'hy', migration: { ...POSTGRESQL_TRAITS.migration, refusal: NO_MIGRATION } },
   },
 ];

@@ -11,10 +11,10 @@ import {
   type OfferedSoftware,
 } from './install-folder.js';
 import { offeredMariadb, offeredMysql, unpackedMariadb, unpackedMysql } from './mysql-programs.js';
-import { offeredKeydb } from './own-builds.js';
+import { offeredAnyTimescaledb, offeredHydra, offeredKeydb } from './own-builds.js';
 import { offeredPgbouncer } from './pgbouncer-programs.js';
 import { ensureStoreBuild, locatePostgres } from './postgresql-builds.js';
-import { newestPostgresqlIsThere, offeredPostgresql, offeredTimescaledb } from './postgresql-programs.js';
+import { newestPostgresqlIsThere, offeredPostgresql } from './postgresql-programs.js';
 import { ensureWheels, wheelsAreInstalled } from './python-wheels.js';
 import { offeredRedisFamily } from './redis-programs.js';
 
@@ -49,13 +49,14 @@ const SOFTWARE: Readonly<Record<string, ListOffered>> = {
   rclone: unpacked('rclone', ['rclone'], ['rclone']),
   ssh: unpacked('ssh', ['openssh-client'], ['ssh'], '-V'),
   haproxy: offeredHaproxy,
+  hydra: offeredHydra,
   keydb: offeredKeydb,
   mariadb: offeredMariadb,
   mysql: offeredMysql,
   pgbouncer: offeredPgbouncer,
   postgresql: offeredPostgresql,
   redis: offeredRedisFamily('redis'),
-  timescaledb: offeredTimescaledb,
+  timescaledb: offeredAnyTimescaledb,
   valkey: offeredRedisFamily('valkey'),
 };
 

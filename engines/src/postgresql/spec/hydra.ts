@@ -1,0 +1,24 @@
+import { SHOWN_BY_CONTRACT, type CatalogueEngine } from '@holdfast/domain';
+
+const BY_HAND = { version: '16', byHand: 'HOLDFAST_HYDRA' } as const;
+
+/** What Hydra does not share with PostgreSQL. */
+export const HYDRA: Omit<CatalogueEngine, 'capabilities'> = {
+  id: 'hydra',
+  title: 'Hydra',
+  description: 'PostgreSQL with the extension columnar, for analytical queries. Its version is that of PostgreSQL.',
+  versions: ['16'],
+  tested: [
+    { ...BY_HAND, suite: 'contract/engine-postgresql.variants hydra-16', shows: SHOWN_BY_CONTRACT.replicas },
+    { ...BY_HAND, suite: 'contract/backups-postgresql hydra-16', shows: ['pointInTimeRecovery'] },
+  ],
+  unmaintained: {
+    reason: 'Its last release, 1.1.2, is of 2024 and builds only for PostgreSQL 16 and older.',
+    instead: "PostgreSQL, or TimescaleDB with its maker's licence for compressed columns",
+  },
+  howToInstall:
+    'No package has its extension. Build columnar from github.com/hydradatabase/columnar and install it into the postgresql-16 of every host. ' +
+    'For provider local, name the bin folder of such a PostgreSQL in HOLDFAST_HYDRA.',
+};
+
+export const NO_MIGRATION = 'Logical replication does not carry columnar tables, so a migration would miss their changes. Restore a dump into Hydra instead.';
