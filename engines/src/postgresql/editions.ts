@@ -1,0 +1,98 @@
+/**
+ * The edition of TimescaleDB. A cluster has that of its first primary for good: the Apache edition cannot read what the maker's has compressed.
+ * See docs/decisions/0141-editions-of-timescaledb.md.
+ */
+import { CommandFailed, SoftwareNotAvailable, type EngineBackups, type EngineNode, type RestoreJob } from '@holdfast/domain';
+import { readIfThere } from '@holdfast/infra/machine-files';
+import { BackupRefused } from '../kit/backup-workspace.js';
+import { WrongNodeState } from '../kit/node-errors.js';
+import { LAYOUT, majorOf } from './layout.js';
+import { type Server, TOOL_TIMEOUT_MS } from './server.js';
+
+/** The values of `timescaledb.license`. */
+type Edition = 'apache' | 'timescale';
+
+/** The software whose packages are only the maker's edition. */
+const MAKERS_SOFTWARE = 'timescaledb-tsl';
+/** Replicas and backups get this file with the data. */
+const RECORD = `${LAYOUT.data}/${LAYOUT.initialConfig}`;
+const RECORDED = /^timescaledb\.license = '(apache|timescale)'$/m;
+const LIST_LIBRARIES = 'for file in "${1%/*}"/../lib/timescaledb-* "${1%/*}"/../lib/postgresql/timescaledb-*; do [ ! -e "$file" ] || echo "${file##*/}"; done';
+const ADVICE =
+  "Only the Apache edition of TimescaleDB can be had there, which cannot read compressed data. Give the machine the maker's package " +
+  'timescaledb-2-postgresql (docs/timescaledb-and-hydra.md).';
+
+export class Editions {
+  constructor(private readonly server: Server) {}
+
+  /** For the first node of a new cluster: installs the maker's edition if the machine can get it. */
+  async preferMakers(node: EngineNode): Promise<void> {
+    if (await node.machine.fileExists(LAYOUT.data)) return;
+    try {
+      await this.installMakers(node);
+    } catch (error) {
+      // A host that cannot reach the maker still gets a cluster, unless the failed installation has removed the Apache edition.
+      if (!(error instanceof CommandFailed) || (await this.ofPrograms(node)) === undefined) throw error;
+    }
+  }
+
+  /** Returns the edition of a node with data, and records it there. That of an older cluster is the one that its programs have. */
+  async record(node: EngineNode): Promise<Edition> {
+    const text = (await readIfThere(node.machine, RECORD)) ?? '';
+    const recorded = RECORDED.exec(text)?.[1] as Edition | undefined;
+    if (recorded !== undefined) return recorded;
+    const edition = await this.ofPrograms(node);
+    if (edition === undefined) throw new WrongNodeState(node.name, 'the libraries of TimescaleDB are not beside its programs. Install its package again.');
+    await node.machine.writeFile(RECORD, `${text}timescaledb.license = '${edition}'\n`, { mode: 0o600 });
+    return edition;
+  }
+
+  /** Before a node gets its upstream's data: gives it the programs that the data needs, or throws. */
+  async match(node: EngineNode, upstream: EngineNode): Promise<void> {
+    if ((await this.record(upstream)) === 'apache' || (await this.installMakers(node))) return;
+    throw new WrongNodeState(node.name, `it cannot be a replica of ${upstream.name}, which runs under the Timescale licence. ${ADVICE}`);
+  }
+
+  /** Makes backups carry their edition, and refuses to open one on a machine that cannot get it. */
+  around(backups: EngineBackups): EngineBackups {
+    const { inspection } = backups;
+    const checked =
+      <Job extends RestoreJob, Result>(open: (job: Job) => Promise<Result>) =>
+      async (job: Job): Promise<Result> => {
+        const needsMakers = job.chain.some(({ details }) => details['edition'] === 'timescale');
+        if (needsMakers && !(await this.installMakers(job.node))) throw new BackupRefused(job.node.name, `the backup needs the Timescale licence. ${ADVICE}`);
+        return open(job);
+      };
+    return {
+      ...backups,
+      take: async (job) => {
+        const edition = await this.record(job.node);
+        const backup = await backups.take(job);
+        return { ...backup, details: { ...backup.details, edition } };
+      },
+      restore: checked(backups.restore),
+      verify: checked(backups.verify),
+      ...(inspection && { inspection: { ...inspection, show: checked(inspection.show) } }),
+    };
+  }
+
+  /** Reports whether the machine has the maker's edition now. */
+  private async installMakers(node: EngineNode): Promise<boolean> {
+    if ((await this.ofPrograms(node)) === 'timescale') return true;
+    try {
+      await node.machine.ensureSoftware(MAKERS_SOFTWARE, String(majorOf(node.engineVersion)));
+    } catch (error) {
+      if (error instanceof SoftwareNotAvailable) return false;
+      throw error;
+    }
+    return (await this.ofPrograms(node)) === 'timescale';
+  }
+
+  /** Only the maker's edition has the library timescaledb-tsl. */
+  private async ofPrograms(node: EngineNode): Promise<Edition | undefined> {
+    const postgres = await this.server.program(node, 'postgres');
+    const { stdout } = await node.machine.run({ argv: ['sh', '-c', LIST_LIBRARIES, 'sh', postgres], timeoutMs: TOOL_TIMEOUT_MS });
+    if (stdout === '') return undefined;
+    return stdout.includes('timescaledb-tsl-') ? 'timescale' : 'apache';
+  }
+}
