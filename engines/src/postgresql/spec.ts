@@ -2,7 +2,7 @@ import { checksOfReplicas, type CatalogueEngine, type EngineCapabilities, type E
 import { CHANGE_CAPTURE } from './spec/change-capture.js';
 import { POSTGRESQL_CHECK } from './spec/check.js';
 import { CLIENT } from './spec/client.js';
-import { HYDRA, NO_MIGRATION } from './spec/hydra.js';
+import { HYDRA, HYDRA_CAPTURE, NO_MIGRATION } from './spec/hydra.js';
 import { PARAMETERS } from './spec/parameters.js';
 import { POSTGRESQL_TESTED, TIMESCALEDB_TESTED } from './spec/tested.js';
 
@@ -69,6 +69,6 @@ export const POSTGRESQL_FAMILY: readonly CatalogueEngine[] = [
   {
     ...HYDRA,
     capabilities: POSTGRESQL_CAPABILITIES,
-    traits: { ...POSTGRESQL_TRAITS, shortName: 'hy', migration: { ...POSTGRESQL_TRAITS.migration, refusal: NO_MIGRATION } },
+    traits: { ...POSTGRESQL_TRAITS, shortName: 'hy', changeCapture: HYDRA_CAPTURE, migration: { ...POSTGRESQL_TRAITS.migration, refusal: NO_MIGRATION } },
   },
 ];

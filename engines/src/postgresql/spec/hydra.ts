@@ -1,4 +1,5 @@
-import { SHOWN_BY_CONTRACT, type CatalogueEngine } from '@holdfast/domain';
+import { SHOWN_BY_CONTRACT, type CaptureTrait, type CatalogueEngine } from '@holdfast/domain';
+import { CHANGE_CAPTURE } from './change-capture.js';
 
 const BY_HAND = { version: '16', byHand: 'HOLDFAST_HYDRA' } as const;
 
@@ -22,3 +23,8 @@ export const HYDRA: Omit<CatalogueEngine, 'capabilities'> = {
 };
 
 export const NO_MIGRATION = 'Logical replication does not carry columnar tables, so a migration would miss their changes. Restore a dump into Hydra instead.';
+
+export const HYDRA_CAPTURE: CaptureTrait = (cluster) => {
+  const capture = CHANGE_CAPTURE(cluster);
+  return 'whyNot' in capture ? capture : { ...capture, caveats: ['Changes of columnar tables are not captured.', ...capture.caveats] };
+};
