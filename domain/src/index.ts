@@ -13,6 +13,8 @@ export * from './backup/scheduled-work.js';
 export * from './catalogue/engine-traits.js';
 export * from './catalogue/engines.js';
 export * from './catalogue/evidence.js';
+export * from './catalogue/support.js';
+export * from './cluster/preview.rules.js';
 export * from './catalogue/client-spec.js';
 export * from './catalogue/member-checks.js';
 export * from './catalogue/parameters/parameter-spec.js';
