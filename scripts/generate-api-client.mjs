@@ -1,10 +1,11 @@
-// Writes the API's OpenAPI description, the clients' types, and the dashboard's lists of operations, roles and engines. `npm run check` runs it and
-// compares. With --check it writes nothing and exits with 1 if a file is out of date; with --built it uses dist without rebuilding.
+// Writes the API's OpenAPI description, the clients' types, and the dashboard's lists of operations, roles and engines, and the support matrix.
+// `npm run check` runs it and compares. With --check it writes nothing and exits with 1 if a file is out of date; with --built it uses dist without rebuilding.
 import { spawnSync } from 'node:child_process';
 import { existsSync, mkdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { fileURLToPath, pathToFileURL } from 'node:url';
 import openapiTS, { astToString } from 'openapi-typescript';
+import { supportMatrix } from './lib/support-matrix.mjs';
 
 const root = dirname(dirname(fileURLToPath(import.meta.url)));
 if (!process.argv.includes('--built')) {
@@ -36,6 +37,7 @@ const engines = ENGINES.filter(({ traits }) => traits !== undefined).map(({ id, 
   return [id, { title, syncCommitSurvivesFailover, countsLogBytes, hasLocales, hasDefaultUser }];
 });
 const files = {
+  'docs/support-matrix.generated.md': supportMatrix(ENGINES, await import(pathToFileURL(join(root, 'domain/dist/index.js')).href)),
   'services/dashboard/src/api/engines.generated.json': `${JSON.stringify(Object.fromEntries(engines), null, 2)}\n`,
   'services/dashboard/src/api/roles.generated.json': `${JSON.stringify(sorted(roles), null, 2)}\n`,
   'services/dashboard/src/api/operations.generated.json': `${JSON.stringify(Object.fromEntries(declarations), null, 2)}\n`,

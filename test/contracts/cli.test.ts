@@ -82,7 +82,10 @@ describe('lists and documents', () => {
   it('offer the versions of engines that can be had, and where', async () => {
     const engine = { id: 'postgresql', title: 'PostgreSQL', versions: ['18', '17', '14'], defaultVersion: '18', modes: ['single'], replication: ['async'], capabilities: {}, available: { local: ['18', '17'], docker: ['18'], ssh: [] } };
     api.on('GET /v1/catalogue/engines', { body: { items: [engine] } });
-    expect((await api.holdfast(['catalogue', 'engines'])).out).toBe('postgresql\tPostgreSQL\tlocal: 18, 17; docker: 18\tsingle\tasync\t-\tyes\n');
+    expect((await api.holdfast(['catalogue', 'engines'])).out).toBe('postgresql\tPostgreSQL\tlocal: 18, 17; docker: 18\tsingle\tasync\t-\tyes\t-\t-\n');
+    const support = { '17': { untested: ['mode single'], needsPreview: ['single'] }, '14': { unmaintained: { instead: '18' } } };
+    api.on('GET /v1/catalogue/engines', { body: { items: [{ ...engine, support }] } });
+    expect((await api.holdfast(['catalogue', 'engines'])).out).toContain('\tyes\t14: use 18\t17 (--preview for single): mode single\n');
   });
 
   it('send the token from its file', async () => {

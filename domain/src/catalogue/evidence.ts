@@ -35,5 +35,5 @@ export const SHOWN_BY_CONTRACT = {
   shards: ['sharded', 'encryption:sharded', 'sharding'],
 } as const satisfies Record<string, readonly Feature[]>;
 
-/** The endpoint and the firewall enforce an allowlist, and the server has no part in it. So one suite shows it for every engine. */
-export const ALLOWLIST_SUITE = 'e2e/restrict-access';
+/** The endpoint and the firewall enforce an allowlist, and the server has no part in it. So it needs no evidence for each engine. */
+export const INDEPENDENT_OF_SERVER: readonly Feature[] = ['allowlist'];

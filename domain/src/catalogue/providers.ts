@@ -5,16 +5,20 @@ export interface CatalogueProvider {
   /** Price of each plan in millionths of a US dollar per hour; a plan that is not listed costs nothing. */
   readonly pricePerHourMicroUsd: Readonly<Record<string, number>>;
   readonly notDeployable?: string;
+  /** What no suite covers on this provider, whatever the engine. Plans warn of it. */
+  readonly untested?: string;
   /** The machines share one computer's network and have no firewall of their own. */
   readonly withoutFirewall?: true;
 }
 
 const NOT_BUILT = 'Its adapter is not built yet.';
+const UNTESTED_HOSTS =
+  "Hosts were tested only with Debian 12 on x86-64: not with Debian 13, Ubuntu or arm64. The makers' package sources were tested only with a stand-in.";
 
 export const PROVIDERS: readonly CatalogueProvider[] = [
   { id: 'local', title: 'This machine', regions: ['local'], pricePerHourMicroUsd: {}, withoutFirewall: true },
   { id: 'docker', title: 'Docker', regions: ['local'], pricePerHourMicroUsd: {} },
-  { id: 'ssh', title: 'Your servers over SSH', regions: ['own'], pricePerHourMicroUsd: {} },
+  { id: 'ssh', title: 'Your servers over SSH', regions: ['own'], pricePerHourMicroUsd: {}, untested: UNTESTED_HOSTS },
   { id: 'hetzner', title: 'Hetzner Cloud', regions: ['fsn1', 'nbg1', 'hel1'], pricePerHourMicroUsd: {}, notDeployable: NOT_BUILT },
   { id: 'digitalocean', title: 'DigitalOcean', regions: ['fra1', 'ams3', 'nyc3'], pricePerHourMicroUsd: {}, notDeployable: NOT_BUILT },
   { id: 'aws', title: 'Amazon Web Services', regions: ['eu-central-1', 'us-east-1'], pricePerHourMicroUsd: {}, notDeployable: NOT_BUILT },

@@ -29,6 +29,8 @@ export interface DeployClusterInput extends LocaleChoice {
   /** Who may connect, in canonical form; absent: everybody. */
   readonly allowlist?: readonly string[];
   readonly allowLockout?: true;
+  /** The caller accepts a mode or replication that was not tested on this version. */
+  readonly preview?: true;
   /** Names for the certificates, besides the machines' addresses. */
   readonly alternativeNames?: readonly string[];
   /** The API fills it in, unless the request has decided it. */
@@ -53,6 +55,8 @@ export interface RestoreSource {
 export const CLUSTER_NAME_PATTERN = /^[a-z](?:[a-z0-9-]{1,61}[a-z0-9])$/;
 export const CLUSTER_NAME_RULE = '3 to 63 lower-case letters, digits and hyphens, beginning with a letter and not ending with a hyphen';
 
+export const CLUSTER_MODES = ['single', 'primary-replica', 'multi-primary', 'sharded'] as const satisfies readonly ClusterMode[];
+
 export const NODES_MIN = 1;
 /** PostgreSQL needs a WAL sender and a slot per replica. More nodes would call for cascading replication. */
 export const NODES_MAX = 16;
@@ -75,7 +79,8 @@ export interface Offer {
 export const deploymentFaults = (engines: readonly CatalogueEngine[], input: DeployClusterInput, offer: Offer): Fault[] => [
   ...nameFaults(input.name),
   ...engineFaults(engines, input, offer),
-  ...sizeFaults(input),
+  // A stored request can have a mode of a later version, which `engineFaults` refuses.
+  ...(CLUSTER_MODES.includes(input.mode) ? sizeFaults(input) : []),
   ...placeFaults(input, offer),
   ...localeFaults(engines, input),
   ...[alternativeNamesFault(input.alternativeNames ?? [])].filter((found) => found !== undefined),
@@ -118,7 +123,7 @@ const modeFaults = (engine: CatalogueEngine, input: DeployClusterInput): Fault[]
       return [];
     case 'not-built':
       return [fault('mode', 'mode-not-built', `Mode ${input.mode} of ${engine.title} ${input.version} is not built yet. ${works}`)];
-    case 'not-in-engine':
+    default:
       return [fault('mode', 'unknown-mode', `${engine.title} has no mode ${input.mode}. ${works}`)];
   }
 };
@@ -131,7 +136,7 @@ export const replicationFaults = (engine: CatalogueEngine, input: DeployClusterI
       return [];
     case 'not-built':
       return [fault('replication', 'replication-not-built', `Replication ${input.replication} of ${engine.title} ${input.version} is not built yet. ${works}`)];
-    case 'not-in-engine':
+    default:
       return [fault('replication', 'replication-not-in-engine', `${engine.title} has no replication ${input.replication}. ${works}`)];
   }
 };

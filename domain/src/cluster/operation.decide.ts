@@ -110,7 +110,7 @@ export const findRepeat = (cluster: Cluster, operationId: string, requestHash: s
 };
 
 export const clusterRequested = (input: DeployClusterInput, context: Pick<OperationContext, 'clusterId' | 'generation' | 'project'>): ClusterLifeEvent => {
-  const { nodes: _, shards: __, allowLockout: ___, source: ____, ...rest } = input;
+  const { nodes: _, shards: __, allowLockout: ___, source: ____, preview: _____, ...rest } = input;
   const project = projectOfCluster(context);
   return { type: 'ClusterRequested', data: { ...rest, clusterId: context.clusterId, generation: context.generation, ...(project === DEFAULT_PROJECT ? {} : { project }) } };
 };

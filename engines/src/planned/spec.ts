@@ -1,5 +1,7 @@
 import { NOTHING_BUILT, type CatalogueEngine } from '@holdfast/domain';
 
+const NO_DRIVER = 'Its driver is not built yet.';
+
 /** Engines without a driver: what they could do, and why they cannot be deployed. */
 export const PLANNED_ENGINES: readonly CatalogueEngine[] = [
   {
@@ -8,8 +10,7 @@ export const PLANNED_ENGINES: readonly CatalogueEngine[] = [
     description: 'A column-oriented database for online analytical processing.',
     versions: ['25'],
     capabilities: { ...NOTHING_BUILT, modes: { ...NOTHING_BUILT.modes, sharded: 'not-built' }, sharding: 'not-built', pointInTimeRecovery: 'not-in-engine' },
-    notDeployable:
-      "Its driver is not built yet, and these machines' sources have only version 18.16 of 2018 (Debian 12); its makers' repository has current ones.",
+    notDeployable: NO_DRIVER,
   },
   {
     id: 'scylladb',
@@ -23,7 +24,7 @@ export const PLANNED_ENGINES: readonly CatalogueEngine[] = [
       syncPromise: 'Each request says how many nodes confirm it.',
       pointInTimeRecovery: 'not-in-engine',
     },
-    notDeployable: "Its driver is not built yet, and no source of these machines has its package: Debian has none; its makers' repository has.",
+    notDeployable: NO_DRIVER,
   },
   {
     id: 'influxdb',
@@ -37,6 +38,6 @@ export const PLANNED_ENGINES: readonly CatalogueEngine[] = [
       pointInTimeRecovery: 'not-in-engine',
       onlineAdd: 'not-in-engine',
     },
-    notDeployable: "Its driver is not built yet, and these machines' sources have only version 1.6 (Debian 12); its makers' repository has 2.",
+    notDeployable: NO_DRIVER,
   },
 ];

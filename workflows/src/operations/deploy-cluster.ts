@@ -1,8 +1,8 @@
 import {
   allowlistFaults, canonicalLocaleChoice, DEFAULT_PLAN, defaultVersionOf, DEPLOYMENT, deploymentFaults, findProvider, isSingleNode, MEMBERS_MIN, SHARDS_MIN, topologyOf,
-  type ClusterNode, type ClusterShape, type DeployClusterInput, type Fault, type Topology,
+  previewFaults, supportWarnings, type ClusterNode, type ClusterShape, type DeployClusterInput, type Fault, type Topology,
 } from '@holdfast/domain';
-import { ENGINES, findEngine } from '@holdfast/engines/specs';
+import { ENGINES, findEngine, specOf } from '@holdfast/engines/specs';
 import { backupWarningsOf, DECLINED, NO_BACKUPS_FIELD } from './default-backups.js';
 import { operation, type InputOf, type RunbookGiven, type RunbookSummary } from '../lib/operation.js';
 import { invalid, namesOf } from '../lib/plan-operation.js';
@@ -28,6 +28,7 @@ const INPUT = {
   alternativeNames: { type: 'texts', option: '--alternative-name <name>', description: 'A DNS name or an address by which clients come, besides those of the machines: certificates bear it.', example: 'db.example.com' },
   supportLevel: { type: 'choice', of: [1, 2, 3], description: 'Support level 1, 2 or 3.', option: '--support <level>' },
   noBackups: NO_BACKUPS_FIELD,
+  preview: { type: 'flag', description: 'Accept a mode or replication that was not tested on this version of the engine. The plan lists what is untested.' },
 } as const;
 
 export const deployCluster = operation<typeof INPUT, DeployClusterInput>({
@@ -60,6 +61,7 @@ export const deployCluster = operation<typeof INPUT, DeployClusterInput>({
       plan: input.plan ?? DEFAULT_PLAN,
       supportLevel: input.supportLevel ?? 1,
       ...(input.noBackups && DECLINED),
+      ...(input.preview && { preview: true }),
       ...(input.allow === undefined || input.allow.length === 0 ? {} : { allowlist: input.allow }),
       ...(input.allowLockout === undefined ? {} : { allowLockout: input.allowLockout }),
       ...(input.alternativeNames === undefined ? {} : { alternativeNames: input.alternativeNames }),
@@ -68,13 +70,18 @@ export const deployCluster = operation<typeof INPUT, DeployClusterInput>({
   },
   refuse: ({ input, offer, caller }) => {
     const faults = [...deploymentFaults(ENGINES, input, offer), ...allowlistFaults(input.allowlist ?? [], input, caller)];
+    // Asked last: consent would not help a request that is wrong.
+    if (faults.length === 0) faults.push(...previewFaults(specOf(input.engine), input));
     return faults.length === 0 ? undefined : invalid(...(faults as [Fault, ...Fault[]]));
   },
   runbook: (given) => {
     const { cluster } = given;
     const runbooks: Record<Topology, typeof deployReplicated> = { 'primary-replica': deployReplicated, group: deployGroup, slots: deployShards };
     const { warnings = [], ...summary } = runbooks[topologyOf(cluster).name](given);
-    return { ...summary, warnings: [...warnings, ...(cluster.restricted === true ? enforcementOf(cluster) : []), ...backupWarningsOf(given.input)] };
+    const engine = findEngine(cluster.engine);
+    const support = engine === undefined ? [] : supportWarnings(engine, given.input);
+    const enforcement = cluster.restricted === true ? enforcementOf(cluster) : [];
+    return { ...summary, warnings: [...support, ...warnings, ...enforcement, ...backupWarningsOf(given.input)] };
   },
 });
 

@@ -1,5 +1,5 @@
-import { capabilitiesOf, POOL_MODES, POOL_PORT, POOL_SIZES, primaryOf, servingPrimaryOf } from '@holdfast/domain';
-import { findEngine } from '@holdfast/engines/specs';
+import { capabilitiesOf, POOL_MODES, POOL_PORT, POOL_SIZES, previewWarnings, primaryOf, servingPrimaryOf } from '@holdfast/domain';
+import { findEngine, specOf } from '@holdfast/engines/specs';
 import { operation } from '../lib/operation.js';
 import { conflict } from '../lib/plan-operation.js';
 
@@ -65,6 +65,7 @@ export const enablePool = operation({
       whenLate: 'undo',
       dataAtRisk: 'Nothing: no server is restarted.',
       warnings: [
+        ...previewWarnings(specOf(cluster.engine), cluster.version, ['pool']),
         mode === 'session' ? SESSION_WARNING : TRANSACTION_WARNING,
         ...(changesMode ? [`The pool is restarted in ${mode} mode: its clients are disconnected once.`] : []),
       ],

@@ -8,6 +8,7 @@ import {
   chainOf,
   chooseBackup,
   chooseForNewLogin,
+  CLUSTER_MODES,
   clusterRequested,
   clusterStream,
   currentRepository,
@@ -73,17 +74,25 @@ type RecoveryFile = z.infer<typeof recoveryFile>;
 
 const downloadView = z.object({ items: z.array(z.object({ backupId: z.string(), name: z.string(), command: z.string() })) }).meta({ id: 'BackupDownload' });
 
-const shape = { version: text, mode: text, nodes: z.int(), shards: z.int().optional(), supportLevel: z.literal([1, 2, 3]) };
+const shape = { version: text, mode: z.enum(CLUSTER_MODES), nodes: z.int(), shards: z.int().optional(), supportLevel: z.literal([1, 2, 3]) };
+const replication = z.enum(['async', 'sync']);
 const storedObject = z.looseObject({ name: text, bytes: z.int(), storedBytes: z.int(), checksum: text });
 /** As `takeBackup` writes it. */
 const manifest = z.object({
-  cluster: z.object({ ...shape, name: text, engine: text, replication: text, provider: text, region: text, plan: text, replicasPerShard: z.int().optional(), allowlist: z.array(z.string().regex(/^[0-9a-f:./]+$/)).optional(), alternativeNames: z.array(text).optional() })
+  cluster: z.object({ ...shape, name: text, engine: text, replication, provider: text, region: text, plan: text, replicasPerShard: z.int().optional(), allowlist: z.array(z.string().regex(/^[0-9a-f:./]+$/)).optional(), alternativeNames: z.array(text).optional() })
     .extend({ locale: text.optional(), encoding: text.optional() }),
   backup: z.object({
     ...{ id: identifier, parentId: identifier.optional(), era: z.int().min(0).optional(), origin: z.enum(['manual', 'scheduled', 'last']), startedAt: z.iso.datetime(), durationMs: z.int(), shape: z.object(shape) },
     parts: z.array(z.object({ objects: z.array(storedObject), isIncremental: z.boolean(), consistentAt: z.iso.datetime({ offset: true }), dataBytes: z.int(), details: z.record(z.string(), z.string()) })).min(1),
   }),
 });
+const manifestText = z.preprocess((content: string, context) => {
+  try {
+    return JSON.parse(content) as unknown;
+  } catch (error) {
+    return context.addIssue(String(error));
+  }
+}, manifest);
 
 /** Backup routes that change no server and so need no operation. Backing up, verifying, restoring and deleting are operations. */
 @ApiTags('backups')
@@ -236,9 +245,9 @@ export class BackupsController {
         const content = await repository.readText(name);
         length += content.length;
         if (length > MANIFESTS_LENGTH_MAX) throw new Problem(422, 'unknown-manifest', `The descriptions of the backups in ${place.location.url} are too large to import. Move backups that you do not need elsewhere.`);
-        const { data } = manifest.safeParse(JSON.parse(content));
-        if (data === undefined) throw new Problem(422, 'unknown-manifest', `${name} in ${place.location.url} is not understood. It may come from a newer version of Holdfast.`);
-        found.push({ cluster: data.cluster as DeployClusterInput, backup: { ...data.backup, repositoryId: id } as unknown as TakenBackup });
+        const { data } = manifestText.safeParse(content);
+        if (data === undefined) throw new Problem(422, 'unknown-manifest', `${name} in ${place.location.url} is not understood. It may be damaged, or come from a newer version of Holdfast.`);
+        found.push({ cluster: data.cluster, backup: { ...data.backup, repositoryId: id } as unknown as TakenBackup });
       }
     }
     const known = new Set<string | undefined>([undefined]);

@@ -1,4 +1,6 @@
-import { capabilitiesOf, DEFAULT_PLAN, defaultVersionOf, HOURS_PER_MONTH, PLANS, PROVIDERS, workingModes, workingReplication, type CatalogueEngine } from '@holdfast/domain';
+import {
+  choicesNeedingPreview, DEFAULT_PLAN, defaultVersionOf, HOURS_PER_MONTH, PLANS, PROVIDERS, supportOf, workingModes, workingReplication, type CatalogueEngine,
+} from '@holdfast/domain';
 import { ENGINES } from '@holdfast/engines/specs';
 import { Controller, Get, Inject, Module, Query } from '@nestjs/common';
 import { ApiTags } from '@nestjs/swagger';
@@ -6,12 +8,18 @@ import { z } from 'zod';
 import { API_DEPENDENCIES, type ApiDependencies } from '../api-dependencies.js';
 import { Answers } from '../http/requests.js';
 import { Offers } from './offers.js';
+import { versionSupport, viewSupport } from './version-support.js';
 
 const mode = z.enum(['single', 'primary-replica', 'multi-primary', 'sharded']);
 const replication = z.enum(['async', 'sync']);
 const standing = z
-  .enum(['works', 'not-built', 'not-in-engine'])
-  .meta({ id: 'Standing', description: '`works`: built and tested on real servers. `not-built`: the engine can, Holdfast cannot yet. `not-in-engine`: the engine has no such thing.' });
+  .enum(['works', 'preview', 'not-built', 'not-in-engine'])
+  .meta({
+    id: 'Standing',
+    description:
+      '`works`: a suite has passed on a real server of this version. `preview`: built, but tested only in part. ' +
+      '`not-built`: the engine can, Holdfast cannot yet. `not-in-engine`: the engine has no such thing.',
+  });
 const capabilities = z
   .object({
     modes: z.record(mode, standing),
@@ -34,9 +42,10 @@ const engineList = z
         description: z.string(),
         versions: z.array(z.string()).meta({ description: 'That the driver knows, newest first.' }),
         defaultVersion: z.string(),
-        modes: z.array(mode).meta({ description: 'That work in the default version.' }),
-        replication: z.array(replication).meta({ description: 'That work in the default version.' }),
+        modes: z.array(mode).meta({ description: 'That the default version is deployed with, without `preview`.' }),
+        replication: z.array(replication).meta({ description: 'That the default version is deployed with, without `preview`.' }),
         capabilities: z.record(z.string(), capabilities).meta({ description: 'By version.' }),
+        support: z.record(z.string(), versionSupport).optional().meta({ description: 'By version. Absent if the engine cannot be deployed.' }),
         deployable: z.boolean(),
         notDeployable: z.string().optional().meta({ description: 'Why it cannot be deployed.' }),
         available: z.record(z.string(), z.array(z.string())).meta({ description: 'Versions that can be had now, by provider.' }),
@@ -59,6 +68,7 @@ const providerList = z
         regions: z.array(z.string()),
         deployable: z.boolean(),
         notDeployable: z.string().optional(),
+        untested: z.string().optional().meta({ description: 'What no suite covers on this provider, whatever the engine.' }),
         prices: z.record(z.string(), price).meta({ description: 'By plan, in millionths of a US dollar; a month has 730 hours.' }),
       }),
     ),
@@ -80,7 +90,7 @@ class CatalogueController {
       ...{ id: engine.id, title: engine.title, description: engine.description, versions: [...engine.versions] },
       ...abilitiesOf(engine),
       deployable: engine.notDeployable === undefined,
-      ...(engine.notDeployable === undefined ? {} : { notDeployable: engine.notDeployable }),
+      ...(engine.notDeployable === undefined ? { support: viewSupport(engine) } : { notDeployable: engine.notDeployable }),
       available: engine.notDeployable === undefined ? await this.available(engine.id, engine.versions) : {},
     }));
     return { items: await Promise.all(items) };
@@ -100,6 +110,7 @@ class CatalogueController {
       return {
         ...{ id: provider.id, title: provider.title, regions: [...provider.regions], deployable: notDeployable === undefined },
         ...(notDeployable === undefined ? {} : { notDeployable }),
+        ...(provider.untested === undefined ? {} : { untested: provider.untested }),
         prices: Object.fromEntries(PLANS.map(({ id }) => [id, priceOf(provider.pricePerHourMicroUsd[id] ?? 0)])),
       };
     });
@@ -115,11 +126,12 @@ class CatalogueController {
 
 const abilitiesOf = (engine: CatalogueEngine) => {
   const defaultVersion = defaultVersionOf(engine);
+  const needsPreview: readonly string[] = choicesNeedingPreview(engine, defaultVersion);
   return {
     defaultVersion,
-    modes: workingModes(engine, defaultVersion),
-    replication: workingReplication(engine, defaultVersion),
-    capabilities: Object.fromEntries(engine.versions.map((version) => [version, capabilitiesOf(engine, version)])),
+    modes: workingModes(engine, defaultVersion).filter((each) => !needsPreview.includes(each)),
+    replication: workingReplication(engine, defaultVersion).filter((each) => !needsPreview.includes(each)),
+    capabilities: Object.fromEntries(engine.versions.map((version) => [version, supportOf(engine, version)])),
   };
 };
 

@@ -35,6 +35,22 @@ const notBuilt = ({ capabilities, defaultVersion }: components['schemas']['Engin
 const availableOf = ({ available }: components['schemas']['EngineList']['items'][number]): string =>
   Object.entries(available).flatMap(([provider, versions]) => (versions.length === 0 ? [] : [`${provider}: ${versions.join(', ')}`])).join('; ');
 
+type EngineRow = components['schemas']['EngineList']['items'][number];
+
+/** Such as `17: the connection pool; 16 (--preview for sync): synchronous replication`. */
+const previewsOf = ({ versions, support = {} }: EngineRow): string =>
+  versions
+    .flatMap((version) => {
+      const { untested = [], needsPreview = [] } = support[version] ?? {};
+      const flag = needsPreview.length === 0 ? '' : ` (--preview for ${needsPreview.join(', ')})`;
+      return untested.length === 0 ? [] : [`${version}${flag}: ${untested.join(', ')}`];
+    })
+    .join('; ');
+
+/** Such as `8.0: use MySQL 8.4`. */
+const unmaintainedOf = ({ support = {} }: EngineRow): string =>
+  Object.entries(support).flatMap(([version, { unmaintained }]) => (unmaintained === undefined ? [] : [`${version}: use ${unmaintained.instead}`])).join('; ');
+
 const engines = leaf('engines', 'What can be deployed, in which versions and modes', async (context, _args, options) => {
   const api = new HoldfastApi(context);
   const { items } = await api.answer(api.http.GET('/v1/catalogue/engines'));
@@ -46,6 +62,8 @@ const engines = leaf('engines', 'What can be deployed, in which versions and mod
     { header: 'commits', cell: (row) => row.replication.join(', ') },
     { header: 'not built yet', cell: (row) => notBuilt(row).join(', ') },
     { header: 'deployable', cell: (row) => row.notDeployable ?? 'yes', paint: (text, row) => context.paint(row.notDeployable === undefined ? 'green' : 'dim', text) },
+    { header: 'no longer maintained', cell: unmaintainedOf },
+    { header: 'preview, not tested', cell: previewsOf },
   ]);
 });
 
@@ -68,6 +86,7 @@ const providers = leaf('providers', 'Where machines come from', async (context, 
     { header: 'title', cell: (row) => row.title },
     { header: 'regions', cell: (row) => row.regions.join(', ') },
     { header: 'usable', cell: (row) => row.notDeployable ?? 'yes' },
+    { header: 'not tested', cell: (row) => row.untested ?? '' },
   ]);
 });
 

@@ -2,6 +2,7 @@ import { Code, NativeSelect, NumberInput, Text, TextInput } from '@mantine/core'
 import type { ReactNode } from 'react';
 import { answer, api, type Cluster, type Schemas } from '../api/client.js';
 import { useChange } from '../api/live.js';
+import { isBuilt } from '../fleet/engine-support.js';
 import { OperationButton } from '../operations/operation-controls.js';
 import { FormButton } from '../parts/form-button.js';
 import { plural, showDuration, Time } from '../parts/format.js';
@@ -104,7 +105,7 @@ const Maintenance = ({ cluster: { id, name, maintenance } }: { cluster: Cluster 
 const Pool = ({ cluster }: { cluster: Cluster }): ReactNode => {
   const { data } = useEngines();
   const port = cluster.endpoint?.pooledPort;
-  if (port === undefined && data?.items.find(({ id }) => id === cluster.engine)?.capabilities[cluster.version]?.pool !== 'works') return null;
+  if (port === undefined && !isBuilt(data?.items.find(({ id }) => id === cluster.engine)?.capabilities[cluster.version]?.pool)) return null;
   const enable = { command: 'clusters enable-pool', cluster, ask: ['mode'] } as const;
   const offer = 'A third address. In transaction mode its clients stay connected during a switchover.';
   return (

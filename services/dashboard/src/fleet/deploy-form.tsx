@@ -10,6 +10,7 @@ import { showBytes, showUsd } from '../parts/format.js';
 import { Section, useUrlState, type UrlState } from '../parts/page.js';
 import { splitList } from '../parts/grammar.js';
 import { MODES } from '../clusters/modes.js';
+import { isBuilt, needsPreview, SupportNotice } from './engine-support.js';
 
 export type Engine = Schemas['EngineList']['items'][number];
 
@@ -21,7 +22,8 @@ export interface Catalogue {
 
 export type Deployment = Omit<Schemas['DeployClusterBody'], 'reason' | 'planHash'> & Pick<Cluster, 'version' | 'mode' | 'provider' | 'plan'>;
 
-const modesOf = ({ capabilities }: Engine, version: string): Cluster['mode'][] => (Object.keys(MODES) as Cluster['mode'][]).filter((mode) => capabilities[version]?.modes[mode] === 'works');
+export const modesOf = ({ capabilities }: Engine, version: string): Cluster['mode'][] =>
+  (Object.keys(MODES) as Cluster['mode'][]).filter((mode) => isBuilt(capabilities[version]?.modes[mode]));
 
 const hasLocale = ({ id }: Engine): boolean => describeEngine(id)?.hasLocales === true;
 
@@ -35,10 +37,12 @@ export const deploymentOf = (choices: UrlState, { engine, providers, plans }: Ca
   const { hasShards, isSingleNode, offersSync } = MODES[mode];
   const count = (name: string, usual: number): number => Number(choices[name] ?? usual);
   const allow = splitList(choices['allow'] ?? '');
+  const isSync = choices['replication'] === 'sync' && offersSync;
   return {
     ...{ name: choices['name'] ?? '', engine: engine.id, version, mode, provider: provider?.id ?? '' },
     ...(hasShards ? { shards: count('shards', 3), replicasPerShard: count('replicasPerShard', 1) } : { nodes: isSingleNode ? 1 : count('nodes', 3) }),
-    ...(choices['replication'] === 'sync' && offersSync && { replication: 'sync' }),
+    ...(isSync && { replication: 'sync' }),
+    ...(choices['preview'] !== undefined && needsPreview(engine, { version, mode, replication: isSync ? 'sync' : 'async' }) && { preview: true }),
     region: provider?.regions.find((region) => region === choices['region']),
     plan: choices['plan'] ?? plans.find((plan) => plan.default)?.id ?? '',
     ...(choices['supportLevel'] !== undefined && { supportLevel: count('supportLevel', 1) as 1 | 2 | 3 }),
@@ -60,7 +64,7 @@ export const DeployForm = ({ isTaken, ...props }: FormProps & { isTaken: boolean
   const [, change] = useUrlState();
   const count = (name: 'nodes' | 'shards' | 'replicasPerShard', label: string, min: number): ReactNode =>
     input[name] !== undefined && <NumberInput key={name} label={label} min={min} max={16} hideControls allowDecimal={false} defaultValue={input[name]} error={faultOf(error, name)} onChange={(value) => change({ [name]: String(value) })} />;
-  const canWait = engine.capabilities[input.version]?.replication.sync === 'works' && MODES[input.mode].offersSync;
+  const canWait = isBuilt(engine.capabilities[input.version]?.replication.sync) && MODES[input.mode].offersSync;
   return (
     <Stack>
       <Section title="Cluster">
@@ -79,6 +83,7 @@ export const DeployForm = ({ isTaken, ...props }: FormProps & { isTaken: boolean
         {canWait && (
           <Checkbox label="Synchronous replication" description={canWaitForReplica(engine.id) ? 'Each commit waits for a replica, so it takes longer.' : 'Writes are refused while no replica follows. They do not wait for one, so the newest can still be lost.'} checked={input.replication === 'sync'} error={faultOf(error, 'replication')} onChange={({ target }) => change({ replication: target.checked ? 'sync' : undefined })} />
         )}
+        <SupportNotice engine={engine} input={input} error={error} />
         {hasLocale(engine) && <Locale {...props} />}
       </Section>
       <Machines {...props} />

@@ -12,7 +12,8 @@ import { PlanComparison, PlanView } from '../operations/plan-view.js';
 import { ActionButton, Copyable } from '../parts/controls.js';
 import { showUsd } from '../parts/format.js';
 import { Empty, Facts, Loaded, Page, Problem, Section, useUrlState } from '../parts/page.js';
-import { DeployForm, deploymentOf, type Catalogue, type Deployment, type Engine } from './deploy-form.js';
+import { DeployForm, deploymentOf, modesOf, type Catalogue, type Deployment, type Engine } from './deploy-form.js';
+import { SupportBadges } from './engine-support.js';
 import { useFleet } from './fleet.js';
 import { MODES } from '../clusters/modes.js';
 import './fleet.css';
@@ -50,7 +51,7 @@ const Engines = ({ engines }: { engines: readonly Engine[] }): ReactNode => {
   const found = engines.filter(({ title, description }) => `${title} ${description}`.toLowerCase().includes(search.toLowerCase()));
   const later = found.filter(({ deployable }) => !deployable);
   const choose = ({ id }: Engine): void => {
-    const anew = id !== before && { version: undefined, mode: undefined, nodes: undefined, replication: undefined, name: `${id}-${Math.random().toString(36).slice(2, 6)}` };
+    const anew = id !== before && { version: undefined, mode: undefined, nodes: undefined, replication: undefined, preview: undefined, name: `${id}-${Math.random().toString(36).slice(2, 6)}` };
     change({ ...anew, engine: id, step: 'configure' }, { replace: false });
   };
   return (
@@ -64,7 +65,12 @@ const Engines = ({ engines }: { engines: readonly Engine[] }): ReactNode => {
               <Group component="span" gap="xs"><IconDatabase size={22} color="var(--accent)" aria-hidden /><Text span size="md" fw={650}>{engine.title}</Text></Group>
               <Text span c="dimmed" flex={1}>{engine.description}</Text>
               <Text span size="xs">Versions {engine.versions.join(', ')}</Text>
-              <Group component="span" gap={4}>{engine.modes.map((mode) => <Badge component="span" key={mode} color="gray" style={{ cursor: 'inherit' }}>{MODES[mode].title}</Badge>)}</Group>
+              <Group component="span" gap={4}>
+                {modesOf(engine, engine.defaultVersion).map((mode) => (
+                  <Badge component="span" key={mode} color="gray" style={{ cursor: 'inherit' }}>{MODES[mode].title}</Badge>
+                ))}
+                <SupportBadges engine={engine} />
+              </Group>
             </Stack>
           </UnstyledButton>
         ))}

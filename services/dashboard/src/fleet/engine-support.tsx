@@ -1,0 +1,52 @@
+// What the wizard says about previews, and about engines that are no longer maintained.
+import { Alert, Badge, Checkbox, Text } from '@mantine/core';
+import type { ReactNode } from 'react';
+import { faultOf, type Schemas } from '../api/client.js';
+import { useUrlState } from '../parts/page.js';
+
+type Engine = Schemas['EngineList']['items'][number];
+type Choice = Pick<Schemas['DeployClusterBody'], 'mode' | 'replication' | 'preview'> & { readonly version: string };
+
+export const isBuilt = (standing: Schemas['Standing'] | undefined): boolean => standing === 'works' || standing === 'preview';
+
+export const needsPreview = ({ support }: Engine, { version, mode, replication }: Choice): boolean =>
+  support?.[version]?.needsPreview.some((choice) => choice === mode || choice === replication) === true;
+
+/** For the card of an engine, which stands for its default version. */
+export const SupportBadges = ({ engine: { modes, support, defaultVersion } }: { engine: Engine }): ReactNode => {
+  const labels = [...(modes.length === 0 ? ['Preview'] : []), ...(support?.[defaultVersion]?.unmaintained === undefined ? [] : ['No longer maintained'])];
+  return labels.map((label) => (
+    <Badge component="span" key={label} color="yellow" style={{ cursor: 'inherit' }}>
+      {label}
+    </Badge>
+  ));
+};
+
+export const SupportNotice = ({ engine, input, error }: { engine: Engine; input: Choice; error: unknown }): ReactNode => {
+  const [, change] = useUrlState();
+  const { unmaintained, untested = [] } = engine.support?.[input.version] ?? {};
+  const name = `${engine.title} ${input.version}`;
+  return (
+    <>
+      {unmaintained !== undefined && (
+        <Alert color="yellow" title={`${name} is no longer maintained`}>
+          {unmaintained.reason} Use {unmaintained.instead} instead.
+        </Alert>
+      )}
+      {untested.length > 0 && (
+        <Text size="xs" c="dimmed">
+          Not tested on a real server of {name}: {untested.join(', ')}.
+        </Text>
+      )}
+      {needsPreview(engine, input) && (
+        <Checkbox
+          label="Deploy this preview"
+          description="It is written from the maker’s documents and tested only in part."
+          checked={input.preview === true}
+          error={faultOf(error, 'preview') === undefined ? undefined : 'Tick this to go on, or choose another version or topology.'}
+          onChange={({ target }) => change({ preview: target.checked ? 'yes' : undefined })}
+        />
+      )}
+    </>
+  );
+};

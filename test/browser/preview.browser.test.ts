@@ -1,0 +1,39 @@
+// Previews and versions past their end of life in the wizard, on the real API.
+import { afterAll, afterEach, beforeAll, expect, it, jest } from '@jest/globals';
+import { specOf } from '@holdfast/engines/specs';
+import { ApiHarness } from '../contracts/api.harness.js';
+import { button, checkScreen, DashboardBrowser, LAUNCH_MS, listen } from './browser.js';
+
+jest.setTimeout(120_000);
+
+let api: ApiHarness;
+let browser: DashboardBrowser;
+
+beforeAll(async () => {
+  browser = await DashboardBrowser.launch();
+  api = await ApiHarness.open({ versionSources: { local: async () => ['18', '14'] } });
+  api.project();
+}, LAUNCH_MS);
+afterEach(() => browser.closePages());
+afterAll(() => Promise.all([browser.close(), api.close()]), 60_000);
+
+it('asks for consent to a preview and only to that, and says what is untested and what is no longer maintained', async () => {
+  const engine = specOf('postgresql');
+  const tested = engine.tested?.filter(({ version }) => version !== '14');
+  jest.replaceProperty(engine, 'tested', tested);
+  const page = await browser.open(await listen(api), '/deploy?step=configure&engine=postgresql&name=shop', api.token);
+  const consent = page.getByLabel('Deploy this preview');
+  await page.getByLabel('Version of PostgreSQL').waitFor();
+  expect(await consent.count()).toBe(0);
+
+  await page.getByLabel('Version of PostgreSQL').selectOption('14');
+  await page.getByText('PostgreSQL 14 is no longer maintained').waitFor();
+  await page.getByText('Tick this to go on').waitFor();
+  const faults = await checkScreen(page, 'deploy-preview');
+  await consent.click();
+  await page.locator('button:not([aria-disabled])', { hasText: 'Review the plan' }).waitFor();
+  await button(page, 'Review the plan').click();
+  await page.getByText('Preview, not tested on a real server of PostgreSQL 14: mode primary-replica').waitFor();
+  await page.getByText(/clusters deploy shop .*--preview/).waitFor();
+  expect(faults).toEqual([]);
+});
