@@ -3706,6 +3706,11 @@ export interface components {
             plan?: string;
             /** @description The plan that was agreed to: 412 when it would differ now. */
             planHash?: string;
+            /**
+             * @description Accept a mode or replication that was not tested on this version of the engine. The plan lists what is untested.
+             * @enum {boolean}
+             */
+            preview?: true;
             /** @description Where the machines come from; `local` when absent. */
             provider?: string;
             /** @description Why; goes into the facts. */
@@ -3780,6 +3785,11 @@ export interface components {
                 nodes?: number;
                 /** @description Machine size; SMALL-1C-1G when absent. See `./holdfast catalogue plans`. */
                 plan?: string;
+                /**
+                 * @description Accept a mode or replication that was not tested on this version of the engine. The plan lists what is untested.
+                 * @enum {boolean}
+                 */
+                preview?: true;
                 /** @description Where the machines come from; `local` when absent. */
                 provider?: string;
                 /** @description The provider’s first when absent. */
@@ -3956,12 +3966,16 @@ export interface components {
                 deployable: boolean;
                 description: string;
                 id: string;
-                /** @description That work in the default version. */
+                /** @description That the default version is deployed with, without `preview`. */
                 modes: ("single" | "primary-replica" | "multi-primary" | "sharded")[];
                 /** @description Why it cannot be deployed. */
                 notDeployable?: string;
-                /** @description That work in the default version. */
+                /** @description That the default version is deployed with, without `preview`. */
                 replication: ("async" | "sync")[];
+                /** @description By version. Absent if the engine cannot be deployed. */
+                support?: {
+                    [key: string]: components["schemas"]["VersionSupport"];
+                };
                 title: string;
                 /** @description That the driver knows, newest first. */
                 versions: string[];
@@ -4913,6 +4927,11 @@ export interface components {
                 nodes?: number;
                 /** @description Machine size; SMALL-1C-1G when absent. See `./holdfast catalogue plans`. */
                 plan?: string;
+                /**
+                 * @description Accept a mode or replication that was not tested on this version of the engine. The plan lists what is untested.
+                 * @enum {boolean}
+                 */
+                preview?: true;
                 /** @description Where the machines come from; `local` when absent. */
                 provider?: string;
                 /** @description The provider’s first when absent. */
@@ -5815,6 +5834,8 @@ export interface components {
                 };
                 regions: string[];
                 title: string;
+                /** @description What no suite covers on this provider, whatever the engine. */
+                untested?: string;
             }[];
         };
         Readiness: {
@@ -6151,10 +6172,10 @@ export interface components {
             };
         };
         /**
-         * @description `works`: built and tested on real servers. `not-built`: the engine can, Holdfast cannot yet. `not-in-engine`: the engine has no such thing.
+         * @description `works`: a suite has passed on a real server of this version. `preview`: built, but tested only in part. `not-built`: the engine can, Holdfast cannot yet. `not-in-engine`: the engine has no such thing.
          * @enum {string}
          */
-        Standing: "works" | "not-built" | "not-in-engine";
+        Standing: "works" | "preview" | "not-built" | "not-in-engine";
         StartClusterBody: {
             /** @description The plan that was agreed to: 412 when it would differ now. */
             planHash?: string;
@@ -6314,6 +6335,20 @@ export interface components {
             planHash?: string;
             /** @description Why; goes into the facts. */
             reason?: string;
+        };
+        VersionSupport: {
+            /** @description A deployment with one of these modes, or with `sync`, needs `preview`. */
+            needsPreview: ("single" | "primary-replica" | "multi-primary" | "sharded" | "sync")[];
+            /** @description The providers on which a suite has passed. */
+            testedOn: string[];
+            /** @description Present if its maker no longer maintains this version. */
+            unmaintained?: {
+                /** @description What to use instead. */
+                instead: string;
+                reason: string;
+            };
+            /** @description The capabilities that are previews, in words. */
+            untested: string[];
         };
     };
     responses: never;
