@@ -9,6 +9,7 @@ import { CaptureActivities } from './capture.activities.js';
 import { CertificateActivities } from './certificate.activities.js';
 import { CredentialActivities } from './credential.activities.js';
 import { AccessActivities, EndpointActivitiesOnDriver } from './endpoint.activities.js';
+import { ExtensionActivitiesOnDriver } from './extension.activities.js';
 import { GroupActivitiesOnDriver } from './group.activities.js';
 import { ClusterActivitiesOnLedger, JournalActivitiesOnStore, type SignatureCheck } from './journal.activities.js';
 import type { BackupPorts } from './lib/backup-access.js';
@@ -66,6 +67,7 @@ export const createActivities = (ports: ActivityPorts): AllActivities => {
     ...methodsOf<Omit<EndpointActivities, keyof PoolActivities>>(endpoint),
     ...methodsOf<PoolActivities>(new PoolActivitiesOnDriver(certifier)),
     ...methodsOf<Pick<EngineActivities, keyof InspectionActivities>>(new InspectionActivities(clusters)),
+    ...methodsOf<Pick<EngineActivities, keyof ExtensionActivitiesOnDriver>>(new ExtensionActivitiesOnDriver(clusters)),
     ...methodsOf<Pick<EngineActivities, keyof NodeActivities>>(new NodeActivities(certifier)),
     ...methodsOf<Pick<EngineActivities, keyof CertificateActivities>>(new CertificateActivities(certifier)),
     ...methodsOf<Pick<EngineActivities, keyof ConfigurationActivities>>(new ConfigurationActivities(clusters, ports)),

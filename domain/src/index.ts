@@ -27,6 +27,8 @@ export * from './cluster/cluster.events.js';
 export * from './cluster/cluster.state.js';
 export * from './cluster/node-identity.js';
 export * from './cluster/locale.js';
+export * from './catalogue/extensions.js';
+export * from './ports/extensions.js';
 export * from './cluster/logins.js';
 export * from './cluster/certificates.js';
 export * from './cluster/sync-policy.js';

@@ -42,6 +42,7 @@ export const GUARDS = {
 
   'workflows/': ['workflow/*', 'contract/dispatcher', 'chaos/step-failures', 'chaos/kill-matrix', 'e2e/durability', 'e2e/without-temporal', ...UPGRADES],
   'workflows/src/operations/': ['workflow/runbooks.*', ...OPERATIONS, 'chaos/step-failures', 'e2e/every-engine', ...UPGRADES, ...SHARDS, ...GROUPS],
+  'workflows/src/operations/add-extensions': ['e2e/extensions'],
   'workflows/src/operations/configure-cluster': PARAMETERS,
   'workflows/src/operations/migration-steps': MIGRATIONS,
   'workflows/src/operations/fail-over-cluster': FAILOVERS,
@@ -51,6 +52,8 @@ export const GUARDS = {
   'activities/src/backup': BACKUPS,
   'activities/src/lib/backup-': BACKUPS,
   'activities/src/credential': ['e2e/rotate-credentials', 'contract/activities'],
+  'activities/src/extension': ['e2e/extensions'],
+  'activities/src/lib/extensions': ['e2e/extensions'],
   'activities/src/group': GROUPS,
   'activities/src/lib/group-': GROUPS,
   'activities/src/lib/pool': ['e2e/enable-pool'],
@@ -73,6 +76,9 @@ export const GUARDS = {
     'contract/engine-redis.sharded',
   ],
   'infra/src/endpoints/pgbouncer/': ['contract/pool', 'e2e/enable-pool'],
+  'infra/src/toolchain/postgresql-add-ons': ['contract/postgresql-extensions'],
+  'engines/src/postgresql/extensions/': ['contract/postgresql-extensions', 'e2e/extensions', 'machines/extensions.ssh'],
+  'engines/src/postgresql/spec/extensions': ['contract/postgresql-extensions'],
   'engines/src/kit/': ['e2e/every-engine', 'contract/backup-inspection', 'contract/engine-*', 'contract/backups-*'],
   'engines/src/mysql/': [
     ...['contract/engine-mysql.mariadb', 'contract/parameters-mysql', 'contract/engine-mysql.mysql', 'e2e/every-engine m*', 'contract/engine-groups'],

@@ -44,6 +44,7 @@ const CHOICES = {
   'contract/migration-mysql-contents': { setting: 'HOLDFAST_TEST_ENGINES', usual: ['mariadb', 'mysql'] },
   'contract/parameters-mysql': { setting: 'HOLDFAST_TEST_ENGINES', usual: ['mariadb', 'mysql'] },
   'contract/replica-lag': { setting: 'HOLDFAST_TEST_ENGINES', usual: ['postgresql', 'valkey', 'mariadb'], further: ['galera', 'group-replication', 'mysql'] },
+  'contract/postgresql-extensions': { setting: 'HOLDFAST_TEST_BACKUPS', usual: ['postgresql-15', 'postgresql-18'], further: ['postgresql-17'] },
   'contract/postgresql-defaults': { setting: 'HOLDFAST_TEST_BACKUPS', usual: ['postgresql-18'], further: ['postgresql-14', 'timescaledb-17'] },
   'contract/migration-mysql': { setting: 'HOLDFAST_TEST_ENGINES', usual: ['mariadb'], further: ['mysql'] },
   'contract/migration-postgresql': { setting: 'HOLDFAST_TEST_MIGRATION', usual: ['14-postgresql-18'], further: ['16-timescaledb-17'] },

@@ -44,6 +44,8 @@ export class Scene {
     this.flaky = new FlakyStore(real);
     const backups = { cleanUp: ({ name }) => this.world.enter(`end backup on ${name}`) } as EngineBackups;
     const passwords = fakePasswords(this.world);
+    const called = (what: string) => async ({ name }: { name: string }): Promise<undefined> => void (await this.world.enter(`${what} extensions on ${name}`));
+    const extensions = { download: called('download'), install: called('install'), apply: called('apply'), versionsOn: async () => ({ vector: '0.7.4' }) };
     const modes: EngineDrivers = [
       { topology: 'group', server: fakeGroup(this.world), passwords },
       { topology: 'slots', server: fakeShards(this.world), passwords, backups: this.backups.driver },
@@ -61,7 +63,7 @@ export class Scene {
         engines: {
           mariadb: [{ topology: 'primary-replica', server: fakeEngine(this.world), passwords, backups }],
           postgresql: [
-            { topology: 'primary-replica', server: fakeEngine(this.world), passwords, backups: this.backups.driver, changeCapture: this.capture },
+            { topology: 'primary-replica', server: fakeEngine(this.world), passwords, backups: this.backups.driver, changeCapture: this.capture, extensions },
             ...(withModes ? modes : []),
           ],
         },

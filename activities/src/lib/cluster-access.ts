@@ -90,6 +90,7 @@ export const engineNode = async ({ cluster, provider, fencing, authority }: Omit
     engineVersion: member.version ?? cluster.version,
     memoryBytes: sizeOf(member.plan).memoryBytes,
     ...localeChoiceOf(cluster),
+    ...(cluster.extensions && { extensions: cluster.extensions }),
     ...(certificate === undefined || authority === undefined ? {} : { authority, onlyEncrypted: certificate.onlyEncrypted }),
   };
 };

@@ -2,6 +2,7 @@ import type { CaptureTrait } from '../cluster/change-capture.js';
 import type { PROTOCOLS } from '../grammar/connection-url.js';
 import type { MemberCheck } from '../ports/endpoint.js';
 import type { ClientSpec } from './client-spec.js';
+import type { ExtensionSpec } from './extensions.js';
 import type { Evidence, Unmaintained } from './evidence.js';
 import type { ParameterSpec } from './parameters/parameter-spec.js';
 
@@ -115,6 +116,8 @@ export interface EngineTraits {
   readonly countsLogBytes: boolean;
   /** Whether a backup takes locks that keep a replica from applying log. */
   readonly backupsTakeLocks: boolean;
+  /** What can be added to its clusters. Absent if it has no extensions. */
+  readonly extensions?: readonly ExtensionSpec[];
   /** Whether a deployment chooses a locale and an encoding. */
   readonly hasLocales: boolean;
   /** Whether a user can have two passwords at once. If not, a rotation with a grace period alternates between two users. */

@@ -38,6 +38,7 @@ export type ClusterLifeEvent =
         /** These two as in LocaleChoice. */
         locale?: string;
         encoding?: string;
+        extensions?: readonly string[];
         defaultBackups?: ClusterShape['defaultBackups'];
       };
     }
@@ -52,6 +53,8 @@ export type ClusterLifeEvent =
   | { type: 'ClusterStarted'; data: { clusterId: string } }
   /** New parameter values for all nodes; null restores Holdfast's default. Other parameters are unchanged. */
   | { type: 'ParametersChanged'; data: { clusterId: string; parameters: ServerParameters } }
+  /** All extensions that the nodes have from now on. */
+  | { type: 'ExtensionsChanged'; data: { clusterId: string; extensions: readonly string[] } }
   /** Clients are given this login from now on. */
   | { type: 'CredentialsRotated'; data: { clusterId: string; login: ShownLogin } & ClientLogin }
   /** Every server refuses the login's former passwords. */

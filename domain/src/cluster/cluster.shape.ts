@@ -160,6 +160,8 @@ export interface ClusterShape extends ClusterSettings {
   readonly hasSoleCopy?: true;
   /** Parameters set by users. A reset is kept as null, since a node that was offline may still have the old value. */
   readonly parameters?: ServerParameters;
+  /** Names of the extensions that every node has, sorted. */
+  readonly extensions?: readonly string[];
   /** Logins that were rotated. Read them with `loginOf`. */
   readonly logins?: ClientLogins;
   /** The last change of each setting. */

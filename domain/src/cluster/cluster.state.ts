@@ -119,6 +119,8 @@ const evolveLife = (cluster: ExistingCluster, event: Told<ClusterLifeEvent>): Ex
     }
     case 'ParametersChanged':
       return { ...cluster, parameters: { ...cluster.parameters, ...event.data.parameters } };
+    case 'ExtensionsChanged':
+      return { ...cluster, extensions: event.data.extensions };
     case 'SyncPolicyChanged': {
       const { unconfirmed: _, hasSoleCopy: __, ...confirmed } = cluster;
       return event.data.required > 0 ? confirmed : { ...cluster, unconfirmed: true };

@@ -172,6 +172,7 @@ export const newClusterInput = (kind: string, changes: Partial<DeployClusterInpu
 
 /** The fields without which an operation has no plan. */
 export const requiredOf = (fields: object): object => ({
+  ...('extensions' in fields && { extensions: ['pg_cron', 'vector'] }),
   ...('slot' in fields && { slot: 'debezium' }),
   ...('host' in fields && { host: SOURCE.host, user: SOURCE.user }),
   ...('allow' in fields && { allow: ['203.0.113.0/24'] }),

@@ -1,5 +1,6 @@
 import type { CatalogueEngine, ClusterMode, Replication } from '../catalogue/engine-traits.js';
 import { capabilitiesOf, workingModes, workingReplication } from '../catalogue/engines.js';
+import { extensionFaults } from '../catalogue/extensions.js';
 import { findPlan, findProvider, PLANS, PROVIDERS } from '../catalogue/providers.js';
 import { refuse, type Fault, type Refusal } from '../kernel/decision.js';
 import type { DefaultBackups } from '../backup/backup-choice.js';
@@ -33,6 +34,8 @@ export interface DeployClusterInput extends LocaleChoice {
   readonly preview?: true;
   /** Names for the certificates, besides the machines' addresses. */
   readonly alternativeNames?: readonly string[];
+  /** Names of the extensions that its nodes get. */
+  readonly extensions?: readonly string[];
   /** The API fills it in, unless the request has decided it. */
   readonly defaultBackups?: DefaultBackups;
   /** Absent: the cluster begins empty. */
@@ -83,6 +86,7 @@ export const deploymentFaults = (engines: readonly CatalogueEngine[], input: Dep
   ...(CLUSTER_MODES.includes(input.mode) ? sizeFaults(input) : []),
   ...placeFaults(input, offer),
   ...localeFaults(engines, input),
+  ...extensionFaults(engines.find(({ id }) => id === input.engine), input.extensions),
   ...[alternativeNamesFault(input.alternativeNames ?? [])].filter((found) => found !== undefined),
 ];
 

@@ -97,6 +97,8 @@ const isRecorded = (cluster: ExistingCluster, event: ClusterEvent): boolean => {
       return cluster.endpoint === undefined;
     case 'ParametersChanged':
       return Object.entries(event.data.parameters).every(([name, value]) => cluster.parameters?.[name] === value);
+    case 'ExtensionsChanged':
+      return event.data.extensions.join() === (cluster.extensions ?? []).join();
     // A repeat must not move the end of the grace period.
     case 'CredentialsRotated':
       return loginOf(cluster, event.data.login).reference === event.data.reference;

@@ -24,6 +24,8 @@ export interface EngineNode extends ServerAddress, LocaleChoice {
   readonly onlyEncrypted?: boolean;
   readonly engineVersion: string;
   readonly memoryBytes: number;
+  /** Names of the extensions that were added to its cluster. */
+  readonly extensions?: readonly string[];
 }
 
 /** How many replicas must confirm a commit, of which names. 0 means asynchronous. */

@@ -2,6 +2,7 @@ import type { Topology } from '../cluster/topology.js';
 import type { EngineBackups } from './backups.js';
 import type { ChangeCapture } from './change-capture.js';
 import type { ClientPasswords, ReplicatedEngine } from './engine.js';
+import type { EngineExtensions } from './extensions.js';
 import type { MultiPrimaryEngine, ShardedEngine } from './group-engines.js';
 import type { Migrator } from './migrator.js';
 import type { EngineMonitor } from '../node/samples.js';
@@ -21,6 +22,7 @@ export interface DriverParts {
   /** If absent, lag is not watched. */
   readonly lag?: LagGauge;
   readonly backups?: EngineBackups;
+  readonly extensions?: EngineExtensions;
   readonly migrator?: Migrator;
   readonly changeCapture?: ChangeCapture;
 }

@@ -1,5 +1,5 @@
 import {
-  type Configured, type CopyProgress, type Divergence, type EngineBackups, type EngineCredentials, type EngineNode, type Inspection,
+  type Configured, type CopyProgress, type Divergence, type EngineBackups, type EngineCredentials, type EngineExtensions, type EngineNode, type Inspection,
   type LocalTable, type LogPosition, type Migrator, type NodeHealth, type NodeProbe, type NodeSettings, type OwnHealth, type Rejoined, type ReplicatedEngine,
   type RowComparison, type ServerAddress, type ServerIdentity, type SyncPolicy,
 } from '@holdfast/domain';
@@ -10,6 +10,8 @@ import { prepareRestart } from './settings-limits.js';
 import { compareRows } from './compare-rows.js';
 import { cloneFrom, COPY_STALL_TIMEOUT_MS } from './copy.js';
 import { Editions } from './editions.js';
+import { postgresqlExtensions } from './extensions/index.js';
+import { ensureOverlay } from './extensions/overlay.js';
 import { health, probe, releaseReplica, reserveReplica, tablesLostBySwitchover } from './streaming.js';
 import { serveReadOnly } from './inspection.js';
 import { FLAVOURS, LAYOUT, type PostgresqlFlavour } from './layout.js';
@@ -41,6 +43,7 @@ export interface PostgresqlOptions {
 export class PostgresqlEngine implements ReplicatedEngine {
   readonly passwords = PASSWORDS;
   readonly backups: EngineBackups;
+  readonly extensions: EngineExtensions;
   readonly migrator: Migrator;
   private readonly server: Server;
   private readonly editions: Editions | undefined;
@@ -50,11 +53,12 @@ export class PostgresqlEngine implements ReplicatedEngine {
     this.editions = this.server.flavour.hasEditions && new Editions(this.server);
     const backups = postgresqlBackups(this.server);
     this.backups = this.editions?.around(backups) ?? backups;
+    this.extensions = postgresqlExtensions(this.server);
     this.migrator = postgresqlMigrator(this.server);
   }
 
   async install(node: EngineNode): Promise<void> {
-    await this.server.install(node);
+    await ensureOverlay(node, `${await this.server.install(node)}/postgres`);
   }
 
   certify(node: EngineNode, identity: ServerIdentity, credentials?: EngineCredentials): Promise<boolean> {

@@ -2,6 +2,7 @@ import { checksOfReplicas, type CatalogueEngine, type EngineCapabilities, type E
 import { CHANGE_CAPTURE } from './spec/change-capture.js';
 import { POSTGRESQL_CHECK } from './spec/check.js';
 import { CLIENT } from './spec/client.js';
+import { EXTENSIONS } from './spec/extensions.js';
 import { HYDRA, HYDRA_CAPTURE, NO_MIGRATION } from './spec/hydra.js';
 import { PARAMETERS } from './spec/parameters.js';
 import { POSTGRESQL_TESTED, TIMESCALEDB_TESTED } from './spec/tested.js';
@@ -14,6 +15,7 @@ const POSTGRESQL_TRAITS: EngineTraits = {
   endpointPorts: { readWrite: 5432, readOnly: 5433 },
   client: CLIENT,
   parameters: PARAMETERS,
+  extensions: EXTENSIONS,
   migration: { protocol: 'postgresql', hasTables: true, copiesFiles: true, isFenceReplicated: true, wayBackTrustsSource: true },
   changeCapture: CHANGE_CAPTURE,
   syncCommitSurvivesFailover: true,

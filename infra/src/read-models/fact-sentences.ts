@@ -59,6 +59,7 @@ const OF_CLUSTERS: Sentences = {
   ClusterDiscarded: (_, { cluster }) => `The deployment of ${cluster} was undone`,
   ClusterDeleted: (_, { cluster }) => `Cluster ${cluster} was deleted`,
   SettingsChanged: (data, { cluster }) => `Settings of ${cluster} were changed (${members(data)})`,
+  ExtensionsChanged: ({ extensions }, { cluster }) => `The extensions of ${cluster} are now: ${extensions.join(', ') || 'none'}`,
   ParametersChanged: ({ parameters }, { cluster }) => `Parameters of ${cluster} were changed (${list(inOrder(parameters).map(([name, value]) => `${name} = ${value ?? 'default'}`))})`,
   MaintenanceBegan: ({ subjectId, until }, { of }) => `${of(subjectId)} was put into maintenance until ${until}`,
   MaintenanceEnded: ({ subjectId }, { of }) => `The maintenance of ${of(subjectId)} was ended`,

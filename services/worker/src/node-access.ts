@@ -81,6 +81,8 @@ export class NodeAccess {
       readLog: (request) => ifWatched(request.clusterId, (cluster) => this.readLog(cluster, request)),
       readLocales: (request) => ifWatched(request.clusterId, (cluster) => this.readLocales(cluster, request)),
       readCapture: (request) => ifWatched(request.clusterId, (cluster) => captures.read(cluster, request.nodeId)),
+      readExtensions: ({ clusterId, nodeId }) =>
+        ifWatched(clusterId, async (cluster) => findDriver(this.parts.engines, cluster)?.extensions?.versionsOn(await this.machineOf(cluster, nodeId)) ?? {}),
       openTerminal: (request) => ifWatched(request.clusterId, (cluster) => this.open(cluster, request)),
       readTerminal: (request) => this.find(request)?.read(request.offset),
       writeTerminal: (request) => this.find(request)?.write(request.text, request.size),

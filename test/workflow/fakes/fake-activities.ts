@@ -35,6 +35,7 @@ const ANSWERS: Readonly<Record<string, (args: readonly unknown[]) => unknown>> =
   compareNodes: ([nodeIds, depth]) => ({ differences: (nodeIds as string[]).map((nodeId) => ({ nodeId, problem: 'it differs', needsCopy: depth !== 'log' })), notice: 'All differ.' }),
   expectMemberLost: () => ({ answeringIds: ['those-that-answer'] }),
   activatePasswords: () => undefined,
+  applyExtensions: () => ({}),
   certifyNode: ([, refuseClear]) => ({ issuedAt: '2027-01-01T00:00:00.000Z', expiresAt: '2027-04-01T00:00:00.000Z', names: ['127.0.0.1'], onlyEncrypted: refuseClear }),
   configureNode: () => ({ restartNeeded: ['max_connections'], changedPasswords: [] }),
 };

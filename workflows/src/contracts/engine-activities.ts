@@ -4,6 +4,7 @@ import type {
 } from '@holdfast/domain';
 import type { CaptureCalls } from './capture-activities.js';
 import type { StepContext } from './activity-context.js';
+import type { ExtensionActivities } from './extension-activities.js';
 
 /** A step returns this as its result, and the failover report reads it from the journal. */
 export interface Reported {
@@ -22,7 +23,7 @@ export interface FailoverAllowances {
  * Engine actions on nodes. Addresses, ports and versions come from the cluster's facts, passwords from Secrets. An activity that needs the primary
  * throws the non-retryable `primary-lost` if the primary is lost and a replica could take over.
  */
-export interface EngineActivities extends CredentialCalls, CaptureCalls {
+export interface EngineActivities extends CredentialCalls, CaptureCalls, ExtensionActivities {
   /** Installs the engine and a certificate. Facts NodeCertified (if the server supports TLS) and NodeConfigured. */
   installEngine(context: StepContext, nodeId: string): Promise<void>;
   /**

@@ -3,5 +3,6 @@ export type * from './backup-activities.js';
 export type * from './capture-activities.js';
 export * from './operation-workflow.js';
 export * from './engine-activities.js';
+export type * from './extension-activities.js';
 export * from './machine-activities.js';
 export * from './operation-start.js';

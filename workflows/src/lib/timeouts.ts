@@ -68,6 +68,9 @@ export const ENGINE_TIMEOUTS: TimeoutsOf<EngineActivities> = {
   restoreParameters: '5m',
   prepareRestart: '15m',
   restartReplica: '24d',
+  downloadExtensions: '30m',
+  installExtensions: '30m',
+  applyExtensions: '10m',
   stopNode: '5m',
   startNode: '5m',
 };

@@ -1,6 +1,6 @@
 import {
   allowlistFaults, canonicalLocaleChoice, DEFAULT_PLAN, defaultVersionOf, DEPLOYMENT, deploymentFaults, findProvider, isSingleNode, MEMBERS_MIN, SHARDS_MIN, topologyOf,
-  previewFaults, supportWarnings, type ClusterNode, type ClusterShape, type DeployClusterInput, type Fault, type Topology,
+  extensionNames, previewFaults, supportWarnings, type ClusterNode, type ClusterShape, type DeployClusterInput, type Fault, type Topology,
 } from '@holdfast/domain';
 import { ENGINES, findEngine, specOf } from '@holdfast/engines/specs';
 import { backupWarningsOf, DECLINED, NO_BACKUPS_FIELD } from './default-backups.js';
@@ -25,6 +25,7 @@ const INPUT = {
   allowLockout: ALLOW_LOCKOUT,
   locale: { type: 'text', description: 'PostgreSQL: C.UTF-8 (the default) sorts by code point; a language such as en-US sorts by its rules.' },
   encoding: { type: 'text', description: 'PostgreSQL: the encoding of new databases, such as LATIN1. Default: UTF8.' },
+  extensions: { type: 'texts', option: '--extension <name>', description: 'PostgreSQL: an extension that the nodes get, such as postgis.' },
   alternativeNames: { type: 'texts', option: '--alternative-name <name>', description: 'A DNS name or an address by which clients come, besides those of the machines: certificates bear it.', example: 'db.example.com' },
   supportLevel: { type: 'choice', of: [1, 2, 3], description: 'Support level 1, 2 or 3.', option: '--support <level>' },
   noBackups: NO_BACKUPS_FIELD,
@@ -65,6 +66,7 @@ export const deployCluster = operation<typeof INPUT, DeployClusterInput>({
       ...(input.allow === undefined || input.allow.length === 0 ? {} : { allowlist: input.allow }),
       ...(input.allowLockout === undefined ? {} : { allowLockout: input.allowLockout }),
       ...(input.alternativeNames === undefined ? {} : { alternativeNames: input.alternativeNames }),
+      ...(input.extensions !== undefined && { extensions: extensionNames(engine, input.extensions) }),
       ...canonicalLocaleChoice(input),
     };
   },

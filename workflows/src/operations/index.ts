@@ -1,4 +1,5 @@
 import { acceptRestore } from './accept-restore.js';
+import { addExtensions } from './add-extensions.js';
 import { addNode } from './add-node.js';
 import { backUpCluster } from './back-up-cluster.js';
 import { cancelMigration } from './cancel-migration.js';
@@ -68,6 +69,7 @@ export const OPERATIONS: readonly Operation[] = [
   ...[deployCluster, addNode, promoteNode, removeNode, drainNode, undrainNode, rebootNode, inspectNode, endInspection, resyncCluster],
   ...[enablePool, disablePool],
   ...[failOverCluster, repairCluster, replaceEndpoint, configureCluster, restrictAccess, renewCertificates, stopCluster, startCluster, deleteCluster],
+  addExtensions,
   ...[restoreInPlace, revertRestore, acceptRestore],
   ...[inspectBackup, endBackupInspection],
   ...[enableCdc, disableCdc, dropCdcSlot],

@@ -93,6 +93,13 @@ export class DebianSoftware {
     return this.find(entry, version);
   }
 
+  /** Fetches the packages into apt's cache, and installs nothing of them. Fails where `ensure` would for lack of a package. */
+  async download(software: string, version: string): Promise<void> {
+    const entry = recipeOf(this.settings.recipes, software);
+    if (!entry) throw new SoftwareNotAvailable(software, version, []);
+    await this.install(entry, await this.find(entry, version), version, ['--download-only']);
+  }
+
   private async find(entry: PackageRecipe, version: string): Promise<OfferedPackage> {
     const policy = await this.offers.read(() => this.askApt()).catch((problem: unknown) => {
       // An update repairs damaged lists. If apt then fails again, that is reported.
@@ -169,12 +176,12 @@ export class DebianSoftware {
     });
   }
 
-  private async install(entry: PackageRecipe, first: OfferedPackage, version: string): Promise<OfferedPackage> {
+  private async install(entry: PackageRecipe, first: OfferedPackage, version: string, options: readonly string[] = []): Promise<OfferedPackage> {
     await this.spareOwners(entry, version);
     let offered = first;
     for (let attempt = 1; ; attempt++) {
       try {
-        await this.asRoot(INSTALL, [entry.units.join(' '), offered.from?.suite ?? '-', askedFor(offered).join(' ')], INSTALL_MS);
+        await this.asRoot(INSTALL, [entry.units.join(' '), offered.from?.suite ?? '-', [...options, ...askedFor(offered)].join(' ')], INSTALL_MS);
         return offered;
       } catch (problem) {
         if (attempt === TRIES || !(problem instanceof CommandFailed) || DISK_FULL.test(problem.outputTail)) throw problem;

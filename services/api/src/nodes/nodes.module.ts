@@ -11,6 +11,7 @@ import { ClustersModule } from '../clusters/clusters.module.js';
 import { Answers, Context, flag, instant, wholeNumber, type RequestContext } from '../http/requests.js';
 import { malformed } from '../problems/problem.js';
 import { CaptureController } from './capture.controller.js';
+import { ExtensionsController } from './extensions.controller.js';
 import { LocalesController } from './locales.controller.js';
 import { NodeGateway, type FoundNode } from './node-gateway.js';
 import { Terminals } from './terminals.js';
@@ -175,7 +176,7 @@ class NodesController {
 
 @Module({
   imports: [ClustersModule],
-  controllers: [NodesController, LocalesController, CaptureController],
+  controllers: [NodesController, LocalesController, CaptureController, ExtensionsController],
   providers: [NodeGateway, Logs, Terminals],
   exports: [NodeGateway],
 })

@@ -10,12 +10,14 @@ import { escapeLine, millisecondsOf, renderTable, showBytes, showTime, type Colu
 import { CliFailure, EXIT } from '../problem.js';
 import { addCaptureCommands } from './cdc.js';
 import { showCredentials } from './credentials.js';
+import { addExtensionCommands } from './extensions.js';
 import { maxLag, readersOf } from './max-lag.js';
 import { pendingRestartLines } from './pending-restarts.js';
 
 export const addClusterCommands = (program: Command, running: Running, verb?: string): Promise<void> => {
   const noun = program.command('clusters').summary('Clusters: deploy, look at, connect to, protect, configure, fail over, repair, stop, start, delete').description('Clusters: deploy, look at, connect to, protect, configure, fail over, repair, stop, start, delete.');
   addCaptureCommands(noun, running);
+  addExtensionCommands(noun, running);
   return addWithOperations(noun, running, verb, [listClusters, showCluster, showCredentials('connect <cluster>', 'clusters connect'), supportLevel, protectCluster, autoFailover, autoReplace, maxLag, showFailoverReport, alternativeNames, maintainCluster]);
 };
 

@@ -10,6 +10,7 @@ import { readDuration, readSize, valueOrText } from '../parts/grammar.js';
 import { DataTable, Row, Section } from '../parts/page.js';
 import { ChangeCapture } from './change-capture.js';
 import { lossLimitOf, useCluster, useEngines } from './cluster.js';
+import { Extensions } from './extensions.js';
 import { LagLimit } from './lag-limit.js';
 import { PendingRestarts } from './pending-restarts.js';
 import { DefaultUserRow } from './default-user-row.js';
@@ -43,6 +44,7 @@ export const SettingsTab = (): ReactNode => {
       </Section>
       <Parameters cluster={cluster} />
       <ChangeCapture cluster={cluster} />
+      <Extensions cluster={cluster} />
       <Section title="Danger zone">
         <div className="rows">
           <ProtectionRow />
