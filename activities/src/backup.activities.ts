@@ -49,6 +49,7 @@ import { accessFor, backupOf, cleanUpNodes, onNodesInReach, progressOf, restoreJ
 import { engineNode, hasServed, type ClusterAccess } from './lib/cluster-access.js';
 import { driverFor, replicated } from './lib/engine-drivers.js';
 import { cancellationSignal, forAll } from './lib/poll.js';
+import { checkExtensions } from './lib/extensions.js';
 import { ConditionNotMet, Refused } from './lib/failures.js';
 
 const DAY_MS = 24 * 60 * 60_000;
@@ -191,16 +192,18 @@ export class BackupActivitiesOnRepositories implements Omit<BackupActivities, ke
     if (isUndeletion === true) for (const [name, reference] of clientSecrets(cluster)) await copySecret(this.ports.secrets, backupSecretPrefix(clusterId) + name, reference);
   }
 
-  async restoreNode(context: StepContext, nodeId: string, { clusterId, backupId, at }: RestoreSource): Promise<void> {
+  async restoreNode(context: StepContext, nodeId: string, { clusterId, backupId, at }: RestoreSource): Promise<{ notice: string } | undefined> {
     const open = await this.clusters.open(context);
     const source = accessFor(this.ports, context, clusterId);
     const node = await engineNode(open, nodeId);
     const part = Math.max(0, shardPrimariesOf(open.cluster).findIndex(({ id }) => id === nodeId));
     const credentials = await this.clusters.credentials(context);
+    const told = await checkExtensions(open, node, backupOf(await source.read(), backupId).parts[part]);
     await givingUp(async () => source.driver(open.cluster).restore({ ...(await restoreJob(source, context, node, backupId, part)), credentials, ...(at !== undefined && { at }) }));
     // The new cluster must not keep the key and login of the source.
     const state = await source.read();
     await (await source.open(repositoryOf(state, backupOf(state, backupId)))).detach(node.machine);
+    return told;
   }
 
   /** Failures become notices: the cluster already serves clients, and an unreachable repository must not keep it locked. */

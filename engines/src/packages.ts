@@ -1,12 +1,15 @@
 import type { PackageRecipe } from '@holdfast/domain';
 import { MYSQL_RECIPES } from './mysql/packages.js';
+import { EXTENSION_RECIPES } from './postgresql/extensions/packages.js';
 import { POSTGRESQL_RECIPES } from './postgresql/packages.js';
 import { POOL_RECIPE } from './postgresql/pool-packages.js';
 import { REDIS_RECIPES } from './redis/packages.js';
 import { findEngine } from './specs.js';
 
+const RECIPES = [...POSTGRESQL_RECIPES, ...EXTENSION_RECIPES, ...REDIS_RECIPES, ...MYSQL_RECIPES, POOL_RECIPE];
+
 /** How the engines are installed on Debian and Ubuntu. */
-export const PACKAGE_RECIPES: readonly PackageRecipe[] = [...POSTGRESQL_RECIPES, ...REDIS_RECIPES, ...MYSQL_RECIPES, POOL_RECIPE].map((recipe) => ({
+export const PACKAGE_RECIPES: readonly PackageRecipe[] = RECIPES.map((recipe) => ({
   ...recipe,
   versions: findEngine(recipe.software)?.versions ?? [],
 }));

@@ -5,6 +5,7 @@ import type { ClusterShape } from '../cluster/cluster.shape.js';
 import type { ExistingCluster } from '../cluster/cluster.state.js';
 import type { DeployClusterInput } from '../cluster/deployment.rules.js';
 import { localeChoiceOf } from '../cluster/locale.js';
+import { extensionsToRestore } from '../catalogue/extensions.js';
 import { accept, refuse, type Decision, type Refusal } from '../kernel/decision.js';
 import type { Moment, ObjectLock, RepositoryLocation } from '../ports/backups.js';
 import type { RepositoryKind } from './backup-choice.js';
@@ -288,12 +289,13 @@ export const chooseRestorePoint = (spec: EngineSpec, subject: BackupSubject, ask
 };
 
 /** How to deploy a cluster like the one that the backup was taken of. */
-export const deploymentLike = ({ name, engine, replication, provider, region, plan, replicasPerShard, allowlist, alternativeNames, ...rest }: ExistingCluster, { shape }: Pick<Backup, 'shape'>): DeployClusterInput => ({
+export const deploymentLike = ({ name, engine, replication, provider, region, plan, replicasPerShard, allowlist, alternativeNames, ...rest }: ExistingCluster, { shape, parts }: Pick<Backup, 'shape' | 'parts'>): DeployClusterInput => ({
   ...{ name, engine, replication, provider, region, plan, ...shape },
   ...(replicasPerShard !== undefined && { replicasPerShard, nodes: Number(shape.shards) * (1 + replicasPerShard) }),
   ...(allowlist && { allowlist }),
   ...(alternativeNames && { alternativeNames }),
   ...localeChoiceOf(rest),
+  ...extensionsToRestore(rest.extensions, parts),
 });
 
 const STEP_MS_MAX = 366 * DAY_MS;

@@ -245,7 +245,7 @@ describe('a point to restore', () => {
   });
   it('gets the shards of the backup and the allowlist of its cluster', () => {
     const source = { ...cluster, replicasPerShard: 1, allowlist: ['10.0.0.0/8'], alternativeNames: ['db'] };
-    expect(domain.deploymentLike(source, { shape: { ...backup(0).shape, shards: 4 } })).toMatchObject({ nodes: 8, allowlist: ['10.0.0.0/8'], alternativeNames: ['db'] });
+    expect(domain.deploymentLike(source, { ...backup(0), shape: { ...backup(0).shape, shards: 4 } })).toMatchObject({ nodes: 8, allowlist: ['10.0.0.0/8'], alternativeNames: ['db'] });
   });
 });
 

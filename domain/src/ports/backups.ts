@@ -1,4 +1,5 @@
 import type { RepositoryKind } from '../backup/backup-choice.js';
+import type { ExtensionVersions } from '../catalogue/extensions.js';
 import type { CopyProgress, EngineCredentials, EngineNode } from './engine.js';
 import type { Command, Machine } from './machine.js';
 
@@ -143,6 +144,8 @@ export interface ServerBackup {
   readonly consistentAt: string;
   /** Size of the restored data. */
   readonly dataBytes: number;
+  /** The extensions that its databases have created. Absent if there are none, and in backups of earlier releases. */
+  readonly extensions?: ExtensionVersions;
   /** Read by the driver alone: log positions, slots of a shard. */
   readonly details: Readonly<Record<string, string>>;
 }

@@ -1,3 +1,5 @@
+import type { AddOn } from './extensions.js';
+
 /** A command as an argument list: never a string that a shell would read. */
 export interface Command {
   readonly argv: readonly [string, ...string[]];
@@ -125,7 +127,7 @@ export interface Machine {
    * The version `any` takes what is at hand; `newest` may add a package source to get a current one.
    * Throws SoftwareNotAvailable when the machine's sources do not have it.
    */
-  ensureSoftware(software: string, version: string): Promise<{ binDirectory: string }>;
+  ensureSoftware(software: string, version: string, addOn?: AddOn): Promise<{ binDirectory: string }>;
 
   /** Writes the definition and starts it; when it runs already with the same definition, does nothing. */
   ensureService(spec: ServiceSpec): Promise<void>;

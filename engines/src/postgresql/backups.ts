@@ -7,6 +7,7 @@ import { unlessAborted } from '@holdfast/infra/waiting';
 import { type BackupDetails, detailsOf, SEGMENT_BYTES } from './archived-log.js';
 import { logArchiving } from './archiving.js';
 import { conninfoOf } from './configuration.js';
+import { extensionsInUse } from './extensions/settings.js';
 import { inspectorOfBackups } from './inspection.js';
 import { LAYOUT, majorOf } from './layout.js';
 import { historyFileOf, parseTimelineHistory } from './log-position.js';
@@ -87,6 +88,7 @@ const take = async (server: Server, job: Take, session: Session, folder: string)
             current_setting('max_prepared_transactions') as "preparedTransactions", current_setting('max_locks_per_transaction') as "locksPerTransaction"
      from pg_control_system()`,
   );
+  const used = await extensionsInUse(node, credentials);
   const conninfo = conninfoOf({ ...upstreamSettings(node, node, credentials), nodeName: 'pg_basebackup' }, {}, ['wal_sender_timeout=0']);
   const command = [await server.program(node, 'pg_basebackup'), '--dbname', conninfo, '--pgdata=-', '--format=tar', '--wal-method=fetch', '--checkpoint=fast', '--no-password'];
   await node.machine.writeFile(`${folder}/keep-manifest.pl`, KEEP_MANIFEST);
@@ -104,7 +106,7 @@ const take = async (server: Server, job: Take, session: Session, folder: string)
   const { ms } = await oneRow<{ ms: number }>(session, 'select ceil(extract(epoch from greatest(now(), pg_last_xact_replay_timestamp())) * 1000)::float8 as ms');
   const details: BackupDetails = { ...source, major: String(majorOf(node.engineVersion)), ...(await logRange(node, folder)) };
   const manifest = await repository.put(`${prefix}backup_manifest`, { argv: ['cat', `${folder}/backup_manifest`] }, { signal });
-  return { objects: [archive, manifest], isIncremental: increment !== undefined, consistentAt: new Date(ms).toISOString(), dataBytes: bytes, details };
+  return { objects: [archive, manifest], isIncremental: increment !== undefined, consistentAt: new Date(ms).toISOString(), dataBytes: bytes, details, ...used };
 };
 
 /** The server invalidates a slot by terminating its session. pg_basebackup would notice the missing WAL only after sending all data. */

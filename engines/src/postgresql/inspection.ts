@@ -3,6 +3,7 @@ import { type BackupInspector, CLIENT_LOGINS, type InspectionJob } from '@holdfa
 import { backupInspector, LARGE_ROWS } from '../kit/backup-inspection.js';
 import { COPY_TIMEOUT_MS, inspectorsOf, type SecondServer, serveInspection } from '../kit/kept-data.js';
 import type { Replay } from './archived-log.js';
+import { withExtensions } from './extensions/overlay.js';
 import { LAYOUT, pathOn } from './layout.js';
 import { PREPARED_TRANSACTIONS_MIN, prepareReplay, recoverUnpacked, refuseIfImpossible, replayTo, roomForPrepared, unpack } from './restore.js';
 import { inWorkFolder, Sandbox } from './sandbox.js';
@@ -36,21 +37,21 @@ export const serveReadOnly = async (server: Server, inspection: SecondServer, se
   const rules = server.clientNetworks(node).map((network) => `${node.onlyEncrypted === true && !network.startsWith('127.') ? 'hostssl' : 'host'} all ${users} ${network} scram-sha-256\n`);
   await machine.writeFile(hba, rules.join(''), { mode: 0o600 });
 
-  const postgres = await server.program(node, 'postgres');
+  const postgres = await withExtensions(node, await server.program(node, 'postgres'));
   const options = (...more: string[]): string[] => [
     ...['-D', pathOn(node, data)],
     ...[`config_file=${pathOn(node, LAYOUT.config)}`, `hba_file=${pathOn(node, hba)}`, ...ISOLATED, ...settings, ...more].flatMap((setting) => ['-c', setting]),
   ];
   // Single-user mode recovers from a crash and sets the passwords while no client can connect. A role may be younger than the data.
   await machine.run({
-    argv: [postgres, '--single', ...options('exit_on_error=on', 'search_path=pg_catalog,pg_temp', 'default_transaction_read_only=off', 'log_statement=none', 'log_min_duration_statement=-1', 'log_min_error_statement=panic'), 'template1'],
+    argv: [...postgres, '--single', ...options('exit_on_error=on', 'search_path=pg_catalog,pg_temp', 'default_transaction_read_only=off', 'log_statement=none', 'log_min_duration_statement=-1', 'log_min_error_statement=panic'), 'template1'],
     stdin: OPEN_DATABASES + alternates.map(createAlternate).join('') +
       logins.map(({ user, password }) => `update pg_catalog.pg_authid set rolpassword = ${quoteLiteral(scramVerifier(password))}, rolvaliduntil = null, rolcanlogin = true where rolname = ${quoteLiteral(user)}\n`).join(''),
     timeoutMs: COPY_TIMEOUT_MS,
     signal,
   });
   await machine.writeFile(`${data}/standby.signal`, '');
-  const argv = [postgres, ...options(`listen_addresses=${machine.address}`, `port=${port}`, 'wal_retrieve_retry_interval=1h')] as const;
+  const argv = [...postgres, ...options(`listen_addresses=${machine.address}`, `port=${port}`, 'wal_retrieve_retry_interval=1h')] as const;
   await serveInspection(inspection, { argv, stopSignal: 'SIGINT' }, () => withSession({ ...node, port }, credentials.superuser, isInRecovery));
 };
 

@@ -6,6 +6,7 @@ import { readIfThere } from '@holdfast/infra/machine-files';
 import { detailsOf, planReplay, type Replay } from './archived-log.js';
 import { FIRST_SHARED_SETTINGS, renderSharedConfig } from './configuration.js';
 import { WRITE_BEHIND } from './copy.js';
+import { protectSuperuser } from './extensions/settings.js';
 import { LAYOUT, majorOf } from './layout.js';
 import { forgetMigrations } from './migration/target.js';
 import { setLogins } from './passwords.js';
@@ -45,6 +46,7 @@ export const restore = async (server: Server, job: RestoreJob): Promise<void> =>
   }
   await withRestored(server, job, 'restore', async (sandbox) => {
     await detachFromSource(sandbox.session, credentials, majorOf(node.engineVersion));
+    await protectSuperuser(sandbox.session, node, credentials);
     await forgetMigrations((script, database) => sandbox.psql(script, database));
     // Only their coordinator may end prepared transactions, and the server does not start without room for them.
     const prepared = await sandbox.session.query('select from pg_prepared_xacts');

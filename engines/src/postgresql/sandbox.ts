@@ -5,6 +5,9 @@ import { readIfThere } from '@holdfast/infra/machine-files';
 import { EngineNodeError, LOG_TAIL_LINES } from '../kit/node-errors.js';
 import { waitFor } from '@holdfast/infra/waiting';
 import { renderSharedConfig } from './configuration.js';
+import { OVERLAY } from './extensions/overlay-script.js';
+import { withExtensions } from './extensions/overlay.js';
+import { preloadedFor } from './extensions/settings.js';
 import { pathOn } from './layout.js';
 import { type Server, TOOL_TIMEOUT_MS } from './server.js';
 import { ownOptions, type Row, type Session, type Value, withValues } from './sql.js';
@@ -132,12 +135,14 @@ export class Sandbox {
     const { node, signal } = this.job;
     const { machine } = node;
     const { preloaded, settings } = this.server.flavour;
-    const files = { hba_file: `${this.folder}/hba.conf`, ident_file: '/dev/null', shared_preload_libraries: preloaded.join(',') };
+    const libraries = { shared_preload_libraries: [...preloaded, ...preloadedFor(node)].join(','), include_if_exists: pathOn(node, OVERLAY.config) };
+    const files = { hba_file: `${this.folder}/hba.conf`, ident_file: '/dev/null', ...libraries };
+    const postgres = await withExtensions(node, await this.server.program(node, 'postgres'));
     await machine.writeFile(`${this.folder}/server.conf`, renderSharedConfig({ ...settings, ...ISOLATED, ...files, ...this.settings, ...recovery }));
     await this.shell('echo local all all trust > hba.conf; cd data; rm -f standby.signal postmaster.pid backup_manifest; : > postgresql.auto.conf; : > recovery.signal');
     // A command and not a service, so that it neither outlives its worker nor starts again.
     const command = machine.exec({
-      argv: ['sh', '-c', `${EXEC_AS_SANDBOX} > server.log 2>&1`, 'sh', await this.server.program(node, 'postgres'), '-D', this.data, '-c', `config_file=${this.folder}/server.conf`],
+      argv: ['sh', '-c', `${EXEC_AS_SANDBOX} > server.log 2>&1`, 'sh', ...postgres, '-D', this.data, '-c', `config_file=${this.folder}/server.conf`],
       ...{ cwd: this.folder, timeoutMs: COPY_TIMEOUT_MS, signal },
     });
     let hasEnded = false;

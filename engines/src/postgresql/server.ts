@@ -2,6 +2,9 @@ import type { Command, EngineCredentials, EngineNode, Machine, ServiceSpec } fro
 import { MIGRATION_SETTINGS, renderHba, renderMainConfig, renderPassfile, renderSharedConfig, SHARED_SETTINGS, withoutOwnedSettings } from './configuration.js';
 import { CERTIFICATE_FILES } from '../kit/connection-checks.js';
 import { LOG_TAIL_LINES, ServerDidNotStart, WrongNodeState } from '../kit/node-errors.js';
+import { OVERLAY } from './extensions/overlay-script.js';
+import { ensureOverlay } from './extensions/overlay.js';
+import { preloadedFor, settingsFor } from './extensions/settings.js';
 import { type Flavour, LAYOUT, majorOf, pathOn, SERVICE } from './layout.js';
 import { type ControlData, parseControlData } from './log-position.js';
 import { STARTER, STARTER_SCRIPT } from './settings-starter.js';
@@ -55,17 +58,23 @@ export class Server {
    */
   async writeConfiguration(node: EngineNode, credentials: EngineCredentials, like?: EngineNode): Promise<void> {
     const { machine } = node;
-    const [{ diskTotalBytes, diskFreeBytes }, shared] = await Promise.all([machine.metrics(), like && sharedSettingsOf(like, credentials)]);
+    const [{ diskTotalBytes, diskFreeBytes }, shared] = await Promise.all([
+      machine.metrics(),
+      like && sharedSettingsOf(like, credentials),
+      this.program(node, 'postgres').then((postgres) => ensureOverlay(node, postgres)),
+    ]);
     const config = renderMainConfig({
       memoryBytes: node.memoryBytes,
       ...{ diskTotalBytes, diskFreeBytes },
       hbaPath: pathOn(node, LAYOUT.hba),
       identPath: pathOn(node, LAYOUT.ident),
-      includes: [`${LAYOUT.data}/${LAYOUT.initialConfig}`, LAYOUT.sharedConfig, LAYOUT.upstreamConfig, LAYOUT.syncConfig].map((path) => pathOn(node, path)),
+      includes: [`${LAYOUT.data}/${LAYOUT.initialConfig}`, LAYOUT.sharedConfig, LAYOUT.upstreamConfig, LAYOUT.syncConfig, OVERLAY.config]
+        .map((path) => pathOn(node, path)),
       ...(node.authority === undefined ? {} : { identityPath: pathOn(node, CERTIFICATE_FILES.identity) }),
-      preloaded: this.flavour.preloaded,
+      preloaded: [...this.flavour.preloaded, ...preloadedFor(node)],
       further: {
         ...this.flavour.settings,
+        ...settingsFor(node, credentials),
         ...(majorOf(node.engineVersion) >= RESERVES_CONNECTIONS_SINCE ? { reserved_connections: '4' } : {}),
       },
     });

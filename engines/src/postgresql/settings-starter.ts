@@ -1,3 +1,4 @@
+import { OVERLAY } from './extensions/overlay-script.js';
 import { LAYOUT } from './layout.js';
 
 export const STARTER = 'start-server.sh';
@@ -29,5 +30,9 @@ raised=$({ cat "$root/${LAYOUT.sharedConfig}" "$data/postgresql.auto.conf" "$roo
       }
     }')
 rm -f "$root/${UPSTREAM_LIMITS}"
+if [ -e "$root/${OVERLAY.script}" ]; then
+  touch "$root/${OVERLAY.started}"
+  set -- bash "\${root%/.}/${OVERLAY.script}" run "$@"
+fi
 exec "$@" $raised
 `;

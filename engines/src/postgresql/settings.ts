@@ -7,12 +7,15 @@ import { CERTIFICATE_FILES, ServerNotProven } from '../kit/connection-checks.js'
 import { ParameterRefused, SettingNotInForce } from '../kit/node-errors.js';
 import { waitFor } from '@holdfast/infra/waiting';
 import { renderSyncConfig, synchronousStandbyNames } from './configuration.js';
+import { loadLibrariesOf, protectSuperuser } from './extensions/settings.js';
 import { LAYOUT, majorOf, pathOn, SERVICE } from './layout.js';
 import { resetLogin, usersWithOtherPassword } from './passwords.js';
 import { isInRecovery, TOOL_TIMEOUT_MS, type Server } from './server.js';
 import { resetLimits, restartsOf } from './settings-limits.js';
+import { pendingRestartOf } from './settings-pending.js';
 import { inEachDatabase, isConnectionProblem, oneRow, OWNED_RELOADABLE, quoteIdentifier, quoteLiteral, resetOwnedSettings, withSession, type Session } from './sql.js';
 import { ensureAdministratorFunctions, ensureDatabase, ensureUsers, userOf } from './users.js';
+import { extensionOfParameter } from './spec/extensions.js';
 import { whyClosed } from './spec/parameters.js';
 
 const IN_FORCE_TIMEOUT_MS = 15_000;
@@ -21,7 +24,7 @@ const IN_FORCE_TIMEOUT_MS = 15_000;
 const OPEN_CATEGORIES =
   /^(?:Autovacuum|Client Connection Defaults \/ (?:Locale and Formatting|Statement Behavior)|Connections and Authentication \/ TCP Settings|Lock Management|Query Tuning|Reporting and Logging \/ (?:What|When) to Log|Resource Usage|Statistics|Vacuuming|Write-Ahead Log \/ (?:Checkpoints|Settings))/;
 const FURTHER_OPEN_PARAMETERS =
-  /^(?:max_connections|max_wal_senders|hot_standby_feedback|max_slot_wal_keep_size|max_standby_.*|track_commit_timestamp|(?:auto_explain|pg_stat_statements|plpgsql|timescaledb)\..*)$/;
+  /^(?:max_connections|max_wal_senders|hot_standby_feedback|max_slot_wal_keep_size|max_standby_.*|track_commit_timestamp|(?:pg_stat_statements|plpgsql|timescaledb)\..*)$/;
 /**
  * Applies configuration files, parameters, users and privileges to a running node, changing only what differs.
  * Everything that a reload can change is in effect on return.
@@ -30,6 +33,7 @@ export const configure = async (server: Server, node: EngineNode, settings: Node
   const parameters = Object.entries(settings.parameters ?? {});
   const forNextStart = await withSession(node, credentials.superuser, async (session) => {
     const found: string[] = [];
+    await loadLibrariesOf(session, node, Object.keys(settings.parameters ?? {}));
     for (const [name, value] of parameters) if (await isNewForNextStart(node, session, name, value)) found.push(`${name}=${value}`);
     return found;
   });
@@ -40,6 +44,7 @@ export const configure = async (server: Server, node: EngineNode, settings: Node
   if (isPrimary) await prepareForUsers(server, node, credentials);
   return withSession(node, credentials.superuser, async (session) => {
     if (isPrimary && typeof settings.parameters?.['transaction_timeout'] === 'string') await exemptFromTransactionTimeout(session, credentials);
+    await loadLibrariesOf(session, node, Object.keys(settings.parameters ?? {}));
     for (const [name, value] of parameters) await setParameter(node, session, name, value);
     for (const login of isPrimary ? (settings.resetPasswords ?? []) : []) await resetLogin(session, credentials, login);
     await reloadAndWait(node, session);
@@ -59,8 +64,11 @@ const isNewForNextStart = async (node: EngineNode, session: Session, name: strin
      from pg_settings where lower(name) = lower($1)`,
     [name],
   );
+  if (!found && extensionOfParameter(name)?.isPreloaded === true && (await pendingRestartOf(session)).includes('shared_preload_libraries')) {
+    throw new ParameterRefused(node.name, `it has not loaded the extension of ${name} yet. First run ./holdfast clusters configure CLUSTER --restart`);
+  }
   if (!found) throw new ParameterRefused(node.name, `PostgreSQL ${majorOf(node.engineVersion)} has no parameter ${name}.`);
-  const isOpen = OPEN_CATEGORIES.test(found.category) || FURTHER_OPEN_PARAMETERS.test(found.name);
+  const isOpen = OPEN_CATEGORIES.test(found.category) || FURTHER_OPEN_PARAMETERS.test(found.name) || extensionOfParameter(found.name) !== undefined;
   const why = whyClosed(found.name, value) ?? (isOpen || value === null ? undefined : `${name} is Holdfast's own and cannot be changed.`);
   if (why !== undefined) throw new ParameterRefused(node.name, why);
   return value !== null && found.context === 'postmaster' && found.before !== value;
@@ -124,6 +132,7 @@ export const prepareForUsers = async ({ flavour }: Server, node: EngineNode, cre
   const major = majorOf(node.engineVersion);
   await withSession(node, superuser, async (session) => {
     await ensureUsers(session, credentials, major);
+    await protectSuperuser(session, node, credentials);
     // The view shows the statements of all databases.
     await session.query('create extension if not exists pg_stat_statements schema public');
     // Before version 15, any user could create objects in template1, and so in every database created later.
@@ -158,7 +167,7 @@ export const waitUntilInForce = async (node: EngineNode, session: Session, setti
 };
 
 /** Returns when this session, and so every new session, has reloaded the configuration. */
-const reloadAndWait = async (node: EngineNode, session: Session): Promise<void> => {
+export const reloadAndWait = async (node: EngineNode, session: Session): Promise<void> => {
   const loadedAt = async (): Promise<string> => (await oneRow<{ at: string }>(session, 'select pg_conf_load_time()::text as at')).at;
   const before = await loadedAt();
   await reloadConfiguration(session);

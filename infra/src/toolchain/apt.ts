@@ -45,6 +45,10 @@ export const unpackPackage = (name: string, folder: string, scratch: string, rep
 export const unpackPackages = async (names: readonly string[], folder: string, scratch: string, report: Report): Promise<readonly string[]> =>
   unpack(names, { folder, scratch, report, status: baseSystem(await readFile(DPKG_STATUS, 'utf8')) });
 
+/** Like `unpackPackages`, but with only those dependencies that this computer lacks. */
+export const unpackMissing = async (names: readonly string[], folder: string, scratch: string, report: Report): Promise<readonly string[]> =>
+  unpack(names, { folder, scratch, report, status: await readFile(DPKG_STATUS, 'utf8') });
+
 /** Like `unpackPackages`, but without dependencies. */
 export const unpackWithoutNeeds = (names: readonly string[], folder: string, scratch: string, report: Report): Promise<readonly string[]> =>
   unpack(names, { folder, scratch, report, status: '', withoutNeeds: true });

@@ -3,6 +3,7 @@ import { existsSync, readdirSync } from 'node:fs';
 import { dirname, isAbsolute, join, relative } from 'node:path';
 import { findProgram } from './command.js';
 import { CONDA_FOLDER, isCompletePrefix } from './conda.js';
+import { ADD_ONS_FOLDER } from './postgresql-add-ons.js';
 import { DEBIAN_POSTGRESQL, isComplete, PACKAGES_FOLDER } from './postgresql-builds.js';
 import { FETCHABLE_MAJORS } from './postgresql-programs.js';
 import { REDIS_SOURCES } from './redis-programs.js';
@@ -66,6 +67,7 @@ const named = (folder: string): string => folder.replace('-of-the-system', '').r
 const IN_TOOLS: Readonly<Record<string, (folder: string, path: string) => [string, Origin] | undefined>> = {
   [CONDA_FOLDER]: (folder, path) => (isCompletePrefix(path) ? [named(folder), CONDA] : undefined),
   [PACKAGES_FOLDER]: (major) => [`postgresql ${major}`, PACKAGE],
+  [ADD_ONS_FOLDER]: (folder) => [`postgresql ${folder}`, PACKAGE],
   postgresql: ofNpm,
   timescaledb: (major) => [`timescaledb ${major}`, PACKAGE],
   'mysql-family': (folder) => [named(folder), folder.endsWith('-of-the-system') ? SYSTEM : PACKAGE],

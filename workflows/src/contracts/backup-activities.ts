@@ -40,7 +40,7 @@ export interface BackupActivities extends BackupInspectionActivities {
   purgeBackups(context: StepContext): Promise<{ notice?: string }>;
   /** Keeps the backup, those that it builds on, and the log after it until this operation ends. An undeletion also takes over its credentials. */
   claimBackup(context: StepContext, source: RestoreSource): Promise<void>;
-  restoreNode(context: StepContext, nodeId: string, source: RestoreSource): Promise<void>;
+  restoreNode(context: StepContext, nodeId: string, source: RestoreSource): Promise<{ notice: string } | undefined>;
   /** Lets the nodes whose machines answer admit no clients, where machines have a firewall. `enforceAllowlist` admits them again. */
   shutOutClients(context: StepContext): Promise<void>;
   /** Before a swap: gives the nodes whose machines answer the cluster's present parameters and passwords, ends sessions, and admits its pool. */

@@ -64,7 +64,7 @@ export const makeNodes = ({ cluster, step }: Pick<RunbookGiven, 'cluster' | 'ste
     title: `Restore backup ${source.backupId} of ${source.backupAt}${source.at === undefined ? '' : `, and replay the log up to ${source.at}`}.`,
     nodes: filled,
     deadline: '12h',
-    do: ({ backups, each }) => each(filled, ({ id }) => backups.restoreNode(id, source)),
+    do: async ({ backups, each }) => (await each(filled, ({ id }) => backups.restoreNode(id, source))).find((told) => told !== undefined),
     noUndo: GOES_WITH_THE_MACHINE,
   });
 };

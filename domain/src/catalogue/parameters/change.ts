@@ -1,19 +1,21 @@
 import type { ClusterShape, ServerParameters } from '../../cluster/cluster.shape.js';
 import type { EngineSpec } from '../engine-traits.js';
+import { whyExtensionIsNeeded } from '../extensions.js';
 
-type Subject = Pick<ClusterShape, 'version' | 'parameters'>;
+type Subject = Pick<ClusterShape, 'version' | 'parameters' | 'extensions'>;
 
 /** The name under which a parameter is recorded. Manuals and configuration files also write `TimeZone` and `max-connections`. */
 export const parameterNameOf = ({ traits }: EngineSpec, text: string): string => traits.parameters.nameOf(text.trim().toLowerCase());
 
 /** Checks a value as far as that is possible without a server, and returns it in a form that the server accepts. */
 export const readParameter = (
-  { traits: { parameters } }: EngineSpec,
-  { version }: Subject,
+  spec: EngineSpec,
+  { version, extensions = [] }: Subject,
   name: string,
   text: string,
 ): { readonly value: string } | { readonly refusal: string } => {
-  const rule = parameters.ruleOf(name, version);
+  const { parameters } = spec.traits;
+  const rule = whyExtensionIsNeeded(spec, extensions, name) ?? parameters.ruleOf(name, version);
   if (typeof rule === 'string') return { refusal: rule };
   // Values are often copied from a configuration file, with their quotes.
   const read = rule(text.trim().replace(new RegExp(`^([${parameters.quotes}])([^${parameters.quotes}]*)\\1$`), '$2'));

@@ -2,6 +2,7 @@ import { posix } from 'node:path';
 import {
   CommandFailed,
   sameAddresses,
+  type AddOn,
   type Command,
   type CommandResult,
   type FencingOptions,
@@ -124,7 +125,8 @@ export class DebianMachine implements Machine {
     return this.files.remove(path);
   }
 
-  async ensureSoftware(software: string, version: string): Promise<{ binDirectory: string }> {
+  async ensureSoftware(software: string, version: string, addOn?: AddOn): Promise<{ binDirectory: string }> {
+    if (addOn?.onlyDownload === true) return this.software.download(software, version).then(() => ({ binDirectory: addOn.to }));
     return { binDirectory: await this.software.ensure(software, version) };
   }
 

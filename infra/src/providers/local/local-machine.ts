@@ -5,8 +5,9 @@ import { createConnection } from 'node:net';
 import { availableParallelism, loadavg } from 'node:os';
 import { setImmediate } from 'node:timers/promises';
 import { basename, dirname, relative, resolve } from 'node:path';
-import { CommandFailed, sameAddresses, type Command, type CommandResult, type LogPlace, type Machine, type MachineAddresses, type MachineMetrics, type MachineUsage, type ServiceLogLine, type ServiceSpec, type ServiceStatus } from '@holdfast/domain';
+import { CommandFailed, sameAddresses, type AddOn, type Command, type CommandResult, type LogPlace, type Machine, type MachineAddresses, type MachineMetrics, type MachineUsage, type ServiceLogLine, type ServiceSpec, type ServiceStatus } from '@holdfast/domain';
 import { readProc } from '../../processes/index.js';
+import { findAddOn } from '../../toolchain/postgresql-add-ons.js';
 import { findSoftware } from '../../toolchain/software.js';
 import { networkBytesIn } from '../debian/debian-machine.js';
 import { endOrphanedCommands, Fence } from './fencing.js';
@@ -79,7 +80,8 @@ export class LocalMachine implements Machine {
     await this.files.remove(path);
   }
 
-  async ensureSoftware(software: string, version: string): Promise<{ binDirectory: string }> {
+  async ensureSoftware(software: string, version: string, addOn?: AddOn): Promise<{ binDirectory: string }> {
+    if (addOn !== undefined) return { binDirectory: (await findAddOn(software, version, addOn, this.toolsDirectory)).binDirectory };
     const wanted = version === 'newest' ? 'any' : version;
     return { binDirectory: (await findSoftware(software, wanted, this.toolsDirectory, undefined, this.services.programFolders())).binDirectory };
   }

@@ -1,0 +1,30 @@
+import type { ExtensionVersions } from '../catalogue/extensions.js';
+import type { EngineCredentials, EngineNode } from './engine.js';
+import type { Machine } from './machine.js';
+
+/** Adds extensions to running servers. A node that is installed or started gets `EngineNode.extensions` without it. Every method is idempotent. */
+export interface EngineExtensions {
+  /** Fetches their packages and installs nothing. Throws SoftwareNotAvailable if the node's sources lack one. */
+  download(node: EngineNode, names: readonly string[]): Promise<void>;
+  /** Installs their files, and checks that the server can load those that it must preload. Users notice nothing yet. */
+  install(node: EngineNode, names: readonly string[], credentials: EngineCredentials): Promise<void>;
+  /**
+   * Configures the server for exactly `node.extensions`, and reloads it if it runs. What is preloaded is in force after the next start.
+   * Returns a sentence for the user if the others need a restart too.
+   */
+  apply(node: EngineNode, credentials: EngineCredentials): Promise<string | undefined>;
+  /** The extensions that the node offers its users: those that were added, and those that came with its programs. */
+  versionsOn(machine: Machine): Promise<ExtensionVersions>;
+}
+
+/** Software that extends programs which the machine has. */
+export interface AddOn {
+  /** The folder of those programs. The add-on must come from the same source as they did. */
+  readonly to: string;
+  /** Its apt packages; `#` stands for the version. */
+  readonly apt: readonly string[];
+  /** Its package on conda-forge, and the versions for which that exists. */
+  readonly conda?: { readonly name: string; readonly versions: readonly string[] };
+  /** Installs nothing into the machine's system. The returned folder may then lack the add-on. */
+  readonly onlyDownload?: true;
+}
