@@ -704,6 +704,24 @@ export interface paths {
         patch?: never;
         trace?: never;
     };
+    "/v1/clusters/{cluster}/extensions": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        /** Lists the extensions that the cluster has and those that can be added. Empty for an engine without extensions. */
+        get: operations["extensions.extensions"];
+        put?: never;
+        /** Installs extensions on every node, with a rolling restart if one must be preloaded. */
+        post: operations["addextensions.request"];
+        delete?: never;
+        options?: never;
+        head?: never;
+        patch?: never;
+        trace?: never;
+    };
     "/v1/clusters/{cluster}/fail-over": {
         parameters: {
             query?: never;
@@ -2246,6 +2264,27 @@ export interface components {
             /** @description The host of the webhook, or the recipients of the mail. */
             target: string;
         };
+        AddExtensionsBody: {
+            /**
+             * @description Go on although tables that are not replicated have rows, which are lost (PostgreSQL: unlogged tables).
+             * @enum {boolean}
+             */
+            allowDataLoss?: true;
+            /**
+             * @description See `./holdfast clusters extensions list`.
+             * @example postgis
+             */
+            extensions: string[];
+            /** @description The plan that was agreed to: 412 when it would differ now. */
+            planHash?: string;
+            /** @description Why; goes into the facts. */
+            reason?: string;
+            /**
+             * @description If an extension must be preloaded, restart the primary instead of switching over to a replica.
+             * @enum {boolean}
+             */
+            restart?: true;
+        };
         AddNodeBody: {
             /**
              * @description Sharded cluster: one more shard, a primary with its replicas.
@@ -2815,6 +2854,23 @@ export interface components {
             terminationProtection: boolean;
             version: string;
         };
+        ClusterExtensions: {
+            items: {
+                description: string;
+                name: string;
+                /** @description Adding it restarts the servers. */
+                needsRestart: boolean;
+                /**
+                 * @description `included`: it came with the server’s programs, and can be created without being added. `available`: it can be added if the nodes’ sources have it.
+                 * @enum {string}
+                 */
+                status: "added" | "included" | "available";
+                /** @description How to use it once it is added. */
+                usage: string;
+                /** @description As installed on the primary. Absent while the cluster does not run. */
+                version?: string;
+            }[];
+        };
         ClusterFigures: {
             /** @description Absent without the permission `backup.read`. */
             backups?: {
@@ -3112,6 +3168,26 @@ export interface components {
             };
             /** @enum {string} */
             operation: "delete-cluster";
+        } | {
+            input?: {
+                /**
+                 * @description Go on although tables that are not replicated have rows, which are lost (PostgreSQL: unlogged tables).
+                 * @enum {boolean}
+                 */
+                allowDataLoss?: true;
+                /**
+                 * @description See `./holdfast clusters extensions list`.
+                 * @example postgis
+                 */
+                extensions: string[];
+                /**
+                 * @description If an extension must be preloaded, restart the primary instead of switching over to a replica.
+                 * @enum {boolean}
+                 */
+                restart?: true;
+            };
+            /** @enum {string} */
+            operation: "add-extensions";
         } | {
             input?: {
                 /**
@@ -3680,6 +3756,8 @@ export interface components {
              * @example postgresql
              */
             engine: string;
+            /** @description PostgreSQL: an extension that the nodes get, such as postgis. */
+            extensions?: string[];
             /** @description PostgreSQL: C.UTF-8 (the default) sorts by code point; a language such as en-US sorts by its rules. */
             locale?: string;
             /**
@@ -3761,6 +3839,8 @@ export interface components {
                  * @example postgresql
                  */
                 engine: string;
+                /** @description PostgreSQL: an extension that the nodes get, such as postgis. */
+                extensions?: string[];
                 /** @description PostgreSQL: C.UTF-8 (the default) sorts by code point; a language such as en-US sorts by its rules. */
                 locale?: string;
                 /**
@@ -4620,7 +4700,7 @@ export interface components {
             undone?: string[];
         };
         /** @enum {string} */
-        OperationKind: "deploy-cluster" | "add-node" | "promote-node" | "remove-node" | "drain-node" | "undrain-node" | "reboot-node" | "inspect-node" | "end-inspection" | "resync-cluster" | "enable-pool" | "disable-pool" | "fail-over-cluster" | "repair-cluster" | "replace-endpoint" | "configure-cluster" | "restrict-access" | "renew-certificates" | "stop-cluster" | "start-cluster" | "delete-cluster" | "restore-in-place" | "revert-restore" | "accept-restore" | "inspect-backup" | "end-backup-inspection" | "enable-cdc" | "disable-cdc" | "drop-cdc-slot" | "rotate-credentials" | "retire-credentials" | "back-up-cluster" | "verify-backup" | "restore-backup" | "delete-backup" | "undelete-cluster" | "configure-migration" | "validate-migration" | "start-migration" | "compare-migration" | "cut-over-migration" | "roll-back-migration" | "finish-migration" | "cancel-migration";
+        OperationKind: "deploy-cluster" | "add-node" | "promote-node" | "remove-node" | "drain-node" | "undrain-node" | "reboot-node" | "inspect-node" | "end-inspection" | "resync-cluster" | "enable-pool" | "disable-pool" | "fail-over-cluster" | "repair-cluster" | "replace-endpoint" | "configure-cluster" | "restrict-access" | "renew-certificates" | "stop-cluster" | "start-cluster" | "delete-cluster" | "add-extensions" | "restore-in-place" | "revert-restore" | "accept-restore" | "inspect-backup" | "end-backup-inspection" | "enable-cdc" | "disable-cdc" | "drop-cdc-slot" | "rotate-credentials" | "retire-credentials" | "back-up-cluster" | "verify-backup" | "restore-backup" | "delete-backup" | "undelete-cluster" | "configure-migration" | "validate-migration" | "start-migration" | "compare-migration" | "cut-over-migration" | "roll-back-migration" | "finish-migration" | "cancel-migration";
         OperationList: {
             items: components["schemas"]["OperationRow"][];
             nextCursor?: string;
@@ -4903,6 +4983,8 @@ export interface components {
                  * @example postgresql
                  */
                 engine: string;
+                /** @description PostgreSQL: an extension that the nodes get, such as postgis. */
+                extensions?: string[];
                 /** @description PostgreSQL: C.UTF-8 (the default) sorts by code point; a language such as en-US sorts by its rules. */
                 locale?: string;
                 /**
@@ -5342,6 +5424,32 @@ export interface components {
             };
             /** @enum {string} */
             operation: "delete-cluster";
+            /** @description The plan that was agreed to: 412 when it would differ now. */
+            planHash?: string;
+            /** @description Why; goes into the facts. */
+            reason?: string;
+        } | {
+            /** @description Id or name; absent for a deployment. */
+            cluster?: string;
+            input?: {
+                /**
+                 * @description Go on although tables that are not replicated have rows, which are lost (PostgreSQL: unlogged tables).
+                 * @enum {boolean}
+                 */
+                allowDataLoss?: true;
+                /**
+                 * @description See `./holdfast clusters extensions list`.
+                 * @example postgis
+                 */
+                extensions: string[];
+                /**
+                 * @description If an extension must be preloaded, restart the primary instead of switching over to a replica.
+                 * @enum {boolean}
+                 */
+                restart?: true;
+            };
+            /** @enum {string} */
+            operation: "add-extensions";
             /** @description The plan that was agreed to: 412 when it would differ now. */
             planHash?: string;
             /** @description Why; goes into the facts. */
@@ -6278,7 +6386,7 @@ export interface components {
             /** @description Facts name the actor `token:NAME`. A name is never used twice, also not after the token was revoked. */
             name: string;
             /** @description At most those of the token that creates it, which are also the default. */
-            permissions?: ("access.write" | "alert.answer" | "alert.configure" | "alert.read" | "audit.export" | "audit.read" | "backup.configure" | "backup.create" | "backup.delete" | "backup.destroy" | "backup.download" | "backup.end-inspection" | "backup.import" | "backup.inspect" | "backup.key" | "backup.read" | "backup.restore" | "backup.verify" | "catalogue.read" | "cdc.disable" | "cdc.drop-slot" | "cdc.enable" | "cluster.certify" | "cluster.configure" | "cluster.create" | "cluster.delete" | "cluster.fail-over" | "cluster.logs" | "cluster.maintain" | "cluster.metrics" | "cluster.plan" | "cluster.read" | "cluster.repair" | "cluster.resync" | "cluster.start" | "cluster.stop" | "cluster.undelete" | "codec.decode" | "credentials.administrator" | "credentials.read" | "credentials.retire" | "credentials.rotate" | "endpoint.replace" | "host.read" | "host.write" | "machine.read" | "machine.write" | "member.read" | "member.write" | "metrics.read" | "migration.cancel" | "migration.compare" | "migration.configure" | "migration.cut-over" | "migration.finish" | "migration.logs" | "migration.roll-back" | "migration.start" | "migration.validate" | "node.add" | "node.drain" | "node.end-inspection" | "node.inspect" | "node.promote" | "node.reboot" | "node.remove" | "node.terminal" | "node.undrain" | "notifier.write" | "operation.answer" | "operation.override" | "operation.read" | "pool.disable" | "pool.enable" | "project.four-eyes" | "project.manage" | "proposal.create" | "proposal.decide" | "proposal.read" | "restore.accept" | "restore.replace" | "restore.revert" | "settings.protect" | "token.read" | "token.write")[];
+            permissions?: ("access.write" | "alert.answer" | "alert.configure" | "alert.read" | "audit.export" | "audit.read" | "backup.configure" | "backup.create" | "backup.delete" | "backup.destroy" | "backup.download" | "backup.end-inspection" | "backup.import" | "backup.inspect" | "backup.key" | "backup.read" | "backup.restore" | "backup.verify" | "catalogue.read" | "cdc.disable" | "cdc.drop-slot" | "cdc.enable" | "cluster.certify" | "cluster.configure" | "cluster.create" | "cluster.delete" | "cluster.fail-over" | "cluster.logs" | "cluster.maintain" | "cluster.metrics" | "cluster.plan" | "cluster.read" | "cluster.repair" | "cluster.resync" | "cluster.start" | "cluster.stop" | "cluster.undelete" | "codec.decode" | "credentials.administrator" | "credentials.read" | "credentials.retire" | "credentials.rotate" | "endpoint.replace" | "extension.add" | "host.read" | "host.write" | "machine.read" | "machine.write" | "member.read" | "member.write" | "metrics.read" | "migration.cancel" | "migration.compare" | "migration.configure" | "migration.cut-over" | "migration.finish" | "migration.logs" | "migration.roll-back" | "migration.start" | "migration.validate" | "node.add" | "node.drain" | "node.end-inspection" | "node.inspect" | "node.promote" | "node.reboot" | "node.remove" | "node.terminal" | "node.undrain" | "notifier.write" | "operation.answer" | "operation.override" | "operation.read" | "pool.disable" | "pool.enable" | "project.four-eyes" | "project.manage" | "proposal.create" | "proposal.decide" | "proposal.read" | "restore.accept" | "restore.replace" | "restore.revert" | "settings.protect" | "token.read" | "token.write")[];
             /** @description Why; goes into the facts. */
             reason?: string;
             /** @description Id or name of the service account whose token it is; needs the permission `member.write`. By default the token is yours. */
@@ -8046,6 +8154,76 @@ export interface operations {
         };
         responses: {
             /** @description Opens a pooled read-write address (PgBouncer), or updates it. In transaction mode its clients stay connected during a switchover. */
+            202: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/json": components["schemas"]["AcceptedOperation"];
+                };
+            };
+            /** @description A problem. */
+            default: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+        };
+    };
+    "extensions.extensions": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path: {
+                cluster: string;
+            };
+            cookie?: never;
+        };
+        requestBody?: never;
+        responses: {
+            /** @description Lists the extensions that the cluster has and those that can be added. Empty for an engine without extensions. */
+            200: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/json": components["schemas"]["ClusterExtensions"];
+                };
+            };
+            /** @description A problem. */
+            default: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+        };
+    };
+    "addextensions.request": {
+        parameters: {
+            query?: never;
+            header?: {
+                /** @description Makes a repeat of this request answer the same. */
+                "Idempotency-Key"?: string;
+            };
+            path: {
+                /** @description Id or name. */
+                cluster: string;
+            };
+            cookie?: never;
+        };
+        requestBody: {
+            content: {
+                "application/json": components["schemas"]["AddExtensionsBody"];
+            };
+        };
+        responses: {
+            /** @description Installs extensions on every node, with a rolling restart if one must be preloaded. */
             202: {
                 headers: {
                     [name: string]: unknown;
