@@ -51,6 +51,7 @@ export * from './people/people.js';
 export * from './ports/secrets.js';
 export * from './ports/backups.js';
 export * from './ports/change-capture.js';
+export * from './ports/slot-keeper.js';
 export * from './ports/event-store.js';
 export * from './ports/endpoint.js';
 export * from './ports/engine.js';

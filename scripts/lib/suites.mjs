@@ -45,6 +45,8 @@ const CHOICES = {
   'contract/parameters-mysql': { setting: 'HOLDFAST_TEST_ENGINES', usual: ['mariadb', 'mysql'] },
   'contract/replica-lag': { setting: 'HOLDFAST_TEST_ENGINES', usual: ['postgresql', 'valkey', 'mariadb'], further: ['galera', 'group-replication', 'mysql'] },
   'contract/postgresql-extensions': { setting: 'HOLDFAST_TEST_BACKUPS', usual: ['postgresql-15', 'postgresql-18'], further: ['postgresql-17'] },
+  'contract/change-capture-postgresql': { setting: 'HOLDFAST_TEST_BACKUPS', usual: ['postgresql-18'], further: ['postgresql-17', 'postgresql-14'] },
+  'e2e/change-capture-postgresql': { setting: 'HOLDFAST_TEST_POSTGRESQL', usual: ['18'], further: ['17'] },
   'contract/postgresql-defaults': { setting: 'HOLDFAST_TEST_BACKUPS', usual: ['postgresql-18'], further: ['postgresql-14', 'timescaledb-17'] },
   'contract/migration-mysql': { setting: 'HOLDFAST_TEST_ENGINES', usual: ['mariadb'], further: ['mysql'] },
   'contract/migration-postgresql': { setting: 'HOLDFAST_TEST_MIGRATION', usual: ['14-postgresql-18'], further: ['16-timescaledb-17'] },

@@ -7,6 +7,7 @@ import type { MultiPrimaryEngine, ShardedEngine } from './group-engines.js';
 import type { Migrator } from './migrator.js';
 import type { EngineMonitor } from '../node/samples.js';
 import type { LagGauge } from './replica-lag.js';
+import type { SlotKeeper } from './slot-keeper.js';
 
 /** The port that the servers of each topology implement. Each extends `ServerDriver`. */
 export interface ServerPorts {
@@ -25,6 +26,7 @@ export interface DriverParts {
   readonly extensions?: EngineExtensions;
   readonly migrator?: Migrator;
   readonly changeCapture?: ChangeCapture;
+  readonly slots?: SlotKeeper;
 }
 
 /** The driver of an engine in one topology. */

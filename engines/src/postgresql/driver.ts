@@ -6,8 +6,9 @@ import { POSTGRESQL_MONITOR } from './streaming.js';
 
 const driversOf = (flavour: PostgresqlFlavour): EngineDrivers => {
   const server = new PostgresqlEngine({ flavour });
-  const { passwords, backups, migrator, extensions } = server;
-  return [{ topology: 'primary-replica', server, passwords, backups, migrator, extensions, monitor: POSTGRESQL_MONITOR, lag: POSTGRESQL_LAG }];
+  const { passwords, backups, migrator, extensions, changeCapture, slots } = server;
+  const parts = { passwords, backups, migrator, extensions, changeCapture, slots };
+  return [{ topology: 'primary-replica', server, ...parts, monitor: POSTGRESQL_MONITOR, lag: POSTGRESQL_LAG }];
 };
 
 export const POSTGRESQL_DRIVERS: EngineRegistry = { postgresql: driversOf('postgresql'), timescaledb: driversOf('timescaledb'), hydra: driversOf('hydra') };

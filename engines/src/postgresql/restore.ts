@@ -4,6 +4,7 @@ import { BackupDamaged, BackupRefused, listArchived, requireWitness, withinRoom 
 import { NotEnoughDisk, WrongNodeState } from '../kit/node-errors.js';
 import { readIfThere } from '@holdfast/infra/machine-files';
 import { detailsOf, planReplay, type Replay } from './archived-log.js';
+import { CAPTURE_ROLES } from './change-capture/consumers.js';
 import { FIRST_SHARED_SETTINGS, renderSharedConfig } from './configuration.js';
 import { WRITE_BEHIND } from './copy.js';
 import { protectSuperuser } from './extensions/settings.js';
@@ -188,6 +189,7 @@ const detachFromSource = async (session: Session, credentials: EngineCredentials
   // A subscription would take changes away from the source's, and dropping it would drop the slot that the source uses.
   await session.query('update pg_subscription set subenabled = false, subslotname = null');
   await session.query('update pg_authid set rolpassword = null where rolname = any($1)', [[POOL_LOOKUP.user, POSTGRESQL_CHECK.account]]);
+  await session.query(`update pg_authid set rolpassword = null where rolname in ${CAPTURE_ROLES}`);
   for (const own of [credentials.superuser, credentials.replication]) await resetPassword(session, own);
   for (const login of CLIENT_LOGINS) {
     const account = userOf(credentials, login);
