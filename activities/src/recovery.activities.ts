@@ -95,6 +95,9 @@ export class RecoveryActivities implements Recovery {
       await replicated(open).setSyncPolicy(successor, policy, credentials);
       await this.clusters.ledger.record(context, [{ type: 'NodeUnfenced', data: { clusterId: context.clusterId, nodeId: successorId } }]);
     }
+    // Consumers of the new primary wait for the nodes that it has reserved, so that they are not ahead of those in another failover.
+    const awaitedIds = open.cluster.changeCapture !== undefined && open.engine.slots !== undefined ? otherIds : [];
+    for (const id of awaitedIds) await replicated(open).reserveReplica(successor, memberOf(open.cluster, id).name, credentials);
     await replicated(open).promote(successor, credentials);
     await replicated(open).setSyncPolicy(successor, policy, credentials);
     return { nodeId: successorId };

@@ -48,6 +48,9 @@ export class SwitchoverActivities implements Switchover {
     }, PREFLIGHT_LIMITS);
     const lost = allowed?.dataLoss === false ? ((await replicated(open).tablesLostBySwitchover?.(primary, credentials)) ?? []) : [];
     if (lost.length > 0) throw rowsWouldBeLost(primary.name, lost);
+    if (allowed?.dataLoss !== false || open.cluster.changeCapture === undefined) return;
+    const slots = (await open.engine.slots?.lostBySwitchover(primary, candidate, credentials)) ?? [];
+    if (slots.length > 0) throw slotsWouldBeLost(candidate.name, slots);
   }
 
   async prepareSwitchover(context: StepContext, candidateId: string, primaryId: string): Promise<void> {
@@ -189,6 +192,11 @@ const onlyOnce = async <R>(nodeId: string, attempt: () => Promise<R>, code?: str
 const rowsWouldBeLost = (primary: string, tables: readonly LocalTable[]): ConditionNotMet => {
   const names = tables.map(({ name, bytes }) => `${name} (${Math.ceil(bytes / 1024)} KiB)`).join(', ');
   return new ConditionNotMet('local-tables', `Only ${primary} has the rows of these tables, and a switchover empties them: ${names}. Nothing was changed. Let them be replicated, or accept the loss (--allow-data-loss).`, primary, true);
+};
+
+const slotsWouldBeLost = (candidate: string, slots: readonly string[]): ConditionNotMet => {
+  const advice = 'Nothing was changed. Remove the cause, drop the slots, or accept that their consumers need a new snapshot (--allow-data-loss).';
+  return new ConditionNotMet('slots-not-ready', `A switchover to ${candidate} would lose replication slots. ${slots.join(' ')} ${advice}`, candidate, true);
 };
 
 const mib = (bytes: number): string => `${(bytes / 1024 ** 2).toFixed(1)} MiB`;

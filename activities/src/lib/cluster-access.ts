@@ -91,6 +91,7 @@ export const engineNode = async ({ cluster, provider, fencing, authority }: Omit
     memoryBytes: sizeOf(member.plan).memoryBytes,
     ...localeChoiceOf(cluster),
     ...(cluster.extensions && { extensions: cluster.extensions }),
+    ...(cluster.changeCapture !== undefined && { capturesChanges: true }),
     ...(certificate === undefined || authority === undefined ? {} : { authority, onlyEncrypted: certificate.onlyEncrypted }),
   };
 };

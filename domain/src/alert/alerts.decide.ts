@@ -9,6 +9,7 @@ import type { MetricValues, NodeSample } from '../node/samples.js';
 import { ALERT_RULE_NAMES, ruleIn, type AlertRuleName, type AlertSettings } from './alert-settings.js';
 import { alertEvent, FAILURE, unmuted, type Alert, type AlertDescription, type AlertEvent, type ClusterAlerts } from './alerts.state.js';
 import { missingBackupsOf } from './no-backups.js';
+import { slotTroublesOf } from './replication-slots.js';
 
 /** The latest fact of its sort that may deserve an alert. `text` is one line. */
 export type AlertSignal = { readonly at: string; readonly text: string } & (
@@ -166,7 +167,7 @@ const findAlerts = (subject: AlertSubject, alerts: ClusterAlerts): AlertFinding[
   const failed = failures.flatMap(({ nodeId }) => nodeId ?? []);
   const lagging = isServing ? laggingOf(subject) : [];
   const all = [...failures, ...lagging, ...operationsOf(subject, alerts, failed.length > 0), ...(isServing ? [...backupsOf(subject, failed), ...migrationOf(subject, failed.length > 0), ...valuesOf(subject, failed), ...certificatesOf(subject)] : [])];
-  if (isServing) all.push(...missingBackupsOf(subject));
+  if (isServing) all.push(...missingBackupsOf(subject), ...slotTroublesOf(subject));
   const rests = (id = cluster.id): boolean => maintenanceOf(cluster, id, now) !== undefined;
   // An operation that fails beside a node in maintenance may have failed because of it.
   const isQuiet = ({ nodeId, cause }: AlertFinding): boolean => rests() || rests(nodeId) || (cause === FAILURE && nodeId === undefined && failed.length > 0 && failed.every((id) => rests(id)));

@@ -7,6 +7,21 @@
  */
 export type NodeCondition = 'healthy' | 'closed' | 'replication-broken' | 'wrong-role' | 'not-serving' | 'unreachable' | 'unknown' | 'lagging';
 
+/** A logical replication slot as the watcher found it. */
+export interface SlotReading {
+  readonly name: string;
+  /** The log that it retains, in whole percent of the amount at which it is lost. */
+  readonly retainedPercent: number;
+  /** The names of the replicas that would have it after their promotion. */
+  readonly readyOn: readonly string[];
+  /** A sentence, if its consumer has missed changes. */
+  readonly whyLost?: string;
+  /** A sentence, if it would not survive a failover although the engine and a replica allow that. */
+  readonly whyUnprotected?: string;
+  /** Only if no consumer has read it for a day. RFC 3339 UTC. */
+  readonly unusedSince?: string;
+}
+
 export interface NodeFinding {
   readonly condition: NodeCondition;
   /** A sentence that begins with the node's name. For a healthy node: a warning, or empty. */
@@ -21,6 +36,8 @@ export interface NodeFinding {
   readonly isDiskShort?: boolean;
   /** Parameters whose configured values are not in force until the server restarts. */
   readonly pendingRestart?: readonly string[];
+  /** Of a primary with change data capture. Absent if it has none. */
+  readonly slots?: readonly SlotReading[];
   /** Of a shard's primary by the facts: the servers have made it a replica. */
   readonly isDemoted?: boolean;
 }

@@ -22,6 +22,8 @@ export interface EngineNode extends ServerAddress, LocaleChoice {
   readonly machine: Machine;
   /** The server refuses unencrypted connections, except from its own computer. */
   readonly onlyEncrypted?: boolean;
+  /** Change data capture is on in the node's cluster. */
+  readonly capturesChanges?: boolean;
   readonly engineVersion: string;
   readonly memoryBytes: number;
   /** Names of the extensions that were added to its cluster. */

@@ -144,6 +144,8 @@ export interface UpstreamSettings {
   /** Becomes application_name, by which synchronous_standby_names knows this node. */
   readonly nodeName: string;
   readonly slotName: string;
+  /** The replica copies the upstream's logical slots. */
+  readonly synchronizesSlots?: boolean;
 }
 
 /**
@@ -169,8 +171,16 @@ export const conninfoOf = (upstream: Omit<UpstreamSettings, 'slotName'>, further
     .map(([key, value]) => `${key}=${quoteConninfo(value)}`)
     .join(' ');
 
+/** The worker that copies logical slots connects to a database. */
+export const primaryConninfoOf = (upstream: UpstreamSettings): string => conninfoOf(upstream, upstream.synchronizesSlots === true ? { dbname: 'postgres' } : {});
+
 export const renderUpstreamConfig = (upstream: UpstreamSettings): string =>
-  [`primary_conninfo = ${quoteSetting(conninfoOf(upstream))}`, `primary_slot_name = ${quoteSetting(upstream.slotName)}`, ''].join('\n');
+  [
+    `primary_conninfo = ${quoteSetting(primaryConninfoOf(upstream))}`,
+    `primary_slot_name = ${quoteSetting(upstream.slotName)}`,
+    ...(upstream.synchronizesSlots === true ? ['sync_replication_slots = on', 'hot_standby_feedback = on'] : []),
+    '',
+  ].join('\n');
 
 /**
  * `ANY k ("a","b")`, or empty for asynchronous.

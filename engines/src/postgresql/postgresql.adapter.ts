@@ -1,10 +1,15 @@
 import {
-  type Configured, type CopyProgress, type Divergence, type EngineBackups, type EngineCredentials, type EngineExtensions, type EngineNode, type Inspection,
+  type ChangeCapture, type Configured, type CopyProgress, type Divergence, type EngineBackups, type EngineCredentials, type EngineExtensions,
+  type EngineNode, type Inspection,
   type LocalTable, type LogPosition, type Migrator, type NodeHealth, type NodeProbe, type NodeSettings, type OwnHealth, type Rejoined, type ReplicatedEngine,
   type RowComparison, type ServerAddress, type ServerIdentity, type SyncPolicy,
 } from '@holdfast/domain';
 import { copyForInspection, endInspection } from '../kit/kept-data.js';
 import { postgresqlBackups } from './backups.js';
+import { postgresqlCapture } from './change-capture/capture.js';
+import { disconnectConsumers } from './change-capture/consumers.js';
+import { POSTGRESQL_SLOTS } from './change-capture/keeper.js';
+import { refuseUnlimitedSlots } from './change-capture/refusals.js';
 import { certify, configure, setSyncPolicy } from './settings.js';
 import { prepareRestart } from './settings-limits.js';
 import { compareRows } from './compare-rows.js';
@@ -45,6 +50,8 @@ export class PostgresqlEngine implements ReplicatedEngine {
   readonly backups: EngineBackups;
   readonly extensions: EngineExtensions;
   readonly migrator: Migrator;
+  readonly changeCapture: ChangeCapture;
+  readonly slots = POSTGRESQL_SLOTS;
   private readonly server: Server;
   private readonly editions: Editions | undefined;
 
@@ -54,6 +61,7 @@ export class PostgresqlEngine implements ReplicatedEngine {
     const backups = postgresqlBackups(this.server);
     this.backups = this.editions?.around(backups) ?? backups;
     this.extensions = postgresqlExtensions(this.server);
+    this.changeCapture = postgresqlCapture(this.server);
     this.migrator = postgresqlMigrator(this.server);
   }
 
@@ -100,7 +108,8 @@ export class PostgresqlEngine implements ReplicatedEngine {
     return health(node, credentials);
   }
 
-  configure(node: EngineNode, settings: NodeSettings, credentials: EngineCredentials): Promise<Configured> {
+  async configure(node: EngineNode, settings: NodeSettings, credentials: EngineCredentials): Promise<Configured> {
+    refuseUnlimitedSlots(node, settings);
     return configure(this.server, node, settings, credentials);
   }
 
@@ -129,7 +138,8 @@ export class PostgresqlEngine implements ReplicatedEngine {
   }
 
   /** Fences by a clean shutdown, which sends all WAL to the connected replicas first. */
-  fence(node: EngineNode, _credentials: EngineCredentials, timeoutMs: number): Promise<LogPosition> {
+  async fence(node: EngineNode, credentials: EngineCredentials, timeoutMs: number): Promise<LogPosition> {
+    await disconnectConsumers(node, credentials);
     return stopCleanly(this.server, node, timeoutMs);
   }
 
@@ -137,8 +147,8 @@ export class PostgresqlEngine implements ReplicatedEngine {
     return this.server.start(node, credentials);
   }
 
-  async stop(node: EngineNode, _credentials: EngineCredentials, timeoutMs: number): Promise<void> {
-    await stopCleanly(this.server, node, timeoutMs);
+  async stop(node: EngineNode, credentials: EngineCredentials, timeoutMs: number): Promise<void> {
+    await this.fence(node, credentials, timeoutMs);
   }
 
   waitForPosition(node: EngineNode, position: LogPosition, credentials: EngineCredentials, timeoutMs: number): Promise<void> {

@@ -101,6 +101,10 @@ export const withSession = async <T>(node: ServerAddress, login: Login, work: (s
   }
 };
 
+/** A session that also takes the commands of the replication protocol. */
+export const withReplicationSession = <T>(node: ServerAddress, login: Login, work: (session: Session) => Promise<T>, options: ConnectOptions = {}): Promise<T> =>
+  withConnection(node, login, work, options, { replication: 'database' });
+
 const withConnection = async <T>(
   node: ServerAddress,
   login: Login,
@@ -169,13 +173,13 @@ export const TAKES_CONNECTIONS = `datallowconn and datconnlimit <> -2 and pg_enc
 export const isGarbled = (name: string): boolean => name.includes('\uFFFD');
 
 /** Does the same in each database that takes connections, one after the other. One that is dropped meanwhile is left out. */
-export const inEachDatabase = async (node: ServerAddress, login: Login, work: (session: Session) => Promise<void>): Promise<void> => {
+export const inEachDatabase = async (node: ServerAddress, login: Login, work: (session: Session) => Promise<void>, options?: ConnectOptions): Promise<void> => {
   const databases = await withSession(node, login, (session) =>
     session.query<{ datname: string }>(`select datname from pg_database where ${TAKES_CONNECTIONS} order by datname`),
   );
   for (const { datname: database } of databases) {
     try {
-      await withSession(node, { ...login, database }, work);
+      await withSession(node, { ...login, database }, work, options);
     } catch (error) {
       if (errorCode(error) !== SQLSTATE.undefinedDatabase) throw error;
     }

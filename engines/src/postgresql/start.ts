@@ -2,7 +2,8 @@ import type { EngineCredentials, EngineNode } from '@holdfast/domain';
 import { CERTIFICATE_FILES } from '../kit/connection-checks.js';
 import { ReplicaNotReady, WrongNodeState } from '../kit/node-errors.js';
 import { waitFor } from '@holdfast/infra/waiting';
-import { conninfoOf, renderUpstreamConfig, type UpstreamSettings } from './configuration.js';
+import { synchronizesSlots } from './change-capture/awaited-replicas.js';
+import { primaryConninfoOf, renderUpstreamConfig, type UpstreamSettings } from './configuration.js';
 import { LAYOUT, pathOn, slotNameOf } from './layout.js';
 import { completeLocale, localeOptions } from './locale.js';
 import { compareLsn } from './log-position.js';
@@ -72,6 +73,7 @@ export const upstreamSettings = (node: EngineNode, upstream: EngineNode, credent
   ...(upstream.authority === undefined ? {} : { authorityPath: pathOn(node, CERTIFICATE_FILES.authority) }),
   nodeName: node.name,
   slotName: slotNameOf(node.name),
+  synchronizesSlots: synchronizesSlots(node),
 });
 
 /**
@@ -89,7 +91,7 @@ export const followUpstream = async (server: Server, node: EngineNode, upstream:
   await server.start(node, credentials);
   await withSession(node, credentials.superuser, async (session) => {
     if (running) await reloadConfiguration(session);
-    await waitUntilInForce(node, session, 'primary_conninfo', conninfoOf(settings));
+    await waitUntilInForce(node, session, 'primary_conninfo', primaryConninfoOf(settings));
   });
   await raiseToUpstream(server, node, upstream, credentials);
 };

@@ -5,6 +5,8 @@ import {
 import { KeptProbe, unreachable } from '../kit/kept-probe.js';
 import { NodeNotAnswering, WrongNodeState } from '../kit/node-errors.js';
 import { waitFor } from '@holdfast/infra/waiting';
+import { stopAwaiting, synchronizesSlots } from './change-capture/awaited-replicas.js';
+import { CAPTURE_ROLES } from './change-capture/consumers.js';
 import { slotNameOf, SERVICE } from './layout.js';
 import { readLocales } from './locale.js';
 import { lagBytes, parseLsn } from './log-position.js';
@@ -108,10 +110,13 @@ const staysInUse = (upstream: EngineNode, slot: string): Error => new WrongNodeS
 
 /** Removes the slot; a replica that still uses it is disconnected first. Nothing to do when there is none. */
 export const releaseReplica = async (upstream: EngineNode, replicaName: string, credentials: EngineCredentials): Promise<void> => {
-  await withSession(upstream, credentials.superuser, (session) => dropSlot(upstream, session, slotNameOf(replicaName)));
+  await withSession(upstream, credentials.superuser, async (session) => {
+    if (synchronizesSlots(upstream)) await stopAwaiting(session, slotNameOf(replicaName));
+    await dropSlot(upstream, session, slotNameOf(replicaName));
+  });
 };
 
-const dropSlot = async (upstream: EngineNode, session: Session, slot: string): Promise<void> => {
+export const dropSlot = async (upstream: EngineNode, session: Session, slot: string): Promise<void> => {
   await waitFor(
     async () => {
       const found = await findSlot(session, slot);
@@ -185,11 +190,12 @@ const lookAtItself = async (session: Session, isProbe = true): Promise<Extract<O
   };
 };
 
-/** Copies, log archivers, the source of a migration and the control plane itself may show up among the senders too, and are no replicas. */
+/** Copies, log archivers, consumers, the source of a migration and the control plane itself may show up among the senders too, and are no replicas. */
 const replicasOf = async (session: Session, position: string): Promise<ReplicaView[]> => {
   const rows = await session.query<{ name: string; state: string; sync_state: string; replayed: string | null }>(
     `select application_name as name, state, sync_state, replay_lsn::text as replayed
      from pg_stat_replication where application_name !~ '^pg_(basebackup|receivewal)' and application_name <> $1 and usename !~ '^holdfast_reverse_'
+       and usename not in ${CAPTURE_ROLES}
      order by application_name, pid`,
     [OWN_APPLICATION_NAME],
   );

@@ -2,6 +2,9 @@ import type { EngineCredentials, EngineNode, LogPosition, ServerAddress } from '
 import { CommandFailed } from '@holdfast/domain';
 import { ServerNotProven } from '../kit/connection-checks.js';
 import { PromotionTimedOut, ReplicaNotReady, StopTimedOut, WrongNodeState } from '../kit/node-errors.js';
+import { awaitReservedReplicas, synchronizesSlots } from './change-capture/awaited-replicas.js';
+import { CAPTURE_ROLES } from './change-capture/consumers.js';
+import { hasRecord, updateRecord } from './change-capture/slot-record.js';
 import { compareLsn, historyFileOf, isAhead, isCleanlyStopped, parseLsn, parseTimelineHistory, type ReceivedLog, restPosition, segmentSuffix } from './log-position.js';
 import { isInRecovery, type Server } from './server.js';
 import { errorCode, isConnectionProblem, oneRow, type Session, withSession } from './sql.js';
@@ -117,7 +120,7 @@ const endSilentSenders = async (session: Session, position: LogPosition, candida
 
 type Sender = { readonly pid: number; readonly name: string };
 
-/** Returns the WAL senders whose replica has not flushed the position in time. Returns early when all have. */
+/** Returns the WAL senders whose replica has not flushed the position in time. Returns early when all have. Consumers are disconnected before the stop. */
 const sendersBehind = async (session: Session, position: LogPosition): Promise<Sender[]> => {
   const deadline = performance.now() + CONFIRM_TIMEOUT_MS;
   return waitFor(
@@ -125,7 +128,7 @@ const sendersBehind = async (session: Session, position: LogPosition): Promise<S
       const late = await session.query<Sender>(
         `select pid, application_name as name
          from pg_stat_replication
-         where state in ('streaming', 'catchup') and coalesce(flush_lsn, '0/0') < $1::pg_lsn`,
+         where state in ('streaming', 'catchup') and coalesce(flush_lsn, '0/0') < $1::pg_lsn and usename not in ${CAPTURE_ROLES}`,
         [position],
       );
       return late.length === 0 || performance.now() > deadline ? late : undefined;
@@ -290,10 +293,13 @@ export const promote = async (server: Server, node: EngineNode, credentials: Eng
 
 const promoteBySession = async (node: EngineNode, session: Session, onTimeout: () => Promise<Error>): Promise<true> => {
   await stopSummarizer(node, session);
+  if (synchronizesSlots(node)) await awaitReservedReplicas(session);
   if (await isInRecovery(session)) await session.query('select pg_promote(false)');
   await waitFor(
     async () => {
       if (!(await isInRecovery(session))) return true;
+      // The promotion waits for this worker, which may be waiting for a frozen primary.
+      if (synchronizesSlots(node)) await session.query(`select pg_terminate_backend(pid) from pg_stat_activity where backend_type = 'slotsync worker'`);
       await endReadersInTheWay(session);
       return undefined;
     },
@@ -301,5 +307,6 @@ const promoteBySession = async (node: EngineNode, session: Session, onTimeout: (
   );
   // Test with a real write. It must not wait for replicas, which are repointed only after the promotion.
   await session.query('begin read write; set local synchronous_commit = local; select pg_current_xact_id(); commit');
+  if (node.capturesChanges === true && (await hasRecord(session))) await updateRecord(session);
   return true;
 };

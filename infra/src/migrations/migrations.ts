@@ -264,4 +264,9 @@ export const MIGRATIONS: readonly Migration[] = [
     breaksOlderPrograms: false,
     sql: 'alter table node_health.readings add column if not exists pending_restart text[]',
   },
+  // The logical replication slots of each primary.
+  {
+    breaksOlderPrograms: false,
+    sql: 'alter table node_health.readings add column if not exists slots jsonb',
+  },
 ];

@@ -1,4 +1,4 @@
-import type { ClusterReadings, NodeCondition, NodeReading } from '@holdfast/domain';
+import type { ClusterReadings, NodeCondition, NodeReading, SlotReading } from '@holdfast/domain';
 import type { Pool, QueryConfig, QueryResult, QueryResultRow } from 'pg';
 
 /** A cluster is watched by the worker that renewed its lease within this time. */
@@ -21,6 +21,7 @@ interface ReadingRow {
   announced: NodeCondition;
   log_bytes: string | null;
   pending_restart: string[] | null;
+  slots: SlotReading[] | null;
 }
 
 const toRow = ({ nodeId, logBytes, pendingRestart, ...reading }: KeptReading): object =>
@@ -34,6 +35,7 @@ const toReading = (row: ReadingRow & { node_id: string }): KeptReading => ({
   announced: row.announced,
   ...(row.log_bytes === null ? {} : { logBytes: Number(row.log_bytes) }),
   ...(row.pending_restart === null ? {} : { pendingRestart: row.pending_restart }),
+  ...(row.slots === null ? {} : { slots: row.slots }),
 });
 
 /**
@@ -106,12 +108,12 @@ export class NodeReadings {
           delete from node_health.readings using held where readings.cluster_id = held.cluster_id
             and node_id not in (select node_id from jsonb_to_recordset($3::jsonb) as kept (node_id text))),
         stored as (
-          insert into node_health.readings (node_id, cluster_id, condition, evidence, since, announced, log_bytes, pending_restart)
-          select node_id, cluster_id, condition, evidence, since, announced, log_bytes, pending_restart
+          insert into node_health.readings (node_id, cluster_id, condition, evidence, since, announced, log_bytes, pending_restart, slots)
+          select node_id, cluster_id, condition, evidence, since, announced, log_bytes, pending_restart, slots
           from held, jsonb_to_recordset($3::jsonb)
-            as kept (node_id text, condition text, evidence text, since timestamptz, announced text, log_bytes bigint, pending_restart text[])
+            as kept (node_id text, condition text, evidence text, since timestamptz, announced text, log_bytes bigint, pending_restart text[], slots jsonb)
           on conflict (node_id) do update set condition = excluded.condition, evidence = excluded.evidence, since = excluded.since, announced = excluded.announced, log_bytes = excluded.log_bytes,
-            pending_restart = excluded.pending_restart)
+            pending_restart = excluded.pending_restart, slots = excluded.slots)
         select exists (select from held) as held`,
       values: [worker, clusterId, JSON.stringify(readings.map(toRow))],
     });
@@ -139,7 +141,7 @@ export class NodeReadings {
     const { rows } = await this.pool.query<ReadingRow & { lost_at: Date | null }>({
       name: 'readings-of-clusters',
       text: `
-        select lease.cluster_id, case when lease.until <= now() then lease.until end as lost_at, node_id, condition, evidence, since, announced, log_bytes, pending_restart
+        select lease.cluster_id, case when lease.until <= now() then lease.until end as lost_at, node_id, condition, evidence, since, announced, log_bytes, pending_restart, slots
         from node_health.leases lease left join node_health.readings using (cluster_id) where lease.cluster_id = any($1)`,
       values: [clusterIds],
     });

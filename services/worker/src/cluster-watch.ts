@@ -13,6 +13,7 @@ import type { Admission } from './admission.js';
 import { LagWatch, type ClusterGauge } from './lag-watch.js';
 import { Remedies, type RemedyParts } from './remedies.js';
 import { pause } from './repeat.js';
+import { SlotWatch } from './slot-watch.js';
 import { Withholding } from './withholding.js';
 
 const INTERVAL_MS = 1_000;
@@ -84,6 +85,7 @@ export class ClusterWatch {
   private readonly remedies: Remedies;
   private readonly lag = new LagWatch((nodeId) => this.readings.get(nodeId));
   private readonly withholding: Withholding | undefined;
+  private readonly slots: SlotWatch;
 
   constructor(
     private readonly parts: WatchParts,
@@ -92,6 +94,7 @@ export class ClusterWatch {
     private readonly clusterNow: () => ExistingCluster | undefined,
   ) {
     this.remedies = new Remedies(parts);
+    this.slots = new SlotWatch((cluster, node) => serverAndLogin(parts.secrets, cluster, node), parts.logger);
     this.withholding = parts.readerGate && new Withholding(parts, parts.readerGate);
   }
 
@@ -103,7 +106,7 @@ export class ClusterWatch {
       await this.oneRound();
       await pause(Math.max(0, this.intervalMs() - (performance.now() - begun)), AbortSignal.any([signal, this.waiting.signal]));
     }
-    await Promise.all([this.remedies.settled(), this.withholding?.settled()]);
+    await Promise.all([this.remedies.settled(), this.withholding?.settled(), this.slots.settled()]);
     await this.parts.direct.stop(this.clusterId);
     for (const server of this.servers.values()) server.close();
     this.endpoint?.probe.close();
@@ -156,6 +159,7 @@ export class ClusterWatch {
       // A failure to store readings must not block a failover.
       const withLogs = readings.map((reading) => ({ ...reading, ...this.logOf(reading.nodeId) }));
       if (isHeld) this.withholding?.update(cluster, this.lag.outAmong(nodes));
+      if (isHeld) this.slots.update(cluster, findDriver(this.parts.engines, cluster)?.slots);
       if (isHeld) await this.remedies.beginIfNeeded(this.clusterId, cluster, ignoringLag(withLogs));
     }
   }
@@ -249,7 +253,7 @@ export class ClusterWatch {
     if (finding.condition !== 'healthy' && finding.condition !== 'lagging') return finding;
     const disk = this.disks.get(node.id);
     const warnings = [this.refusals.get(node.id), finding.evidence, disk?.evidence, certificateWarning(cluster, node, this.parts.clock.now())];
-    return { ...disk, ...finding, evidence: warnings.filter(Boolean).join(' ') };
+    return { ...disk, ...finding, ...this.slots.of(node.id), evidence: warnings.filter(Boolean).join(' ') };
   }
 
   /** Returns undefined if this process stalled, which makes a timeout inconclusive. */

@@ -5,6 +5,7 @@ import type { FailoverAllowances } from '../contracts/engine-activities.js';
 import { operation, type InputOf, type RunbookGiven, type RunbookSummary } from '../lib/operation.js';
 import { conflict, invalid, namesOf, notFound } from '../lib/plan-operation.js';
 import { ONLY_READS } from './common-steps.js';
+import { slotWarnings } from './slot-warnings.js';
 
 const INPUT = {
   primaryIsOff: { type: 'flag', description: 'The machine of the primary is switched off, or cut off from every client. Needed where it cannot be reached.' },
@@ -147,7 +148,7 @@ const replacePrimary = ({ cluster, input, step, forwardStep }: RunbookGiven<Inpu
     nodesTouched: [old, ...replicas],
     writes: 'none',
     dataAtRisk: dataAtRiskOf(cluster, old, allowed.dataLoss),
-    warnings: [`The cluster has one replica less. When the machine of ${old.name} answers, a repair makes it a replica; where it is gone for good, remove it and add a node.`],
+    warnings: [`The cluster has one replica less. When the machine of ${old.name} answers, a repair makes it a replica; where it is gone for good, remove it and add a node.`, ...slotWarnings(cluster, false)],
     undo: `Promote ${old.name} again, once it is back as a replica.`,
   };
 };

@@ -6,11 +6,12 @@ import { traitsOf } from '@holdfast/engines/specs';
 import { NOBODY } from '../contracts/activity-context.js';
 import { operation, type InputOf, type RunbookGiven, type RunbookSummary } from '../lib/operation.js';
 import { conflict } from '../lib/plan-operation.js';
+import { slotWarnings, whySlotsForbid } from './slot-warnings.js';
 import { ONLY_READS, shardsOf } from './common-steps.js';
 
 /** Input shared by all operations that may switch the primary. */
 export const PROMOTION_INPUT = {
-  allowDataLoss: { type: 'flag', description: 'Go on although tables that are not replicated have rows, which are lost (PostgreSQL: unlogged tables).' },
+  allowDataLoss: { type: 'flag', description: 'Go on although tables that are not replicated have rows, which are lost (PostgreSQL: unlogged tables), or replication slots are lost.' },
 } as const;
 
 export const promoteNode = operation({
@@ -31,6 +32,7 @@ export const promoteNode = operation({
     if (node.status !== 'active') return conflict('node-not-active', `${node.name} is ${node.status}; only an active replica can be promoted.`);
     return refuseInspected(node);
   },
+  whyNotNow: whySlotsForbid,
   runbook: (given) => {
     if (topologyOf(given.cluster).hasShards) return takeShardOver(given);
     const old = servingPrimaryOf(given.cluster);
@@ -164,7 +166,7 @@ export const switchOver = ({ cluster, input, node: candidate, step, forwardStep 
     whenLate: 'undo', // A switchover that hangs must not become an outage.
     writePauseMs: traits.switchoverPauseMs,
     dataAtRisk: `${dataLoss && localTables !== undefined ? `All rows of ${localTables}. Of other tables no` : 'No'} acknowledged write: the new primary begins only with all that ${old.name} wrote.`,
-    warnings: [`Connections to ${old.name} are closed; clients reconnect through the read-write address.`, ...pooledWarnings(cluster.pool)],
+    warnings: [`Connections to ${old.name} are closed; clients reconnect through the read-write address.`, ...pooledWarnings(cluster.pool), ...slotWarnings(cluster, !dataLoss)],
     undo: `Promote ${old.name} again.`,
   };
 };

@@ -1,0 +1,80 @@
+import type { CaptureJob, CaptureObjects, CapturePublication, CaptureSlot, EngineNode, NodeSettings } from '@holdfast/domain';
+import { ParameterRefused } from '../../kit/node-errors.js';
+import { oneRow, TAKES_CONNECTIONS, withSession, type Session } from '../sql.js';
+import { RESERVED_SLOT_NAMES } from './slot-record.js';
+
+const UNLIMITED = 'With max_slot_wal_keep_size = -1, an abandoned replication slot would fill the disk.';
+const TABLES_SHOWN = 10;
+/** Slots that must stay free for new replicas, backups and archiving. */
+const SPARE_SLOTS = 4;
+
+export const refuseUnlimitedSlots = (node: EngineNode, { parameters }: NodeSettings): void => {
+  if (node.capturesChanges === true && /^\s*-/.test(parameters?.['max_slot_wal_keep_size'] ?? '')) {
+    throw new ParameterRefused(node.name, `change data capture is on. ${UNLIMITED} Give a size.`);
+  }
+};
+
+/** See `ChangeCapture.whyNot`. */
+export const whyNot = (job: CaptureJob, { publications, slots }: CaptureObjects): Promise<string | undefined> =>
+  withSession(job.primary, job.credentials.superuser, async (session) => {
+    const { limit, free } = await oneRow<{ limit: string; free: number }>(
+      session,
+      `select current_setting('max_slot_wal_keep_size') as limit,
+              current_setting('max_replication_slots')::int - (select count(*)::int from pg_replication_slots where slot_name <> all($1)) as free`,
+      [slots.map(({ name }) => name)],
+    );
+    if (limit === '-1') return `${UNLIMITED} Unset that parameter, or give it a size.`;
+    if (slots.length > 0 && free - slots.length < SPARE_SLOTS)
+      return `The server has too few free replication slots: ${SPARE_SLOTS} must stay free. Drop some first.`;
+    for (const { database } of [...publications, ...slots]) {
+      if (['postgres', 'template1'].includes(database)) return `The database ${database} is Holdfast's own. Name one of yours.`;
+      const found = await session.query(`select from pg_database where datname = $1 and ${TAKES_CONNECTIONS}`, [database]);
+      if (found.length === 0) return `There is no database ${database}, or it takes no connections.`;
+    }
+    const reasons: (string | undefined)[] = [];
+    for (const slot of slots) reasons.push(await whyNoSlot(session, slot));
+    for (const publication of publications) reasons.push(await whyNoPublication(job, publication));
+    return reasons.find(Boolean);
+  });
+
+const whyNoSlot = async (session: Session, { name, database, plugin }: CaptureSlot): Promise<string | undefined> => {
+  if (new RegExp(RESERVED_SLOT_NAMES).test(name)) return `The slot name ${name} is reserved. Choose another.`;
+  const [other] = await session.query<{ database: string | null; plugin: string | null; wal_status: string | null }>(
+    'select database, plugin, wal_status from pg_replication_slots where slot_name = $1',
+    [name],
+  );
+  if (other?.plugin === null) return `${name} is the slot of a replica. Choose another name.`;
+  if (other && (other.database !== database || other.plugin !== plugin)) {
+    return `The slot ${name} exists, in the database ${other.database} and with the plugin ${other.plugin}. Drop it, or choose another name.`;
+  }
+  if (other?.wal_status === 'lost') return `The slot ${name} is invalid, since its WAL is gone. Drop it first; its consumer needs a new snapshot.`;
+  const { isInstalled, allowed } = await oneRow<{ isInstalled: boolean; allowed: string | null }>(
+    session,
+    `select (pg_stat_file(setting || '/' || $1 || '.so', true)).size is not null as "isInstalled", current_setting('output_plugin_libraries', true) as allowed
+     from pg_config where name = 'PKGLIBDIR'`,
+    [plugin],
+  );
+  if (allowed !== null && !allowed.split(/[\s,"]+/).includes(plugin)) return `The server allows only these output plugins: ${allowed}.`;
+  return isInstalled ? undefined : `The output plugin ${plugin} is not installed on the server. pgoutput always is.`;
+};
+
+/** Published tables without a replica identity. A deferrable primary key is none. */
+const WITHOUT_IDENTITY = `
+  select oid::regclass::text as name from pg_class
+  where relkind = 'r' and pg_relation_is_publishable(oid) and relreplident <> 'f' and not exists (
+    select from pg_index where indrelid = pg_class.oid and indisvalid and indimmediate
+      and case relreplident when 'd' then indisprimary when 'i' then indisreplident else false end)
+  order by 1`;
+
+const whyNoPublication = ({ primary, credentials }: CaptureJob, { database, name }: CapturePublication): Promise<string | undefined> =>
+  withSession(primary, { ...credentials.superuser, database }, async (session) => {
+    const [other] = await session.query<{ puballtables: boolean }>('select puballtables from pg_publication where pubname = $1', [name]);
+    if (other) return other.puballtables ? undefined : `The publication ${name} exists in ${database}, and is not of all tables. Choose another name.`;
+    const tables = (await session.query<{ name: string }>(WITHOUT_IDENTITY)).map((table) => table.name);
+    if (tables.length === 0) return undefined;
+    const more = tables.length > TABLES_SHOWN ? ` and ${tables.length - TABLES_SHOWN} more` : '';
+    return (
+      `A publication of all tables would make UPDATE and DELETE fail on these tables of ${database}, which have no replica identity: ` +
+      `${tables.slice(0, TABLES_SHOWN).join(', ')}${more}. Give them a primary key or REPLICA IDENTITY FULL, or let their owner create a publication FOR TABLE.`
+    );
+  });
