@@ -11,6 +11,7 @@ import { isInRecovery, TOOL_TIMEOUT_MS, type Server } from './server.js';
 import { raiseToUpstream } from './settings-limits.js';
 import { prepareForUsers, reloadConfiguration, waitUntilInForce } from './settings.js';
 import { isConnectionProblem, oneRow, withSession, type Session } from './sql.js';
+import { reserveReplica } from './streaming.js';
 import { scramVerifier } from './users.js';
 
 const INITDB_TIMEOUT_MS = 5 * 60_000;
@@ -82,7 +83,12 @@ export const upstreamSettings = (node: EngineNode, upstream: EngineNode, credent
  */
 export const followUpstream = async (server: Server, node: EngineNode, upstream: EngineNode, credentials: EngineCredentials): Promise<void> => {
   const settings = upstreamSettings(node, upstream, credentials);
-  await withSession(upstream, credentials.superuser, endFirstLogFile);
+  await withSession(upstream, credentials.superuser, async (session) => {
+    await endFirstLogFile(session);
+    // A slot that was reserved on a replica begins at its last restartpoint. After many writes, the next one invalidates it.
+    const lost = await session.query(`select from pg_replication_slots where slot_name = $1 and wal_status = 'lost'`, [settings.slotName]);
+    if (lost.length > 0) await reserveReplica(upstream, node.name, credentials);
+  });
   const running = await server.isRunning(node);
   if (running) await refuseIfPrimary(node, credentials);
   else await server.writeConfiguration(node, credentials, upstream);
