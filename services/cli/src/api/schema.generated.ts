@@ -2266,7 +2266,7 @@ export interface components {
         };
         AddExtensionsBody: {
             /**
-             * @description Go on although tables that are not replicated have rows, which are lost (PostgreSQL: unlogged tables).
+             * @description Go on although tables that are not replicated have rows, which are lost (PostgreSQL: unlogged tables), or replication slots are lost.
              * @enum {boolean}
              */
             allowDataLoss?: true;
@@ -2334,7 +2334,7 @@ export interface components {
                 because: string;
             };
             /** @enum {string} */
-            rule: "node-down" | "failover" | "operation-stuck" | "degraded" | "operation-failed" | "backups" | "no-backups" | "migration" | "disk" | "memory" | "cpu" | "connections" | "lag" | "certificate";
+            rule: "node-down" | "failover" | "operation-stuck" | "degraded" | "operation-failed" | "backups" | "no-backups" | "migration" | "slot-lost" | "slot-abandoned" | "slot-unprotected" | "disk" | "memory" | "cpu" | "connections" | "lag" | "certificate";
             /** @enum {string} */
             severity: "critical" | "warning";
             /**
@@ -2416,7 +2416,7 @@ export interface components {
             /** @description Only of a rule that has a unit. */
             limit?: number;
             /** @enum {string} */
-            name: "node-down" | "failover" | "operation-stuck" | "degraded" | "operation-failed" | "backups" | "no-backups" | "migration" | "disk" | "memory" | "cpu" | "connections" | "lag" | "certificate";
+            name: "node-down" | "failover" | "operation-stuck" | "degraded" | "operation-failed" | "backups" | "no-backups" | "migration" | "slot-lost" | "slot-abandoned" | "slot-unprotected" | "disk" | "memory" | "cpu" | "connections" | "lag" | "certificate";
             /** @enum {string} */
             severity: "critical" | "warning";
             summary: string;
@@ -2926,7 +2926,7 @@ export interface components {
         } | {
             input?: {
                 /**
-                 * @description Go on although tables that are not replicated have rows, which are lost (PostgreSQL: unlogged tables).
+                 * @description Go on although tables that are not replicated have rows, which are lost (PostgreSQL: unlogged tables), or replication slots are lost.
                  * @enum {boolean}
                  */
                 allowDataLoss?: true;
@@ -2955,7 +2955,7 @@ export interface components {
         } | {
             input?: {
                 /**
-                 * @description Go on although tables that are not replicated have rows, which are lost (PostgreSQL: unlogged tables).
+                 * @description Go on although tables that are not replicated have rows, which are lost (PostgreSQL: unlogged tables), or replication slots are lost.
                  * @enum {boolean}
                  */
                 allowDataLoss?: true;
@@ -2979,7 +2979,7 @@ export interface components {
         } | {
             input?: {
                 /**
-                 * @description Go on although tables that are not replicated have rows, which are lost (PostgreSQL: unlogged tables).
+                 * @description Go on although tables that are not replicated have rows, which are lost (PostgreSQL: unlogged tables), or replication slots are lost.
                  * @enum {boolean}
                  */
                 allowDataLoss?: true;
@@ -3171,7 +3171,7 @@ export interface components {
         } | {
             input?: {
                 /**
-                 * @description Go on although tables that are not replicated have rows, which are lost (PostgreSQL: unlogged tables).
+                 * @description Go on although tables that are not replicated have rows, which are lost (PostgreSQL: unlogged tables), or replication slots are lost.
                  * @enum {boolean}
                  */
                 allowDataLoss?: true;
@@ -3915,7 +3915,7 @@ export interface components {
         };
         DrainNodeBody: {
             /**
-             * @description Go on although tables that are not replicated have rows, which are lost (PostgreSQL: unlogged tables).
+             * @description Go on although tables that are not replicated have rows, which are lost (PostgreSQL: unlogged tables), or replication slots are lost.
              * @enum {boolean}
              */
             allowDataLoss?: true;
@@ -4900,7 +4900,7 @@ export interface components {
         };
         PromoteNodeBody: {
             /**
-             * @description Go on although tables that are not replicated have rows, which are lost (PostgreSQL: unlogged tables).
+             * @description Go on although tables that are not replicated have rows, which are lost (PostgreSQL: unlogged tables), or replication slots are lost.
              * @enum {boolean}
              */
             allowDataLoss?: true;
@@ -5074,7 +5074,7 @@ export interface components {
             cluster?: string;
             input?: {
                 /**
-                 * @description Go on although tables that are not replicated have rows, which are lost (PostgreSQL: unlogged tables).
+                 * @description Go on although tables that are not replicated have rows, which are lost (PostgreSQL: unlogged tables), or replication slots are lost.
                  * @enum {boolean}
                  */
                 allowDataLoss?: true;
@@ -5115,7 +5115,7 @@ export interface components {
             cluster?: string;
             input?: {
                 /**
-                 * @description Go on although tables that are not replicated have rows, which are lost (PostgreSQL: unlogged tables).
+                 * @description Go on although tables that are not replicated have rows, which are lost (PostgreSQL: unlogged tables), or replication slots are lost.
                  * @enum {boolean}
                  */
                 allowDataLoss?: true;
@@ -5151,7 +5151,7 @@ export interface components {
             cluster?: string;
             input?: {
                 /**
-                 * @description Go on although tables that are not replicated have rows, which are lost (PostgreSQL: unlogged tables).
+                 * @description Go on although tables that are not replicated have rows, which are lost (PostgreSQL: unlogged tables), or replication slots are lost.
                  * @enum {boolean}
                  */
                 allowDataLoss?: true;
@@ -5433,7 +5433,7 @@ export interface components {
             cluster?: string;
             input?: {
                 /**
-                 * @description Go on although tables that are not replicated have rows, which are lost (PostgreSQL: unlogged tables).
+                 * @description Go on although tables that are not replicated have rows, which are lost (PostgreSQL: unlogged tables), or replication slots are lost.
                  * @enum {boolean}
                  */
                 allowDataLoss?: true;
@@ -5958,7 +5958,7 @@ export interface components {
         };
         RebootNodeBody: {
             /**
-             * @description Go on although tables that are not replicated have rows, which are lost (PostgreSQL: unlogged tables).
+             * @description Go on although tables that are not replicated have rows, which are lost (PostgreSQL: unlogged tables), or replication slots are lost.
              * @enum {boolean}
              */
             allowDataLoss?: true;
