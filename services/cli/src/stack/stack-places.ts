@@ -71,10 +71,13 @@ export const supervisorCommand = (places: StackPlaces): readonly [string, ...str
   supervisorProgram(places),
 ];
 
+/** They say where programs are, which stacks can share. */
+const PROGRAM_FOLDERS = ['HOLDFAST_TOOLS', 'HOLDFAST_KEYDB', 'HOLDFAST_HYDRA', 'HOLDFAST_TIMESCALEDB'];
+
 /** An environment for a stack of its own, beside any other on this machine. */
 export const isolatedEnvironment = (home: string, ports: StackPorts, base: NodeJS.ProcessEnv = process.env): NodeJS.ProcessEnv => ({
   ...Object.fromEntries(Object.entries(base).filter(([name]) => !name.startsWith('HOLDFAST_') && !name.startsWith('TEMPORAL_'))),
-  ...(base['HOLDFAST_TOOLS'] === undefined ? {} : { HOLDFAST_TOOLS: base['HOLDFAST_TOOLS'] }),
+  ...Object.fromEntries(Object.entries(base).filter(([name]) => PROGRAM_FOLDERS.includes(name))),
   HOLDFAST_HOME: home,
   HOLDFAST_API_PORT: String(ports.api),
   HOLDFAST_TEMPORAL_PORT: String(ports.temporal),
