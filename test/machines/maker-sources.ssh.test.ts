@@ -23,7 +23,7 @@ const cli = async (line: string): Promise<string> => {
   return stdout;
 };
 const operation = async (line: string): Promise<void> =>
-  stack.succeeded((JSON.parse(await cli(`${line} --json --no-wait`)) as { operationId: string }).operationId, LIMIT_MS);
+  stack.succeeded((JSON.parse(await cli(`${line} --json --no-wait`)) as { operation: { id: string } }).operation.id, LIMIT_MS);
 const makersFiles = (address: string): Promise<string> =>
   containers.inside(address, 'find', '/etc/apt', '/var/lib/apt', '-name', '*maker*', '-o', '-name', '*pgdg*');
 

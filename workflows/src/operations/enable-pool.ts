@@ -5,7 +5,7 @@ import { conflict } from '../lib/plan-operation.js';
 
 const TRANSACTION_WARNING =
   'Pooled clients share sessions: SET, LISTEN, temporary tables and session locks do not last beyond a transaction. ' +
-  'Before PgBouncer 1.24, neither do named prepared statements.';
+  'Before PgBouncer 1.21, neither do named prepared statements.';
 const SESSION_WARNING =
   'In session mode a switchover disconnects pooled clients, as at the read-write address. ' +
   `At most ${POOL_SIZES.session} clients of a user and database are served at once; others wait until one disconnects.`;
