@@ -128,6 +128,11 @@ describe('the owner', () => {
     expect(await run(primary, app, PLACE)).toEqual([111_319]);
   });
 
+  it('can be a second superuser, as after a migration that copied the files', async () => {
+    await run(primary, superuser, 'create role second superuser; set role second; create extension postgis schema public; drop extension postgis', 'maps');
+    expect(await run(primary, admin, `select count(*)::int from pg_proc where proname = 'st_point'`, 'maps')).toEqual([0]);
+  });
+
   it('updates PostGIS with its real script', async () => {
     await run(primary, admin, 'create extension postgis; create view spot as select st_point(1, 2)', 'maps');
     // PostGIS has one script for updates, which starts from this version.

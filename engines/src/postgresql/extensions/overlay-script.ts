@@ -57,6 +57,9 @@ const FUNCTIONS = String.raw`offer() {
     esac
   done
 }
+is_own_build() {
+  [[ $share != /usr/share/* ]] && [[ $major -ge 18 || $share = */share/postgresql/$major || -d $bin/../conda-meta ]]
+}
 borrow() {
   [ "$lib" != "$own_lib" ] || return 0
   find "$lib" -maxdepth 1 -name '*.so*' -exec ln -sf -t "$new/lib" {} +
@@ -67,33 +70,38 @@ borrow() {
 }`;
 
 /**
- * Tells the server where the files are. PostgreSQL 18 and Debian's builds have settings for that. Other builds look beside the path that
- * they were started as, so they get a tree of links that resembles their own.
+ * Tells the server where the files are. PostgreSQL 18 and Debian's builds have settings for that. conda-forge's older servers contain their
+ * folders' paths, with room for longer ones: the node gets a copy with its own paths, made as conda does at installation.
  */
 const CONNECT = String.raw`connect() {
   echo "dynamic_library_path = '\$libdir:$here/current/lib'" > "$new/server.conf"
   if [ "$major" -ge 18 ]; then
     echo "extension_control_path = '$here/current/share:\$system'" >> "$new/server.conf"
-    return
-  fi
-  mkdir -p "$here/tree$own_bin" "$(dirname "$here/tree$own_share")" "$(dirname "$here/tree$own_lib")"
-  [ -L "$here/tree$own_share" ] || ln -s "$here/current/share" "$here/tree$own_share"
-  [ -L "$here/tree$own_lib" ] || ln -s "$here/current/lib" "$here/tree$own_lib"
-  if [[ $own_share = */share/postgresql/$major ]]; then
-    # The server also puts this before the folder that a control file names.
-    mkdir -p "$here/tree$here"
-    ln -sfn "$here/current" "$here/tree$here/current"
+  elif [[ $own_share = */share/postgresql/$major ]]; then
+    # The server puts this before its own folders, and before the one that a control file names.
     echo "extension_destdir = '$here/tree'" >> "$new/server.conf"
-    return
+    mkdir -p "$(dirname "$here/tree$own_share")" "$(dirname "$here/tree$own_lib")" "$here/tree$here"
+    ln -sfn "$here/current/share" "$here/tree$own_share"
+    ln -sfn "$here/current/lib" "$here/tree$own_lib"
+    ln -sfn "$here/current" "$here/tree$here/current"
+  else
+    relocate
   fi
+}
+relocate() {
   mv "$new/share/extension" "$new/own"
-  mkdir "$new/share/extension"
+  mkdir "$new/share/extension" "$new/bin"
   find "$own_share" -mindepth 1 -maxdepth 1 ! -name extension -exec ln -s -t "$new/share" {} +
   find "$own_share/extension" -mindepth 1 -maxdepth 1 -exec ln -s -t "$new/share/extension" {} +
   find "$own_lib" -mindepth 1 -maxdepth 1 -exec ln -sfn -t "$new/lib" {} +
   find "$new/own" -type f -exec mv -f -t "$new/share/extension" {} +
-  [ -e "$here/tree$own_bin/postgres" ] || install -m 700 /dev/null "$here/tree$own_bin/postgres"
-  echo "$here/tree$own_bin/postgres" > "$new/start-as"
+  perl -0777 -pe 'BEGIN { ($from, $to) = splice @ARGV, 0, 2 }
+    for my $part ("share", "lib") {
+      my $room = length($to) - length($from);
+      $room = 0 if $room < 0;
+      s{\Q$from/$part\E\0{$room}\0}{pack "a" . length($&), "$to/$part"}ge or die "This build of PostgreSQL cannot use extensions from $to.\n";
+    }' "$(dirname "$(dirname "$postgres")")" "$here/current" "$own_bin/postgres" > "$new/bin/postgres"
+  chmod 700 "$new/bin/postgres"
   : > "$new/needs-script"
 }`;
 
@@ -111,7 +119,7 @@ const MAIN = String.raw`refresh() {
   mkdir -p "$new/share/extension" "$new/scripts" "$new/lib" "$new/libraries"
   touch "$new/versions" "$new/server.conf"
   fill
-  [ ! -s "$new/versions" ] || connect
+  [ -z "$(ls "$new/share/extension")" ] || connect
   find "$new" -type f -exec sync {} +
   ln -sfn "files-$stamp" "$here/next"
   mv -T "$here/next" "$here/current"
@@ -123,7 +131,8 @@ if [ "$command" = refresh ]; then refresh; exit; fi
 bash "$0" refresh "$postgres" || echo 'holdfast: the files of the extensions could not be updated.' >&2
 export LD_LIBRARY_PATH=$here/current/libraries$(printenv LD_LIBRARY_PATH | sed 's/^./:&/')
 export PROJ_DATA=$here/current/proj:/usr/share/proj PROJ_LIB=$here/current/proj:/usr/share/proj
-exec -a "$(cat "$here/current/start-as" 2> /dev/null || echo "$postgres")" "$postgres" "$@"`;
+[ ! -x "$here/current/bin/postgres" ] || postgres=$here/current/bin/postgres
+exec "$postgres" "$@"`;
 
 const quote = (text: string): string => `'${text.replaceAll("'", `'\\''`)}'`;
 
@@ -152,7 +161,7 @@ export const overlayScript = (major: number, added: readonly Located[], ifInBuil
     `major=${major} added=${added.length} here=$(dirname "$0")`,
     ...[LOCATE, FUNCTIONS, CONNECT],
     'fill() {',
-    ...ifInBuild.flatMap((each) => [`if [ -e "$share/extension/${each.name}.control" ] && [[ $share != /usr/share/* ]]; then`, ...offers(each), 'fi']),
+    ...ifInBuild.flatMap((each) => [`if [ -e "$share/extension/${each.name}.control" ] && is_own_build; then`, ...offers(each), 'fi']),
     ...added.flatMap(({ extension, binDirectory }) => [`locate ${quote(binDirectory)}`, 'borrow', ...offers(extension)]),
     ':',
     '}',

@@ -8,7 +8,7 @@ const familyOf = (name: string): string => `
   where classid = 'pg_extension'::regclass and refclassid = classid and extname = ${quoteLiteral(name)}`;
 
 /**
- * Moves the members that the bootstrap superuser owns from the schema `source` to `target`. The extension's owner can make its own objects
+ * Moves the members that a superuser owns from the schema `source` to `target`. The extension's owner can make its own objects
  * members; those stay. Array types, row types and owned sequences move with their parents.
  */
 const moveMembers = (name: string): string => `
@@ -18,7 +18,7 @@ const moveMembers = (name: string): string => `
         and not exists (select from pg_depend as part where (part.classid, part.objid, part.objsubid, part.deptype) = (own.classid, own.objid, 0, 'i'))
         and not exists (
           select from pg_shdepend as owned
-          where (owned.classid, owned.objid, owned.deptype) = (own.classid, own.objid, 'o')
+          where (owned.classid, owned.objid, owned.deptype) = (own.classid, own.objid, 'o') and owned.refobjid in (select oid from pg_roles where not rolsuper)
             and dbid = (select oid from pg_database where datname = current_database()))
       order by (pg_identify_object(classid, objid, 0)).type = 'sequence'
     loop
