@@ -18,11 +18,12 @@ describe('the catalogue', () => {
   ])('names each of its %s once', (_, entries) => {
     expect(new Set(entries.map((entry) => entry.id)).size).toBe(entries.length);
   });
-  it('defaults to the newest version', () => {
+  it('defaults to the newest version, unless the engine names another of its own', () => {
     for (const engine of ENGINES) {
       const newestFirst = [...engine.versions].sort((one, other) => Number(other) - Number(one));
       expect(engine.versions).toEqual(newestFirst);
-      expect(defaultVersionOf(engine)).toBe(newestFirst[0]);
+      expect(defaultVersionOf(engine)).toBe(engine.defaultVersion ?? newestFirst[0]);
+      expect(engine.versions).toContain(defaultVersionOf(engine));
     }
   });
   it('says honestly what can be deployed', () => {
