@@ -63,7 +63,7 @@ const CHOICES = {
   'e2e/migration-faults': { setting: 'HOLDFAST_TEST_MIGRATION_FAULTS', usual: ['network'], further: ['disks', 'kills'] },
   'e2e/multi-primary-cluster': { setting: 'HOLDFAST_TEST_ENGINES', usual: ['mariadb'], further: ['mysql'] },
   'e2e/inspect-backup': { setting: 'HOLDFAST_TEST_ENGINES', usual: ['postgresql'], further: ['mariadb'] },
-  'e2e/failover-report': { setting: 'HOLDFAST_TEST_ENGINES', usual: ['postgresql', 'mariadb'], further: ['mysql', 'mysql 8.4', 'mysql 8.0', 'mariadb 11.8'] },
+  'e2e/failover-report': { setting: 'HOLDFAST_TEST_ENGINES', usual: ['postgresql', 'mariadb'], further: ['mysql', 'mariadb 11.8'] },
   'e2e/resync-cluster': { setting: 'HOLDFAST_TEST_ENGINES', usual: ['postgresql'], further: ['valkey', 'mariadb', 'mysql', 'redis'] },
   'e2e/undelete-cluster': { setting: 'HOLDFAST_TEST_ENGINES', usual: ['postgresql', 'valkey', 'mariadb'], further: ['valkey-sharded', 'mysql', 'mariadb-group', 'mysql-group', 'timescaledb', 'redis'] },
   'e2e/groups-and-shards': { setting: 'HOLDFAST_TEST_ENGINES', usual: ['valkey', 'mariadb'], further: ['mysql'] },

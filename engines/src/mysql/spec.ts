@@ -63,7 +63,6 @@ export const MYSQL_FAMILY: readonly CatalogueEngine[] = [
     description: 'A widely used relational database.',
     versions: ['9.7', '8.4', '8.0'],
     tested: MYSQL_TESTED,
-    releasedUntested: { '8.4': ['single', 'primary-replica'], '8.0': ['single', 'primary-replica'] },
     unmaintained: { versions: ['8.0'], reason: 'It reached its end of life in April 2026.', instead: 'MySQL 8.4' },
     capabilities: MYSQL_CAPABILITIES,
     exceptions: { '8.4': WITHOUT_GROUPS, '8.0': WITHOUT_GROUPS },

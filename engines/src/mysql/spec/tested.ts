@@ -6,9 +6,15 @@ export const MYSQL_TESTED: readonly Evidence[] = [
   { version: '9.7', suite: 'contract/backups-mysql mysql', shows: ['pointInTimeRecovery'] },
   { version: '9.7', suite: 'machines/cluster.docker mysql', provider: 'docker', shows: ['primary-replica'] },
   { version: '9.7', suite: 'machines/cluster.docker mysql-group', provider: 'docker', shows: ['multi-primary'] },
+  { version: '8.4', suite: 'contract/engine-mysql.mysql 8.4', shows: SHOWN_BY_CONTRACT.replicas },
+  { version: '8.4', suite: 'contract/backups-mysql mysql-8.4', shows: ['pointInTimeRecovery'] },
+  { version: '8.0', suite: 'contract/engine-mysql.mysql 8.0', shows: SHOWN_BY_CONTRACT.replicas },
+  { version: '8.0', suite: 'contract/backups-mysql mysql-8.0', shows: ['pointInTimeRecovery'] },
 ];
 
 export const MARIADB_TESTED: readonly Evidence[] = [
+  { version: '11.8', suite: 'contract/engine-mysql.mariadb 11.8', shows: SHOWN_BY_CONTRACT.replicas },
+  { version: '11.8', suite: 'contract/backups-mysql mariadb-11.8', shows: ['pointInTimeRecovery'] },
   { version: '10.11', suite: 'contract/engine-mysql.mariadb', shows: SHOWN_BY_CONTRACT.replicas },
   { version: '10.11', suite: 'contract/engine-groups mariadb', shows: SHOWN_BY_CONTRACT.group },
   { version: '10.11', suite: 'contract/backups-mysql mariadb', shows: ['pointInTimeRecovery'] },
