@@ -76,7 +76,7 @@ export const GUARDS = {
     'contract/engine-redis.sharded',
   ],
   'infra/src/endpoints/pgbouncer/': ['contract/pool', 'e2e/enable-pool'],
-  'infra/src/toolchain/postgresql-add-ons': ['contract/postgresql-extensions'],
+  '*programs.ts': ['contract/toolchain', 'e2e/every-engine'],
   'engines/src/postgresql/extensions/': ['contract/postgresql-extensions', 'e2e/extensions', 'machines/extensions.ssh'],
   'engines/src/postgresql/spec/extensions': ['contract/postgresql-extensions'],
   'engines/src/kit/': ['e2e/every-engine', 'contract/backup-inspection', 'contract/engine-*', 'contract/backups-*'],

@@ -4,6 +4,7 @@ import { dirname, join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import type { Machine } from '@holdfast/domain';
 import { LocalProvider } from '@holdfast/infra/providers/local';
+import { LOCAL_SOFTWARE } from '@holdfast/engines/programs';
 import { findSoftware, unprivilegedUser } from '@holdfast/infra/toolchain';
 import { ask } from './engine-postgresql.context.js';
 import { copies } from './engine-postgresql.copies.js';
@@ -24,7 +25,7 @@ const MACHINE = { clusterId: 'contract', cpuCount: 1, memoryBytes: 64 * 1024 * 1
 
 const localProvider = (rootDirectory: string): LocalProvider => {
   const runAs = unprivilegedUser();
-  return new LocalProvider({ rootDirectory, toolsDirectory, ...(runAs ? { runAs } : {}) });
+  return new LocalProvider({ rootDirectory, toolsDirectory, software: LOCAL_SOFTWARE, ...(runAs ? { runAs } : {}) });
 };
 
 /** Servers on machines of the local provider, in a directory of their own. */

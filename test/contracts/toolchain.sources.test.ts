@@ -3,7 +3,8 @@ import { chmodSync, existsSync, mkdirSync, mkdtempSync, readdirSync, rmSync, sta
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, beforeAll, expect, it } from '@jest/globals';
-import { EmbeddedPostgres, findSoftware, runProgram, unprivilegedUser } from '@holdfast/infra/toolchain';
+import { findSoftware } from '@holdfast/engines/programs';
+import { EmbeddedPostgres, runProgram, unprivilegedUser } from '@holdfast/infra/toolchain';
 import { offeredByConda } from '../../infra/src/toolchain/conda.js';
 import { packagedPostgresql } from '../../infra/src/toolchain/postgresql-builds.js';
 import { freePorts } from '../support/free-ports.js';

@@ -4,7 +4,7 @@ import { readFileSync, statSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, expect, it } from '@jest/globals';
 import { type ClusterNode } from '@holdfast/domain';
-import { findSoftware } from '@holdfast/infra/toolchain';
+import { findSoftware } from '@holdfast/engines/programs';
 import { familyOf } from '../support/family-of.js';
 import type { RowConnection } from '../../services/cli/src/demo/write-gap.js';
 import { clientUrl } from '../support/client-url.js';

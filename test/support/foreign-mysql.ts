@@ -5,7 +5,7 @@ import { tmpdir, userInfo } from 'node:os';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { promisify } from 'node:util';
-import { findSoftware } from '@holdfast/infra/toolchain';
+import { findSoftware } from '@holdfast/engines/programs';
 import { createConnection, type RowDataPacket } from 'mysql2/promise';
 import type { ForeignServer, Login, ShopClient } from './foreign-server.js';
 import { freePort } from './free-ports.js';

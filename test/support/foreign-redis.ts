@@ -6,7 +6,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { createClient } from '@redis/client';
 import type { ServerIdentity } from '@holdfast/domain';
-import { findSoftware } from '@holdfast/infra/toolchain';
+import { findSoftware } from '@holdfast/engines/programs';
 import { toolsDirectory } from '../contracts/machine.local-harness.js';
 import type { ForeignServer, Login, ShopClient } from './foreign-server.js';
 import { freePort } from './free-ports.js';

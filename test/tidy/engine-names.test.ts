@@ -14,7 +14,7 @@ const EXCEPTIONS: Readonly<Record<string, string>> = {
   'services/cli/src/demo/demo.ts': 'the engine of the demo',
   'workflows/src/operations/deploy-cluster.ts': 'an example in the help',
   'services/cli/src/system/own-backup.ts': "Holdfast's own database",
-  'infra/src/toolchain/': 'finds and unpacks programs for the provider local',
+  'infra/src/toolchain/': "the programs of Holdfast's own database",
 };
 
 const SOURCE = /^(?:domain|workflows|activities|infra|services)\/.*(?<!\.test|\.test-support)\.tsx?$/;

@@ -1,6 +1,6 @@
 import { spawn } from 'node:child_process';
 import { accessSync, constants } from 'node:fs';
-import { delimiter, join } from 'node:path';
+import { delimiter, isAbsolute, join } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
 
 /** Reports progress to the user, one line per action. */
@@ -129,3 +129,10 @@ export const locateHaproxy = (tools: string, env: NodeJS.ProcessEnv = process.en
   findProgram('haproxy', env) ?? executable(join(tools, 'haproxy', 'bin', 'haproxy'));
 
 const executable = (file: string): string | undefined => (isExecutable(file) ? file : undefined);
+
+/** The folder of programs that a user installed and named in a variable. Undefined if the variable is not set. Throws if the folder lacks the program. */
+export const namedFolder = (variable: string, folder: string | undefined, program: string): string | undefined => {
+  if (!folder) return undefined;
+  if (isAbsolute(folder) && isExecutable(join(folder, program))) return folder;
+  throw new ToolInstallFailed(`${variable} must be the absolute path of a folder with the program ${program}, but is ${folder}.`);
+};

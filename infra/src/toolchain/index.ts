@@ -1,8 +1,11 @@
-export { debianSuite, unpackFromSource, unpackPackage } from './apt.js';
+export * from './apt.js';
 export * from './command.js';
-export * from './software.js';
-export { installFolder, writeStarter } from './install-folder.js';
-export { installedPrograms, originOf, type Origin } from './origins.js';
-export { locatePostgres } from './postgresql-builds.js';
-export { ensureNewestPostgresql } from './postgresql-programs.js';
+export * from './conda.js';
+export * from './install-folder.js';
+export * from './local-software.js';
+export * from './origins.js';
 export * from './postgres-server.js';
+export * from './postgresql-builds.js';
+export * from './postgresql-programs.js';
+export * from './python-wheels.js';
+export * from './software.js';

@@ -1,6 +1,7 @@
 import { existsSync, readdirSync } from 'node:fs';
 import { chmod, mkdir, mkdtemp, rename, rm, stat, writeFile } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
+import type { AddOn } from '@holdfast/domain';
 import { readProgram, runProgram, runWithRetries, type Report } from './command.js';
 
 const CHMOD_MS = 60_000;
@@ -180,3 +181,11 @@ export const candidateIn = (policy: string, name: string): string | undefined =>
   const stanza = policy.split(/^(?=\S+:$)/m).find((text) => text.startsWith(`${name}:\n`)) ?? '';
   return /Candidate: (?:\d+:)?(\d+\.\d+)/.exec(stanza)?.[1];
 };
+
+/** Programs that machines can ask for, by the name they ask for. */
+export interface ProgramOffers {
+  readonly offered: Readonly<Record<string, ListOffered>>;
+  /** For software whose version apt decides: what is unpacked already. It stays available when apt does not answer, or has moved on to another version. */
+  readonly unpacked?: Readonly<Record<string, (tools: string) => readonly OfferedSoftware[]>>;
+  readonly findAddOn?: (software: string, version: string, addOn: AddOn, tools: string) => Promise<InstalledSoftware>;
+}

@@ -1,10 +1,9 @@
 import { createHash } from 'node:crypto';
 import { existsSync, readdirSync } from 'node:fs';
-import { constants, copyFile, cp, mkdir, readdir, readFile, rename, rm, symlink } from 'node:fs/promises';
+import { constants, copyFile, cp, mkdir, readdir, readFile, rm, symlink } from 'node:fs/promises';
 import { dirname, join, relative } from 'node:path';
-import { debianSuite, hasApt, isDebian, unpackFromSource } from './apt.js';
-import { findProgram, isExecutable, locateWheelPostgres, runProgram, runWithRetries, ToolInstallFailed, type Report } from './command.js';
-import { askVersion, installFolder, writeStarterInPlace, type ListOffered, type OfferedSoftware } from './install-folder.js';
+import { findProgram, isExecutable, locateWheelPostgres, runWithRetries, ToolInstallFailed, type Report } from './command.js';
+import { askVersion, installFolder, type ListOffered, type OfferedSoftware } from './install-folder.js';
 import { condaPostgresql, DEBIAN_POSTGRESQL, installedBuild, isComplete, packagedPostgresql } from './postgresql-builds.js';
 import { ensureWheels, installPinnedWheel, type PinnedWheel } from './python-wheels.js';
 
@@ -53,7 +52,7 @@ export const newestPostgresqlIsThere = (tools: string): boolean =>
   fetchable(NEWEST, tools) === undefined;
 
 /** Folders of the majors that the system has with all that a replica needs. */
-const completePostgresqlFolders = (): readonly string[] => debianFolders().filter(isComplete);
+export const completePostgresqlFolders = (): readonly string[] => debianFolders().filter(isComplete);
 
 const debianFolders = (): string[] => {
   try {
@@ -245,36 +244,3 @@ export const unpackNpmPackage = async ({ name, version, sha512 }: PinnedNpmPacka
   if (hash !== sha512) throw new ToolInstallFailed(`${name}@${version} is not what was pinned: its SHA-512 is ${hash}.`);
   await runWithRetries(['tar', '-xzf', join(archives, archive), '-C', folder, '--strip-components=1', '--no-same-owner'], { timeoutMs: UNPACK_NPM_MS }, report);
 };
-
-/**
- * The one release of Debian that has it (packages.debian.org/postgresql-17-timescaledb): TimescaleDB 2.19 of the Apache licence,
- * which has no compression and no continuous aggregates.
- */
-const PACKAGED_TIMESCALEDB = { suite: 'trixie', major: '17', packages: ['postgresql-17', 'postgresql-17-timescaledb'] } as const;
-const ASK_MS = 20_000;
-
-/**
- * PostgreSQL with TimescaleDB, by PostgreSQL's major: majors of this computer that have the extension's library, then Debian 13's,
- * which is unpacked into the tools when it is first asked for.
- */
-export const offeredTimescaledb: ListOffered = async (tools) => {
-  const own = completePostgresqlFolders().filter((binDirectory) => existsSync(join(binDirectory, '..', 'lib', 'timescaledb.so')));
-  const here = await Promise.all(own.map(async (binDirectory) => ({ version: await askVersion(join(binDirectory, 'postgres'), /(\d+)/), binDirectory })));
-  const folder = join(tools, 'timescaledb', PACKAGED_TIMESCALEDB.major);
-  const fetchable = process.platform === 'linux' && hasApt() && (await isDebian());
-  return [...here, ...(fetchable ? [{ version: PACKAGED_TIMESCALEDB.major, binDirectory: join(folder, TIMESCALEDB_BIN), fetch: (report: Report) => unpackTimescaledb(folder, report) }] : [])];
-};
-
-/** PostgreSQL locates its other files relative to its programs. */
-const TIMESCALEDB_BIN = join('usr', 'lib', 'postgresql', PACKAGED_TIMESCALEDB.major, 'bin');
-
-const unpackTimescaledb = (folder: string, report: Report): Promise<void> =>
-  installFolder(folder, join(TIMESCALEDB_BIN, 'postgres'), async (made, scratch) => {
-    report(`Unpacking PostgreSQL ${PACKAGED_TIMESCALEDB.major} with TimescaleDB of Debian's suite ${PACKAGED_TIMESCALEDB.suite} into the tools …`);
-    await unpackFromSource(await debianSuite(PACKAGED_TIMESCALEDB.suite), PACKAGED_TIMESCALEDB.packages, made, join(scratch, 'apt'), report);
-    const programs = join(made, TIMESCALEDB_BIN, '..', 'programs');
-    await rename(join(made, TIMESCALEDB_BIN), programs);
-    for (const name of await readdir(programs)) await writeStarterInPlace(made, join(TIMESCALEDB_BIN, name));
-    const { exitCode, text } = await runProgram([join(made, TIMESCALEDB_BIN, 'postgres'), '--version'], { timeoutMs: ASK_MS });
-    if (exitCode !== 0) throw new ToolInstallFailed(`The unpacked PostgreSQL does not start: ${text.trim()}`);
-  });

@@ -3,7 +3,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it } from '@jest/globals';
 import { SoftwareNotAvailable } from '@holdfast/domain';
-import { findSoftware, listSoftware } from './software.js';
+import { findSoftware, listSoftware } from './local-software.js';
 
 const PROGRAMS = ['initdb', 'postgres', 'pg_ctl', 'pg_basebackup', 'pg_rewind', 'pg_controldata', 'pg_isready'];
 

@@ -1,22 +1,14 @@
 import { mkdirSync } from 'node:fs';
 import { writeFile } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
-import { setTimeout as delay } from 'node:timers/promises';
-import { SoftwareNotAvailable } from '@holdfast/domain';
 import { hasApt, installPackage, keepServiceOff, unpackPackage, unpackPackages } from './apt.js';
 import { locateHaproxy, locateWheelPostgres, runProgram, ToolInstallFailed, type Report } from './command.js';
 import { findCondaClient } from './conda.js';
-import {
-  askVersion, compareVersions, installFolder, unpackedVersions, writeStarter, type InstalledSoftware, type ListOffered,
-  type OfferedSoftware,
-} from './install-folder.js';
-import { offeredMariadb, offeredMysql, unpackedMariadb, unpackedMysql } from './mysql-programs.js';
-import { offeredAnyTimescaledb, offeredHydra, offeredKeydb } from './own-builds.js';
+import { askVersion, installFolder, unpackedVersions, writeStarter, type ListOffered, type OfferedSoftware, type ProgramOffers } from './install-folder.js';
 import { offeredPgbouncer } from './pgbouncer-programs.js';
 import { ensureStoreBuild, locatePostgres } from './postgresql-builds.js';
 import { newestPostgresqlIsThere, offeredPostgresql } from './postgresql-programs.js';
 import { ensureWheels, wheelsAreInstalled } from './python-wheels.js';
-import { offeredRedisFamily } from './redis-programs.js';
 
 const NAME = 'pgbouncer';
 
@@ -42,88 +34,21 @@ const unpacked = (name: string, packages: readonly string[], programs: readonly 
   return hasApt() ? [{ version: 'any', binDirectory: join(folder, 'bin'), fetch }] : [];
 };
 
-/** Every software that machines can ask for, by the name they ask for. */
+/** What Holdfast itself needs, and what every engine shares, by the name that machines ask for. */
 const SOFTWARE: Readonly<Record<string, ListOffered>> = {
   age: unpacked('age', ['age', 'zstd', 'pv'], ['age', 'age-keygen', 'zstd', 'pv']),
   borg: unpacked('borg', ['borgbackup'], ['python3']),
   rclone: unpacked('rclone', ['rclone'], ['rclone']),
   ssh: unpacked('ssh', ['openssh-client'], ['ssh'], '-V'),
   haproxy: offeredHaproxy,
-  hydra: offeredHydra,
-  keydb: offeredKeydb,
-  mariadb: offeredMariadb,
-  mysql: offeredMysql,
   pgbouncer: offeredPgbouncer,
   postgresql: offeredPostgresql,
-  redis: offeredRedisFamily('redis'),
-  timescaledb: offeredAnyTimescaledb,
-  valkey: offeredRedisFamily('valkey'),
 };
 
-/** For software whose version apt decides: what is unpacked already. It stays available when apt does not answer, or has moved on to another version. */
-const UNPACKED = new Map<string, (tools: string) => readonly OfferedSoftware[]>([
-  ['mariadb', unpackedMariadb],
-  ['mysql', unpackedMysql],
-  [NAME, (tools) => unpackedVersions(tools, NAME, join('bin', NAME)).map((version) => ({ version, binDirectory: join(tools, `${NAME}-${version}`, 'bin') }))],
-]);
-const unpackedIn = (software: string, tools: string): readonly OfferedSoftware[] => UNPACKED.get(software)?.(tools) ?? [];
+const unpackedPgbouncer = (tools: string): readonly OfferedSoftware[] =>
+  unpackedVersions(tools, NAME, join('bin', NAME)).map((version) => ({ version, binDirectory: join(tools, `${NAME}-${version}`, 'bin') }));
 
-/** How long a list waits for apt if a version is unpacked. */
-const LIST_MS = 10_000;
-
-/** Concurrent callers share one fetch. */
-const fetching = new Map<string, Promise<unknown>>();
-
-/**
- * Returns the programs of that version (`any`: the newest), fetching them if necessary. Prefers the system's own programs.
- * Throws SoftwareNotAvailable, which lists the available versions, and ToolInstallFailed.
- * @param inUse folders of the programs that the caller's servers run from. Such a build is kept, even if there is now a preferred one.
- */
-export const findSoftware = async (
-  software: string, version: string, tools: string, report: Report = () => undefined, inUse: readonly string[] = [],
-): Promise<InstalledSoftware> => {
-  const ready = unpackedIn(software, tools).filter((candidate) => candidate.version === version);
-  const offered = ready.length > 0 ? ready : await (version === 'any' ? listOrUnpacked : listOffered)(software, tools);
-  const builds = offered.filter((candidate) => candidate.version === (version === 'any' ? offered[0]?.version : version));
-  const listed = builds.find(({ binDirectory }) => inUse.includes(binDirectory)) ?? builds[0];
-  if (!listed) throw new SoftwareNotAvailable(software, version, eachOnce(offered).map((candidate) => candidate.version));
-  const found = (inUse.includes(listed.binDirectory) ? undefined : await listed.findBetter?.()) ?? listed;
-  await fetchOnce(found, report);
-  return { version: found.version, binDirectory: found.binDirectory };
-};
-
-/** Newest first, each version once; empty for a software that is not known here. What is not installed is fetched when it is asked for. */
-export const listSoftware = async (software: string, tools: string): Promise<readonly InstalledSoftware[]> =>
-  eachOnce(await listOrUnpacked(software, tools)).map(({ version, binDirectory }) => ({ version, binDirectory }));
-
-const listOrUnpacked = (software: string, tools: string): Promise<readonly OfferedSoftware[]> => {
-  const [ready, listing] = [newestFirst(unpackedIn(software, tools)), listOffered(software, tools)];
-  if (ready.length === 0) return listing;
-  const answer = listing.catch((problem: unknown) => {
-    if (problem instanceof ToolInstallFailed) return ready;
-    throw problem;
-  });
-  return Promise.race([answer, delay(LIST_MS, ready, { ref: false })]);
-};
-
-const listOffered = async (software: string, tools: string): Promise<readonly OfferedSoftware[]> => {
-  const list = Object.hasOwn(SOFTWARE, software) ? SOFTWARE[software] : undefined;
-  return newestFirst([...((await list?.(tools)) ?? []), ...unpackedIn(software, tools)]);
-};
-
-/** Builds of one version keep their order. */
-const newestFirst = (offered: readonly OfferedSoftware[]): readonly OfferedSoftware[] =>
-  offered.toSorted((one, other) => compareVersions(other.version, one.version));
-
-const eachOnce = (offered: readonly OfferedSoftware[]): readonly OfferedSoftware[] =>
-  offered.filter((candidate, at) => offered.findIndex(({ version }) => version === candidate.version) === at);
-
-const fetchOnce = async ({ binDirectory, fetch }: OfferedSoftware, report: Report): Promise<void> => {
-  if (!fetch) return;
-  const running = fetching.get(binDirectory) ?? fetch(report).finally(() => fetching.delete(binDirectory));
-  fetching.set(binDirectory, running);
-  await running;
-};
+export const OWN_PROGRAMS: ProgramOffers = { offered: SOFTWARE, unpacked: { [NAME]: unpackedPgbouncer } };
 
 /** The event store runs on the wheel if it always has, or if there is no other build. */
 const needsPostgresWheel = (tools: string): boolean => locatePostgres(tools) === locateWheelPostgres(tools);

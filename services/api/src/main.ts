@@ -18,7 +18,7 @@ import { loadOrCreateKeyFile, PostgresSecrets } from '@holdfast/infra/secrets';
 import { openStorage } from '@holdfast/infra/storage';
 import { checkPayloadKeys, CodecEndpoint, connectTemporal, createDataConverter, EncryptionCodec, loadOrCreateCodecKeys, loadOrCreateSigningKeys, PayloadKeyMissing, type TemporalClient } from '@holdfast/infra/temporal';
 import { DockerProvider } from '@holdfast/infra/providers/docker';
-import { listSoftware } from '@holdfast/infra/toolchain';
+import { listSoftware } from '@holdfast/engines/programs';
 import type { ApiDependencies } from './api-dependencies.js';
 import { createApi } from './create-api.js';
 import { startWith, TemporalClientGateway } from './temporal/temporal-gateway.js';

@@ -19,6 +19,7 @@ import { createBackupRepositories } from '@holdfast/infra/repositories';
 import { loadOrCreateKeyFile, PostgresSecrets } from '@holdfast/infra/secrets';
 import { openStorage, type Storage } from '@holdfast/infra/storage';
 import { AnswerVerifier, connectTemporal, createDataConverter, type TemporalClient } from '@holdfast/infra/temporal';
+import { LOCAL_SOFTWARE } from '@holdfast/engines/programs';
 import { unprivilegedUser } from '@holdfast/infra/toolchain';
 import type { DataConverter } from '@temporalio/common';
 
@@ -99,5 +100,5 @@ const workerHostOf = ({ home }: Configuration): string => createHash('sha256').u
 
 const localProvider = ({ machinesDirectory, tools }: Configuration, workerHost: string): LocalProvider => {
   const runAs = unprivilegedUser();
-  return new LocalProvider({ rootDirectory: machinesDirectory, toolsDirectory: tools, workerHost, ...(runAs === undefined ? {} : { runAs }) });
+  return new LocalProvider({ rootDirectory: machinesDirectory, toolsDirectory: tools, software: LOCAL_SOFTWARE, workerHost, ...(runAs === undefined ? {} : { runAs }) });
 };

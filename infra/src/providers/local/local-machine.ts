@@ -7,8 +7,7 @@ import { setImmediate } from 'node:timers/promises';
 import { basename, dirname, relative, resolve } from 'node:path';
 import { CommandFailed, sameAddresses, type AddOn, type Command, type CommandResult, type LogPlace, type Machine, type MachineAddresses, type MachineMetrics, type MachineUsage, type ServiceLogLine, type ServiceSpec, type ServiceStatus } from '@holdfast/domain';
 import { readProc } from '../../processes/index.js';
-import { findAddOn } from '../../toolchain/postgresql-add-ons.js';
-import { findSoftware } from '../../toolchain/software.js';
+import type { LocalSoftware } from '../../toolchain/local-software.js';
 import { networkBytesIn } from '../debian/debian-machine.js';
 import { endOrphanedCommands, Fence } from './fencing.js';
 import { LocalServices } from './local-services.js';
@@ -28,6 +27,7 @@ export class LocalMachine implements Machine {
     private readonly place: MachinePlace,
     readonly address: string,
     private readonly toolsDirectory: string,
+    private readonly software: LocalSoftware,
     fencingToken?: bigint,
   ) {
     this.id = place.machineId;
@@ -81,9 +81,9 @@ export class LocalMachine implements Machine {
   }
 
   async ensureSoftware(software: string, version: string, addOn?: AddOn): Promise<{ binDirectory: string }> {
-    if (addOn !== undefined) return { binDirectory: (await findAddOn(software, version, addOn, this.toolsDirectory)).binDirectory };
+    if (addOn !== undefined) return { binDirectory: (await this.software.findAddOn(software, version, addOn, this.toolsDirectory)).binDirectory };
     const wanted = version === 'newest' ? 'any' : version;
-    return { binDirectory: (await findSoftware(software, wanted, this.toolsDirectory, undefined, this.services.programFolders())).binDirectory };
+    return { binDirectory: (await this.software.findSoftware(software, wanted, this.toolsDirectory, undefined, this.services.programFolders())).binDirectory };
   }
 
   async ensureService(spec: ServiceSpec): Promise<void> {

@@ -5,7 +5,7 @@ import { createServer } from 'node:net';
 import { join, resolve } from 'node:path';
 import { isOfAnother, MachineUnreachable, PortTaken, requireOrderedBy, type Clock, type FencingOptions, type Machine, type MachineListing, type MachineRequest, type Provider } from '@holdfast/domain';
 import { openFiles, processIds } from '../../processes/index.js';
-import { listSoftware } from '../../toolchain/software.js';
+import { OWN_SOFTWARE, type LocalSoftware } from '../../toolchain/local-software.js';
 import { exclusively } from '../debian/exclusively.js';
 import { machineToken } from '../debian/fencing.js';
 import { isCommandMarker, killHolders, makeCommandsFolder } from './fencing.js';
@@ -21,6 +21,8 @@ export interface LocalProviderOptions {
   readonly rootDirectory: string;
   /** Programs installed by `up`. */
   readonly toolsDirectory: string;
+  /** Default: no engine's programs but PostgreSQL's. */
+  readonly software?: LocalSoftware;
   /** The user that runs the machines' programs; required when Holdfast runs as root. */
   readonly runAs?: UserIds;
   readonly addressRange?: AddressRange;
@@ -72,7 +74,7 @@ export class LocalProvider implements Provider {
     const place = this.placeIn(this.machines, machineId);
     const labels = readLabels(place.directory);
     if (!labels) throw new MachineUnreachable(`Machine ${machineId} does not exist.`);
-    return new LocalMachine(place, labels.address, this.options.toolsDirectory, fencingToken);
+    return new LocalMachine(place, labels.address, this.options.toolsDirectory, this.options.software ?? OWN_SOFTWARE, fencingToken);
   }
 
   async destroy(machineId: string, { orderedBy }: { readonly orderedBy?: string } = {}): Promise<void> {
@@ -109,7 +111,7 @@ export class LocalProvider implements Provider {
   }
 
   async softwareVersions(software: string): Promise<string[]> {
-    return (await listSoftware(software, this.options.toolsDirectory)).map(({ version }) => version);
+    return (await (this.options.software ?? OWN_SOFTWARE).listSoftware(software, this.options.toolsDirectory)).map(({ version }) => version);
   }
 
   /**

@@ -1,5 +1,6 @@
 import { messageOf } from '@holdfast/domain';
-import { installedPrograms, type Origin } from '@holdfast/infra/toolchain';
+import { installedPrograms } from '@holdfast/engines/programs';
+import { type Origin } from '@holdfast/infra/toolchain';
 import type { Finding } from './finding.js';
 
 /** Says where a program came from. A third party's copy gets a note. */

@@ -2,9 +2,9 @@ import { chmodSync, mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:f
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterEach, beforeEach, describe, expect, it } from '@jest/globals';
-import { runProgram } from './command.js';
-import { mysqlVersionIn } from './mysql-programs.js';
-import { findSoftware, listSoftware } from './software.js';
+import { runProgram } from '@holdfast/infra/toolchain';
+import { mysqlVersionIn } from './programs.js';
+import { findSoftware, listSoftware } from '../programs.js';
 
 describe("this computer's MySQL", () => {
   it('is known by what it says of itself, and is not MariaDB', () => {

@@ -3,10 +3,11 @@ import { existsSync, readFileSync } from 'node:fs';
 import { chmod, mkdir, readdir, rename, symlink, writeFile } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
 import { SoftwareNotAvailable } from '@holdfast/domain';
-import { debianSuite, hasApt, isDebian, unpackFromSource, unpackPackage, unpackPackages, unpackWithoutNeeds } from './apt.js';
-import { askProgram, findProgram, isExecutable, runProgram, ToolInstallFailed, type Report } from './command.js';
-import { installedFromConda, offeredByConda, type CondaBuild } from './conda.js';
-import { aptPolicy, candidateIn, installFolder, unpackedVersions, writeStarter, writeStarterWithLoader, type ListOffered, type OfferedSoftware } from './install-folder.js';
+import {
+  aptPolicy, askProgram, candidateIn, debianSuite, findProgram, hasApt, installedFromConda, installFolder, isDebian, isExecutable, offeredByConda,
+  ORIGINS, runProgram, ToolInstallFailed, unpackedVersions, unpackFromSource, unpackPackage, unpackPackages, unpackWithoutNeeds, writeStarter,
+  writeStarterWithLoader, type CondaBuild, type ListOffered, type LocalPrograms, type OfferedSoftware, type Report,
+} from '@holdfast/infra/toolchain';
 import { GALERA_LIBRARY, isFromSuite, MARIADB_SUITE, serverOptions, unpackMariadbSuite } from './mariadb-suite.js';
 
 /**
@@ -32,7 +33,7 @@ const CONDA_BUILDS: readonly CondaBuild[] = ['8.4', '8.0'].map((version) => {
  * MySQL: the server on this computer in the version it tells, then what its package sources have, then Debian's unstable suite, then conda-forge. The
  * latter three are installed into the tools when they are first asked for; the system is left as it is.
  */
-export const offeredMysql: ListOffered = async (tools) => {
+const offeredMysql: ListOffered = async (tools) => {
   const folder = (version: string): string => join(tools, 'mysql-family', `mysql-${version}`);
   const offer = (version: string, fetch: (report: Report) => Promise<unknown>): OfferedSoftware => ({ version, binDirectory: join(folder(version), 'bin'), fetch });
   const own = await systemMysql((version) => folder(`${version}-of-the-system`));
@@ -46,7 +47,7 @@ export const offeredMysql: ListOffered = async (tools) => {
   ];
 };
 
-export const unpackedMysql = (tools: string): OfferedSoftware[] => [
+const unpackedMysql = (tools: string): OfferedSoftware[] => [
   ...CONDA_BUILDS.flatMap((build) => installedFromConda(build, tools) ?? []),
   ...unpackedVersions(join(tools, 'mysql-family'), 'mysql', join('bin', 'mysqld')).map((version) => {
     return { version, binDirectory: join(tools, 'mysql-family', `mysql-${version}`, 'bin') };
@@ -145,7 +146,7 @@ const PROGRAMS: readonly (readonly [string, string])[] = [
 ];
 
 /** MariaDB as this computer's sources have it, then Debian 13's, unpacked into the tools when it is first asked for: the system is left as it is. */
-export const offeredMariadb: ListOffered = async (tools) => {
+const offeredMariadb: ListOffered = async (tools) => {
   const version = hasApt() ? candidateIn(await aptPolicy([SERVER_PACKAGE]), SERVER_PACKAGE) : undefined;
   const hasSuites = hasApt() && (await isDebian());
   return [
@@ -154,7 +155,7 @@ export const offeredMariadb: ListOffered = async (tools) => {
   ];
 };
 
-export const unpackedMariadb = (tools: string): OfferedSoftware[] =>
+const unpackedMariadb = (tools: string): OfferedSoftware[] =>
   unpackedVersions(join(tools, 'mysql-family'), 'mariadb', GALERA_LIBRARY).map((version) => mariadbOffer(tools, version));
 
 const mariadbOffer = (tools: string, version: string, unpack = unpackMariadb): OfferedSoftware => {
@@ -190,3 +191,11 @@ const mariadbFiles = (made: string): Readonly<Record<string, string>> => ({
   mariadbd: serverOptions(made),
   'mariadb-install-db': '--basedir="$root/usr"',
 });
+
+export const MYSQL_PROGRAMS: LocalPrograms = {
+  offered: { mariadb: offeredMariadb, mysql: offeredMysql },
+  unpacked: { mariadb: unpackedMariadb, mysql: unpackedMysql },
+  folders: {
+    'mysql-family': (folder) => [folder.replace('-of-the-system', '').replace('-', ' '), folder.endsWith('-of-the-system') ? ORIGINS.system : ORIGINS.package],
+  },
+};

@@ -1,13 +1,14 @@
+import { existsSync } from 'node:fs';
 import { chmod, rm, symlink } from 'node:fs/promises';
 import { dirname, join, relative } from 'node:path';
 import { SoftwareNotAvailable } from '@holdfast/domain';
-import { debianSuite, hasApt, isDebian, unpackFromSource, unpackPackage } from './apt.js';
-import { findProgram, isExecutable, runProgram, ToolInstallFailed, type Report } from './command.js';
-import { CONDA_FOLDER, installedFromConda, offeredByConda, type CondaBuild } from './conda.js';
-import { installFolder, writeStarter, writeStarterWithLoader, type ListOffered, type OfferedSoftware } from './install-folder.js';
-import { installPinnedWheel, type PinnedWheel } from './python-wheels.js';
+import {
+  askVersion, CONDA_FOLDER, debianSuite, findProgram, hasApt, installedFromConda, installFolder, installPinnedWheel, isDebian, isExecutable, namedFolder,
+  offeredByConda, ORIGINS, runProgram, thirdParty, ToolInstallFailed, unpackFromSource, unpackPackage, writeStarter, writeStarterWithLoader,
+  type CondaBuild, type ListOffered, type LocalPrograms, type OfferedSoftware, type Origin, type PinnedWheel, type Report,
+} from '@holdfast/infra/toolchain';
 
-/** Servers of the Redis family that can be fetched. For KeyDB, see own-builds.ts. */
+/** Servers of the Redis family that can be fetched. */
 type RedisSoftware = 'valkey' | 'redis';
 
 interface Wheel extends PinnedWheel {
@@ -114,4 +115,30 @@ const unpackServer = async (source: Source, fromConda: OfferedSoftware | undefin
   await installPinnedWheel(pinned, join(made, 'wheel'), scratch, report);
   await rm(join(bin, server));
   await symlink(join('..', 'wheel', pinned.bin, server), join(bin, server));
+};
+
+const offeredKeydb: ListOffered = async () => {
+  const named = namedFolder('HOLDFAST_KEYDB', process.env['HOLDFAST_KEYDB'], 'keydb-server');
+  const server = named === undefined ? findProgram('keydb-server') : join(named, 'keydb-server');
+  return server === undefined ? [] : [{ version: await askVersion(server, /v=(\d+)\./), binDirectory: dirname(server) }];
+};
+
+/** A folder is named after the wheel's version or after the major. The latter holds a package, unless Debian no longer had that major. */
+const ofRedisFamily = (folder: string, path: string): [string, Origin] => {
+  const source = REDIS_SOURCES.find(({ software, version, wheel }) => [version, wheel?.version].some((named) => folder === `${software}-${named}`));
+  if (source === undefined) return [folder, { source: 'an unknown source', isThirdParty: true }];
+  const name = `${source.software} ${source.version}`;
+  const isWheel = folder !== `${source.software}-${source.version}` || existsSync(join(path, 'wheel'));
+  if (isWheel) return [name, thirdParty(`PyPI's ${source.wheel?.name}`)];
+  return [name, existsSync(join(path, CONDA_FOLDER)) ? ORIGINS.conda : ORIGINS.package];
+};
+
+export const REDIS_PROGRAMS: LocalPrograms = {
+  offered: { keydb: offeredKeydb, redis: offeredRedisFamily('redis'), valkey: offeredRedisFamily('valkey') },
+  folders: { 'redis-family': ofRedisFamily },
+  ofSystem: () =>
+    ['valkey', 'redis'].flatMap((name) => {
+      const program = findProgram(`${name}-server`);
+      return program === undefined ? [] : [{ name, path: dirname(program), ...ORIGINS.system }];
+    }),
 };

@@ -3,9 +3,8 @@ import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { delimiter, dirname, join } from 'node:path';
 import { afterEach, beforeEach, describe, expect, it } from '@jest/globals';
-import { debianSuite } from './apt.js';
-import { pipCommand } from './python-wheels.js';
-import { findSoftware, listSoftware } from './software.js';
+import { debianSuite, pipCommand } from '@holdfast/infra/toolchain';
+import { findSoftware, listSoftware } from './programs.js';
 
 const KILLED = 'kill -KILL $$';
 const PATH = process.env['PATH'] ?? '';

@@ -3,11 +3,21 @@ import { existsSync } from 'node:fs';
 import { mkdir, writeFile } from 'node:fs/promises';
 import { join, relative } from 'node:path';
 import { SoftwareNotAvailable, type AddOn } from '@holdfast/domain';
-import { hasApt, unpackMissing, unpackPackages } from './apt.js';
-import { CONDA_FOLDER, offeredByConda } from './conda.js';
-import { aptPolicy, candidateIn, installFolder, type InstalledSoftware, type OfferedSoftware } from './install-folder.js';
-import { DEBIAN_POSTGRESQL, PACKAGES_FOLDER } from './postgresql-builds.js';
-import { listSoftware } from './software.js';
+import {
+  aptPolicy,
+  candidateIn,
+  CONDA_FOLDER,
+  DEBIAN_POSTGRESQL,
+  hasApt,
+  installFolder,
+  listSoftware,
+  offeredByConda,
+  PACKAGES_FOLDER,
+  unpackMissing,
+  unpackPackages,
+  type InstalledSoftware,
+  type OfferedSoftware,
+} from '@holdfast/infra/toolchain';
 
 export const ADD_ONS_FOLDER = 'postgresql-extensions';
 const MARKER = join('bin', '.holdfast-complete');

@@ -3,9 +3,16 @@ import { existsSync } from 'node:fs';
 import { mkdir, rename, rm, symlink, writeFile } from 'node:fs/promises';
 import { basename, join } from 'node:path';
 import { SoftwareNotAvailable } from '@holdfast/domain';
-import { debianSuite, unpackFromSource } from './apt.js';
-import { runProgram, ToolInstallFailed, type Report } from './command.js';
-import { installFolder, writeStarterInPlace, writeStarterWithLoader } from './install-folder.js';
+import {
+  debianSuite,
+  installFolder,
+  runProgram,
+  ToolInstallFailed,
+  unpackFromSource,
+  writeStarterInPlace,
+  writeStarterWithLoader,
+  type Report,
+} from '@holdfast/infra/toolchain';
 
 export const MARIADB_SUITE = { suite: 'trixie', version: '11.8' } as const;
 /** Created last, so it marks a complete folder. Folders without it predate Galera support. */
