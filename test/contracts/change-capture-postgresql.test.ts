@@ -15,7 +15,10 @@ const cdc = { user: 'holdfast_cdc', password: 'capture-secret' };
 const NOTHING = { publications: [], slots: [] };
 const ABSENCE_MS = 3_000;
 const HAS_COPIES = MAJOR >= 17;
-const withCopies = HAS_COPIES ? it : it.skip;
+/** A case that exists only in versions whose replicas copy slots. */
+const withCopies = (title: string, test: () => Promise<void>): void => {
+  if (HAS_COPIES) it(title, test);
+};
 const scene = new OrdinaryScene();
 const { changeCapture: capture } = engine;
 const tending = engine.slots.begin(ABSENCE_MS);

@@ -5,7 +5,7 @@ import type { FailoverAllowances } from '../contracts/engine-activities.js';
 import { operation, type InputOf, type RunbookGiven, type RunbookSummary } from '../lib/operation.js';
 import { conflict, invalid, namesOf, notFound } from '../lib/plan-operation.js';
 import { ONLY_READS } from './common-steps.js';
-import { slotWarnings } from './slot-warnings.js';
+import { slotWarnings } from '../lib/slot-warnings.js';
 
 const INPUT = {
   primaryIsOff: { type: 'flag', description: 'The machine of the primary is switched off, or cut off from every client. Needed where it cannot be reached.' },

@@ -6,7 +6,7 @@ import { traitsOf } from '@holdfast/engines/specs';
 import { NOBODY } from '../contracts/activity-context.js';
 import { operation, type InputOf, type RunbookGiven, type RunbookSummary } from '../lib/operation.js';
 import { conflict } from '../lib/plan-operation.js';
-import { slotWarnings, whySlotsForbid } from './slot-warnings.js';
+import { slotWarnings, whySlotsForbid } from '../lib/slot-warnings.js';
 import { ONLY_READS, shardsOf } from './common-steps.js';
 
 /** Input shared by all operations that may switch the primary. */
