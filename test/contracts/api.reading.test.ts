@@ -136,6 +136,14 @@ describe('a cluster', () => {
     expectProblem(await api.get('/clusters/administered/credentials?login=superuser'), 400, 'malformed-request');
   });
 
+  it('asks the same permission for the cdc login', async () => {
+    await api.facts.deployed((await deploy('captured')).operation.cluster.id);
+    const as = async (permissions: string[]): Promise<Reply> =>
+      api.request('GET', '/clusters/captured/credentials?login=cdc', undefined, { authorization: `Bearer ${(await api.newToken({ permissions })).token}` });
+    expect(expectProblem(await as(['credentials.read']), 403, 'forbidden').detail).toContain('credentials.administrator');
+    expectProblem(await as(['credentials.read', 'credentials.administrator']), 409, 'cdc-off');
+  });
+
   it('lets those alone give the administrator a new password who may see it', async () => {
     const { operation } = await deploy('reset');
     await api.facts.deployed(operation.cluster.id);

@@ -7,6 +7,7 @@ import { readIfThere } from '@holdfast/infra/machine-files';
 import { PromotionTimedOut, ReplicaNotReady, SettingNotInForce, StopTimedOut, WrongNodeState } from '../kit/node-errors.js';
 import { waitFor } from '@holdfast/infra/waiting';
 import { countTransactions } from './backups/archive.js';
+import { withoutReaders } from './change-capture-readers.js';
 import type { Dialect } from './dialect.js';
 import { addressOf, lasting, LAYOUT, pathOn, roleOf, type Address, type Role } from './layout.js';
 import { applyRole, prepareForUsers, type Server } from './server.js';
@@ -210,7 +211,9 @@ const refuseWrites = async (session: Session, credentials: EngineCredentials, ti
   await session.query(session.dialect.refuseWrites, [], timeoutMs + 1_000);
   await endClients(session, credentials);
   const { position } = await readState(session);
-  await Promise.all((await connectedReplicas(session)).map((replica) => confirm(session, replica, position, credentials, timeoutMs)));
+  // A capture tool may register as a replica, with any address.
+  const replicas = await withoutReaders(session, credentials, () => connectedReplicas(session));
+  await Promise.all(replicas.map((replica) => confirm(session, replica, position, credentials, timeoutMs)));
 };
 
 const becomeFenced = async (server: Server, node: EngineNode, role: Role, session: Session): Promise<void> => {

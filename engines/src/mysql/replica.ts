@@ -4,6 +4,7 @@ import { CERTIFICATE_FILES } from '../kit/connection-checks.js';
 import { ReplicaNotReady, WrongNodeState } from '../kit/node-errors.js';
 import { waitFor, whileWriting } from '@holdfast/infra/waiting';
 import { releaseAllReplicas, reserveReplica, toolPassword } from './accounts.js';
+import { purgeLogsTo } from './change-capture-readers.js';
 import { gapInClone } from './complete-clone.js';
 import { tryToInstallComponents } from './components.js';
 import { firstUnarchived } from './backups/archiver.js';
@@ -126,7 +127,7 @@ export const dropLog = async (dialect: Dialect, node: EngineNode, others: readon
       const events = await session.query(`SHOW BINLOG EVENTS IN ? LIMIT ${HEADER_EVENTS}`, [name]);
       const older = events.find((event) => /^(Previous_gtids|Gtid_list)$/i.test(event['Event_type'] ?? ''))?.['Info']?.replaceAll(/[\s[\]]/g, '');
       if (older === undefined || !applied.every((position) => dialect.hasReached(position, older))) continue;
-      await session.query('PURGE BINARY LOGS TO ?', [name]);
+      await purgeLogsTo(session, name ?? '', credentials);
       return;
     }
   });

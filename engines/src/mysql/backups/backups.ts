@@ -3,6 +3,7 @@ import { escape } from 'mysql2';
 import { backupFor, BackupRefused, inWorkspace, restoreOnce, runFor, stopSandbox, timeOn, withinRoom } from '../../kit/backup-workspace.js';
 import { isOnLoopback } from '../../kit/connection-checks.js';
 import { releaseAllReplicas } from '../accounts.js';
+import { forgetCaptureLogin } from '../change-capture.js';
 import { bufferPoolBytes, loginsOf, type Server } from '../server.js';
 import { LAYOUT, SERVICE } from '../layout.js';
 import { alterEvent, eventsWhere } from '../primary.js';
@@ -46,6 +47,7 @@ export class MysqlBackups implements EngineBackups {
       await sandbox.recover(bufferPoolBytes(node.memoryBytes));
       await forgetReplication(sandbox);
       await forgetMigrations(sandbox);
+      await forgetCaptureLogin(sandbox);
       await setPasswords(sandbox, job);
       await (this.mode === 'multi-primary' ? disableEvents(sandbox) : noteDisabledEvents(sandbox, node, backup));
       await stopSandbox(node);
