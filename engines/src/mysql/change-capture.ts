@@ -40,7 +40,7 @@ const isLocked = async (session: Session): Promise<boolean | undefined> => {
       ? "account_locked = 'Y' AS locked FROM mysql.user"
       : `Priv LIKE '%"account_locked":true%' AS locked FROM mysql.global_priv`;
   const [row] = await session.query(`SELECT ${locked} WHERE User = ? AND Host = '%'`, [USER]);
-  return row && row['locked'] === '1';
+  return row === undefined ? undefined : row['locked'] === '1';
 };
 
 /**

@@ -5,15 +5,16 @@ import { aboutCluster, useChange, useLive } from '../api/live.js';
 import { OperationButton } from '../operations/operation-controls.js';
 import { ActionButton, Copyable } from '../parts/controls.js';
 import { showBytes, showDuration } from '../parts/format.js';
-import { DataTable, Facts, Problem, Section } from '../parts/page.js';
+import { DataTable, Facts, Problem, Section, useUrlState } from '../parts/page.js';
 import { Revealed } from './connect.js';
 
 type Capture = Schemas['ChangeCapture'];
 
 const OFFER = 'Lets tools such as Debezium read every change, with a login of their own.';
 
-/** Absent where the engine or mode has no change data capture. */
+/** Absent where the engine or mode has no change data capture, and while the past is shown. */
 export const ChangeCapture = ({ cluster }: { cluster: Cluster }): ReactNode => {
+  const [{ at }] = useUrlState();
   const path = { cluster: cluster.id };
   const { data: capture, error } = useLive({
     key: ['cdc', cluster.id],
@@ -21,8 +22,8 @@ export const ChangeCapture = ({ cluster }: { cluster: Cluster }): ReactNode => {
     follows: aboutCluster(cluster.id),
     isVolatile: true,
   });
+  if (at !== undefined || capture?.whyNot !== undefined) return null;
   if (capture === undefined) return <Problem error={error} />;
-  if (capture.whyNot !== undefined) return null;
   const hasSlots = capture.source === 'slots';
   const fields = ['publications', 'slots', 'database', 'plugin'];
   const enable = { command: 'clusters cdc enable', cluster, ...(hasSlots ? { ask: fields } : { omit: fields }) } as const;

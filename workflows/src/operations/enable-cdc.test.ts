@@ -20,7 +20,7 @@ describe('enabling change data capture', () => {
     ['a group', {}, { ...MARIADB, mode: 'multi-primary' }, refused('no-cdc', 'group')],
     ['a slot where there is a binary log', { slots: ['one'] }, MARIADB, refused('no-slots', 'binary log')],
     ['a name that needs quotes', { slots: ['My-slot'] }, {}, refused('invalid-name', 'My-slot')],
-    ['a path as a plugin', { slots: ['one'], plugin: '/tmp/x' }, {}, refused('invalid-name', '/tmp/x')],
+    ['a path as a plugin', { slots: ['one'], plugin: '../other' }, {}, refused('invalid-name', '../other')],
     ['a database without objects', { database: 'shop' }, {}, refused('unused-field', 'database')],
     ['a plugin without slots', { publications: ['one'], plugin: 'wal2json' }, {}, refused('unused-field', 'plugin')],
     ['too many objects', { slots: Array.from({ length: 101 }, (_, at) => `slot_${at}`) }, {}, refused('too-many-objects')],
