@@ -98,7 +98,7 @@ const editions = (): void => {
     const ofMaker = { ...backup, details: { ...backup.details, edition: 'timescale' } };
     await expect(scene.restore(node, ofMaker)).rejects.toThrow(/needs the Timescale licence.*timescaledb-2-postgresql/);
     await expect(scene.verify(node, ofMaker)).rejects.toThrow('needs the Timescale licence');
-    if (tsl !== undefined) await expect(join(harness, node, primary)).rejects.toThrow(/cannot be a replica .* Timescale licence/);
+    if (tsl !== undefined) await expect(engine.cloneFrom(node, primary, credentials, never())).rejects.toThrow(/cannot be a replica .* Timescale licence/);
     expect(await node.machine.fileExists('pgdata')).toBe(false);
   });
 
