@@ -70,9 +70,9 @@ export class Editions {
         const backup = await backups.take(job);
         return { ...backup, details: { ...backup.details, edition } };
       },
-      restore: checked(backups.restore),
-      verify: checked(backups.verify),
-      ...(inspection && { inspection: { ...inspection, show: checked(inspection.show) } }),
+      restore: checked(backups.restore.bind(backups)),
+      verify: checked(backups.verify.bind(backups)),
+      ...(inspection && { inspection: { ...inspection, show: checked(inspection.show.bind(inspection)) } }),
     };
   }
 
