@@ -51,7 +51,7 @@ it(
   'refuses a version that no source has in the plan, with the versions that exist',
   async () => {
     const { exitCode, stderr } = await stack.cli(...'clusters deploy shop --engine valkey --version 9 --provider ssh --nodes 2'.split(' '));
-    expect([exitCode, stderr]).toEqual([1, expect.stringMatching(/9.*\b8\b/)]);
+    expect([exitCode, stderr]).toEqual([2, expect.stringMatching(/9.*\b8\b/)]);
   },
   LIMIT_MS,
 );
