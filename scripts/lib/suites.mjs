@@ -64,6 +64,7 @@ const CHOICES = {
   'e2e/migration-faults': { setting: 'HOLDFAST_TEST_MIGRATION_FAULTS', usual: ['network'], further: ['disks', 'kills'] },
   'e2e/multi-primary-cluster': { setting: 'HOLDFAST_TEST_ENGINES', usual: ['mariadb'], further: ['mysql'] },
   'e2e/inspect-backup': { setting: 'HOLDFAST_TEST_ENGINES', usual: ['postgresql'], further: ['mariadb'] },
+  'e2e/automatic-failover': { setting: 'HOLDFAST_TEST_ENGINES', further: ['mysql 8.4', 'mysql 8.0', 'mariadb 11.8', 'timescaledb', 'valkey'] },
   'e2e/failover-report': { setting: 'HOLDFAST_TEST_ENGINES', usual: ['postgresql', 'mariadb'], further: ['mysql', 'mariadb 11.8'] },
   'e2e/resync-cluster': { setting: 'HOLDFAST_TEST_ENGINES', usual: ['postgresql'], further: ['valkey', 'mariadb', 'mysql', 'redis'] },
   'e2e/undelete-cluster': { setting: 'HOLDFAST_TEST_ENGINES', usual: ['postgresql', 'valkey', 'mariadb'], further: ['valkey-sharded', 'mysql', 'mariadb-group', 'mysql-group', 'timescaledb', 'redis'] },
@@ -79,8 +80,10 @@ const CHOICES = {
 
 /** Variants for servers that are built outside the project. They exist only while the variable names one. */
 const BY_HAND = {
-  HOLDFAST_KEYDB: { 'contract/engine-redis': 'keydb-6', 'contract/backups-redis': 'keydb-6', 'e2e/every-engine': 'keydb', 'e2e/undelete-cluster': 'keydb' },
-  HOLDFAST_HYDRA: { 'contract/engine-postgresql.variants': 'hydra-16', 'contract/backups-postgresql': 'hydra-16', 'e2e/every-engine': 'hydra' },
+  HOLDFAST_KEYDB: { 'contract/engine-redis': 'keydb-6', 'contract/backups-redis': 'keydb-6', 'e2e/every-engine': 'keydb', 'e2e/undelete-cluster': 'keydb',
+    'e2e/automatic-failover': 'keydb' },
+  HOLDFAST_HYDRA: { 'contract/engine-postgresql.variants': 'hydra-16', 'contract/backups-postgresql': 'hydra-16', 'e2e/every-engine': 'hydra',
+    'e2e/automatic-failover': 'hydra' },
   HOLDFAST_TIMESCALEDB: { 'contract/engine-postgresql.variants': 'timescaledb-17-tsl' },
 };
 

@@ -69,6 +69,10 @@ export interface EngineCapabilities {
   readonly allowlist: Standing;
   /** Clients share connections to the servers. */
   readonly pool: Standing;
+  /** Extensions are added to a running cluster. The trait of that name lists them. */
+  readonly extensions: Standing;
+  /** Other systems read every change. The trait of that name says what holds in each mode. */
+  readonly changeCapture: Standing;
 }
 
 /** Baseline capabilities, in which nothing works. Engines override what they support. */
@@ -81,6 +85,8 @@ export const NOTHING_BUILT: EngineCapabilities = {
   onlineAdd: 'not-built',
   allowlist: 'not-built',
   pool: 'not-in-engine',
+  extensions: 'not-built',
+  changeCapture: 'not-built',
 };
 
 /** The keys of a row of the table that work, in the table's order. */

@@ -27,6 +27,8 @@ export const FEATURE_TITLES: Readonly<Record<Feature, string>> = {
   onlineAdd: 'adding a node under load',
   allowlist: 'the allowlist',
   pool: 'the connection pool',
+  extensions: 'extensions',
+  changeCapture: 'change data capture',
 };
 
 export const providerOf = ({ provider = 'local' }: Evidence): string => provider;

@@ -19,6 +19,7 @@ const UNTESTED: CatalogueEngine = {
   capabilities: {
     ...{ modes, encryption: modes, replication: { async: 'works', sync: 'works' } },
     ...{ sharding: 'works', pointInTimeRecovery: 'works', onlineAdd: 'works', allowlist: 'works', pool: 'works' },
+    ...{ extensions: 'works', changeCapture: 'works' },
   },
 };
 const ENGINE: CatalogueEngine = { ...UNTESTED, tested };
@@ -78,6 +79,7 @@ describe('the plan', () => {
   it('lists what is untested in this shape of cluster, and nothing of other shapes', () => {
     const start = 'Preview, not tested on a real server of X';
     expect(warnings({ version: '3' })).toEqual([]);
+    expect(warnings({ version: '3', extensions: ['vector'] })).toEqual([`${start} 3: extensions.`]);
     expect(warnings({ version: '3', mode: 'sharded' })).toEqual([`${start} 3: mode sharded, TLS with shards, adding and removing shards.`]);
     expect(warnings({ version: '1', mode: 'multi-primary' })).toEqual([`${start} 1: mode multi-primary, TLS in a group, adding a node under load.`]);
     expect(warnings({ version: '2' })).toEqual([`${start} 2: TLS with replicas, point-in-time recovery, adding a node under load, the connection pool.`]);

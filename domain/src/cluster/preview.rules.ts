@@ -6,7 +6,7 @@ import type { Fault } from '../kernel/decision.js';
 import { CLUSTER_MODES, type DeployClusterInput } from './deployment.rules.js';
 import { topologyOf } from './topology.js';
 
-type Choice = Pick<DeployClusterInput, 'engine' | 'version' | 'mode' | 'replication' | 'provider' | 'preview'>;
+type Choice = Pick<DeployClusterInput, 'engine' | 'version' | 'mode' | 'replication' | 'provider' | 'preview' | 'extensions'>;
 
 const titlesOf = (features: readonly Feature[]): string => features.map((feature) => FEATURE_TITLES[feature]).join(', ');
 
@@ -18,6 +18,9 @@ const untestedIn = (engine: CatalogueEngine, choice: Choice): Feature[] => {
     ...(['async', 'sync'] as const).filter((kind) => agreesOnCommits || kind !== choice.replication),
     ...(hasShards ? [] : (['sharding'] as const)),
     ...(hasOnePrimary ? [] : (['pointInTimeRecovery', 'pool'] as const)),
+    // The operations that add these warn of them.
+    ...(choice.extensions === undefined ? (['extensions'] as const) : []),
+    'changeCapture',
   ];
   return previewsOf(engine, choice.version).filter((feature) => !absent.includes(feature));
 };

@@ -48,6 +48,7 @@ const MYSQL_CAPABILITIES: EngineCapabilities = {
   onlineAdd: 'works',
   allowlist: 'works',
   pool: 'not-built',
+  changeCapture: 'works',
 };
 
 /** Group Replication is tested only on 9.7. */

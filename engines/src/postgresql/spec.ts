@@ -43,6 +43,8 @@ const POSTGRESQL_CAPABILITIES: EngineCapabilities = {
   onlineAdd: 'works',
   allowlist: 'works',
   pool: 'works',
+  extensions: 'works',
+  changeCapture: 'works',
 };
 
 export const POSTGRESQL_FAMILY: readonly CatalogueEngine[] = [

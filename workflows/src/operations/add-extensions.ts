@@ -1,4 +1,4 @@
-import { extensionFaults, extensionNames, extensionsOf, replicasOf, servingPrimaryOf, topologyOf } from '@holdfast/domain';
+import { extensionFaults, extensionNames, extensionsOf, previewWarnings, replicasOf, servingPrimaryOf, topologyOf } from '@holdfast/domain';
 import type { ClusterNode, ClusterShape, ExtensionSpec } from '@holdfast/domain';
 import { specOf } from '@holdfast/engines/specs';
 import { NOBODY } from '../contracts/activity-context.js';
@@ -72,6 +72,7 @@ export const addExtensions = operation({
       warnings: [
         ...(restartsReplicas ? [`Replicas are restarted: their clients must reconnect${commits}.`] : []),
         ...((switched ?? restarted)?.warnings ?? []),
+        ...previewWarnings(specOf(cluster.engine), cluster.version, ['extensions']),
       ],
       undo: 'An extension stays installed. Drop it in the databases that have created it, or reset its parameters.',
     };

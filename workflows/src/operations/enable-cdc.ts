@@ -1,6 +1,7 @@
 import {
   LOGINS,
   NO_CAPTURE_OBJECTS,
+  previewWarnings,
   servingPrimaryOf,
   topologyOf,
   type CaptureObjects,
@@ -10,7 +11,7 @@ import {
   type Fault,
   type Refusal,
 } from '@holdfast/domain';
-import { traitsOf } from '@holdfast/engines/specs';
+import { specOf, traitsOf } from '@holdfast/engines/specs';
 import { operation, type InputOf } from '../lib/operation.js';
 import { conflict, invalid } from '../lib/plan-operation.js';
 import { ONLY_READS } from './common-steps.js';
@@ -77,7 +78,7 @@ export const enableCdc = operation<typeof INPUT, Input>({
       nodesTouched: [primary],
       whenLate: 'undo',
       dataAtRisk: 'Nothing: no server is restarted.',
-      warnings: [`${user} can read all data of the cluster.`, ...caveats],
+      warnings: [`${user} can read all data of the cluster.`, ...caveats, ...previewWarnings(specOf(cluster.engine), cluster.version, ['changeCapture'])],
       undo: isNew ? 'Disable change data capture.' : 'Drop the new slots, or disable change data capture.',
     };
   },

@@ -31,6 +31,8 @@ const capabilities = z
     onlineAdd: standing.meta({ description: 'A node joins while clients write.' }),
     allowlist: standing,
     pool: standing.meta({ description: 'Clients share connections to the servers.' }),
+    extensions: standing,
+    changeCapture: standing,
   })
   .meta({ id: 'EngineCapabilities' });
 const engineList = z
