@@ -4012,10 +4012,12 @@ export interface components {
         };
         EngineCapabilities: {
             allowlist: components["schemas"]["Standing"];
+            changeCapture: components["schemas"]["Standing"];
             /** @description By mode: connections of clients, of replication and of Holdfast are encrypted, and servers prove who they are. */
             encryption: {
                 [key: string]: components["schemas"]["Standing"];
             };
+            extensions: components["schemas"]["Standing"];
             modes: {
                 [key: string]: components["schemas"]["Standing"];
             };
