@@ -42,9 +42,13 @@ export class CaptureActivities implements CaptureCalls {
 
   async withdrawCapture(context: StepContext, created: CaptureObjects): Promise<void> {
     try {
-      await onPrimary(this.clusters, context, (driver, job, { changeCapture }) =>
-        changeCapture === undefined ? driver.disable(job, created) : driver.drop(job, created),
-      );
+      await onPrimary(this.clusters, context, async (driver, job, { changeCapture }) => {
+        await driver.drop(job, created);
+        if (changeCapture !== undefined) return;
+        // Disabling drops all slots, and after a recovery of the control plane consumers may have some although the events say that capture is off.
+        const { slots } = await statusOf(driver, job);
+        if (slots.every(({ isLost, isActive }) => isLost && !isActive)) await driver.disable(job, created);
+      });
     } catch (error) {
       // Waiting would keep a replica from taking over.
       if (toApplicationFailure(error).type !== 'primary-lost') throw error;

@@ -51,6 +51,14 @@ describe('enabling change data capture', () => {
     expect([...scene.world.passwords.keys()].filter((reference) => reference.includes('rotation'))).toEqual([]);
   });
 
+  it('spares the slots that the events do not know when it is undone, as after a recovery of the control plane', async () => {
+    const scene = await sceneOf(serving);
+    scene.capture.objects = slotsNamed('busy');
+    failAfterEnabling(scene);
+    expect(await run(scene, 'enable-cdc', { slots: ['busy', 'new'] })).toBe('undone');
+    expect(scene.capture.objects).toEqual(slotsNamed('busy'));
+  });
+
   it('a second time takes back only what it has added', async () => {
     const scene = await sceneOf(capturing);
     const { passwords } = scene.capture;
