@@ -1,5 +1,5 @@
 import { clusterToPlan, type ClusterEvent, type DeployClusterInput } from '@holdfast/domain';
-import { CLUSTER_ID, existing, servingCluster } from '../../../domain/src/cluster/cluster.test-support.js';
+import { CLUSTER_ID, clusterFor, existing, servingCluster } from '../../../domain/src/cluster/cluster.test-support.js';
 import type { StepTools } from '../lib/operation.js';
 import { givenOf, readRunbook } from '../lib/plan-operation.js';
 import { addExtensions } from './add-extensions.js';
@@ -42,6 +42,13 @@ describe('add-extensions', () => {
     ['no-extensions', ['vector'], { engine: 'mariadb', version: '10.11' }],
   ])('refuses with %s', (code, extensions, shape) => {
     expect(JSON.stringify(plan({ extensions }, shape))).toContain(`"${code}"`);
+  });
+
+  it('adds nothing new while a restore in place can be reverted, since the nodes aside would lack it', () => {
+    const restored = existing(...clusterFor('revert-restore'), HAS_CRON);
+    const add = (name: string) => planOperation(restored, { kind: addExtensions.name, input: { extensions: [name] } }, CONTEXT);
+    expect(add('pgvector')).toMatchObject({ refusal: { code: 'restore-not-accepted', detail: expect.stringContaining('backups accept') } });
+    expect(add('pg_cron')).toMatchObject({ planned: true });
   });
 
   it('downloads on every node before it installs on any, and offers on the primary last', async () => {

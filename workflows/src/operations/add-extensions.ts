@@ -1,4 +1,4 @@
-import { extensionFaults, extensionNames, extensionsOf, previewWarnings, replicasOf, servingPrimaryOf, topologyOf } from '@holdfast/domain';
+import { asideServedUntil, extensionFaults, extensionNames, extensionsOf, previewWarnings, replicasOf, servingPrimaryOf, topologyOf } from '@holdfast/domain';
 import type { ClusterNode, ClusterShape, ExtensionSpec } from '@holdfast/domain';
 import { specOf } from '@holdfast/engines/specs';
 import { NOBODY } from '../contracts/activity-context.js';
@@ -40,6 +40,10 @@ export const addExtensions = operation({
     const [fault, ...others] = extensionFaults(specOf(cluster.engine), input.extensions);
     if (fault !== undefined) return invalid(fault, ...others);
     if (!topologyOf(cluster).hasOnePrimary) return conflict('no-extensions', `Holdfast cannot add extensions in mode ${cluster.mode}.`);
+    if (asideServedUntil(cluster) !== undefined && withAdded(cluster, input.extensions).length > withAdded(cluster, []).length) {
+      const why = `The nodes that a restore in place has set aside would lack the extension when ${cluster.name} goes back to them.`;
+      return conflict('restore-not-accepted', `${why} First run ./holdfast backups accept ${cluster.name}, which destroys them.`);
+    }
     return newlyPreloaded(cluster, input).length === 0 ? undefined : refuseInspected(nextPrimary(cluster, input));
   },
   runbook: (given) => {
