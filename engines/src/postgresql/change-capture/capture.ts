@@ -11,7 +11,7 @@ import { awaitSlots } from './awaited-replicas.js';
 import { dropCaptureRole, ensureCaptureRole, hasLogin, lockOut } from './capture-role.js';
 import { Tending } from './keeper.js';
 import { whyNot } from './refusals.js';
-import { CONSUMER_SLOTS, createRecord, forgetSlot, hasRecord, RECORD, updateRecord } from './slot-record.js';
+import { CONSUMER_SLOTS, createRecord, forgetSlot, hasRecord, RECORD, RESERVED_SLOT_NAMES, updateRecord } from './slot-record.js';
 import { judgeSlots, slotsOnReplica, slotsOnReplicas } from './slot-status.js';
 
 /** A new slot waits for all running transactions that have written. */
@@ -24,7 +24,7 @@ export const postgresqlCapture = (server: Server): ChangeCapture => ({
   read,
   drop,
   enable: async (job, logins, wanted) => {
-    const { primary, replicas, credentials } = job;
+    const { primary, replicas, credentials, signal } = job;
     await withSession(primary, credentials.superuser, async (session) => {
       // A restored cluster has the record of its source.
       if (!(await hasLogin(session))) await session.query(`drop table if exists ${RECORD}`);
@@ -35,8 +35,15 @@ export const postgresqlCapture = (server: Server): ChangeCapture => ({
     const tend = (): Promise<unknown> => new Tending().tend({ primary, replicas }, credentials.superuser);
     await tend();
     // pgoutput fails at any change that is older than its publication.
-    for (const publication of wanted.publications) await createPublication(job, publication);
-    for (const slot of wanted.slots) await createSlot(job, slot);
+    const creations = [
+      ...wanted.publications.map((publication) => () => createPublication(job, publication)),
+      ...wanted.slots.map((slot) => () => createSlot(job, slot)),
+    ];
+    for (const create of creations) {
+      // An attempt that has timed out may have been undone already.
+      signal.throwIfAborted();
+      await create();
+    }
     await tend();
     if (leftOut.length === 0) return {};
     return { notice: `These replicas do not follow, and will not copy slots: ${leftOut.join(', ')}. Enable change data capture again when they do.` };
@@ -44,7 +51,8 @@ export const postgresqlCapture = (server: Server): ChangeCapture => ({
   disable: async (job, objects) => {
     const { primary, credentials } = job;
     const wasOn = await withSession(primary, credentials.superuser, async (session) => {
-      if (!(await hasRecord(session))) return false;
+      // Restored data may be older than the record.
+      if (primary.capturesChanges !== true && !(await hasRecord(session))) return false;
       await lockOut(primary.name, session);
       for (const { slot_name: name } of await session.query<{ slot_name: string }>(CONSUMER_SLOTS)) await dropSlot(primary, session, name);
       return true;
@@ -125,8 +133,9 @@ const createSlot = async ({ primary, credentials: { superuser } }: CaptureJob, {
 const drop = async ({ primary, credentials: { superuser } }: CaptureJob, { publications, slots }: CaptureObjects): Promise<void> => {
   await withSession(primary, superuser, async (session) => {
     for (const { name } of slots) {
-      // Never the slot of a replica or of a migration.
-      if ((await session.query(`${CONSUMER_SLOTS} and slot_name = $1`, [name])).length > 0) await dropSlot(primary, session, name);
+      // Never the slot of a replica or of a migration, but also one that an interrupted call is still creating.
+      const sql = `select from pg_replication_slots where slot_type = 'logical' and slot_name = $1 and slot_name !~ $2`;
+      if ((await session.query(sql, [name, RESERVED_SLOT_NAMES])).length > 0) await dropSlot(primary, session, name);
       await forgetSlot(session, name);
     }
   });
