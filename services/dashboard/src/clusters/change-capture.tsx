@@ -27,10 +27,13 @@ export const ChangeCapture = ({ cluster }: { cluster: Cluster }): ReactNode => {
   const hasSlots = capture.source === 'slots';
   const fields = ['publications', 'slots', 'database', 'plugin'];
   const enable = { command: 'clusters cdc enable', cluster, ...(hasSlots ? { ask: fields } : { omit: fields }) } as const;
-  const verb = !capture.enabled ? 'Enable capture' : hasSlots ? 'Add slots' : 'Update privileges';
+  const again = hasSlots
+    ? { verb: 'Add slots', title: `Add slots to ${cluster.name}` }
+    : { verb: 'Update privileges', title: `Update the privileges for capture in ${cluster.name}` };
+  const words = capture.enabled ? again : { verb: 'Enable capture', title: `Enable change data capture of ${cluster.name}` };
   const actions = (
     <Group gap="xs">
-      <OperationButton wish={{ ...enable, verb, title: `Enable change data capture of ${cluster.name}` }} />
+      <OperationButton wish={{ ...enable, ...words }} />
       {capture.enabled && (
         <OperationButton
           wish={{ command: 'clusters cdc disable', verb: 'Disable capture', title: `Disable change data capture of ${cluster.name}`, cluster, destroys: true }}

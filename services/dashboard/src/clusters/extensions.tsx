@@ -23,7 +23,7 @@ export const Extensions = ({ cluster }: { cluster: Cluster }): ReactNode => {
     return <OperationButton size="xs" aria-label={`Add ${name}`} wish={{ ...wish, omit }} />;
   };
   return (
-    <Section title="Extensions" description="They are installed on every server, also on those that join later, and in restores.">
+    <Section title="Extensions" description="One that you add is installed on every server, also on those that join later, and in restores.">
       <Loaded query={query}>
         {({ items }) => (
           <DataTable

@@ -7,7 +7,7 @@ import { OperationButton } from '../operations/operation-controls.js';
 import { FormButton } from '../parts/form-button.js';
 import { plural, showDuration, Time } from '../parts/format.js';
 import { readDuration, readSize, valueOrText } from '../parts/grammar.js';
-import { DataTable, Row, Section } from '../parts/page.js';
+import { DataTable, Row, Section, useUrlState } from '../parts/page.js';
 import { ChangeCapture } from './change-capture.js';
 import { lossLimitOf, useCluster, useEngines } from './cluster.js';
 import { Extensions } from './extensions.js';
@@ -23,6 +23,7 @@ const MINUTE_MS = 60_000;
 export const SettingsTab = (): ReactNode => {
   const cluster = useCluster();
   const offers = offersOf(cluster);
+  const [{ at }] = useUrlState();
   return (
     <>
       <Section title="Availability">
@@ -43,8 +44,9 @@ export const SettingsTab = (): ReactNode => {
         </div>
       </Section>
       <Parameters cluster={cluster} />
-      <ChangeCapture cluster={cluster} />
-      <Extensions cluster={cluster} />
+      {/* These are read from the primary, which knows only the present. */}
+      {at === undefined && <ChangeCapture cluster={cluster} />}
+      {at === undefined && <Extensions cluster={cluster} />}
       <Section title="Danger zone">
         <div className="rows">
           <ProtectionRow />
