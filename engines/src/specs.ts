@@ -1,5 +1,5 @@
 // The catalogue of engines: one line for each family. It is pure, and runs inside workflows.
-import type { CatalogueEngine, EngineSpec, EngineTraits } from '@holdfast/domain';
+import { topologyOf, type CaptureTrait, type CatalogueEngine, type ClusterShape, type EngineSpec, type EngineTraits } from '@holdfast/domain';
 import { MYSQL_FAMILY } from './mysql/spec.js';
 import { PLANNED_ENGINES } from './planned/spec.js';
 import { POSTGRESQL_FAMILY } from './postgresql/spec.js';
@@ -22,6 +22,12 @@ export const specOf = (engine: string): EngineSpec => {
 };
 
 export const traitsOf = (engine: string): EngineTraits => specOf(engine).traits;
+
+/** What holds for change data capture in the cluster, or why it has none. */
+export const captureSupportOf = (cluster: ClusterShape): ReturnType<CaptureTrait> => {
+  const support = traitsOf(cluster.engine).changeCapture?.(cluster) ?? { whyNot: `Holdfast has no change data capture for ${cluster.engine}.` };
+  return 'whyNot' in support || topologyOf(cluster).hasOnePrimary ? support : { whyNot: 'Change data capture needs a cluster with one primary.' };
+};
 
 /** The prefix of node names. A plan also names the nodes of an engine that it goes on to refuse. */
 export const nodePrefixOf = (engine: string): string => findTraits(engine)?.shortName ?? engine;

@@ -3,21 +3,19 @@ import {
   NO_CAPTURE_OBJECTS,
   previewWarnings,
   servingPrimaryOf,
-  topologyOf,
   type CaptureObjects,
   type CaptureSupport,
-  type CaptureTrait,
   type ClusterShape,
   type Fault,
   type Refusal,
 } from '@holdfast/domain';
-import { specOf, traitsOf } from '@holdfast/engines/specs';
+import { captureSupportOf, specOf } from '@holdfast/engines/specs';
 import { operation, type InputOf } from '../lib/operation.js';
 import { conflict, invalid } from '../lib/plan-operation.js';
 import { ONLY_READS } from './common-steps.js';
 
 const INPUT = {
-  publications: { type: 'texts', option: '--publication <name>', description: 'PostgreSQL: publications of all tables of the database to create.' },
+  publications: { type: 'texts', option: '--publication <name>', description: 'PostgreSQL: publications to create, each of all tables of the database.' },
   slots: { type: 'texts', option: '--slot <name>', description: 'PostgreSQL: logical replication slots to create, one for each consumer.' },
   database: { type: 'text', description: 'The database of these publications and slots. Default: `app`.', example: 'app' },
   plugin: { type: 'text', description: 'The output plugin of these slots. Default: `pgoutput`.', example: 'pgoutput' },
@@ -39,7 +37,7 @@ export const enableCdc = operation<typeof INPUT, Input>({
   confirm: false,
   input: INPUT,
   refuse: ({ cluster, input }) => {
-    const support = supportOf(cluster);
+    const support = captureSupportOf(cluster);
     if ('whyNot' in support) return conflict('no-cdc', support.whyNot);
     const [fault, ...more] = support.source === 'slots' ? faultsOf(input) : faultsWithoutSlots(cluster, input);
     return fault === undefined ? tooMany(cluster, objectsOf(input)) : invalid(fault, ...more);
@@ -73,7 +71,7 @@ export const enableCdc = operation<typeof INPUT, Input>({
         return { notice: `To connect a capture tool: ./holdfast credentials show ${cluster.name} --cdc` };
       },
     });
-    const { caveats } = supportOf(cluster) as CaptureSupport;
+    const { caveats } = captureSupportOf(cluster) as CaptureSupport;
     return {
       nodesTouched: [primary],
       whenLate: 'undo',
@@ -83,11 +81,6 @@ export const enableCdc = operation<typeof INPUT, Input>({
     };
   },
 });
-
-const supportOf = (cluster: ClusterShape): ReturnType<CaptureTrait> => {
-  const support = traitsOf(cluster.engine).changeCapture?.(cluster) ?? { whyNot: `Holdfast has no change data capture for ${cluster.engine}.` };
-  return 'whyNot' in support || topologyOf(cluster).hasOnePrimary ? support : { whyNot: 'Change data capture needs a cluster with one primary.' };
-};
 
 const objectsOf = ({ publications = [], slots = [], database = LOGINS.application.database, plugin = 'pgoutput' }: Input): CaptureObjects => ({
   publications: [...new Set(publications)].map((name) => ({ database, name })),

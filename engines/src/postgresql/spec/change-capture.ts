@@ -4,7 +4,7 @@ import type { CaptureTrait } from '@holdfast/domain';
 export const FAILOVER_SLOTS_SINCE = 17;
 
 const EVERY_VERSION = [
-  'The login cdc can read all tables. With the replication protocol it can also copy all files of the server and drop unused slots: guard it like a backup.',
+  'With the replication protocol, that login can also copy all files of the server and drop unused slots: guard it like a backup.',
   'A slot retains WAL up to max_slot_wal_keep_size. Beyond that it is invalidated, and its consumer needs a new snapshot.',
 ];
 
@@ -14,7 +14,8 @@ const WITH_FAILOVER_SLOTS = [
 ];
 
 const WITHOUT_THEM = [
-  `Before PostgreSQL ${FAILOVER_SLOTS_SINCE}, slots exist only on the primary. A failover loses them, and a switchover needs --allow-data-loss. Consumers then need a new snapshot.`,
+  `Before PostgreSQL ${FAILOVER_SLOTS_SINCE}, slots exist only on the primary. ` +
+    'A failover loses them, and a switchover needs --allow-data-loss. Consumers then need a new snapshot.',
 ];
 
 export const CHANGE_CAPTURE: CaptureTrait = ({ version }) => {

@@ -1,5 +1,5 @@
 import { loginOf, primaryOf, type CaptureStatus, type ExistingCluster } from '@holdfast/domain';
-import { traitsOf } from '@holdfast/engines/specs';
+import { captureSupportOf } from '@holdfast/engines/specs';
 import { Controller, Get, Inject, Param } from '@nestjs/common';
 import { ApiTags } from '@nestjs/swagger';
 import { z } from 'zod';
@@ -60,7 +60,7 @@ export class CaptureController {
   @Answers(200, 'Shows change data capture: its user and address, and the publications and slots or the binary log as the primary has them now.', captureView)
   async capture(@Context() context: RequestContext, @Param('cluster') name: string): Promise<z.infer<typeof captureView>> {
     const { cluster } = await this.locator.findOr404(context, name);
-    const support = traitsOf(cluster.engine).changeCapture?.(cluster) ?? { whyNot: `Holdfast has no change data capture for ${cluster.engine}.` };
+    const support = captureSupportOf(cluster);
     if ('whyNot' in support) return { enabled: false, whyNot: support.whyNot };
     const { source, survivesFailover } = support;
     const { changeCapture, endpoint, status } = cluster;
