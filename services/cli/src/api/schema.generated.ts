@@ -3248,7 +3248,7 @@ export interface components {
                  * @example pgoutput
                  */
                 plugin?: string;
-                /** @description PostgreSQL: publications of all tables of the database to create. */
+                /** @description PostgreSQL: publications to create, each of all tables of the database. */
                 publications?: string[];
                 /** @description PostgreSQL: logical replication slots to create, one for each consumer. */
                 slots?: string[];
@@ -3960,7 +3960,7 @@ export interface components {
              * @example pgoutput
              */
             plugin?: string;
-            /** @description PostgreSQL: publications of all tables of the database to create. */
+            /** @description PostgreSQL: publications to create, each of all tables of the database. */
             publications?: string[];
             /** @description Why; goes into the facts. */
             reason?: string;
@@ -5548,7 +5548,7 @@ export interface components {
                  * @example pgoutput
                  */
                 plugin?: string;
-                /** @description PostgreSQL: publications of all tables of the database to create. */
+                /** @description PostgreSQL: publications to create, each of all tables of the database. */
                 publications?: string[];
                 /** @description PostgreSQL: logical replication slots to create, one for each consumer. */
                 slots?: string[];
