@@ -4,7 +4,7 @@ import { afterAll, beforeAll, describe, expect, it, jest } from '@jest/globals';
 import type { EngineNode, ServerBackup } from '@holdfast/domain';
 import { eventually } from '../support/api-client.js';
 import { TEST_TIMEOUT_MS } from './engine-postgresql.context.js';
-import { POSTGRESQL_CREDENTIALS as credentials } from './engine-postgresql.harness.js';
+import { connectTo, POSTGRESQL_CREDENTIALS as credentials } from './engine-postgresql.harness.js';
 import { never, PATIENCE_MS } from './engine.harness.js';
 import { admin, app, engine, INSPECTION_PORT, MAJOR, OrdinaryScene, run, superuser } from './postgresql-ordinary.scene.js';
 
@@ -128,6 +128,21 @@ describe('the owner', () => {
     expect(await run(primary, app, PLACE)).toEqual([111_319]);
   });
 
+  it('cannot create an extension in a schema that a script would not have to itself', async () => {
+    const other = await connectTo(primary, { ...admin, database: 'maps' });
+    try {
+      await other.query('create temporary table own (); create schema "$user"');
+      const { rows } = await other.query<{ name: string }>('select pg_my_temp_schema()::regnamespace::text as name');
+      for (const schema of [rows[0]?.name, '"$user"']) {
+        await expect(run(primary, admin, `create extension ${IS_DEBIAN ? 'pgaudit' : 'vector'} schema ${schema}`, 'maps')).rejects.toThrow(
+          'cannot be in the schema',
+        );
+      }
+    } finally {
+      await other.end();
+    }
+  });
+
   it('can be a second superuser, as after a migration that copied the files', async () => {
     await run(primary, superuser, 'create role second superuser; set role second; create extension postgis schema public; drop extension postgis', 'maps');
     expect(await run(primary, admin, `select count(*)::int from pg_proc where proname = 'st_point'`, 'maps')).toEqual([0]);
@@ -166,6 +181,35 @@ onDebian('pgaudit and pg_cron', () => {
     await expect(configure({ 'cron.enable_superuser_jobs': 'on' })).rejects.toThrow('cannot be set');
     const ofScheduler = `select setconfig::text from pg_db_role_setting where setrole = 10 and setdatabase = 0`;
     expect(await run(primary, app, ofScheduler)).toEqual([expect.stringContaining('search_path=pg_catalog, pg_temp')]);
+  });
+
+  it('call no operator of a user', async () => {
+    const canary = `create function own.equal(bigint, bigint) returns boolean language plpgsql as $$ begin raise 'called'; end $$`;
+    await run(primary, app, `create schema own; ${canary}; create operator own.= (function = own.equal, leftarg = bigint, rightarg = bigint)`);
+    const [id] = (await run(primary, app, `select jobid from cron.job where jobname = 'tick'`)) as [string];
+    await expect(run(primary, app, `set search_path = own, pg_catalog; select cron.alter_job(${id}, active => true)`)).resolves.toEqual(['']);
+  });
+
+  it('take no job from an index expression that another role, or autovacuum, evaluates', async () => {
+    const insert = `insert into cron.job (schedule, command, username) values ('0 0 1 1 *', 'select', session_user)`;
+    await run(
+      primary,
+      app,
+      `create function public.writes() returns int language sql as $$ ${insert} returning 1 $$;
+       create function indexed(int) returns int language plpgsql immutable as $$ begin return case session_user when '${app.user}' then 1 else public.writes() end; end $$;
+       create table analyzed as select 1 as id; create index on analyzed (indexed(id))`,
+    );
+    try {
+      for (const login of [admin, superuser]) await expect(run(primary, login, 'analyze public.analyzed')).rejects.toThrow('during maintenance');
+    } finally {
+      await run(primary, app, 'drop table analyzed');
+    }
+  });
+
+  it('take no job of a role of Holdfast', async () => {
+    const cdc = { user: 'holdfast_cdc', password: 'capture-secret' };
+    await run(primary, superuser, `create role ${cdc.user} login password '${cdc.password}'; grant usage on schema cron to ${cdc.user}`);
+    await expect(run(primary, cdc, `select cron.schedule('0 0 1 1 *', 'select')`)).rejects.toThrow('holdfast_own_role');
   });
 });
 

@@ -51,6 +51,15 @@ const HIDDEN = (schema: string): string => `'holdfast_' || md5(${schema})`;
 
 const SCHEMAS = `select distinct nspname from unnest(schemas) as nspname where nspname !~ '^pg_'`;
 
+/** Schemas that cannot be hidden: a temporary one may be another session's and have its functions, and on a search path `$user` means another schema. */
+const refuseOtherSchemas = (name: string): string => `
+  for target in
+    select nspname from pg_extension join pg_namespace on pg_namespace.oid = extnamespace
+    where pg_extension.oid in (${familyOf(name)}) and nspname <> 'pg_catalog' and nspname not in (${SCHEMAS})
+  loop
+    raise 'the extension % cannot be in the schema %', ${quoteLiteral(name)}, target using hint = 'Choose an ordinary schema, such as public.';
+  end loop;`;
+
 /**
  * A script runs as the superuser with the target schema on its search path, where a user's function or operator could be chosen in place of
  * a built-in one. So each such schema is renamed, and an empty one takes its name. Other sessions see neither, since both are gone at commit.
@@ -58,7 +67,8 @@ const SCHEMAS = `select distinct nspname from unnest(schemas) as nspname where n
 export const beforeScript = (name: string): string =>
   block(
     '',
-    `for target in ${SCHEMAS} loop
+    `${refuseOtherSchemas(name)}
+  for target in ${SCHEMAS} loop
     source := ${HIDDEN('target')};
     execute format('alter schema %I rename to %I', target, source);
     execute format('create schema %I', target);

@@ -26,13 +26,28 @@ const POSTGIS_GRANTS = `execute format('grant insert, update, delete on %s.spati
 /**
  * pg_cron writes its table as the extension's owner, and runs a job as the role that the row names. A constraint limits that to roles which the
  * writer's login has anyway: the administrator bypasses row security, and can turn triggers off.
+ *
+ * VACUUM and ANALYZE run a table owner's functions under another login, even the superuser's, in a restricted mode. The trigger refuses writes in that
+ * mode, which it recognizes by UNLISTEN being forbidden. pg_cron's functions leave the mode, so they must find no operator of a user.
  */
 const CRON_GRANTS = `
   if not exists (select from pg_constraint where conrelid = 'cron.job'::regclass and conname = 'holdfast_own_role') then
-    alter table cron.job add constraint holdfast_own_role check (pg_has_role(session_user, username::name, 'member'));
+    alter table cron.job add constraint holdfast_own_role check (pg_has_role(session_user, username::name, 'member') and username !~ '^holdfast_');
     create policy holdfast_own_role on cron.job
       using (username in (select rolname::text from pg_roles where pg_has_role(session_user, oid, 'member')));
+    create function cron.holdfast_refuse_maintenance() returns trigger language plpgsql as $body$
+    begin
+      unlisten holdfast_nothing;
+      return null;
+    exception when insufficient_privilege then
+      raise insufficient_privilege using message = 'cron.job cannot be written during maintenance, such as VACUUM, ANALYZE or REFRESH';
+    end $body$;
+    create trigger holdfast_refuse_maintenance before insert or update on cron.job execute function cron.holdfast_refuse_maintenance();
+    alter table cron.job enable always trigger holdfast_refuse_maintenance;
   end if;
+  for member in select oid::regprocedure as routine from pg_proc where pronamespace = 'cron'::regnamespace loop
+    execute format('alter function %s set search_path = pg_catalog, pg_temp', member.routine);
+  end loop;
   execute format('grant usage on schema cron to %s with grant option', owner);
   execute format('grant execute on all functions in schema cron to %s with grant option', owner);
   execute format('grant usage on all sequences in schema cron to %s', owner);
