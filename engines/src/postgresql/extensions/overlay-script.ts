@@ -42,7 +42,8 @@ for file in "$lib/$3" "$share/extension/$3"; do [ ! -e "$file" ] || echo "$file"
 
 /**
  * `offer NAME` copies the control file, marked as trusted, and wraps the scripts in NAME.before and NAME.after. Scripts that adopt existing
- * objects ("unpackaged") are left out. `borrow` links the libraries of an add-on that lies outside the build.
+ * objects ("unpackaged") are left out. LOAD searches dynamic_library_path only for a bare name, so `$libdir/` is removed there.
+ * `borrow` links the libraries of an add-on that lies outside the build.
  */
 const FUNCTIONS = String.raw`offer() {
   local control script real
@@ -53,7 +54,7 @@ const FUNCTIONS = String.raw`offer() {
   find "$share/extension" -maxdepth 1 -name "$1--*.sql" ! -name '*unpackaged*' -printf '%f %l\n' | while read -r script real; do
     case $real in
       "$1"--*.sql) if [[ $real != *unpackaged* ]]; then ln -s "$real" "$new/scripts/$script"; fi ;;
-      *) cat "$new/$1.before" "$share/extension/$script" "$new/$1.after" > "$new/scripts/$script" ;;
+      *) sed 's|^\(LOAD .\)$libdir/|\1|' "$new/$1.before" "$share/extension/$script" "$new/$1.after" > "$new/scripts/$script" ;;
     esac
   done
 }
