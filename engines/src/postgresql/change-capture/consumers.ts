@@ -1,7 +1,8 @@
 import { alternateUser, LOGINS, type EngineCredentials, type EngineNode } from '@holdfast/domain';
 import { waitFor } from '@holdfast/infra/waiting';
+import { ServerNotProven } from '../../kit/connection-checks.js';
 import { WrongNodeState } from '../../kit/node-errors.js';
-import { isConnectionProblem, quoteLiteral, withSession, type Session } from '../sql.js';
+import { errorCode, isConnectionProblem, quoteLiteral, withSession, type Session } from '../sql.js';
 
 export const CAPTURE_USER = LOGINS.cdc.user;
 
@@ -30,7 +31,7 @@ export const disconnectConsumers = async (node: EngineNode, { superuser }: Engin
   try {
     await withSession(node, superuser, (session) => endSessions(node.name, session, `backend_type = 'walsender' and usename in ${CAPTURE_ROLES}`));
   } catch (error) {
-    // The server may have been stopped by an earlier attempt.
-    if (!isConnectionProblem(error)) throw error;
+    // The server may have been stopped by an earlier attempt. One that refuses the login, or whose certificate has expired, must still be stopped.
+    if (!isConnectionProblem(error) && !(error instanceof ServerNotProven) && errorCode(error) === '') throw error;
   }
 };
