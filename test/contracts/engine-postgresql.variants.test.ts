@@ -102,6 +102,20 @@ const editions = (): void => {
     expect(await node.machine.fileExists('pgdata')).toBe(false);
   });
 
+  it('copies no data to a machine that lacks the library of its version', async () => {
+    const node = await scene.installed('other-version');
+    const inOlder = { ...credentials.superuser, database: 'older' };
+    await ask(primary, 'create database older');
+    try {
+      await ask(primary, 'create extension timescaledb', inOlder);
+      await ask(primary, `update pg_extension set extversion = '2.0.99' where extname = 'timescaledb'`, inOlder);
+      await expect(join(harness, node, primary)).rejects.toThrow(/the database older has TimescaleDB 2\.0\.99/);
+      expect(await node.machine.fileExists('pgdata')).toBe(false);
+    } finally {
+      await ask(primary, 'drop database older with (force)');
+    }
+  });
+
   if (tsl === undefined) return;
 
   it("keeps an older cluster of the Apache edition in it, also on a machine with the maker's", async () => {

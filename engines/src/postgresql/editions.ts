@@ -2,12 +2,13 @@
  * The edition of TimescaleDB. A cluster has that of its first primary for good: the Apache edition cannot read what the maker's has compressed.
  * See docs/decisions/0141-editions-of-timescaledb.md.
  */
-import { CommandFailed, SoftwareNotAvailable, type EngineBackups, type EngineNode, type RestoreJob } from '@holdfast/domain';
+import { CommandFailed, SoftwareNotAvailable, type EngineBackups, type EngineCredentials, type EngineNode, type RestoreJob } from '@holdfast/domain';
 import { readIfThere } from '@holdfast/infra/machine-files';
 import { BackupRefused } from '../kit/backup-workspace.js';
 import { WrongNodeState } from '../kit/node-errors.js';
 import { LAYOUT, majorOf } from './layout.js';
 import { type Server, TOOL_TIMEOUT_MS } from './server.js';
+import { inEachDatabase } from './sql.js';
 
 /** The values of `timescaledb.license`. */
 type Edition = 'apache' | 'timescale';
@@ -53,6 +54,23 @@ export class Editions {
     throw new WrongNodeState(node.name, `it cannot be a replica of ${upstream.name}, which runs under the Timescale licence. ${ADVICE}`);
   }
 
+  /** Each database loads the library of its own version. A replica without it would stream and seem healthy, but fail every statement there. */
+  async requireLibraries(node: EngineNode, upstream: EngineNode, { superuser }: EngineCredentials): Promise<void> {
+    const libraries = await this.libraries(node);
+    await inEachDatabase(upstream, superuser, async (session) => {
+      await session.query('set timescaledb.disable_load = on');
+      const [used] = await session.query<{ database: string; version: string }>(
+        `select current_database() as database, extversion as version from pg_extension where extname = 'timescaledb'`,
+      );
+      if (used === undefined || libraries.includes(`timescaledb-${used.version}.so`)) return;
+      throw new WrongNodeState(
+        node.name,
+        `it cannot be a replica of ${upstream.name}: the database ${used.database} has TimescaleDB ${used.version}, whose library this machine lacks. ` +
+          'Install that version of the package there, or update the cluster (docs/timescaledb-and-hydra.md#updates).',
+      );
+    });
+  }
+
   /** Makes backups carry their edition, and refuses to open one on a machine that cannot get it. */
   around(backups: EngineBackups): EngineBackups {
     const { inspection } = backups;
@@ -90,9 +108,14 @@ export class Editions {
 
   /** Only the maker's edition has the library timescaledb-tsl. */
   private async ofPrograms(node: EngineNode): Promise<Edition | undefined> {
+    const libraries = await this.libraries(node);
+    if (libraries.length === 0) return undefined;
+    return libraries.some((name) => name.startsWith('timescaledb-tsl-')) ? 'timescale' : 'apache';
+  }
+
+  private async libraries(node: EngineNode): Promise<string[]> {
     const postgres = await this.server.program(node, 'postgres');
     const { stdout } = await node.machine.run({ argv: ['sh', '-c', LIST_LIBRARIES, 'sh', postgres], timeoutMs: TOOL_TIMEOUT_MS });
-    if (stdout === '') return undefined;
-    return stdout.includes('timescaledb-tsl-') ? 'timescale' : 'apache';
+    return stdout.split('\n').filter(Boolean);
   }
 }

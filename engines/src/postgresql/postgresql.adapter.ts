@@ -89,6 +89,7 @@ export class PostgresqlEngine implements ReplicatedEngine {
 
   async cloneFrom(node: EngineNode, upstream: EngineNode, credentials: EngineCredentials, signal: AbortSignal, onProgress?: OnProgress): Promise<void> {
     await this.editions?.match(node, upstream);
+    await this.editions?.requireLibraries(node, upstream, credentials);
     return cloneFrom({ server: this.server, node, upstream, credentials, signal, onProgress });
   }
 
