@@ -84,6 +84,7 @@ it('refuses what would harm the application or cannot work, and changes nothing 
 });
 
 it('gives the login all tables, also later ones, and no writes, verifiers or physical connections', async () => {
+  await run(primary, admin, MAJOR < 16 ? `select holdfast.create_user('analyst', 'secret')` : 'create role analyst');
   const wanted = { publications: [{ database: 'app', name: 'changes' }], slots: slot('first').slots };
   for (const _ of ['once', 'again']) expect(await capture.enable(job(), [cdc], wanted)).toEqual({});
   [primary, ...replicas] = [primary, ...replicas].map((node) => ({ ...node, capturesChanges: true })) as [EngineNode, EngineNode, EngineNode];
@@ -105,6 +106,21 @@ it('gives the login all tables, also later ones, and no writes, verifiers or phy
     'no pg_hba.conf entry for replication',
   );
   await expect(engine.configure(primary, { parameters: { max_slot_wal_keep_size: '-1' } }, credentials)).rejects.toThrow('would fill the disk');
+});
+
+it('lets the administrator drop a role that is older than the login', async () => {
+  // Before version 15 every role can create tables, and so has default privileges.
+  if (MAJOR < 15) await run(primary, admin, 'drop owned by analyst');
+  await run(primary, admin, MAJOR < 16 ? `select holdfast.drop_user('analyst')` : 'drop role analyst');
+  expect(await valueOf(primary, `select to_regrole('analyst')`)).toBeNull();
+});
+
+it('stops a server that refuses the login', async () => {
+  await engine.stop(replicas[1], { ...credentials, superuser: { ...superuser, password: 'wrong' } }, PATIENCE_MS).finally(async () => {
+    await engine.start(replicas[1], credentials);
+    await engine.waitUntilCaughtUp(replicas[1], primary, credentials, never());
+  });
+  expect(await valueOf(replicas[1], 'select pg_is_in_recovery()')).toBe(true);
 });
 
 it('does not let the login into a restored cluster', async () => {
@@ -180,6 +196,10 @@ withCopies('switches over past a stalled consumer, and back once the former prim
   await receives(back, 5);
   await survives('tool');
   await back.stop();
+});
+
+withCopies('leaves no awaited replicas on a former primary', async () => {
+  await soon(async () => expect(await Promise.all(replicas.map((node) => valueOf(node, 'show synchronized_standby_slots')))).toEqual(['', '']));
 });
 
 it('reports a slot that a promotion has lost, also when its tool creates it again at once', async () => {

@@ -2,7 +2,7 @@ import type { EngineCredentials, EngineNode } from '@holdfast/domain';
 import { CERTIFICATE_FILES } from '../kit/connection-checks.js';
 import { ReplicaNotReady, WrongNodeState } from '../kit/node-errors.js';
 import { waitFor } from '@holdfast/infra/waiting';
-import { synchronizesSlots } from './change-capture/awaited-replicas.js';
+import { awaitSlots, synchronizesSlots } from './change-capture/awaited-replicas.js';
 import { primaryConninfoOf, renderUpstreamConfig, type UpstreamSettings } from './configuration.js';
 import { LAYOUT, pathOn, slotNameOf } from './layout.js';
 import { completeLocale, localeOptions } from './locale.js';
@@ -96,6 +96,7 @@ export const followUpstream = async (server: Server, node: EngineNode, upstream:
   await node.machine.writeFile(`${LAYOUT.data}/standby.signal`, '', { mode: 0o600 });
   await server.start(node, credentials);
   await withSession(node, credentials.superuser, async (session) => {
+    await awaitSlots(session, []);
     if (running) await reloadConfiguration(session);
     await waitUntilInForce(node, session, 'primary_conninfo', primaryConninfoOf(settings));
   });

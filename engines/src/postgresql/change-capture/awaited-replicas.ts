@@ -15,7 +15,7 @@ export const awaitedSlots = async (session: Session): Promise<string[]> => {
   return list?.match(/\w+/g) ?? [];
 };
 
-/** Copies of the node inherit the setting. It has no effect on a replica, and each promotion sets it anew. */
+/** Copies of the node inherit the setting, so a replica must clear it: early releases of version 17 fail parallel queries while it names a missing slot. */
 export const awaitSlots = async (session: Session, slots: readonly string[]): Promise<void> => {
   const list = [...new Set(slots)].sort().join();
   if (list === (await awaitedSlots(session)).join()) return;

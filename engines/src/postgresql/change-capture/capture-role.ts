@@ -15,15 +15,21 @@ export const hasLogin = async (session: Session): Promise<boolean> =>
 
 /**
  * Grants table by table: pg_read_all_data would include pg_authid. Leaves out the tables of superusers, which belong to extensions and may hold secrets.
- * Each grant is committed by itself, so that the application's DDL never waits for long. Later tables are covered for the roles that exist now.
+ * Each grant is committed by itself, so that the application's DDL never waits for long.
+ *
+ * Later tables are covered for the roles that can create some now. A role with default privileges cannot be dropped until they are, and no user can
+ * connect to template1 for that. So it has them only for `accounts`, which are never dropped.
  */
-const GRANT_READING = `
+const grantReading = (accounts: readonly string[]): string => `
 declare
   statement text;
 begin
   for statement in
     select format('alter default privileges for role %I grant %s to ${ROLE}', rolname, what)
     from pg_roles, unnest(array['select on tables', 'usage on schemas']) as what where not rolsuper and rolname !~ '^(pg|holdfast)_'
+      and (rolname in (${accounts.map(quoteLiteral).join(', ')}) or current_database() <> 'template1' and (
+        has_database_privilege(pg_roles.oid, current_database(), 'create')
+        or exists (select from pg_namespace where nspname !~ '^pg_' and has_schema_privilege(pg_roles.oid, pg_namespace.oid, 'create'))))
   loop
     execute statement;
   end loop;
@@ -49,7 +55,9 @@ end`;
 /** The loops run over all tables, so their number decides the time. */
 const PATIENT = 10 * 60_000;
 
-export const ensureCaptureRole = async ({ primary, credentials: { superuser } }: CaptureJob, logins: AcceptedLogins): Promise<void> => {
+export const ensureCaptureRole = async ({ primary, credentials }: CaptureJob, logins: AcceptedLogins): Promise<void> => {
+  const { superuser, application, administrator } = credentials;
+  const accounts = [application.user, ...(administrator ? [administrator.username] : [])];
   await withSession(primary, superuser, async (session) => {
     await session.query('begin');
     // Decoding ignores row security, so a snapshot must, too.
@@ -62,7 +70,7 @@ export const ensureCaptureRole = async ({ primary, credentials: { superuser } }:
   const grant = async (session: Session): Promise<void> => {
     if ((await session.query(`select where current_database() = 'postgres'`)).length > 0) return;
     await session.query(`set synchronous_commit = local`);
-    await session.query(`do ${quoteLiteral(GRANT_READING)}`);
+    await session.query(`do ${quoteLiteral(grantReading(accounts))}`);
   };
   await inEachDatabase(primary, superuser, grant, { queryTimeoutMs: PATIENT });
 };
