@@ -33,7 +33,11 @@ export default {
   testTimeout: 60_000,
   coverageProvider: 'v8',
   projects: [
-    project('unit', [`${root}/{domain,workflows,activities,infra,engines,services}/**/src/**/!(*.int).test.ts`, `${root}/test/*.test.ts`, `${root}/test/{chaos,support,bench,tidy}/!(*.chaos).test.ts`]),
+    project('unit', [
+      `${root}/{domain,workflows,activities,infra,engines,services}/**/src/**/!(*.int).test.ts`,
+      `${root}/test/*.test.ts`,
+      `${root}/test/{chaos,support,bench,tidy}/!(*.chaos).test.ts`,
+    ]),
     project('contract', [`${root}/test/contracts/**/*.test.ts`, `${root}/{infra,engines,services}/**/src/**/*.int.test.ts`]),
     project('machines', [`${root}/test/machines/**/*.test.ts`]),
     project('workflow', [`${root}/test/workflow/**/*.test.ts`]),

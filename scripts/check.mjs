@@ -13,12 +13,26 @@ const LIMIT_MS = 12 * MINUTE;
 
 /** A part is one or more commands, run until one fails. */
 const PARTS = [
-  { name: 'types', commands: [[node, 'scripts/build.mjs', 'domain', 'workflows', 'activities', 'infra', 'engines', 'api', 'worker', 'projector', 'cli', 'dashboard']] },
+  {
+    name: 'types',
+    commands: [[node, 'scripts/build.mjs', 'domain', 'workflows', 'activities', 'infra', 'engines', 'api', 'worker', 'projector', 'cli', 'dashboard']],
+  },
   { name: 'lint', commands: [[node, bin('eslint/bin/eslint.js'), '.', '--max-warnings', '0']] },
   {
     name: 'imports',
     commands: [
-      [node, bin('dependency-cruiser/bin/dependency-cruiser.mjs'), 'domain', 'workflows', 'activities', 'infra', 'engines', 'services', '--config', '.dependency-cruiser.cjs'],
+      [
+        node,
+        bin('dependency-cruiser/bin/dependency-cruiser.mjs'),
+        'domain',
+        'workflows',
+        'activities',
+        'infra',
+        'engines',
+        'services',
+        '--config',
+        '.dependency-cruiser.cjs',
+      ],
     ],
   },
   { name: 'workflow-bundle', commands: [[node, 'scripts/bundle-workflows.mjs']] },

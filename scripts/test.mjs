@@ -117,7 +117,9 @@ const jestCommand = (suite, jsonFile) => [
   '--forceExit',
   ...(suite.lanes > 1 ? [`--maxWorkers=${suite.lanes}`] : ['--runInBand']),
   // `check` runs these already, with coverage.
-  ...(suite.name === 'unit' ? ['--testPathIgnorePatterns', '/node_modules/', 'test/tidy(\\.test|/(engine-names|modes))', '<rootDir>/(domain|workflows)/src/', ...TOOLING_TESTS] : []),
+  ...(suite.name === 'unit'
+    ? ['--testPathIgnorePatterns', '/node_modules/', 'test/tidy(\\.test|/(engine-names|modes))', '<rootDir>/(domain|workflows)/src/', ...TOOLING_TESTS]
+    : []),
   ...(suite.files.length > 0 ? ['--runTestsByPath', ...suite.files.map((file) => join(root, file))] : []),
 ];
 

@@ -131,7 +131,9 @@ describe('pages', () => {
   });
   it('name only files that are there', () => {
     const named = pages.flatMap((page) =>
-      [...page.text.matchAll(/`((?:domain|workflows|activities|infra|engines|services|test|docs|scripts)\/[^`\s<*{…]*)`/g)].map((match) => [page.path, match[1] ?? ''] as const),
+      [...page.text.matchAll(/`((?:domain|workflows|activities|infra|engines|services|test|docs|scripts)\/[^`\s<*{…]*)`/g)].map(
+        (match) => [page.path, match[1] ?? ''] as const,
+      ),
     );
     expect(named.filter(([, path]) => !isThere(path)).map(([page, path]) => `${page} → ${path}`)).toEqual([]);
   });

@@ -1,4 +1,6 @@
-import { LOGINS, loginOf, rotationReference, type AcceptedLogins, type ClusterNode, type EngineCredentials, type EngineNode, type ShownLogin, type StoredLogin } from '@holdfast/domain';
+import {
+  LOGINS, loginOf, rotationReference, type AcceptedLogins, type ClusterNode, type EngineCredentials, type EngineNode, type ShownLogin, type StoredLogin,
+} from '@holdfast/domain';
 import type { CredentialCalls, Rotation, StepContext } from '@holdfast/workflows/contracts';
 import { Context } from '@temporalio/activity';
 import { tolerating } from './lib/backup-checks.js';

@@ -1,5 +1,7 @@
 import { specOf, traitsOf } from '@holdfast/engines/specs';
-import { DEFAULT_PLAN, endpointMachineId, findNode, MachineGone, MachineUnreachable, outlivesUndo, portsOfNode, type Machine, type MachineAddresses, type Provider } from '@holdfast/domain';
+import {
+  DEFAULT_PLAN, endpointMachineId, findNode, MachineGone, MachineUnreachable, outlivesUndo, portsOfNode, type Machine, type MachineAddresses, type Provider,
+} from '@holdfast/domain';
 import type { MachineActivities, StepContext } from '@holdfast/workflows/contracts';
 import { Context } from '@temporalio/activity';
 import { memberOf, sizeOf, type ClusterAccess, type OpenCluster } from './lib/cluster-access.js';
@@ -21,7 +23,14 @@ export class MachineActivitiesOnProviders implements Omit<MachineActivities, 'en
     const { cluster, provider } = await this.clusters.open(context);
     const member = memberOf(cluster, nodeId);
     const { serverPort: port } = traitsOf(cluster.engine);
-    const machine = await provider.create({ machineId: nodeId, clusterId: cluster.id, operationId: context.operationId, name: member.name, ports: portsOfNode(specOf(cluster.engine), cluster.mode), ...sizeOf(member.plan) });
+    const machine = await provider.create({
+      machineId: nodeId,
+      clusterId: cluster.id,
+      operationId: context.operationId,
+      name: member.name,
+      ports: portsOfNode(specOf(cluster.engine), cluster.mode),
+      ...sizeOf(member.plan),
+    });
     await this.clusters.ledger.record(context, [{ type: 'NodeProvisioned', data: { clusterId: cluster.id, nodeId, ...whereabouts(machine, provider), port } }]);
   }
 

@@ -261,7 +261,12 @@ interface OpenMigration {
 }
 
 /** @param nodeId the node from whose machine the source is reached; the primary when absent */
-const migrationJobOf = async (open: OpenCluster, { secrets }: Pick<ClusterAccess, 'secrets'>, parts: Pick<MigrationJob, 'signal' | 'log'> & { readonly credentials: EngineCredentials }, nodeId?: string): Promise<OpenMigration> => {
+const migrationJobOf = async (
+  open: OpenCluster,
+  { secrets }: Pick<ClusterAccess, 'secrets'>,
+  parts: Pick<MigrationJob, 'signal' | 'log'> & { readonly credentials: EngineCredentials },
+  nodeId?: string,
+): Promise<OpenMigration> => {
   const { cluster } = open;
   const { migrator } = open.engine;
   const { migration } = cluster;

@@ -186,7 +186,15 @@ export class RecoveryActivities implements Recovery {
       const rejoined = await replicated(open).rejoinAsReplica(node, primary, credentials, cancellationSignal(), showProgress());
       await adoptParameters(open, node, credentials, restarts);
       // The policy takes effect at a promotion. A replica that was offline may have an outdated one.
-      if (open.cluster.replication === 'sync') await replicated(open).setSyncPolicy(node, syncPolicyOf(open.cluster, open.cluster.nodes.map(({ name }) => name)), credentials);
+      if (open.cluster.replication === 'sync')
+        await replicated(open).setSyncPolicy(
+          node,
+          syncPolicyOf(
+            open.cluster,
+            open.cluster.nodes.map(({ name }) => name),
+          ),
+          credentials,
+        );
       // An undo may have failed to re-enable confirmations on this replica.
       if (open.cluster.replication === 'sync' && member.status === 'active') await replicated(open).setConfirming?.(node, true, credentials);
       if (rejoined.way === 'as-is' && member.status === 'active' && member.differs !== 'writes') return;

@@ -73,7 +73,10 @@ export class SwitchoverActivities implements Switchover {
     const logPosition = await onlyOnce(nodeId, fence, 'stop-timed-out');
     await this.clusters.ledger.record(context, [{ type: 'NodeFenced', data: { clusterId: context.clusterId, nodeId, logPosition } }]);
     // In the same call, because clients wait for each round trip to Temporal.
-    if (candidateId !== undefined) await onlyOnce(candidateId, async () => replicated(open).waitForPosition(await engineNode(open, candidateId), logPosition, credentials, CATCH_UP_TIMEOUT_MS));
+    if (candidateId !== undefined)
+      await onlyOnce(candidateId, async () =>
+        replicated(open).waitForPosition(await engineNode(open, candidateId), logPosition, credentials, CATCH_UP_TIMEOUT_MS),
+      );
     return { logPosition };
   }
 
@@ -142,7 +145,8 @@ const letServe = async (open: OpenCluster, nodeId: string, credentials: EngineCr
   const node = await claimedNode(open, nodeId);
   const health = await replicated(open).health(node, credentials);
   // The primary crashed while it was fenced (Valkey, Redis).
-  if (health.reachable && health.isClosed === true) await replicated(open).reopenPrimary?.(node, await replicasInReach(open, nodeId), credentials, { signal: cancellationSignal(), withoutSilent: true });
+  if (health.reachable && health.isClosed === true)
+    await replicated(open).reopenPrimary?.(node, await replicasInReach(open, nodeId), credentials, { signal: cancellationSignal(), withoutSilent: true });
   await replicated(open).unfence(node, credentials);
 };
 

@@ -20,7 +20,10 @@ export class ClusterFacts {
     const { operationId, input, cluster } = accepted.data;
     const { nodes: count, plan } = input as DeployClusterInput;
     const isGroup = cluster?.mode === 'multi-primary';
-    const nodes = nextNodes(nodePrefixOf(cluster?.engine ?? ''), { id: clusterId, nodesEverReserved: 0, nodes: [] }, count).map((node, index) => ({ ...node, role: isGroup ? ('member' as const) : index === 0 ? ('primary' as const) : ('replica' as const) }));
+    const nodes = nextNodes(nodePrefixOf(cluster?.engine ?? ''), { id: clusterId, nodesEverReserved: 0, nodes: [] }, count).map((node, index) => ({
+      ...node,
+      role: isGroup ? ('member' as const) : index === 0 ? ('primary' as const) : ('replica' as const),
+    }));
     const firstId = nodes[0]?.nodeId ?? '';
     const events: ClusterEvent[] = nodes.flatMap(({ nodeId, name, ordinal, role }): ClusterEvent[] => [
       { type: 'NodeReserved', data: { clusterId, nodeId, name, ordinal, role, plan } },

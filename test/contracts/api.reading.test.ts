@@ -16,7 +16,11 @@ describe('the catalogue', () => {
     const { items } = (await api.get('/catalogue/engines')).body;
     const engine = (id: string) => items.find((item: { id: string }) => item.id === id);
     expect(engine('postgresql')).toMatchObject({ deployable: true, versions: expect.arrayContaining(['18', '17']), available: { local: AVAILABLE_VERSIONS } });
-    expect(engine('postgresql')).toMatchObject({ modes: ['single', 'primary-replica'], replication: ['async', 'sync'], capabilities: { '18': { modes: { sharded: 'not-in-engine' }, pointInTimeRecovery: 'works' } } });
+    expect(engine('postgresql')).toMatchObject({
+      modes: ['single', 'primary-replica'],
+      replication: ['async', 'sync'],
+      capabilities: { '18': { modes: { sharded: 'not-in-engine' }, pointInTimeRecovery: 'works' } },
+    });
     expect(engine('clickhouse')).toMatchObject({ deployable: false, modes: [], notDeployable: expect.stringContaining('not built yet') });
     expect(engine('clickhouse')).toMatchObject({ available: {} });
     expect((await api.get('/catalogue/engines?search=CLICK')).body.items.map((item: { id: string }) => item.id)).toEqual(['clickhouse']);

@@ -5,7 +5,9 @@ import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, beforeAll, expect, it, jest } from '@jest/globals';
-import { backupInspectionPort, type EngineBackups, type EngineNode, type InspectionJob, justBefore, type Moment, type ServerBackup, type ShownCopy } from '@holdfast/domain';
+import {
+  backupInspectionPort, type EngineBackups, type EngineNode, type InspectionJob, justBefore, type Moment, type ServerBackup, type ShownCopy,
+} from '@holdfast/domain';
 import { specOf, traitsOf } from '@holdfast/engines/specs';
 import { MARIADB, MYSQL, MysqlEngine } from '@holdfast/engines/mysql';
 import { PostgresqlEngine, type PostgresqlFlavour } from '@holdfast/engines/postgresql';

@@ -14,7 +14,10 @@ export interface RedisMigrationHarness extends MigrationHarness {
 
 /** Parses a name such as `redis-7`. */
 type Migrated = Exclude<RedisFlavour, 'keydb'>;
-export const serverOf = (name: string): { engine: Migrated; version: string } => ({ engine: name.split('-')[0] as Migrated, version: name.split('-')[1] ?? '' });
+export const serverOf = (name: string): { engine: Migrated; version: string } => ({
+  engine: name.split('-')[0] as Migrated,
+  version: name.split('-')[1] ?? '',
+});
 
 /** A foreign server, and local machines for clusters. */
 export const redisMigrationHarness = async (from: string, to: string): Promise<RedisMigrationHarness> => {

@@ -71,7 +71,14 @@ describe('the table of samples', () => {
 it('a cluster that cannot be measured is logged, and is tried again', async () => {
   const [ending, warnings] = [new AbortController(), [] as unknown[]];
   const clusters = () => [{ id: 'cl-broken', status: 'running' } as ExistingCluster];
-  const sampler = new Sampler({ clusters, samples, engines: ENGINE_DRIVERS, providers: {}, secrets: { get: async () => '' }, logger: { warn: (about: unknown) => void warnings.push(about) } });
+  const sampler = new Sampler({
+    clusters,
+    samples,
+    engines: ENGINE_DRIVERS,
+    providers: {},
+    secrets: { get: async () => '' },
+    logger: { warn: (about: unknown) => void warnings.push(about) },
+  });
   const running = sampler.run(ending.signal);
   const answers = [await sampler.next('cl-broken'), await sampler.next('cl-broken')];
   ending.abort();
@@ -130,7 +137,14 @@ describe.each(ENGINES.filter(({ id }) => chosen.includes(id)))('the sampler and 
     await scene.deploy();
     const state = (await store.readState(clusterStream(scene.clusterId), CLUSTER_FOLD))?.state as ExistingCluster;
     const providers = { local: { ...local.provider, get: (nodeId: string) => local.provider.get(nodeId.slice(scene.clusterId.length + 1)) } as never };
-    sampler = new Sampler({ clusters: () => [state], samples, engines: ENGINE_DRIVERS, providers, secrets: { get: async () => harness.credentials.superuser.password }, logger: { warn: (...said: unknown[]) => void warnings.push(said) } });
+    sampler = new Sampler({
+      clusters: () => [state],
+      samples,
+      engines: ENGINE_DRIVERS,
+      providers,
+      secrets: { get: async () => harness.credentials.superuser.password },
+      logger: { warn: (...said: unknown[]) => void warnings.push(said) },
+    });
     running = sampler.run(ending.signal);
   }, TEST_MS);
   afterAll(async () => {

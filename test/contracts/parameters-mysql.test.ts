@@ -1,4 +1,5 @@
-// What applications expect of a new server, and variables that they set. HOLDFAST_TEST_ENGINES: `mariadb`, `mysql`, both (the default), or one such as `mysql-8.4`.
+// What applications expect of a new server, and variables that they set. HOLDFAST_TEST_ENGINES: `mariadb`, `mysql`, both (the default), or one such as
+// `mysql-8.4`.
 import { type EngineNode, type ServerParameters } from '@holdfast/domain';
 import { traitsOf } from '@holdfast/engines/specs';
 import { GaleraEngine, GroupReplicationEngine } from '@holdfast/engines/mysql';

@@ -22,7 +22,11 @@ export const chooseNodes = async ({ watches }: { readonly watches: WatchRecord }
   const accepted = ['healthy', 'unknown', ...(wanted === 'sandbox' ? ['replication-broken', 'wrong-role', 'not-serving', 'lagging'] : [])];
   const isFit = ({ id, status, differs }: ClusterNode): boolean => status === 'active' && differs === undefined && readings.every(({ nodeId, condition }) => nodeId !== id || accepted.includes(condition));
   const members = cluster.nodes.filter((node) => node.role === 'member' && hasServed(node));
-  const primaries = members[0] ? [members.find(isFit) ?? members[0]] : topologyOf(cluster).hasShards ? shardPrimariesOf(cluster) : cluster.nodes.filter(({ role }) => role === 'primary');
+  const primaries = members[0]
+    ? [members.find(isFit) ?? members[0]]
+    : topologyOf(cluster).hasShards
+      ? shardPrimariesOf(cluster)
+      : cluster.nodes.filter(({ role }) => role === 'primary');
   return primaries.map((primary) => (wanted !== 'primary' && cluster.nodes.findLast((node) => node !== primary && node.shard === primary.shard && isFit(node))) || primary);
 };
 
@@ -30,7 +34,13 @@ export const chooseNodes = async ({ watches }: { readonly watches: WatchRecord }
 export const expectSameSlots = (before: ExistingCluster, after: ExistingCluster): void => {
   if (eraOf(before) !== eraOf(after)) throw new ConditionNotMet('nodes-swapped', `The data of ${after.name} was replaced during the backup. Back it up again.`, undefined, false);
   const moves = Object.values(after.operations).some(({ id, kind }) => kind !== REPAIR && kind !== DELETION && (before.operations[id]?.outcome ?? 'running') === 'running');
-  if (topologyOf(after).hasShards && moves) throw new ConditionNotMet('slots-moving', `Another operation changes ${after.name}, so keys may move between shards. Back it up afterwards.`, undefined, true);
+  if (topologyOf(after).hasShards && moves)
+    throw new ConditionNotMet(
+      'slots-moving',
+      `Another operation changes ${after.name}, so keys may move between shards. Back it up afterwards.`,
+      undefined,
+      true,
+    );
 };
 
 /** A backup is dated by its end, so a replica must keep up with its primary both before and after it. */

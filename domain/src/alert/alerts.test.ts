@@ -68,7 +68,17 @@ class Scene {
     const nodes = this.conditions.map((condition, index) => ({ nodeId: index === 3 ? 'endpoint' : node(index + 1).nodeId, condition, evidence: `${node(index + 1).name}: ${condition}.`, since: at(0) }));
     const samples = this.values.map((values, index) => ({ ...about(index + 1), at: at(this.seconds), values }));
     const readings = { nodes, ...(this.lostAt !== undefined && { lostAt: this.lostAt }) };
-    return { project: 'shop', settings: { rules: this.rules }, cluster: existing(...this.history), spec: specOf(existing(...this.history).engine), readings, samples, signals: this.signals, isMigrationBroken: this.isMigrationBroken, now: new Date(at(this.seconds)) };
+    return {
+      project: 'shop',
+      settings: { rules: this.rules },
+      cluster: existing(...this.history),
+      spec: specOf(existing(...this.history).engine),
+      readings,
+      samples,
+      signals: this.signals,
+      isMigrationBroken: this.isMigrationBroken,
+      now: new Date(at(this.seconds)),
+    };
   }
 }
 

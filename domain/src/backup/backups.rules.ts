@@ -67,7 +67,13 @@ export const areBackupsClosed = (cluster: ClusterShape, state: ClusterBackups): 
  * Configures a repository, or changes its schedule. The log goes to the safest repository with a schedule: without new backups it would grow without a limit.
  * A repository that is retired keeps its backups until they expire.
  */
-export const decideRepository = (spec: EngineSpec, cluster: ClusterShape, state: ClusterBackups, repository: Repository, type: 'RepositoryConfigured' | 'BackupScheduleChanged' = 'RepositoryConfigured'): Decision<BackupEvent> => {
+export const decideRepository = (
+  spec: EngineSpec,
+  cluster: ClusterShape,
+  state: ClusterBackups,
+  repository: Repository,
+  type: 'RepositoryConfigured' | 'BackupScheduleChanged' = 'RepositoryConfigured',
+): Decision<BackupEvent> => {
   if (areBackupsClosed(cluster, state)) return refuse('conflict', 'cluster-deleted', `Cluster ${cluster.name} is deleted.`);
   const nested = nestingRefusal(repository.location);
   if (nested !== undefined && !state.repositories.some(({ id }) => id === repository.id)) return { accepted: false, refusal: nested };
@@ -267,7 +273,11 @@ const isListingStale = (spec: EngineSpec, { cluster, backups, reading, now }: Ba
 const TIME_PATTERN = /^\d{4}-\d\d-\d\d[T ]\d\d:\d\d:\d\d(?:\.\d+)?(?:Z|[+-]\d\d:\d\d)$/;
 
 /** Returns the backup to restore and, if needed, the recovery target time. Without an id or a time, chooses the newest data. */
-export const chooseRestorePoint = (spec: EngineSpec, subject: BackupSubject, asked: { readonly backup?: string; readonly at?: string }): { readonly backup: Backup; readonly at?: string } | { readonly refusal: Refusal } => {
+export const chooseRestorePoint = (
+  spec: EngineSpec,
+  subject: BackupSubject,
+  asked: { readonly backup?: string; readonly at?: string },
+): { readonly backup: Backup; readonly at?: string } | { readonly refusal: Refusal } => {
   const named = chooseBackup(subject, asked.backup);
   if ('refusal' in named || (asked.at === undefined && (asked.backup !== undefined || named.backup.origin === 'last'))) return named;
   if (asked.at === undefined && isListingStale(spec, subject)) {
@@ -289,7 +299,10 @@ export const chooseRestorePoint = (spec: EngineSpec, subject: BackupSubject, ask
 };
 
 /** How to deploy a cluster like the one that the backup was taken of. */
-export const deploymentLike = ({ name, engine, replication, provider, region, plan, replicasPerShard, allowlist, alternativeNames, ...rest }: ExistingCluster, { shape, parts }: Pick<Backup, 'shape' | 'parts'>): DeployClusterInput => ({
+export const deploymentLike = (
+  { name, engine, replication, provider, region, plan, replicasPerShard, allowlist, alternativeNames, ...rest }: ExistingCluster,
+  { shape, parts }: Pick<Backup, 'shape' | 'parts'>,
+): DeployClusterInput => ({
   ...{ name, engine, replication, provider, region, plan, ...shape },
   ...(replicasPerShard !== undefined && { replicasPerShard, nodes: Number(shape.shards) * (1 + replicasPerShard) }),
   ...(allowlist && { allowlist }),
@@ -319,7 +332,11 @@ export const inspectionRefusal = (spec: EngineSpec, cluster: ClusterShape): Refu
     : refuse('conflict', 'not-supported', `${cluster.engine} in mode ${cluster.mode} has no point-in-time recovery, so its backups cannot be inspected. Restore one as a new cluster: ./holdfast backups restore ${cluster.name} --name NAME`).refusal;
 
 /** Turns a time, or a step from the time shown, into a backup and a time. */
-export const chooseInspection = (spec: EngineSpec, subject: BackupSubject, asked: Partial<InspectionOrder> & { readonly forwardMs?: number; readonly backMs?: number }): { readonly input: InspectionOrder } | { readonly refusal: Refusal } => {
+export const chooseInspection = (
+  spec: EngineSpec,
+  subject: BackupSubject,
+  asked: Partial<InspectionOrder> & { readonly forwardMs?: number; readonly backMs?: number },
+): { readonly input: InspectionOrder } | { readonly refusal: Refusal } => {
   const refusal = inspectionRefusal(spec, subject.cluster);
   if (refusal !== undefined) return { refusal };
   const open = openInspection(subject);

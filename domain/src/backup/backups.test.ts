@@ -245,7 +245,11 @@ describe('a point to restore', () => {
   });
   it('gets the shards of the backup and the allowlist of its cluster', () => {
     const source = { ...cluster, replicasPerShard: 1, allowlist: ['10.0.0.0/8'], alternativeNames: ['db'] };
-    expect(domain.deploymentLike(source, { ...backup(0), shape: { ...backup(0).shape, shards: 4 } })).toMatchObject({ nodes: 8, allowlist: ['10.0.0.0/8'], alternativeNames: ['db'] });
+    expect(domain.deploymentLike(source, { ...backup(0), shape: { ...backup(0).shape, shards: 4 } })).toMatchObject({
+      nodes: 8,
+      allowlist: ['10.0.0.0/8'],
+      alternativeNames: ['db'],
+    });
   });
 });
 
@@ -301,7 +305,17 @@ it('the support level changes once a month', () => {
 it('a failure of a repository has a code', () => expect(new domain.RepositoryFailed('repository-full', 'Full.')).toMatchObject({ name: 'RepositoryFailed', code: 'repository-full' }));
 
 describe('an inspection', () => {
-  const inspection: rules.BackupInspection = { backupId: 'b1', at: time(1.5), nodeId: String(cluster.nodes[1]?.id), port: 5453, forMs: 5, until: time(10), source: 'repository', moments: [], searched: '' };
+  const inspection: rules.BackupInspection = {
+    backupId: 'b1',
+    at: time(1.5),
+    nodeId: String(cluster.nodes[1]?.id),
+    port: 5453,
+    forMs: 5,
+    until: time(10),
+    source: 'repository',
+    moments: [],
+    searched: '',
+  };
   const backups = after(having(...daily(0, 2)), { type: 'BackupInspected', data: { inspection } });
   const open: BackupSubject = { cluster, backups, reading: { restorableUntil: { b1: time(3), b2: time(3) } }, now: day(9) };
   const ended = { backups: after(backups, { type: 'BackupInspectionEnded', data: {} }) };

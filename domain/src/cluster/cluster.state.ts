@@ -54,7 +54,10 @@ export const evolveCluster = (cluster: Cluster, event: Told<ClusterEvent>): Clus
   if (inner !== undefined) return exchangeNodes(evolveCluster(exchangeNodes(cluster), inner) as ExistingCluster);
   if (event.type === 'NodesSwapped') {
     // The log of the other nodes does not continue what consumers have read.
-    return { ...withoutChangeCapture(exchangeNodes(cluster)), swaps: [...(cluster.swaps ?? []), { at: noteOf(event).at, replacedIds: event.data.replacedIds }] };
+    return {
+      ...withoutChangeCapture(exchangeNodes(cluster)),
+      swaps: [...(cluster.swaps ?? []), { at: noteOf(event).at, replacedIds: event.data.replacedIds }],
+    };
   }
   if (isBoundary(event)) return evolveBoundary(cluster, event);
   if (isMigrationEvent(event)) return evolveMigrated(cluster, event, noteOf(event).at);
@@ -176,7 +179,10 @@ const evolveCapture = (cluster: ExistingCluster, event: ClusterLifeEvent): Exist
     case 'ChangeCaptureDisabled':
       return withoutChangeCapture(cluster);
     case 'CaptureSlotDropped':
-      return { ...cluster, ...(changeCapture && { changeCapture: { ...changeCapture, slots: changeCapture.slots.filter(({ name }) => name !== event.data.slot) } }) };
+      return {
+        ...cluster,
+        ...(changeCapture && { changeCapture: { ...changeCapture, slots: changeCapture.slots.filter(({ name }) => name !== event.data.slot) } }),
+      };
     default:
       return cluster;
   }

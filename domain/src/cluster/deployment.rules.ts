@@ -173,7 +173,8 @@ const sizeFaults = (input: DeployClusterInput): Fault[] => {
 
 const syncFaults = (input: DeployClusterInput): Fault[] => {
   if (input.replication !== 'sync') return [];
-  if (topologyOf(input).agreesOnCommits) return [fault('replication', 'replication-not-in-mode', 'In mode multi-primary the group itself agrees on each commit: leave replication out.')];
+  if (topologyOf(input).agreesOnCommits)
+    return [fault('replication', 'replication-not-in-mode', 'In mode multi-primary the group itself agrees on each commit: leave replication out.')];
   if (input.replicasPerShard === 0) return [fault('replicasPerShard', 'sync-needs-replica', 'Synchronous shards have at least 1 replica each: a primary without one would refuse every write.')];
   return input.nodes < 2 ? [fault('replication', 'sync-needs-replica', 'Synchronous replication needs at least 2 nodes.')] : [];
 };

@@ -58,7 +58,8 @@ interface WithLogins {
   readonly logins?: ClientLogins;
 }
 
-export const loginOf = ({ id, logins }: WithLogins, login: ShownLogin): ClientLogin => logins?.[login] ?? { user: LOGINS[login].user, reference: secretReference(id, login) };
+export const loginOf = ({ id, logins }: WithLogins, login: ShownLogin): ClientLogin =>
+  logins?.[login] ?? { user: LOGINS[login].user, reference: secretReference(id, login) };
 
 /** Each rotation has a secret of its own, so that one fact switches user name and password together. */
 export const rotationReference = (clusterId: string, operationId: string): string => `${secretPrefix(clusterId)}rotation/${operationId}/password`;

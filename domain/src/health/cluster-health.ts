@@ -160,7 +160,12 @@ const LEFT_FENCED_MS = 15_000;
  * Returns the automatic repair that is due, if any. Skips nodes in maintenance, and any group with such a member,
  * since a group is started as a whole.
  */
-export const neededRepair = (spec: EngineSpec, cluster: ExistingCluster, readings: readonly NodeReading[], now: Date): { readonly leaveOut?: readonly string[] } | undefined => {
+export const neededRepair = (
+  spec: EngineSpec,
+  cluster: ExistingCluster,
+  readings: readonly NodeReading[],
+  now: Date,
+): { readonly leaveOut?: readonly string[] } | undefined => {
   if (writerOf(cluster) === 'source') return undefined;
   const resting = cluster.nodes.filter(({ id }) => maintenanceOf(cluster, id, now) !== undefined).map(({ id }) => id);
   if (resting.length === 0) return needsRepair(spec, cluster, readings, now) ? {} : undefined;
@@ -175,7 +180,8 @@ export const neededRepair = (spec: EngineSpec, cluster: ExistingCluster, reading
  */
 export const needsRepair = (spec: EngineSpec, cluster: ExistingCluster, found: readonly NodeReading[], now: Date): boolean => {
   const readings = ignoringLag(found);
-  const isFaulty: IsFaulty = ({ condition, since }, lastedMs) => condition !== 'healthy' && condition !== 'unknown' && now.getTime() - Date.parse(since) >= lastedMs;
+  const isFaulty: IsFaulty = ({ condition, since }, lastedMs) =>
+    condition !== 'healthy' && condition !== 'unknown' && now.getTime() - Date.parse(since) >= lastedMs;
   if (readings.some(({ nodeId, condition }) => condition === 'healthy' && cluster.withFormerRules?.includes(nodeId) === true)) return true;
   const rules: Record<Topology, RepairRule> = { 'primary-replica': replicationNeedsRepair, group: isGroupDown, slots: () => false };
   return rules[topologyOf(cluster).name](cluster, readings, isFaulty, spec);
@@ -245,7 +251,12 @@ const ELECTION_MS = 8_000;
  * Returns the automatic failover that is due, of the cluster or one shard. If the shard has already elected a successor, the failover records it.
  * Does not check whether another operation holds the lock.
  */
-export const neededFailover = (spec: EngineSpec, cluster: ExistingCluster, readings: readonly NodeReading[], now: Date): { readonly shard?: number } | undefined => {
+export const neededFailover = (
+  spec: EngineSpec,
+  cluster: ExistingCluster,
+  readings: readonly NodeReading[],
+  now: Date,
+): { readonly shard?: number } | undefined => {
   const lasted = ({ since }: NodeReading): number => now.getTime() - Date.parse(since);
   if (topologyOf(cluster).failoverBy === 'servers' && cluster.status === 'running') {
     const isSeen = ({ id }: ClusterNode, is: (reading: NodeReading) => boolean): boolean => readings.some((reading) => reading.nodeId === id && is(reading));

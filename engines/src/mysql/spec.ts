@@ -42,7 +42,8 @@ const MYSQL_CAPABILITIES: EngineCapabilities = {
   modes: { single: 'works', 'primary-replica': 'works', 'multi-primary': 'works', sharded: 'not-in-engine' },
   replication: { async: 'works', sync: 'works' },
   syncPromise:
-    'A commit is acknowledged once one replica, whichever it is, has written it to its log, which may not be on its disk yet; it waits for as long as there is none.',
+    'A commit is acknowledged once one replica, whichever it is, has written it to its log, which may not be on its disk yet; ' +
+    'it waits for as long as there is none.',
   encryption: { single: 'works', 'primary-replica': 'works', 'multi-primary': 'works', sharded: 'not-in-engine' },
   pointInTimeRecovery: 'works',
   onlineAdd: 'works',

@@ -172,7 +172,8 @@ export const conninfoOf = (upstream: Omit<UpstreamSettings, 'slotName'>, further
     .join(' ');
 
 /** The worker that copies logical slots connects to a database. */
-export const primaryConninfoOf = (upstream: UpstreamSettings): string => conninfoOf(upstream, upstream.synchronizesSlots === true ? { dbname: 'postgres' } : {});
+export const primaryConninfoOf = (upstream: UpstreamSettings): string =>
+  conninfoOf(upstream, upstream.synchronizesSlots === true ? { dbname: 'postgres' } : {});
 
 export const renderUpstreamConfig = (upstream: UpstreamSettings): string =>
   [

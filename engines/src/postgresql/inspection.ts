@@ -44,7 +44,19 @@ export const serveReadOnly = async (server: Server, inspection: SecondServer, se
   ];
   // Single-user mode recovers from a crash and sets the passwords while no client can connect. A role may be younger than the data.
   await machine.run({
-    argv: [...postgres, '--single', ...options('exit_on_error=on', 'search_path=pg_catalog,pg_temp', 'default_transaction_read_only=off', 'log_statement=none', 'log_min_duration_statement=-1', 'log_min_error_statement=panic'), 'template1'],
+    argv: [
+      ...postgres,
+      '--single',
+      ...options(
+        'exit_on_error=on',
+        'search_path=pg_catalog,pg_temp',
+        'default_transaction_read_only=off',
+        'log_statement=none',
+        'log_min_duration_statement=-1',
+        'log_min_error_statement=panic',
+      ),
+      'template1',
+    ],
     stdin: OPEN_DATABASES + alternates.map(createAlternate).join('') +
       logins.map(({ user, password }) => `update pg_catalog.pg_authid set rolpassword = ${quoteLiteral(scramVerifier(password))}, rolvaliduntil = null, rolcanlogin = true where rolname = ${quoteLiteral(user)}\n`).join(''),
     timeoutMs: COPY_TIMEOUT_MS,

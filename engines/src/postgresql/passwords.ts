@@ -28,7 +28,10 @@ export const PASSWORDS: ClientPasswords = {
       const names = (await rolesOf(session, account)).map(({ name }) => name);
       // Signal all backends first: waiting takes 100 ms for each one that is still running.
       for (const waitMs of [0, TERMINATE_TIMEOUT_MS]) {
-        await session.query(`select pg_terminate_backend(pid, $2) from pg_stat_activity where usename = any($1) and backend_type in ('client backend', 'walsender')`, [names, waitMs]);
+        await session.query(
+          `select pg_terminate_backend(pid, $2) from pg_stat_activity where usename = any($1) and backend_type in ('client backend', 'walsender')`,
+          [names, waitMs],
+        );
       }
     }),
 };
@@ -84,7 +87,11 @@ const ensureAlternate = async (session: Session, account: string): Promise<void>
   // In the catalogue: ALTER ROLE would need each value parsed, since it quotes lists such as search_path again.
   await session.query('delete from pg_db_role_setting where setrole = $1::regrole', [alternate]);
   await session.query('insert into pg_db_role_setting select setdatabase, $1::regrole, setconfig from pg_db_role_setting where setrole = $2::regrole', [alternate, role]);
-  const { rolconnlimit, rolreplication } = await oneRow<{ rolconnlimit: number; rolreplication: boolean }>(session, 'select * from pg_roles where rolname = $1', [account]);
+  const { rolconnlimit, rolreplication } = await oneRow<{ rolconnlimit: number; rolreplication: boolean }>(
+    session,
+    'select * from pg_roles where rolname = $1',
+    [account],
+  );
   // A replication connection is admitted before its session becomes the account.
   if (rolreplication) await session.query(`alter role ${alternate} replication`);
   await session.query(`alter role ${alternate} connection limit ${rolconnlimit}; alter role ${alternate} set role = ${quoteLiteral(account)}`);

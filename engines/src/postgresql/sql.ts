@@ -102,7 +102,12 @@ export const withSession = async <T>(node: ServerAddress, login: Login, work: (s
 };
 
 /** A session that also takes the commands of the replication protocol. */
-export const withReplicationSession = <T>(node: ServerAddress, login: Login, work: (session: Session) => Promise<T>, options: ConnectOptions = {}): Promise<T> =>
+export const withReplicationSession = <T>(
+  node: ServerAddress,
+  login: Login,
+  work: (session: Session) => Promise<T>,
+  options: ConnectOptions = {},
+): Promise<T> =>
   withConnection(node, login, work, options, { replication: 'database' });
 
 const withConnection = async <T>(

@@ -1,5 +1,8 @@
 import type { BackupJob, EngineBackups, EngineCredentials, EngineNode, RestoreJob, ServerBackup } from '@holdfast/domain';
-import { backupFor, BackupRefused, clearWorkspace, expecting, inWorkspace, marked, requireResources, restoreOnce, runFor, startSandbox, timeOn, unpack, withinRoom, WORKSPACE, WORKSPACE_DATA } from '../kit/backup-workspace.js';
+import {
+  backupFor, BackupRefused, clearWorkspace, expecting, inWorkspace, marked, requireResources, restoreOnce, runFor, startSandbox, timeOn, unpack, withinRoom,
+  WORKSPACE, WORKSPACE_DATA,
+} from '../kit/backup-workspace.js';
 import { sizeOnDisk } from '../kit/kept-data.js';
 import { fieldOf, ReplicaNotReady, WrongNodeState } from '../kit/node-errors.js';
 import { waitFor } from '@holdfast/infra/waiting';
@@ -75,7 +78,12 @@ export class RedisBackups implements EngineBackups {
       await unpackSnapshot(watched);
       const options = ['--port', '0', '--dir', pathOn(node, WORKSPACE_DATA), '--unixsocket', 'sandbox.sock', '--unixsocketperm', '700', '--appendonly', 'yes', '--save', '', '--sanitize-dump-payload', 'yes'];
       let info = '';
-      await startSandbox(watched, [await this.server.program(node), ...options, ...dialectOf(node).sandboxOptions], DAMAGE, async () => parseInfo((info = await sandboxInfo(node))).get('loading') === '0');
+      await startSandbox(
+        watched,
+        [await this.server.program(node), ...options, ...dialectOf(node).sandboxOptions],
+        DAMAGE,
+        async () => parseInfo((info = await sandboxInfo(node))).get('loading') === '0',
+      );
       const keys = [...info.matchAll(/^db\d+:keys=(\d+)/gm)].reduce((sum, [, count]) => sum + Number(count), 0);
       return `${this.flavour.title} loaded the snapshot and checked its checksum. Keys: ${keys}.`;
     };

@@ -32,7 +32,8 @@ const REDIS_CAPABILITIES: EngineCapabilities = {
   modes: { single: 'works', 'primary-replica': 'works', 'multi-primary': 'not-in-engine', sharded: 'works' },
   replication: { async: 'works', sync: 'works' },
   syncPromise:
-    'Writes are refused while no replica has confirmed anything for 3 seconds. The server still acknowledges a write before a replica has it; a client that must know that one has it sends WAIT.',
+    'Writes are refused while no replica has confirmed anything for 3 seconds. ' +
+    'The server still acknowledges a write before a replica has it; a client that must know that one has it sends WAIT.',
   encryption: { single: 'works', 'primary-replica': 'works', 'multi-primary': 'not-in-engine', sharded: 'works' },
   sharding: 'works',
   pointInTimeRecovery: 'not-in-engine',

@@ -60,7 +60,9 @@ export const renderUsers = (credentials: EngineCredentials, former = '', sharded
     line(REDIS_CHECK.account, CHECK_RULE),
     line(superuser.user, rule(superuser.password, SUPERUSER_RIGHTS)),
     ...(isThere(application.user) ? [] : [line(application.user, rule(application.password, [...inGrace('application'), ...applicationRights(dialect)]))]),
-    ...(administrator === undefined || isThere(administrator.username) ? [] : [line(administrator.username, rule(administrator.password, [...inGrace('administrator'), ...administratorRights(dialect)]))]),
+    ...(administrator === undefined || isThere(administrator.username)
+      ? []
+      : [line(administrator.username, rule(administrator.password, [...inGrace('administrator'), ...administratorRights(dialect)]))]),
     ...(sharded ? [line(replication.user, rule(replication.password, MEMBER_RIGHTS))] : []),
     ...before.filter((text) => replicaNameOf(credentials, nameIn(text)) !== undefined),
     ...people,

@@ -218,7 +218,9 @@ const publicUrl = ({ HOLDFAST_PUBLIC_URL: url }: NodeJS.ProcessEnv): string | un
 const packageMirror = ({ HOLDFAST_PACKAGE_MIRROR: url }: NodeJS.ProcessEnv): { mirror?: string } => {
   if (!url) return {};
   if (/^https?:\/\/[^\s@?#/][^\s@?#]*$/.test(url) && URL.canParse(url)) return { mirror: url.replace(/\/+$/, '') };
-  throw new ConfigurationError("HOLDFAST_PACKAGE_MIRROR must be an address such as https://apt.example.org/makers. A login goes into the hosts' apt_auth.conf.");
+  throw new ConfigurationError(
+    "HOLDFAST_PACKAGE_MIRROR must be an address such as https://apt.example.org/makers. A login goes into the hosts' apt_auth.conf.",
+  );
 };
 
 const mirrorKey = ({ HOLDFAST_PACKAGE_MIRROR: url, HOLDFAST_PACKAGE_MIRROR_KEY: key }: NodeJS.ProcessEnv): { mirrorKey?: string } => {

@@ -141,7 +141,8 @@ export class NodeReadings {
     const { rows } = await this.pool.query<ReadingRow & { lost_at: Date | null }>({
       name: 'readings-of-clusters',
       text: `
-        select lease.cluster_id, case when lease.until <= now() then lease.until end as lost_at, node_id, condition, evidence, since, announced, log_bytes, pending_restart, slots
+        select lease.cluster_id, case when lease.until <= now() then lease.until end as lost_at,
+               node_id, condition, evidence, since, announced, log_bytes, pending_restart, slots
         from node_health.leases lease left join node_health.readings using (cluster_id) where lease.cluster_id = any($1)`,
       values: [clusterIds],
     });

@@ -1,4 +1,7 @@
-import { DEFAULT_PROJECT, healthWithoutAdvice, healthOfNode, statusWord, type ClusterHealth, type ClusterNode, type NodeCondition, type ClusterReadings, type ClusterStatusWord, type ExistingCluster, type Position } from '@holdfast/domain';
+import {
+  DEFAULT_PROJECT, healthWithoutAdvice, healthOfNode, statusWord, type ClusterHealth, type ClusterNode, type NodeCondition, type ClusterReadings,
+  type ClusterStatusWord, type ExistingCluster, type Position,
+} from '@holdfast/domain';
 import type { Pool } from 'pg';
 import { NodeReadings } from './node-readings.js';
 

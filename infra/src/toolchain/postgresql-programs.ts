@@ -15,7 +15,9 @@ export const offeredPostgresql: ListOffered = async (tools) => {
   const offered = [
     ...FETCHABLE_MAJORS.flatMap(({ version }) => installedBuild(version, tools) ?? []),
     ...(await Promise.all(completePostgresqlFolders().map(inFolder))),
-    ...FETCHABLE_MAJORS.flatMap((major) => (isExecutable(join(binOfFetched(major, tools), 'postgres')) ? fromNpm(major, tools) : (fetchable(major, tools) ?? []))),
+    ...FETCHABLE_MAJORS.flatMap((major) =>
+      isExecutable(join(binOfFetched(major, tools), 'postgres')) ? fromNpm(major, tools) : (fetchable(major, tools) ?? []),
+    ),
   ];
   const wheel = locateWheelPostgres(tools);
   const withoutTls = wheel !== undefined && isComplete(wheel) ? await inFolder(wheel) : undefined;

@@ -105,7 +105,16 @@ export class Alerting {
           const seen = { readings: readings.get(id) ?? { nodes: [] }, samples: samples.filter(({ clusterId }) => clusterId === id) };
           // The engine's message may quote users' data, which must reach no fact.
           const isBroken = migrating.includes(id) && (await migrations.read(id)).replication?.problem !== undefined;
-          const subject = { project, settings: rules.get(project) ?? DEFAULTS, cluster, spec: specOf(cluster.engine), signals, isMigrationBroken: isBroken, now, ...seen };
+          const subject = {
+            project,
+            settings: rules.get(project) ?? DEFAULTS,
+            cluster,
+            spec: specOf(cluster.engine),
+            signals,
+            isMigrationBroken: isBroken,
+            now,
+            ...seen,
+          };
           known.set(id, await this.decide({ ...subject, expectsBackups: this.expectsBackups(source) }, version, source === this.tables));
         } catch (error) {
           failures.set(id, messageOf(error));

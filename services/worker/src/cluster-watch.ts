@@ -364,7 +364,13 @@ export const serverAndLogin = async (secrets: WatchParts['secrets'], cluster: Ex
   return [{ name, port, machine: { address }, ...(authority === undefined ? {} : { authority: identityIn(authority).certificate }) }, { ...LOGINS.superuser, password }];
 };
 
-const watched = (engines: EngineRegistry, cluster: ExistingCluster, server: ServerAddress, superuser: EngineCredentials['superuser'], onBroken: () => void): Omit<Watched, 'address'> => {
+const watched = (
+  engines: EngineRegistry,
+  cluster: ExistingCluster,
+  server: ServerAddress,
+  superuser: EngineCredentials['superuser'],
+  onBroken: () => void,
+): Omit<Watched, 'address'> => {
   const driver = findDriver(engines, cluster);
   if (driver === undefined) throw new Error(`this worker has no driver for ${cluster.engine} in mode ${cluster.mode}.`);
   const by = <Health>(probe: NodeProbe<Health>, judge: (node: ClusterNode, health: Health) => NodeFinding): Omit<Watched, 'address'> => {

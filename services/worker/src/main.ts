@@ -59,7 +59,20 @@ const dispatching = new Dispatching({ store, pool, client, providers, versions, 
 const operations = new OperationStarter(client);
 const direct = new DirectRuns({ store, activities, operations, logger });
 const { engines } = ports.drivers;
-const watcher = new Watcher({ readerGate, store, secrets, operations, direct, readings: new NodeReadings(pool), engines, providers: ports.drivers.providers, clock: ports.clock, logger, workerHost, onProbe: (condition, seconds) => probes.observe({ condition }, seconds) });
+const watcher = new Watcher({
+  readerGate,
+  store,
+  secrets,
+  operations,
+  direct,
+  readings: new NodeReadings(pool),
+  engines,
+  providers: ports.drivers.providers,
+  clock: ports.clock,
+  logger,
+  workerHost,
+  onProbe: (condition, seconds) => probes.observe({ condition }, seconds),
+});
 const observing = { clusters: () => watcher.watchedClusters(), secrets: reporting.secrets, engines, providers: ports.drivers.providers, logger };
 const sampler = new Sampler({ ...observing, samples: new NodeSamples(reporting.storage.pool) });
 const alerting = new Alerting(reporting.storage, ports.clock, logger, configuration.backsUpByDefault);

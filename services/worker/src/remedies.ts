@@ -2,7 +2,8 @@ import { randomUUID } from 'node:crypto';
 import { deterministicUuid, factId } from '@holdfast/activities';
 import {
   acceptanceFacts, ADDITION, SHOWN_LOGINS, CLUSTER_FOLD, clusterStream, decideOperation, decideSettings, EMPTY_JOURNAL, evolveJournal, failoverTrigger,
-  healthWithoutAdvice, healthStream, loginsToRetire, lostEndpoint, maintenanceOf, neededFailover, neededRepair, neededReplacement, needsCertificates, operationIdOf,
+  healthWithoutAdvice, healthStream, loginsToRetire, lostEndpoint, maintenanceOf, neededFailover, neededRepair, neededReplacement, needsCertificates,
+  operationIdOf,
   operationStream, statusWord, topologyOf, VersionConflict, type Clock, type ClusterEvent, type EventStore, type ExistingCluster, type FailoverTrigger,
   type HealthEvent, type NodeReading, type OperationEvent, type OperationJournal, type OperationPlan, type OperationRequest, type OperatorVerb,
   type RecordedFact, type SettingsChange,
@@ -63,7 +64,13 @@ export class Remedies {
       new Remedy(ADDITION, neededReplacement, { min: 5 * 60_000, max: HOUR_MS }),
       new Remedy(renewCertificates.name, (cluster, _, now) => (needsCertificates(cluster, now) ? {} : undefined), { min: HOUR_MS, max: 24 * HOUR_MS }),
       // One remedy per login: neither retirement finishes while a node is down, so one would block the other.
-      ...SHOWN_LOGINS.map((login) => new Remedy(retireCredentials.name, (cluster, _, now) => (loginsToRetire(cluster, now).includes(login) ? { login } : undefined), { min: 15_000, max: 10 * 60_000 })),
+      ...SHOWN_LOGINS.map(
+        (login) =>
+          new Remedy(retireCredentials.name, (cluster, _, now) => (loginsToRetire(cluster, now).includes(login) ? { login } : undefined), {
+            min: 15_000,
+            max: 10 * 60_000,
+          }),
+      ),
     ];
   }
 
@@ -78,7 +85,10 @@ export class Remedies {
     const due = cluster?.status === 'running' ? this.due(cluster, readings, now) : undefined;
     if (cluster?.status !== 'running' || due === undefined) return;
     const { remedy, input } = due;
-    const { evidence = REASONS[remedy.kind] ?? 'The watcher found it necessary.' } = remedy.kind === retireCredentials.name ? { evidence: 'The grace period of a former password is over.' } : (healthWithoutAdvice(cluster, { nodes: readings }) ?? {});
+    const { evidence = REASONS[remedy.kind] ?? 'The watcher found it necessary.' } =
+      remedy.kind === retireCredentials.name
+        ? { evidence: 'The grace period of a former password is over.' }
+        : (healthWithoutAdvice(cluster, { nodes: readings }) ?? {});
     if (await this.isLeftToPeople(cluster, remedy.kind, evidence)) return;
     // Not awaited: Temporal may be down, and health checks must continue.
     if (cluster.busyWith !== undefined) return this.aside(this.takeOver(clusterId, cluster, cluster.busyWith, remedy.kind, evidence));

@@ -100,5 +100,11 @@ const workerHostOf = ({ home }: Configuration): string => createHash('sha256').u
 
 const localProvider = ({ machinesDirectory, tools }: Configuration, workerHost: string): LocalProvider => {
   const runAs = unprivilegedUser();
-  return new LocalProvider({ rootDirectory: machinesDirectory, toolsDirectory: tools, software: LOCAL_SOFTWARE, workerHost, ...(runAs === undefined ? {} : { runAs }) });
+  return new LocalProvider({
+    rootDirectory: machinesDirectory,
+    toolsDirectory: tools,
+    software: LOCAL_SOFTWARE,
+    workerHost,
+    ...(runAs === undefined ? {} : { runAs }),
+  });
 };

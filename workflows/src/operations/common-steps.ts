@@ -9,7 +9,15 @@ import { restartReplicas, restartsOf } from './restart-steps.js';
 
 /** A node that an operation makes: its names follow from the cluster, so the plan and the workflow agree on them. */
 export const newNodes = (cluster: ClusterShape, places: readonly { readonly role: NodeRole; readonly shard?: number; readonly plan?: string }[], plan: string): ClusterNode[] =>
-  nextNodes(nodePrefixOf(cluster.engine), cluster, places.length).map(({ nodeId: id, ...named }, index) => ({ id, ...named, role: 'replica' as const, ...places[index], status: 'reserved' as const, plan: places[index]?.plan ?? plan, version: cluster.version }));
+  nextNodes(nodePrefixOf(cluster.engine), cluster, places.length).map(({ nodeId: id, ...named }, index) => ({
+    id,
+    ...named,
+    role: 'replica' as const,
+    ...places[index],
+    status: 'reserved' as const,
+    plan: places[index]?.plan ?? plan,
+    version: cluster.version,
+  }));
 
 /** The first steps for new nodes: reserve, provision, install. The undo removes the nodes and, in a deployment, the cluster. */
 export const makeNodes = ({ cluster, step }: Pick<RunbookGiven, 'cluster' | 'step'>, nodes: readonly ClusterNode[], { endpoint, source }: { readonly endpoint: boolean; readonly source?: RestoreSource | undefined }): void => {

@@ -44,7 +44,8 @@ export const configureMigration = operation({
   expand: (input) => expandSource(input),
   removes: ({ cluster }) => replacedSourceOf(cluster),
   refuse: ({ cluster, input }) => {
-    if (!topologyOf(cluster).hasOnePrimary) return conflict('no-migration-here', `Cluster ${cluster.name} is ${cluster.mode}. Only a cluster with one primary can be migrated into.`);
+    if (!topologyOf(cluster).hasOnePrimary)
+      return conflict('no-migration-here', `Cluster ${cluster.name} is ${cluster.mode}. Only a cluster with one primary can be migrated into.`);
     if (writerOf(cluster) !== undefined) return unlessIn(cluster, 'configured');
     const [first, ...more] = faultsOf(cluster, input);
     return first && invalid(first, ...more);

@@ -59,7 +59,9 @@ const live = (given: RunbookGiven, hasWayBack: boolean, accept: readonly string[
     dataAtRisk: comparison?.differingTables === 0 ? `Nothing that is carried over: the rows were equal at ${comparison.at}.` : 'Whatever differs between the source and the cluster.',
     warnings: [
       ...(comparison?.skipped ?? []).map((skipped) => `Not compared: ${skipped}`),
-      ...(hasWayBack && traitsOf(engine).migration.wayBackTrustsSource ? [`Until the migration ends, the source's administrators can copy all of ${name} and pose as its replica. If you do not trust them, use --one-way.`] : []),
+      ...(hasWayBack && traitsOf(engine).migration.wayBackTrustsSource
+        ? [`Until the migration ends, the source's administrators can copy all of ${name} and pose as its replica. If you do not trust them, use --one-way.`]
+        : []),
     ],
     undo: hasWayBack ? `./holdfast migrations roll-back ${name}, until the migration is finished or ${name} fails over.` : NO_WAY_BACK,
   };

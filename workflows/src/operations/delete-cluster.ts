@@ -97,7 +97,8 @@ const hasData = ({ status }: ClusterShape): boolean => status === 'running' || s
 const takesLastBackup = (cluster: ClusterShape, { noBackup, skipLastBackup, hostIsGone }: Input): boolean => hasData(cluster) && (noBackup ?? skipLastBackup ?? hostIsGone) === undefined;
 
 const dataAtRisk = (cluster: ClusterShape, input: Input): string => {
-  if (takesLastBackup(cluster, input) && !topologyOf(cluster).hasEndpoint) return 'What clients write to a server that restarts once the last backup has begun.';
+  if (takesLastBackup(cluster, input) && !topologyOf(cluster).hasEndpoint)
+    return 'What clients write to a server that restarts once the last backup has begun.';
   if (takesLastBackup(cluster, input)) return 'What clients write directly to a node once the last backup has begun, and tables that are not logged.';
   return input.noBackup === true ? `All data of ${cluster.name}.` : `All data of ${cluster.name} that is in no earlier backup.`;
 };

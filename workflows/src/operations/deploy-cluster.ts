@@ -1,5 +1,6 @@
 import {
-  allowlistFaults, canonicalLocaleChoice, DEFAULT_PLAN, defaultVersionOf, DEPLOYMENT, deploymentFaults, findProvider, isSingleNode, MEMBERS_MIN, SHARDS_MIN, topologyOf,
+  allowlistFaults, canonicalLocaleChoice, DEFAULT_PLAN, defaultVersionOf, DEPLOYMENT, deploymentFaults, findProvider, isSingleNode, MEMBERS_MIN, SHARDS_MIN,
+  topologyOf,
   extensionNames, previewFaults, supportWarnings, type ClusterNode, type ClusterShape, type DeployClusterInput, type Fault, type Topology,
 } from '@holdfast/domain';
 import { ENGINES, findEngine, specOf } from '@holdfast/engines/specs';

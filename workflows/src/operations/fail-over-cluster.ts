@@ -31,7 +31,11 @@ export const failOverCluster = operation({
     const { allTakeWrites, hasShards } = topologyOf(cluster);
     if (allTakeWrites) return conflict('no-primary', `All members of ${name} take writes, and those that are left go on. Where all are down: repair it.`);
     if (hasShards !== (shard !== undefined)) {
-      return invalid({ field: 'shard', code: 'shard-of-sharded', detail: hasShards ? `Cluster ${name} is sharded: say which shard has lost its primary.` : `Cluster ${name} is ${mode}; it has no shards.` });
+      return invalid({
+        field: 'shard',
+        code: 'shard-of-sharded',
+        detail: hasShards ? `Cluster ${name} is sharded: say which shard has lost its primary.` : `Cluster ${name} is ${mode}; it has no shards.`,
+      });
     }
     if (shard !== undefined && !nodes.some((node) => node.shard === shard)) return notFound('unknown-shard', `Cluster ${name} has no shard ${shard}.`);
     const replicas = nodes.filter((node) => (node.status === 'active' && node.role === 'replica') || mayServeShard(node, shard));
@@ -156,7 +160,8 @@ const replacePrimary = ({ cluster, input, step, forwardStep }: RunbookGiven<Inpu
 const dataAtRiskOf = (cluster: ClusterShape, old: ClusterNode, allowsLoss: boolean): string => {
   const { syncCommitSurvivesFailover, localTables } = traitsOf(cluster.engine);
   const emptied = localTables === undefined ? '' : `All rows of ${localTables}. `;
-  if (confirmsCommits(cluster) && !allowsLoss && syncCommitSurvivesFailover) return `${emptied}${emptied === '' ? 'No' : 'Of other tables no'} acknowledged write: one replica that answers has each of them.`;
+  if (confirmsCommits(cluster) && !allowsLoss && syncCommitSurvivesFailover)
+    return `${emptied}${emptied === '' ? 'No' : 'Of other tables no'} acknowledged write: one replica that answers has each of them.`;
   const unsent =
     cluster.unconfirmed === true
       ? `Every write that ${old.name} has not sent: no replica confirmed its commits.`

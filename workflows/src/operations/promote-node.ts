@@ -11,7 +11,10 @@ import { ONLY_READS, shardsOf } from './common-steps.js';
 
 /** Input shared by all operations that may switch the primary. */
 export const PROMOTION_INPUT = {
-  allowDataLoss: { type: 'flag', description: 'Go on although tables that are not replicated have rows, which are lost (PostgreSQL: unlogged tables), or replication slots are lost.' },
+  allowDataLoss: {
+    type: 'flag',
+    description: 'Go on although tables that are not replicated have rows, which are lost (PostgreSQL: unlogged tables), or replication slots are lost.',
+  },
 } as const;
 
 export const promoteNode = operation({
@@ -166,7 +169,11 @@ export const switchOver = ({ cluster, input, node: candidate, step, forwardStep 
     whenLate: 'undo', // A switchover that hangs must not become an outage.
     writePauseMs: traits.switchoverPauseMs,
     dataAtRisk: `${dataLoss && localTables !== undefined ? `All rows of ${localTables}. Of other tables no` : 'No'} acknowledged write: the new primary begins only with all that ${old.name} wrote.`,
-    warnings: [`Connections to ${old.name} are closed; clients reconnect through the read-write address.`, ...pooledWarnings(cluster.pool), ...slotWarnings(cluster, !dataLoss)],
+    warnings: [
+      `Connections to ${old.name} are closed; clients reconnect through the read-write address.`,
+      ...pooledWarnings(cluster.pool),
+      ...slotWarnings(cluster, !dataLoss),
+    ],
     undo: `Promote ${old.name} again.`,
   };
 };

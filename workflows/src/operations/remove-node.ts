@@ -24,8 +24,10 @@ export const removeNode = operation({
     const { name, mode } = given.cluster;
     const { lost, wholeShard } = given.input;
     const topology = topologyOf(given.cluster);
-    if (lost === true && topology.hasShards) return invalid({ field: 'lost', code: 'lost-not-in-mode', detail: `Cluster ${name} is sharded; its nodes forget one that is lost without being told.` });
-    if (wholeShard === true && !topology.hasShards) return invalid({ field: 'wholeShard', code: 'shards-not-in-mode', detail: `Cluster ${name} is ${mode}; it has no shards.` });
+    if (lost === true && topology.hasShards)
+      return invalid({ field: 'lost', code: 'lost-not-in-mode', detail: `Cluster ${name} is sharded; its nodes forget one that is lost without being told.` });
+    if (wholeShard === true && !topology.hasShards)
+      return invalid({ field: 'wholeShard', code: 'shards-not-in-mode', detail: `Cluster ${name} is ${mode}; it has no shards.` });
     const refusals: Record<Topology, () => Refusal | undefined> = {
       'primary-replica': () => refuseReplicaRemoval(given),
       group: () => refuseMemberRemoval(given, lost === true),

@@ -23,13 +23,16 @@ export const repairCluster = operation({
   refuse: ({ cluster, input: { leaveOut = [] } }) => {
     const unknown = leaveOut.find((node) => findNode(cluster, node) === undefined);
     if (unknown !== undefined) return notFound('unknown-node', `Cluster ${cluster.name} has no node ${unknown}.`);
-    return leaveOut.length === 0 || !topologyOf(cluster).startsTogether ? undefined : invalid({ field: 'leaveOut', code: 'group-is-whole', detail: 'The members of a group are started together: none can be left out.' });
+    return leaveOut.length === 0 || !topologyOf(cluster).startsTogether
+      ? undefined
+      : invalid({ field: 'leaveOut', code: 'group-is-whole', detail: 'The members of a group are started together: none can be left out.' });
   },
   runbook: (given) => {
     const { cluster, input, forwardStep } = given;
     startServers(given, { noUndo: 'What runs again goes on running.' });
     // Clients of a sharded cluster find its nodes by themselves.
-    if (topologyOf(cluster).hasEndpoint) forwardStep('open-endpoint', { title: 'Lead clients to the nodes that serve.', deadline: '2m', do: ({ endpoint }) => endpoint.routeEndpoint() });
+    if (topologyOf(cluster).hasEndpoint)
+      forwardStep('open-endpoint', { title: 'Lead clients to the nodes that serve.', deadline: '2m', do: ({ endpoint }) => endpoint.routeEndpoint() });
     if (cluster.restricted === true) {
       forwardStep('restrict-access', { title: 'Let every machine that answers know who may connect.', nodes: cluster.nodes, deadline: '5m', do: ({ machines }) => machines.enforceAllowlist() });
     }

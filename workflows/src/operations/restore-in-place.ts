@@ -29,7 +29,11 @@ export const restoreInPlace = operation<typeof RESTORE_POINT, { readonly backup:
   },
   refuse: ({ cluster }) => {
     const { name, mode, aside } = cluster;
-    if (!topologyOf(cluster).hasEndpoint) return conflict('no-endpoint', `Clients of the ${mode} cluster ${name} connect to its nodes, so its addresses cannot be kept. Restore it as a new cluster, with --name.`);
+    if (!topologyOf(cluster).hasEndpoint)
+      return conflict(
+        'no-endpoint',
+        `Clients of the ${mode} cluster ${name} connect to its nodes, so its addresses cannot be kept. Restore it as a new cluster, with --name.`,
+      );
     return aside === undefined ? refuseWhileInspected(cluster) : conflict('restore-not-accepted', `Cluster ${name} has a restore in place that is not accepted. ./holdfast backups accept ${name} destroys the data that is set aside; to keep that data instead, first run ./holdfast backups revert ${name}.`);
   },
   runbook: (given) => {

@@ -62,12 +62,19 @@ const resyncReplicas = (given: RunbookGiven<Input>): RunbookSummary => {
   if (aligns) for (const index of replicas.keys()) alignReplica(given, replicas, index + 1, () => compared.result.differences);
   publish(given, () => compared.result.differences);
 
-  const warnings = depth === 'rows' ? [`All data is read on ${primary.name}, once for each replica. MySQL and MariaDB: writes to a busy table may wait for a few seconds.`] : [];
+  const warnings =
+    depth === 'rows'
+      ? [`All data is read on ${primary.name}, once for each replica. MySQL and MariaDB: writes to a busy table may wait for a few seconds.`]
+      : [];
   if (!aligns) return { nodesTouched: [], dataAtRisk: 'Nothing: it only compares.', warnings, undo: 'There is nothing to undo.' };
   return {
     nodesTouched: replicas,
     dataAtRisk: `${depth === 'copy' ? `All data on ${names}` : `Data on ${names} that differs`} is erased and replaced by that of ${primary.name}. The former data stays on its machine for 7 days if the disk has room.`,
-    warnings: [...warnings, 'Connections to a replica are closed when its turn comes.', `If no other replica follows meanwhile, no failover is possible, and commits are on ${primary.name} alone.`],
+    warnings: [
+      ...warnings,
+      'Connections to a replica are closed when its turn comes.',
+      `If no other replica follows meanwhile, no failover is possible, and commits are on ${primary.name} alone.`,
+    ],
     undo: 'It cannot be undone; the fact NodeRejoined says where the former data of a replica is kept.',
   };
 };

@@ -15,7 +15,9 @@ export const retireCredentials = operation<typeof LOGIN_INPUT, InputOf<typeof LO
   confirm: false,
   input: LOGIN_INPUT,
   refuse: ({ cluster, input: { login = 'application' } }) =>
-    loginOf(cluster, login).formerValidUntil === undefined ? conflict('nothing-to-retire', `The ${nounOf(login)} of ${cluster.name} has no former password that is still valid.`) : undefined,
+    loginOf(cluster, login).formerValidUntil === undefined
+      ? conflict('nothing-to-retire', `The ${nounOf(login)} of ${cluster.name} has no former password that is still valid.`)
+      : undefined,
   runbook: ({ cluster, input: { login = 'application' }, step, forwardStep }) => {
     const { nodes } = cluster;
     const { former } = loginOf(cluster, login);

@@ -54,7 +54,8 @@ export const unfinishedRotation = (cluster: ClusterShape, login: ShownLogin): Re
   if (formerValidUntil === undefined) return undefined;
   return conflict(
     'rotation-unfinished',
-    `The former password of the ${nounOf(login)} is not retired yet; that is due at ${formerValidUntil}. To retire it now, run ./holdfast credentials retire ${cluster.name} --login ${login}. After a leak, rotate with --grace 0.`,
+    `The former password of the ${nounOf(login)} is not retired yet; that is due at ${formerValidUntil}. ` +
+      `To retire it now, run ./holdfast credentials retire ${cluster.name} --login ${login}. After a leak, rotate with --grace 0.`,
   );
 };
 
@@ -139,7 +140,11 @@ const revoke = ({ cluster, step, forwardStep }: RunbookGiven, login: ShownLogin)
     nodesTouched: nodes,
     whenLate: 'undo',
     dataAtRisk: `Open transactions of the ${nounOf(login)} are rolled back.`,
-    warnings: [`Clients of the ${nounOf(login)} are disconnected, and refused until they have the new password, which \`credentials show\` gives.`, ...pooled, ...endingInspections(cluster)],
+    warnings: [
+      `Clients of the ${nounOf(login)} are disconnected, and refused until they have the new password, which \`credentials show\` gives.`,
+      ...pooled,
+      ...endingInspections(cluster),
+    ],
     undo: 'It cannot be undone: give clients the new password.',
   };
 };

@@ -1,7 +1,9 @@
 import { randomBytes } from 'node:crypto';
 import { CommandFailed, type RestoreJob } from '@holdfast/domain';
 import { format } from 'mysql2';
-import { BackupDamaged, BackupRefused, listArchived, requireWitness, runFor, sandboxLog, startSandbox, throwIfDamaged, unpack, WORKSPACE, WORKSPACE_DATA } from '../../kit/backup-workspace.js';
+import {
+  BackupDamaged, BackupRefused, listArchived, requireWitness, runFor, sandboxLog, startSandbox, throwIfDamaged, unpack, WORKSPACE, WORKSPACE_DATA,
+} from '../../kit/backup-workspace.js';
 import { renderAccounts } from '../accounts.js';
 import { lines, type Server } from '../server.js';
 import { installComponents } from '../components.js';

@@ -1,4 +1,6 @@
-import { CommandFailed, PROBE_TIMEOUT_MS, type EngineCredentials, type EngineNode, type MemberHealth, type NodeProbe, type ServerAddress } from '@holdfast/domain';
+import {
+  CommandFailed, PROBE_TIMEOUT_MS, type EngineCredentials, type EngineNode, type MemberHealth, type NodeProbe, type ServerAddress,
+} from '@holdfast/domain';
 import { GALERA_CHECK } from '../spec/checks.js';
 import { readIfThere } from '@holdfast/infra/machine-files';
 import { KeptProbe } from '../../kit/kept-probe.js';

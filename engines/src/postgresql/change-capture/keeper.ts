@@ -80,7 +80,8 @@ export class Tending implements SlotTending {
  */
 const markForFailover = async (primary: ServerAddress, session: Session, { name, isActive }: PrimarySlot, superuser: PasswordLogin): Promise<void> => {
   const isStreamer = `usename in ${CAPTURE_ROLES} and pid in (
-    select pid from pg_replication_slots as slot join pg_stat_replication on pid = active_pid where slot_name = ${quoteLiteral(name)} and not slot.failover and state <> 'startup')`;
+    select pid from pg_replication_slots as slot join pg_stat_replication on pid = active_pid
+    where slot_name = ${quoteLiteral(name)} and not slot.failover and state <> 'startup')`;
   if (isActive && (await session.query(`select from pg_stat_activity where ${isStreamer}`)).length === 0) return;
   const alter = async (other: Session): Promise<void> => {
     await Promise.all([other.query(`ALTER_REPLICATION_SLOT ${quoteIdentifier(name)} (FAILOVER true)`), endSessions(primary.name, session, isStreamer)]);

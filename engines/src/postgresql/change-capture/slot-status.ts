@@ -21,7 +21,8 @@ export type PrimarySlot = Pick<SlotStatus, 'name' | 'database' | 'plugin' | 'isA
 export const slotsOnPrimary = (session: Session): Promise<PrimarySlot[]> =>
   session.query<PrimarySlot>(
     `select slot_name as name, database, plugin, active as "isActive", (to_jsonb(slot) ->> 'failover')::boolean as "isFailover",
-            wal_status = 'lost' as "isInvalid", bytes as "retainedBytes", case when most < 0 then 0 else floor(100 * bytes / greatest(most, 1)) end as "retainedPercent"
+            wal_status = 'lost' as "isInvalid", bytes as "retainedBytes",
+            case when most < 0 then 0 else floor(100 * bytes / greatest(most, 1)) end as "retainedPercent"
      from (${CONSUMER_SLOTS}) as slot, pg_size_bytes(current_setting('max_slot_wal_keep_size')) as most,
           lateral (select case when wal_status = 'lost' then 0 else greatest(pg_current_wal_lsn() - restart_lsn, 0) end::float8 as bytes) as retained
      order by slot_name`,
@@ -44,7 +45,8 @@ export const slotsOnReplica = (server: ServerAddress, superuser: PasswordLogin):
       const settings = await session.query(`select from pg_settings where name in ('sync_replication_slots', 'hot_standby_feedback') and setting = 'on'`);
       const rows = await session.query<{ name: string; state: 'ready' | 'pending' | 'own' }>(
         `select slot_name as name,
-                case when to_jsonb(slot) ->> 'synced' is distinct from 'true' then 'own' when temporary or wal_status = 'lost' then 'pending' else 'ready' end as state
+                case when to_jsonb(slot) ->> 'synced' is distinct from 'true' then 'own'
+                     when temporary or wal_status = 'lost' then 'pending' else 'ready' end as state
          from pg_replication_slots as slot where slot_type = 'logical'`,
       );
       return { server, isSynchronizing: settings.length === 2, copies: new Map(rows.map(({ name, state }) => [name, state])) };

@@ -124,7 +124,8 @@ const stop = async (machine: Machine): Promise<void> => {
 
 /** The requests of the control script, as errors name them. */
 const REQUESTS = {
-  bind: 'listen on its port', reload: 'read its settings', verify: 'look up users on the primary', clients: 'list its clients', pause: 'pause', resume: 'resume',
+  bind: 'listen on its port', reload: 'read its settings', verify: 'look up users on the primary',
+  clients: 'list its clients', pause: 'pause', resume: 'resume',
   setup: 'tell its version', reconnect: 'renew its connections',
 } as const;
 type Request = keyof typeof REQUESTS;

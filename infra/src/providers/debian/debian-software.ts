@@ -89,7 +89,8 @@ export class DebianSoftware {
   private async findSparingOwners(entry: PackageRecipe, version: string): Promise<OfferedPackage> {
     const replaced = entry.packagings.flatMap(({ replaces = [] }) => withMajor(replaces, version));
     const owners = replaced.length === 0 ? '' : (await this.ask(askOwnersAmong(replaced), ['grep'])).trim();
-    if (owners !== '') throw new SoftwareNotAvailable(entry.software, version, [], `The host had ${owners} before Holdfast used it, and apt would remove that.`);
+    if (owners !== '')
+      throw new SoftwareNotAvailable(entry.software, version, [], `The host had ${owners} before Holdfast used it, and apt would remove that.`);
     return this.find(entry, version);
   }
 

@@ -5,7 +5,10 @@ import { createConnection } from 'node:net';
 import { availableParallelism, loadavg } from 'node:os';
 import { setImmediate } from 'node:timers/promises';
 import { basename, dirname, relative, resolve } from 'node:path';
-import { CommandFailed, sameAddresses, type AddOn, type Command, type CommandResult, type LogPlace, type Machine, type MachineAddresses, type MachineMetrics, type MachineUsage, type ServiceLogLine, type ServiceSpec, type ServiceStatus } from '@holdfast/domain';
+import {
+  CommandFailed, sameAddresses, type AddOn, type Command, type CommandResult, type LogPlace, type Machine, type MachineAddresses, type MachineMetrics,
+  type MachineUsage, type ServiceLogLine, type ServiceSpec, type ServiceStatus,
+} from '@holdfast/domain';
 import { readProc } from '../../processes/index.js';
 import type { LocalSoftware } from '../../toolchain/local-software.js';
 import { networkBytesIn } from '../debian/debian-machine.js';

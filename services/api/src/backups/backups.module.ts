@@ -155,7 +155,15 @@ export class BackupsController {
       if (repository === undefined) throw new Problem(409, 'no-repository', `Cluster ${cluster.name} has no ${kind} repository. Run ./holdfast backups configure ${cluster.name} ${kind} URL first.`);
       const offsetMs = at === undefined ? DEFAULT_SCHEDULE.offsetMs : Date.parse(`1970-01-01T${at}:00Z`);
       const { schedule: _, ...unscheduled } = repository;
-      return eventsOf(decideRepository(specOf(cluster.engine), cluster, state, { ...unscheduled, ...(everyMs > 0 && { schedule: { everyMs, offsetMs } }) }, 'BackupScheduleChanged'));
+      return eventsOf(
+        decideRepository(
+          specOf(cluster.engine),
+          cluster,
+          state,
+          { ...unscheduled, ...(everyMs > 0 && { schedule: { everyMs, offsetMs } }) },
+          'BackupScheduleChanged',
+        ),
+      );
     });
     return this.show(context, cluster.id);
   }
@@ -202,7 +210,9 @@ export class BackupsController {
     const found = await this.readManifests(file);
     const newest = found.at(-1)?.cluster;
     if (newest === undefined) throw new Problem(404, 'unknown-backup', 'The repositories of this recovery file hold no complete backup.');
-    const [fault] = deploymentFaults(ENGINES, { ...newest, replication: 'async' }, { engineVersions: [newest.version] }).filter(({ field }) => field !== 'nodes');
+    const [fault] = deploymentFaults(ENGINES, { ...newest, replication: 'async' }, { engineVersions: [newest.version] }).filter(
+      ({ field }) => field !== 'nodes',
+    );
     if (fault !== undefined) throw new Problem(422, fault.code, `This version of Holdfast cannot restore these backups. ${fault.detail}`);
     // Use a random id instead of deriving it from the name: the original may still have machines, which must not look released.
     const clusterId = `cl-${randomBytes(8).toString('hex')}`;
@@ -247,7 +257,12 @@ export class BackupsController {
         length += content.length;
         if (length > MANIFESTS_LENGTH_MAX) throw new Problem(422, 'unknown-manifest', `The descriptions of the backups in ${place.location.url} are too large to import. Move backups that you do not need elsewhere.`);
         const { data } = manifestText.safeParse(content);
-        if (data === undefined) throw new Problem(422, 'unknown-manifest', `${name} in ${place.location.url} is not understood. It may be damaged, or come from a newer version of Holdfast.`);
+        if (data === undefined)
+          throw new Problem(
+            422,
+            'unknown-manifest',
+            `${name} in ${place.location.url} is not understood. It may be damaged, or come from a newer version of Holdfast.`,
+          );
         found.push({ cluster: data.cluster, backup: { ...data.backup, repositoryId: id } as unknown as TakenBackup });
       }
     }

@@ -79,7 +79,9 @@ describe('a connection URL', () => {
   it('has the scheme of its engine, and a database where there is one', () => {
     expect(connectionUrl(traitsOf('mysql'), [AT], { user: 'app', password: 'x', database: 'app' })).toBe('mysql://app:x@127.0.0.7:3306/app');
     expect(connectionUrl(traitsOf('redis'), [{ ...AT, port: 6379 }], { user: 'app', password: 'x' })).toBe('redis://app:x@127.0.0.7:6379');
-    expect(connectionUrl(traitsOf('postgresql'), [{ host: 'fd00::1', port: 5432 }], { user: 'app', password: 'x', database: 'app' })).toBe('postgresql://app:x@[fd00::1]:5432/app');
+    expect(connectionUrl(traitsOf('postgresql'), [{ host: 'fd00::1', port: 5432 }], { user: 'app', password: 'x', database: 'app' })).toBe(
+      'postgresql://app:x@[fd00::1]:5432/app',
+    );
   });
   it('carries a password of every printable character, and nothing of it ends the URL or a shell word', () => {
     const url = connectionUrl(traitsOf('postgresql'), [AT], { user: 'a@b', password: PRINTABLE, database: 'app' });

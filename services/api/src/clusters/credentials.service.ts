@@ -24,7 +24,9 @@ export const credentialsView = z
     database: z.string().optional().meta({ description: 'Absent where the engine has no named databases.' }),
     readWrite: address,
     readOnly: address,
-    pooled: address.optional().meta({ description: 'Read-write, through a pool. In transaction mode its clients stay connected during a switchover. Only after enable-pool.' }),
+    pooled: address
+      .optional()
+      .meta({ description: 'Read-write, through a pool. In transaction mode its clients stay connected during a switchover. Only after enable-pool.' }),
     direct: z
       .string()
       .optional()
@@ -46,7 +48,8 @@ export class CredentialsService {
 
   /** Records a fact before it returns the password. */
   async reveal(context: RequestContext, cluster: string, login: ShownLogin): Promise<CredentialsView> {
-    if (login !== 'application' && !allows(context.token, SEE_ADMINISTRATOR)) throw new Problem(403, 'forbidden', `The token does not have the permission ${SEE_ADMINISTRATOR}.`);
+    if (login !== 'application' && !allows(context.token, SEE_ADMINISTRATOR))
+      throw new Problem(403, 'forbidden', `The token does not have the permission ${SEE_ADMINISTRATOR}.`);
     const history = await this.locator.findOr404(context, cluster);
     const view = await this.viewOf(history, login);
     const revealed: CredentialsRevealed = { type: 'CredentialsRevealed', data: { clusterId: history.clusterId, login } };
@@ -141,7 +144,12 @@ const encode = (text: string): string => encodeURIComponent(text).replaceAll(/[!
 const hostOf = (host: string): string => (host.includes(':') ? `[${host}]` : host);
 
 /** The URL that the engine's client programs and libraries read, user and password percent-encoded. */
-export const connectionUrl = ({ client }: Pick<EngineTraits, 'client'>, places: readonly Address[], { user, password, database }: Login, isEncrypted = false): string => {
+export const connectionUrl = (
+  { client }: Pick<EngineTraits, 'client'>,
+  places: readonly Address[],
+  { user, password, database }: Login,
+  isEncrypted = false,
+): string => {
   const { scheme, query } = isEncrypted ? client.encrypted : { scheme: client.scheme, query: '' };
   const hosts = places.map(({ host, port }) => `${hostOf(host)}:${port}`).join();
   return `${scheme}://${encode(user)}:${encode(password)}@${hosts}${database === undefined ? '' : `/${encode(database)}`}${query}`;

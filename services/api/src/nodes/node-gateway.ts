@@ -89,7 +89,9 @@ export class NodeGateway {
   }
 
   private async passwordsOf(cluster: ExistingCluster): Promise<string[]> {
-    const ofClients = SHOWN_LOGINS.map((kind) => loginOf(cluster, kind)).flatMap(({ reference, former }) => (former === undefined ? [reference] : [reference, former.reference]));
+    const ofClients = SHOWN_LOGINS.map((kind) => loginOf(cluster, kind)).flatMap(({ reference, former }) =>
+      former === undefined ? [reference] : [reference, former.reference],
+    );
     const references = [secretReference(cluster.id, 'superuser'), secretReference(cluster.id, 'replication'), checkPasswordReference(cluster.id), ...ofClients];
     const passwords: string[] = [];
     for (const reference of references) {

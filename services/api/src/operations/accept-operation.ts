@@ -1,5 +1,9 @@
 import { setTimeout as delay } from 'node:timers/promises';
-import { acceptanceFacts, clusterStream, clusterToPlan, decideOperation, DEFAULT_PROJECT, DuplicateFact, hasFourEyes, inputReference, makesCluster, operationIdOf, portsOfNode, PROPOSALS_FOLD, proposalsStream, statusWord, VersionConflict, type Cluster, type ClusterEvent, type DeployClusterInput, type EventStore, type ExpectedVersion, type OperationContext, type OperationPlan, type OperationRequest, type OperatorVerb, type RecordedFact, type Secrets } from '@holdfast/domain';
+import {
+  acceptanceFacts, clusterStream, clusterToPlan, decideOperation, DEFAULT_PROJECT, DuplicateFact, hasFourEyes, inputReference, makesCluster, operationIdOf,
+  portsOfNode, PROPOSALS_FOLD, proposalsStream, statusWord, VersionConflict, type Cluster, type ClusterEvent, type DeployClusterInput, type EventStore,
+  type ExpectedVersion, type OperationContext, type OperationPlan, type OperationRequest, type OperatorVerb, type RecordedFact, type Secrets,
+} from '@holdfast/domain';
 import { specOf } from '@holdfast/engines/specs';
 import { digestOf } from '@holdfast/infra/digest';
 import { operationNamed, planOperation, type NeededPermission, type Operation } from '@holdfast/workflows/operations';
@@ -107,7 +111,10 @@ export class OperationPlanner {
   private async placeOf({ kind }: OperationRequest, history: ExistingHistory | undefined): Promise<Pick<PlannedOperation, 'clusterName' | 'context' | 'expected'>> {
     const cluster = history?.cluster;
     // Only a deployment needs the available versions; added nodes use the cluster's version.
-    const machines = operationNamed(kind).makesNodes === true && cluster?.status === 'running' ? await this.offers.machinesFor(cluster.provider, portsOfNode(specOf(cluster.engine), cluster.mode)) : {};
+    const machines =
+      operationNamed(kind).makesNodes === true && cluster?.status === 'running'
+        ? await this.offers.machinesFor(cluster.provider, portsOfNode(specOf(cluster.engine), cluster.mode))
+        : {};
     return {
       clusterName: cluster?.name ?? '',
       context: { clusterId: history?.clusterId ?? '', generation: cluster?.generation ?? 1, offer: { engineVersions: [], ...machines } },

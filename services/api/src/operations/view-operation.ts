@@ -238,7 +238,8 @@ export const reportFailover = (history: OperationHistory, since: readonly Record
   const fencing = fencingOf(operation, findings);
   // Each commit was confirmed by one replica, so none is lost when all were compared. Valkey and Redis acknowledge before a replica confirms.
   const wereCompared = examined.length > 0 && examined.every(({ verdict }) => verdict === 'most-advanced' || verdict === 'not-ahead');
-  const isSafe = cluster !== undefined && confirmsCommits(cluster) && cluster.hasSoleCopy !== true && wereCompared && traitsOf(cluster.engine).syncCommitSurvivesFailover;
+  const isSafe =
+    cluster !== undefined && confirmsCommits(cluster) && cluster.hasSoleCopy !== true && wereCompared && traitsOf(cluster.engine).syncCommitSurvivesFailover;
   return {
     operation: operation.id,
     cluster: operation.cluster,

@@ -127,7 +127,8 @@ const readClusters = async ({ store, readModels, nodes }: ApiDependencies, regis
     // One after the other, which leaves the pool's connections to requests.
     for (const { id, name: cluster, engine, health: word } of page.items) {
       for (const { nodeId, values } of samples.get(id) ?? []) {
-        for (const [metric, ofNode] of ofNodes) if (values[metric] !== undefined) ofNode.set({ cluster, node: nodeNameFor(nodePrefixOf(engine), nodeId) }, values[metric]);
+        for (const [metric, ofNode] of ofNodes)
+          if (values[metric] !== undefined) ofNode.set({ cluster, node: nodeNameFor(nodePrefixOf(engine), nodeId) }, values[metric]);
       }
       if (word !== undefined) health.set({ cluster, health: word }, 1);
       const state = await readBackups(store, id);

@@ -21,7 +21,8 @@ export interface Whose {
 }
 
 const directOption = (): Option => new Option('--direct', 'the addresses of all nodes instead of the endpoint’s; the client finds the primary (PostgreSQL)').conflicts('readOnly');
-const pooledOption = (): Option => new Option('--pooled', 'the pooled read-write address, which enable-pool opens (PostgreSQL)').conflicts(['readOnly', 'direct']);
+const pooledOption = (): Option =>
+  new Option('--pooled', 'the pooled read-write address, which enable-pool opens (PostgreSQL)').conflicts(['readOnly', 'direct']);
 const cdcOption = (): Option => new Option('--cdc', 'as the login for change data capture').conflicts(['administrator', 'pooled']);
 export const whoseOptions = (): Option[] => [new Option('--read-only', 'the address that spreads over replicas'), new Option('--administrator', 'as the administrator, who manages databases and users')];
 

@@ -24,7 +24,9 @@ const useOf = (engine: string, purpose: Purpose): ClientUse => {
   return use;
 };
 
-/** Returns the path of the installed client if it suits the server, otherwise of the client that nodes of this version use, which is fetched if it is missing. */
+/**
+ * Returns the path of the installed client if it suits the server, otherwise of the client that nodes of this version use, which is fetched if it is missing.
+ */
 const locate = async ({ engine, version }: Credentials, use: ClientUse, { programs }: ClientCommand, context: CliContext): Promise<string> => {
   for (const program of programs) {
     const own = findProgram(program, context.env);

@@ -60,7 +60,14 @@ export const ClusterFrame = ({ tabs }: { tabs: readonly ClusterTab[] }): ReactNo
 };
 
 const describe = (cluster: Cluster): string =>
-  [engineTitle(cluster), MODES[cluster.mode].title, cluster.nodes.length > 1 && plural(cluster.nodes.length, 'node'), [...new Set([cluster.provider, cluster.region])].join(', ')].filter(Boolean).join(' · ');
+  [
+    engineTitle(cluster),
+    MODES[cluster.mode].title,
+    cluster.nodes.length > 1 && plural(cluster.nodes.length, 'node'),
+    [...new Set([cluster.provider, cluster.region])].join(', '),
+  ]
+    .filter(Boolean)
+    .join(' · ');
 
 const Actions = ({ cluster }: { cluster: Cluster }): ReactNode => {
   const { addNode, backUp, delete: deletion, ...others } = offersOf(cluster);

@@ -23,7 +23,13 @@ export const offersOf = (cluster: Subject) => {
   const whyAlone = whyNotServing(cluster) ?? (isSingleNode ? 'The cluster has no replica.' : undefined);
   const whyProtected = cluster.terminationProtection ? 'Termination protection is on. Switch it off in the settings first.' : undefined;
   return {
-    addNode: offer({ command: 'nodes add', verb: 'Add node', title: `Add a node to ${name}`, ask: shards, omit: [...unlessSharded, ...(replacesLostNodes ? [] : ['replace'])] }),
+    addNode: offer({
+      command: 'nodes add',
+      verb: 'Add node',
+      title: `Add a node to ${name}`,
+      ask: shards,
+      omit: [...unlessSharded, ...(replacesLostNodes ? [] : ['replace'])],
+    }),
     backUp: offer({ command: 'backups create', verb: 'Back up now', title: `Back up ${name}` }),
     resync: offer({ command: 'clusters resync', verb: 'Resync', ask: ['checkOnly', 'rows'] }, whyAlone),
     repair: offer({ command: 'clusters repair', verb: 'Repair' }),
@@ -47,7 +53,10 @@ export const nodeOffersOf = (cluster: Cluster, node: ClusterNode): { promote: Of
     offer({ command: 'nodes reboot', verb: 'Reboot', typeName: isPrimary(node) }),
     isPrimary(node) ? undefined : offer({ command: 'clusters resync', verb: 'Resync', title: `Resync ${node.name}`, node: undefined, input: { node: node.name }, ask: ['checkOnly', 'copy'] }),
     inspection,
-    offer({ command: 'nodes remove', verb: 'Remove', destroys: true, omit: MODES[cluster.mode].hasShards ? [] : ['wholeShard'] }, isLeading ? 'It is the primary. Promote another node first, or delete the cluster.' : undefined),
+    offer(
+      { command: 'nodes remove', verb: 'Remove', destroys: true, omit: MODES[cluster.mode].hasShards ? [] : ['wholeShard'] },
+      isLeading ? 'It is the primary. Promote another node first, or delete the cluster.' : undefined,
+    ),
   ];
   const whyUnfit = node.health?.condition === 'healthy' || node.health?.condition === 'unknown' ? undefined : node.health?.evidence;
   return { promote: isReplica(node) ? offer({ command: 'nodes promote', verb: 'Promote' }, whyUnfit) : undefined, others: others.filter((each) => each !== undefined) };

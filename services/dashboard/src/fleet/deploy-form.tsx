@@ -78,8 +78,20 @@ export const DeployForm = ({ isTaken, ...props }: FormProps & { isTaken: boolean
             onChange={(event) => change({ version: event.target.value })}
           />
         </SimpleGrid>
-        <Cards name="mode" label="Topology" value={input.mode} error={error} options={modesOf(engine, input.version).map((value) => ({ value, title: MODES[value].title, text: MODES[value].description }))} />
-        <SimpleGrid cols={{ base: 1, xs: 2 }}>{[!MODES[input.mode].isSingleNode && count('nodes', 'Nodes', 2), count('shards', 'Shards', 3), count('replicasPerShard', 'Replicas of each shard', 0)]}</SimpleGrid>
+        <Cards
+          name="mode"
+          label="Topology"
+          value={input.mode}
+          error={error}
+          options={modesOf(engine, input.version).map((value) => ({ value, title: MODES[value].title, text: MODES[value].description }))}
+        />
+        <SimpleGrid cols={{ base: 1, xs: 2 }}>
+          {[
+            !MODES[input.mode].isSingleNode && count('nodes', 'Nodes', 2),
+            count('shards', 'Shards', 3),
+            count('replicasPerShard', 'Replicas of each shard', 0),
+          ]}
+        </SimpleGrid>
         {canWait && (
           <Checkbox label="Synchronous replication" description={canWaitForReplica(engine.id) ? 'Each commit waits for a replica, so it takes longer.' : 'Writes are refused while no replica follows. They do not wait for one, so the newest can still be lost.'} checked={input.replication === 'sync'} error={faultOf(error, 'replication')} onChange={({ target }) => change({ replication: target.checked ? 'sync' : undefined })} />
         )}

@@ -51,7 +51,14 @@ const Engines = ({ engines }: { engines: readonly Engine[] }): ReactNode => {
   const found = engines.filter(({ title, description }) => `${title} ${description}`.toLowerCase().includes(search.toLowerCase()));
   const later = found.filter(({ deployable }) => !deployable);
   const choose = ({ id }: Engine): void => {
-    const anew = id !== before && { version: undefined, mode: undefined, nodes: undefined, replication: undefined, preview: undefined, name: `${id}-${Math.random().toString(36).slice(2, 6)}` };
+    const anew = id !== before && {
+      version: undefined,
+      mode: undefined,
+      nodes: undefined,
+      replication: undefined,
+      preview: undefined,
+      name: `${id}-${Math.random().toString(36).slice(2, 6)}`,
+    };
     change({ ...anew, engine: id, step: 'configure' }, { replace: false });
   };
   return (

@@ -139,7 +139,13 @@ const Row = memo(({ row, index, isStuck, figures, loadedAt }: { row: ClusterRow;
         )}
       </Text>
     </div>
-    <div role="cell"><Text truncate>{engineTitle(row)}</Text><Text size="xs" c="dimmed" truncate>{MODES[row.mode].title}{row.replication === 'sync' && ', sync'}</Text></div>
+    <div role="cell">
+      <Text truncate>{engineTitle(row)}</Text>
+      <Text size="xs" c="dimmed" truncate>
+        {MODES[row.mode].title}
+        {row.replication === 'sync' && ', sync'}
+      </Text>
+    </div>
     <div role="cell"><Dots nodes={row.nodes} /><Text size="xs" c="dimmed" truncate>{row.nodeCount} × {row.plan}</Text></div>
     <div role="cell">{figures && (figures.lag === undefined ? <Text c="dimmed">–</Text> : <Lag lag={figures.lag} loadedAt={loadedAt} />)}</div>
     <div role="cell">{figures && (figures.backups === undefined ? <Text c="dimmed">–</Text> : <LastBackup backups={figures.backups} />)}</div>

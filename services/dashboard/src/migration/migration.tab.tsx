@@ -64,7 +64,8 @@ export const MigrationTab = (): ReactNode => {
   );
 };
 
-const whyNoMigration = ({ mode }: Cluster): string | undefined => (MODES[mode].hasOnePrimary ? undefined : 'Only a cluster with one primary can be migrated into.');
+const whyNoMigration = ({ mode }: Cluster): string | undefined =>
+  MODES[mode].hasOnePrimary ? undefined : 'Only a cluster with one primary can be migrated into.';
 const isFit = ({ validation }: Migration): boolean => validation?.checks.every(({ level }) => level !== 'red') === true;
 
 const Actions = ({ cluster, migration }: { cluster: Cluster; migration: Migration }): ReactNode => {

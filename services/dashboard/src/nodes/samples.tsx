@@ -94,7 +94,11 @@ const showLag = ({ lagSeconds, lagBytes, lagTransactions }: Values = {}): string
 export const useLag = (cluster: Cluster, at: string | undefined): Samples & { of: (node: ClusterNode) => string | undefined; least: string | undefined } => {
   const samples = useSamples(cluster, at);
   const [least] = Object.values(samples.latest).filter(({ lagBytes }) => lagBytes != null).sort((one, other) => (one.lagBytes ?? 0) - (other.lagBytes ?? 0));
-  return { ...samples, of: ({ id }) => showLag(samples.latest[id]), least: describeEngine(cluster.engine)?.countsLogBytes === true ? showLag(least) : undefined };
+  return {
+    ...samples,
+    of: ({ id }) => showLag(samples.latest[id]),
+    least: describeEngine(cluster.engine)?.countsLogBytes === true ? showLag(least) : undefined,
+  };
 };
 
 /** A cell of the table of nodes. */
