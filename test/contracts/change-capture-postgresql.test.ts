@@ -131,6 +131,26 @@ it('does not let the login into a restored cluster', async () => {
   await scene.remove(restored);
 });
 
+it('creates nothing once its attempt is given up', async () => {
+  const late = { publications: [{ database: 'app', name: 'late' }], slots: slot('late').slots };
+  await expect(capture.enable({ ...job(), replicas: [], signal: AbortSignal.abort() }, [cdc], late)).rejects.toThrow('aborted');
+  expect(JSON.stringify(await capture.read(primary, superuser))).not.toContain('late');
+});
+
+it('drops a slot that an interrupted attempt is still creating', async () => {
+  const count = (rows: string): Promise<unknown> => valueOf(primary, `select count(*)::int from ${rows}`);
+  const sleeping = `pg_stat_activity where wait_event = 'PgSleep'`;
+  const unfinished = `pg_replication_slots where slot_name = 'unfinished'`;
+  const writing = Promise.allSettled([run(primary, app, 'select pg_current_xact_id(), pg_sleep(120)')]);
+  await holdsSoon(async () => expect(await count(sleeping)).toBe(1));
+  const creating = Promise.allSettled([run(primary, superuser, `select pg_create_logical_replication_slot('unfinished', 'pgoutput')`)]);
+  await holdsSoon(async () => expect(await count(unfinished)).toBe(1));
+  await capture.drop(job(), slot('unfinished'));
+  await valueOf(primary, `select pg_cancel_backend(pid) from ${sleeping}`);
+  await Promise.all([writing, creating]);
+  expect(await count(unfinished)).toBe(0);
+});
+
 it('streams to the alternate login of a rotation, ends its sessions, and counts no consumer as a replica', async () => {
   const next = { user: 'holdfast_cdc_alt', password: 'next-secret' };
   await engine.passwords.set(primary, cdc.user, [next, cdc], credentials);
@@ -278,4 +298,11 @@ it('leaves no login, slot, publication or setting when it is disabled', async ()
   const left = `select (select count(*)::int from pg_replication_slots where slot_type = 'logical'), current_setting('hot_standby_feedback')`;
   expect(await run(replicas[0], superuser, left)).toEqual([0, 'off']);
   if (HAS_COPIES) expect(await awaited()).toBe('');
+});
+
+it('is disabled also on data from before it was enabled, as in a restore in place', async () => {
+  await capture.enable(job(), [cdc], NOTHING);
+  await run(primary, superuser, 'drop table public.holdfast_capture_slots', 'postgres');
+  await capture.disable(job(), NOTHING);
+  expect(await valueOf(replicas[0], 'show hot_standby_feedback')).toBe('off');
 });
