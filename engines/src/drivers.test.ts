@@ -13,7 +13,13 @@ describe.each(deployableEngines().map((engine) => [engine.id, engine] as const))
 
   it('have the parts that operations and the watcher use', () => {
     for (const driver of drivers) {
-      const parts = ['passwords', 'monitor', 'lag', 'backups', ...(driver.topology === 'primary-replica' && traits?.migration.refusal === undefined ? ['migrator' as const] : [])] as const;
+      const parts = [
+        'passwords',
+        'monitor',
+        'lag',
+        'backups',
+        ...(driver.topology === 'primary-replica' && traits?.migration.refusal === undefined ? ['migrator' as const] : []),
+      ] as const;
       expect(parts.filter((part) => driver[part] === undefined)).toEqual([]);
     }
   });

@@ -1,8 +1,8 @@
 import type { PackageRecipe } from '@holdfast/domain';
 import { MYSQL_RECIPES } from './mysql/packages.js';
-import { EXTENSION_RECIPES } from './postgresql/extensions/packages.js';
+import { EXTENSION_RECIPES } from './postgresql/spec/extension-packages.js';
 import { POSTGRESQL_RECIPES } from './postgresql/packages.js';
-import { POOL_RECIPE } from './postgresql/pool-packages.js';
+import { POOL_RECIPE } from './postgresql/spec/pool-packages.js';
 import { REDIS_RECIPES } from './redis/packages.js';
 import { findEngine } from './specs.js';
 

@@ -39,7 +39,8 @@ const pgbench = async (): Promise<string> => {
 
 /** The machine while the source of the newest PgBouncer is down. */
 const withoutSource = (answer = (): Promise<never> => Promise.reject(new Error('The mirror is down.'))): Machine => {
-  const ensureSoftware: Machine['ensureSoftware'] = (software, version) => (['newest', 'any'].includes(version) ? answer() : machine.ensureSoftware(software, version));
+  const ensureSoftware: Machine['ensureSoftware'] = (software, version) =>
+    ['newest', 'any'].includes(version) ? answer() : machine.ensureSoftware(software, version);
   return new Proxy(machine, { get: (target, key) => (key === 'ensureSoftware' ? ensureSoftware : Reflect.get(target, key)) as unknown });
 };
 

@@ -1,9 +1,15 @@
+import type { ExistingCluster } from '../cluster/cluster.state.js';
+import type { ClusterReadings } from '../health/node-health.js';
 import type { SlotReading } from '../health/node-reading.js';
-import { ruleIn } from './alert-settings.js';
-import type { AlertSubject } from './alerts.decide.js';
+import { ruleIn, type AlertSettings } from './alert-settings.js';
 import type { AlertDescription } from './alerts.state.js';
 
-type Subject = Pick<AlertSubject, 'cluster' | 'readings' | 'settings'>;
+interface Subject {
+  readonly cluster: ExistingCluster;
+  readonly readings: ClusterReadings;
+  readonly settings: Pick<AlertSettings, 'rules'>;
+}
+
 type Finding = AlertDescription & { readonly cause: string };
 
 /** Each slot and kind of trouble is a cause of its own, so that the loss of a slot is news to those who have acknowledged its backlog. */

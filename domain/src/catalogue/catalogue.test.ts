@@ -30,9 +30,8 @@ describe('the catalogue', () => {
     const deployable = ENGINES.filter((engine) => engine.notDeployable === undefined);
     expect(deployable.map((engine) => engine.id)).toContain('postgresql');
     for (const engine of deployable) for (const version of engine.versions) expect(workingModes(engine, version)).not.toEqual([]);
-    // Whose reason is that something cannot be had must say where it could be.
     for (const engine of ENGINES) if (engine.notDeployable !== undefined) expect(engine.notDeployable).toMatch(/\.$/);
-    expect(findEngine('clickhouse')?.notDeployable).toContain("makers' repository");
+    expect(findEngine('clickhouse')?.notDeployable).toContain('not built yet');
   });
   it('claims nothing to work for an engine that cannot be deployed', () => {
     for (const engine of ENGINES.filter(({ notDeployable }) => notDeployable !== undefined)) {

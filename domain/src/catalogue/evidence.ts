@@ -1,4 +1,4 @@
-import type { ClusterMode, EngineCapabilities, Replication, Standing } from './engine-traits.js';
+import type { ClusterMode, EngineCapabilities, Replication, Standing } from './capabilities.js';
 
 /** The capabilities that have one standing, and not one for each mode or kind of replication. */
 type PlainCapability = { [Name in keyof EngineCapabilities]-?: EngineCapabilities[Name] extends Standing ? Name : never }[keyof EngineCapabilities];

@@ -1,20 +1,5 @@
 import type { Fault } from '../kernel/decision.js';
-import type { CatalogueEngine } from './engine-traits.js';
-
-/** Something that can be added to the servers of a cluster, as plans and people see it. */
-export interface ExtensionSpec {
-  /** The name under which it is recorded. */
-  readonly name: string;
-  /** Other names that people type for it. */
-  readonly aliases?: readonly string[];
-  readonly description: string;
-  /** Servers load it when they start, so adding it restarts them. */
-  readonly isPreloaded: boolean;
-  /** How users switch it on once it is added. */
-  readonly usage: string;
-  /** The first parts of its parameters' names, such as `hnsw`. */
-  readonly parameterPrefixes: readonly string[];
-}
+import type { CatalogueEngine, ExtensionSpec } from './engine-traits.js';
 
 /** Versions by the extension's name. */
 export type ExtensionVersions = Readonly<Record<string, string>>;

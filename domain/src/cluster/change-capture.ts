@@ -1,5 +1,4 @@
-import type { ClusterMode } from '../catalogue/engine-traits.js';
-import type { ClusterShape } from './cluster.shape.js';
+import type { ClusterMode } from '../catalogue/capabilities.js';
 
 /** A publication of all tables of a database. */
 export interface CapturePublication {
@@ -54,7 +53,7 @@ export const joinCaptureObjects = (before: CaptureObjects, added: CaptureObjects
 };
 
 /** The cluster with change data capture off, and without its login. */
-export const withoutChangeCapture = <C extends ClusterShape>(cluster: C): C => {
+export const withoutChangeCapture = <C extends { readonly changeCapture?: CaptureObjects; readonly logins?: { readonly cdc?: unknown } }>(cluster: C): C => {
   if (cluster.changeCapture === undefined) return cluster;
   const { changeCapture: _, logins: all, ...rest } = cluster;
   const { cdc: __, ...logins } = { ...all };

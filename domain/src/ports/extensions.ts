@@ -16,15 +16,3 @@ export interface EngineExtensions {
   /** The extensions that the node offers its users: those that were added, and those that came with its programs. */
   versionsOn(machine: Machine): Promise<ExtensionVersions>;
 }
-
-/** Software that extends programs which the machine has. */
-export interface AddOn {
-  /** The folder of those programs. The add-on must come from the same source as they did. */
-  readonly to: string;
-  /** Its apt packages; `#` stands for the version. */
-  readonly apt: readonly string[];
-  /** Its package on conda-forge, and the versions for which that exists. */
-  readonly conda?: { readonly name: string; readonly versions: readonly string[] };
-  /** Installs nothing into the machine's system. The returned folder may then lack the add-on. */
-  readonly onlyDownload?: true;
-}

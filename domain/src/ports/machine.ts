@@ -1,4 +1,4 @@
-import type { AddOn } from './extensions.js';
+import type { AddOn } from './package-recipe.js';
 
 /** A command as an argument list: never a string that a shell would read. */
 export interface Command {

@@ -27,7 +27,7 @@ export const setParameters = async (node: EngineNode, parameters: ServerParamete
   await withSession(node, superuser, (session) =>
     changeParameters(node, parameters, {
       path: LAYOUT.parameters,
-      whyClosed: dialectOf(node).parameters.whyClosed,
+      whyClosed: (name, value) => dialectOf(node).parameters.whyClosed(name, value),
       render: (set) => set.map(([name, value]) => `${name} ${quoteWord(value)}\n`).join(''),
       read: async (name) => {
         const answer = (await session.ask('CONFIG', 'GET', name)) as string[];

@@ -1,5 +1,5 @@
 import type { PackageRecipe } from '@holdfast/domain';
-import { PGDG, PLATFORMS } from './packages.js';
+import { PGDG, PLATFORMS } from '../packages.js';
 
 /** No release of Debian or Ubuntu has a PgBouncer that applies PGOPTIONS, and Debian 12's has no prepared statements. */
 export const POOL_RECIPE: PackageRecipe = {
