@@ -17,6 +17,10 @@ type Edition = 'apache' | 'timescale';
 const MAKERS_SOFTWARE = 'timescaledb-tsl';
 /** Replicas and backups get this file with the data. */
 const RECORD = `${LAYOUT.data}/${LAYOUT.initialConfig}`;
+/** When the first attempt began at which the maker's source failed. */
+const FIRST_FAILURE = 'timescale-source-failed';
+/** Well within the deadline of the step, which is retried and shows the source's error meanwhile. */
+const RETRY_MS = 120_000;
 const RECORDED = /^timescaledb\.license = '(apache|timescale)'$/m;
 const LIST_LIBRARIES = 'for file in "${1%/*}"/../lib/timescaledb-* "${1%/*}"/../lib/postgresql/timescaledb-*; do [ ! -e "$file" ] || echo "${file##*/}"; done';
 const ADVICE =
@@ -29,11 +33,15 @@ export class Editions {
   /** For the first node of a new cluster: installs the maker's edition if the machine can get it. */
   async preferMakers(node: EngineNode): Promise<void> {
     if (await node.machine.fileExists(LAYOUT.data)) return;
+    const startedAt = Date.now();
     try {
       await this.installMakers(node);
     } catch (error) {
-      // A host that cannot reach the maker still gets a cluster, unless the failed installation has removed the Apache edition.
-      if (!(error instanceof CommandFailed) || (await this.ofPrograms(node)) === undefined) throw error;
+      if (!(error instanceof CommandFailed)) throw error;
+      const since = Number((await readIfThere(node.machine, FIRST_FAILURE)) ?? startedAt);
+      await node.machine.writeFile(FIRST_FAILURE, String(since));
+      // A host that never reaches the maker still gets a cluster, unless the failed installation has removed the Apache edition.
+      if (Date.now() - since < RETRY_MS || (await this.ofPrograms(node)) === undefined) throw error;
     }
   }
 
