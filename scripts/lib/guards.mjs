@@ -14,7 +14,16 @@ const BACKUPS = [
   'e2e/inspect-backup',
   'e2e/backup-faults',
 ];
-const FAILOVERS = ['chaos/failover', 'e2e/health', 'contract/watcher', 'e2e/losses', 'e2e/failover-report', 'chaos/failover-faults', 'e2e/lost-meanwhile', 'e2e/automatic-failover'];
+const FAILOVERS = [
+  'chaos/failover',
+  'e2e/health',
+  'contract/watcher',
+  'e2e/losses',
+  'e2e/failover-report',
+  'chaos/failover-faults',
+  'e2e/lost-meanwhile',
+  'e2e/automatic-failover',
+];
 const ALERTS = ['contract/alerts', 'contract/notifications', 'e2e/alerts', 'browser/alerts'];
 const PARAMETERS = ['contract/parameters-*', 'e2e/parameters'];
 const PEOPLE = ['contract/api*', 'contract/proposals', 'browser/people'];
