@@ -20,3 +20,20 @@ it('takes the versions of the hosts that answer', async () => {
 it('does not report that there are none when no host answers', async () => {
   await expect(offeredVersions([silent, silent], 'haproxy', { recipes: [] })).rejects.toThrow(/None of the 2 free hosts answers.*40000 ms/);
 });
+
+it('reads missing package lists once for all who ask, since apt refuses a second update meanwhile', async () => {
+  let [updates, hasLists] = [0, false];
+  const execAsUser = async ({ onOutput }: TransportCommand): Promise<number> => {
+    await onOutput('stdout', Buffer.from(hasLists ? POLICY : 'lists=missing\n'));
+    return 0;
+  };
+  const exec = async (): Promise<number> => {
+    if (++updates > 1) return 100;
+    await new Promise((resolve) => setImmediate(resolve));
+    hasLists = true;
+    return 0;
+  };
+  const fresh = { execAsUser, exec } as unknown as SshTransport;
+  expect(await Promise.all([1, 2].map(() => offeredVersions([fresh], 'haproxy', { recipes: [] })))).toEqual([['2.6'], ['2.6']]);
+  expect(updates).toBe(1);
+});

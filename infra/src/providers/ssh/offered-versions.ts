@@ -38,6 +38,15 @@ export const offeredVersions = async (transports: readonly SshTransport[], softw
   return first.filter((version) => others.every((versions) => versions.includes(version)));
 };
 
+const updating = new WeakMap<SshTransport, Promise<unknown>>();
+
+/** Concurrent callers share one update: the catalogue asks for all engines at once, and apt refuses a second update. */
+const updateLists = (transport: SshTransport): Promise<unknown> => {
+  const running = updating.get(transport) ?? askHost(transport, { script: UPDATE, timeoutMs: ASK_MS }).finally(() => updating.delete(transport));
+  updating.set(transport, running);
+  return running;
+};
+
 const versionsOn = async (transport: SshTransport, recipe: PackageRecipe, { recipes, makerSources }: PackageSettings): Promise<string[]> => {
   const script = `${policyScript(recipes)} || exit\n${ASK_LISTS}\n${askOwnersPackages(recipe, 'free')}\n${ASK_PLATFORM}`;
   const ask = (): Promise<string> => tellHost(transport, 'Asking for packages', { script, as: 'login', timeoutMs: ASK_MS });
@@ -47,7 +56,7 @@ const versionsOn = async (transport: SshTransport, recipe: PackageRecipe, { reci
   if (owners !== undefined) return [owners];
   if (answer.includes(LISTS_MISSING)) {
     // The next answer shows whether the update succeeded.
-    await askHost(transport, { script: UPDATE, timeoutMs: ASK_MS });
+    await updateLists(transport);
     answer = await ask();
   }
   return newestFirst([

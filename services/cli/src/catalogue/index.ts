@@ -51,8 +51,11 @@ const previewsOf = ({ versions, support = {} }: EngineRow): string =>
 const unmaintainedOf = ({ support = {} }: EngineRow): string =>
   Object.entries(support).flatMap(([version, { unmaintained }]) => (unmaintained === undefined ? [] : [`${version}: use ${unmaintained.instead}`])).join('; ');
 
+/** The API asks every free host, and a fresh one must first read its package lists. */
+const ENGINES_MS = 90_000;
+
 const engines = leaf('engines', 'What can be deployed, in which versions and modes', async (context, _args, options) => {
-  const api = new HoldfastApi(context);
+  const api = new HoldfastApi(context, ENGINES_MS);
   const { items } = await api.answer(api.http.GET('/v1/catalogue/engines'));
   context.rows(matching(items, options), [
     { header: 'engine', cell: (row) => row.id },
