@@ -50,8 +50,12 @@ describe('every plan', () => {
   it('is there for every operation, in each mode that has it', () => {
     const kinds = (shape: Partial<DeployClusterInput>) => [...new Set(plansFor(shape).map(({ kind }) => kind))].sort();
     expect(kinds({ nodes: 3 })).toEqual(OPERATIONS.map(({ name }) => name).sort());
-    expect(kinds({ mode: 'multi-primary', nodes: 4 })).toEqual(OPERATIONS.map(({ name }) => name).filter((name) => !makesCluster(name) && !/-migration$|-cdc|-extensions/.test(name) && !['disable-pool', 'enable-pool', 'end-inspection', 'inspect-node', 'inspect-backup', 'end-backup-inspection', 'fail-over-cluster', 'promote-node', 'renew-certificates'].includes(name)).sort());
-    expect(kinds({ mode: 'sharded', shards: 4, replicasPerShard: 2, nodes: 12 })).toEqual(OPERATIONS.map(({ name }) => name).filter((name) => !makesCluster(name) && !/-migration$|-cdc|-extensions/.test(name) && !['disable-pool', 'enable-pool', 'end-inspection', 'inspect-node', 'renew-certificates', 'replace-endpoint', 'restore-in-place', 'revert-restore', 'accept-restore'].includes(name)).sort());
+    expect(kinds({ mode: 'multi-primary', nodes: 4 })).toEqual(OPERATIONS.map(({ name }) => name)
+      .filter((name) => !makesCluster(name) && !/-migration$|-cdc|-extensions/.test(name) && !['disable-pool', 'enable-pool', 'end-inspection',
+        'inspect-node', 'inspect-backup', 'end-backup-inspection', 'fail-over-cluster', 'promote-node', 'renew-certificates'].includes(name)).sort());
+    expect(kinds({ mode: 'sharded', shards: 4, replicasPerShard: 2, nodes: 12 })).toEqual(OPERATIONS.map(({ name }) => name)
+      .filter((name) => !makesCluster(name) && !/-migration$|-cdc|-extensions/.test(name) && !['disable-pool', 'enable-pool', 'end-inspection',
+        'inspect-node', 'renew-certificates', 'replace-endpoint', 'restore-in-place', 'revert-restore', 'accept-restore'].includes(name)).sort());
   });
   it('has steps with names of their own, sentences, and a deadline', () => {
     everyPlan((plan) => {

@@ -152,7 +152,11 @@ const replacePrimary = ({ cluster, input, step, forwardStep }: RunbookGiven<Inpu
     nodesTouched: [old, ...replicas],
     writes: 'none',
     dataAtRisk: dataAtRiskOf(cluster, old, allowed.dataLoss),
-    warnings: [`The cluster has one replica less. When the machine of ${old.name} answers, a repair makes it a replica; where it is gone for good, remove it and add a node.`, ...slotWarnings(cluster, false)],
+    warnings: [
+      `The cluster has one replica less. When the machine of ${old.name} answers, a repair makes it a replica; ` +
+        'where it is gone for good, remove it and add a node.',
+      ...slotWarnings(cluster, false),
+    ],
     undo: `Promote ${old.name} again, once it is back as a replica.`,
   };
 };

@@ -79,11 +79,13 @@ const replication = z.enum(['async', 'sync']);
 const storedObject = z.looseObject({ name: text, bytes: z.int(), storedBytes: z.int(), checksum: text });
 /** As `takeBackup` writes it. */
 const manifest = z.object({
-  cluster: z.object({ ...shape, name: text, engine: text, replication, provider: text, region: text, plan: text, replicasPerShard: z.int().optional(), allowlist: z.array(z.string().regex(/^[0-9a-f:./]+$/)).optional(), alternativeNames: z.array(text).optional() })
+  cluster: z.object({ ...shape, name: text, engine: text, replication, provider: text, region: text, plan: text, replicasPerShard: z.int().optional(),
+    allowlist: z.array(z.string().regex(/^[0-9a-f:./]+$/)).optional(), alternativeNames: z.array(text).optional() })
     .extend({ locale: text.optional(), encoding: text.optional(), extensions: z.array(text).optional() }),
   backup: z.object({
     ...{ id: identifier, parentId: identifier.optional(), era: z.int().min(0).optional(), origin: z.enum(['manual', 'scheduled', 'last']), startedAt: z.iso.datetime(), durationMs: z.int(), shape: z.object(shape) },
-    parts: z.array(z.object({ objects: z.array(storedObject), isIncremental: z.boolean(), consistentAt: z.iso.datetime({ offset: true }), dataBytes: z.int(), details: z.record(z.string(), z.string()) })
+    parts: z.array(z.object({ objects: z.array(storedObject), isIncremental: z.boolean(), consistentAt: z.iso.datetime({ offset: true }),
+      dataBytes: z.int(), details: z.record(z.string(), z.string()) })
       .extend({ extensions: z.record(text, text).optional() })).min(1),
   }),
 });
