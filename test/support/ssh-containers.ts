@@ -105,7 +105,9 @@ export const startSshContainers = async (): Promise<SshContainers> => {
       const address = `${prefix}.${10 + names.size}`;
       const name = `${network}-${names.size}`;
       names.set(address, name);
-      await docker('run', '--detach', '--name', name, '--hostname', name.slice(-20), '--network', network, '--ip', address, ...FLAGS, image);
+      // The label tells what a killed run has left on a shared daemon.
+      const named = ['--name', name, '--hostname', name.slice(-20), '--label', `holdfast.test-folder=${tmpdir()}`];
+      await docker('run', '--detach', ...named, '--network', network, '--ip', address, ...FLAGS, image);
       await docker('exec', name, 'sh', '-c', LET_IN, 'sh', publicKey, sudo === undefined ? '' : SUDOERS[sudo]);
       await answers(address);
       return { name, address, user: sudo === undefined ? 'root' : 'admin' };
