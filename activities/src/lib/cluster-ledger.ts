@@ -59,6 +59,17 @@ export class ClusterLedger {
     }
   }
 
+  /** The cluster's facts that this step has recorded, in any of its attempts. */
+  async recordedBy(context: StepContext): Promise<readonly ClusterFact[]> {
+    const facts = await this.factsBetween(clusterStream(context.clusterId), await this.store.readOperationBounds(context.operationId));
+    return facts.filter((fact) => isFromStep(fact, context));
+  }
+
+  /** The time by the clock that dates the facts. */
+  now(): Promise<Date> {
+    return this.store.now();
+  }
+
   /** What was recorded since the operation was accepted, and until it ended. */
   private async factsBetween(stream: string, [accepted, end]: readonly RecordedFact[]): Promise<ClusterFact[]> {
     if (accepted === undefined) return [];
