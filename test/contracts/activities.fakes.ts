@@ -187,7 +187,8 @@ const leasesOf = (id: string, leases: NonNullable<FakeWorld['leases']>): Machine
     delete leases.grantedTo;
     return 1;
   },
-  install: async () => undefined,
+  serve: async () => undefined,
+      install: async () => undefined,
   require: async (key) => {
     if (leases.isBroken === true) throw new CommandFailed(id, ['nft'], 1, 'the packet filter cannot be set');
     if (leases.isShut === true || key !== id) throw new LeaseNotGranted('No answer.');

@@ -33,9 +33,18 @@ interface Reached {
 const addressesOf = ({ address, addresses }: Reached = {}): string[] => [...(address === undefined ? [] : [address]), ...Object.values<string>({ ...addresses })];
 
 /** The endpoint passes TLS through to the servers, so each node's certificate also lists the endpoint's addresses. */
-export const certificateNames = ({ endpoint, alternativeNames = [] }: Pick<ClusterShape, 'endpoint' | 'alternativeNames'>, node: Partial<ClusterNode> = {}): string[] => [
-  ...new Set([...addressesOf(node), ...addressesOf(endpoint), ...alternativeNames]),
+export const certificateNames = (cluster: Named, node: Partial<ClusterNode> = {}): string[] => [
+  ...new Set([...addressesOf(node), ...addressesOf(cluster.endpoint), ...namesOnNodes(cluster), ...(cluster.alternativeNames ?? [])]),
 ];
+
+type Named = Pick<ClusterShape, 'endpoint' | 'endpointOnNodes' | 'alternativeNames'> & Partial<Pick<ClusterShape, 'nodes'>>;
+
+/** Where no address moves, clients may come by that of any node. */
+const namesOnNodes = ({ endpointOnNodes, nodes = [] }: Named): string[] => {
+  if (endpointOnNodes === undefined) return [];
+  const { address, dnsName } = endpointOnNodes;
+  return [...(address === undefined ? nodes.flatMap((node) => addressesOf(node)) : [address]), ...(dnsName === undefined ? [] : [dnsName])];
+};
 
 /** Whether clients can insist on encryption: not while only some servers have a certificate, as after a failed renewal. */
 export const allEncrypt = ({ nodes }: Pick<ClusterShape, 'nodes'>): boolean =>

@@ -5,7 +5,9 @@ import type { OperationPlan, StepProblem } from '../operation/operation.state.js
 import type { Divergence } from '../ports/engine.js';
 import type { MachineAddresses } from '../ports/machine.js';
 import type { CaptureObjects } from './change-capture.js';
-import type { ClusterNode, ClusterPool, ClusterSettings, ClusterShape, KeptData, NodeCertificate, NodeRole, ServerParameters } from './cluster.shape.js';
+import type {
+  ClusterEndpoint, ClusterNode, ClusterPool, ClusterSettings, ClusterShape, EndpointOnNodes, KeptData, NodeCertificate, NodeRole, ServerParameters,
+} from './cluster.shape.js';
 import type { ClientLogin, ShownLogin } from './logins.js';
 
 /** Everything that happens to one cluster, in stream `cluster-{id}`. The stream is also the lock: see OperationAccepted. */
@@ -40,6 +42,7 @@ export type ClusterLifeEvent =
         encoding?: string;
         extensions?: readonly string[];
         defaultBackups?: ClusterShape['defaultBackups'];
+        endpointOnNodes?: EndpointOnNodes;
       };
     }
   | { type: 'ClusterDeployed'; data: { clusterId: string } }
@@ -122,13 +125,24 @@ export type ClusterNodeEvent =
   | { type: 'InspectionStarted'; data: NodeData & { port: number } }
   | { type: 'InspectionEnded'; data: NodeData }
   | { type: 'NodeRemoved'; data: NodeData }
-  | { type: 'EndpointProvisioned'; data: ProvisionedMachine & { clusterId: string; machineId: string; readWritePort: number; readOnlyPort: number } }
+  /** Where the endpoint is to be from now on; without `onNodes`, on a machine of its own. It gets there with EndpointMoved. */
+  | { type: 'EndpointChosen'; data: { clusterId: string; onNodes?: EndpointOnNodes } }
+  | { type: 'EndpointProvisioned'; data: ProvisionedMachine & EndpointPlace }
+  /** Recorded before the new holder opens the addresses: the endpoint is pending until the next EndpointRouted. */
+  | { type: 'EndpointMoved'; data: EndpointPlace }
+  /** A former holder has closed its proxy and pool, and given up the address. */
+  | { type: 'EndpointReleased'; data: { clusterId: string; machineId: string } }
   /**
-   * `leasedNodeId`: the primary, if it can serve only while it holds a lease from the endpoint's machine. See `MachineLeases`.
+   * `leasedNodeId`: the primary, if it can serve only while it holds a lease from `grantorId`, or else from the endpoint's machine. See `MachineLeases`.
    * `isPending`: the machine was lost and does not have this routing yet.
    */
-  | { type: 'EndpointRouted'; data: { clusterId: string; readWriteNodeId: string; readOnlyNodeIds: readonly string[]; leasedNodeId?: string; isPending?: true } }
+  | {
+      type: 'EndpointRouted';
+      data: { clusterId: string; readWriteNodeId: string } & Pick<ClusterEndpoint, 'readOnlyNodeIds' | 'leasedNodeId' | 'grantorId' | 'isPending'>;
+    }
   | { type: 'EndpointClosed'; data: { clusterId: string } };
+
+export type EndpointPlace = { clusterId: string } & Pick<ClusterEndpoint, 'machineId' | 'address' | 'addresses' | 'isMoving' | 'readWritePort' | 'readOnlyPort'>;
 
 export type OperationBoundaryEvent =
   | { type: 'OperationAccepted'; data: OperationAcceptedData }

@@ -69,9 +69,20 @@ export interface ClusterNode {
   readonly certificate?: NodeCertificate;
 }
 
+/** How clients find an endpoint that is a role of nodes. With neither field, they are given the addresses of all nodes. */
+export interface EndpointOnNodes {
+  /** A spare address of the nodes' network, which moves with the role. */
+  readonly address?: string;
+  /** A name that a hook points at the holder. */
+  readonly dnsName?: string;
+}
+
 export interface ClusterEndpoint {
+  /** The endpoint's own machine, or the node that holds the role: see `holderOf`. */
   readonly machineId: string;
   readonly address: string;
+  /** `address` is not the machine's own, and moves with the role. */
+  readonly isMoving?: true;
   /** Absent if all addresses equal `address`. */
   readonly addresses?: MachineAddresses;
   readonly readWritePort: number;
@@ -80,6 +91,10 @@ export interface ClusterEndpoint {
   readonly readOnlyNodeIds: readonly string[];
   /** The node that needs a lease to serve, if any. The lease allows a failover while the node's machine is unreachable. */
   readonly leasedNodeId?: string;
+  /** The machine that grants these leases; `machineId` if absent. See `grantorIdOf`. */
+  readonly grantorId?: string;
+  /** Machines that may still run the proxy or have the address, since they did not answer when it moved. */
+  readonly formerHolderIds?: readonly string[];
   /** An operation went on without the machine, which does not have this routing yet. See decision 0091. */
   readonly isPending?: true;
 }
@@ -177,6 +192,8 @@ export interface ClusterShape extends ClusterSettings {
   /** How many nodes were ever reserved: names are never used again. */
   readonly nodesEverReserved: number;
   readonly endpoint?: ClusterEndpoint;
+  /** Absent if the endpoint has a machine of its own. During a conversion, `endpoint` still names that machine. */
+  readonly endpointOnNodes?: EndpointOnNodes;
   readonly pool?: ClusterPool;
   /** Present while change data capture is on: what Holdfast has created for it. Consumers may have created more slots. */
   readonly changeCapture?: CaptureObjects;

@@ -4,6 +4,7 @@ import type { StateFold } from '../ports/event-store.js';
 import { joinCaptureObjects, NO_CAPTURE_OBJECTS, withoutChangeCapture } from './change-capture.js';
 import { withinAside, type ClusterEvent, type ClusterLifeEvent, type ClusterNodeEvent, type OperationBoundaryEvent } from './cluster.events.js';
 import { exchangeNodes, type ChangeNote, type ClusterNode, type ClusterSettings, type ClusterShape } from './cluster.shape.js';
+import { evolveEndpoint } from './endpoint.state.js';
 import { loginOf, LOGINS } from './logins.js';
 import { modeWithOnePrimary, topologyOf } from './topology.js';
 
@@ -74,7 +75,7 @@ export const foldCluster = (events: Iterable<ClusterEvent>): Cluster => {
 /** How the event store keeps the state of a cluster's stream. A test fails when `shape` must be raised. */
 export const CLUSTER_FOLD: StateFold<Cluster> = {
   name: 'cluster',
-  shape: 10,
+  shape: 11,
   initial: ABSENT_CLUSTER,
   evolve: (cluster, fact) => evolveCluster(cluster, fact as unknown as ClusterEvent),
 };
@@ -277,30 +278,6 @@ const evolveNode = (cluster: ExistingCluster, event: ClusterNodeEvent): Existing
       return cluster;
     default:
       return evolveEndpoint(cluster, event);
-  }
-};
-
-const evolveEndpoint = (
-  cluster: ExistingCluster,
-  event: Extract<ClusterNodeEvent, { type: 'EndpointProvisioned' | 'EndpointRouted' | 'EndpointClosed' }>,
-): ExistingCluster => {
-  switch (event.type) {
-    case 'EndpointProvisioned': {
-      const { clusterId: _, workerHost, ...endpoint } = event.data;
-      return { ...onWorkerHost(cluster, workerHost), endpoint: { ...endpoint, readOnlyNodeIds: [] } };
-    }
-    case 'EndpointRouted': {
-      if (cluster.endpoint === undefined) return cluster;
-      const { leasedNodeId: _, isPending: ___, ...endpoint } = cluster.endpoint;
-      const { clusterId: __, ...routed } = event.data;
-      return { ...cluster, endpoint: { ...endpoint, ...routed } };
-    }
-    case 'EndpointClosed': {
-      const { endpoint: _, ...rest } = cluster;
-      return rest;
-    }
-    default:
-      return cluster;
   }
 };
 

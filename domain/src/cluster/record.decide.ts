@@ -2,6 +2,7 @@ import { accept, refuse, type Decision } from '../kernel/decision.js';
 import { aboutAside, withinAside, type ClusterEvent } from './cluster.events.js';
 import { eraOf, exchangeNodes, type ClusterNode, type NodeRole } from './cluster.shape.js';
 import { ADDITION, findNode, isBackupWork, type Cluster, type ExistingCluster } from './cluster.state.js';
+import { isEndpointRecorded } from './endpoint.state.js';
 import { loginOf } from './logins.js';
 
 /**
@@ -78,23 +79,15 @@ const isRecorded = (cluster: ExistingCluster, event: ClusterEvent): boolean => {
     }
     case 'NodePromoted':
       return isPrimaryRole(findNode(cluster, event.data.nodeId)?.role ?? 'replica');
+    case 'EndpointChosen':
     case 'EndpointProvisioned':
-      return (
-        cluster.endpoint?.address === event.data.address &&
-        cluster.endpoint.readWritePort === event.data.readWritePort &&
-        cluster.endpoint.readOnlyPort === event.data.readOnlyPort
-      );
+    case 'EndpointMoved':
+    case 'EndpointReleased':
     case 'EndpointRouted':
-      return (
-        cluster.endpoint?.readWriteNodeId === event.data.readWriteNodeId &&
-        cluster.endpoint.leasedNodeId === event.data.leasedNodeId &&
-        cluster.endpoint.isPending === event.data.isPending &&
-        cluster.endpoint.readOnlyNodeIds.join() === event.data.readOnlyNodeIds.join()
-      );
+    case 'EndpointClosed':
+      return isEndpointRecorded(cluster, event);
     case 'NodesSwapped':
       return eraOf(cluster) >= event.data.era;
-    case 'EndpointClosed':
-      return cluster.endpoint === undefined;
     case 'ParametersChanged':
       return Object.entries(event.data.parameters).every(([name, value]) => cluster.parameters?.[name] === value);
     case 'ExtensionsChanged':

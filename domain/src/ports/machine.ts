@@ -1,3 +1,4 @@
+import type { MovingAddress } from './moving-address.js';
 import type { AddOn } from './package-recipe.js';
 
 /** A command as an argument list: never a string that a shell would read. */
@@ -99,6 +100,8 @@ export interface Machine {
   readonly dataDirectory: string;
   /** Absent where the machine has no packet filter of its own. */
   readonly leases?: MachineLeases;
+  /** Absent where the machine shares its network with others. */
+  readonly movingAddress?: MovingAddress;
 
   /**
    * Records this handle's fencing token on the machine, or throws StaleFencingToken. For a change that is made over the database's own
@@ -262,6 +265,8 @@ export interface Firewall {
  * renewals, so its downtime does not affect the databases. See decision 0054.
  */
 export interface MachineLeases {
+  /** On a node that may become the grantor: runs the lease server, which grants nothing until `grant`. Watchers ask it whether the machine is up. */
+  serve(): Promise<void>;
   /** On the endpoint's machine: grants leases only to this node from now on. Returns the key for lease requests. Durable on return. */
   grant(nodeId: string): Promise<string>;
   /** On the endpoint's machine: milliseconds since a lease was granted last. */

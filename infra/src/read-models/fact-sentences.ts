@@ -80,6 +80,9 @@ const OF_CLUSTERS: Sentences = {
   NodesSwapped: ({ replacedIds }, { cluster, of }) => `Other nodes of ${cluster} took the place of ${list(replacedIds.map(of))}`,
   SlotsSpread: ({ slots }, { cluster }) => `The slots of ${cluster} were spread over ${count(slots.length, 'shard')}`,
   EndpointProvisioned: ({ address }, { cluster }) => `The endpoint of ${cluster} got a machine at ${address}`,
+  EndpointChosen: ({ onNodes }, { cluster }) => `The endpoint of ${cluster} was assigned to ${onNodes === undefined ? 'a machine of its own' : 'its nodes'}`,
+  EndpointMoved: ({ machineId, address }, { cluster, of }) => `The endpoint of ${cluster} moved to ${of(machineId)}, at ${address}`,
+  EndpointReleased: ({ machineId }, { cluster, of }) => `The former endpoint of ${cluster} on ${of(machineId)} was closed`,
   EndpointRouted: ({ readWriteNodeId }, { cluster, of }) => `Writes to ${cluster} were routed to ${of(readWriteNodeId)}`,
   EndpointClosed: (_, { cluster }) => `The endpoint of ${cluster} was closed`,
 };

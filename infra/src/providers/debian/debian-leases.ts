@@ -19,6 +19,10 @@ export class DebianLeases implements MachineLeases {
     private readonly fencingToken?: bigint,
   ) {}
 
+  async serve(): Promise<void> {
+    await this.grant('nobody');
+  }
+
   grant(nodeId: string): Promise<string> {
     return this.tell(['grant', nodeId, this.bindAddress]);
   }

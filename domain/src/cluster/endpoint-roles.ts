@@ -1,0 +1,52 @@
+import type { ClusterEndpoint, ClusterNode, ClusterShape } from './cluster.shape.js';
+
+/** Where no address moves, the holder listens on its own, beside its server: on the usual ports plus this. */
+export const NODE_PORT_OFFSET = 10_000;
+
+type Roles = Pick<ClusterShape, 'nodes' | 'aside' | 'endpoint'>;
+
+const nodeWithId = ({ nodes, aside }: Roles, machineId: string | undefined): ClusterNode | undefined =>
+  [...nodes, ...(aside?.nodes ?? [])].find(({ id }) => id === machineId);
+
+/** The node that has the cluster's address, and runs the proxy and the pool. Undefined if the endpoint has a machine of its own. */
+export const holderOf = (cluster: Roles): ClusterNode | undefined => nodeWithId(cluster, cluster.endpoint?.machineId);
+
+/** The machine that grants the leases on which the primary depends, if it depends on any. */
+export const grantorIdOf = ({ endpoint }: Pick<ClusterShape, 'endpoint'>): string | undefined =>
+  endpoint?.leasedNodeId === undefined ? undefined : (endpoint.grantorId ?? endpoint.machineId);
+
+/** The node that grants leases. Undefined without leases, or if the endpoint's own machine grants them. */
+export const grantorOf = (cluster: Roles): ClusterNode | undefined => nodeWithId(cluster, grantorIdOf(cluster));
+
+/** The ports of the two addresses, for an engine whose endpoint usually has `usual`. */
+export const endpointPortsOf = (
+  { endpointOnNodes }: Pick<ClusterShape, 'endpointOnNodes'>,
+  usual: { readonly readWrite: number; readonly readOnly: number },
+): Pick<ClusterEndpoint, 'readWritePort' | 'readOnlyPort'> => {
+  const offset = endpointOnNodes !== undefined && endpointOnNodes.address === undefined ? NODE_PORT_OFFSET : 0;
+  return { readWritePort: usual.readWrite + offset, readOnlyPort: usual.readOnly + offset };
+};
+
+/** The nodes that may take the address, best first: the grantor, other replicas, the primary, and drained nodes last. */
+export const holderCandidates = (cluster: Roles, without: readonly string[] = []): ClusterNode[] => {
+  const rank = ({ id, role, drained }: ClusterNode): number => {
+    if (drained === true) return 3;
+    if (id === grantorIdOf(cluster)) return 0;
+    return role === 'primary' ? 2 : 1;
+  };
+  // The other nodes of a new cluster are configured, and become active together.
+  const isNew = cluster.nodes.every(({ status }) => status !== 'active');
+  return cluster.nodes.filter(({ id, status }) => (isNew || status === 'active') && !without.includes(id)).sort((a, b) => rank(a) - rank(b));
+};
+
+/** The nodes that may grant leases to this primary, best first: the holder, the present grantor, other replicas, and drained ones last. */
+export const grantorCandidates = (cluster: Roles, primaryId: string, without: readonly string[] = []): ClusterNode[] => {
+  const rank = ({ id, drained }: ClusterNode): number => {
+    if (id === cluster.endpoint?.machineId) return 0;
+    if (drained === true) return 3;
+    return id === grantorIdOf(cluster) ? 1 : 2;
+  };
+  return cluster.nodes
+    .filter(({ id, role, status }) => id !== primaryId && role === 'replica' && status === 'active' && !without.includes(id))
+    .sort((a, b) => rank(a) - rank(b));
+};
