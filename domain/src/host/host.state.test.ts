@@ -1,4 +1,4 @@
-import { foldHost, hostIdOf, hostSecretsPrefix, hostStatusWord, hostStream, judgeHost, type ExpectedMachine, type HostEvent, type HostMeasures, type RegisteredHost } from './host.state.js';
+import { foldHost, HOST_FOLD, hostIdOf, hostSecretsPrefix, hostStatusWord, hostStream, judgeHost, type ExpectedMachine, type HostEvent, type HostMeasures, type RegisteredHost } from './host.state.js';
 import { assigned, assignment, checked, HOST_ID, pinned, registered, removed, tooSmall, wellMeasured } from './host.test-support.js';
 
 const present = (...history: HostEvent[]): RegisteredHost => {
@@ -82,5 +82,11 @@ describe('a host', () => {
   });
   it('is told everything that is wrong at once', () => {
     expect(problemsOf({ becomesRoot: false, diskFreeBytes: 0, clockOffsetMs: 90_000 })).toEqual(['host-without-root', 'host-disk-too-small', 'host-clock-off']);
+  });
+});
+
+describe('the fold of the event store', () => {
+  it('gives the state that the events give', () => {
+    expect(HOST_FOLD.evolve(HOST_FOLD.initial, registered as never)).toEqual(foldHost([registered]));
   });
 });

@@ -1,3 +1,5 @@
+import type { StateFold } from '../ports/event-store.js';
+
 /** Events of one user-provided server, in stream `host-{id}`. The stream is also the lock for assigning the host. */
 export type HostEvent =
   /** The private key is stored in Secrets under `keyReference`. No fact contains the key or anything derived from it. */
@@ -91,6 +93,9 @@ export const foldHost = (events: Iterable<HostEvent>): Host => {
   for (const event of events) host = evolveHost(host, event);
   return host;
 };
+
+/** Raise `shape` when a stored event is folded differently. */
+export const HOST_FOLD: StateFold<Host> = { name: 'host', shape: 1, initial: ABSENT_HOST, evolve: (host, fact) => evolveHost(host, fact as unknown as HostEvent) };
 
 /** The status shown to users. */
 export type HostStatusWord = 'unchecked' | 'refused' | 'free' | 'in-use';

@@ -1,6 +1,6 @@
 import { createHash } from 'node:crypto';
 import {
-  decideAssignHost, decideFreeHost, decidePinHostKey, decideRecordCheck, foldHost, HOST_STREAM_PREFIX, HostRefused, hostStream, POSITION_START,
+  decideAssignHost, decideFreeHost, decidePinHostKey, decideRecordCheck, HOST_FOLD, HOST_STREAM_PREFIX, HostRefused, hostStream, POSITION_START,
   VersionConflict, type Decision, type EventStore, type FactMetadata, type Host, type HostAssignment, type HostCheck, type HostEvent,
   type HostRefusalCode, type HostRegistry, type Position, type RegisteredHost, type Secrets,
 } from '@holdfast/domain';
@@ -22,9 +22,8 @@ export class EventStoreHostRegistry implements HostRegistry {
     this.ledger = new HostLedger(store);
   }
 
-  async list(): Promise<readonly RegisteredHost[]> {
-    const histories = await Promise.all((await this.ledger.ids()).map((id) => this.ledger.load(id)));
-    return histories.map(({ host }) => host).filter((host) => host.status === 'registered');
+  list(): Promise<readonly RegisteredHost[]> {
+    return this.ledger.registered();
   }
 
   async find(hostId: string): Promise<RegisteredHost | undefined> {
@@ -61,6 +60,8 @@ export class EventStoreHostRegistry implements HostRegistry {
 }
 
 const ATTEMPTS_MAX = 10;
+/** A list of all hosts must leave most connections of the pool to others. */
+const READS_AT_ONCE = 4;
 
 /** A host, the version of its stream, and where in the global order its last fact stands. */
 export interface HostHistory {
@@ -69,14 +70,34 @@ export interface HostHistory {
   readonly position: Position;
 }
 
-/** Hosts' streams: read whole, since they are short, and changed by decisions of the domain. */
+/** Hosts' streams: read from snapshots, and changed by decisions of the domain. */
 export class HostLedger {
+  private listing: Promise<unknown> = Promise.resolve();
+  private nextListing: Promise<RegisteredHost[]> | undefined;
+
   constructor(private readonly store: EventStore) {}
 
   async load(hostId: string): Promise<HostHistory> {
-    const facts = await this.store.readStream(hostStream(hostId));
-    const last = facts.at(-1);
-    return { host: foldHost(facts.map(({ type, data }) => ({ type, data }) as HostEvent)), version: last?.version ?? -1, position: last?.position ?? POSITION_START };
+    const known = await this.store.readState(hostStream(hostId), HOST_FOLD);
+    return { host: known?.state ?? HOST_FOLD.initial, version: known?.last.version ?? -1, position: known?.last.position ?? POSITION_START };
+  }
+
+  /** All registered hosts, by id. Concurrent callers share a reading, but only one that begins after their call, so nobody gets an older state. */
+  registered(): Promise<RegisteredHost[]> {
+    const begin = (): Promise<RegisteredHost[]> => {
+      this.nextListing = undefined;
+      return this.readAll();
+    };
+    this.nextListing ??= this.listing.then(begin, begin);
+    this.listing = this.nextListing;
+    return this.nextListing;
+  }
+
+  private async readAll(): Promise<RegisteredHost[]> {
+    const ids = await this.ids();
+    const histories: HostHistory[] = [];
+    for (let at = 0; at < ids.length; at += READS_AT_ONCE) histories.push(...(await Promise.all(ids.slice(at, at + READS_AT_ONCE).map((id) => this.load(id)))));
+    return histories.map(({ host }) => host).filter((host) => host.status === 'registered');
   }
 
   /** Ids of all hosts that were ever registered, sorted. */

@@ -20,6 +20,7 @@ import { DebianMachine } from '../debian/debian-machine.js';
 import type { PackageSettings } from '../debian/package-recipes.js';
 import { GuardedTransport, MARKER_IS_THERE, markerFor, markerText, parseMarker, READ_MARKER, REPLACE_MARKER, WRITE_MARKER, type HostMarker } from './host-marker.js';
 import { askHost, END_EVERYTHING, giveBackScript, portTakenOn, reaching, restartHost, SshHosts, tellHost, unlessUnreachable } from './hosts.js';
+import { MachineHosts } from './machine-hosts.js';
 import { offeredVersions } from './offered-versions.js';
 import type { SshLimits, SshTransport } from './ssh-transport.js';
 
@@ -47,18 +48,20 @@ const QUARANTINE_STOP_SECONDS = 90;
 export class SshProvider implements Provider {
   readonly name = 'ssh';
   private readonly hosts: SshHosts;
+  private readonly assigned: MachineHosts;
   private readonly clock: Clock;
   private readonly machines = new Map<string, { readonly marker: string; readonly machine: DebianMachine }>();
 
   constructor(private readonly options: SshProviderOptions) {
     this.hosts = new SshHosts(options.registry, options.limits);
+    this.assigned = new MachineHosts(options.registry);
     this.clock = options.clock ?? { now: () => new Date() };
   }
 
   /** A quarantined machine with this id is restored with its data; its services stay stopped. Throws NoFreeHost and PortTaken. */
   async create(request: MachineRequest): Promise<Machine> {
     assertMachineId(request.machineId);
-    const host = (await this.hostOf(request.machineId)) ?? (await this.choose(request));
+    const host = (await this.assigned.search(request.machineId)) ?? (await this.choose(request));
     const owner = await this.options.registry.owner();
     const marker = await reaching(request.machineId, () => this.mark(host, markerFor(request, owner, this.clock.now().toISOString())));
     const machine = this.machineOn(host, marker);
@@ -93,7 +96,7 @@ export class SshProvider implements Provider {
 
   /** Records the host as free. It cannot be reused until its marker is removed. */
   private async giveUp(machineId: string): Promise<void> {
-    const host = await this.hostOf(machineId);
+    const host = await this.assigned.find(machineId);
     if (host === undefined) return;
     this.machines.delete(host.id);
     await this.options.registry.free(host.id, machineId);
@@ -101,7 +104,7 @@ export class SshProvider implements Provider {
 
   async reboot(machineId: string): Promise<void> {
     await this.get(machineId);
-    const host = await this.hostOf(machineId);
+    const host = await this.assigned.find(machineId);
     if (host !== undefined) await reaching(machineId, () => restartHost(this.hosts.to(host)));
   }
 
@@ -143,11 +146,6 @@ export class SshProvider implements Provider {
   /** Ends all connections. */
   close(): Promise<void> {
     return this.hosts.close();
-  }
-
-  /** Returns the host assigned to the machine; the first one if two workers assigned hosts concurrently. */
-  private async hostOf(machineId: string): Promise<RegisteredHost | undefined> {
-    return (await this.options.registry.list()).find(({ assignment }) => assignment?.machineId === machineId);
   }
 
   /** Checks free hosts one after the other until one will do, and takes it. */
@@ -219,13 +217,11 @@ export class SshProvider implements Provider {
   private async find(machineId: string): Promise<{ host?: RegisteredHost; marker?: HostMarker }> {
     const owner = await this.options.registry.owner();
     const ofMachine = (marker: HostMarker | undefined): { marker?: HostMarker } => (marker?.machineId === machineId && marker.owner === owner ? { marker } : {});
-    const host = await this.hostOf(machineId);
+    const host = await this.assigned.find(machineId);
     if (host !== undefined) return { host, ...ofMachine(await reaching(machineId, () => this.readMarker(this.hosts.to(host)))) };
-    for (const free of (await this.options.registry.list()).filter(({ assignment }) => assignment === undefined)) {
-      const found = ofMachine(await this.readMarker(this.hosts.to(free)).catch(unlessUnreachable));
-      if (found.marker !== undefined) return { host: free, ...found };
-    }
-    return {};
+    const idle = (await this.options.registry.list()).filter(({ assignment }) => assignment === undefined);
+    const found = await Promise.all(idle.map(async (free) => ({ host: free, ...ofMachine(await this.readMarker(this.hosts.to(free)).catch(unlessUnreachable)) })));
+    return found.find(({ marker }) => marker !== undefined) ?? {};
   }
 
   private async listingOf(host: RegisteredHost, owner: string): Promise<MachineListing | undefined> {

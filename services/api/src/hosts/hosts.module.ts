@@ -36,9 +36,8 @@ class HostsService {
   }
 
   /** Reads the facts and no read model, so the list is always current. */
-  async list(): Promise<RegisteredHost[]> {
-    const histories = await Promise.all((await this.ledger.ids()).map((id) => this.ledger.load(id)));
-    return histories.flatMap(({ host }) => (host.status === 'registered' ? [host] : []));
+  list(): Promise<RegisteredHost[]> {
+    return this.ledger.registered();
   }
 
   /** Stores the key and registers the host; nothing is sent to it yet. */
