@@ -171,5 +171,6 @@ export const GUARDS = {
   'docs/production.md': ['machines/compose', 'machines/systemd-hosts'],
   holdfast: ['contract/cli', 'contract/stack'],
   'package-lock.json': ['workflow/*', 'contract/dispatcher', 'browser/screens', 'contract/repositories s3', 'contract/ssh-*', 'e2e/every-engine', ...UPGRADES],
+  'test/support/ssh-': ['machines/ssh-faults'],
   'test/model/': ['model/leases'],
 };
