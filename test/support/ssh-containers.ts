@@ -9,6 +9,8 @@ import { PACKAGE_RECIPES } from '@holdfast/engines/packages';
 import { buildMachineImage } from '@holdfast/infra/providers/docker';
 import { testDocker } from './docker-daemon.js';
 import { toolsDirectory } from './event-store-server.js';
+import { sshFaults, type SshFaults } from './ssh-faults.js';
+import { preinstalledImage, type DockerCommand } from './ssh-images.js';
 
 const run = promisify(execFile);
 const DOCKER_MS = 240_000;
@@ -18,8 +20,12 @@ const dockerAt =
     (await run('docker', ['--host', `unix://${socketPath}`, ...argv], { timeout: DOCKER_MS, maxBuffer: 16 * 1024 * 1024 })).stdout.trim();
 
 /** Containers with systemd and sshd, as servers that somebody brings; nothing of ours is on them. */
-export interface SshContainers {
+export interface SshContainers extends SshFaults {
   readonly privateKey: string;
+  /** A second address of this computer. Clients that bind to it are not affected by `partitionFromControlPlane`. */
+  readonly clientAddress: string;
+  /** Returns an unused address in the servers' network, another one at each call. */
+  spareAddress(): string;
   /** The address of another server, which lets `user` in with the key, and nobody else: root, or an account that can sudo. */
   start(options?: SshServerOptions): Promise<{ readonly name: string; readonly address: string; readonly user: string }>;
   /** Runs a program as root in the container at this address, past sshd; answers what it prints. */
@@ -42,6 +48,12 @@ export interface SshContainers {
 export interface SshServerOptions {
   /** Lets in an account `admin` that is no root: sudo asks it for no password, or for one. Default: root. */
   readonly sudo?: 'without-password' | 'with-password';
+  /** An image with systemd and sshd. Default: the image of the docker provider's machines (Debian 12). */
+  readonly image?: string;
+  /** A memory limit, such as `2g`. It is the cgroup's: /proc/meminfo still shows this computer's memory. */
+  readonly memory?: string;
+  /** An engine, such as `postgresql`, that is already installed in Debian's version, with HAProxy and nftables. */
+  readonly preinstalled?: string;
 }
 
 /** As root: `sh -c SCRIPT sh PUBLIC-KEY SUDOERS-LINE`; without the line, root itself is let in. */
@@ -88,11 +100,12 @@ export const startSshContainers = async (): Promise<SshContainers> => {
   const daemon = await testDocker();
   const { socketPath } = daemon;
   const docker = dockerAt(socketPath);
-  const image = await buildMachineImage({ recipes: PACKAGE_RECIPES, tools: toolsDirectory(), report: () => undefined, socketPath });
+  const usualImage = await buildMachineImage({ recipes: PACKAGE_RECIPES, tools: toolsDirectory(), report: () => undefined, socketPath });
   const network = `holdfast-ssh-${randomBytes(4).toString('hex')}`;
-  // A subnet that is named lets containers keep their addresses over a restart.
-  const prefix = `10.208.${randomBytes(1)[0] ?? 0}`;
-  await docker('network', 'create', '--subnet', `${prefix}.0/24`, network);
+  const { prefix, networkId } = await createNetwork(docker, network);
+  const clientAddress = `${prefix}.2`;
+  await run('ip', ['address', 'add', `${clientAddress}/24`, 'dev', `br-${networkId.slice(0, 12)}`]);
+  let spares = 0;
   const folder = mkdtempSync(join(tmpdir(), 'holdfast-ssh-key-'));
   execFileSync('ssh-keygen', ['-q', '-t', 'ed25519', '-N', '', '-f', join(folder, 'key')]);
   const [privateKey, publicKey] = [readFileSync(join(folder, 'key'), 'utf8'), readFileSync(join(folder, 'key.pub'), 'utf8')];
@@ -100,14 +113,19 @@ export const startSshContainers = async (): Promise<SshContainers> => {
   const names = new Map<string, string>();
   const nameOf = (address: string): string => names.get(address) ?? address;
   return {
+    ...sshFaults({ docker, gateway: `${prefix}.1`, nameOf, awaitSshd: answers }),
     privateKey,
-    start: async ({ sudo } = {}) => {
+    clientAddress,
+    spareAddress: () => `${prefix}.${200 + spares++}`,
+    start: async ({ sudo, image: base = usualImage, memory, preinstalled } = {}) => {
+      const image = preinstalled === undefined ? base : await preinstalledImage(docker, base, preinstalled);
+      const limits = memory === undefined ? [] : ['--memory', memory];
       const address = `${prefix}.${10 + names.size}`;
       const name = `${network}-${names.size}`;
       names.set(address, name);
       // The label tells what a killed run has left on a shared daemon.
       const named = ['--name', name, '--hostname', name.slice(-20), '--label', `holdfast.test-folder=${tmpdir()}`];
-      await docker('run', '--detach', ...named, '--network', network, '--ip', address, ...FLAGS, image);
+      await docker('run', '--detach', ...named, '--network', network, '--ip', address, ...FLAGS, ...limits, image);
       await docker('exec', name, 'sh', '-c', LET_IN, 'sh', publicKey, sudo === undefined ? '' : SUDOERS[sudo]);
       await answers(address);
       return { name, address, user: sudo === undefined ? 'root' : 'admin' };
@@ -131,6 +149,17 @@ export const startSshContainers = async (): Promise<SshContainers> => {
       await daemon.stop();
     },
   };
+};
+
+/** A subnet that is named lets containers keep their addresses over a restart. Another test may have the one that is tried first. */
+const createNetwork = async (docker: DockerCommand, name: string, triesLeft = 10): Promise<{ readonly prefix: string; readonly networkId: string }> => {
+  const prefix = `10.208.${randomBytes(1)[0] ?? 0}`;
+  try {
+    return { prefix, networkId: await docker('network', 'create', '--subnet', `${prefix}.0/24`, name) };
+  } catch (problem) {
+    if (triesLeft === 0 || !String(problem).includes('overlaps')) throw problem;
+    return createNetwork(docker, name, triesLeft - 1);
+  }
 };
 
 /** Its sshd has said who it is. */
