@@ -50,7 +50,7 @@ export interface ActivityPorts extends BackupPorts, Pick<MigrationPorts, 'migrat
 export const createActivities = (ports: ActivityPorts): AllActivities => {
   const { store, secrets, certificates, clock, signatures, drivers, watches } = ports;
   const ledger = new ClusterLedger(store);
-  const clusters = new ClusterAccess(ledger, drivers, secrets);
+  const clusters = new ClusterAccess(ledger, drivers, secrets, watches);
   const certifier = new Certifier(clusters, certificates, clock);
   const endpoint = new EndpointActivitiesOnDriver(clusters, certifier);
   return {

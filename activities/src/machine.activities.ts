@@ -1,11 +1,13 @@
 import { specOf, traitsOf } from '@holdfast/engines/specs';
 import {
-  DEFAULT_PLAN, endpointMachineId, findNode, MachineGone, MachineUnreachable, outlivesUndo, portsOfNode, type Machine, type MachineAddresses, type Provider,
+  DEFAULT_PLAN, DELETION, endpointMachineId, endpointPortsOf, findNode, holderOf, MachineGone, MachineUnreachable, outlivesUndo, portsOfNode,
+  type ExistingCluster, type Machine, type MachineAddresses, type Provider,
 } from '@holdfast/domain';
 import type { MachineActivities, StepContext } from '@holdfast/workflows/contracts';
 import { Context } from '@temporalio/activity';
 import { memberOf, sizeOf, type ClusterAccess, type OpenCluster } from './lib/cluster-access.js';
 import { isLost } from './lib/lost-node.js';
+import { waitDeadline } from './lib/wait-deadline.js';
 
 /** The endpoint's machine only forwards: the smallest size. */
 const ENDPOINT_SIZE = DEFAULT_PLAN;
@@ -14,6 +16,8 @@ const RESTART_MS = 20_000;
 /** A physical server may take minutes to restart. Waiting is better than a replacement, whose new address would have to be given to all clients. */
 const HOST_RESTART_MS = 5 * 60_000;
 const LOOK_EVERY_MS = 500;
+/** A later attempt looks for this long, since nobody may have looked while the wait ran out. */
+const LOOK_MS_MIN = 5_000;
 
 /** Creates and destroys machines by node id, so a repeated creation returns the existing machine. */
 export class MachineActivitiesOnProviders implements Omit<MachineActivities, 'enforceAllowlist'> {
@@ -28,7 +32,7 @@ export class MachineActivitiesOnProviders implements Omit<MachineActivities, 'en
       clusterId: cluster.id,
       operationId: context.operationId,
       name: member.name,
-      ports: portsOfNode(specOf(cluster.engine), cluster.mode),
+      ports: [...new Set([...portsOfNode(specOf(cluster.engine), cluster.mode), ...portsOfHolder(cluster)])],
       ...sizeOf(member.plan),
     });
     await this.clusters.ledger.record(context, [{ type: 'NodeProvisioned', data: { clusterId: cluster.id, nodeId, ...whereabouts(machine, provider), port } }]);
@@ -41,7 +45,9 @@ export class MachineActivitiesOnProviders implements Omit<MachineActivities, 'en
 
   async replaceEndpoint(context: StepContext): Promise<void> {
     const open = await this.clusters.open(context);
-    const answering = await endpointInReach(open);
+    // A provider with `supply` has a fixed set of hosts, so the replacement would be a different host.
+    const patienceMs = open.provider.supply === undefined ? RESTART_MS : HOST_RESTART_MS;
+    const answering = await endpointInReach(open, await waitDeadline(this.clusters.ledger, context, patienceMs));
     if (answering === undefined) await open.provider.destroy(endpointMachineId(open.cluster.id), { isLost: true });
     await recordEndpoint(this.clusters, context, open, answering ?? (await createEndpoint(context, open)));
   }
@@ -69,9 +75,17 @@ export class MachineActivitiesOnProviders implements Omit<MachineActivities, 'en
   async destroyEndpoint(context: StepContext): Promise<void> {
     const { cluster, provider } = await this.clusters.openProvider(context);
     await provider.destroy(endpointMachineId(cluster.id), takenBack(context, cluster.endpoint !== undefined));
-    await this.clusters.ledger.record(context, [{ type: 'EndpointClosed', data: { clusterId: cluster.id } }]);
+    // After a conversion only the machine goes.
+    const isConverted = holderOf(cluster) !== undefined && cluster.busyWith?.kind !== DELETION;
+    const clusterId = cluster.id;
+    await this.clusters.ledger.record(context, [
+      isConverted ? { type: 'EndpointReleased', data: { clusterId, machineId: endpointMachineId(clusterId) } } : { type: 'EndpointClosed', data: { clusterId } },
+    ]);
   }
 }
+
+const portsOfHolder = (cluster: ExistingCluster): number[] =>
+  cluster.endpointOnNodes === undefined ? [] : Object.values(endpointPortsOf(cluster, traitsOf(cluster.engine).endpointPorts));
 
 const createEndpoint = ({ operationId }: StepContext, { cluster, provider }: OpenCluster): Promise<Machine> => {
   const { readWrite, readOnly } = traitsOf(cluster.engine).endpointPorts;
@@ -84,10 +98,8 @@ const recordEndpoint = async ({ ledger }: ClusterAccess, context: StepContext, {
   await ledger.record(context, [{ type: 'EndpointProvisioned', data: { clusterId: cluster.id, machineId: machine.id, ...whereabouts(machine, provider), readWritePort, readOnlyPort } }]);
 };
 
-const endpointInReach = async ({ cluster, provider }: OpenCluster): Promise<Machine | undefined> => {
-  // A provider with `supply` has a fixed set of hosts, so the replacement would be a different host.
-  const patienceMs = provider.supply === undefined ? RESTART_MS : HOST_RESTART_MS;
-  for (const deadline = performance.now() + patienceMs; performance.now() < deadline; ) {
+const endpointInReach = async ({ cluster, provider }: OpenCluster, waitEnd: number): Promise<Machine | undefined> => {
+  for (const deadline = Math.max(waitEnd, performance.now() + LOOK_MS_MIN); performance.now() < deadline; ) {
     try {
       const machine = await provider.get(endpointMachineId(cluster.id));
       await machine.metrics();

@@ -80,7 +80,7 @@ export class MigrationActivitiesOnDriver implements MigrationActivities {
     const { cluster, provider } = await this.clusters.openProvider(context);
     const { source, validation } = cluster.migration as Migration;
     if (validation?.address !== undefined) return validation.address;
-    const { address, check } = await lookUp(this.ports, await provider.get(endpointMachineId(cluster.id)), source);
+    const { address, check } = await lookUp(this.ports, await provider.get(cluster.endpoint?.machineId ?? endpointMachineId(cluster.id)), source);
     if (check !== undefined) throw new Refused({ code: 'source-address-refused', detail: `${check.found} ${check.fix}` });
     return address;
   }
@@ -242,7 +242,7 @@ export const observeMigration = async (ports: Pick<ClusterAccess, 'secrets' | 'd
   const { secrets, drivers } = ports;
   try {
     const [engine, provider] = [driverFor(drivers.engines, cluster), providerFor(drivers, cluster.provider)];
-    const open = { cluster, engine, provider, fencing: {}, authority: (await findAuthority(secrets, cluster))?.certificate };
+    const open = { cluster, engine, provider, fencing: {}, silentIds: async () => [], authority: (await findAuthority(secrets, cluster))?.certificate };
     const credentials = await ensureCredentials(secrets, cluster.id, () => Promise.resolve(cluster), { logins: cluster.logins });
     const { migrator, job } = await migrationJobOf(open, ports, { credentials, signal, log: () => undefined });
     return await migrator.observe(job, writer);

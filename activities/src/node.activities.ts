@@ -1,5 +1,5 @@
 import {
-  allNodesOf, CLIENT_LOGINS, CommandFailed, endpointMachineId, loginOf, LOGINS, NO_CAPTURE_OBJECTS, poolPasswordReference, primaryOf, readBackups,
+  allNodesOf, CLIENT_LOGINS, CommandFailed, loginOf, LOGINS, NO_CAPTURE_OBJECTS, poolPasswordReference, primaryOf, readBackups,
   SoftwareNotAvailable, type Configured, type EngineCredentials, type EngineNode, type EventStore, type LoginWithOwnPassword, type NodeSettings,
   type ServerParameters,
 } from '@holdfast/domain';
@@ -12,11 +12,12 @@ import { accessFor, type Ports } from './lib/backup-jobs.js';
 import { captureJob } from './lib/capture-job.js';
 import type { Certifier } from './lib/certifier.js';
 import {
-  acceptedLogins, claimedNode, engineNode, hasServed, isGone, memberOf, nodesInReach, type ClusterAccess, type OpenCluster,
+  acceptedLogins, claimedNode, endpointMachine, engineNode, hasServed, isGone, memberOf, nodesInReach, type ClusterAccess, type OpenCluster,
 } from './lib/cluster-access.js';
 import { partOf, replicated } from './lib/engine-drivers.js';
 import { ConditionNotMet, problemOf, Refused, toApplicationFailure } from './lib/failures.js';
 import { admitOnlyPeers } from './lib/firewall.js';
+import { prepareForRoles } from './lib/holder.js';
 import { isLost } from './lib/lost-node.js';
 import { cancellationSignal, forAll } from './lib/poll.js';
 import { adoptParameters, restartFollower, restartIfNeeded, STOP_TIMEOUT_MS } from './lib/restarts.js';
@@ -40,6 +41,7 @@ export class NodeActivities implements Pick<EngineActivities, 'installEngine' | 
       // The cluster works without leases. The user gets a notice when this node would need one.
       if (!(error instanceof CommandFailed) && !(error instanceof SoftwareNotAvailable)) throw error;
     });
+    if (open.cluster.endpointOnNodes !== undefined) await prepareForRoles(this.clusters, open, node.machine);
     // Skip the certificate if an earlier attempt issued one, or if other nodes have none (before version 0.2) and could not verify it.
     const others = allNodesOf(open.cluster).filter(hasServed);
     const areCertified = memberOf(open.cluster, nodeId).certificate === undefined && others.every(({ certificate }) => certificate !== undefined);
@@ -233,8 +235,9 @@ export class SwapActivities implements Pick<BackupActivities, 'shutOutClients' |
   }
 
   async expectUnrouted(context: StepContext): Promise<void> {
-    const { cluster, provider, fencing } = await this.clusters.open(context);
-    const { readWrite, readOnly } = (await this.clusters.drivers.endpoint.inspect(await provider.get(endpointMachineId(cluster.id), fencing))).routing;
+    const open = await this.clusters.open(context);
+    const { cluster } = open;
+    const { readWrite, readOnly } = (await this.clusters.drivers.endpoint.inspect(await endpointMachine(open))).routing;
     const routed = cluster.aside?.nodes.find(({ name }) => [readWrite, ...readOnly].some((backend) => backend?.name === name));
     if (routed === undefined) return;
     const sentence = `The endpoint routes clients to ${routed.name}, which the facts list as set aside, as after a recovery of the control plane. Nothing was destroyed. See docs/disaster-recovery.md.`;

@@ -1,8 +1,9 @@
-import { endpointMachineId, MachineUnreachable, poolPasswordReference, servingPrimaryOf, type ClusterPool, type PoolMode } from '@holdfast/domain';
+import { MachineUnreachable, poolPasswordReference, servingPrimaryOf, type ClusterPool, type PoolMode } from '@holdfast/domain';
 import type { PoolActivities, StepContext } from '@holdfast/workflows/contracts';
 import type { Certifier } from './lib/certifier.js';
-import { claimedNode, endpointMachine, isGone, type ClusterAccess } from './lib/cluster-access.js';
+import { claimedNode, endpointIdOf, endpointMachine, isGone, type ClusterAccess } from './lib/cluster-access.js';
 import { replicated } from './lib/engine-drivers.js';
+import { onEveryMachine } from './lib/holder.js';
 import { isLost, whilePrimaryLives } from './lib/lost-node.js';
 import { startPool } from './lib/pool.js';
 
@@ -15,7 +16,11 @@ export class PoolActivitiesOnDriver implements PoolActivities {
   }
 
   async installPool(context: StepContext): Promise<void> {
-    await this.clusters.drivers.pool.install(await endpointMachine(await this.clusters.open(context)));
+    const open = await this.clusters.open(context);
+    const { pool } = this.clusters.drivers;
+    await pool.install(await endpointMachine(open));
+    // A node that does not answer gets it with the address.
+    if (open.cluster.endpointOnNodes !== undefined) await onEveryMachine(open, (machine) => pool.install(machine));
   }
 
   async openPool(context: StepContext, mode?: PoolMode): Promise<ClusterPool & { readonly notice?: string }> {
@@ -55,7 +60,7 @@ export class PoolActivitiesOnDriver implements PoolActivities {
       // Waiting would keep a replica from taking over. The role's password is removed from the machine in any case.
       if (!(await isLost(open, primaryId, credentials))) throw error;
     }
-    if (await isGone(open.provider, endpointMachineId(cluster.id))) return;
+    if (await isGone(open.provider, endpointIdOf(cluster))) return;
     const machine = await endpointMachine(open);
     await drivers.pool.close(machine);
     if (cluster.allowlist !== undefined) await drivers.endpoint.admit(machine, cluster.allowlist);

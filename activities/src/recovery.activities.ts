@@ -22,6 +22,8 @@ const FOLLOWING_LOOKS = 100;
 const FOLLOWING_INTERVAL_MS = 200;
 /** Short, because clients are waiting. A promotion that needs the backup's locks waits for them anyway. */
 const BACKUP_END_MS = 200;
+/** The holder of the address is promoted only if it is this much nearer to the end: apart from the primary, it survives the next failover. */
+const HOLDER_BYTES = 16 * 1024 ** 2;
 
 type Recovery = Pick<
   EngineActivities,
@@ -377,7 +379,8 @@ const mostAdvanced = async (open: OpenCluster, answering: readonly Answering[], 
   const promoted = answering.find(({ health }) => health.role === 'primary');
   if (promoted !== undefined) return promoted.node;
   // Of replicas with the same log, the one with the least left to apply takes over soonest.
-  const inOrder = [...answering].sort((one, other) => one.health.replayLagBytes - other.health.replayLagBytes);
+  const costOf = ({ node, health }: Answering): number => health.replayLagBytes + (node.machine.id === open.cluster.endpoint?.machineId ? HOLDER_BYTES : 0);
+  const inOrder = [...answering].sort((one, other) => costOf(one) - costOf(other));
   let [best] = inOrder.map(({ node }) => node) as [EngineNode];
   for (const { node } of inOrder.slice(1)) if (await replicated(open).hasMore(node, best, credentials)) best = node;
   return best;

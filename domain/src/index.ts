@@ -59,6 +59,8 @@ export * from './ports/machine.js';
 export * from './ports/moving-address.js';
 export * from './ports/package-recipe.js';
 export * from './cluster/endpoint-roles.js';
+export * from './cluster/endpoint.rules.js';
+export * from './health/endpoint-health.js';
 export * from './ports/provider.js';
 export * from './ports/group-engines.js';
 export * from './ports/notifier.js';

@@ -188,7 +188,7 @@ const leasesOf = (id: string, leases: NonNullable<FakeWorld['leases']>): Machine
     return 1;
   },
   serve: async () => undefined,
-      install: async () => undefined,
+  install: async () => undefined,
   require: async (key) => {
     if (leases.isBroken === true) throw new CommandFailed(id, ['nft'], 1, 'the packet filter cannot be set');
     if (leases.isShut === true || key !== id) throw new LeaseNotGranted('No answer.');

@@ -1,7 +1,8 @@
 import { randomUUID } from 'node:crypto';
 import {
   authorityReference, checkPasswordReference, CLIENT_LOGINS, endpointMachineId, findNode, findPlan, identityIn, localeChoiceOf, LOGINS, MachineUnreachable,
-  requireWorkerHost, SecretNotFound, secretReference, type AcceptedLogins, type ClientLogin, type ClientLogins, type Cluster, type ClusterNode,
+  requireWorkerHost, sameAddresses, SecretNotFound, secretReference, silentNodeIds,
+  type AcceptedLogins, type ClientLogin, type ClientLogins, type Cluster, type ClusterNode,
   type EndpointDriver, type EngineCredentials, type EngineNode, type EngineRegistry, type ExistingCluster, type FencingOptions, type Identity, type LoginKind,
   type Machine, type ModeDriver, type PasswordLogin, type PoolDriver, type Provider, type Secrets, type StoredLogin,
 } from '@holdfast/domain';
@@ -10,6 +11,7 @@ import type { StepContext } from '@holdfast/workflows/contracts';
 import type { ClusterLedger } from './cluster-ledger.js';
 import { driverFor } from './engine-drivers.js';
 import { ConditionNotMet, Refused } from './failures.js';
+import type { WatchRecord } from './watch-record.js';
 
 /** A cluster as an activity works on it: its facts, its drivers, its nodes. */
 export interface OpenCluster {
@@ -21,6 +23,8 @@ export interface OpenCluster {
   readonly fencing: FencingOptions;
   /** CA certificate for verifying the nodes. */
   readonly authority: string | undefined;
+  /** The nodes whose machines the watcher finds silent now. It tells that only where the endpoint is on nodes. */
+  readonly silentIds: () => Promise<readonly string[]>;
 }
 
 /** Gives activities a cluster's state, drivers and credentials. */
@@ -32,6 +36,7 @@ export class ClusterAccess {
     readonly ledger: ClusterLedger,
     readonly drivers: Drivers,
     readonly secrets: Secrets,
+    private readonly watches: WatchRecord,
   ) {}
 
   /** Throws Refused when the operation no longer holds the lock, and WrongWorkerHost where the cluster's machines cannot be reached from here. */
@@ -39,7 +44,8 @@ export class ClusterAccess {
     const { cluster, provider } = await this.openProvider(context);
     this.opened.set(context, cluster);
     const authority = await findAuthority(this.secrets, cluster);
-    return { cluster, engine: driverFor(this.drivers.engines, cluster), provider, fencing: fencingOf(context), authority: authority?.certificate };
+    const silentIds = async (): Promise<string[]> => (cluster.endpointOnNodes === undefined ? [] : silentNodeIds(await this.watches.kept(cluster.id)));
+    return { cluster, engine: driverFor(this.drivers.engines, cluster), provider, fencing: fencingOf(context), authority: authority?.certificate, silentIds };
   }
 
   /** As `open`, but reads no secret: a deployment that is undone has destroyed its secrets before its machines. */
@@ -77,7 +83,7 @@ export const memberOf = (cluster: ExistingCluster, nodeId: string): ClusterNode 
 };
 
 /** A node with its machine. Throws Refused, and MachineUnreachable when there is no machine. */
-export const engineNode = async ({ cluster, provider, fencing, authority }: Omit<OpenCluster, 'engine'>, nodeId: string): Promise<EngineNode> => {
+export const engineNode = async ({ cluster, provider, fencing, authority }: Omit<OpenCluster, 'engine' | 'silentIds'>, nodeId: string): Promise<EngineNode> => {
   const member = memberOf(cluster, nodeId);
   const machine = await provider.get(nodeId, fencing);
   // A worker on another computer may have applied the allowlist, which then lacks this computer.
@@ -235,4 +241,13 @@ export const providerFor = ({ providers }: Drivers, name: string): Provider => {
   return provider;
 };
 
-export const endpointMachine = ({ cluster, provider, fencing }: OpenCluster): Promise<Machine> => provider.get(endpointMachineId(cluster.id), fencing);
+/** The endpoint's own machine, or its holder. */
+export const endpointIdOf = ({ id, endpoint }: ExistingCluster): string => endpoint?.machineId ?? endpointMachineId(id);
+
+/** The machine on which the proxy and the pool run. Where the address moves, they see it as the machine's only one. */
+export const endpointMachine = async ({ cluster, provider, fencing }: Pick<OpenCluster, 'cluster' | 'provider' | 'fencing'>): Promise<Machine> => {
+  const machine = await provider.get(endpointIdOf(cluster), fencing);
+  if (cluster.endpoint?.isMoving !== true) return machine;
+  const { address } = cluster.endpoint;
+  return Object.create(machine, { address: { value: address }, addresses: { value: sameAddresses(address) } }) as Machine;
+};

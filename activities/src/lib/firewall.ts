@@ -3,6 +3,7 @@ import {
   backupInspectionPort,
   endpointMachineId,
   MachineUnreachable,
+  portsOfEndpoint,
   portsOfNode,
   type ExistingCluster,
   type Machine,
@@ -11,6 +12,7 @@ import {
 import type { OpenCluster } from './cluster-access.js';
 import { isEndpointLost } from './lost-node.js';
 import { forAll } from './poll.js';
+import { unlessSilent } from './silence.js';
 
 /** Lets the nodes whose machines answer admit only each other and Holdfast, on all their ports. */
 export const admitOnlyPeers = async (open: OpenCluster): Promise<void> => {
@@ -37,14 +39,17 @@ interface Place {
   readonly sources?: readonly string[];
 }
 
-const placesOf = ({ id, name, engine, mode, nodes, endpoint, pool }: ExistingCluster): Place[] => {
+const placesOf = ({ id, name, engine, mode, nodes, endpoint, endpointOnNodes, pool }: ExistingCluster): Place[] => {
   const addressesOf = ({ address, addresses }: { address: string; addresses?: MachineAddresses }): Place['addresses'] =>
     addresses ?? { peers: address, clients: address };
   const { inspectionPort } = traitsOf(engine);
   // Covered at all times: the inspection of a backup does not hold the cluster's lock, so it cannot change the rules.
   const ofBackups = inspectionPort === undefined ? [] : [backupInspectionPort(specOf(engine))];
+  const ofNode = portsOfNode(specOf(engine), mode);
+  const ofRoles = endpointOnNodes === undefined ? [] : portsOfEndpoint(traitsOf(engine).endpointPorts);
   const portsOf = (hasKept: boolean): number[] => [
-    ...portsOfNode(specOf(engine), mode),
+    ...ofNode,
+    ...ofRoles.filter((port) => !ofNode.includes(port) && !(hasKept && port === inspectionPort) && !ofBackups.includes(port)),
     ...(hasKept && inspectionPort !== undefined ? [inspectionPort] : []),
     ...ofBackups,
   ];
@@ -61,7 +66,7 @@ const placesOf = ({ id, name, engine, mode, nodes, endpoint, pool }: ExistingClu
           },
         ],
   );
-  if (endpoint === undefined) return ofNodes;
+  if (endpoint?.machineId !== endpointMachineId(id)) return ofNodes;
   return [
     ...ofNodes,
     {
@@ -88,7 +93,7 @@ export const findMachines = async (
   const silent: Place[] = [];
   const found = await forAll(places, async (place) => {
     try {
-      const machine = await provider.get(place.id, fencing);
+      const machine = await unlessSilent(open, place.id, () => provider.get(place.id, fencing));
       return [{ ...place, machine, sources: (await machine.firewall?.sourcesTowards(addresses)) ?? [] }];
     } catch (error) {
       if (!(error instanceof MachineUnreachable) || (place.isEndpoint && (isNewList || !(await isEndpointLost(open))))) throw error;

@@ -1,60 +1,117 @@
-import { endpointMachineId, LEASE_QUIET_MS, LeaseHeld, MachineUnreachable, portsOfNode, StaleFencingToken, type EngineNode, type Machine } from '@holdfast/domain';
-import { specOf } from '@holdfast/engines/specs';
+import {
+  grantorCandidates, grantorIdOf, LEASE_QUIET_MS, LeaseHeld, MachineUnreachable, portsOfEndpoint, portsOfNode, StaleFencingToken, type EngineNode, type Machine,
+} from '@holdfast/domain';
+import { specOf, traitsOf } from '@holdfast/engines/specs';
 import { Context } from '@temporalio/activity';
-import { engineNode, isGone, memberOf, nodesInReach, type OpenCluster } from './cluster-access.js';
+import { endpointIdOf, engineNode, isGone, memberOf, nodesInReach, type OpenCluster } from './cluster-access.js';
 import { ConditionNotMet } from './failures.js';
-
-/** A reachable machine responds within this time. An unreachable one keeps requiring its lease. */
-const ANSWER_MS = 1_000;
+import { firstAnswering, ifAnswers, unlessSilent } from './silence.js';
 
 export const isLeased = ({ cluster }: OpenCluster, nodeId: string): boolean => cluster.endpoint?.leasedNodeId === nodeId;
 
-const endpointMachine = ({ cluster, provider, fencing }: OpenCluster): Promise<Machine> => provider.get(endpointMachineId(cluster.id), fencing);
+const grantorMachine = ({ cluster, provider, fencing }: OpenCluster): Promise<Machine> => provider.get(grantorIdOf(cluster) ?? endpointIdOf(cluster), fencing);
+
+/** What a primary depends on. */
+export interface Leases {
+  readonly isLeased: boolean;
+  /** Absent for the endpoint's own machine. */
+  readonly grantorId?: string;
+  /** This repeats what the facts said; the primary has not confirmed it. */
+  readonly isUnchanged?: true;
+  /** The provider's machines have no leases, so there is none to waive. */
+  readonly hasNoGate?: true;
+  readonly notice?: string;
+}
+
+interface Wanted {
+  readonly isRequired: boolean;
+  /** Nodes that must not grant them. */
+  readonly awayFrom: readonly string[];
+  /** Records that no failover may count on a lease. */
+  readonly turnOff: () => Promise<void>;
+}
 
 /**
- * Grants leases to the primary and, if `required`, enforces them, so that a failover need not reach its machine. Failure to enforce them gives only a notice:
+ * Grants leases to the primary and, if required, enforces them, so that a failover need not reach its machine. Failure to enforce them gives only a notice:
  * this runs past points of no return, and clusters work without leases. The lease server always runs, since watchers use it to check the endpoint's machine.
  */
-export const grantLeases = async (open: OpenCluster, primaryId: string, required: boolean): Promise<{ readonly isLeased: boolean; readonly notice?: string }> => {
-  const endpoint = await endpointMachine(open);
-  if (endpoint.leases === undefined) return { isLeased: false };
+export const grantLeases = async (open: OpenCluster, primaryId: string, wanted: Wanted): Promise<Leases> => {
+  if (open.cluster.endpointOnNodes !== undefined) return wanted.isRequired ? grantOnNode(open, primaryId, wanted) : { isLeased: false };
+  const endpoint = await open.provider.get(endpointIdOf(open.cluster), open.fencing);
+  if (endpoint.leases === undefined) return { isLeased: false, hasNoGate: true };
   const key = await endpoint.leases.grant(primaryId);
-  if (!required) return { isLeased: false };
+  if (!wanted.isRequired) return { isLeased: false };
+  // Nothing is known to have changed.
+  return (await enforce(open, primaryId, endpoint, key)) ?? { isLeased: isLeased(open, primaryId) };
+};
+
+/** The grantor changes only while the facts say that there are no leases: a failover would ask the wrong one to end them. */
+const grantOnNode = async (open: OpenCluster, primaryId: string, { awayFrom, turnOff }: Wanted): Promise<Leases> => {
+  const { cluster, provider, fencing } = open;
+  const presentId = isLeased(open, primaryId) ? grantorIdOf(cluster) : undefined;
+  const asBefore: Leases = { isLeased: presentId !== undefined, ...(presentId !== undefined && { grantorId: presentId }), isUnchanged: true };
+  // A silent primary keeps its leases in the facts, or it could be replaced only by a person.
+  if ((await firstAnswering(open, [{ id: primaryId }])) === undefined) return asBefore;
+  const grantor = await firstAnswering(open, grantorCandidates(cluster, primaryId, awayFrom));
+  if (grantor === undefined) return { isLeased: false, notice: `${withoutLeases(open, primaryId)} No replica can grant them now; one does when it is back.` };
+  if (grantor.id !== presentId) await turnOff();
+  const { machine, key } = await unlessSilent(open, grantor.id, async () => {
+    const found = await provider.get(grantor.id, fencing);
+    return { machine: found, key: await found.leases?.grant(primaryId) };
+  });
+  if (key === undefined) return { isLeased: false };
+  const enforced = await enforce(open, primaryId, machine, key);
+  if (enforced === undefined) return grantor.id === presentId ? asBefore : { isLeased: false };
+  return { ...enforced, grantorId: grantor.id };
+};
+
+/** Makes the primary depend on the grantor. Returns undefined if it does not answer. */
+const enforce = async (open: OpenCluster, primaryId: string, grantor: Machine, key: string): Promise<Leases | undefined> => {
+  const { engine, mode, endpointOnNodes } = open.cluster;
+  // The gate lets the proxy and the pool of its own machine reach the server, so it must cover their ports.
+  const ports = new Set([...portsOfNode(specOf(engine), mode), ...(endpointOnNodes === undefined ? [] : portsOfEndpoint(traitsOf(engine).endpointPorts))]);
   try {
-    const { machine } = await engineNode(open, primaryId);
-    await machine.leases?.require(key, endpoint.addresses.peers, portsOfNode(specOf(open.cluster.engine), open.cluster.mode));
-    return { isLeased: machine.leases !== undefined };
+    return await unlessSilent(open, primaryId, async () => {
+      const { machine } = await engineNode(open, primaryId);
+      await machine.leases?.require(key, grantor.addresses.peers, [...ports]);
+      return { isLeased: machine.leases !== undefined };
+    });
   } catch (error) {
     if (error instanceof StaleFencingToken) throw error;
-    // Nothing is known to have changed.
-    if (error instanceof MachineUnreachable) return { isLeased: isLeased(open, primaryId) };
-    const { name } = memberOf(open.cluster, primaryId);
+    if (error instanceof MachineUnreachable) return undefined;
     const why = error instanceof Error ? error.message : String(error);
-    return { isLeased: false, notice: `${name} serves without leases: if its machine falls silent, a person has to say that it is off. ${why} Fix that, then repair the cluster.` };
+    return { isLeased: false, notice: `${withoutLeases(open, primaryId)} ${why} Fix that, then repair the cluster.` };
   }
 };
 
-/** Lets the primary serve without a lease. An unreachable machine keeps requiring one, and a later operation retries. */
-export const waiveLease = async (open: OpenCluster, primaryId: string): Promise<void> => {
-  const waived = engineNode(open, primaryId).then(({ machine }) => machine.leases?.waive());
-  const unlessUnreachable = waived.catch((error: unknown) => {
-    if (!(error instanceof MachineUnreachable)) throw error;
-  });
-  await Promise.race([unlessUnreachable, Context.current().sleep(ANSWER_MS)]);
+const withoutLeases = ({ cluster }: OpenCluster, primaryId: string): string =>
+  `${memberOf(cluster, primaryId).name} serves without leases: if its machine falls silent, a person has to say that it is off.`;
+
+/** Lets the primary serve without a lease. Returns a notice unless its machine has confirmed that. */
+export const waiveLease = async (open: OpenCluster, primaryId: string): Promise<string | undefined> => {
+  if (await ifAnswers(open, primaryId, async () => (await engineNode(open, primaryId)).machine.leases?.waive())) return undefined;
+  return `The machine of ${memberOf(open.cluster, primaryId).name} does not answer, and may stay blocked for want of a lease. This is tried again when it is back.`;
 };
 
 /** Grants leases to the primary again when a failover is undone. */
 export const grantAgain = async (open: OpenCluster, primaryId: string): Promise<void> => {
-  if (isLeased(open, primaryId)) await (await endpointMachine(open)).leases?.grant(primaryId);
+  if (isLeased(open, primaryId)) await (await grantorMachine(open)).leases?.grant(primaryId);
 };
 
 /** Reports whether the primary has stopped renewing its lease. While it renews, clients can reach it even if this worker cannot. */
-const isQuiet = async (open: OpenCluster): Promise<boolean> => ((await (await endpointMachine(open)).leases?.grantedMsAgo()) ?? 0) >= LEASE_QUIET_MS;
+const isQuiet = async (open: OpenCluster): Promise<boolean> => {
+  const ask = async (): Promise<boolean> => ((await (await grantorMachine(open)).leases?.grantedMsAgo()) ?? 0) >= LEASE_QUIET_MS;
+  if (open.cluster.endpointOnNodes === undefined) return ask();
+  // A lost node is not replaced before the failover, as the endpoint's machine is. A person may know that both are off.
+  let isSo = false;
+  await ifAnswers(open, grantorIdOf(open.cluster) ?? '', async () => (isSo = await ask()));
+  return isSo;
+};
 
 /** Stops granting leases, and returns when the primary's last lease has certainly expired. */
 export const outlastLease = async (open: OpenCluster, primaryId: string): Promise<void> => {
   try {
-    const remainingMs = await (await endpointMachine(open)).leases?.end(LEASE_QUIET_MS);
+    const remainingMs = await (await grantorMachine(open)).leases?.end(LEASE_QUIET_MS);
     if (remainingMs === undefined) throw new Error(`The endpoint's machine of ${open.cluster.name} grants no leases.`);
     await Context.current().sleep(remainingMs);
   } catch (error) {
@@ -65,7 +122,7 @@ export const outlastLease = async (open: OpenCluster, primaryId: string): Promis
 
 const stillLeased = (open: OpenCluster, primaryId: string): ConditionNotMet => {
   const { name } = memberOf(open.cluster, primaryId);
-  return new ConditionNotMet('machine-unreachable', `The machine of ${name} cannot be reached from here, and still reaches the endpoint's: clients may write. Check the network between here and ${name}.`, name, true);
+  return new ConditionNotMet('machine-unreachable', `The machine of ${name} cannot be reached from here, and still renews its lease: clients may write. Check the network between here and ${name}.`, name, true);
 };
 
 /** Throws if the primary still serves, or if its machine is unreachable and not known to be off. */

@@ -1,7 +1,7 @@
 import { setTimeout as delay } from 'node:timers/promises';
-import { asideServedUntil, endpointMachineId, MachineUnreachable, type EngineCredentials, type EngineNode, type ReplicatedEngine } from '@holdfast/domain';
+import { asideServedUntil, MachineUnreachable, type EngineCredentials, type EngineNode, type ReplicatedEngine } from '@holdfast/domain';
 import { Context } from '@temporalio/activity';
-import { isGone, memberOf, nodesInReach, type ClusterAccess, type OpenCluster } from './cluster-access.js';
+import { endpointIdOf, isGone, memberOf, nodesInReach, type ClusterAccess, type OpenCluster } from './cluster-access.js';
 import { replicated } from './engine-drivers.js';
 import { ConditionNotMet } from './failures.js';
 import { cancellationSignal } from './poll.js';
@@ -49,9 +49,9 @@ export const expectNoRival = async ({ cluster }: OpenCluster, engine: Pick<Repli
 };
 
 /** Reports whether the endpoint's machine is gone or stays unreachable. */
-export const isEndpointLost = async ({ cluster, provider, fencing }: OpenCluster): Promise<boolean> => {
-  const id = endpointMachineId(cluster.id);
-  if (await isGone(provider, id)) return true;
+export const isEndpointLost = async ({ cluster, provider, fencing, silentIds }: OpenCluster): Promise<boolean> => {
+  const id = endpointIdOf(cluster);
+  if ((await silentIds()).includes(id) || (await isGone(provider, id))) return true;
   for (const deadline = performance.now() + SILENT_MS; performance.now() < deadline; await Context.current().sleep(LOOK_INTERVAL_MS)) {
     try {
       // Connecting to a dead machine may take longer than the activity has.
@@ -69,7 +69,7 @@ export const isEndpointLost = async ({ cluster, provider, fencing }: OpenCluster
  */
 export const expectRoutedByFacts = async ({ drivers }: ClusterAccess, { cluster, provider, fencing }: OpenCluster): Promise<void> => {
   const asked = provider
-    .get(endpointMachineId(cluster.id), fencing)
+    .get(endpointIdOf(cluster), fencing)
     .then(async (machine) => (await drivers.endpoint.inspect(machine)).routing.readWrite)
     .catch((error: unknown) => {
       if (!(error instanceof MachineUnreachable)) throw error;
@@ -89,6 +89,7 @@ export const expectRoutedByFacts = async ({ drivers }: ClusterAccess, { cluster,
  * returns false: the machine can be replaced only once the operation has ended.
  */
 export const whileEndpointLives = async (open: OpenCluster, work: (signal: AbortSignal) => Promise<unknown>): Promise<boolean> => {
+  if ((await open.silentIds()).includes(endpointIdOf(open.cluster))) return false;
   const lost = new AbortController();
   const working = work(AbortSignal.any([cancellationSignal(), lost.signal])).then(() => true);
   const ended = working.catch(() => false);

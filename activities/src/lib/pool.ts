@@ -23,7 +23,7 @@ export const startPool = async (
   const password = await secrets.ensure(poolPasswordReference(cluster.id));
   const notice = await drivers.pool.open(machine, {
     port: POOL_PORT,
-    readWritePort: traitsOf(cluster.engine).endpointPorts.readWrite,
+    readWritePort: cluster.endpoint?.readWritePort ?? traitsOf(cluster.engine).endpointPorts.readWrite,
     password,
     clients,
     mode,

@@ -1,7 +1,8 @@
 import type { EngineSpec } from '../catalogue/engine-traits.js';
 import { FAILOVER, type ExistingCluster } from '../cluster/cluster.state.js';
 import { maintenanceOf } from '../cluster/settings.decide.js';
-import { faultsOf, healthOfCluster, lostEndpoint } from '../health/cluster-health.js';
+import { faultsOf, healthOfCluster } from '../health/cluster-health.js';
+import { lostEndpoint } from '../health/endpoint-health.js';
 import { watchedNodes, type ClusterReadings } from '../health/node-health.js';
 import { adviceForLag, ignoringLag } from '../health/replica-lag.js';
 import { isReplicating, writerOf } from '../migration/migration.state.js';

@@ -138,7 +138,7 @@ export type ClusterNodeEvent =
    */
   | {
       type: 'EndpointRouted';
-      data: { clusterId: string; readWriteNodeId: string } & Pick<ClusterEndpoint, 'readOnlyNodeIds' | 'leasedNodeId' | 'grantorId' | 'isPending'>;
+      data: { clusterId: string; readWriteNodeId: string } & Pick<ClusterEndpoint, 'readOnlyNodeIds' | 'leasedNodeId' | 'grantorId' | 'leaseToken' | 'isPending'>;
     }
   | { type: 'EndpointClosed'; data: { clusterId: string } };
 

@@ -93,6 +93,8 @@ export interface ClusterEndpoint {
   readonly leasedNodeId?: string;
   /** The machine that grants these leases; `machineId` if absent. See `grantorIdOf`. */
   readonly grantorId?: string;
+  /** On nodes: the fencing token of the last attempt of the running operation that has changed the leases. See `whyNotRouted`. */
+  readonly leaseToken?: number;
   /** Machines that may still run the proxy or have the address, since they did not answer when it moved. */
   readonly formerHolderIds?: readonly string[];
   /** An operation went on without the machine, which does not have this routing yet. See decision 0091. */

@@ -4,7 +4,7 @@ import type { StateFold } from '../ports/event-store.js';
 import { joinCaptureObjects, NO_CAPTURE_OBJECTS, withoutChangeCapture } from './change-capture.js';
 import { withinAside, type ClusterEvent, type ClusterLifeEvent, type ClusterNodeEvent, type OperationBoundaryEvent } from './cluster.events.js';
 import { exchangeNodes, type ChangeNote, type ClusterNode, type ClusterSettings, type ClusterShape } from './cluster.shape.js';
-import { evolveEndpoint } from './endpoint.state.js';
+import { evolveEndpoint, withoutLeaseToken } from './endpoint.state.js';
 import { loginOf, LOGINS } from './logins.js';
 import { modeWithOnePrimary, topologyOf } from './topology.js';
 
@@ -223,7 +223,7 @@ const evolveBoundary = (cluster: ExistingCluster, event: OperationBoundaryEvent)
   // Only the operation that holds the lock releases it.
   if (cluster.busyWith?.operationId !== operationId) return after;
   const { busyWith: _, ...free } = after;
-  return free;
+  return withoutLeaseToken(free);
 };
 
 const evolveNode = (cluster: ExistingCluster, event: ClusterNodeEvent): ExistingCluster => {

@@ -7,11 +7,12 @@ import type { DefaultBackups } from '../backup/backup-choice.js';
 import type { MachineSupply } from '../ports/provider.js';
 import { alternativeNamesFault } from './certificates.js';
 import type { ServerParameters } from './cluster.shape.js';
+import { endpointFaults, type EndpointChoice } from './endpoint.rules.js';
 import { localeFaults, type LocaleChoice } from './locale.js';
 import { isSingleNode, topologyOf, type Topology } from './topology.js';
 
 /** A request for a new cluster, with all defaults filled in. */
-export interface DeployClusterInput extends LocaleChoice {
+export interface DeployClusterInput extends LocaleChoice, EndpointChoice {
   readonly name: string;
   readonly engine: string;
   readonly version: string;
@@ -83,7 +84,7 @@ export const deploymentFaults = (engines: readonly CatalogueEngine[], input: Dep
   ...nameFaults(input.name),
   ...engineFaults(engines, input, offer),
   // A stored request can have a mode of a later version, which `engineFaults` refuses.
-  ...(CLUSTER_MODES.includes(input.mode) ? sizeFaults(input) : []),
+  ...(CLUSTER_MODES.includes(input.mode) ? [...sizeFaults(input), ...endpointFaults(input)] : []),
   ...placeFaults(input, offer),
   ...localeFaults(engines, input),
   ...extensionFaults(engines.find(({ id }) => id === input.engine), input.extensions),

@@ -1,3 +1,4 @@
+import { POOL_PORT } from '../ports/endpoint.js';
 import type { ClusterEndpoint, ClusterNode, ClusterShape } from './cluster.shape.js';
 
 /** Where no address moves, the holder listens on its own, beside its server: on the usual ports plus this. */
@@ -27,6 +28,12 @@ export const endpointPortsOf = (
   return { readWritePort: usual.readWrite + offset, readOnlyPort: usual.readOnly + offset };
 };
 
+/** Every port that an endpoint on nodes may ever use, so that a move or a new address changes no gate and no firewall. */
+export const portsOfEndpoint = (usual: { readonly readWrite: number; readonly readOnly: number }): number[] => [
+  ...[0, NODE_PORT_OFFSET].flatMap((offset) => [usual.readWrite + offset, usual.readOnly + offset]),
+  POOL_PORT,
+];
+
 /** The nodes that may take the address, best first: the grantor, other replicas, the primary, and drained nodes last. */
 export const holderCandidates = (cluster: Roles, without: readonly string[] = []): ClusterNode[] => {
   const rank = ({ id, role, drained }: ClusterNode): number => {
@@ -34,9 +41,7 @@ export const holderCandidates = (cluster: Roles, without: readonly string[] = []
     if (id === grantorIdOf(cluster)) return 0;
     return role === 'primary' ? 2 : 1;
   };
-  // The other nodes of a new cluster are configured, and become active together.
-  const isNew = cluster.nodes.every(({ status }) => status !== 'active');
-  return cluster.nodes.filter(({ id, status }) => (isNew || status === 'active') && !without.includes(id)).sort((a, b) => rank(a) - rank(b));
+  return cluster.nodes.filter(({ id, status }) => status === 'active' && !without.includes(id)).sort((a, b) => rank(a) - rank(b));
 };
 
 /** The nodes that may grant leases to this primary, best first: the holder, the present grantor, other replicas, and drained ones last. */

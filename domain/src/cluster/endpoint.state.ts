@@ -64,11 +64,32 @@ export const isEndpointRecorded = ({ endpoint, endpointOnNodes }: ClusterShape, 
     case 'EndpointRouted':
       return (
         (['readWriteNodeId', 'leasedNodeId', 'grantorId', 'isPending'] as const).every((field) => endpoint?.[field] === event.data[field]) &&
-        endpoint?.readOnlyNodeIds.join() === event.data.readOnlyNodeIds.join()
+        endpoint?.readOnlyNodeIds.join() === event.data.readOnlyNodeIds.join() &&
+        // That an attempt is about to change the leases must be recorded, although there are none.
+        (event.data.leasedNodeId !== undefined || (event.data.leaseToken ?? endpoint.leaseToken) === endpoint.leaseToken)
       );
     case 'EndpointReleased':
       return endpoint?.formerHolderIds?.includes(event.data.machineId) !== true;
     case 'EndpointClosed':
       return endpoint === undefined;
   }
+};
+
+/**
+ * Keeps a paused worker from recording a grantor on which the primary no longer depends. Leases are turned on only by the attempt that
+ * has turned them off last. test/model/leases.pml checks this rule.
+ */
+export const whyNotRouted = (cluster: ClusterShape, { data }: Extract<EndpointEvent, { type: 'EndpointRouted' }>): string | undefined => {
+  const { endpoint } = cluster;
+  const isOlder = data.leaseToken !== undefined && data.leaseToken < (endpoint?.leaseToken ?? 0);
+  const turnsOn = data.grantorId !== undefined && (data.leasedNodeId !== endpoint?.leasedNodeId || data.grantorId !== grantorIdOf(cluster));
+  const isOwn = data.leaseToken !== undefined && data.leaseToken === endpoint?.leaseToken;
+  return isOlder || (turnsOn && !isOwn) ? 'Another attempt has changed the leases meanwhile.' : undefined;
+};
+
+/** Tokens are compared only within an operation: a clock may be set back between two. */
+export const withoutLeaseToken = <C extends ClusterShape>(cluster: C): C => {
+  if (cluster.endpoint?.leaseToken === undefined) return cluster;
+  const { leaseToken: _, ...endpoint } = cluster.endpoint;
+  return { ...cluster, endpoint };
 };

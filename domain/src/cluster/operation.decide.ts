@@ -6,6 +6,7 @@ import type { ClusterEvent, ClusterLifeEvent, OperationAcceptedData } from './cl
 import type { ClusterShape } from './cluster.shape.js';
 import { ABSENT_CLUSTER, DELETION, evolveCluster, isBackupWork, type Cluster, type ExistingCluster } from './cluster.state.js';
 import type { DeployClusterInput, Offer } from './deployment.rules.js';
+import { endpointOnNodesFor } from './endpoint.rules.js';
 
 /** One requested change: the name of its operation, and the input with everything filled in. */
 export interface OperationRequest {
@@ -109,10 +110,16 @@ export const findRepeat = (cluster: Cluster, operationId: string, requestHash: s
   };
 };
 
-export const clusterRequested = (input: DeployClusterInput, context: Pick<OperationContext, 'clusterId' | 'generation' | 'project'>): ClusterLifeEvent => {
-  const { nodes: _, shards: __, allowLockout: ___, source: ____, preview: _____, ...rest } = input;
+export const clusterRequested = (
+  input: DeployClusterInput,
+  context: Pick<OperationContext, 'clusterId' | 'generation' | 'project'> & Partial<Pick<OperationContext, 'offer'>>,
+): ClusterLifeEvent => {
+  const { nodes: _, shards: __, allowLockout: ___, source: ____, preview: _____, ...asked } = input;
+  const { endpoint: _endpoint, address: _address, dnsName: _dnsName, ...rest } = asked;
   const project = projectOfCluster(context);
-  return { type: 'ClusterRequested', data: { ...rest, clusterId: context.clusterId, generation: context.generation, ...(project === DEFAULT_PROJECT ? {} : { project }) } };
+  const endpointOnNodes = endpointOnNodesFor(input, context.offer?.machines);
+  const decided = { ...(project === DEFAULT_PROJECT ? {} : { project }), ...(endpointOnNodes && { endpointOnNodes }) };
+  return { type: 'ClusterRequested', data: { ...rest, clusterId: context.clusterId, generation: context.generation, ...decided } };
 };
 
 /** At least the size of a security group in the large clouds. A longer list would slow down every plan and every read of the cluster. */

@@ -2,7 +2,7 @@ import { accept, refuse, type Decision } from '../kernel/decision.js';
 import { aboutAside, withinAside, type ClusterEvent } from './cluster.events.js';
 import { eraOf, exchangeNodes, type ClusterNode, type NodeRole } from './cluster.shape.js';
 import { ADDITION, findNode, isBackupWork, type Cluster, type ExistingCluster } from './cluster.state.js';
-import { isEndpointRecorded } from './endpoint.state.js';
+import { isEndpointRecorded, whyNotRouted } from './endpoint.state.js';
 import { loginOf } from './logins.js';
 
 /**
@@ -29,7 +29,8 @@ export const decideRecord = (cluster: Cluster, operationId: string, event: Clust
   if (makesSecondPrimary(cluster, event)) {
     return refuse('conflict', 'second-primary', `Cluster ${cluster.name} has another primary; two would split its data.`);
   }
-  return accept(event);
+  const superseded = event.type === 'EndpointRouted' ? whyNotRouted(cluster, event) : undefined;
+  return superseded === undefined ? accept(event) : refuse('conflict', 'leases-changed', superseded);
 };
 
 /**

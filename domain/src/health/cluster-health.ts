@@ -4,6 +4,7 @@ import { FAILOVER, REPAIR, statusWord, type ExistingCluster } from '../cluster/c
 import { maintenanceOf, replaceAfterMsOf } from '../cluster/settings.decide.js';
 import { confirmsCommits } from '../cluster/sync-policy.js';
 import { nextStepOf, writerOf } from '../migration/migration.state.js';
+import { lostEndpoint } from './endpoint-health.js';
 import type { FailoverTrigger } from './node-reading.js';
 import { healthOfNode, watchedNodes, type ClusterReadings, type NodeCondition, type NodeHealthNow, type NodeReading } from './node-health.js';
 import { adviceForLag, ignoringLag } from './replica-lag.js';
@@ -46,7 +47,7 @@ const judge = (cluster: ExistingCluster, readings: ClusterReadings, advise: (fau
     const isOnlyLag = worst?.condition === 'lagging';
     const adviceForRest = endpoint === undefined ? adviceForLag : adviceForEndpoint;
     const advice = worst === undefined || isOnlyLag ? adviceForRest(cluster) : advise(worst);
-    return { state: 'degraded', ...told([...faults, ...(endpoint === undefined ? [] : [endpoint])], worst && (WITHOUT[worst.node.role] || whyCommitsWait(cluster, faults))), advice };
+    return { state: 'degraded', ...told([...faults, ...(endpoint === undefined || faults.some(({ nodeId }) => nodeId === endpoint.nodeId) ? [] : [endpoint])], worst && (WITHOUT[worst.node.role] || whyCommitsWait(cluster, faults))), advice };
   }
   const unknown = found.filter(({ condition }) => condition === 'unknown');
   if (unknown.length > 0) return { state: 'unknown', ...told(unknown), advice: readings.lostAt === undefined ? 'Nodes are checked every second. If this lasts: ./holdfast logs worker' : 'Start the worker: ./holdfast up' };
@@ -138,10 +139,6 @@ const restOf = (cluster: ExistingCluster, nodeId: string, now?: Date): string | 
   const found = now && (maintenanceOf(cluster, cluster.id, now) ?? maintenanceOf(cluster, nodeId, now));
   return found && `It is in maintenance until ${found.until} (${found.by}${found.reason === undefined ? '' : `: ${found.reason}`})`;
 };
-
-/** Returns the reading of the endpoint's machine if that machine is unreachable. */
-export const lostEndpoint = ({ endpoint }: ExistingCluster, readings: readonly NodeReading[]): NodeReading | undefined =>
-  readings.find(({ nodeId, condition }) => nodeId === endpoint?.machineId && condition === 'unreachable');
 
 const adviceForEndpoint = ({ name, busyWith }: ExistingCluster): string =>
   busyWith === undefined
@@ -313,8 +310,14 @@ export const whyNoFailover = (spec: EngineSpec, cluster: ExistingCluster, found:
   const lossBytes = Math.min(...sound.map((reading) => Number(silent.logBytes) - Number(reading.logBytes)));
   const tooMuch = whyLossNeedsConsent(spec, cluster, lossBytes);
   if (tooMuch !== undefined) return tooMuch;
-  return lostEndpoint(cluster, readings) === undefined ? undefined : 'No replica can take over before the endpoint has another machine.';
+  if (lostEndpoint(cluster, readings) === undefined) return undefined;
+  return cluster.endpointOnNodes === undefined ? 'No replica can take over before the endpoint has another machine.' : whyGrantorFirst(cluster, silent);
 };
+
+const whyGrantorFirst = ({ name }: ExistingCluster, primary: NodeReading): string =>
+  primary.isSilent === true
+    ? `The node that grants its leases is lost too, so nobody can tell whether it still serves. Bring either back, or switch both off and run ./holdfast clusters fail-over ${name} --primary-is-off.`
+    : `Its machine answers, and it serves again once another node has the address and grants its leases. If that does not begin by itself: ./holdfast clusters replace-endpoint ${name}`;
 
 /** Returns why the data loss of a failover needs consent, or undefined. @param lossBytes what the best replica lacks; NaN if unknown */
 export const whyLossNeedsConsent = (spec: EngineSpec, cluster: ExistingCluster, lossBytes: number): string | undefined => {

@@ -32,6 +32,8 @@ export interface NodeFinding {
   readonly logBytes?: number;
   /** The unreachable primary has stopped renewing its lease, so the endpoint's machine has lost contact with it too. */
   readonly isQuiet?: boolean;
+  /** Unreachable nodes of a cluster whose endpoint is on nodes: the machine answers nothing at all. */
+  readonly isSilent?: boolean;
   /** Healthy and lagging nodes only: the disk is nearly full. */
   readonly isDiskShort?: boolean;
   /** Parameters whose configured values are not in force until the server restarts. */

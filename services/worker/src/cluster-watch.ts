@@ -1,16 +1,15 @@
-import { setTimeout as delay } from 'node:timers/promises';
 import { factId, findDriver, presentable, type ProviderRegistry } from '@holdfast/activities';
 import {
-  allowForMigration, authorityReference, certificateWarning, healthStream, HEALTHY, identityIn, ignoringLag, isExpected, judgeDisk, judgeMember,
+  allowForMigration, authorityReference, certificateWarning, grantorOf, healthStream, HEALTHY, holderOf, identityIn, ignoringLag, isExpected, judgeDisk, judgeMember,
   judgeReplicated, judgeShardNode, LEASE_QUIET_MS, LOGINS, MachineUnreachable, secretReference, statusWord, watchedNodes, type ClusterEvent, type ClusterNode,
   type EngineCredentials, type EngineRegistry, type ExistingCluster, type HealthEvent, type LogPosition, type NodeCondition, type NodeFinding, type NodeProbe,
   type ReaderGate, type RecordedFact, type RunningOperation, type Secrets, type ServerAddress,
 } from '@holdfast/domain';
 import { presentEpoch } from '@holdfast/infra/providers';
-import { LeaseProbe } from '@holdfast/infra/providers/debian';
 import type { KeptReading, NodeReadings } from '@holdfast/infra/read-models';
 import type { Admission } from './admission.js';
 import { LagWatch, type ClusterGauge } from './lag-watch.js';
+import { MachineWatch } from './machine-watch.js';
 import { Remedies, type RemedyParts } from './remedies.js';
 import { pause } from './repeat.js';
 import { SlotWatch } from './slot-watch.js';
@@ -26,10 +25,6 @@ const DISK_INTERVAL_MS = 60_000;
 const HEALTHY_MS_MIN = 10_000;
 const ACTOR = 'system:watcher';
 const EVIDENCE_CHARACTERS_MAX = 500;
-
-/** If the lease server does not respond, its machine is checked through the provider, which is slower. */
-const ASK_MACHINE_INTERVAL_MS = 10_000;
-const ASK_MACHINE_MS_MAX = 2_000;
 
 export interface WatchParts extends RemedyParts {
   readonly readings: NodeReadings;
@@ -65,8 +60,7 @@ interface FirstFinding {
 /** Checks every node of one cluster each second, over persistent connections. Stores a reading only when it changes. */
 export class ClusterWatch {
   private readonly servers = new Map<string, Watched>();
-  private endpoint: { readonly address: string; readonly probe: LeaseProbe } | undefined;
-  private endpointMachine = { askedAt: -Infinity, answers: false };
+  private readonly machines: MachineWatch;
   private readonly firsts = new Map<string, FirstFinding>();
   /** Last reported log position, by node. Not stored for a healthy node, since it changes every second. */
   private readonly logBytes = new Map<string, number>();
@@ -94,6 +88,7 @@ export class ClusterWatch {
     private readonly clusterNow: () => ExistingCluster | undefined,
   ) {
     this.remedies = new Remedies(parts);
+    this.machines = new MachineWatch(parts.providers);
     this.slots = new SlotWatch((cluster, node) => serverAndLogin(parts.secrets, cluster, node), parts.logger);
     this.withholding = parts.readerGate && new Withholding(parts, parts.readerGate);
   }
@@ -109,7 +104,7 @@ export class ClusterWatch {
     await Promise.all([this.remedies.settled(), this.withholding?.settled(), this.slots.settled()]);
     await this.parts.direct.stop(this.clusterId);
     for (const server of this.servers.values()) server.close();
-    this.endpoint?.probe.close();
+    this.machines.keepOnly([]);
   }
 
   /** Checks immediately after a broken connection, since the server may have died. At most once per second, in case a server drops every connection. */
@@ -151,6 +146,7 @@ export class ClusterWatch {
     const seen = await Promise.all([...nodes.map((node) => this.readingOf(cluster, node, operation)), this.readingOfEndpoint(cluster)]);
     const readings = seen.filter((reading) => reading !== undefined);
     this.forgetOthers(nodes);
+    this.machines.keepOnly([...nodes.map(({ id }) => id), cluster.endpoint?.machineId ?? '']);
     let isHeld = true;
     try {
       isHeld = await this.save(readings);
@@ -202,7 +198,10 @@ export class ClusterWatch {
   private async readingOf(cluster: ExistingCluster, node: ClusterNode, operation: RunningOperation | undefined): Promise<KeptReading | undefined> {
     const finding = await this.find(cluster, node);
     if (finding === undefined) return this.readings.get(node.id);
-    return this.certain(node.id, finding, (lastedMs) => operation !== undefined && isExpected(cluster, node, operation, lastedMs));
+    // No operation explains the loss of a machine on which the others depend.
+    const isNeeded = finding.isSilent === true && cluster.nodes.length > 1 && [holderOf(cluster)?.id, grantorOf(cluster)?.id].includes(node.id);
+    const explained = isNeeded && statusWord(cluster) !== 'deleting' ? undefined : operation;
+    return this.certain(node.id, finding, (lastedMs) => explained !== undefined && isExpected(cluster, node, explained, lastedMs));
   }
 
   private logOf(nodeId: string): Pick<NodeFinding, 'logBytes'> {
@@ -261,14 +260,18 @@ export class ClusterWatch {
     const begun = performance.now();
     try {
       const server = await this.serverOf(cluster, node);
+      const isSilent = async (): Promise<boolean> => cluster.endpointOnNodes !== undefined && this.machines.isSilent(cluster.provider, node);
+      const wasSilent = isSilent();
       const finding = allowForMigration(cluster, node, await server.look(node));
       if (finding.condition !== 'unreachable') return finding;
-      await this.parts.admission.ask(cluster, node);
-      const isQuiet = async (): Promise<boolean> => node.id === cluster.endpoint?.leasedNodeId && ((await this.endpoint?.probe.look()) ?? 0) >= LEASE_QUIET_MS;
-      // If lease renewals have stopped too, the node is lost. Otherwise retry, since only one connection may have broken.
-      const again = (await isQuiet()) ? finding : allowForMigration(cluster, node, await server.look(node));
+      const isLost = finding.isDown !== true && (await wasSilent);
+      if (!isLost) await this.parts.admission.ask(cluster, node);
+      const isQuiet = (): Promise<boolean> => this.isQuiet(cluster, node);
+      // If its machine or its lease renewals have fallen silent too, the node is lost. Otherwise retry, since only one connection may have broken.
+      const again = isLost || (await isQuiet()) ? finding : allowForMigration(cluster, node, await server.look(node));
       if (again.condition !== 'unreachable') return again;
-      return this.parts.stoodStillSince(begun) ? undefined : { ...again, isQuiet: await isQuiet() };
+      const seen = { isQuiet: await isQuiet(), ...(cluster.endpointOnNodes && { isSilent: isLost || (again.isDown !== true && (await isSilent())) }) };
+      return this.parts.stoodStillSince(begun) ? undefined : { ...again, ...seen };
     } catch (error) {
       this.servers.get(node.id)?.close();
       // The next check reads the password again.
@@ -277,35 +280,29 @@ export class ClusterWatch {
     }
   }
 
-  /** Returns undefined if the endpoint grants no leases. A lease server that has never responded is no fault: it is of an older version, or blocked from here. */
+  /** Reports whether the node is a primary that has stopped renewing its lease. */
+  private async isQuiet(cluster: ExistingCluster, node: ClusterNode): Promise<boolean> {
+    const { endpoint } = cluster;
+    if (node.id !== endpoint?.leasedNodeId) return false;
+    const grantor = grantorOf(cluster) ?? { id: endpoint.machineId, address: endpoint.address };
+    // Asking a lost grantor would only delay its replacement.
+    return this.readings.get(grantor.id)?.isSilent !== true && ((await this.machines.look(grantor)) ?? 0) >= LEASE_QUIET_MS;
+  }
+
+  /** Returns undefined unless the endpoint has a machine that grants leases. A lease server that has never responded is no fault: it is older, or blocked from here. */
   private async readingOfEndpoint(cluster: ExistingCluster): Promise<KeptReading | undefined> {
     const { name, endpoint, provider } = cluster;
-    if (endpoint === undefined || provider === 'local' || cluster.status === 'stopped') return undefined;
+    if (endpoint === undefined || provider === 'local' || cluster.status === 'stopped' || holderOf(cluster) !== undefined) return undefined;
     const { address, machineId } = endpoint;
-    if (this.endpoint?.address !== address) {
-      this.endpoint?.probe.close();
-      this.endpoint = { address, probe: new LeaseProbe(address) };
-    }
-    const begun = performance.now();
-    const { probe } = this.endpoint;
-    const answers = ((await probe.look()) ?? (await probe.look())) !== undefined;
+    const [begun, machine] = [performance.now(), { id: machineId, address }];
+    const answers = ((await this.machines.look(machine)) ?? (await this.machines.look(machine))) !== undefined;
     if (!answers && (!this.readings.has(machineId) || this.parts.stoodStillSince(begun))) return this.readings.get(machineId);
     const finding: NodeFinding = answers
       ? HEALTHY
-      : (await this.machineAnswers(provider, machineId))
+      : (await this.machines.answersProvider(provider, machine))
         ? { condition: 'unknown', evidence: `The machine of the endpoint of ${name} answers, but not about leases. Does a firewall drop UDP from here?` }
         : { condition: 'unreachable', evidence: `The machine of the endpoint of ${name} does not answer: its addresses do not work.` };
     return this.certain(machineId, finding, () => statusWord(cluster) === 'deleting');
-  }
-
-  /** Reports whether the endpoint's machine is up although its lease server does not respond. If so, it is not replaced and does not block a failover. */
-  private async machineAnswers(provider: string, machineId: string): Promise<boolean> {
-    if (performance.now() - this.endpointMachine.askedAt < ASK_MACHINE_INTERVAL_MS) return this.endpointMachine.answers;
-    const machine = this.parts.providers[provider]?.get(machineId);
-    const asked = machine?.then((found) => found.metrics()).then(() => true, () => false) ?? false;
-    const answers = await Promise.race([asked, delay(ASK_MACHINE_MS_MAX, false)]);
-    this.endpointMachine = { askedAt: performance.now(), answers };
-    return answers;
   }
 
   private async serverOf(cluster: ExistingCluster, node: ClusterNode): Promise<Watched> {

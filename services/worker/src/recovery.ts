@@ -92,7 +92,7 @@ class Recovery {
     if (cluster.status === 'deleted') return;
     const provider = this.wiring.ports.drivers.providers[cluster.provider];
     if (provider === undefined || (cluster.workerHost ?? provider.workerHost) !== provider.workerHost) return this.note(about(cluster.provider), 'not-compared', 'Its machines are part of another computer.');
-    const machineIds = machineIdsOf(cluster).filter((id) => findNode(cluster, id) !== undefined || cluster.endpoint !== undefined);
+    const machineIds = machineIdsOf(cluster).filter((id) => findNode(cluster, id) !== undefined || cluster.endpoint?.machineId === id);
     await Promise.all(machineIds.map((id) => this.askMachine(provider, id, about(allNodesOf(cluster).find((node) => node.id === id)?.name ?? 'endpoint'))));
     await Promise.all(watchedNodes(cluster).map((node) => this.askServer(cluster, node, about(node.name))));
   }

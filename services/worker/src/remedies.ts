@@ -3,7 +3,7 @@ import { deterministicUuid, factId } from '@holdfast/activities';
 import {
   acceptanceFacts, ADDITION, SHOWN_LOGINS, CLUSTER_FOLD, clusterStream, decideOperation, decideSettings, EMPTY_JOURNAL, evolveJournal, failoverTrigger,
   healthWithoutAdvice, healthStream, loginsToRetire, lostEndpoint, maintenanceOf, neededFailover, neededRepair, neededReplacement, needsCertificates,
-  operationIdOf,
+  holderOf, needsEndpointMoved, needsEndpointTidied, operationIdOf,
   operationStream, statusWord, topologyOf, VersionConflict, type Clock, type ClusterEvent, type EventStore, type ExistingCluster, type FailoverTrigger,
   type HealthEvent, type NodeReading, type OperationEvent, type OperationJournal, type OperationPlan, type OperationRequest, type OperatorVerb,
   type RecordedFact, type SettingsChange,
@@ -29,7 +29,7 @@ const REPLACEMENTS_PER_DAY_MAX = 3;
 /** Why an operation begins for a cluster that is healthy. */
 const REASONS: Readonly<Record<string, string>> = {
   [failOverCluster.name]: 'The servers of a shard have chosen another primary.',
-  [replaceEndpoint.name]: 'Its endpoint has missed a change of routing.',
+  [replaceEndpoint.name]: 'Its endpoint has missed a change of routing, a former holder is back, or a replica can grant leases again.',
   [renewCertificates.name]: 'Its certificates are old, or lack an address by which clients come.',
 };
 
@@ -51,13 +51,13 @@ export class Remedies {
   constructor(private readonly parts: RemedyParts) {
     this.all = [
       // Highest priority: without the endpoint, the addresses are down and the primary gets no leases.
-      new Remedy(replaceEndpoint.name, (cluster, readings) => (lostEndpoint(cluster, readings) ?? cluster.endpoint?.isPending) && {}, { min: 60_000, max: HOUR_MS }, (cluster, readings, now) => {
-        const lost = lostEndpoint(cluster, readings);
-        return lost !== undefined && now.getTime() - Date.parse(lost.since) >= ENDPOINT_LOST_MS;
-      }),
+      new Remedy(replaceEndpoint.name, neededMachine, { min: 60_000, max: HOUR_MS }, isEndpointLostLong),
+      new Remedy(replaceEndpoint.name, neededMove, { min: 3_000, max: 5 * 60_000 }, (cluster, readings, now) =>
+        cluster.busyWith?.kind === failOverCluster.name ? isEndpointLostLong(cluster, readings, now) : lostEndpoint(cluster, readings) !== undefined),
       // Retry soon, since clients cannot write.
       new Remedy(failOverCluster.name, ofEngine(neededFailover), { min: 15_000, max: 10 * 60_000 }, (cluster) =>
         topologyOf(cluster).failoverBy === 'servers' ? cluster.busyWith?.kind === ADDITION : cluster.busyWith?.kind !== replaceEndpoint.name),
+      new Remedy(replaceEndpoint.name, (cluster, readings) => (needsEndpointTidied(cluster, readings) ? {} : undefined), { min: 5_000, max: 12 * HOUR_MS }),
       new Remedy(repairCluster.name, ofEngine(neededRepair), { min: 5 * 60_000, max: 12 * HOUR_MS }, (cluster, readings) =>
         topologyOf(cluster).startsTogether && cluster.busyWith?.kind === ADDITION &&
         readings.every(({ nodeId, condition }) => condition !== 'healthy' || nodeId === cluster.endpoint?.machineId)),
@@ -91,7 +91,7 @@ export class Remedies {
         : (healthWithoutAdvice(cluster, { nodes: readings }) ?? {});
     if (await this.isLeftToPeople(cluster, remedy.kind, evidence)) return;
     // Not awaited: Temporal may be down, and health checks must continue.
-    if (cluster.busyWith !== undefined) return this.aside(this.takeOver(clusterId, cluster, cluster.busyWith, remedy.kind, evidence));
+    if (cluster.busyWith !== undefined) return this.aside(this.takeOver(cluster, readings, cluster.busyWith, remedy.kind, evidence));
     const trigger = remedy.kind === failOverCluster.name ? failoverTrigger(cluster, readings) : undefined;
     if (!(await this.accept(clusterId, { kind: remedy.kind, input }, evidence, trigger))) return;
     remedy.begun(now);
@@ -122,11 +122,12 @@ export class Remedies {
   }
 
   /** Cancels the operation that holds the lock. A later check starts the needed operation once the lock is free. */
-  private async takeOver(clusterId: string, { nodes, endpoint }: ExistingCluster, { operationId, kind }: NonNullable<ExistingCluster['busyWith']>, needed: string, evidence: string): Promise<void> {
+  private async takeOver(cluster: ExistingCluster, readings: readonly NodeReading[], { operationId, kind }: NonNullable<ExistingCluster['busyWith']>, needed: string, evidence: string): Promise<void> {
     const now = this.parts.clock.now().getTime();
     if (now - this.answeredAt < ANSWER_INTERVAL_MS) return;
     this.answeredAt = now;
     const { store, operations, direct, logger } = this.parts;
+    const { id: clusterId, nodes } = cluster;
     const primary = nodes.find(({ role }) => role === 'primary');
     // A direct run finds the answer in the journal.
     const send = async (signed: SignedAnswer): Promise<void> => (direct.isTemporalAway ? undefined : operations.answer(signed));
@@ -135,7 +136,7 @@ export class Remedies {
       // In groups and shards, a failover or a repair only cancels the watcher's own replacement.
       if (primary === undefined && needed !== replaceEndpoint.name) isUrgent = (await store.readOperationBounds(operationId))[0]?.meta.actor === ACTOR;
       if (!isUrgent) return;
-      if (await this.mayMend(clusterId, operationId, needed === replaceEndpoint.name ? endpoint?.machineId : primary?.id)) return;
+      if (await this.mayMend(clusterId, operationId, needed === replaceEndpoint.name ? lostEndpoint(cluster, readings)?.nodeId : primary?.id)) return;
       const verb = await makeWay(store, send, { clusterId, operationId, primary: primary?.name ?? '' }, ACTOR, `${needed} has to begin. ${evidence}`);
       if (verb !== undefined) logger.info({ clusterId, operationId, verb }, `${kind} ends, so that ${needed} can begin.`);
     } catch (error) {
@@ -346,3 +347,14 @@ const ofEngine =
   (rule: typeof neededFailover | typeof neededRepair) =>
   (cluster: ExistingCluster, readings: readonly NodeReading[], now: Date): object | undefined =>
     rule(specOf(cluster.engine), cluster, readings, now);
+
+const neededMachine = (cluster: ExistingCluster, readings: readonly NodeReading[]): object | undefined =>
+  holderOf(cluster) === undefined ? (lostEndpoint(cluster, readings) ?? cluster.endpoint?.isPending) && {} : undefined;
+
+const neededMove = (cluster: ExistingCluster, readings: readonly NodeReading[], now: Date): object | undefined =>
+  holderOf(cluster) !== undefined && needsEndpointMoved(cluster, readings, now) ? {} : undefined;
+
+const isEndpointLostLong = (cluster: ExistingCluster, readings: readonly NodeReading[], now: Date): boolean => {
+  const lost = lostEndpoint(cluster, readings);
+  return lost !== undefined && now.getTime() - Date.parse(lost.since) >= ENDPOINT_LOST_MS;
+};

@@ -22,9 +22,28 @@ export interface MachineActivities {
   enforceAllowlist(context: StepContext, allowlist?: readonly string[]): Promise<{ readonly notice?: string }>;
 }
 
-/** The two addresses of a cluster. Their routing is derived from the facts, only in `activities/src/endpoint.activities.ts`. */
+export interface EndpointMove {
+  /** Ids of nodes that must have neither role afterwards. */
+  readonly awayFrom?: readonly string[];
+  /** The id of the node that gets the address. */
+  readonly to?: string;
+}
+
+/** The two addresses of a cluster. Their routing is derived from the facts, only in `activities/src/lib/routing.ts`. */
 export interface EndpointActivities extends PoolActivities {
+  /** Installs the proxy. On nodes: prepares all that answer for both roles; `installEngine` prepares a new one. */
   installEndpoint(context: StepContext): Promise<void>;
+  /** Fails unless these nodes, or else all, could take the moving address. */
+  checkAddress(context: StepContext, nodeIds?: readonly string[]): Promise<void>;
+  /**
+   * On nodes: opens the addresses and the pool on the holder, and closes those of former holders. The holder and the grantor stay unless they must
+   * give way or do not answer. Facts EndpointMoved, EndpointReleased and EndpointRouted.
+   */
+  moveEndpoint(context: StepContext, move: EndpointMove): Promise<{ readonly notice: string } | undefined>;
+  /** As `moveEndpoint`, but only what waiting clients need: it leaves the leases and the pool alone, and the endpoint pending. */
+  takeOverAddress(context: StepContext, move: EndpointMove & Pick<RoutingChange, 'writesTo'>): Promise<void>;
+  /** On nodes: takes the leases off these machines. The primary serves without if no other replica can grant them. */
+  moveLeases(context: StepContext, move: Pick<EndpointMove, 'awayFrom'>): Promise<{ readonly notice: string } | undefined>;
   /** Opens the addresses, then installs and starts the pool. Returns a notice if leases or the pool could not be set up. Fact EndpointRouted. */
   openEndpoint(context: StepContext): Promise<{ readonly notice: string } | undefined>;
   /** Fact EndpointRouted, unless `writesTo` is NOBODY. */
@@ -36,8 +55,8 @@ export interface EndpointActivities extends PoolActivities {
   drainNode(context: StepContext, nodeId: string, graceMs: number): Promise<{ readonly notice?: string }>;
   /** Waits, up to a limit, for pooled transactions to end, then removes the read-write backend. The pool is resumed before this returns. */
   holdPooledWrites(context: StepContext): Promise<{ readonly notice: string } | undefined>;
-  /** Lets the primary serve without a lease. Fact EndpointRouted if a lease was recorded. */
-  waiveLeases(context: StepContext): Promise<void>;
+  /** Lets the primary serve without a lease; on nodes only if the grantor is lost. Returns a notice if it does not answer. Fact EndpointRouted. */
+  waiveLeases(context: StepContext): Promise<{ readonly notice: string } | undefined>;
   closeEndpoint(context: StepContext): Promise<void>;
 }
 

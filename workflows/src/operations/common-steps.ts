@@ -20,7 +20,9 @@ export const newNodes = (cluster: ClusterShape, places: readonly { readonly role
   }));
 
 /** The first steps for new nodes: reserve, provision, install. The undo removes the nodes and, in a deployment, the cluster. */
-export const makeNodes = ({ cluster, step }: Pick<RunbookGiven, 'cluster' | 'step'>, nodes: readonly ClusterNode[], { endpoint, source }: { readonly endpoint: boolean; readonly source?: RestoreSource | undefined }): void => {
+export const makeNodes = ({ cluster, step }: Pick<RunbookGiven, 'cluster' | 'step'>, nodes: readonly ClusterNode[], made: { readonly endpoint: boolean; readonly source?: RestoreSource | undefined }): void => {
+  const { source } = made;
+  const endpoint = made.endpoint && cluster.endpointOnNodes === undefined;
   const [{ plan }] = nodes as [ClusterNode];
   // Accepting a deployment made the cluster, so that has to be undone even when nothing was reserved.
   const makesCluster = cluster.status === 'deploying';
@@ -56,6 +58,7 @@ export const makeNodes = ({ cluster, step }: Pick<RunbookGiven, 'cluster' | 'ste
       do: ({ machines, each }) => each([...(endpoint ? [undefined] : []), ...nodes], (node) => (node === undefined ? machines.destroyEndpoint() : machines.destroyNode(node.id))),
     },
   });
+  if (cluster.endpointOnNodes?.address !== undefined) checkAddress({ step }, nodes, cluster.endpointOnNodes.address);
   step('install-engine', {
     title: `Install ${cluster.engine} ${cluster.version}.`,
     nodes,
@@ -74,6 +77,16 @@ export const makeNodes = ({ cluster, step }: Pick<RunbookGiven, 'cluster' | 'ste
     deadline: '12h',
     do: async ({ backups, each }) => (await each(filled, ({ id }) => backups.restoreNode(id, source))).find((told) => told !== undefined),
     noUndo: GOES_WITH_THE_MACHINE,
+  });
+};
+
+export const checkAddress = ({ step }: Pick<RunbookGiven, 'step'>, nodes: readonly ClusterNode[], address: string): void => {
+  step('check-address', {
+    title: `Check that ${namesOf(nodes).join(', ')} can take the address ${address}.`,
+    nodes,
+    deadline: '5m',
+    do: ({ endpoint }) => endpoint.checkAddress(nodes.map(({ id }) => id)),
+    noUndo: ONLY_READS,
   });
 };
 

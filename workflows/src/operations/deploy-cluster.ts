@@ -1,10 +1,11 @@
 import {
-  allowlistFaults, canonicalLocaleChoice, DEFAULT_PLAN, defaultVersionOf, DEPLOYMENT, deploymentFaults, findProvider, isSingleNode, MEMBERS_MIN, SHARDS_MIN,
-  topologyOf,
+  allowlistFaults, canonicalEndpointChoice, canonicalLocaleChoice, DEFAULT_PLAN, defaultVersionOf, DEPLOYMENT, deploymentFaults,
+  findProvider, isSingleNode, MEMBERS_MIN, SHARDS_MIN, topologyOf,
   extensionNames, previewFaults, supportWarnings, type ClusterNode, type ClusterShape, type DeployClusterInput, type Fault, type Topology,
 } from '@holdfast/domain';
 import { ENGINES, findEngine, specOf } from '@holdfast/engines/specs';
 import { backupWarningsOf, DECLINED, NO_BACKUPS_FIELD } from './default-backups.js';
+import { ENDPOINT_FIELDS, endpointDemand, endpointWarnings } from './endpoint-choice.js';
 import { operation, type InputOf, type RunbookGiven, type RunbookSummary } from '../lib/operation.js';
 import { invalid, namesOf } from '../lib/plan-operation.js';
 import { evenGroupWarnings, GOES_WITH_THE_MACHINE, makeNodes, NEW_CLUSTER, newNodes, newShards, ONLY_READS, openEndpoint, publishCluster, shardsOf } from './common-steps.js';
@@ -24,6 +25,7 @@ const INPUT = {
   plan: { type: 'text', description: `Machine size; ${DEFAULT_PLAN} when absent. See \`./holdfast catalogue plans\`.` },
   allow: { type: 'networks', option: '--allow <address>', description: 'An IPv4 or IPv6 address, or a range such as 203.0.113.0/24, that may connect; everybody when absent.', example: '203.0.113.0/24' },
   allowLockout: ALLOW_LOCKOUT,
+  ...ENDPOINT_FIELDS,
   locale: { type: 'text', description: 'PostgreSQL: C.UTF-8 (the default) sorts by code point; a language such as en-US sorts by its rules.' },
   encoding: { type: 'text', description: 'PostgreSQL: the encoding of new databases, such as LATIN1. Default: UTF8.' },
   extensions: { type: 'texts', option: '--extension <name>', description: 'PostgreSQL: an extension that the nodes get, such as postgis.' },
@@ -43,6 +45,7 @@ export const deployCluster = operation<typeof INPUT, DeployClusterInput>({
     'shop --engine postgresql --nodes 3',
     'shop --engine postgresql --version 18 --nodes 3 --sync --plan-only',
     'cache --engine valkey --shards 3 --replicas-per-shard 1',
+    'shop --engine postgresql --provider ssh --nodes 3 --sync --address 10.0.0.100',
     'shop --engine postgresql --provider ssh --nodes 3 --allow 203.0.113.0/24 --allow 2001:db8::7',
     'shop --engine postgresql --nodes 3 --plan-hash 4f1c… --wait --json',
   ],
@@ -69,6 +72,7 @@ export const deployCluster = operation<typeof INPUT, DeployClusterInput>({
       ...(input.alternativeNames === undefined ? {} : { alternativeNames: input.alternativeNames }),
       ...(input.extensions !== undefined && { extensions: extensionNames(engine, input.extensions) }),
       ...canonicalLocaleChoice(input),
+      ...canonicalEndpointChoice(input),
     };
   },
   refuse: ({ input, offer, caller }) => {
@@ -84,7 +88,7 @@ export const deployCluster = operation<typeof INPUT, DeployClusterInput>({
     const engine = findEngine(cluster.engine);
     const support = engine === undefined ? [] : supportWarnings(engine, given.input);
     const enforcement = cluster.restricted === true ? enforcementOf(cluster) : [];
-    return { ...summary, warnings: [...support, ...warnings, ...enforcement, ...backupWarningsOf(given.input)] };
+    return { ...summary, warnings: [...support, ...warnings, ...endpointWarnings(cluster), ...enforcement, ...backupWarningsOf(given.input)] };
   },
 });
 
@@ -135,7 +139,7 @@ const deployReplicated = (given: RunbookGiven<DeployClusterInput>): RunbookSumma
     ...NEW_CLUSTER,
     nodesTouched: nodes,
     makes: nodes,
-    makesEndpoint: true,
+    ...endpointDemand(cluster),
     warnings: [
       ...(input.nodes === 1 ? ['One node: when it is lost, the data is lost with it. Add a node to be safe.'] : []),
       ...(input.replication === 'sync' && input.nodes === 2 ? ['Synchronous with one replica: while that replica is away, commits wait. Three nodes avoid this.'] : []),
@@ -207,7 +211,7 @@ const deployGroup = (given: RunbookGiven<DeployClusterInput>): RunbookSummary =>
     noUndo: ONLY_READS,
   });
   publishCluster(given, nodes);
-  return { ...NEW_CLUSTER, nodesTouched: nodes, makes: nodes, makesEndpoint: true, warnings: evenGroupWarnings(nodes.length) };
+  return { ...NEW_CLUSTER, nodesTouched: nodes, makes: nodes, ...endpointDemand(cluster), warnings: evenGroupWarnings(nodes.length) };
 };
 
 /** Deploys a sharded cluster. It has no endpoint: clients connect to any node and are redirected to the node that has a key. */

@@ -1,4 +1,6 @@
-import { confirmsCommits, replicasOf, servingPrimaryOf, shardPrimariesOf, topologyOf, writerOf, type ClusterNode, type ClusterShape } from '@holdfast/domain';
+import {
+  confirmsCommits, holderOf, replicasOf, servingPrimaryOf, shardPrimariesOf, topologyOf, writerOf, type ClusterNode, type ClusterShape,
+} from '@holdfast/domain';
 import { traitsOf } from '@holdfast/engines/specs';
 import { NOBODY } from '../contracts/activity-context.js';
 import type { FailoverAllowances } from '../contracts/engine-activities.js';
@@ -74,23 +76,7 @@ const replacePrimary = ({ cluster, input, step, forwardStep }: RunbookGiven<Inpu
     do: ({ engine }) => engine.preflightFailover(old.id, replicaIds, allowed),
     noUndo: ONLY_READS,
   });
-  step('stop-primary', {
-    title: allowed.primaryIsOff ? `End ${old.name}, where its machine can be reached.` : `End ${old.name} for certain.`,
-    nodes: [old],
-    deadline: '2m',
-    writes: 'none',
-    do: async ({ endpoint, engine }) => {
-      await endpoint.routeEndpoint({ writesTo: NOBODY });
-      return engine.haltPrimary(old.id, allowed);
-    },
-    undo: {
-      title: `Start ${old.name} again where its machine answers, and lead clients to it.`,
-      do: async ({ endpoint, engine }) => {
-        await engine.unhaltPrimary(old.id);
-        await endpoint.routeEndpoint();
-      },
-    },
-  });
+  stopPrimary({ cluster, step }, old, allowed);
   const found = step('find-successors', {
     title: 'Find the replica that has the most, now that nobody writes.',
     nodes: replicas,
@@ -145,6 +131,9 @@ const replacePrimary = ({ cluster, input, step, forwardStep }: RunbookGiven<Inpu
     // A repair does the same. If the new primary is already lost, this step must not block the next failover.
     skippable: true,
   });
+  if (holderOf(cluster) !== undefined && (holderOf(cluster)?.id === old.id || allowed.primaryIsOff)) {
+    forwardStep('settle-endpoint', { title: 'Open the pool on the new holder, and close the former one.', deadline: '3m', do: ({ endpoint }) => endpoint.moveEndpoint({}), skippable: 'by-watcher' });
+  }
   if (writerOf(cluster) === 'target' && traitsOf(cluster.engine).migration.isFenceReplicated) {
     forwardStep('lift-fence', { title: 'Open the databases, if an interrupted cut-over or roll-back has left them closed.', deadline: '2m', do: ({ migration }) => migration.openSide('target'), skippable: 'by-watcher' });
   }
@@ -159,6 +148,34 @@ const replacePrimary = ({ cluster, input, step, forwardStep }: RunbookGiven<Inpu
     ],
     undo: `Promote ${old.name} again, once it is back as a replica.`,
   };
+};
+
+const stopPrimary = ({ cluster, step }: Pick<RunbookGiven, 'cluster' | 'step'>, old: ClusterNode, allowed: FailoverAllowances): void => {
+  const holder = holderOf(cluster);
+  const ends = allowed.primaryIsOff ? `End ${old.name}, where its machine can be reached` : `End ${old.name} for certain`;
+  step('stop-primary', {
+    title: holder?.id === old.id ? `${ends}, and move the address to a replica.` : `${ends}.`,
+    nodes: [old],
+    deadline: '2m',
+    writes: 'none',
+    do: async ({ endpoint, engine, each }) => {
+      if (holder === undefined) {
+        await endpoint.routeEndpoint({ writesTo: NOBODY });
+        return engine.haltPrimary(old.id, allowed);
+      }
+      // Side by side, since clients wait for both. The lease, not the routing, keeps them from the old primary.
+      const [halted] = await each([true, false], async (isHalt) =>
+        isHalt ? engine.haltPrimary(old.id, allowed) : void (await endpoint.takeOverAddress({ awayFrom: [old.id], writesTo: NOBODY })));
+      return halted;
+    },
+    undo: {
+      title: `Start ${old.name} again where its machine answers, and lead clients to it.`,
+      do: async ({ endpoint, engine }) => {
+        await engine.unhaltPrimary(old.id);
+        await (holder === undefined ? endpoint.routeEndpoint() : endpoint.moveEndpoint({}));
+      },
+    },
+  });
 };
 
 const dataAtRiskOf = (cluster: ClusterShape, old: ClusterNode, allowsLoss: boolean): string => {

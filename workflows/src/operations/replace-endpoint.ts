@@ -1,5 +1,5 @@
-import { topologyOf } from '@holdfast/domain';
-import { operation } from '../lib/operation.js';
+import { holderOf, topologyOf } from '@holdfast/domain';
+import { operation, type RunbookGiven, type RunbookSummary } from '../lib/operation.js';
 import { conflict } from '../lib/plan-operation.js';
 
 const STAYS = 'What works again goes on working.';
@@ -10,7 +10,7 @@ const STAYS = 'What works again goes on working.';
  */
 export const replaceEndpoint = operation({
   name: 'replace-endpoint',
-  summary: 'Makes a new machine for the read-write and the read-only address where the old one is lost. One that answers is kept.',
+  summary: 'Moves the address and the leases off a lost node, or makes a new machine for an endpoint that has one. What answers is kept.',
   route: 'POST /v1/clusters/{cluster}/replace-endpoint',
   permission: 'endpoint.replace',
   command: 'clusters replace-endpoint <cluster>',
@@ -23,6 +23,7 @@ export const replaceEndpoint = operation({
   refuse: ({ cluster }) =>
     topologyOf(cluster).hasEndpoint ? undefined : conflict('no-endpoint', `Cluster ${cluster.name} is ${cluster.mode}: clients connect to its nodes.`),
   runbook: ({ cluster, step, forwardStep }) => {
+    if (holderOf(cluster) !== undefined) return replaceOnNodes({ cluster, step });
     step('waive-lease', {
       title: 'Let the primary serve without leases, where it needs them.',
       nodes: cluster.nodes.filter(({ role }) => role === 'primary'),
@@ -59,3 +60,34 @@ export const replaceEndpoint = operation({
     };
   },
 });
+
+/** It gives up when it is late, since a failover waits for it; the watcher begins another. */
+const replaceOnNodes = ({ cluster, step }: Pick<RunbookGiven, 'cluster' | 'step'>): RunbookSummary => {
+  if (cluster.status !== 'stopped') {
+    step('take-over', {
+      title: 'Open the addresses on another node if their holder does not answer, and let the primary serve without leases if their grantor does not.',
+      nodes: cluster.nodes,
+      deadline: '90s',
+      do: async ({ endpoint, each }) => {
+        const [told] = await each([true, false], async (isLease) => (isLease ? endpoint.waiveLeases() : void (await endpoint.takeOverAddress({}))));
+        return told;
+      },
+      noUndo: STAYS,
+    });
+  }
+  // A step of its own, and so with a higher fencing token: no late waiver can follow the new requirement.
+  step('settle-endpoint', {
+    title: 'Let a replica grant leases, open the pool, and close former holders that answer.',
+    nodes: cluster.nodes,
+    deadline: '3m',
+    do: ({ endpoint }) => endpoint.moveEndpoint({}),
+    noUndo: STAYS,
+  });
+  return {
+    nodesTouched: cluster.nodes,
+    whenLate: 'undo',
+    dataAtRisk: 'Nothing.',
+    warnings: cluster.endpoint?.isMoving === true ? [] : ['No address moves: clients find the new holder among the nodes, or by the DNS name.'],
+    undo: 'There is nothing to undo.',
+  };
+};

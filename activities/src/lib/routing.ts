@@ -1,0 +1,116 @@
+import {
+  checkPasswordReference,
+  forwardingOf,
+  hasManagedFailover,
+  topologyOf,
+  type Backend,
+  type ClusterNode,
+  type MemberCheck,
+  type Routing,
+} from '@holdfast/domain';
+import { traitsOf } from '@holdfast/engines/specs';
+import { NOBODY, type RoutingChange, type StepContext } from '@holdfast/workflows/contracts';
+import { memberOf, type ClusterAccess, type OpenCluster } from './cluster-access.js';
+import { ConditionNotMet } from './failures.js';
+import { grantLeases, waiveLease, type Leases } from './leases.js';
+
+export type Told = { readonly notice: string } | undefined;
+
+/** Joins what several parts of a step have to say. */
+export const allTold = (...notices: readonly (Told | string)[]): Told => {
+  const sentences = notices.flatMap((told) => (typeof told === 'string' ? told : (told?.notice ?? [])));
+  return sentences.length === 0 ? undefined : { notice: sentences.join(' ') };
+};
+
+/** The backends of the two addresses, by node id. */
+export interface RoutingOrder {
+  /** Absent: new connections wait. */
+  readonly readWriteNodeId?: string;
+  readonly readOnlyNodeIds: readonly string[];
+  /** Whether a replica could take over: also one that is drained. Unknown to workflows of versions before 0.2. */
+  readonly hasSuccessor?: boolean;
+  /** Nodes that must not grant leases. */
+  readonly awayFrom?: readonly string[];
+}
+
+/**
+ * The only place that decides routing. Writes go to the primary, or to the first member of a group to avoid write conflicts between
+ * members. Reads go to all other nodes. Only nodes recorded as active get clients; a drained node gets them only if it is the primary.
+ */
+export const orderFor = ({ cluster }: OpenCluster, { writesTo, without = [] }: RoutingChange): RoutingOrder & { readonly hasSuccessor: boolean } => {
+  const serving = cluster.nodes.filter(({ id, status }) => status === 'active' && !without.includes(id));
+  const takesWrites = ({ id, role, drained }: ClusterNode): boolean =>
+    writesTo === undefined ? role === 'primary' || (role === 'member' && drained !== true) : id === writesTo;
+  const writer = serving.find(takesWrites);
+  const readers = serving.filter(({ id, role, drained }) => id !== writer?.id && role !== 'primary' && drained !== true);
+  const hasSuccessor = serving.some(({ id, role }) => id !== writer?.id && role === 'replica');
+  return { ...(writer === undefined || writesTo === NOBODY ? {} : { readWriteNodeId: writer.id }), readOnlyNodeIds: readers.map(({ id }) => id), hasSuccessor };
+};
+
+/** The routing that the facts have. */
+export const recordedOrder = ({ cluster }: OpenCluster): RoutingOrder => {
+  const { readWriteNodeId, readOnlyNodeIds = [] } = cluster.endpoint ?? {};
+  return { ...(readWriteNodeId === undefined ? {} : { readWriteNodeId }), readOnlyNodeIds };
+};
+
+/**
+ * Records the routing and whether the primary needs a lease. A lease is required only if a replica could take over, so that the primary is never fenced
+ * needlessly. `later` defers leases in the middle of an operation. While writes are paused, the facts keep the previous routing.
+ */
+export const recordRouting = async (
+  { ledger }: ClusterAccess,
+  context: StepContext,
+  open: OpenCluster,
+  { readWriteNodeId, readOnlyNodeIds, hasSuccessor = readOnlyNodeIds.length > 0, awayFrom = [] }: RoutingOrder,
+  leases: 'as-needed' | 'later' | 'waived',
+  isPending = leases === 'waived' && open.cluster.endpoint?.isPending === true,
+): Promise<Told> => {
+  if (readWriteNodeId === undefined) return undefined;
+  const { clusterId, fencingToken: leaseToken } = context;
+  const record = ({ isLeased, grantorId, isUnchanged }: Leases, pending = isPending): Promise<void> => {
+    const isOrdered = open.cluster.endpointOnNodes !== undefined && leaseToken !== undefined && isUnchanged !== true;
+    const leased = isLeased && { leasedNodeId: readWriteNodeId, ...(grantorId !== undefined && { grantorId }) };
+    const rest = { ...leased, ...(isOrdered && { leaseToken }), ...(pending && { isPending: true as const }) };
+    return ledger.record(context, [{ type: 'EndpointRouted', data: { clusterId, readWriteNodeId, readOnlyNodeIds: [...readOnlyNodeIds], ...rest } }]);
+  };
+  const wanted = { isRequired: hasManagedFailover(open.cluster) && hasSuccessor, awayFrom, turnOff: () => record({ isLeased: false }, true) };
+  const found: Leases = leases === 'as-needed' ? await grantLeases(open, readWriteNodeId, wanted) : { isLeased: false };
+  await record(found);
+  // Waive only after recording, so that a failover never relies on a lease that is not enforced.
+  const notWaived = found.isLeased || found.hasNoGate === true || leases === 'later' ? undefined : await waiveLease(open, readWriteNodeId);
+  // The watcher repeats what is pending.
+  if (notWaived !== undefined) await record(found, true);
+  return allTold(found.notice, notWaived);
+};
+
+/** Records a routing that the lost endpoint does not have, so that the watcher starts replace-endpoint even if the machine comes back. See decision 0091. */
+export const recordPending = async (clusters: ClusterAccess, context: StepContext, open: OpenCluster, order: RoutingOrder): Promise<Told> => {
+  await recordRouting(clusters, context, open, order, 'later', true);
+  const byHand = `during maintenance, run ./holdfast clusters replace-endpoint ${open.cluster.name}.`;
+  return { notice: `The endpoint's machine does not answer. It is brought up to date or replaced after this operation; ${byHand}` };
+};
+
+/** Returns the endpoint's health check, with its password. */
+const checkOf = async ({ secrets }: ClusterAccess, { cluster }: OpenCluster): Promise<MemberCheck | undefined> => {
+  const check = traitsOf(cluster.engine).memberChecks?.[cluster.mode];
+  if (check?.protocol === 'postgresql') return { ...check, password: await secrets.ensure(checkPasswordReference(cluster.id)) };
+  const isEncrypted = cluster.nodes.some(({ certificate }) => certificate !== undefined);
+  return check?.protocol === 'redis' && isEncrypted ? { ...check, encrypted: true } : check;
+};
+
+export const routingOf = async (clusters: ClusterAccess, open: OpenCluster, { readWriteNodeId, readOnlyNodeIds }: RoutingOrder): Promise<Routing> => {
+  const check = await checkOf(clusters, open);
+  return {
+    ...(readWriteNodeId === undefined ? {} : { readWrite: { ...backendOf(open, readWriteNodeId), ...forwardingOf(open.cluster) } }),
+    readOnly: readOnlyNodeIds.map((nodeId) => backendOf(open, nodeId)),
+    ...(topologyOf(open.cluster).allTakeWrites ? { allTakeWrites: true } : {}),
+    ...(check === undefined ? {} : { check }),
+  };
+};
+
+/** Uses only the facts: routing must not wait for a node. */
+export const backendOf = ({ cluster }: OpenCluster, nodeId: string): Backend => {
+  const { name, address, port } = memberOf(cluster, nodeId);
+  if (address === undefined) throw new ConditionNotMet('node-not-provisioned', `${name} has no machine yet.`, name, true);
+  return { name, host: address, port: port ?? traitsOf(cluster.engine).serverPort };
+};

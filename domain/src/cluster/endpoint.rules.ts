@@ -1,0 +1,49 @@
+import type { Fault } from '../kernel/decision.js';
+import type { MachineSupply } from '../ports/provider.js';
+import type { ClusterShape, EndpointOnNodes } from './cluster.shape.js';
+import { topologyOf } from './topology.js';
+
+/** What a request says about the endpoint. */
+export interface EndpointChoice extends EndpointOnNodes {
+  readonly endpoint?: 'nodes' | 'machine';
+}
+
+type Kind = Pick<ClusterShape, 'engine' | 'mode' | 'provider'>;
+
+/**
+ * Where a new cluster's endpoint goes; undefined for a machine of its own. A request that does not say gets a machine, as it did in earlier
+ * releases, unless the free hosts suffice only for the nodes.
+ */
+export const endpointOnNodesFor = (input: EndpointChoice & Kind & { readonly nodes: number }, machines?: MachineSupply): EndpointOnNodes | undefined => {
+  const { endpoint, address, dnsName } = input;
+  const isShort = machines !== undefined && machines.free <= input.nodes;
+  const isOnNodes = endpoint === undefined ? (address ?? dnsName) !== undefined || isShort : endpoint === 'nodes';
+  if (!isOnNodes || !topologyOf(input).hasEndpoint) return undefined;
+  return { ...(address !== undefined && { address }), ...(dnsName !== undefined && { dnsName }) };
+};
+
+const OCTET = '(?:25[0-5]|2[0-4]\\d|1\\d\\d|[1-9]?\\d)';
+const IPV4 = new RegExp(`^${OCTET}(?:\\.${OCTET}){3}$`);
+const DNS_NAME = /^(?=.{1,253}$)(?:[a-z0-9](?:[a-z0-9-]{0,61}[a-z0-9])?\.)+[a-z](?:[a-z0-9-]{0,61}[a-z0-9])?$/;
+
+/** Returns the fields as facts have them: a name in lower case, and without its final dot. */
+export const canonicalEndpointChoice = ({ endpoint, address, dnsName }: { readonly [K in keyof EndpointChoice]?: EndpointChoice[K] | undefined }): EndpointChoice => ({
+  ...(endpoint !== undefined && { endpoint }),
+  ...(address !== undefined && { address: address.trim() }),
+  ...(dnsName !== undefined && { dnsName: dnsName.trim().toLowerCase().replace(/\.$/, '') }),
+});
+
+/** Returns what is wrong with the choice, as far as that can be told without asking a machine. */
+export const endpointFaults = (input: EndpointChoice & Kind): Fault[] => {
+  const { endpoint, address, dnsName, mode, provider } = input;
+  const field = address !== undefined ? 'address' : dnsName !== undefined ? 'dnsName' : 'endpoint';
+  const fault = (code: string, detail: string, of = field): Fault[] => [{ field: of, code, detail }];
+  if (field === 'endpoint' && endpoint !== 'nodes') return [];
+  if (!topologyOf(input).hasEndpoint) return fault('no-endpoint', `Mode ${mode} has no endpoint: clients connect to its nodes.`);
+  if (provider === 'local') return fault('endpoint-not-on-nodes', 'On provider local the endpoint has an address of its own on this computer. Choose provider ssh or docker.');
+  if (endpoint === 'machine') return fault('endpoint-not-on-nodes', 'An endpoint with a machine of its own has that machine’s address. Leave out one of the two options.');
+  if (address !== undefined && !IPV4.test(address)) {
+    return fault('invalid-address', `${JSON.stringify(address)} is not an IPv4 address. Give a spare one of the hosts’ network without a prefix length, such as 10.0.0.100.`);
+  }
+  return dnsName === undefined || DNS_NAME.test(dnsName) ? [] : fault('invalid-dns-name', `${JSON.stringify(dnsName)} is not a DNS name such as db.example.com.`, 'dnsName');
+};

@@ -1,0 +1,49 @@
+import { grantorCandidates, grantorOf, holderCandidates, holderOf } from '../cluster/endpoint-roles.js';
+import type { ExistingCluster } from '../cluster/cluster.state.js';
+import { hasManagedFailover } from '../cluster/topology.js';
+import type { NodeReading } from './node-reading.js';
+
+/** A failover moves the address off a lost primary. If none has done so within this time, it moves for the readers' sake. */
+const FAILOVER_FIRST_MS = 30_000;
+
+const readingOf = (readings: readonly NodeReading[], id: string | undefined): NodeReading | undefined => readings.find(({ nodeId }) => nodeId === id);
+
+const silentAmong = (readings: readonly NodeReading[], id: string | undefined): NodeReading | undefined => {
+  const reading = readingOf(readings, id);
+  return reading?.condition === 'unreachable' && reading.isSilent === true ? reading : undefined;
+};
+
+const primaryIdOf = ({ nodes }: ExistingCluster): string | undefined => nodes.find(({ role }) => role === 'primary')?.id;
+
+/** The ids of the nodes whose machines answer nothing. */
+export const silentNodeIds = (readings: readonly NodeReading[]): string[] => readings.flatMap(({ nodeId }) => silentAmong(readings, nodeId)?.nodeId ?? []);
+
+/** Returns the reading of the endpoint's machine, or of the node that has the address or grants the leases, if that machine is lost. A lost primary is not meant. */
+export const lostEndpoint = (cluster: ExistingCluster, readings: readonly NodeReading[]): NodeReading | undefined => {
+  const holder = holderOf(cluster);
+  const ofMachine = readingOf(readings, cluster.endpoint?.machineId);
+  if (holder === undefined && ofMachine?.condition === 'unreachable') return ofMachine;
+  return silentAmong(readings, holder?.role === 'primary' ? undefined : holder?.id) ?? silentAmong(readings, grantorOf(cluster)?.id);
+};
+
+/** Whether clients of an endpoint on nodes wait for something that replace-endpoint can do now. */
+export const needsEndpointMoved = (cluster: ExistingCluster, readings: readonly NodeReading[], now: Date): boolean => {
+  const { endpoint } = cluster;
+  const isPrimarySilent = silentAmong(readings, primaryIdOf(cluster)) !== undefined;
+  const holder = silentAmong(readings, endpoint?.machineId);
+  if (holder === undefined) return !isPrimarySilent && (endpoint?.isPending === true || lostEndpoint(cluster, readings) !== undefined);
+  const hasSuccessor = holderCandidates(cluster, silentNodeIds(readings)).length > 0;
+  return hasSuccessor && (holder.nodeId !== primaryIdOf(cluster) || now.getTime() - Date.parse(holder.since) >= FAILOVER_FIRST_MS);
+};
+
+/** Whether a former holder is back and must be closed, or a primary without leases could have them again. */
+export const needsEndpointTidied = (cluster: ExistingCluster, readings: readonly NodeReading[]): boolean => {
+  const { endpoint } = cluster;
+  const isHealthy = (id: string | undefined): boolean => readingOf(readings, id)?.condition === 'healthy';
+  if (endpoint === undefined || holderOf(cluster) === undefined) return false;
+  const primaryId = primaryIdOf(cluster);
+  // Beside a primary that does not serve, the operation would only be in the way of a failover.
+  if (primaryId !== undefined && !isHealthy(primaryId)) return false;
+  if (endpoint.formerHolderIds?.some((id) => readingOf(readings, id) !== undefined && silentAmong(readings, id) === undefined) === true) return true;
+  return primaryId !== undefined && hasManagedFailover(cluster) && endpoint.leasedNodeId === undefined && grantorCandidates(cluster, primaryId).some(({ id }) => isHealthy(id));
+};

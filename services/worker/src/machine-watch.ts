@@ -1,0 +1,70 @@
+import { setTimeout as delay } from 'node:timers/promises';
+import type { ProviderRegistry } from '@holdfast/activities';
+import { LeaseProbe } from '@holdfast/infra/providers/debian';
+
+/** If the lease server does not respond, its machine is checked through the provider, which is slower. */
+const ASK_MACHINE_INTERVAL_MS = 10_000;
+const ASK_MACHINE_MS_MAX = 2_000;
+
+interface Known {
+  readonly address: string;
+  readonly probe: LeaseProbe;
+  hasAnswered: boolean;
+  asked: { readonly at: number; readonly answers: boolean };
+}
+
+/** A machine that runs a lease server. */
+export interface LeaseServer {
+  readonly id: string;
+  readonly address?: string;
+}
+
+/** Asks the machines of one cluster whether they are up, and when they have granted a lease last. */
+export class MachineWatch {
+  private readonly known = new Map<string, Known>();
+
+  constructor(private readonly providers: ProviderRegistry) {}
+
+  /** Returns the milliseconds since the machine's last grant; undefined if its lease server does not respond. */
+  async look(machine: LeaseServer): Promise<number | undefined> {
+    const known = this.of(machine);
+    // A probe that is closed meanwhile gets no answer.
+    const grantedMsAgo = await known.probe.look().catch(() => undefined);
+    if (grantedMsAgo !== undefined) known.hasAnswered = true;
+    return grantedMsAgo;
+  }
+
+  /** Reports whether the machine answers nothing. The silence of a lease server that has never responded says nothing: it may be blocked from here. */
+  async isSilent(provider: string, machine: LeaseServer): Promise<boolean> {
+    if ((await this.look(machine)) !== undefined) return false;
+    return this.of(machine).hasAnswered || !(await this.answersProvider(provider, machine));
+  }
+
+  /** Reports whether the machine is up although its lease server does not respond. */
+  async answersProvider(provider: string, machine: LeaseServer): Promise<boolean> {
+    const known = this.of(machine);
+    if (performance.now() - known.asked.at < ASK_MACHINE_INTERVAL_MS) return known.asked.answers;
+    const asked = this.providers[provider]?.get(machine.id).then((found) => found.metrics());
+    const answers = await Promise.race([asked?.then(Boolean, () => false) ?? false, delay(ASK_MACHINE_MS_MAX, false)]);
+    known.asked = { at: performance.now(), answers };
+    return answers;
+  }
+
+  /** Closes the probes of all other machines. */
+  keepOnly(ids: readonly string[]): void {
+    for (const [id, { probe }] of this.known) {
+      if (ids.includes(id)) continue;
+      probe.close();
+      this.known.delete(id);
+    }
+  }
+
+  private of({ id, address = '' }: LeaseServer): Known {
+    const before = this.known.get(id);
+    if (before?.address === address) return before;
+    before?.probe.close();
+    const known = { address, probe: new LeaseProbe(address), hasAnswered: false, asked: { at: -Infinity, answers: false } };
+    this.known.set(id, known);
+    return known;
+  }
+}
