@@ -175,7 +175,7 @@ export class AccessActivities implements Pick<MachineActivities, 'enforceAllowli
     const { found, silent } = await findMachines(open, allowlist !== undefined);
     const peers = addressesAmong([...found, ...silent]);
     await forAll(found, async ({ id, machine, ports, isEndpoint }) => {
-      if (id === open.cluster.endpoint?.machineId) {
+      if (id === open.cluster.endpoint?.machineId && context.aside !== true) {
         const [proxy, hasPool] = [await endpointMachine(open), open.cluster.pool !== undefined];
         await this.clusters.drivers.endpoint.admit(proxy, hasPool ? withPool(proxy, clients) : clients);
         if (hasPool) await this.clusters.drivers.pool.admit(proxy, clients);

@@ -45,10 +45,12 @@ export const assignHolder = async (clusters: ClusterAccess, context: StepContext
 
 const chooseHolder = async (open: OpenCluster, { awayFrom = [], to }: EndpointMove): Promise<ClusterNode> => {
   const { cluster } = open;
-  const all = holderCandidates(cluster, awayFrom);
+  // Where no other node serves, one that is still rejoining will do. A single node keeps the address.
+  const returning = cluster.nodes.filter((node) => node.returning === true && !awayFrom.includes(node.id));
+  const all = [...holderCandidates(cluster, awayFrom), ...returning];
   const isPresent = ({ id }: ClusterNode): boolean => id === cluster.endpoint?.machineId;
   // A fenced node keeps the address unless told otherwise: only its server is out of service.
-  const present = cluster.nodes.filter((node) => isPresent(node) && !awayFrom.includes(node.id));
+  const present = cluster.nodes.filter((node) => isPresent(node) && (all.length === 0 || !awayFrom.includes(node.id)));
   const candidates = to === undefined ? [...present, ...all.filter((node) => !isPresent(node))] : cluster.nodes.filter(({ id }) => id === to);
   const holder = await firstAnswering(open, candidates);
   if (holder !== undefined) return holder;

@@ -4,7 +4,7 @@ import type { StateFold } from '../ports/event-store.js';
 import { joinCaptureObjects, NO_CAPTURE_OBJECTS, withoutChangeCapture } from './change-capture.js';
 import { withinAside, type ClusterEvent, type ClusterLifeEvent, type ClusterNodeEvent, type OperationBoundaryEvent } from './cluster.events.js';
 import { exchangeNodes, type ChangeNote, type ClusterNode, type ClusterSettings, type ClusterShape } from './cluster.shape.js';
-import { evolveEndpoint, withoutLeaseToken } from './endpoint.state.js';
+import { evolveEndpoint, withoutFormerHolder, withoutLeaseToken } from './endpoint.state.js';
 import { loginOf, LOGINS } from './logins.js';
 import { modeWithOnePrimary, topologyOf } from './topology.js';
 
@@ -235,7 +235,7 @@ const evolveNode = (cluster: ExistingCluster, event: ClusterNodeEvent): Existing
     }
     case 'NodeReleased':
     case 'NodeRemoved':
-      return withMode({ ...cluster, nodes: cluster.nodes.filter((node) => node.id !== event.data.nodeId) });
+      return withoutFormerHolder(withMode({ ...cluster, nodes: cluster.nodes.filter((node) => node.id !== event.data.nodeId) }), event.data.nodeId);
     case 'NodeProvisioned': {
       const { clusterId: _, nodeId, workerHost, ...machine } = event.data;
       return patchNode(onWorkerHost(cluster, workerHost), nodeId, { status: 'provisioned', ...machine });

@@ -50,6 +50,10 @@ const withFormer = ({ formerHolderIds: _, ...endpoint }: ClusterEndpoint, ids: r
   return formerHolderIds.length === 0 ? endpoint : { ...endpoint, formerHolderIds };
 };
 
+/** A node that is removed is not waited for any more. */
+export const withoutFormerHolder = <C extends ClusterShape>(cluster: C, machineId: string): C =>
+  evolveEndpoint(cluster, { type: 'EndpointReleased', data: { clusterId: cluster.id, machineId } });
+
 /** True when the state already says what the event would say. */
 export const isEndpointRecorded = ({ endpoint, endpointOnNodes }: ClusterShape, event: EndpointEvent): boolean => {
   switch (event.type) {

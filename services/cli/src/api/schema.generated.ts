@@ -1225,7 +1225,7 @@ export interface paths {
         };
         get?: never;
         put?: never;
-        /** Makes a new machine for the read-write and the read-only address where the old one is lost. One that answers is kept. */
+        /** Moves the address and the leases off a lost node, or makes a new machine for an endpoint that has one. What answers is kept. */
         post: operations["replaceendpoint.request"];
         delete?: never;
         options?: never;
@@ -3735,6 +3735,11 @@ export interface components {
         };
         DeployClusterBody: {
             /**
+             * @description A spare address of the hosts’ network. One node has it, and another takes it over.
+             * @example 10.0.0.100
+             */
+            address?: string;
+            /**
              * @description An IPv4 or IPv6 address, or a range such as 203.0.113.0/24, that may connect; everybody when absent.
              * @example 203.0.113.0/24
              */
@@ -3749,8 +3754,18 @@ export interface components {
              * @example db.example.com
              */
             alternativeNames?: string[];
+            /**
+             * @description A name that the DNS hook points at the node that takes clients.
+             * @example db.example.com
+             */
+            dnsName?: string;
             /** @description PostgreSQL: the encoding of new databases, such as LATIN1. Default: UTF8. */
             encoding?: string;
+            /**
+             * @description Where the proxy runs. When absent: on nodes with an address or a DNS name, or if no host is left; else on a machine of its own.
+             * @enum {string}
+             */
+            endpoint?: "nodes" | "machine";
             /**
              * @description See `./holdfast catalogue engines`.
              * @example postgresql
@@ -3818,6 +3833,11 @@ export interface components {
         DeploymentPlanBody: {
             input?: {
                 /**
+                 * @description A spare address of the hosts’ network. One node has it, and another takes it over.
+                 * @example 10.0.0.100
+                 */
+                address?: string;
+                /**
                  * @description An IPv4 or IPv6 address, or a range such as 203.0.113.0/24, that may connect; everybody when absent.
                  * @example 203.0.113.0/24
                  */
@@ -3832,8 +3852,18 @@ export interface components {
                  * @example db.example.com
                  */
                 alternativeNames?: string[];
+                /**
+                 * @description A name that the DNS hook points at the node that takes clients.
+                 * @example db.example.com
+                 */
+                dnsName?: string;
                 /** @description PostgreSQL: the encoding of new databases, such as LATIN1. Default: UTF8. */
                 encoding?: string;
+                /**
+                 * @description Where the proxy runs. When absent: on nodes with an address or a DNS name, or if no host is left; else on a machine of its own.
+                 * @enum {string}
+                 */
+                endpoint?: "nodes" | "machine";
                 /**
                  * @description See `./holdfast catalogue engines`.
                  * @example postgresql
@@ -4964,6 +4994,11 @@ export interface components {
             cluster?: string;
             input?: {
                 /**
+                 * @description A spare address of the hosts’ network. One node has it, and another takes it over.
+                 * @example 10.0.0.100
+                 */
+                address?: string;
+                /**
                  * @description An IPv4 or IPv6 address, or a range such as 203.0.113.0/24, that may connect; everybody when absent.
                  * @example 203.0.113.0/24
                  */
@@ -4978,8 +5013,18 @@ export interface components {
                  * @example db.example.com
                  */
                 alternativeNames?: string[];
+                /**
+                 * @description A name that the DNS hook points at the node that takes clients.
+                 * @example db.example.com
+                 */
+                dnsName?: string;
                 /** @description PostgreSQL: the encoding of new databases, such as LATIN1. Default: UTF8. */
                 encoding?: string;
+                /**
+                 * @description Where the proxy runs. When absent: on nodes with an address or a DNS name, or if no host is left; else on a machine of its own.
+                 * @enum {string}
+                 */
+                endpoint?: "nodes" | "machine";
                 /**
                  * @description See `./holdfast catalogue engines`.
                  * @example postgresql
@@ -9411,7 +9456,7 @@ export interface operations {
             };
         };
         responses: {
-            /** @description Makes a new machine for the read-write and the read-only address where the old one is lost. One that answers is kept. */
+            /** @description Moves the address and the leases off a lost node, or makes a new machine for an endpoint that has one. What answers is kept. */
             202: {
                 headers: {
                     [name: string]: unknown;
