@@ -1,7 +1,7 @@
 import { randomBytes } from 'node:crypto';
 import { createSocket, type Socket } from 'node:dgram';
-import { isIPv6 } from 'node:net';
-import { CommandFailed, LeaseHeld, LeaseNotGranted, type MachineLeases } from '@holdfast/domain';
+import { isIP, isIPv6 } from 'node:net';
+import { CommandFailed, LeaseHeld, LeaseNotGranted, type MachineAddresses, type MachineLeases } from '@holdfast/domain';
 import type { DebianSoftware } from './debian-software.js';
 import { LEASE_EXIT_CODES, LEASE_PORT } from './lease-script.js';
 import { capture, type MachineRunner } from './machine-runner.js';
@@ -15,16 +15,16 @@ export class DebianLeases implements MachineLeases {
   constructor(
     private readonly runner: MachineRunner,
     private readonly software: DebianSoftware,
-    private readonly bindAddress: string,
+    private readonly addresses: MachineAddresses,
     private readonly fencingToken?: bigint,
   ) {}
 
   async serve(): Promise<void> {
-    await this.grant('nobody');
+    await this.tell(['serve', ...this.listened()]);
   }
 
   grant(nodeId: string): Promise<string> {
-    return this.tell(['grant', nodeId, this.bindAddress]);
+    return this.tell(['grant', nodeId, ...this.listened()]);
   }
 
   async grantedMsAgo(): Promise<number> {
@@ -37,21 +37,28 @@ export class DebianLeases implements MachineLeases {
 
   async install(): Promise<void> {
     await this.software.ensure('nftables', 'any');
+    await this.tell(['install']);
   }
 
   async require(key: string, endpointAddress: string, ports: readonly number[]): Promise<void> {
-    await this.tell(['require', endpointAddress, ports.join(',')], key);
+    await this.tell(['require', String(this.fencingToken ?? '-'), endpointAddress, ports.join(',')], key);
   }
 
   async waive(): Promise<void> {
-    await this.tell(['waive']);
+    await this.tell(['waive', String(this.fencingToken ?? '-')]);
+  }
+
+  /** Primaries ask at the address for peers, and watchers at the one for clients. */
+  private listened(): string[] {
+    const { bind, peers, clients } = this.addresses;
+    return [...new Set([bind, ...[peers, clients].filter((address) => isIP(address) !== 0)])];
   }
 
   private async tell(words: readonly string[], input = ''): Promise<string> {
     const argv = ['perl', LEASE_PATH, ...words] as const;
     const { exitCode, stdout, stderr } = await capture(this.runner, { argv: [...argv] as [string, ...string[]], fencingToken: this.fencingToken, as: 'root', isShort: true, input, timeoutMs: LIMIT_MS });
     const { machineId } = this.runner;
-    if (exitCode === LEASE_EXIT_CODES.notGranted) throw new LeaseNotGranted(`Machine ${machineId} gets no leases from the endpoint's machine. Does a firewall drop UDP between them?`);
+    if (exitCode === LEASE_EXIT_CODES.notGranted) throw new LeaseNotGranted(`Machine ${machineId} gets no leases from its grantor. Does a firewall drop UDP between them?`);
     if (exitCode === LEASE_EXIT_CODES.isHeld) throw new LeaseHeld('The primary still gets leases from the endpoint\'s machine.');
     if (exitCode !== 0) throw new CommandFailed(machineId, argv, exitCode, stderr.trim());
     return stdout.trim();

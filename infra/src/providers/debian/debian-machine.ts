@@ -15,6 +15,7 @@ import {
   type ServiceSpec,
   type ServiceStatus,
 } from '@holdfast/domain';
+import { DebianAddress } from './debian-address.js';
 import { DebianFirewall } from './debian-firewall.js';
 import { DebianFiles } from './debian-files.js';
 import { DebianLeases } from './debian-leases.js';
@@ -37,6 +38,7 @@ export class DebianMachine implements Machine {
   readonly addresses: MachineAddresses;
   readonly firewall: DebianFirewall;
   readonly leases: DebianLeases;
+  readonly movingAddress: DebianAddress;
   private readonly files: DebianFiles;
   private readonly services: DebianServices;
 
@@ -51,7 +53,8 @@ export class DebianMachine implements Machine {
     this.files = new DebianFiles(runner, fencingToken);
     this.services = new DebianServices(runner, fencingToken);
     this.firewall = new DebianFirewall(runner, software, fencingToken);
-    this.leases = new DebianLeases(runner, software, this.addresses.bind, fencingToken);
+    this.leases = new DebianLeases(runner, software, this.addresses, fencingToken);
+    this.movingAddress = new DebianAddress(runner, fencingToken);
   }
 
   static over(transport: Transport, id: string, address: string, packages: PackageSettings, offers?: PackageOffers): DebianMachine {

@@ -1,6 +1,7 @@
+import { ROOT_FUNCTIONS } from './root-functions.js';
 import { ACCOUNT, ROOT_DIRECTORY } from './transport.js';
 
-/** UDP port on the endpoint's machine. Primaries request leases here, and watchers query the time of the last grant. */
+/** UDP port of the lease server. Primaries request leases here, and watchers query the time of the last grant. */
 export const LEASE_PORT = 4747;
 
 /**
@@ -19,10 +20,10 @@ export const REMOVE_LEASES = `rm -rf ${DROP_IN.slice(0, DROP_IN.lastIndexOf('/')
 nft delete table inet holdfast_lease 2> /dev/null`;
 
 /**
- * Leases: the endpoint's machine grants one node at a time the right to be primary. When the lease expires, that node's kernel drops its server's
+ * Leases: one machine grants one node at a time the right to be primary. When the lease expires, that node's kernel drops its server's
  * responses, so an unreachable primary is known to have stopped serving after a fixed time. test/model/leases.pml checks the rules.
  *
- * On the endpoint's machine, `grantor` handles requests. The grantee is saved to disk before `grant` and `end` return. A lock prevents
+ * The lease server, `grantor`, handles requests. The grantee is saved to disk before `grant` and `end` return. A lock prevents
  * a grant from being sent after `end` has read the time of the last one. A lease is granted only to a node that receives the replies:
  * in a one-way partition its requests may still arrive.
  *
@@ -31,69 +32,70 @@ nft delete table inet holdfast_lease 2> /dev/null`;
  * loaded, closed, before any server starts (a drop-in for all units): no lease survives a restart. If all tables are flushed, as when Debian's
  * nftables.service restarts, `holder` exits at its next request, is restarted, and reloads the gate.
  *
+ * A machine can run both: `holder` is the unit holdfast-lease, and `grantor` is holdfast-grantor.
+ *
  * Written in Perl, like runner-script.ts. Uses the time since boot, which cannot be set.
  */
 export const LEASE_SCRIPT = `#!/usr/bin/perl
-# As root. perl lease.pl grant NODE ADDRESS | asked | end MILLISECONDS | grantor  on the endpoint's machine
-#          perl lease.pl require ADDRESS PORT,… | waive | gate | holder             on the primary's; the key is on standard input
+# As root. perl lease.pl serve ADDRESS… | grant NODE ADDRESS… | asked | end MILLISECONDS | grantor ADDRESS…  on a machine that may grant
+#          perl lease.pl install | require TOKEN ADDRESS PORT,… | waive TOKEN | gate | holder               on a node's; the key is on standard input
 use strict;
 use warnings;
-use Fcntl ();
-use IO::Handle ();
+use IO::Select ();
 use IO::Socket::IP ();
-use constant { FOLDER => '${ROOT_DIRECTORY}/lease', RUN => '/run/holdfast-lease', UNIT => '/etc/systemd/system/holdfast-lease.service', DROP_IN => '${DROP_IN}' };
+use constant { FOLDER => '${ROOT_DIRECTORY}/lease', RUN => '/run/holdfast-lease', DROP_IN => '${DROP_IN}' };
+use constant { HOLDER => 'holdfast-lease', GRANTOR => 'holdfast-grantor', IP_FREEBIND => 15, START_SECONDS => 5 };
 use constant { ASK_SECONDS => ${LEASE_TIMES.askMs / 1000}, LEASE_SECONDS => ${LEASE_TIMES.leaseMs / 1000}, WAIT_SECONDS => ${LEASE_TIMES.waitMs / 1000}, FIRST_SECONDS => 10, HEARD_SECONDS => 0.8 };
-
-sub uptime { open(my $file, '<', '/proc/uptime') or die "$!\\n"; return (split / /, <$file>)[0] }
-sub line_of { open(my $file, '<', $_[0]) or return ''; my $line = <$file> // ''; chomp $line; return $line }
-sub text_of { open(my $file, '<', $_[0]) or return ''; local $/; return <$file> // '' }
-sub note { open(my $file, '>', RUN . "/$_[0]") or die "$!\\n"; print $file $_[1] }
-sub to_disk { open(my $file, '<', $_[0]) or die "$_[0]: $!\\n"; $file->sync or die "$_[0]: $!\\n" }
-# On the disk, whole, when it returns.
-sub keep {
-  my ($path, $text) = @_;
-  open(my $file, '>', "$path.new") or die "$path: $!\\n";
-  print $file $text or die "$path: $!\\n";
-  close($file) or die "$path: $!\\n";
-  to_disk("$path.new");
-  rename("$path.new", $path) or die "$path: $!\\n";
-  to_disk($path =~ s|/[^/]*$||r);
-}
-sub locked { open(my $lock, '>', RUN . '/lock') or die "$!\\n"; flock($lock, Fcntl::LOCK_EX()) or die "$!\\n"; return $lock }
+${ROOT_FUNCTIONS}
 sub random_hex { open(my $file, '<', '/dev/urandom') or die "$!\\n"; sysread($file, my $bytes, $_[0]); return unpack('H*', $bytes) }
-sub run { return system { $_[0] } @_ }
 
-sub ensure_daemon {
-  my ($role, $again) = @_;
-  my $text = "[Unit]\\nDescription=Leases of Holdfast: $role\\nStartLimitIntervalSec=0\\n[Service]\\nExecStart=/usr/bin/perl $0 $role\\n"
-    . "Restart=always\\nRestartSec=0.2\\nNice=-15\\nOOMScoreAdjust=-900\\n[Install]\\nWantedBy=multi-user.target\\n";
-  if (text_of(UNIT) ne $text) {
-    keep(UNIT, $text);
-    run('systemctl', 'daemon-reload');
-    run('systemctl', '--quiet', 'enable', 'holdfast-lease');
-    $again = 1;
-  }
-  unlink(RUN . '/held') if $again;
-  run('systemctl', '--quiet', $again ? 'restart' : 'start', 'holdfast-lease') == 0 or die "the program for leases does not start\\n";
+# ---- The lease server. FOLDER/grants has KEY NODE ADDRESS yes|no: whom it answers yes, or would. Without the file it grants nothing.
+sub is_serving {
+  my $socket = IO::Socket::IP->new(PeerHost => $_[0], PeerPort => ${LEASE_PORT}, Proto => 'udp') or return 0;
+  return $socket->send('look x self') && IO::Select->new($socket)->can_read(0.1) && defined $socket->recv(my $answer, 100);
 }
 
-# ---- The endpoint's machine. FOLDER/grants has KEY NODE ADDRESS yes|no: whom it answers yes, or would.
+# Earlier versions ran it under the holder's name. Its successor already waits for the port, so no renewal is missed.
+sub retire_shared_unit {
+  my $path = UNITS . '/' . HOLDER . '.service';
+  return unless text_of($path) =~ /^ExecStart=.* grantor$/m;
+  systemctl('disable', '--now', HOLDER);
+  note('reload', '');
+  unlink($path);
+  reload_units();
+}
+
+# True once it answers.
+sub start_grantor {
+  my $has_changed = write_daemon(GRANTOR, 'Leases of Holdfast: grantor', "grantor @_");
+  reload_units();
+  systemctl($has_changed ? 'restart' : 'start', GRANTOR);
+  retire_shared_unit();
+  my $deadline = uptime() + START_SECONDS;
+  until (is_serving($_[0])) { return 0 if uptime() > $deadline; pause(0.02) }
+  return 1;
+}
+
+sub serve { start_grantor(@_) or die "The lease server does not answer at $_[0], UDP port ${LEASE_PORT}. See: journalctl -u holdfast-grantor\\n" }
+
 sub grant {
-  my ($node, $address) = @_;
+  my ($node, $address, @others) = @_;
   my $lock = locked();
   my ($key, $known) = split / /, line_of(FOLDER . '/grants');
   $key = random_hex(16) if !defined $known || $known ne $node;
   my $line = "$key $node $address yes";
   keep(FOLDER . '/grants', "$line\\n") if line_of(FOLDER . '/grants') ne $line;
   close($lock);
-  ensure_daemon('grantor');
+  # A server that does not answer is found by \`require\`, and the cluster then works without leases.
+  start_grantor($address, @others);
   print "$key\\n";
 }
 
 # Milliseconds since the last lease was granted. What was before the machine started is not known: it may have been then.
 sub granted_ago {
-  note('granted', uptime()) if line_of(RUN . '/granted') eq '';
-  return int(1000 * (uptime() - line_of(RUN . '/granted')));
+  my $at = line_of(RUN . '/granted');
+  note('granted', $at = uptime()) if $at eq '';
+  return int(1000 * (uptime() - $at));
 }
 sub asked { my $lock = locked(); print granted_ago(), "\\n" }
 
@@ -112,17 +114,31 @@ sub end_grants {
 my ($grants, $current_key);
 sub knows_key {
   if (!defined $grants || (stat($grants))[1] != ((stat(FOLDER . '/grants'))[1] // 0)) {
-    open($grants, '<', FOLDER . '/grants') or die "$!\\n";
+    open(my $file, '<', FOLDER . '/grants') or return $!{ENOENT} ? 0 : die "$!\\n";
+    $grants = $file;
     $current_key = (split / /, <$grants> // '')[0];
   }
   return $_[0] eq $current_key;
 }
 
+# A socket for each address, so that an answer comes from the address that was asked. The address need not be there yet.
+sub listen_at {
+  my %options = (LocalHost => $_[0], LocalPort => ${LEASE_PORT}, Proto => 'udp', Sockopts => [[0, IP_FREEBIND]], GetAddrInfoFlags => 0);
+  for (1 .. 100) {
+    my $socket = IO::Socket::IP->new(%options);
+    if ($socket) { $socket->blocking(0); return $socket }
+    pause(0.02);
+  }
+  die "$_[0]: $@\\n";
+}
+
 sub grantor {
-  my $address = (split / /, line_of(FOLDER . '/grants'))[2];
-  my $socket = IO::Socket::IP->new(LocalHost => $address, LocalPort => ${LEASE_PORT}, Proto => 'udp') or die "$address: $@\\n";
-  my %told;
+  my $sockets = IO::Select->new(map { listen_at($_) } @_);
+  { my $lock = locked(); granted_ago() }
+  my (%told, @ready);
   while (1) {
+    @ready = $sockets->can_read() unless @ready;
+    my $socket = shift(@ready) // next;
     my $from = $socket->recv(my $question, 100) // next;
     my ($verb, $asked, $nonce, $heard) = $question =~ /^(lease|look) (\\w+) (\\w+)(?: (\\w+))?$/ or next;
     if ($verb eq 'look' || !knows_key($asked)) {
@@ -223,9 +239,8 @@ sub count_age {
 }
 
 sub holder {
-  my ($key, $address, $ports) = split / /, line_of(FOLDER . '/holds');
+  my ($key, $address) = gate() or return;
   my ($slot, $next, $count, $held_since) = ('b', 'a', 0);
-  load_gate($ports) unless is_gated();
   # A stalled journal must not hold up renewals.
   STDERR->blocking(0);
   socket(my $kernel, AF_NETLINK, SOCK_RAW, NETLINK_NETFILTER) or die "netlink: $!\\n";
@@ -249,43 +264,79 @@ sub holder {
 # The second lease since the program began has replaced the first time that nobody granted.
 sub is_held { my ($count, $at) = split / /, line_of(RUN . '/held'); return defined $at && $count >= 2 && uptime() - $at < LEASE_SECONDS }
 
+# Both do nothing without FOLDER/holds. True if the holder's unit has changed.
+sub write_units {
+  my $holds = FOLDER . '/holds';
+  write_for_systemd(DROP_IN, "[Service]\\nExecStartPre=+/bin/sh -c '[ ! -e $holds ] || exec /usr/bin/perl $0 gate'\\n");
+  return write_daemon(HOLDER, 'Leases of Holdfast: holder', 'holder', $holds);
+}
+
+sub install { write_units(); reload_units() }
+
+# The attempts of a step share their token, and an earlier one may arrive late. So a requirement that was confirmed stands until a higher token.
+# FOLDER/settled has its token. TOKEN is - for a caller without one.
+sub refuse_if_settled {
+  die "A lease is already required under this fencing token, and only a later step can change that.\\n" if line_of(FOLDER . '/settled') eq $_[0];
+}
+
+# RUN/changing exists until the gate and the holder follow FOLDER/holds: a call that is killed may leave the holder with the former grantor.
 sub require_lease {
-  my ($address, $ports) = @_;
+  my ($token, $address, $ports) = @_;
   chomp(my $key = <STDIN> // '');
-  my $is_new = line_of(FOLDER . '/holds') ne "$key $address $ports" || !is_gated();
+  my $alone = locked('change-lock');
+  refuse_if_settled($token) if line_of(FOLDER . '/holds') ne "$key $address $ports";
+  my $is_new = line_of(FOLDER . '/holds') ne "$key $address $ports" || -e RUN . '/changing' || !is_gated();
+  if ($is_new) { ask($key, $address, ASK_SECONDS) || ask($key, $address, ASK_SECONDS) || ask($key, $address, ASK_SECONDS) or exit ${LEASE_EXIT_CODES.notGranted} }
+  my $has_changed = write_units();
   if ($is_new) {
-    ask($key, $address, ASK_SECONDS) || ask($key, $address, ASK_SECONDS) || ask($key, $address, ASK_SECONDS) or exit ${LEASE_EXIT_CODES.notGranted};
-    mkdir(DROP_IN =~ s|/[^/]*$||r);
-    keep(DROP_IN, "[Service]\\nExecStartPre=+/usr/bin/perl $0 gate\\n");
+    my $lock = locked('gate-lock');
+    note('changing', '');
     keep(FOLDER . '/holds', "$key $address $ports\\n");
+    # A former holder would empty the slot that is filled next. It fails if none runs.
+    system('systemctl kill --signal=KILL ' . HOLDER . ' 2> /dev/null');
     # \`add element\` would first read every set of the machine, and a list of who may connect may be long; \`add set\` reads none.
     load_gate($ports, 'add set inet holdfast_lease timer_a { type inet_proto; flags timeout; elements = { tcp timeout ' . FIRST_SECONDS . 's }; }',
       'add set inet holdfast_lease yes_a { type inet_proto; elements = { tcp }; }');
   }
-  ensure_daemon('holder', $is_new);
+  reload_units();
+  systemctl($is_new || $has_changed ? 'restart' : 'start', HOLDER);
+  unlink(RUN . '/held', RUN . '/changing') if $is_new || $has_changed;
   my $deadline = uptime() + FIRST_SECONDS / 2;
-  until (is_held()) { exit ${LEASE_EXIT_CODES.notGranted} if uptime() > $deadline; select(undef, undef, undef, 0.02) }
+  until (is_held()) { exit ${LEASE_EXIT_CODES.notGranted} if uptime() > $deadline; pause(0.02) }
+  keep(FOLDER . '/settled', "$token\\n") if $token ne '-';
 }
 
+sub unload_gate { nft('add table inet holdfast_lease; delete table inet holdfast_lease') or die "the packet filter cannot be set\\n" }
+
+# Clients wait for the gate, so it goes first. The lock keeps a holder that starts from loading it again.
 sub waive {
-  return unless -e FOLDER . '/holds' || is_loaded('table inet holdfast_lease');
-  unlink(FOLDER . '/holds', DROP_IN);
+  my $alone = locked('change-lock');
+  refuse_if_settled(@_);
+  return unless -e FOLDER . '/holds' || -e RUN . '/changing' || is_loaded('table inet holdfast_lease');
+  my $lock = locked('gate-lock');
+  note('changing', '');
+  unlink(FOLDER . '/holds');
+  unload_gate();
   to_disk(FOLDER);
-  run('systemctl', '--quiet', 'disable', '--now', 'holdfast-lease');
-  unlink(UNIT);
-  run('systemctl', 'daemon-reload');
-  !is_loaded('table inet holdfast_lease') || nft('delete table inet holdfast_lease') or die "the packet filter cannot be set\\n";
+  close($lock);
+  systemctl('stop', HOLDER) if -e UNITS . '/' . HOLDER . '.service';
+  # The holder of an earlier version takes no lock.
+  unload_gate();
+  unlink(RUN . '/changing');
 }
 
-# Before each start of a server.
+# Before each start of a server, and of the holder. Returns the words of FOLDER/holds.
 sub gate {
-  my $ports = (split / /, line_of(FOLDER . '/holds'))[2];
-  load_gate($ports) if defined $ports && !is_gated();
+  my $lock = locked('gate-lock');
+  my @words = split / /, line_of(FOLDER . '/holds');
+  load_gate($words[2]) if @words && !is_gated();
+  return @words;
 }
 
 umask 077;
 mkdir($_) for FOLDER, RUN;
 my ($verb, @arguments) = @ARGV;
-my %verbs = (grant => \\&grant, asked => \\&asked, end => \\&end_grants, grantor => \\&grantor, require => \\&require_lease, waive => \\&waive, gate => \\&gate, holder => \\&holder);
+my %verbs = (serve => \\&serve, grant => \\&grant, asked => \\&asked, end => \\&end_grants, grantor => \\&grantor,
+  install => \\&install, require => \\&require_lease, waive => \\&waive, gate => \\&gate, holder => \\&holder);
 $verbs{$verb}->(@arguments);
 `;

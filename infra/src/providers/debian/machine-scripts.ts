@@ -1,5 +1,6 @@
 import { createHash } from 'node:crypto';
 import { ACCOUNT, DATA_DIRECTORY, ROOT_DIRECTORY, WANTED_DIRECTORY } from './transport.js';
+import { ADDRESS_SCRIPT } from './address-script.js';
 import { LEASE_SCRIPT } from './lease-script.js';
 import { RUNNER_SCRIPT, SESSION_SCRIPT } from './runner-script.js';
 
@@ -117,8 +118,10 @@ ensure() {
     # As 'systemctl enable' does, which would have systemd read all units once more.
     mkdir -p "\${enabled%/*}"
     ln -sfn "$file" "$enabled"
+    is_new=$([ -f "$file" ] || echo yes)
     mv "$file.unfinished" "$file"
-    systemctl daemon-reload
+    # systemd reads a new unit when it is first named. Reading all units takes long, and clients may be waiting for this service.
+    [ "$is_new" = yes ] && [ "$(property LoadState)" = loaded ] || systemctl daemon-reload
   fi
   # One that was killed between its two last steps, by a newer fencing token or with its connection.
   [ "$(property NeedDaemonReload)" != yes ] || systemctl daemon-reload
@@ -153,7 +156,10 @@ flock -w 180 9
 "$verb" "$@"
 `;
 
-const SCRIPTS = { 'runner.pl': RUNNER_SCRIPT, 'exchange.pl': EXCHANGE_SCRIPT, 'lease.pl': LEASE_SCRIPT, 'services.sh': SERVICES_SCRIPT, 'session.pl': SESSION_SCRIPT };
+const SCRIPTS = {
+  'runner.pl': RUNNER_SCRIPT, 'exchange.pl': EXCHANGE_SCRIPT, 'lease.pl': LEASE_SCRIPT, 'address.pl': ADDRESS_SCRIPT,
+  'services.sh': SERVICES_SCRIPT, 'session.pl': SESSION_SCRIPT,
+};
 
 /** Each version of the scripts has its own folder, so that two versions of Holdfast can use the same machine. */
 const SCRIPTS_DIRECTORY = `/usr/local/lib/holdfast/${createHash('sha256').update(JSON.stringify(SCRIPTS)).digest('hex').slice(0, 12)}`;
@@ -161,6 +167,7 @@ const SCRIPTS_DIRECTORY = `/usr/local/lib/holdfast/${createHash('sha256').update
 export const RUNNER_PATH = `${SCRIPTS_DIRECTORY}/runner.pl`;
 export const EXCHANGE_PATH = `${SCRIPTS_DIRECTORY}/exchange.pl`;
 export const LEASE_PATH = `${SCRIPTS_DIRECTORY}/lease.pl`;
+export const ADDRESS_PATH = `${SCRIPTS_DIRECTORY}/address.pl`;
 export const SESSION_PATH = `${SCRIPTS_DIRECTORY}/session.pl`;
 export const SERVICES_PATH = `${SCRIPTS_DIRECTORY}/services.sh`;
 
