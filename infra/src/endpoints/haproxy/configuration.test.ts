@@ -26,8 +26,15 @@ global
   lua-load wait-for-server.lua
   lua-load choose-reader.lua
 
+ring connections
+  format raw
+  size 8388608
+
 defaults
   mode tcp
+  log ring@connections local0 info
+  option logasap
+  log-format "%T client=%ci:%cp port=%fp source=%bi:%bp server=%si:%sp"
   maxconn 10000
   timeout connect 2s
   # The longest that HAProxy allows: listeners, subscribers and long statements are silent for days.
@@ -48,13 +55,13 @@ defaults
   option redispatch 1
 
 frontend read_write
-  bind 127.5.0.1:5000
+  bind 127.5.0.1:5000 transparent
   tcp-request inspect-delay 11000ms
   tcp-request content lua.wait_for_server read_write read_write
   default_backend read_write
 
 frontend read_only
-  bind 127.5.0.1:5001
+  bind 127.5.0.1:5001 transparent
   stick-table type ipv6 size 100k expire 1h store conn_cur,gpt0
   tcp-request connection track-sc0 src
   tcp-request inspect-delay 11000ms

@@ -21,6 +21,13 @@ export const REVISION = 'holdfast-rules-2';
 /** Address of free slots, which are disabled. */
 export const NOWHERE = { host: '127.0.0.1', port: 1 };
 const STATE_MARK = '# holdfast ';
+/** Lets HAProxy start before a moving address has come to its machine. Without privileges it uses IP_FREEBIND. */
+const FREE_BIND = ' transparent';
+/**
+ * Servers see only the proxy's address, so it logs each client with the port from which it connected to the server. The log is in memory, for
+ * about the last 50,000 connections (`show events connections`): on the disk it would push the servers' messages out of the journal.
+ */
+const CONNECTION_LOG_BYTES = 8 * 1024 * 1024;
 
 /** HAProxy's configuration file. The first line is the state as JSON, to be read again by `readState`. */
 export const renderConfig = (address: string, state: RoutingState): string => `${STATE_MARK}${JSON.stringify(state)}
@@ -35,8 +42,15 @@ global
 ${state.check?.protocol === 'redis' && state.check.encrypted === true ? "  # For checks alone, which tell nothing: clients' connections are passed through, and they check the server themselves.\n  ssl-server-verify none\n" : ''}  lua-load ${WAIT_SCRIPT_FILE}
   lua-load ${AFFINITY_SCRIPT_FILE}
 
+ring connections
+  format raw
+  size ${CONNECTION_LOG_BYTES}
+
 defaults
   mode tcp
+  log ring@connections local0 info
+  option logasap
+  log-format "%T client=%ci:%cp port=%fp source=%bi:%bp server=%si:%sp"
   maxconn ${CONNECTIONS_MAX}
   timeout connect 2s
   # The longest that HAProxy allows: listeners, subscribers and long statements are silent for days.
@@ -57,13 +71,13 @@ defaults
   option redispatch 1
 
 frontend ${READ_WRITE}
-  bind ${hostAndPort({ host: address, port: state.ports.readWrite })}
+  bind ${hostAndPort({ host: address, port: state.ports.readWrite })}${FREE_BIND}
 ${refuseOthers(state)}  tcp-request inspect-delay ${WAIT_MS + 1000}ms
   tcp-request content lua.wait_for_server ${READ_WRITE} ${READ_WRITE}
   default_backend ${READ_WRITE}
 
 frontend ${READ_ONLY}
-  bind ${hostAndPort({ host: address, port: state.ports.readOnly })}
+  bind ${hostAndPort({ host: address, port: state.ports.readOnly })}${FREE_BIND}
 ${refuseOthers(state)}${TRACK_CLIENTS}  tcp-request inspect-delay ${WAIT_MS + 1000}ms
   tcp-request content lua.wait_for_server ${READ_ONLY} ${insteadOfReplicas(state)}
 ${chooseReader(state.check?.protocol === 'mysql')}  use_backend ${insteadOfReplicas(state)} if { nbsrv(${READ_ONLY}) eq 0 }
@@ -73,6 +87,10 @@ ${state.allTakeWrites === true ? checkedWriters(state) : `${UNCHECKED_WRITER}\n$
 
 ${readers(state)}
 `;
+
+/** Reports whether a file of `renderConfig` has this address. */
+export const listensAt = (config: string, address: string): boolean =>
+  config.includes(`  bind ${hostAndPort({ host: address, port: readState(config).ports.readWrite })}`);
 
 const refuseOthers = ({ checksClients }: RoutingState): string => (checksClients === true ? `  tcp-request connection reject unless { src -f ${CLIENTS_FILE} }\n` : '');
 

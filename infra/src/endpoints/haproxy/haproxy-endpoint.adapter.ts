@@ -4,7 +4,7 @@ import type { Backend, EndpointDriver, Machine, MemberCheck, ReaderGate, RouteOp
 import { readIfThere } from '../../machine-files/index.js';
 import { inNetworks, SOCKET_UNREACHABLE_CODES } from '../../networks/index.js';
 import {
-  asksReplicas, CLIENTS_FILE, CONFIG_FILE, NOWHERE, planSlots, PRIMARY_SLOT, READ_ONLY, READ_STALE, READ_WRITE, readState, renderConfig, replicaSlot,
+  asksReplicas, CLIENTS_FILE, CONFIG_FILE, listensAt, NOWHERE, planSlots, PRIMARY_SLOT, READ_ONLY, READ_STALE, READ_WRITE, readState, renderConfig, replicaSlot,
   REVISION, rulesOf, sameServer, SOCKET_FILE, WAIT_SCRIPT, WAIT_SCRIPT_FILE, type Ports, type RoutingState,
 } from './configuration.js';
 import { AFFINITY_SCRIPT, AFFINITY_SCRIPT_FILE } from './reader-affinity.js';
@@ -27,7 +27,7 @@ export class EndpointNotServing extends Error {
 }
 
 /**
- * HAProxy on a machine of its own. A change is first sent to the running program, since clients wait for it, then written to the file for its
+ * HAProxy on a node, or on a machine of its own. A change is first sent to the running program, since clients wait for it, then written to the file for its
  * next start, and then checked again, since HAProxy may have restarted with the old file in between. Needs HAProxy 2.4 or later with Lua, as Debian, Ubuntu, RHEL and the official image have it.
  */
 export class HaproxyEndpoint implements EndpointDriver, ReaderGate {
@@ -36,14 +36,15 @@ export class HaproxyEndpoint implements EndpointDriver, ReaderGate {
   }
 
   async open(machine: Machine, ports: Ports, routing: Routing): Promise<void> {
-    const before = await this.stateOn(machine);
+    // Clients may be waiting for an endpoint that moves, so what is independent runs concurrently.
+    const [config, hasClients] = await Promise.all([readIfThere(machine, CONFIG_FILE), machine.fileExists(CLIENTS_FILE), this.install(machine)]);
+    const before = config === undefined ? undefined : readState(config);
     const state: RoutingState = { ...planSlots(ports, routing, before), checksClients: true };
-    await machine.writeFile(WAIT_SCRIPT_FILE, WAIT_SCRIPT);
-    if (!(await machine.fileExists(CLIENTS_FILE))) await writeClients(machine, EVERYBODY);
-    await this.save(machine, state);
-    // HAProxy reads its rules only when it starts.
-    const isOutdated = before !== undefined && (!hasSameRules(before, state) || (await this.runsOlderRevision(machine)));
+    // HAProxy reads its rules only when it starts. It is stopped first, since the new file would hide from a repeated call that it is outdated.
+    const hasMoved = config !== undefined && !listensAt(config, machine.addresses.bind);
+    const isOutdated = before !== undefined && (hasMoved || !hasSameRules(before, state) || (await this.runsOlderRevision(machine)));
     if (isOutdated) await machine.stopService(SERVICE, { timeoutMs: STOP_TIMEOUT_MS, killAfterTimeout: true });
+    await Promise.all([machine.writeFile(WAIT_SCRIPT_FILE, WAIT_SCRIPT), hasClients || writeClients(machine, EVERYBODY), this.save(machine, state)]);
     await this.settle(machine, state, await this.start(machine));
   }
 
@@ -166,7 +167,7 @@ export class HaproxyEndpoint implements EndpointDriver, ReaderGate {
   private async save(machine: Machine, state: RoutingState): Promise<void> {
     // An endpoint that an earlier version opened needs the script at its next start.
     await machine.writeFile(AFFINITY_SCRIPT_FILE, AFFINITY_SCRIPT);
-    await machine.writeFile(CONFIG_FILE, renderConfig(machine.address, state), { mode: 0o600 });
+    await machine.writeFile(CONFIG_FILE, renderConfig(machine.addresses.bind, state), { mode: 0o600 });
   }
 }
 

@@ -4,7 +4,8 @@ import { POOL_DRAIN_SECONDS, POOL_LOOKUP, type Machine, type PoolDriver, type Po
 import { waitFor } from '../../waiting/index.js';
 import { inNetworks } from '../../networks/index.js';
 import { FILES, renderConfig, renderHba, setupFor, type Setup } from './configuration.js';
-import { installedProgram, installProgram, PROGRAM_FILE } from './program.js';
+import { withFreeBind } from './free-bind.js';
+import { installedProgram, installProgram } from './program.js';
 import { has, limitsOf, versionIn } from './versions.js';
 
 const PGBOUNCER = 'pgbouncer';
@@ -30,13 +31,13 @@ export class PgbouncerPool implements PoolDriver {
 
   async open(machine: Machine, settings: PoolSettings): Promise<string | undefined> {
     const { identity, password, clients, port, mode = 'transaction' } = settings;
-    if (identity !== undefined) {
-      await machine.writeFile(FILES.identity, identity.key + identity.certificate, PRIVATE);
-      await machine.writeFile(FILES.authority, identity.authority);
-    }
-    await machine.writeFile(FILES.users, `"${POOL_LOOKUP.user}" "${password.replaceAll('"', '""')}"\n`, PRIVATE);
-    await machine.writeFile(FILES.hba, renderHba(clients), PRIVATE);
-    await startControl(machine, port);
+    await Promise.all([
+      startControl(machine, port),
+      identity && machine.writeFile(FILES.identity, identity.key + identity.certificate, PRIVATE),
+      identity && machine.writeFile(FILES.authority, identity.authority),
+      machine.writeFile(FILES.users, `"${POOL_LOOKUP.user}" "${password.replaceAll('"', '""')}"\n`, PRIVATE),
+      machine.writeFile(FILES.hba, renderHba(clients), PRIVATE),
+    ]);
     const running = await runningSetup(machine);
     if (running !== undefined && settings.update !== true) {
       await reconfigure(machine, settings, running);
@@ -50,9 +51,9 @@ export class PgbouncerPool implements PoolDriver {
       return limitsOf(version, whyOld);
     }
     await (running === undefined ? stop(machine) : this.whilePaused(machine, () => stop(machine)));
-    await machine.writeFile(FILES.config, renderConfig(machine.address, settings, wanted), PRIVATE);
-    await askWhenUp(machine, 'bind');
-    await machine.ensureService({ name: PGBOUNCER, argv: [path, FILES.config], stopSignal: has(version, 'sigquit') ? 'SIGQUIT' : 'SIGTERM' });
+    await Promise.all([machine.writeFile(FILES.config, renderConfig(machine.addresses.bind, settings, wanted), PRIVATE), askWhenUp(machine, 'bind')]);
+    const argv = withFreeBind(machine, port, [path, FILES.config]);
+    await machine.ensureService({ name: PGBOUNCER, argv, stopSignal: has(version, 'sigquit') ? 'SIGQUIT' : 'SIGTERM' });
     await askWhenUp(machine, 'reload');
     if (running === undefined) return limitsOf(version, whyOld);
     return `The pool was restarted as PgBouncer ${version} in ${mode} mode, and its clients were disconnected once. ${limitsOf(version, whyOld) ?? ''}`.trim();
@@ -95,7 +96,8 @@ export class PgbouncerPool implements PoolDriver {
   async close(machine: Machine): Promise<void> {
     await stop(machine);
     for (const service of [PGBOUNCER, CONTROL]) await machine.removeService(service);
-    for (const file of [...Object.values(FILES), PROGRAM_FILE, CONTROL_SOCKET]) await machine.removePath(file);
+    // The record of the installed program stays: the endpoint may move here again, and must not wait for a package source then.
+    for (const file of [...Object.values(FILES), CONTROL_SOCKET]) await machine.removePath(file);
   }
 }
 
@@ -103,17 +105,17 @@ export class PgbouncerPool implements PoolDriver {
 const startControl = async (machine: Machine, port: number): Promise<void> => {
   const digest = createHash('sha256').update(CONTROL_SCRIPT).digest('hex').slice(0, 12);
   await machine.writeFile(FILES.script, CONTROL_SCRIPT);
-  await machine.ensureService({ name: CONTROL, argv: ['/usr/bin/perl', FILES.script, machine.address, String(port), digest], stopSignal: 'SIGTERM' });
+  await machine.ensureService({ name: CONTROL, argv: ['/usr/bin/perl', FILES.script, machine.addresses.bind, String(port), digest], stopSignal: 'SIGTERM' });
 };
 
-/** Undefined if PgBouncer does not run. */
+/** Undefined if PgBouncer does not run, or runs at another address. */
 const runningSetup = async (machine: Machine): Promise<Setup | undefined> => {
   const [version = '', mode, tracked = ''] = (await askWhenUp(machine, 'setup')).split('|');
   return version === '' ? undefined : { version: versionIn(version), mode: mode as PoolMode, tracked };
 };
 
 const reconfigure = async (machine: Machine, settings: PoolSettings, running: Setup): Promise<void> => {
-  await machine.writeFile(FILES.config, renderConfig(machine.address, settings, running), PRIVATE);
+  await machine.writeFile(FILES.config, renderConfig(machine.addresses.bind, settings, running), PRIVATE);
   await askWhenUp(machine, 'reload');
 };
 
@@ -258,13 +260,14 @@ my %requests = (
   setup => sub {
     my $console = eval { console() } or return $@ eq "down\n" ? '' : die $@;
     my %settings = settings($console);
+    return '' if $settings{listen_addr} ne $address;
     return join('|', (query($console, 'SHOW VERSION'))[0]{version}, $settings{pool_mode}, $settings{track_extra_parameters} // '');
   },
   clients => sub { join(' ', grep { $_ ne 'unix' } map { $_->{addr} } query(console(), 'SHOW CLIENTS')) },
   # This refusal is given only after the primary has answered the lookup.
   verify => sub { eval { login('holdfast_nobody', 'postgres') }; $@ =~ /no such user/ ? '' : die $@ },
-  # PgBouncer 1.18 only warns when its port is taken.
-  bind => sub { IO::Socket::IP->new(LocalHost => $address, LocalPort => $port, Listen => 1, ReuseAddr => 1) ? '' : die "$address:$port: $!\n" },
+  # PgBouncer 1.18 only warns when its port is taken. 15 is IP_FREEBIND: a moving address may come later.
+  bind => sub { IO::Socket::IP->new(LocalHost => $address, LocalPort => $port, Listen => 1, ReuseAddr => 1, Sockopts => [[0, 15]]) ? '' : die "$address:$port: $!\n" },
 );
 
 sub serve {

@@ -7,7 +7,7 @@ const SOFTWARE = 'pgbouncer';
 const OLDEST = '1.18';
 const ASK_MS = 20_000;
 /** Records what was installed last, so that starting the pool does not depend on a package source. */
-export const PROGRAM_FILE = 'pool-program.json';
+const PROGRAM_FILE = 'pool-program.json';
 
 interface Installed {
   readonly path: string;
