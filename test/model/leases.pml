@@ -4,11 +4,18 @@
  * It follows the code: operations are activities/src/recovery.activities.ts, endpoint.activities.ts and lib/leases.ts; machines are
  * infra/src/providers/debian/lease-script.ts. Where one of them changes, this changes with it.
  *
- * LOCK      One operation runs at a time, by the cluster's stream. Its commands carry its fencing token, which is higher than all before.
- * NETWORK   A command that was sent is carried out at any later time, or never. So is what a paused worker sends. A machine refuses
+ * GRANTOR   A replica grants the leases, and the role moves. With MACHINE the endpoint's own machine grants them, until a conversion.
+ *           A former grantor goes on saying yes.
+ * PROXY     Once the endpoint is on nodes, any node may run the proxy and the pool at any time: a former holder may not know that it is one.
+ * LOCK      One operation runs at a time, by the cluster's stream. Each attempt of a step has a fencing token, higher than all before.
+ *           All activities of the attempt share it, and so do their retries.
+ * NETWORK   A command is answered, or it is late: carried out at any later time, or never. So is what a paused worker sends. A machine refuses
  *           lower tokens than the highest it has seen, which stands on its disk. Questions and answers are lost, or late.
+ *           Left out: a late command to stop a server, which only takes a writer away.
+ * TOKENS    Only the present token and earlier ones are told apart: late commands are carried out in any order and any number of times, until
+ *           one of the present token is. That allows more than machines do, and keeps the search finite for any number of operations.
  * TIME      A tick passes for everybody at once, at any moment. LEASE is the longest that a lease really lasts, WAIT the shortest that the
- *           endpoint's machine really waits: how wrong clocks may run is in these numbers.
+ *           grantor really waits: how wrong clocks may run is in these numbers.
  *           Left out: who does not hear the answers gets no yes. So there are more leases here than there really are.
  * RESTARTS  Any machine restarts at any time, and loses what is not on its disk. Whoever does nothing for a while is paused, cut off or dead.
  *
@@ -17,56 +24,57 @@
 #ifndef N
 #define N 2
 #endif
-#ifndef TOKENS
-#define TOKENS 4 /* operations, and undos */
-#endif
+#ifndef LEASE
 #define LEASE 2
-#ifdef SHORT_WAIT       /* the endpoint's machine waits shorter than a lease lasts */
-#define WAIT 1
+#endif
+#ifdef SHORT_WAIT       /* the grantor waits shorter than a lease lasts */
+#define WAIT (LEASE - 1)
 #else
 #define WAIT LEASE
 #endif
-#define FIRST 3         /* a gate that is new lets answers out for so long without a lease */
-#define NOBODY N
 #define ENDPOINT N      /* among the machines */
+#define NOBODY (N + 1)
 
-/* ---------------------------------------------------------------- commands: bits of what was sent to a machine under a token */
-#define GRANT 1
-#define END 2
-#define REQUIRE 4
-#define WAIVE 8
-#define HALT 16
-#define START 32
-#define PROMOTE 64
-#define FOLLOW 128
-#define sent(u, m) commands[(u) * (N + 1) + (m)]
-byte commands[(TOKENS + 1) * (N + 1)];
-byte seen[N + 1];       /* highest token; on the disk */
+/* ---------------------------------------------------------------- commands that are on their way, as bits */
+#define END 1
+#define WAIVE 2
+#define START 4
+#define PROMOTE 8
+#define GRANT(node) (16 << (node))
+#define ANY_GRANT (7 * 16)
+#define REQUIRE(grantor) (128 << (grantor))
+#define ANY_REQUIRE (15 * 128)
+short late[N + 1];      /* to each machine, under earlier tokens */
+short present;          /* waivers and requirements to the primary, under the present token */
 
-/* ---------------------------------------------------------------- the control plane. The first two are facts */
+/* ---------------------------------------------------------------- the control plane. The first three are facts */
 byte primary = 0;
-byte leased = NOBODY;   /* the node whose machine a failover can do without */
-byte token;             /* of the operation that holds the lock */
-byte answered[N + 1];   /* commands of that operation that were carried out */
-byte grantee[TOKENS + 1];   /* whom `grant` of that operation names */
+byte grantor = NOBODY;  /* whose word lets a failover do without the primary's machine */
+#ifdef MACHINE
+bit on_nodes = 0;
+#else
+bit on_nodes = 1;
+#endif
+mtype = { idle, halting, outlasting, promoting };
+mtype phase = idle;
+byte required = NOBODY; /* the grantor whose `require` has succeeded under the present token; on the primary's disk */
+byte unrecorded = NOBODY;   /* the grantor that a paused worker is about to record */
 byte rest;              /* ticks until the last lease is over, as `end` has answered */
 
 /* ---------------------------------------------------------------- nodes */
-bit runs[N];            /* the server; also after a restart of its machine */
-bit writable[N];        /* it is a primary, whatever the facts say */
-byte key[N];            /* asks with this; on the disk. 0: it needs no lease */
+bit runs[N] = 1;        /* the server; also after a restart of its machine */
+bit replaced[N + 1];    /* it takes writes although another was promoted after it: what it acknowledges is lost */
+byte asks[N] = NOBODY;  /* its grantor; on the disk. NOBODY: it needs no lease */
+bit has_key[N];         /* its key is the one that this grantor knows */
 bit gate[N];            /* loaded in the kernel */
 byte lease[N];          /* ticks left */
-byte first[N];          /* ticks left of the time that nobody granted */
+bit first[N];           /* a new gate lets answers out without a lease; here for any time, until a lease replaces that */
 byte asked[N];          /* ticks left of the timer that was started before the question */
 bit yes[N];             /* the answer is on its way */
-byte count[N];          /* leases since the gate was loaded, up to 2 */
 
-/* ---------------------------------------------------------------- the endpoint's machine */
-byte granted_key;       /* on the disk, as the next two */
-byte granted_to = NOBODY;
-bit grants;
-byte wait;              /* ticks until the last lease is surely over */
+/* ---------------------------------------------------------------- grantors: every machine */
+byte grantee[N + 1] = NOBODY;   /* whom it answers yes; on the disk */
+byte wait[N];           /* ticks until a node's last lease is surely over, as its grantor knows */
 #ifdef NOTE_LATE        /* without the lock: it has decided to say yes, and `end` looks when the last one was before it is said */
 bit decided[N];
 #endif
@@ -80,232 +88,308 @@ bit decided[N];
 #define in_time(i) (asked[i] > 0)
 #endif
 
-#ifdef PROMOTED_LATE    /* a known limit: promotions are statements to the database, so a worker that was paused after its token was checked is not refused */
-#define may_promote(i, u) (sent(u, i) & PROMOTE)
-#define NEVER_REFUSED PROMOTE
+#ifdef NO_TOKENS        /* machines carry out whatever comes */
+#define NEVER_REFUSED (~0)
 #else
-#define may_promote(i, u) may(i, u, PROMOTE)
-#define NEVER_REFUSED 0
+#define NEVER_REFUSED PROMOTE
 #endif
 
-#ifdef NO_TOKENS        /* machines carry out whatever comes */
-#define accepts(m, u) 1
-#define refuse_older(m, u) skip
+/* What a machine refuses under the token of a `require` that has succeeded. */
+#ifdef LATE_WAIVER      /* a waiver and a requirement share a token, and come in any order */
+#define SETTLED ANY_REQUIRE
+#elif defined(LATE_REQUIRE) /* so do requirements that name different grantors */
+#define SETTLED WAIVE
 #else
-#define accepts(m, u) (seen[m] <= u)
-#define refuse_older(m, u) for (k : 1 .. u - 1) { sent(k, m) = sent(k, m) & NEVER_REFUSED } k = 0
+#define SETTLED (WAIVE | ANY_REQUIRE)
 #endif
 
 #ifdef NO_BOOT_GATE     /* a server may start before the gate is loaded */
 #define gate_at_boot(i) 0
 #else
-#define gate_at_boot(i) (key[i] > 0)
+#define gate_at_boot(i) (asks[i] != NOBODY)
 #endif
 
-#ifdef FORGETS          /* a restart of the endpoint's machine does not count as a yes */
-#define wait_at_boot wait
-#define forget_wait wait = 0
+#ifdef FORGETS          /* a restart of the grantor does not count as a yes */
+#define WAIT_AT_BOOT 0
 #else
-#define forget_wait wait = WAIT
+#define WAIT_AT_BOOT WAIT
 #endif
 
 #ifdef TRUSTS_FIRST     /* `require` answers while the first time, which nobody granted, still runs */
 #define is_required(i) 1
 #else
-#define is_required(i) (count[i] == 2)
+#define is_required(i) (!first[i] && lease[i] > 0)
+#endif
+
+/* The gate lets the proxy and the pool of its own machine reach the server, so it has to stop their answers to clients. */
+#define SERVER_PORT 1
+#define PROXY_PORTS 2
+#define POOL_PORT 4
+#ifdef OPEN_PROXY       /* the gate lacks the proxy's ports */
+#define PORTS_ON_NODES (SERVER_PORT | POOL_PORT)
+#elif defined(OPEN_POOL)    /* the gate lacks the pool's port */
+#define PORTS_ON_NODES (SERVER_PORT | PROXY_PORTS)
+#else
+#define PORTS_ON_NODES (SERVER_PORT | PROXY_PORTS | POOL_PORT)
+#endif
+#define listening (on_nodes -> SERVER_PORT | PROXY_PORTS | POOL_PORT : SERVER_PORT)
+#define gated(i) (asks[i] == ENDPOINT -> SERVER_PORT : PORTS_ON_NODES)
+
+#ifdef ANYWHERE         /* the primary may grant its own leases. That is safe, but no failover can then do without its machine */
+#define may_grant(g) (on_nodes == (g != ENDPOINT))
+#else
+#define may_grant(g) (on_nodes == (g != ENDPOINT) && g != primary && !replaced[g])
 #endif
 
 /* ---------------------------------------------------------------- the checks */
-#define serves(i) (runs[i] && writable[i] && (!gate[i] || lease[i] > 0 || first[i] > 0))
-byte k, writers;
-byte newest;            /* promotions so far; what an older one acknowledges now is lost */
-byte promotion[N];
+#define serves(i) (runs[i] && (!gate[i] || lease[i] > 0 || first[i] || (listening & ~gated(i))))
+#define is_granted(i) (has_key[i] && grantee[asks[i]] == i)
+#define has_former_primary (replaced[0] || replaced[1] || replaced[N - 1])
+#define is_out(i) (replaced[i] && !runs[i] && !late[i])    /* stopped for good: its leases do not matter */
+hidden byte k;
 
-inline inspect() {
-  for (k : 0 .. N - 1) {
+/* Of two nodes that take writes, one was replaced. */
+inline inspect() { for (k : 0 .. N - 1) { assert(!(replaced[k] && serves(k))) } skip }
+
+#ifdef REACHES          /* must fail: twice the grantor moves without a waiver, and then a failover outlasts its lease */
+byte story;
+#define tell(condition, parity) story = ((condition) && story % 2 == parity -> story + 1 : story); assert(story < 4)
+#else
+#define tell(condition, parity) skip
+#endif
+
+/* ---------------------------------------------------------------- what machines do when told */
+inline forget_leases(i) { lease[i] = 0; first[i] = 0; asked[i] = 0; yes[i] = 0 }
+inline sees_token(m) { late[m] = late[m] & NEVER_REFUSED }
+
+/* Only to shorten the search. A grantor that nobody asks or will ask is next used by a `grant` that is answered, which replaces all this. */
+#define uses(i) (asks[i] == k || (late[i] & REQUIRE(k)))
+inline forget_unused() {
+  for (k : 0 .. N) {
     if
-    :: serves(k) -> writers++; assert(promotion[k] == newest)
-    :: else
+    :: uses(0) || uses(1) || uses(N - 1) || (present & REQUIRE(k)) || grantor == k
+    :: else -> grantee[k] = NOBODY; late[k] = late[k] & ~(END | ANY_GRANT)
     fi
   }
-  assert(writers <= 1);
-#ifdef REACHES          /* must fail: so many promotions do happen */
-  assert(newest < REACHES);
-#endif
-  k = 0; writers = 0
+  skip
 }
 
-/* ---------------------------------------------------------------- a node's machine */
-inline forget_leases(i) { lease[i] = 0; first[i] = 0; asked[i] = 0; yes[i] = 0; count[i] = 0 }
-inline take(m, u, command) {
-  if :: seen[m] < u -> seen[m] = u; refuse_older(m, u) :: else fi;
-  sent(u, m) = sent(u, m) & (~command | NEVER_REFUSED);
-  answered[m] = (u == token -> answered[m] | command : answered[m])
+inline waive(i) { printf("node %d needs no lease\n", i); asks[i] = NOBODY; has_key[i] = 0; gate[i] = 0; wait[i] = 0; forget_leases(i); inspect(); forget_unused() }
+inline end_grants(g) { printf("machine %d grants no more leases\n", g); grantee[g] = NOBODY }
+inline grant(g, i) {
+  printf("machine %d grants leases to node %d\n", g, i);
+  for (k : 0 .. N - 1) { has_key[k] = has_key[k] && (asks[k] != g || k == i) }
+  grantee[g] = i
 }
-#define may(m, u, command) ((sent(u, m) & command) && accepts(m, u))
 
-/* The program that asks for leases, and the kernel. */
-proctype node(byte i) {
-  do
-  :: d_step { key[i] > 0 && gate[i] && (asked[i] < LEASE || yes[i]) ->
+/* A requirement replaces the one before it, without a waiver between them. */
+#define may_load(i, g) (!(asks[i] == g && has_key[i]) && grantee[g] == i)
+inline load_gate(i, g) {
+  printf("node %d loads the gate, and asks machine %d\n", i, g);
+  tell(asks[i] != NOBODY && asks[i] != g, 0);
+  asks[i] = g; has_key[i] = 1; gate[i] = 1; wait[i] = 0; forget_leases(i); first[i] = 1; inspect(); forget_unused()
+}
+
+#define is_done(g) (asks[primary] == g && is_granted(primary) && gate[primary] && is_required(primary))
+inline settle(g) {
+  printf("node %d serves during leases of machine %d alone\n", primary, g);
+  sees_token(primary); required = g; present = present & ~(SETTLED | REQUIRE(g)); forget_unused()
+}
+
+/* ---------------------------------------------------------------- what happens at any time */
+/* The program that asks for leases, the kernel, and the grantor's answers. A timer that is started before the grantor would say yes only shortens the lease. */
+inline node(i) {
+  if
+  :: d_step { gate[i] && is_granted(i) && !is_out(i) && asked[i] < LEASE ->
        printf("node %d starts a timer and asks\n", i);
-       asked[i] = LEASE; yes[i] = 0; first[i] = (count[i] > 0 -> 0 : first[i]) }
+       asked[i] = LEASE; yes[i] = 0 }
+#ifdef NOTE_LATE
+  :: d_step { asked[i] > 0 && !yes[i] && !decided[i] && is_granted(i) -> decided[i] = 1 }
+  :: d_step { decided[i] -> decided[i] = 0; wait[i] = WAIT; yes[i] = (asked[i] > 0) }
+#else
+  :: d_step { asked[i] > 0 && !yes[i] && is_granted(i) -> printf("node %d is answered yes\n", i); wait[i] = WAIT; yes[i] = 1 }
+#endif
   :: d_step { yes[i] && in_time(i) ->
        printf("node %d has a lease\n", i);
-       lease[i] = time_left(i); asked[i] = 0; yes[i] = 0; count[i] = (count[i] < 2 -> count[i] + 1 : 2); inspect() }
-  :: d_step { lease[i] > 0 || first[i] > 0 || asked[i] > 0 ->
+       lease[i] = time_left(i); asked[i] = 0; yes[i] = 0; first[i] = 0; inspect() }
+  :: d_step { lease[i] > 0 || first[i] || asked[i] > 0 ->
        printf("node %d restarts\n", i);
        forget_leases(i); gate[i] = gate_at_boot(i); inspect() }
-  od
+  /* When no lease runs, this only makes a failover wait, which it may do anyway. */
+  :: d_step { wait[i] > 0 && wait[i] != WAIT_AT_BOOT -> printf("the grantor of node %d restarts\n", i); wait[i] = WAIT_AT_BOOT }
+  :: d_step { (late[i] & WAIVE) -> waive(i) }
+  :: d_step { (late[i] & START) -> printf("node %d is started\n", i); runs[i] = 1; inspect() }
+  :: d_step { (late[i] & PROMOTE) && i != primary -> printf("node %d is promoted late\n", i); replaced[i] = 1; runs[i] = 1; inspect() }
+  fi
 }
 
-/* What the operation of token u has its machine do. */
-proctype obeying(byte i; byte u) {
-  do
-  :: d_step { may(i, u, REQUIRE) && key[i] != granted_key && grants && granted_to == i ->
-       printf("%d: node %d loads the gate\n", u, i);
-       if :: seen[i] < u -> seen[i] = u; refuse_older(i, u) :: else fi; key[i] = granted_key; gate[i] = 1; forget_leases(i); first[i] = FIRST }
-  :: d_step { may(i, u, REQUIRE) && key[i] == granted_key && gate[i] && is_required(i) ->
-       printf("%d: node %d serves during leases alone\n", u, i); take(i, u, REQUIRE) }
-  :: d_step { may(i, u, WAIVE) -> printf("%d: node %d needs no lease\n", u, i); take(i, u, WAIVE); key[i] = 0; gate[i] = 0; forget_leases(i); inspect() }
-  :: d_step { may(i, u, HALT) -> printf("%d: node %d is stopped\n", u, i); take(i, u, HALT); runs[i] = 0 }
-  :: d_step { may(i, u, START) -> printf("%d: node %d is started\n", u, i); take(i, u, START); runs[i] = 1; inspect() }
-  :: d_step { may_promote(i, u) ->
-       printf("%d: node %d is promoted\n", u, i);
-       take(i, u, PROMOTE); runs[i] = 1;
-       if :: !writable[i] -> newest++; promotion[i] = newest; writable[i] = 1 :: else fi;
-       inspect() }
-  :: d_step { may(i, u, FOLLOW) -> printf("%d: node %d follows\n", u, i); take(i, u, FOLLOW); writable[i] = 0; runs[i] = 1 }
-  od
+inline late_command(i, g) {
+  if
+  :: d_step { (late[g] & GRANT(i)) -> grant(g, i) }
+  :: d_step { (late[i] & REQUIRE(g)) && may_load(i, g) -> load_gate(i, g) }
+  fi
 }
 
-/* ---------------------------------------------------------------- the endpoint's machine: all under one lock */
-proctype endpoint(byte i) {
-  do
-#ifdef NOTE_LATE
-  :: d_step { asked[i] > 0 && !yes[i] && !decided[i] && grants && key[i] == granted_key -> decided[i] = 1 }
-  :: d_step { decided[i] -> decided[i] = 0; wait = WAIT; if :: asked[i] > 0 -> yes[i] = 1 :: else fi }
-#else
-  :: d_step { asked[i] > 0 && !yes[i] && grants && key[i] == granted_key ->
-       printf("node %d is answered yes\n", i); wait = WAIT; yes[i] = 1 }
+inline machine(g) {
+  if
+  :: d_step { (late[g] & END) -> end_grants(g) }
+  :: late_command(0, g)
+  :: late_command(1, g)
+#if N > 2
+  :: late_command(2, g)
 #endif
-  od
+  :: d_step { (present & REQUIRE(g)) && may_load(primary, g) -> sees_token(primary); load_gate(primary, g) }
+  :: d_step { (present & REQUIRE(g)) && is_done(g) -> settle(g) }
+  fi
 }
 
-proctype endpoint_obeying(byte u) {
-  do
-  :: d_step { may(ENDPOINT, u, GRANT) ->
-       printf("%d: leases are granted to node %d\n", u, grantee[u]);
-       take(ENDPOINT, u, GRANT);
-       if :: granted_to != grantee[u] -> granted_to = grantee[u]; granted_key = u :: else fi;
-       grants = 1 }
-  :: d_step { may(ENDPOINT, u, END) ->
-       printf("%d: no more leases are granted\n", u); take(ENDPOINT, u, END); grants = 0; rest = (u == token -> wait : rest) }
-  od
+#define less(x) x = (x > 0 -> x - 1 : 0)
+inline tick() {
+  printf("  tick\n");
+  for (k : 0 .. N - 1) { less(lease[k]); less(asked[k]); less(wait[k]); yes[k] = yes[k] && in_time(k) }
+  less(rest)
 }
 
 /* ---------------------------------------------------------------- the control plane */
-#define send(m, command) d_step { sent(token, m) = sent(token, m) | command; answered[m] = answered[m] & ~command }
-#define done(m, command) (answered[m] & command)
-inline next_token() { d_step { token++; grantee[token] = primary; for (k : 0 .. N) { answered[k] = 0 } k = 0; rest = 0 } }
+#define send(command) present = present | ((command) & (required == NOBODY -> ~0 : ~SETTLED))
+inline next_token() { late[primary] = late[primary] | present; present = 0; required = NOBODY }
+inline count_on_nobody() { printf("fact: no lease\n"); grantor = NOBODY }
 
-/* A step that fails is tried again with another token, which here is another operation; or its operation is undone. */
-proctype control_plane() {
-  byte other;
-again:
-  /* Between operations the primary is not shut out while the endpoint's machine lives. */
-  assert(!gate[primary] || grants && granted_key == key[primary]);
+/*
+ * `grantLeases`. It may fail anywhere; a retry, or the step's next activity, has the same token and may choose another grantor.
+ * The fact that there is no lease comes first. After it the stream refuses a lease that a paused worker would record.
+ */
+inline grant_leases(g) {
   if
-  /* routeEndpoint: a replica could take over, so the primary is to serve during leases alone. `grantLeases`, then the fact */
-  :: token < TOKENS && leased == NOBODY ->
-       next_token(); send(ENDPOINT, GRANT);
-       if :: done(ENDPOINT, GRANT) :: goto again fi;
-       send(primary, REQUIRE);
-       if
+  :: d_step { phase == idle && may_grant(g) ->
+#ifndef MOVES_LEASED    /* the grantor is changed while leases are counted on */
+       if :: g != grantor -> count_on_nobody() :: else fi;
+#endif
+       sees_token(g); grant(g, primary); send(REQUIRE(g));
 #ifdef FACT_FIRST       /* a failover counts on leases before the machine has said that it needs them */
-       :: leased = primary
-#else
-       :: done(primary, REQUIRE) -> leased = primary
+       grantor = g;
 #endif
-       :: send(primary, WAIVE)
-       fi
-  /* routeEndpoint: no replica could take over. The fact, then `waiveLease` */
-  :: token < TOKENS && leased != NOBODY ->
-       next_token();
-#ifdef WAIVE_FIRST      /* the machine needs no lease, and the facts still say so when the worker dies */
-       send(primary, WAIVE); if :: leased = NOBODY :: skip fi
-#else
-       leased = NOBODY; send(primary, WAIVE)
+       forget_unused() }
+  /* `require` is answered in time. Where it changes the gate, the step above has done that part. */
+  :: d_step { phase == idle && may_grant(g) && is_done(g) && (required == NOBODY || required == g) ->
+       sees_token(g); settle(g); printf("fact: machine %d grants\n", g); grantor = g }
+#ifdef LATE_FACT        /* the stream accepts a lease from a paused worker, although a later attempt has recorded that there is none */
+  :: d_step { phase == idle && may_grant(g) && is_done(g) && required == NOBODY -> settle(g); unrecorded = g; next_token() }
+  :: d_step { phase == idle && unrecorded == g -> printf("late fact: machine %d grants\n", g); grantor = g; unrecorded = NOBODY }
 #endif
-  /* fail-over-cluster: the primary is ended on its machine, or its lease is outlasted */
-  :: token < TOKENS ->
-       next_token(); send(primary, HALT);
-       if
-       :: done(primary, HALT) -> select (other : 0 .. N - 1)
-       :: leased == primary -> send(ENDPOINT, END); done(ENDPOINT, END) && rest == 0; select (other : 0 .. N - 1)
+  /* `grant` is not answered. That matters only where a failover may end the grants. */
+  :: d_step { phase == idle && g == grantor -> late[g] = late[g] | GRANT(primary) }
+  fi
+}
+
+inline routing() {
+  if
+  :: d_step { phase == idle -> printf("a new token\n"); next_token() }
+  /* `waiveLease`: no replica could take over, `require` has failed, or the grantor is lost. Nobody waits for its answer. */
+  :: d_step { phase == idle ->
+#ifndef WAIVE_FIRST     /* the machine needs no lease, and the facts still say so when the worker dies */
+       count_on_nobody();
+#endif
+       send(WAIVE) }
+  :: d_step { (present & WAIVE) -> sees_token(primary); present = present & ~WAIVE; waive(primary) }
+  fi
+}
+
+/* A replica takes over; those that were replaced are not asked. */
+inline promote(i) {
+  d_step { phase == promoting && i != primary && !replaced[i] ->
+    printf("node %d is promoted\n", i);
+    sees_token(i); replaced[primary] = 1;
+    if :: is_out(primary) -> forget_leases(primary); wait[primary] = 0; asks[primary] = NOBODY; has_key[primary] = 0; gate[primary] = 0 :: else fi;
+    primary = i; count_on_nobody(); phase = idle; forget_unused();
+#ifdef PROMOTED_LATE    /* a known limit: promotions are statements to the database, so a worker that was paused after its token was checked is not refused */
+    late[i] = late[i] | PROMOTE;
+#endif
+    inspect() }
+}
+
+/* fail-over-cluster, and promote-node: the primary is stopped on its machine, or its lease is outlasted. */
+inline failing_over() {
+  if
+  :: d_step { phase == idle ->
+       next_token(); unrecorded = NOBODY; phase = halting;
+       if :: grantor != NOBODY -> late[grantor] = late[grantor] | END :: else fi }
+  :: d_step { phase == halting -> printf("node %d is stopped\n", primary); sees_token(primary); runs[primary] = 0; phase = promoting }
+  :: d_step { phase == halting && grantor != NOBODY ->
+       sees_token(grantor); end_grants(grantor); rest = (asks[primary] == grantor -> wait[primary] : 0); phase = outlasting }
 #ifdef NO_WAIT          /* that the endpoint leads elsewhere is taken for enough */
-       :: leased == primary -> select (other : 0 .. N - 1)
+  :: d_step { phase == halting && grantor != NOBODY -> phase = promoting }
 #endif
-       :: other = primary
-       fi;
-       if
-       :: !writable[other] ->
-            send(other, PROMOTE); done(other, PROMOTE);
-            d_step { primary = other; leased = NOBODY }
-            send(other, WAIVE)
-       /* nobody can take over: undone */
-       :: else ->
-            token < TOKENS; next_token();
-#ifndef LEFT_ENDED      /* it is started again, and gets no leases */
-            if :: leased == primary -> send(ENDPOINT, GRANT); done(ENDPOINT, GRANT) :: else fi;
+  :: d_step { phase == outlasting && rest == 0 -> tell(1, 1); phase = promoting }
+  :: promote(0)
+  :: promote(1)
+#if N > 2
+  :: promote(2)
 #endif
-            send(primary, START)
-       fi
-  /* replace-endpoint: its machine is lost. Another one knows nothing of the leases that it granted */
-  :: token < TOKENS && granted_to != NOBODY ->
-       next_token();
-#ifndef COUNTS_ON_LOST  /* the facts go on counting on leases */
-       leased = NOBODY;
+  /* Nobody can take over: it is undone, under a new token. */
+  :: d_step { phase == halting || phase == outlasting || phase == promoting ->
+       printf("the failover is undone\n");
+#ifndef LEFT_ENDED      /* the primary is started again, and gets no leases */
+       if :: grantor != NOBODY -> sees_token(grantor); grant(grantor, primary) :: else fi;
 #endif
-       send(primary, WAIVE); done(primary, WAIVE);
-       d_step { printf("the endpoint has another machine\n"); granted_to = NOBODY; granted_key = 0; grants = 0; wait = 0; seen[ENDPOINT] = 0;
-                for (k : 1 .. TOKENS) { sent(k, ENDPOINT) = 0 } k = 0 }
-  /* repair-cluster: a former primary has come back, as the primary that it was */
-  :: token < TOKENS && (writable[0] + writable[1] + writable[N - 1] * (N - 2)) > 1 ->
-       next_token();
-       select (other : 0 .. N - 1);
-       if
-       :: other != primary ->
+       if :: !runs[primary] -> late[primary] = late[primary] | START :: else fi;
+       rest = 0; phase = idle }
+  fi
+}
+
+/* repair-cluster: a former primary has come back, as the primary that it was. */
+inline repairing(i) {
+  d_step { phase == idle && replaced[i] ->
+    next_token(); sees_token(i);
 #ifndef WAIVE_RUNNING   /* its server runs when the gate is taken away */
-            send(other, HALT); done(other, HALT);
+    runs[i] = 0;
 #endif
-            send(other, WAIVE); done(other, WAIVE); send(other, FOLLOW); done(other, FOLLOW)
-       :: else
-       fi
-  fi;
-  goto again
+    waive(i); printf("node %d follows\n", i); replaced[i] = 0; runs[i] = 1 }
 }
 
-/* ---------------------------------------------------------------- time */
-#define less(x) x = (x > 0 -> x - 1 : 0)
-proctype clock() {
+/* Operations on an endpoint that has a machine of its own. */
+inline own_machine() {
+  if
+  /* replace-endpoint: the machine is lost. Another one knows nothing of the leases that it granted. */
+  :: d_step { phase == idle && !on_nodes && grantee[ENDPOINT] != NOBODY ->
+       printf("the endpoint has another machine\n");
+#ifndef COUNTS_ON_LOST  /* the facts go on counting on leases */
+       count_on_nobody();
+#endif
+       next_token(); sees_token(primary); waive(primary);
+       for (k : 0 .. N - 1) { has_key[k] = 0; wait[k] = 0 }
+       grantee[ENDPOINT] = NOBODY; late[ENDPOINT] = 0 }
+  /* move-endpoint converts a cluster whose nodes all serve. The gate from before covers only the server's port. */
+#ifdef CONVERTS
+  :: d_step { phase == idle && !on_nodes && !has_former_primary ->
+       printf("proxies may open on nodes\n");
+#ifndef CONVERTS_LEASED /* a proxy opens on the primary while that gate is counted on */
+       count_on_nobody();
+#endif
+       next_token(); on_nodes = 1 }
+#endif
+  fi
+}
+
+#define on_node(i) node(i) :: machine(i) :: grant_leases(i) :: repairing(i)
+active proctype world() {
   do
-  :: d_step { wait > 0 || rest > 0 || lease[0] > 0 || lease[1] > 0 || lease[N - 1] > 0 || first[0] > 0 || first[1] > 0 || first[N - 1] > 0 || asked[0] > 0 || asked[1] > 0 || asked[N - 1] > 0 ->
-       printf("  tick\n");
-       for (k : 0 .. N - 1) { less(lease[k]); less(first[k]); less(asked[k]); if :: !in_time(k) -> yes[k] = 0 :: else fi }
-       k = 0; less(wait); less(rest) }
-  :: d_step { wait < WAIT && granted_to != NOBODY -> printf("the endpoint's machine restarts\n"); forget_wait }
+  :: on_node(0)
+  :: on_node(1)
+#if N > 2
+  :: on_node(2)
+#endif
+#ifdef MACHINE
+  :: machine(ENDPOINT)
+  :: grant_leases(ENDPOINT)
+  :: own_machine()
+#endif
+  :: routing()
+  :: failing_over()
+  :: d_step { tick() }
+#ifndef WRITERS_ONLY
+  /* Between operations the primary is not shut out while its grantor lives. */
+  :: d_step { phase == idle -> assert(!gate[primary] || is_granted(primary)) }
+#endif
   od
-}
-
-init {
-  byte i, u;
-  atomic {
-    runs[0] = 1; writable[0] = 1;
-    for (i : 1 .. N - 1) { runs[i] = 1 }
-    run clock(); run control_plane();
-    for (i : 0 .. N - 1) { run node(i); run endpoint(i); for (u : 1 .. TOKENS) { run obeying(i, u) } }
-    for (u : 1 .. TOKENS) { run endpoint_obeying(u) }
-    i = 0; u = 0
-  }
 }
