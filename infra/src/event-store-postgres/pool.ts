@@ -3,8 +3,9 @@ import { EventStoreUnavailable, messageOf } from '@holdfast/domain';
 import { Pool, type PoolClient, type QueryConfig, type QueryResultRow } from 'pg';
 import type { Sql } from '../event-store-support/index.js';
 import { HOST_UNREACHABLE_CODES } from '../networks/index.js';
+import { PrimaryClient } from './primary-client.js';
+import { CONNECT_TIMEOUT_MS } from './primary-finder.js';
 
-const CONNECT_TIMEOUT_MS = 2_000;
 /** Nothing that the store does takes long; a statement that does is stuck. */
 const STATEMENT_TIMEOUT_MS = 30_000;
 /** The server cancels a statement before this time, so a query without an answer by then has lost its server. */
@@ -22,7 +23,9 @@ export const createPool = (url: string, maxConnections = 16, queryTimeoutMs = NO
   const pool = new Pool({
     connectionString: url,
     max: maxConnections,
-    connectionTimeoutMillis: CONNECT_TIMEOUT_MS,
+    Client: PrimaryClient,
+    // Also limits the wait for a free connection. A caller that wants quick answers does not wait long for one.
+    connectionTimeoutMillis: Math.min(CONNECT_TIMEOUT_MS, 2 * queryTimeoutMs),
     statement_timeout: STATEMENT_TIMEOUT_MS,
     idle_in_transaction_session_timeout: IDLE_IN_TRANSACTION_TIMEOUT_MS,
     application_name: 'holdfast',

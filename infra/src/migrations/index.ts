@@ -56,7 +56,9 @@ const readVersion = async (database: Pick<Pool, 'query'>, { length: known }: rea
 
 /** Uses a connection of its own, without the pool's time limits: a migration takes as long as its tables are large. */
 const applyMissing = async (pool: Pool, migrations: readonly Migration[]): Promise<void> => {
-  const client = new Client({ ...pool.options, query_timeout: 0, statement_timeout: 0, application_name: 'holdfast migration' });
+  // The pool's own kind of client knows which host is the primary.
+  const PoolsClient = (pool.options.Client ?? Client) as typeof Client;
+  const client = new PoolsClient({ ...pool.options, query_timeout: 0, statement_timeout: 0, application_name: 'holdfast migration' });
   // Without a listener, a lost connection would crash the process. The query throws.
   client.on('error', () => undefined);
   await client.connect();

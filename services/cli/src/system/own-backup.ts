@@ -144,12 +144,9 @@ const backUp = async (places: StackPlaces, { to, recipient }: Target, origin: Or
 export const runScript = async ({ env, repository, tools }: StackPlaces, what: string, script: string, ...args: readonly string[]): Promise<void> => {
   const programs = await Promise.all([findSoftware('age', 'any', tools), findSoftware('postgresql', '18', tools)]);
   // Reread the configuration: the event store's password may have been created after this process started.
-  const url = new URL(readConfiguration(env, repository).databaseUrl);
-  const password = url.searchParams.get('password') ?? decodeURIComponent(url.password);
-  url.password = '';
-  url.searchParams.delete('password');
+  const { url, password } = (await import('@holdfast/infra/storage')).forLibpq(readConfiguration(env, repository).databaseUrl);
   const PATH = [...programs.map(({ binDirectory }) => binDirectory), env['PATH']].join(':');
-  const options = { timeoutMs: HOUR_MS, env: { PATH, STORE: url.href, PGCONNECT_TIMEOUT: '30', ...(password !== '' && { PGPASSWORD: password }) } };
+  const options = { timeoutMs: HOUR_MS, env: { PATH, STORE: url, PGCONNECT_TIMEOUT: '30', ...(password !== '' && { PGPASSWORD: password }) } };
   const { exitCode, text } = await runProgram(['bash', '-o', 'pipefail', '-c', script, 'bash', ...args], options);
   if (exitCode !== 0) throw new CliFailure(EXIT.failed, { title: `${what} failed`, code: 'command-failed', detail: `${what} failed with exit code ${exitCode}: ${text.trim()}` });
 };

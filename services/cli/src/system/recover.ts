@@ -105,8 +105,8 @@ const startStoreAbove = async (stack: Stack, transaction: bigint): Promise<void>
 };
 
 const askDatabase = async ({ configuration }: StackPlaces, sql: string): Promise<string> => {
-  const { default: pg } = await import('pg');
-  const client = new pg.Client({ connectionString: configuration.databaseUrl, connectionTimeoutMillis: CONNECT_MS });
+  const { PrimaryClient } = await import('@holdfast/infra/storage');
+  const client = new PrimaryClient({ connectionString: configuration.databaseUrl, connectionTimeoutMillis: CONNECT_MS });
   await client.connect();
   try {
     return String((await client.query<unknown[]>({ text: sql, rowMode: 'array' })).rows[0]?.[0]);
