@@ -14,6 +14,7 @@ type Backups = components['schemas']['Backups'];
 
 /** The API talks to the repository before it answers. */
 const REPOSITORY_TIMEOUT_MS = 15 * 60_000;
+const TESTING = { text: 'Testing the repository. The first time, Holdfast installs the programs for it, which can take minutes …', afterMs: 4_000 };
 const SSH_KEY = new Option('--ssh-key <file>', 'ssh://: a private key without a passphrase; the nodes get a copy');
 const FIRST_IN_HELP = ['create', 'list', 'show', 'restore'];
 const KINDS_OF_RESTORE = { inspect: 'starts a read-only copy, and makes no new cluster', 'in-place': 'replaces the data of the cluster, which keeps its name and addresses' };
@@ -66,7 +67,7 @@ const putRepository = <View>(context: CliContext, path: string, [kind, url]: rea
   const { endpoint, region, pathStyle, checksums, sshKey, hostKey, reason } = options;
   const login = loginFor(context, kind, sshKey);
   const body = { kind, url, endpoint, region, pathStyle, hostKey, login, reason, ...(!checksums && { checksums }) };
-  return new HoldfastApi(context, REPOSITORY_TIMEOUT_MS).send<View>('PUT', path, body);
+  return new HoldfastApi(context, REPOSITORY_TIMEOUT_MS, TESTING).send<View>('PUT', path, body);
 };
 
 const useDefault: Leaf<{ reason?: string }> = {
@@ -75,7 +76,7 @@ const useDefault: Leaf<{ reason?: string }> = {
   examples: ['./holdfast backups use-default shop'],
   options: [reasonOption()],
   run: async (context, [cluster = ''], { reason }) =>
-    print(context, await new HoldfastApi(context, REPOSITORY_TIMEOUT_MS).send('POST', `${pathOf(cluster)}/backup-repository/default`, { reason })),
+    print(context, await new HoldfastApi(context, REPOSITORY_TIMEOUT_MS, TESTING).send('POST', `${pathOf(cluster)}/backup-repository/default`, { reason })),
 };
 
 const configure: Leaf<RepositoryOptions> = {
@@ -175,7 +176,7 @@ const importBackups: Leaf<{ sshKey?: string }> = {
       if (!isRecoveryFile(saved)) throw malformed(`${file} is not a recovery file. Give the file that ./holdfast backups recovery-file has saved.`);
       return { ...saved, repositories: saved.repositories.map((each) => ({ ...each, login: each.login ?? loginFor(context, each.location.kind, each.location.hostKey && sshKey) })) };
     });
-    const view = await new HoldfastApi(context, REPOSITORY_TIMEOUT_MS).send<Backups>('POST', '/v1/backups/import', body);
+    const view = await new HoldfastApi(context, REPOSITORY_TIMEOUT_MS, TESTING).send<Backups>('POST', '/v1/backups/import', body);
     print(context, view);
     context.print(`Next          ./holdfast backups restore ${view.cluster.id} --name ${view.cluster.name}\n`);
   },

@@ -8,6 +8,7 @@ import type { Client } from 'openapi-fetch';
 import type { components, paths } from '../api/schema.generated.js';
 import type { CliContext } from '../context.js';
 import { CliFailure, EXIT, type ExitCode, type Problem } from '../problem.js';
+import { unanswered, untilAnswered, withNote, type WaitNote } from './unanswered.js';
 
 /** The routes of the OpenAPI description with the types of their parameters, bodies and answers, as openapi-fetch has them. */
 type Routes = Pick<Client<paths>, 'GET' | 'POST' | 'PUT' | 'DELETE'>;
@@ -24,11 +25,14 @@ export class HoldfastApi {
   readonly http: Routes;
   private readonly headers: Readonly<Record<string, string>>;
   private readonly tokenFile: string;
+  /** Set during `atMostOnce`. */
+  private idempotencyKey: string | undefined;
 
   /** Throws ConfigurationError or CliFailure. */
   constructor(
-    context: CliContext,
+    private readonly context: CliContext,
     private readonly timeoutMs = READ_MS,
+    private readonly note = SLOW_API,
   ) {
     const configuration = context.configuration();
     const token = readToken(configuration);
@@ -59,6 +63,15 @@ export class HoldfastApi {
     return this.answer(this.call(method, path, { body }) as Called<Data>);
   }
 
+  /** Runs one request for an operation or a proposal, and repeats it with the same key while its outcome is unknown. */
+  async atMostOnce<Data>(request: () => Promise<Data>, key: string | undefined): Promise<Data> {
+    const send = (used: string): Promise<Data> => {
+      this.idempotencyKey = used;
+      return request();
+    };
+    return untilAnswered(send, key).finally(() => (this.idempotencyKey = undefined));
+  }
+
   /** The events of a stream, live; undefined when the API refuses them. */
   async events(query: Readonly<Record<string, string>>, signal: AbortSignal): Promise<IncomingMessage | undefined> {
     const headers = { accept: 'text/event-stream', ...this.headers };
@@ -80,10 +93,11 @@ export class HoldfastApi {
       ...this.headers,
       ...(body === undefined ? {} : { 'content-type': 'application/json' }),
       // A change that is sent again because its response was lost must not happen twice.
-      ...(method === 'GET' ? {} : { 'idempotency-key': randomUUID() }),
+      ...(method === 'GET' ? {} : { 'idempotency-key': this.idempotencyKey ?? randomUUID() }),
     };
     const timeoutMs = method === 'GET' || this.timeoutMs !== READ_MS ? this.timeoutMs : CHANGE_MS;
-    const answer = await exchange(this.url, { method, path: addressOf(path, params), headers, ...(body === undefined ? {} : { body: JSON.stringify(body) }) }, timeoutMs);
+    const request = { method, path: addressOf(path, params), headers, ...(body === undefined ? {} : { body: JSON.stringify(body) }) };
+    const answer = await withNote(this.context, this.note, exchange(this.url, request, timeoutMs));
     const response = { ok: answer.status >= 200 && answer.status < 300, status: answer.status };
     const content = parse(answer.body);
     return response.ok ? { data: content, response } : { error: content, response };
@@ -162,6 +176,7 @@ const CONNECT_MS = 3_000;
 const READ_MS = 10_000;
 /** Before it accepts an operation, the API may wait for a scheduled backup to be cancelled. */
 const CHANGE_MS = 60_000;
+const SLOW_API: WaitNote = { text: 'Waiting for the API …', afterMs: 15_000 };
 const ATTEMPTS = 3;
 const RETRY_MS = 300;
 
@@ -178,6 +193,7 @@ export interface HttpRequest {
  * response. Uses node:http instead of fetch: loading fetch takes longer than most commands run.
  */
 const exchange = async (apiUrl: string, request: HttpRequest, timeoutMs: number): Promise<{ readonly status: number; readonly body: string }> => {
+  const isChange = request.method !== 'GET' && !request.path.endsWith('/plans');
   for (let attempt = 1; ; attempt += 1) {
     const limit = new AbortController();
     const timer = setTimeout(() => limit.abort(), timeoutMs);
@@ -185,10 +201,10 @@ const exchange = async (apiUrl: string, request: HttpRequest, timeoutMs: number)
       const response = await open(apiUrl, request, limit.signal);
       return { status: response.statusCode ?? 0, body: await text(response) };
     } catch (problem) {
-      if (problem instanceof CliFailure) throw problem;
-      if (limit.signal.aborted) throw unreachable(apiUrl, `no answer within ${timeoutMs / 1000} s`);
+      if (problem instanceof CliFailure) throw attempt > 1 && isChange ? unanswered(apiUrl, 'the connection broke, and no new one can be made', true) : problem;
+      if (limit.signal.aborted) throw unanswered(apiUrl, `no answer within ${timeoutMs / 1000} s`, isChange);
       // The connection broke: reading again is harmless, and a change carries an Idempotency-Key.
-      if (attempt === ATTEMPTS) throw unreachable(apiUrl, problem instanceof Error ? problem.message : String(problem));
+      if (attempt === ATTEMPTS) throw unanswered(apiUrl, problem instanceof Error ? problem.message : String(problem), isChange);
       await delay(RETRY_MS);
     } finally {
       clearTimeout(timer);

@@ -7,6 +7,7 @@ import { paintState, progressText, renderOperation, renderPlan } from '../output
 import { CliFailure, EXIT, type ExitCode } from '../problem.js';
 import { secondsOf } from './arguments.js';
 import type { AcceptedOperation, HoldfastApi, OperationView, PlanAnswer } from './holdfast-api.js';
+import { idempotencyKeyOption } from './unanswered.js';
 
 /** Options of every command that asks for an operation. */
 export interface OperationOptions {
@@ -17,6 +18,7 @@ export interface OperationOptions {
   readonly planHash?: string;
   readonly reason?: string;
   readonly confirm?: string;
+  readonly idempotencyKey?: string;
 }
 
 export interface Agreement {
@@ -46,6 +48,7 @@ export const operationOptions = (dangerous?: 'node' | 'cluster'): Option[] => [
   new Option('--wait', 'wait for the end and print the steps (default in a terminal)'),
   new Option('--no-wait', 'return as soon as the operation is accepted'),
   new Option('--timeout <seconds>', 'wait no longer than this, such as 90 or 5m; the operation goes on').argParser(secondsOf),
+  idempotencyKeyOption(),
   reasonOption(),
 ];
 
@@ -58,7 +61,7 @@ export const requestOperation = async (context: CliContext, api: HoldfastApi, re
     return EXIT.ok;
   }
   if (options.propose === true) {
-    const proposal = await request.propose({ reason: options.reason, planHash: options.planHash });
+    const proposal = await api.atMostOnce(() => request.propose({ reason: options.reason, planHash: options.planHash }), options.idempotencyKey);
     context.document(proposal);
     context.print(`${proposal.id}\n`);
     context.say(`Nothing is done until somebody else approves it, by ${proposal.expiresAt}: ./holdfast proposals approve ${proposal.id}`);
@@ -66,7 +69,7 @@ export const requestOperation = async (context: CliContext, api: HoldfastApi, re
   }
   const { confirm, planHash } = await confirmed(context, request, options);
   const agreement = { ...(options.reason === undefined ? {} : { reason: options.reason }), ...(planHash === undefined ? {} : { planHash }) };
-  return reportAccepted(context, api, await request.submit(agreement, confirm), options);
+  return reportAccepted(context, api, await api.atMostOnce(() => request.submit(agreement, confirm), options.idempotencyKey), options);
 };
 
 /** Prints the operation's id, or waits for its end, as the options say. Returns the exit code. */
