@@ -155,7 +155,7 @@ export type OwnHealth = Extract<NodeHealth, { reachable: false }> | Omit<Extract
 export interface NodeProbe<Health> {
   /**
    * Runs one check; calls must not overlap. A server that does not respond within PROBE_TIMEOUT_MS is unreachable. Throws if the server
-   * rejects the check. In both cases the next check opens a new connection.
+   * rejects the check. In both cases the next check uses a new connection. The first check waits longer for its connection.
    */
   look(): Promise<Health>;
   close(): void;
@@ -275,7 +275,8 @@ export interface ReplicatedEngine extends ServerDriver<OwnHealth> {
   /** Returns when the replica is streaming and has replayed all that the upstream had at the time of the call. */
   waitUntilCaughtUp(node: EngineNode, upstream: EngineNode, credentials: EngineCredentials, signal: AbortSignal): Promise<void>;
   setSyncPolicy(node: EngineNode, policy: SyncPolicy, credentials: EngineCredentials): Promise<void>;
-  health(node: EngineNode, credentials: EngineCredentials): Promise<NodeHealth>;
+  /** @param patienceMs how long the connection and each statement may take; by default two seconds, which a busy server can exceed */
+  health(node: EngineNode, credentials: EngineCredentials, patienceMs?: number): Promise<NodeHealth>;
   /** Shortens the stop of a primary that is about to be restarted (PostgreSQL: a checkpoint). */
   prepareRestart?(node: EngineNode, credentials: EngineCredentials): Promise<void>;
 

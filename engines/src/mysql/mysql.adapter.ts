@@ -70,8 +70,8 @@ export class MysqlEngine implements ReplicatedEngine {
     return setSyncPolicy(this.server, node, policy, credentials);
   }
 
-  health(node: EngineNode, credentials: EngineCredentials): Promise<NodeHealth> {
-    return health(this.dialect, node, credentials);
+  health(node: EngineNode, credentials: EngineCredentials, patienceMs?: number): Promise<NodeHealth> {
+    return health(this.dialect, node, credentials, patienceMs);
   }
 
   get passwords(): ClientPasswords {

@@ -16,6 +16,8 @@ const QUERY_TIMEOUT_MS = 10_000;
 
 export interface SessionOptions {
   readonly timeoutMs?: number;
+  /** By default `timeoutMs`. */
+  readonly connectTimeoutMs?: number;
   /** See `ServerAddress`. */
   readonly authority?: string | undefined;
   /** Called when the connection breaks; else the next query reports it. */
@@ -38,7 +40,7 @@ export const withSessionAt = async <T>(dialect: Dialect, name: string, address: 
   if (authority === undefined) await requireOwnListener(at);
   let connection: Connection | undefined;
   try {
-    connection = await connect(address, login, options.timeoutMs ?? CONNECT_TIMEOUT_MS, authority);
+    connection = await connect(address, login, options.connectTimeoutMs ?? options.timeoutMs ?? CONNECT_TIMEOUT_MS, authority);
     // A connection that breaks is reported by the query that was under way.
     connection.on('error', options.onBroken ?? (() => undefined));
     const open = connection;

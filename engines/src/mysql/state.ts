@@ -1,5 +1,5 @@
 import { MachineUnreachable, PROBE_TIMEOUT_MS, type EngineCredentials, type EngineNode, type NodeHealth, type NodeProbe, type OwnHealth, type ReplicaView, type ServerAddress, type EngineMonitor, type ServerActivity } from '@holdfast/domain';
-import { KeptProbe, unreachable } from '../kit/kept-probe.js';
+import { KeptProbe, PROBE_CONNECT_MS, unreachable } from '../kit/kept-probe.js';
 import { NodeNotAnswering } from '../kit/node-errors.js';
 import type { Dialect, Upstream } from './dialect.js';
 import { replicaNameOf, roleOf, SERVICE } from './layout.js';
@@ -77,9 +77,9 @@ const PROBE = { timeoutMs: 2_000 };
  * Returns the state of the node and, for a primary, of its replicas. A fenced primary is reported as a replica without an upstream.
  * An unreachable node is not an error.
  */
-export const health = async (dialect: Dialect, node: EngineNode, credentials: EngineCredentials): Promise<NodeHealth> => {
+export const health = async (dialect: Dialect, node: EngineNode, credentials: EngineCredentials, timeoutMs = PROBE.timeoutMs): Promise<NodeHealth> => {
   try {
-    return await withSession(dialect, node, credentials.superuser, lookAt, PROBE);
+    return await withSession(dialect, node, credentials.superuser, lookAt, { timeoutMs });
   } catch (error) {
     if (!(error instanceof NodeNotAnswering)) throw error;
     const seen = unreachable(error, REFUSALS);
@@ -88,8 +88,15 @@ export const health = async (dialect: Dialect, node: EngineNode, credentials: En
   }
 };
 
+/** Timeouts of a probe with a persistent connection. */
+export const PROBE_LIMITS = { timeoutMs: PROBE_TIMEOUT_MS, connectTimeoutMs: PROBE_CONNECT_MS };
+
 export const probe = (dialect: Dialect, node: ServerAddress, superuser: EngineCredentials['superuser'], onBroken?: () => void): NodeProbe<OwnHealth> =>
-  new KeptProbe((work, broken) => withSession(dialect, node, superuser, work, { timeoutMs: PROBE_TIMEOUT_MS, onBroken: broken }), lookAtItself, { onBroken, refusals: REFUSALS });
+  new KeptProbe(
+    (work, broken) => withSession(dialect, node, superuser, work, { ...PROBE_LIMITS, onBroken: broken }),
+    lookAtItself,
+    { server: node, onBroken, refusals: REFUSALS },
+  );
 
 const lookAt = async (session: Session): Promise<NodeHealth> => {
   const own = await lookAtItself(session);

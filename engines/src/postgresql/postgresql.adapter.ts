@@ -105,8 +105,8 @@ export class PostgresqlEngine implements ReplicatedEngine {
     return setSyncPolicy(node, policy, credentials);
   }
 
-  health(node: EngineNode, credentials: EngineCredentials): Promise<NodeHealth> {
-    return health(node, credentials);
+  health(node: EngineNode, credentials: EngineCredentials, patienceMs?: number): Promise<NodeHealth> {
+    return health(node, credentials, patienceMs);
   }
 
   async configure(node: EngineNode, settings: NodeSettings, credentials: EngineCredentials): Promise<Configured> {

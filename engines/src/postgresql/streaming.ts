@@ -2,7 +2,7 @@ import {
   PROBE_TIMEOUT_MS, type EngineCredentials, type EngineNode, type LocalTable, type NodeHealth, type NodeProbe, type OwnHealth,
   type ReplicaView, type ServerAddress, type EngineMonitor, type ServerActivity,
 } from '@holdfast/domain';
-import { KeptProbe, unreachable } from '../kit/kept-probe.js';
+import { KeptProbe, PROBE_CONNECT_MS, unreachable } from '../kit/kept-probe.js';
 import { NodeNotAnswering, WrongNodeState } from '../kit/node-errors.js';
 import { waitFor } from '@holdfast/infra/waiting';
 import { stopAwaiting, synchronizesSlots } from './change-capture/awaited-replicas.js';
@@ -159,9 +159,10 @@ const OWN_STATE = `
 const REFUSALS = { [CANNOT_CONNECT_NOW]: 'starting', [TOO_MANY_CONNECTIONS]: 'full' } as const;
 
 /** Returns the state of the node and, for a primary, of its replicas. An unreachable node is not an error. */
-export const health = async (node: EngineNode, credentials: EngineCredentials): Promise<NodeHealth> => {
+export const health = async (node: EngineNode, credentials: EngineCredentials, patienceMs?: number): Promise<NodeHealth> => {
   try {
-    return await withSession(node, credentials.superuser, lookAt, PROBE);
+    const limits = patienceMs === undefined ? PROBE : { connectTimeoutMs: patienceMs, queryTimeoutMs: patienceMs };
+    return await withSession(node, credentials.superuser, lookAt, limits);
   } catch (error) {
     if (!(error instanceof NodeNotAnswering)) throw error;
     return unreachable(error, REFUSALS);
@@ -169,7 +170,11 @@ export const health = async (node: EngineNode, credentials: EngineCredentials): 
 };
 
 export const probe = (node: ServerAddress, superuser: EngineCredentials['superuser'], onBroken?: () => void): NodeProbe<OwnHealth> =>
-  new KeptProbe((work, broken) => withSession(node, superuser, work, { connectTimeoutMs: PROBE_TIMEOUT_MS, queryTimeoutMs: PROBE_TIMEOUT_MS, onBroken: broken }), lookAtItself, { onBroken, refusals: REFUSALS });
+  new KeptProbe(
+    (work, broken) => withSession(node, superuser, work, { connectTimeoutMs: PROBE_CONNECT_MS, queryTimeoutMs: PROBE_TIMEOUT_MS, onBroken: broken }),
+    lookAtItself,
+    { server: node, onBroken, refusals: REFUSALS },
+  );
 
 const lookAt = async (session: Session): Promise<NodeHealth> => {
   const own = await lookAtItself(session, false);

@@ -113,7 +113,7 @@ export const shardHealth = async (node: EngineNode, credentials: EngineCredentia
 };
 
 export const probe = (node: ServerAddress, superuser: EngineCredentials['superuser']): NodeProbe<ShardNodeHealth> =>
-  new KeptProbe((work) => withSession(node, superuser, work, PROBE_LIMITS), lookAt);
+  new KeptProbe((work) => withSession(node, superuser, work, PROBE_LIMITS), lookAt, { server: node });
 
 const lookAt = async (session: Session): Promise<ShardNodeHealth> => {
   const [state, view, info] = [await readState(session), await viewOf(session), parseInfo(await session.text('CLUSTER', 'INFO'))];

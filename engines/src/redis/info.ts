@@ -1,5 +1,5 @@
 import { PROBE_TIMEOUT_MS, type EngineCredentials, type EngineNode, type NodeHealth, type NodeProbe, type OwnHealth, type ReplicaView, type ServerAddress, type EngineMonitor, type ServerActivity } from '@holdfast/domain';
-import { KeptProbe, unreachable } from '../kit/kept-probe.js';
+import { KeptProbe, PROBE_CONNECT_MS, unreachable } from '../kit/kept-probe.js';
 import { NodeNotAnswering } from '../kit/node-errors.js';
 import { grantReplayRights } from './application-user.js';
 import { SERVICE } from './layout.js';
@@ -124,9 +124,10 @@ export const parseClients = (text: string): ReadonlyMap<string, string>[] =>
 const PROBE = { connectTimeoutMs: 2_000, commandTimeoutMs: 2_000 };
 
 /** The node's own state and, on a primary, its replicas. A node that does not answer is a result, not an error. */
-export const health = async (node: EngineNode, credentials: EngineCredentials): Promise<NodeHealth> => {
+export const health = async (node: EngineNode, credentials: EngineCredentials, patienceMs?: number): Promise<NodeHealth> => {
   try {
-    return await withSession(node, credentials.superuser, (session) => lookAt(session, credentials), PROBE);
+    const limits = patienceMs === undefined ? PROBE : { connectTimeoutMs: patienceMs, commandTimeoutMs: patienceMs };
+    return await withSession(node, credentials.superuser, (session) => lookAt(session, credentials), limits);
   } catch (error) {
     if (!(error instanceof NodeNotAnswering)) throw error;
     return unreachable(error, REFUSALS);
@@ -139,10 +140,14 @@ export const isClosed = async (session: Session): Promise<boolean> => ((await se
 const REFUSALS = { [FULL]: 'full' } as const;
 
 /** Timeouts of one check by a probe with a persistent connection. */
-export const PROBE_LIMITS = { connectTimeoutMs: PROBE_TIMEOUT_MS, commandTimeoutMs: PROBE_TIMEOUT_MS };
+export const PROBE_LIMITS = { connectTimeoutMs: PROBE_CONNECT_MS, commandTimeoutMs: PROBE_TIMEOUT_MS };
 
 export const probe = (node: ServerAddress, superuser: EngineCredentials['superuser'], onBroken?: () => void): NodeProbe<OwnHealth> =>
-  new KeptProbe((work, broken) => withSession(node, superuser, work, { ...PROBE_LIMITS, onBroken: broken }), async (session: Session) => ownHealthIn(session, await readState(session)), { onBroken, refusals: REFUSALS });
+  new KeptProbe(
+    (work, broken) => withSession(node, superuser, work, { ...PROBE_LIMITS, onBroken: broken }),
+    async (session: Session) => ownHealthIn(session, await readState(session)),
+    { server: node, onBroken, refusals: REFUSALS },
+  );
 
 const lookAt = async (session: Session, credentials: EngineCredentials): Promise<NodeHealth> => {
   const state = await readState(session);

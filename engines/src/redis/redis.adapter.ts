@@ -83,8 +83,8 @@ export class RedisEngine implements ReplicatedEngine {
     return setSyncPolicy(node, policy, credentials);
   }
 
-  health(node: EngineNode, credentials: EngineCredentials): Promise<NodeHealth> {
-    return health(node, credentials);
+  health(node: EngineNode, credentials: EngineCredentials, patienceMs?: number): Promise<NodeHealth> {
+    return health(node, credentials, patienceMs);
   }
 
   probe(node: ServerAddress, superuser: EngineCredentials['superuser'], onBroken?: () => void): NodeProbe<OwnHealth> {

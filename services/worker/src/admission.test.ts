@@ -1,4 +1,4 @@
-import { describe, expect, it } from '@jest/globals';
+import { describe, expect, it, jest } from '@jest/globals';
 import type { Machine } from '@holdfast/domain';
 import { Admission } from './admission.js';
 
@@ -22,6 +22,14 @@ describe('a computer that cannot reach a server', () => {
     await admission.ask({ provider: 'ssh', busyWith: { kind: 'restrict-access', operationId: 'op' } }, { id: 'n2' });
     await admission.ask({ ...restricted, provider: 'none' }, { id: 'n3' });
     expect(asked).toEqual(['n1', 'n2']);
+  });
+  it('asks again after seconds, not after a minute, if it was not let in', async () => {
+    const { asked, admission } = machines(() => Promise.reject(new Error('The event store cannot be reached.')));
+    await admission.ask(restricted, node);
+    await admission.ask(restricted, node);
+    const later = jest.spyOn(performance, 'now').mockReturnValue(performance.now() + 3_000);
+    await admission.ask(restricted, node).finally(() => later.mockRestore());
+    expect(asked).toEqual(['n1', 'n1']);
   });
   it('goes on where the machine refuses or is silent', async () => {
     await machines(() => Promise.reject(new Error('It is gone.'))).admission.ask(restricted, node);

@@ -3,6 +3,8 @@ import type { ClusterNode, ExistingCluster, Provider } from '@holdfast/domain';
 import { restrictAccess } from '@holdfast/workflows/operations';
 
 const AGAIN_MS = 60_000;
+/** After a failure. Until it is admitted, this computer takes the node for lost. */
+const RETRY_MS = 2_000;
 /** Short, so that an unreachable machine does not delay a failover. */
 const WAIT_MS_MAX = 1_000;
 
@@ -22,6 +24,7 @@ export class Admission {
     if (!isRestricted || machines === undefined || performance.now() - (this.askedAt.get(id) ?? -Infinity) < AGAIN_MS) return;
     this.askedAt.set(id, performance.now());
     const admitted = machines.get(id).then(({ firewall }) => firewall?.admitHoldfast());
-    await Promise.race([admitted.catch(() => undefined), delay(WAIT_MS_MAX)]);
+    const retrySoon = (): unknown => this.askedAt.set(id, performance.now() - AGAIN_MS + RETRY_MS);
+    await Promise.race([admitted.catch(retrySoon), delay(WAIT_MS_MAX)]);
   }
 }

@@ -1,5 +1,5 @@
 import {
-  CommandFailed, PROBE_TIMEOUT_MS, type EngineCredentials, type EngineNode, type MemberHealth, type NodeProbe, type ServerAddress,
+  CommandFailed, type EngineCredentials, type EngineNode, type MemberHealth, type NodeProbe, type ServerAddress,
 } from '@holdfast/domain';
 import { GALERA_CHECK } from '../spec/checks.js';
 import { readIfThere } from '@holdfast/infra/machine-files';
@@ -12,6 +12,7 @@ import { MARIADB } from '../mariadb.dialect.js';
 import { endClients } from '../primary.js';
 import { Server } from '../server.js';
 import { withSession, type Session } from '../session.js';
+import { PROBE_LIMITS } from '../state.js';
 import { GROUP_LAYOUT, MEMBER_STARTER, membershipOf, renderMember, type Membership } from './configuration.js';
 
 const TOOL_TIMEOUT_MS = 60_000;
@@ -178,7 +179,7 @@ export const memberHealth = async (node: EngineNode, credentials: EngineCredenti
 };
 
 export const probe = (node: ServerAddress, superuser: EngineCredentials['superuser']): NodeProbe<MemberHealth> =>
-  new KeptProbe((work) => withSession(MARIADB, node, superuser, work, { timeoutMs: PROBE_TIMEOUT_MS }), lookAt);
+  new KeptProbe((work) => withSession(MARIADB, node, superuser, work, PROBE_LIMITS), lookAt, { server: node });
 
 /** https://mariadb.com/kb/en/galera-cluster-status-variables/ */
 export type GaleraStatus = Readonly<Record<string, string>>;

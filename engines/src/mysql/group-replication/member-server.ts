@@ -1,4 +1,4 @@
-import { CommandFailed, PROBE_TIMEOUT_MS, type EngineCredentials, type EngineNode, type MemberHealth, type NodeProbe, type ServerAddress } from '@holdfast/domain';
+import { CommandFailed, type EngineCredentials, type EngineNode, type MemberHealth, type NodeProbe, type ServerAddress } from '@holdfast/domain';
 import { KeptProbe } from '../../kit/kept-probe.js';
 import { NodeNotAnswering, ServerDidNotStart, StopTimedOut } from '../../kit/node-errors.js';
 import { waitFor, whileWriting } from '@holdfast/infra/waiting';
@@ -7,6 +7,7 @@ import { MYSQL } from '../mysql.dialect.js';
 import { endClients } from '../primary.js';
 import { Server } from '../server.js';
 import { errorCode, isConnectionProblem, withSession, type Row, type Session } from '../session.js';
+import { PROBE_LIMITS } from '../state.js';
 import { donorChecks, groupName, MEMBERS_FILE, membershipOf, membershipSettings, renderMember, renderMemberAccounts, type Membership, type Peer } from './configuration.js';
 
 /** Startup fails if the server keeps exiting for this long. */
@@ -147,7 +148,11 @@ export const memberHealth = async (node: EngineNode, credentials: EngineCredenti
 
 /** Identifies members by address: their names are in a file on the machine, which a probe does not read. */
 export const probe = (node: ServerAddress, superuser: EngineCredentials['superuser']): NodeProbe<MemberHealth> =>
-  new KeptProbe((work) => withSession(MYSQL, node, superuser, work, { timeoutMs: PROBE_TIMEOUT_MS }), async (session: Session) => healthIn(await readState(session), []));
+  new KeptProbe(
+    (work) => withSession(MYSQL, node, superuser, work, PROBE_LIMITS),
+    async (session: Session) => healthIn(await readState(session), []),
+    { server: node },
+  );
 
 type Serving = Extract<MemberHealth, { reachable: true }>;
 
