@@ -4,6 +4,7 @@ import {
   type HostRegistry, type PackageRecipe, type RegisteredHost,
 } from '@holdfast/domain';
 import { NO_LONGER_ADMIT } from '../debian/debian-software.js';
+import { REMOVE_ADDRESS } from '../debian/address-script.js';
 import { REMOVE_LEASES } from '../debian/lease-script.js';
 import { REMOVE_SOURCES } from '../debian/maker-sources.js';
 import { withTools } from '../debian/package-recipes.js';
@@ -267,6 +268,7 @@ if [ -n "$units" ]; then
   systemctl --quiet stop $units
 fi
 systemctl --quiet kill --signal=KILL holdfast-commands.slice 2> /dev/null
+${REMOVE_ADDRESS}
 # What has left its unit still is the account's.
 if uid=$(id -u ${ACCOUNT} 2> /dev/null); then
   for round in 1 2 3 4 5 6 7 8 9 10; do
