@@ -22,6 +22,8 @@ const dockerAt =
 /** Containers with systemd and sshd, as servers that somebody brings; nothing of ours is on them. */
 export interface SshContainers extends SshFaults {
   readonly privateKey: string;
+  /** Of the Docker daemon. */
+  readonly socketPath: string;
   /** A second address of this computer. Clients that bind to it are not affected by `partitionFromControlPlane`. */
   readonly clientAddress: string;
   /** Returns an unused address in the servers' network, another one at each call. */
@@ -50,7 +52,7 @@ export interface SshServerOptions {
   readonly sudo?: 'without-password' | 'with-password';
   /** An image with systemd and sshd. Default: the image of the docker provider's machines (Debian 12). */
   readonly image?: string;
-  /** A memory limit, such as `2g`. It is the cgroup's: /proc/meminfo still shows this computer's memory. */
+  /** A memory limit, such as `2g`; default `1g`. It is the cgroup's: /proc/meminfo still shows this computer's memory. */
   readonly memory?: string;
   /** An engine, such as `postgresql`, that is already installed in Debian's version, with HAProxy and nftables. */
   readonly preinstalled?: string;
@@ -115,17 +117,17 @@ export const startSshContainers = async (): Promise<SshContainers> => {
   return {
     ...sshFaults({ docker, gateway: `${prefix}.1`, nameOf, awaitSshd: answers }),
     privateKey,
+    socketPath,
     clientAddress,
     spareAddress: () => `${prefix}.${200 + spares++}`,
-    start: async ({ sudo, image: base = usualImage, memory, preinstalled } = {}) => {
+    start: async ({ sudo, image: base = usualImage, memory = '1g', preinstalled } = {}) => {
       const image = preinstalled === undefined ? base : await preinstalledImage(docker, base, preinstalled);
-      const limits = memory === undefined ? [] : ['--memory', memory];
       const address = `${prefix}.${10 + names.size}`;
       const name = `${network}-${names.size}`;
       names.set(address, name);
       // The label tells what a killed run has left on a shared daemon.
       const named = ['--name', name, '--hostname', name.slice(-20), '--label', `holdfast.test-folder=${tmpdir()}`];
-      await docker('run', '--detach', ...named, '--network', network, '--ip', address, ...FLAGS, ...limits, image);
+      await docker('run', '--detach', ...named, '--network', network, '--ip', address, ...FLAGS, '--memory', memory, image);
       await docker('exec', name, 'sh', '-c', LET_IN, 'sh', publicKey, sudo === undefined ? '' : SUDOERS[sudo]);
       await answers(address);
       return { name, address, user: sudo === undefined ? 'root' : 'admin' };
