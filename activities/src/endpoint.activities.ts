@@ -5,6 +5,7 @@ import {
 import { Context } from '@temporalio/activity';
 import type { Certifier } from './lib/certifier.js';
 import { endpointIdOf, endpointMachine, isGone, type ClusterAccess, type OpenCluster } from './lib/cluster-access.js';
+import { pointName } from './lib/dns-name.js';
 import { ConditionNotMet, problemOf } from './lib/failures.js';
 import { addressesAmong, findMachines } from './lib/firewall.js';
 import { assignHolder, onEveryMachine, openOnHolder, openProxy, prepareForRoles, releaseFormer } from './lib/holder.js';
@@ -154,7 +155,7 @@ const settleOnNodes = async (certifier: Certifier, context: StepContext, before:
   const order = { ...orderFor(open, {}), hasSuccessor: orderFor(open, { without: awayFrom }).hasSuccessor, awayFrom };
   await openOnHolder(clusters, open, order);
   const [pool, released] = await Promise.all([open.cluster.pool && restorePool(certifier, open), releaseFormer(clusters, context, open)]);
-  return allTold(await recordRouting(clusters, context, open, order, 'as-needed'), pool, released);
+  return allTold(await recordRouting(clusters, context, open, order, 'as-needed'), pool, released, await pointName(clusters.drivers, open));
 };
 
 /** Leases stay while their grantor answers. They also stay while the primary does not: a failover needs them if the grantor is back first. */

@@ -32,6 +32,7 @@ export type { SignatureCheck } from './journal.activities.js';
 export { activityInterceptors, outsideTemporal, ownCallsOnly } from './lib/activity.interceptor.js';
 export { deterministicUuid, factId } from './lib/cluster-ledger.js';
 export type { Drivers, ProviderRegistry } from './lib/cluster-access.js';
+export { DnsNames, pointName } from './lib/dns-name.js';
 export { findDriver } from './lib/engine-drivers.js';
 export { presentable, toApplicationFailure } from './lib/failures.js';
 export * from './lib/backup-access.js';

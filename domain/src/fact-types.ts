@@ -4,6 +4,7 @@ import type { ProposalEvent } from './approval/proposals.js';
 import type { BackupEvent } from './backup/backups.state.js';
 import type { DefaultRepositoryEvent } from './backup/default-repository.js';
 import type { ClusterEvent, CredentialsRevealed } from './cluster/cluster.events.js';
+import type { DnsEvent } from './cluster/dns-name.js';
 import type { HealthEvent } from './health/node-health.js';
 import type { HostEvent } from './host/host.state.js';
 import type { MachineEvent } from './machine/unknown-machine.js';
@@ -15,7 +16,7 @@ import type { ControlPlaneRecovered } from './ports/provider.js';
 type FactType = TerminalEvent['type'] | AlertEvent['type'] | AlertSettingsEvent['type'] | AuditEvent['type'] | ProposalEvent['type'] | BackupEvent['type'] | ClusterEvent['type'] | CredentialsRevealed['type'] | OperationEvent['type'] | HostEvent['type'] | HealthEvent['type'] | MachineEvent['type'] | TokenEvent['type'] | ControlPlaneRecovered['type'];
 
 /** The compiler finds a type that is missing here. */
-const TYPES: Readonly<Record<FactType | DefaultRepositoryEvent['type'] | ProjectEvent['type'] | SessionEvent['type'], true>> = {
+const TYPES: Readonly<Record<FactType | DnsEvent['type'] | DefaultRepositoryEvent['type'] | ProjectEvent['type'] | SessionEvent['type'], true>> = {
   ...{ AuditExported: true, AuditVerificationFailed: true, ProposalMade: true, ProposalApproved: true, ApprovalVoided: true, ProposalRejected: true, ProposalWithdrawn: true, FourEyesTurnedOn: true, FourEyesTurnedOff: true },
   ...{ CredentialsRotated: true, CredentialsRetired: true, ExtensionsChanged: true },
   ...{ ChangeCaptureEnabled: true, ChangeCaptureDisabled: true, CaptureSlotDropped: true },
@@ -37,6 +38,7 @@ const TYPES: Readonly<Record<FactType | DefaultRepositoryEvent['type'] | Project
   ...{ MigrationConfigured: true, MigrationValidated: true, MigrationStarted: true, MigrationWithdrawn: true, MigrationReady: true },
   ...{ MigrationCompared: true, MigrationCutOver: true, MigrationRolledBack: true, MigrationDoubted: true, MigrationEnded: true },
   ...{ MigrationLeftClosed: true, MigrationOpened: true },
+  ...{ DnsNamePointed: true, DnsNameRemoved: true, DnsHookFailed: true },
   ...{ NodeUnhealthy: true, NodeHealthy: true },
   ...{ AlertRaised: true, AlertChanged: true, AlertAcknowledged: true, AlertMuted: true, AlertUnmuted: true, AlertResolved: true, AlertRuleChanged: true, AlertChannelAdded: true, AlertChannelRemoved: true, AlertMessageSkipped: true },
   ...{ RepositoryConfigured: true, RepositoryPurged: true, LogArchiveChosen: true, RecoveryFileRevealed: true, BackupsImported: true, BackupObjectsRecovered: true, BackupProblemFound: true, BackupProblemSolved: true },

@@ -36,6 +36,7 @@ const POSTGRESQL_BACKUPS = ['contract/backups-postgresql', 'contract/backup-insp
 export const GUARDS = {
   '*-migration.ts': MIGRATIONS,
   '*lag.ts': ['contract/replica-lag'],
+  '*dns': ['contract/dns-hook', 'contract/endpoint-on-nodes'],
   '*locale': ['e2e/locale', 'contract/postgresql-defaults'],
   '*packages.ts': MAKER_SOURCES,
   '*maker-sources': MAKER_SOURCES,
@@ -152,6 +153,8 @@ export const GUARDS = {
   'services/cli/src/database/': ['contract/cli', 'contract/backups-mysql-contents'],
   'services/cli/src/stack/': ['contract/stack', ...UPGRADES, 'machines/service.docker', 'machines/systemd-hosts'],
   'services/cli/src/system/': ['contract/stack', 'contract/cli', 'e2e/recover', ...UPGRADES, 'machines/compose'],
+  'services/api/src/views/endpoint': ['contract/endpoint-on-nodes', 'browser/endpoint', 'contract/api*', 'contract/cli'],
+  'services/api/src/operations/endpoint-checks': ['contract/endpoint-on-nodes', 'contract/api*'],
   'services/dashboard/': ['browser/screens', 'browser/clusters', 'browser/*'],
   'services/projector/': ['contract/projections', 'contract/alerts', 'contract/api*'],
   'services/worker/': ['contract/dispatcher', ...FAILOVERS, 'e2e/without-temporal', 'e2e/several-workers', 'e2e/recover', 'e2e/unknown-machines'],

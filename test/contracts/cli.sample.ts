@@ -57,7 +57,9 @@ export const CLUSTER = {
     { id: 'n1', name: 'pg-a1', ordinal: 1, role: 'primary', status: 'active', plan: 'SMALL-1C-1G', address: '127.0.0.2', port: 5432 },
     { id: 'n2', name: 'pg-b2', ordinal: 2, role: 'replica', status: 'reserved', plan: 'SMALL-1C-1G' },
   ],
-  endpoint: { address: '127.0.0.9', readWritePort: 6432, readOnlyPort: 6433, readWriteNode: 'pg-a1', readOnlyNodes: ['pg-b2'] },
+  endpoint: {
+    address: '127.0.0.9', host: '127.0.0.9', place: 'machine', readWritePort: 6432, readOnlyPort: 6433, readWriteNode: 'pg-a1', readOnlyNodes: ['pg-b2'],
+  },
   requestedAt: '2026-11-21T06:00:00.000Z',
   changedAt: '2026-11-21T06:01:00.000Z',
   position: '9',

@@ -9,6 +9,7 @@ import {
 import { traitsOf } from '@holdfast/engines/specs';
 import type { StepContext } from '@holdfast/workflows/contracts';
 import type { ClusterLedger } from './cluster-ledger.js';
+import type { DnsNames } from './dns-name.js';
 import { driverFor } from './engine-drivers.js';
 import { ConditionNotMet, Refused } from './failures.js';
 import type { WatchRecord } from './watch-record.js';
@@ -233,6 +234,7 @@ export interface Drivers {
   readonly providers: ProviderRegistry;
   readonly endpoint: EndpointDriver;
   readonly pool: PoolDriver;
+  readonly dnsNames?: DnsNames;
 }
 
 export const providerFor = ({ providers }: Drivers, name: string): Provider => {

@@ -4,6 +4,7 @@ import { homedir } from 'node:os';
 import { dirname, isAbsolute, join, resolve } from 'node:path';
 import type { MakerSourcePolicy } from '@holdfast/domain';
 import { readDuration, splitList, switchOf } from '@holdfast/domain/grammar';
+import { readDnsSettings, type DnsSettings } from './dns.js';
 import { asOwnerOfHome, readHomeFile } from './key-file.js';
 import { readUnlinkedFile } from './unlinked-file.js';
 
@@ -60,6 +61,7 @@ export interface Configuration {
   readonly trustedProxies: readonly string[];
   /** The only networks in which the source of a migration may be. Empty: no such limit. */
   readonly migrationNetworks: readonly string[];
+  readonly dns: DnsSettings | undefined;
   /** Whether, and from where, hosts get the package sources of engines' makers. */
   readonly makerSources: MakerSourcePolicy;
   /** The providers on whose nodes terminals may be opened, and whether by callers to whom a shell gives more than they have; see decision 0111. */
@@ -157,6 +159,7 @@ export const readConfiguration = (given: NodeJS.ProcessEnv, repository: string):
     parts: someOf('HOLDFAST_PARTS', env, ['api', 'worker', 'projector']),
     trustedProxies: listOf(env['HOLDFAST_TRUSTED_PROXIES']),
     migrationNetworks: networks('HOLDFAST_MIGRATION_NETWORKS', env),
+    dns: readDnsSettings(env, ConfigurationError),
     makerSources: { isAllowed: yesOrNo('HOLDFAST_MAKER_SOURCES', env, true), ...packageMirror(env), ...mirrorKey(env) },
     terminals: {
       providers: listOf(env['HOLDFAST_TERMINALS']).length > 0 ? someOf('HOLDFAST_TERMINALS', env, ['local', 'docker', 'ssh']) : ['docker', 'ssh'],

@@ -269,4 +269,9 @@ export const MIGRATIONS: readonly Migration[] = [
     breaksOlderPrograms: false,
     sql: 'alter table node_health.readings add column if not exists slots jsonb',
   },
+  // Whether the machine of an unreachable node answers nothing at all.
+  {
+    breaksOlderPrograms: false,
+    sql: 'alter table node_health.readings add column if not exists is_silent boolean',
+  },
 ];

@@ -1,12 +1,12 @@
 // What each fact means, as a sentence for the audit. Sentences are made when they are read, so their wording can change freely.
 import type {
   AlertEvent, AlertSettingsEvent, AuditEvent, BackupEvent, ClusterEvent, ControlPlaneRecovered, CredentialsRevealed, DomainEvent, HealthEvent, HostEvent, MachineEvent, OperationEvent, ProjectEvent,
-  DefaultRepositoryEvent, ProposalEvent, SessionEvent, TerminalEvent, TokenEvent,
+  DefaultRepositoryEvent, DnsEvent, ProposalEvent, SessionEvent, TerminalEvent, TokenEvent,
 } from '@holdfast/domain';
 
 type Known =
   | AlertEvent | AlertSettingsEvent | BackupEvent | ClusterEvent | ControlPlaneRecovered | CredentialsRevealed | HealthEvent | HostEvent | MachineEvent | OperationEvent
-  | TerminalEvent | TokenEvent | AuditEvent | ProjectEvent | SessionEvent | ProposalEvent | DefaultRepositoryEvent;
+  | TerminalEvent | TokenEvent | AuditEvent | ProjectEvent | SessionEvent | ProposalEvent | DefaultRepositoryEvent | DnsEvent;
 
 /** The names that a sentence needs. An unknown id stands for itself. */
 export interface Names {
@@ -79,7 +79,11 @@ const OF_CLUSTERS: Sentences = {
   ClusterResynced: ({ differences }, { cluster, of }) => `Cluster ${cluster} was resynced; aligned: ${list(differences.map(({ nodeId }) => of(nodeId)))}`,
   NodesSwapped: ({ replacedIds }, { cluster, of }) => `Other nodes of ${cluster} took the place of ${list(replacedIds.map(of))}`,
   SlotsSpread: ({ slots }, { cluster }) => `The slots of ${cluster} were spread over ${count(slots.length, 'shard')}`,
-  EndpointProvisioned: ({ address }, { cluster }) => `The endpoint of ${cluster} got a machine at ${address}`,
+  EndpointProvisioned: ({ machineId, address }, { cluster, of }) =>
+    `The endpoint of ${cluster} ${machineId.endsWith('-endpoint') ? 'got a machine' : `was placed on ${of(machineId)},`} at ${address}`,
+  DnsNamePointed: ({ name, address }) => `The DNS name ${name} was pointed at ${address}`,
+  DnsNameRemoved: ({ name }) => `The DNS name ${name} was removed`,
+  DnsHookFailed: ({ name, problem }) => `The DNS name ${name} could not be changed: ${problem}`,
   EndpointChosen: ({ onNodes }, { cluster }) => `The endpoint of ${cluster} was assigned to ${onNodes === undefined ? 'a machine of its own' : 'its nodes'}`,
   EndpointMoved: ({ machineId, address }, { cluster, of }) => `The endpoint of ${cluster} moved to ${of(machineId)}, at ${address}`,
   EndpointReleased: ({ machineId }, { cluster, of }) => `The former endpoint of ${cluster} on ${of(machineId)} was closed`,

@@ -7,6 +7,7 @@ import type { AlertTables, AuditTrail, OperationCount, ReadModelName, NodeSample
 import type { RelayCaller } from '@holdfast/infra/relay';
 import type { Logger } from 'pino';
 import type { SupplySource, VersionSource } from './catalogue/offers.js';
+import type { HostAddresses } from './operations/endpoint-checks.js';
 import type { StartWorkflow, TemporalGateway } from './temporal/temporal-gateway.js';
 import type { ClusterRow } from './views/cluster.view.js';
 import type { OperationRow } from './views/operation.view.js';
@@ -66,6 +67,9 @@ export interface ApiDependencies {
   /** The list of workflows in Temporal's web UI, if its address is known. */
   readonly temporalWorkflowsUrl?: string | undefined;
   readonly hosts: HostGateway;
+  readonly hostAddresses?: HostAddresses;
+  /** The domains under which clusters may have names. Absent without a DNS hook. */
+  readonly dnsSuffixes?: readonly string[] | undefined;
   readonly nodes: NodeDependencies;
   readonly alerts: { readonly tables: AlertTables; readonly channels: ProjectChannels };
   /** Origins whose pages may call the codec: Temporal's web UI. */

@@ -9,7 +9,7 @@ import { EventStoreHostRegistry } from '@holdfast/infra/hosts';
 import { checkTables, DatabaseTooNew } from '@holdfast/infra/migrations';
 import { stopOnSignals } from '@holdfast/infra/monitoring';
 import { ProjectChannels } from '@holdfast/infra/notifiers';
-import { SshHosts, SshProvider } from '@holdfast/infra/providers/ssh';
+import { SshHostAddresses, SshHosts, SshProvider } from '@holdfast/infra/providers/ssh';
 import { readLastCheckpoint } from '@holdfast/infra/audit';
 import { RelayCaller } from '@holdfast/infra/relay';
 import { AlertTables, AuditTrail, NodeSamples, PostgresBackupReadings, PostgresMigrationReadings, PostgresReadModels } from '@holdfast/infra/read-models';
@@ -80,6 +80,8 @@ function dependenciesOf({ keys, tools, home, backupsDirectory, temporal: { ui } 
     sessions: new Sessions(storage),
     publicUrl: configuration.publicUrl,
     oidc: configuration.oidc,
+    dnsSuffixes: configuration.dns?.suffixes,
+    hostAddresses: new SshHostAddresses(new EventStoreHostRegistry(store, secrets, { actor: 'system:api', correlationId: 'ssh' })),
     versionSources: {
       local: async (software) => (await listSoftware(software, tools)).map(({ version }) => version),
       ssh: (software) => sshHosts.softwareVersions(software),

@@ -15,6 +15,7 @@ import { Auditing } from './auditing.js';
 import { keepBackups } from './backup-keeper.js';
 import { DirectRuns } from './direct-runs.js';
 import { Dispatching } from './dispatching.js';
+import { DnsKeeper } from './dns-keeper.js';
 import { NodeAccess } from './node-access.js';
 import { observeMigrations } from './migration-observer.js';
 import { Notifications } from './notifications.js';
@@ -37,7 +38,8 @@ const stopping = stopOnSignals(configuration.shutdownGraceMs, logger);
 // The SDK's exporter can only listen by itself, so /metrics fetches from it.
 const exporterAddress = configuration.monitoring && (await freeLoopbackAddress());
 installRuntime(logger, exporterAddress);
-const { storage, secrets, reporting, client, dataConverter, ports, activities, providers, readerGate, workerHost, close } = wire(configuration);
+const { storage, secrets, reporting, client, dataConverter, ports, activities, providers, readerGate, dnsNames, workerHost, close } =
+  wire(configuration, logger);
 const { store, pool } = storage;
 void storage.whenWrong().then(({ message }) => {
   logger.fatal(message);
@@ -113,6 +115,7 @@ await Promise.all([
   direct.watchTemporal(client, stopping),
   watcher.run(stopping),
   sampler.run(stopping),
+  new DnsKeeper({ ...observing, names: dnsNames, store }).run(stopping),
   new NodeAccess({ ...observing, store: reporting.storage.store, pool: reporting.storage.pool, sampler }).run(loadOrCreateKeyFile(configuration.keys.secrets), stopping),
   observeMigrations(ports, workerHost, logger, stopping),
   keepBackups({ ...ports, pool }, workerHost, logger, stopping),

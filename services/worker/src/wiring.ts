@@ -1,11 +1,12 @@
 import { createHash } from 'node:crypto';
 import { join } from 'node:path';
-import { createActivities, type ActivityPorts, type AllActivities, type Drivers } from '@holdfast/activities';
+import { createActivities, DnsNames, type ActivityPorts, type AllActivities, type Drivers } from '@holdfast/activities';
 import type { EventStore, Provider, ReaderGate } from '@holdfast/domain';
 import { ENGINE_DRIVERS } from '@holdfast/engines/drivers';
 import { PACKAGE_RECIPES } from '@holdfast/engines/packages';
 import { X509Issuer } from '@holdfast/infra/certificates';
 import type { Configuration } from '@holdfast/infra/configuration';
+import { ProgramDnsHook } from '@holdfast/infra/dns';
 import { HaproxyEndpoint } from '@holdfast/infra/endpoints/haproxy';
 import { PgbouncerPool } from '@holdfast/infra/endpoints/pgbouncer';
 import { EventStoreHostRegistry } from '@holdfast/infra/hosts';
@@ -22,6 +23,7 @@ import { AnswerVerifier, connectTemporal, createDataConverter, type TemporalClie
 import { LOCAL_SOFTWARE } from '@holdfast/engines/programs';
 import { unprivilegedUser } from '@holdfast/infra/toolchain';
 import type { DataConverter } from '@temporalio/common';
+import type { Logger } from 'pino';
 
 /** Connections of the watcher, operations and backups to the database. Up to five are held for locks and subscriptions; activities hold one for milliseconds. */
 const DATABASE_CONNECTIONS = 16;
@@ -45,6 +47,7 @@ export interface Wiring {
   readonly activities: AllActivities;
   readonly providers: readonly Provider[];
   readonly readerGate: ReaderGate;
+  readonly dnsNames: DnsNames;
   /** This computer. See `Provider.workerHost`. */
   readonly workerHost: string;
   /** Closes all connections. Idle ones over SSH would keep the process alive for minutes. */
@@ -52,7 +55,7 @@ export interface Wiring {
 }
 
 /** Connects activities to adapters; a new provider is one line here. Opens no connection yet. */
-export const wire = (configuration: Configuration): Wiring => {
+export const wire = (configuration: Configuration, logger?: Pick<Logger, 'warn'>): Wiring => {
   const { keys, temporal } = configuration;
   const storage = openStorage(configuration, { maxConnections: DATABASE_CONNECTIONS });
   const { store, pool } = storage;
@@ -71,6 +74,7 @@ export const wire = (configuration: Configuration): Wiring => {
     },
     endpoint: new HaproxyEndpoint(),
     pool: new PgbouncerPool(),
+    dnsNames: new DnsNames(store, new ProgramDnsHook({ program: configuration.dns?.hook, logger })),
   } satisfies Drivers;
   const repositories = createBackupRepositories({ toolsDirectory: configuration.tools, workDirectory: join(configuration.home, 'repositories'), home: configuration.home, defaultFolder: configuration.backupsDirectory });
   const backups = { repositories, readings: new PostgresBackupReadings(pool), defaultFolder: configuration.backupsDirectory };
@@ -88,6 +92,7 @@ export const wire = (configuration: Configuration): Wiring => {
     workerHost,
     providers: Object.values(drivers.providers),
     readerGate: drivers.endpoint,
+    dnsNames: drivers.dnsNames,
     close: () => Promise.all([ssh.close(), client.connection.close(), storage.close(), reporting.close()]),
   };
 };

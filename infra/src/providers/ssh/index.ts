@@ -2,3 +2,4 @@ export { SshHosts } from './hosts.js';
 export { DEFAULT_SSH_LIMITS, faultOfPrivateKey, fingerprintOf, openConnection, SshConnectFailed, SshTransport, type SshLimits, type SshTarget } from './ssh-transport.js';
 export { NoFreeHost } from './ssh-provider.adapter.js';
 export { SshProvider, type SshProviderOptions } from './ssh-provider.adapter.js';
+export { SshHostAddresses } from './host-addresses.js';

@@ -19,6 +19,7 @@ import { notFound } from '../problems/problem.js';
 import { failoverReport, type FailoverReport } from '../views/cluster.view.js';
 import { operationRow, operationState, operationView, operatorVerb, planAnswer, type OperationRow, type OperationView, type PlanAnswer } from '../views/operation.view.js';
 import { acceptedOperation, OperationAcceptance, OperationAnswers, OperationPlanner, type AcceptedOperation } from './accept-operation.js';
+import { withEndpointChecks } from './checked-planner.js';
 import { OperationReader, reportFailover, viewOperation } from './view-operation.js';
 import { bodyOf, confirmedQuery, pascalCase, planOrderOf, requestOf, splitSecrets, type RequestBody } from './operation-request.js';
 import { OperationStarter } from '../temporal/temporal-gateway.js';
@@ -239,7 +240,7 @@ class PlansController {
       provide: OperationPlanner,
       inject: [Offers, ClusterLocator, API_DEPENDENCIES],
       useFactory: (offers: Offers, locator: ClusterLocator, ports: ApiDependencies) => {
-        const Planner = ports.backsUpByDefault === true ? PatientPlanner : OperationPlanner;
+        const Planner = withEndpointChecks(ports.backsUpByDefault === true ? PatientPlanner : OperationPlanner, ports);
         return new Planner(offers, locator, (project, request) => withDefaultBackups(ports, project, request));
       },
     },

@@ -1,5 +1,5 @@
 import {
-  asideServedUntil, CLUSTER_STATUS_WORDS, forwardingOf, hasManagedFailover, healthOfCluster, healthOfNode, maintenanceOf, MIGRATION_PHASES, nextStepOf,
+  asideServedUntil, CLUSTER_STATUS_WORDS, hasManagedFailover, healthOfCluster, healthOfNode, maintenanceOf, MIGRATION_PHASES, nextStepOf,
   NODE_CONDITIONS, NODE_ROLES, localeChoiceOf, maxLagMsOf, replaceAfterMsOf, seedsOf, statusWord, topologyOf, withheldNodes, writerOf, type Caller,
   type ClusterNode, type ClusterReadings, type ExistingCluster,
 } from '@holdfast/domain';
@@ -7,6 +7,7 @@ import { specOf } from '@holdfast/engines/specs';
 import { z } from 'zod';
 import type { ExistingHistory } from '../clusters/cluster-locator.js';
 import { operationKind } from '../operations/operation-request.js';
+import { endpointView, viewEndpoint } from './endpoint.view.js';
 import { operationState, stepProblem } from './operation.view.js';
 
 const evidence = z.string().optional().meta({ description: 'What was seen; absent where all is well.' });
@@ -47,19 +48,6 @@ export const nodeView = z
   })
   .meta({ id: 'Node' });
 export type NodeView = z.infer<typeof nodeView>;
-
-const endpointView = z
-  .object({
-    address: z.string(),
-    readWritePort: z.int(),
-    readOnlyPort: z.int(),
-    pooledPort: z.int().optional().meta({ description: 'Only after enable-pool.' }),
-    poolMode: z.enum(['session', 'transaction']).optional().meta({ description: 'Only after enable-pool.' }),
-    readWriteNode: z.string().optional().meta({ description: 'Name of the node.' }),
-    readOnlyNodes: z.array(z.string()),
-    withheldNodes: z.array(z.string()).optional().meta({ description: 'Those of `readOnlyNodes` that get no readers, since their data is old.' }),
-  })
-  .meta({ id: 'Endpoint' });
 
 export const clusterView = z
   .object({
@@ -158,7 +146,7 @@ export const viewCluster = (history: ExistingHistory, seen?: ClusterReadings, no
     nodes: cluster.nodes.map((node) => viewNode(cluster, node, seen, now)),
     ...(cluster.aside && { aside: { nodes: cluster.aside.nodes.map(({ name }) => name), servedUntil: asideServedUntil(cluster) } }),
     ...migrationOf(cluster),
-    ...endpointOf(cluster, withheldNodes(cluster, seen?.nodes ?? [], now)),
+    ...(cluster.endpoint && { endpoint: viewEndpoint(cluster, cluster.endpoint, withheldNodes(cluster, seen?.nodes ?? [], now)) }),
     ...(topologyOf(cluster).hasEndpoint ? {} : { seeds: seedsOf(cluster).map(({ host, port }) => `${host}:${port}`) }),
     ...(cluster.busyWith === undefined ? {} : { operation: { id: cluster.busyWith.operationId, kind: cluster.busyWith.kind } }),
     requestedAt: history.requestedAt,
@@ -180,23 +168,6 @@ const restOf = (cluster: ExistingCluster, subjectId: string, now: Date): Pick<No
 
 const migrationOf = (cluster: ExistingCluster): Pick<ClusterView, 'migration'> =>
   cluster.migration === undefined || writerOf(cluster) === undefined ? {} : { migration: { phase: cluster.migration.phase, next: nextStepOf(cluster) } };
-
-const endpointOf = (cluster: ExistingCluster, withheld: readonly ClusterNode[]): Pick<ClusterView, 'endpoint'> => {
-  if (cluster.endpoint === undefined) return {};
-  const { address, readWritePort, readOnlyPort, readWriteNodeId, readOnlyNodeIds } = cluster.endpoint;
-  const nameOf = (id: string): string => cluster.nodes.find((node) => node.id === id)?.name ?? id;
-  return {
-    endpoint: {
-      address,
-      readWritePort,
-      readOnlyPort,
-      ...(cluster.pool === undefined ? {} : { pooledPort: cluster.pool.port, poolMode: cluster.pool.mode ?? ('transaction' as const) }),
-      ...(readWriteNodeId === undefined ? {} : { readWriteNode: forwardingOf(cluster) === undefined ? nameOf(readWriteNodeId) : 'the source of the migration' }),
-      readOnlyNodes: readOnlyNodeIds.map(nameOf),
-      ...(withheld.length === 0 ? {} : { withheldNodes: withheld.map(({ name }) => name) }),
-    },
-  };
-};
 
 export const allowlistView = z
   .object({

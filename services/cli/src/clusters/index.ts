@@ -10,8 +10,9 @@ import { escapeLine, millisecondsOf, renderTable, showBytes, showTime, type Colu
 import { CliFailure, EXIT } from '../problem.js';
 import { addCaptureCommands } from './cdc.js';
 import { showCredentials } from './credentials.js';
+import { endpointLines } from './endpoint-lines.js';
 import { addExtensionCommands } from './extensions.js';
-import { maxLag, readersOf } from './max-lag.js';
+import { maxLag } from './max-lag.js';
 import { pendingRestartLines } from './pending-restarts.js';
 
 export const addClusterCommands = (program: Command, running: Running, verb?: string): Promise<void> => {
@@ -160,12 +161,6 @@ const nodeColumns: readonly Column<NodeView>[] = [
   { header: 'health', cell: (node) => node.health?.condition },
 ];
 
-const addressLines = (endpoint: ClusterView['endpoint']): string[] => [
-  `Read-write    ${endpoint === undefined ? '-' : `${endpoint.address}:${endpoint.readWritePort} → ${endpoint.readWriteNode ?? 'nobody'}`}`,
-  `Read-only     ${endpoint === undefined ? '-' : `${endpoint.address}:${endpoint.readOnlyPort} → ${readersOf(endpoint)}`}`,
-  ...(endpoint?.pooledPort === undefined ? [] : [`Pooled        ${endpoint.address}:${endpoint.pooledPort} → ${endpoint.readWriteNode ?? 'nobody'}${endpoint.poolMode === 'session' ? ' (session mode)' : ''}`]),
-];
-
 /** Such as `degraded since 12:00:01: pg-3f9a1c: it does not answer …`, and what to do. */
 const healthLines = ({ health }: ClusterView, context: CliContext): string => {
   if (health === undefined) return '';
@@ -212,7 +207,7 @@ const renderCluster = async (cluster: ClusterView, context: CliContext, at: stri
     ...(cluster.locale === undefined ? [] : [`Locale        ${cluster.locale}`]),
     ...(cluster.encoding === undefined ? [] : [`Encoding      ${cluster.encoding}`]),
     `Machines      ${cluster.provider}/${cluster.region}, ${cluster.plan}`,
-    ...(cluster.seeds === undefined ? addressLines(endpoint) : [`Seeds         ${cluster.seeds.join(', ') || '-'}`]),
+    ...(cluster.seeds === undefined ? endpointLines(endpoint) : [`Seeds         ${cluster.seeds.join(', ') || '-'}`]),
     `Protection    ${cluster.terminationProtection ? 'on: it cannot be deleted' : 'off'}${noteText(cluster.settingsChanged?.['terminationProtection'], context)}`,
     ...(cluster.autoFailover === undefined ? [] : [await failoverLine(cluster, context)]),
     ...replacementLines(cluster, context),

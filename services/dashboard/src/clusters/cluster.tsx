@@ -23,7 +23,7 @@ export const useAllowlist = ({ id }: Cluster, at: string | undefined): UseQueryR
   useLive({
     key: ['allowlist', id, at],
     load: () => answer(api.GET('/v1/clusters/{cluster}/allowlist', { params: { path: { cluster: id }, query: { at } } })),
-    follows: (fact) => at === undefined && /^(?:Allowlist|EndpointProvisioned)/.test(fact.type) && aboutCluster(id)(fact),
+    follows: (fact) => at === undefined && /^(?:Allowlist|EndpointProvisioned|EndpointMoved)/.test(fact.type) && aboutCluster(id)(fact),
   });
 
 export const ClusterContext = createContext<Cluster | undefined>(undefined);

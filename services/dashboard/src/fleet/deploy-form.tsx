@@ -9,6 +9,7 @@ import { SUPPORT_LEVELS } from '../clusters/settings-rows.js';
 import { showBytes, showUsd } from '../parts/format.js';
 import { Section, useUrlState, type UrlState } from '../parts/page.js';
 import { splitList } from '../parts/grammar.js';
+import { EndpointChoice, endpointChoiceOf } from './endpoint-choice.js';
 import { MODES } from '../clusters/modes.js';
 import { isBuilt, needsPreview, SupportNotice } from './engine-support.js';
 
@@ -42,6 +43,7 @@ export const deploymentOf = (choices: UrlState, { engine, providers, plans }: Ca
     ...{ name: choices['name'] ?? '', engine: engine.id, version, mode, provider: provider?.id ?? '' },
     ...(hasShards ? { shards: count('shards', 3), replicasPerShard: count('replicasPerShard', 1) } : { nodes: isSingleNode ? 1 : count('nodes', 3) }),
     ...(isSync && { replication: 'sync' }),
+    ...endpointChoiceOf(choices, { mode, provider: provider?.id ?? '' }),
     ...(choices['preview'] !== undefined && needsPreview(engine, { version, mode, replication: isSync ? 'sync' : 'async' }) && { preview: true }),
     region: provider?.regions.find((region) => region === choices['region']),
     plan: choices['plan'] ?? plans.find((plan) => plan.default)?.id ?? '',
@@ -142,6 +144,7 @@ const Machines = ({ catalogue: { engine, providers, plans }, input, error }: For
         error={error}
         options={plans.map(({ id, cpuCount, memoryBytes, diskBytes }) => ({ value: id, title: id, text: `${cpuCount} vCPU, ${showBytes(memoryBytes)} memory, ${showBytes(diskBytes)} disk. ${showUsd(prices[id]?.perMonthMicroUsd ?? 0)} a month` }))}
       />
+      <EndpointChoice input={input} error={error} />
     </Section>
   );
 };
