@@ -25,6 +25,7 @@ export const ALERT_RULES = {
   degraded: { summary: 'A node answers but does not do its part, or nobody can tell.', severity: 'warning', forSeconds: 120 },
   'operation-failed': { summary: 'An operation has failed and was undone.', severity: 'warning', forSeconds: 0 },
   backups: { summary: 'A backup is overdue or cannot be restored, or archiving fails.', severity: 'critical', forSeconds: 120 },
+  'dns-name': { summary: 'The DNS hook fails, so the name of a cluster may lead nowhere.', severity: 'critical', forSeconds: 30 },
   'no-backups': { summary: 'A cluster has no backup schedule, and nobody has declined one.', severity: 'warning', forSeconds: 120 },
   migration: { summary: 'The replication of a migration is broken.', severity: 'critical', forSeconds: 120 },
   'slot-lost': { summary: 'A replication slot was invalidated, or lost with its primary.', severity: 'critical', forSeconds: 0 },

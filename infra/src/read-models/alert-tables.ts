@@ -90,7 +90,8 @@ export class AlertTables implements AlertSource {
 
   troubled(now: Date): Promise<string[]> {
     const text = `select cluster_id from ${LIVE_SCHEMA}.alerts where state <> 'resolved'
-      union select cluster_id from ${LIVE_SCHEMA}.alert_signals where at > $1 and signal ->> 'type' <> 'schedule' or signal ->> 'type' in ('backups', 'stuck')
+      union select cluster_id from ${LIVE_SCHEMA}.alert_signals where at > $1 and signal ->> 'type' <> 'schedule'
+        or signal ->> 'type' in ('backups', 'stuck', 'dns')
       union ${NOT_HEALTHY}`;
     return idsOf(this.pool, text, [new Date(now.getTime() - SIGNAL_MS_MAX)]);
   }

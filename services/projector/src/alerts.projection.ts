@@ -1,6 +1,6 @@
 import {
-  ALERT_TYPES, FAILOVER, isBackupWork, stateOfAlert, WATCHER, type AlertEvent, type AlertSettingsEvent, type AlertSignal, type ClusterEvent, type OperationEvent,
-  type BackupEvent, type RecordedFact,
+  ALERT_TYPES, dnsFailureText, FAILOVER, isBackupWork, stateOfAlert, WATCHER, type AlertEvent, type AlertSettingsEvent, type AlertSignal, type ClusterEvent,
+  type OperationEvent, type BackupEvent, type DnsEvent, type RecordedFact,
 } from '@holdfast/domain';
 import type { PoolClient } from 'pg';
 import type { Projection } from './projection.js';
@@ -53,7 +53,7 @@ const replace = async (client: PoolClient, table: string, changes: readonly Chan
 
 const signalChanges = (fact: RecordedFact): Change[] => {
   const { at, meta: { actor } } = fact;
-  const { type, data } = fact as unknown as ClusterEvent | OperationEvent | BackupEvent;
+  const { type, data } = fact as unknown as ClusterEvent | OperationEvent | BackupEvent | DnsEvent;
   const { clusterId, operationId } = fact.data as { clusterId: string; operationId: string };
   const set = (key: string, signal: AlertSignal): Change => [`${clusterId} ${key}`, { cluster_id: clusterId, at, signal }];
   const clear = (key: string): Change => [`${clusterId} ${key}`];
@@ -63,6 +63,12 @@ const signalChanges = (fact: RecordedFact): Change[] => {
       return [set('backups', { type: 'backups', at, text: firstLine(data.problem) })];
     case 'BackupProblemSolved':
       return [clear('backups')];
+    // By name, since another cluster may take the name over.
+    case 'DnsHookFailed':
+      return [[fact.stream, { cluster_id: clusterId, at, signal: { type: 'dns', at, text: dnsFailureText(data) } satisfies AlertSignal }]];
+    case 'DnsNamePointed':
+    case 'DnsNameRemoved':
+      return [[fact.stream]];
     case 'RepositoryConfigured':
     case 'BackupScheduleChanged': {
       const { location, schedule } = data.repository;
