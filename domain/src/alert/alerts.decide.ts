@@ -1,20 +1,24 @@
 import type { EngineSpec } from '../catalogue/engine-traits.js';
 import { FAILOVER, type ExistingCluster } from '../cluster/cluster.state.js';
+import { holderOf } from '../cluster/endpoint-roles.js';
 import { maintenanceOf } from '../cluster/settings.decide.js';
 import { faultsOf, healthOfCluster } from '../health/cluster-health.js';
 import { lostEndpoint } from '../health/endpoint-health.js';
+import { endpointLosses, primaryWithoutLeases } from '../health/endpoint-loss.js';
 import { watchedNodes, type ClusterReadings } from '../health/node-health.js';
 import { adviceForLag, ignoringLag } from '../health/replica-lag.js';
 import { isReplicating, writerOf } from '../migration/migration.state.js';
 import type { MetricValues, NodeSample } from '../node/samples.js';
 import { ALERT_RULE_NAMES, ruleIn, type AlertRuleName, type AlertSettings } from './alert-settings.js';
 import { alertEvent, FAILURE, unmuted, type Alert, type AlertDescription, type AlertEvent, type ClusterAlerts } from './alerts.state.js';
+import { dnsFailuresOf } from './dns-name.js';
 import { missingBackupsOf } from './no-backups.js';
 import { slotTroublesOf } from './replication-slots.js';
 
 /** The latest fact of its sort that may deserve an alert. `text` is one line. */
 export type AlertSignal = { readonly at: string; readonly text: string } & (
   | { readonly type: 'backups' }
+  | { readonly type: 'dns' }
   /** A repository has a backup schedule, or a user has ended it. */
   | { readonly type: 'schedule' }
   | { readonly type: 'stuck'; readonly operationId: string }
@@ -168,7 +172,7 @@ const findAlerts = (subject: AlertSubject, alerts: ClusterAlerts): AlertFinding[
   const failed = failures.flatMap(({ nodeId }) => nodeId ?? []);
   const lagging = isServing ? laggingOf(subject) : [];
   const all = [...failures, ...lagging, ...operationsOf(subject, alerts, failed.length > 0), ...(isServing ? [...backupsOf(subject, failed), ...migrationOf(subject, failed.length > 0), ...valuesOf(subject, failed), ...certificatesOf(subject)] : [])];
-  if (isServing) all.push(...missingBackupsOf(subject), ...slotTroublesOf(subject));
+  if (isServing) all.push(...missingBackupsOf(subject), ...slotTroublesOf(subject), ...dnsFailuresOf(subject));
   const rests = (id = cluster.id): boolean => maintenanceOf(cluster, id, now) !== undefined;
   // An operation that fails beside a node in maintenance may have failed because of it.
   const isQuiet = ({ nodeId, cause }: AlertFinding): boolean => rests() || rests(nodeId) || (cause === FAILURE && nodeId === undefined && failed.length > 0 && failed.every((id) => rests(id)));
@@ -186,12 +190,16 @@ const failuresOf = ({ cluster, spec, readings, now }: AlertSubject): AlertFindin
   if (health?.evidence === undefined) return [];
   const described = { cause: FAILURE, evidence: health.evidence, advice: health.advice ?? 'See what the nodes do.', command: showCluster(cluster) };
   if (health.state === 'unknown') return [{ ...described, rule: 'degraded', title: 'its state is unknown' }];
-  const endpoint = lostEndpoint(cluster, nodes);
-  const faults = [...faultsOf(cluster, nodes), ...(endpoint === undefined ? [] : [{ ...endpoint, node: { name: 'its endpoint' } }])];
+  const endpoint = holderOf(cluster) === undefined ? lostEndpoint(cluster, nodes) : undefined;
+  const faults = [...(endpoint === undefined ? [] : [{ ...endpoint, node: { name: 'its endpoint' } }]), ...faultsOf(cluster, nodes)];
   if (faults.length === 0) return [{ ...described, rule: 'degraded', title: 'it is degraded' }];
+  const evidence = [...endpointLosses(cluster, nodes), health.evidence].join(' ');
+  // A primary without leases does not answer, whether it lives or not. It counts as failed once it needs them no longer.
+  const closedId = primaryWithoutLeases(cluster, nodes);
   return faults.map(({ nodeId, node, condition, since }) => {
     const isDown = condition === 'unreachable';
-    return { ...described, nodeId, since, rule: isDown ? 'node-down' : 'degraded', title: `${node.name} ${isDown ? 'is down' : 'does not do its part'}` };
+    const title = `${node.name} ${isDown ? 'is down' : 'does not do its part'}`;
+    return { ...described, evidence, nodeId, since, rule: isDown ? 'node-down' : 'degraded', title, onlyHolds: nodeId === closedId };
   });
 };
 
@@ -204,7 +212,7 @@ const laggingOf = ({ cluster, readings }: AlertSubject): AlertFinding[] =>
 
 const operationsOf = ({ cluster, signals, now }: AlertSubject, { open, settled }: ClusterAlerts, hasFailedNode: boolean): AlertFinding[] =>
   signals.flatMap((signal): AlertFinding[] => {
-    if (signal.type === 'backups' || signal.type === 'schedule') return [];
+    if (!('operationId' in signal)) return [];
     const { operationId, at: since, text } = signal;
     const about = { since, command: `./holdfast operations show ${operationId}` };
     const isOpen = (cause: string): boolean => open.some((alert) => alert.cause === cause);

@@ -22,10 +22,11 @@ interface ReadingRow {
   log_bytes: string | null;
   pending_restart: string[] | null;
   slots: SlotReading[] | null;
+  is_silent: boolean | null;
 }
 
-const toRow = ({ nodeId, logBytes, pendingRestart, ...reading }: KeptReading): object =>
-  ({ node_id: nodeId, log_bytes: logBytes, pending_restart: pendingRestart, ...reading });
+const toRow = ({ nodeId, logBytes, pendingRestart, isSilent, ...reading }: KeptReading): object =>
+  ({ node_id: nodeId, log_bytes: logBytes, pending_restart: pendingRestart, is_silent: isSilent, ...reading });
 
 const toReading = (row: ReadingRow & { node_id: string }): KeptReading => ({
   nodeId: row.node_id,
@@ -36,6 +37,7 @@ const toReading = (row: ReadingRow & { node_id: string }): KeptReading => ({
   ...(row.log_bytes === null ? {} : { logBytes: Number(row.log_bytes) }),
   ...(row.pending_restart === null ? {} : { pendingRestart: row.pending_restart }),
   ...(row.slots === null ? {} : { slots: row.slots }),
+  ...(row.is_silent === null ? {} : { isSilent: row.is_silent }),
 });
 
 /**
@@ -108,12 +110,13 @@ export class NodeReadings {
           delete from node_health.readings using held where readings.cluster_id = held.cluster_id
             and node_id not in (select node_id from jsonb_to_recordset($3::jsonb) as kept (node_id text))),
         stored as (
-          insert into node_health.readings (node_id, cluster_id, condition, evidence, since, announced, log_bytes, pending_restart, slots)
-          select node_id, cluster_id, condition, evidence, since, announced, log_bytes, pending_restart, slots
+          insert into node_health.readings (node_id, cluster_id, condition, evidence, since, announced, log_bytes, pending_restart, slots, is_silent)
+          select node_id, cluster_id, condition, evidence, since, announced, log_bytes, pending_restart, slots, is_silent
           from held, jsonb_to_recordset($3::jsonb)
-            as kept (node_id text, condition text, evidence text, since timestamptz, announced text, log_bytes bigint, pending_restart text[], slots jsonb)
+            as kept (node_id text, condition text, evidence text, since timestamptz, announced text, log_bytes bigint, pending_restart text[], slots jsonb,
+              is_silent boolean)
           on conflict (node_id) do update set condition = excluded.condition, evidence = excluded.evidence, since = excluded.since, announced = excluded.announced, log_bytes = excluded.log_bytes,
-            pending_restart = excluded.pending_restart, slots = excluded.slots)
+            pending_restart = excluded.pending_restart, slots = excluded.slots, is_silent = excluded.is_silent)
         select exists (select from held) as held`,
       values: [worker, clusterId, JSON.stringify(readings.map(toRow))],
     });
@@ -142,7 +145,7 @@ export class NodeReadings {
       name: 'readings-of-clusters',
       text: `
         select lease.cluster_id, case when lease.until <= now() then lease.until end as lost_at,
-               node_id, condition, evidence, since, announced, log_bytes, pending_restart, slots
+               node_id, condition, evidence, since, announced, log_bytes, pending_restart, slots, is_silent
         from node_health.leases lease left join node_health.readings using (cluster_id) where lease.cluster_id = any($1)`,
       values: [clusterIds],
     });
