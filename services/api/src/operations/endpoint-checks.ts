@@ -1,0 +1,96 @@
+import {
+  allNodesOf,
+  CLUSTER_FOLD,
+  CLUSTER_STREAM_PREFIX,
+  messageOf,
+  projectOfCluster,
+  type AddressProblem,
+  type EndpointOnNodes,
+  type EventStore,
+  type ExistingCluster,
+} from '@holdfast/domain';
+import { Problem, unavailable } from '../problems/problem.js';
+
+/** What a plan needs to know about the addresses of hosts. */
+export interface HostAddresses {
+  /** Whether a registered host has this address. */
+  isOfHost(address: string): Promise<boolean>;
+  /** Asks the hosts that are chosen by their ids, or by the machines that they serve. Throws if none of them answers. */
+  check(address: string, hosts: { readonly hostIds: readonly string[]; readonly machineIds: readonly string[] }): Promise<AddressProblem | undefined>;
+}
+
+export interface EndpointCheckParts {
+  readonly store: Pick<EventStore, 'listStreams' | 'readState'>;
+  /** The domains under which clusters may have names. Absent without a DNS hook. */
+  readonly dnsSuffixes?: readonly string[] | undefined;
+  readonly hostAddresses?: HostAddresses | undefined;
+}
+
+/** The cluster that asks for an address or a name. */
+export interface Asking {
+  readonly project: string;
+  /** Absent for a deployment. */
+  readonly cluster: ExistingCluster | undefined;
+  /** The hosts that the plan has chosen. */
+  readonly hostIds: readonly string[];
+}
+
+const refusal = (field: keyof EndpointOnNodes, code: string, detail: string): Problem => new Problem(422, code, detail, { errors: [{ field, code, detail }] });
+
+/** Throws a Problem unless a cluster can have the address and the DNS name that a request asks for. What it has already is not checked again. */
+export const checkEndpoint = async (parts: EndpointCheckParts, wanted: EndpointOnNodes, { project, cluster, hostIds }: Asking): Promise<void> => {
+  const address = mayKeep(cluster, wanted.address) ? undefined : wanted.address;
+  const dnsName = wanted.dnsName === cluster?.endpointOnNodes?.dnsName ? undefined : wanted.dnsName;
+  if (address === undefined && dnsName === undefined) return;
+  if (dnsName !== undefined) checkSuffix(dnsName, parts.dnsSuffixes);
+  // From the facts, since a stopped cluster answers no ARP request.
+  for await (const other of clustersIn(parts.store)) {
+    const whose = projectOfCluster(other) === project ? `cluster ${other.name}` : 'a cluster of another project';
+    if (dnsName !== undefined && other.endpointOnNodes?.dnsName === dnsName) {
+      throw refusal('dnsName', 'dns-name-in-use', `The name ${dnsName} belongs to ${whose}. Choose another name.`);
+    }
+    if (address !== undefined && addressesOf(other).includes(address)) {
+      throw refusal('address', 'address-in-use', `The address ${address} belongs to ${whose}. Choose one that nothing uses.`);
+    }
+  }
+  if (address === undefined || parts.hostAddresses === undefined) return;
+  await checkOnHosts(parts.hostAddresses, address, { hostIds, machineIds: cluster?.nodes.map(({ id }) => id) ?? [] });
+};
+
+/** The address of the endpoint's own machine can become the one that moves. That of a node cannot, although the endpoint listens there. */
+const mayKeep = (cluster: ExistingCluster | undefined, address: string | undefined): boolean =>
+  cluster !== undefined &&
+  [cluster.endpoint?.address, cluster.endpointOnNodes?.address].includes(address) &&
+  cluster.nodes.every((node) => node.address !== address);
+
+const checkSuffix = (name: string, suffixes: readonly string[] | undefined): void => {
+  if (suffixes === undefined) {
+    const detail = `This installation has no DNS hook, so nothing could keep ${name} up to date. Its operator sets HOLDFAST_DNS_HOOK: see docs/address.md.`;
+    throw refusal('dnsName', 'no-dns-hook', detail);
+  }
+  if (suffixes.some((suffix) => name.endsWith(`.${suffix}`))) return;
+  const allowed = suffixes.map((suffix) => `.${suffix}`).join(' or ');
+  throw refusal('dnsName', 'dns-name-not-allowed', `The name ${name} does not end in ${allowed}, as this installation requires (HOLDFAST_DNS_SUFFIXES).`);
+};
+
+const checkOnHosts = async (hosts: HostAddresses, address: string, chosen: Parameters<HostAddresses['check']>[1]): Promise<void> => {
+  if (await hosts.isOfHost(address)) {
+    throw refusal('address', 'address-in-use', `The address ${address} is that of a registered host. Choose a spare one of the hosts' network.`);
+  }
+  const problem = await hosts.check(address, chosen).catch((error: unknown) => {
+    throw unavailable('provider-unavailable', `No host could be asked about the address ${address}: ${messageOf(error)}`);
+  });
+  if (problem !== undefined) throw refusal('address', problem.code, problem.detail);
+};
+
+async function* clustersIn(store: EndpointCheckParts['store']): AsyncGenerator<ExistingCluster> {
+  for (const stream of await store.listStreams(CLUSTER_STREAM_PREFIX)) {
+    const cluster = (await store.readState(stream, CLUSTER_FOLD))?.state;
+    if (cluster !== undefined && cluster.status !== 'absent' && cluster.status !== 'deleted') yield cluster;
+  }
+}
+
+const addressesOf = (cluster: ExistingCluster): (string | undefined)[] => [
+  cluster.endpointOnNodes?.address,
+  ...[cluster.endpoint, ...allNodesOf(cluster)].flatMap((machine) => [machine?.address, ...Object.values<string>({ ...machine?.addresses })]),
+];
