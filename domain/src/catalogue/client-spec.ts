@@ -28,6 +28,26 @@ export interface ClientUse {
   sources(version: string): readonly (readonly [software: string, version: string])[];
 }
 
+/** Several addresses, of which one listens. The user, the password and the database are percent-encoded. */
+export interface SeveralHosts {
+  /** `host:port`, separated by commas. */
+  readonly hosts: string;
+  readonly user: string;
+  readonly password: string;
+  readonly database: string;
+  readonly isEncrypted: boolean;
+}
+
+/** A client library that tries several addresses in turn. */
+export interface SeveralHostsDriver {
+  /** One word, by which users choose it. */
+  readonly driver: string;
+  readonly title: string;
+  /** The URL parameter that takes the file of the CA certificate, if there is one. */
+  readonly authorityParameter?: string;
+  text(target: SeveralHosts): string;
+}
+
 /** How clients connect to an engine. */
 export interface ClientSpec {
   /** Scheme of connection URLs, as the engine's client programs and libraries read them. */
@@ -36,6 +56,8 @@ export interface ClientSpec {
   readonly encrypted: { readonly scheme: string; readonly query: string };
   /** The parameters with which clients try each host of a URL until one takes writes. Absent if they cannot. */
   readonly findsPrimary?: string;
+  /** Absent if the usual clients take only one address. */
+  readonly severalHosts?: readonly SeveralHostsDriver[];
   readonly session: ClientUse;
   /** Absent if no client dumps data. */
   readonly dump?: ClientUse;

@@ -1,4 +1,4 @@
-import { versionPrintedIn, type ClientSpec, type ClientUse } from '@holdfast/domain';
+import { versionPrintedIn, type ClientSpec, type ClientUse, type SeveralHostsDriver } from '@holdfast/domain';
 
 const DUMP = ['--single-transaction', '--routines', '--triggers', '--events', '--hex-blob', '--default-character-set=utf8mb4', '--max-allowed-packet=1G'];
 
@@ -8,6 +8,27 @@ interface Programs {
   /** The option that verifies the server's certificate and address. */
   readonly verify: string;
 }
+
+/** By default Connector/J takes the first host for the primary: it makes connections to the others read-only, and keeps trying to go back. */
+const EQUAL_HOSTS = 'failOverReadOnly=false&secondsBeforeRetrySource=0&queriesBeforeRetrySource=0';
+
+const SEVERAL_HOSTS: readonly SeveralHostsDriver[] = [
+  {
+    driver: 'connector-j',
+    title: 'MySQL Connector/J',
+    text: ({ hosts, database, isEncrypted }) =>
+      `jdbc:mysql://${hosts}/${database}?connectTimeout=2000&${EQUAL_HOSTS}${isEncrypted ? '&sslMode=VERIFY_IDENTITY' : ''}`,
+  },
+  {
+    driver: 'mariadb-j',
+    title: 'MariaDB Connector/J',
+    authorityParameter: 'serverSslCert',
+    text: ({ hosts, database, isEncrypted }) =>
+      `jdbc:mariadb:sequential://${hosts}/${database}?connectTimeout=2000${isEncrypted ? '&sslMode=verify-full' : ''}`,
+  },
+  // Its parameter `host`, since version 3.3. Without a comma it does not look for a port there.
+  { driver: 'mariadb-c', title: 'MariaDB Connector/C', text: ({ hosts }) => (hosts.includes(',') ? hosts : `${hosts},`) },
+];
 
 const clientOf = ({ software, dump: [dump, ...dumpOptions], verify }: Programs): ClientSpec => {
   const use = (program: string, options: readonly string[]): ClientUse => ({
@@ -26,6 +47,7 @@ const clientOf = ({ software, dump: [dump, ...dumpOptions], verify }: Programs):
   return {
     scheme: 'mysql',
     encrypted: { scheme: 'mysql', query: '?ssl-mode=VERIFY_IDENTITY' },
+    severalHosts: SEVERAL_HOSTS,
     session: use(software, []),
     dump: use(dump, [...DUMP, ...dumpOptions]),
   };

@@ -13,6 +13,21 @@ export const CLIENT: ClientSpec = {
   encrypted: { scheme: 'postgresql', query: '?sslmode=verify-full' },
   // libpq tries one host after the other (PostgreSQL manual, 34.1.1.3). Without a timeout it waits about two minutes for a silent machine.
   findsPrimary: 'target_session_attrs=read-write&connect_timeout=2',
+  severalHosts: [
+    {
+      driver: 'libpq',
+      title: 'libpq',
+      authorityParameter: 'sslrootcert',
+      text: ({ hosts, user, password, database, isEncrypted }) =>
+        `postgresql://${user}:${password}@${hosts}/${database}?connect_timeout=2${isEncrypted ? '&sslmode=verify-full' : ''}`,
+    },
+    {
+      driver: 'jdbc',
+      title: 'pgJDBC',
+      authorityParameter: 'sslrootcert',
+      text: ({ hosts, database, isEncrypted }) => `jdbc:postgresql://${hosts}/${database}?connectTimeout=2${isEncrypted ? '&sslmode=verify-full' : ''}`,
+    },
+  ],
   // psql serves older servers too.
   session: {
     command: (target) => commandOf('psql', target),

@@ -1,6 +1,6 @@
 import { Inject, Injectable } from '@nestjs/common';
 import {
-  allEncrypt, authorityReference, credentialsStream, hasManagedFailover, identityIn, loginOf, LOGINS, SecretNotFound, seedsOf, topologyOf,
+  allEncrypt, authorityReference, clientHostsOf, credentialsStream, hasManagedFailover, identityIn, loginOf, LOGINS, SecretNotFound, seedsOf, topologyOf,
   type CredentialsRevealed, type EngineTraits, type EventStore, type ExistingCluster, type ShownLogin, type Secrets,
 } from '@holdfast/domain';
 import { traitsOf } from '@holdfast/engines/specs';
@@ -11,7 +11,20 @@ import { factOf, type RequestContext } from '../http/requests.js';
 import { Problem } from '../problems/problem.js';
 import { ClusterLocator, type ExistingHistory } from './cluster-locator.js';
 
-const address = z.object({ host: z.string(), port: z.int(), url: z.string().meta({ description: 'Holds the password.' }) });
+const driverView = z.object({
+  driver: z.string(),
+  title: z.string(),
+  text: z.string().meta({ description: 'May hold the password. JDBC URLs have neither user nor password.' }),
+  authorityParameter: z.string().optional().meta({ description: 'The parameter to add to `text`, with the path of the file of `authority`.' }),
+});
+
+const address = z.object({
+  host: z.string(),
+  port: z.int(),
+  url: z.string().meta({ description: 'Holds the password.' }),
+  hosts: z.array(z.string()).optional().meta({ description: 'Only where `host` is lost with its node: `host:port` of all nodes. One of them listens.' }),
+  drivers: z.array(driverView).optional().meta({ description: '`hosts` for each client library that takes several. Empty for Valkey and Redis.' }),
+});
 
 export const credentialsView = z
   .object({
@@ -71,7 +84,10 @@ export class CredentialsService {
     const login = { user, password: await this.password(reference, name, kind), ...(traits.namedDatabases ? { database } : {}) };
     const authority = await this.authority(cluster);
     const isEncrypted = authority !== undefined;
-    const at = (to: Address): CredentialsView['readWrite'] => ({ host: to.host, port: to.port, url: connectionUrl(traits, [to], login, isEncrypted) });
+    const at = (to: Address): CredentialsView['readWrite'] => ({
+      ...{ host: to.host, port: to.port, url: connectionUrl(traits, [to], login, isEncrypted) },
+      ...(addresses.all && severalHostsOf(traits, addresses.all.map((host) => `${hostOf(host)}:${to.port}`), login, isEncrypted)),
+    });
     return {
       ...{ engine, version, ...login, readWrite: at(addresses.readWrite), readOnly: at(addresses.readOnly), ...directOf(cluster, traits, login, isEncrypted) },
       ...(cluster.pool === undefined || kind === 'cdc' ? {} : { pooled: at({ host: addresses.readWrite.host, port: cluster.pool.port }) }),
@@ -104,6 +120,7 @@ interface Addresses {
   readonly readWrite: Address;
   readonly readOnly: Address;
   readonly seeds?: string[];
+  readonly all?: readonly string[] | undefined;
 }
 
 /** The endpoint's addresses, or those of the nodes of a sharded cluster. */
@@ -114,8 +131,19 @@ const addressesOf = (cluster: ExistingCluster): Addresses | undefined => {
     return seeds[0] === undefined ? undefined : { readWrite: seeds[0], readOnly: seeds[0], seeds: seeds.map(({ host, port }) => `${host}:${port}`) };
   }
   if (endpoint === undefined) return undefined;
-  const { address: host, readWritePort, readOnlyPort } = endpoint;
-  return { readWrite: { host, port: readWritePort }, readOnly: { host, port: readOnlyPort } };
+  const { host, all } = clientHostsOf(cluster, endpoint);
+  return { readWrite: { host, port: endpoint.readWritePort }, readOnly: { host, port: endpoint.readOnlyPort }, all };
+};
+
+type SeveralHostsView = Pick<CredentialsView['readWrite'], 'hosts' | 'drivers'>;
+
+const severalHostsOf = ({ client }: EngineTraits, hosts: string[], { user, password, database = '' }: Login, isEncrypted: boolean): SeveralHostsView => {
+  const target = { hosts: hosts.join(), user: encode(user), password: encode(password), database: encode(database), isEncrypted };
+  const drivers = (client.severalHosts ?? []).map((each) => {
+    const { driver, title, authorityParameter } = each;
+    return { driver, title, text: each.text(target), ...(isEncrypted && authorityParameter !== undefined && { authorityParameter }) };
+  });
+  return { hosts, drivers };
 };
 
 /** A URL with all nodes, for clients that find the primary by themselves. */

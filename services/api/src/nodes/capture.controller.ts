@@ -1,4 +1,4 @@
-import { loginOf, primaryOf, type CaptureStatus, type ExistingCluster } from '@holdfast/domain';
+import { clientHostsOf, loginOf, primaryOf, type CaptureStatus, type ExistingCluster } from '@holdfast/domain';
 import { captureSupportOf } from '@holdfast/engines/specs';
 import { Controller, Get, Inject, Param } from '@nestjs/common';
 import { ApiTags } from '@nestjs/swagger';
@@ -38,6 +38,7 @@ const captureView = z
     survivesFailover: z.boolean().optional().meta({ description: 'Whether consumers can resume on a new primary.' }),
     user: z.string().optional().meta({ description: 'This and the rest only while it is enabled. For the password, see the credentials of the login `cdc`.' }),
     address: z.object({ host: z.string(), port: z.int() }).optional().meta({ description: 'The read-write address.' }),
+    hosts: z.array(z.string()).optional().meta({ description: 'Only where `address` is lost with its node: all nodes, of which one listens at its port.' }),
     problem: z.string().optional().meta({ description: 'Why the primary could not be asked for what follows.' }),
     publications: z
       .array(z.object({ database: z.string(), name: z.string() }))
@@ -65,8 +66,9 @@ export class CaptureController {
     const { source, survivesFailover } = support;
     const { changeCapture, endpoint, status } = cluster;
     if (changeCapture === undefined || status === 'deleted') return { enabled: false, source, survivesFailover };
-    const address = endpoint && { host: endpoint.address, port: endpoint.readWritePort };
-    return { enabled: true, source, survivesFailover, user: loginOf(cluster, 'cdc').user, address, ...(await this.askPrimary(cluster)) };
+    const { host = '', all } = endpoint === undefined ? {} : clientHostsOf(cluster, endpoint);
+    const where = endpoint && { address: { host, port: endpoint.readWritePort }, ...(all && { hosts: [...all] }) };
+    return { enabled: true, source, survivesFailover, user: loginOf(cluster, 'cdc').user, ...where, ...(await this.askPrimary(cluster)) };
   }
 
   private async askPrimary(cluster: ExistingCluster): Promise<CaptureStatus | { problem: string }> {

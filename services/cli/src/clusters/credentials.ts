@@ -18,11 +18,14 @@ export interface Whose {
   readonly readOnly?: boolean;
   readonly direct?: boolean;
   readonly pooled?: boolean;
+  readonly driver?: string;
 }
 
 const directOption = (): Option => new Option('--direct', 'the addresses of all nodes instead of the endpoint’s; the client finds the primary (PostgreSQL)').conflicts('readOnly');
 const pooledOption = (): Option =>
   new Option('--pooled', 'the pooled read-write address, which enable-pool opens (PostgreSQL)').conflicts(['readOnly', 'direct']);
+const driverOption = (): Option =>
+  new Option('--driver <name>', 'where clients need all nodes: print them for libpq, jdbc, connector-j, mariadb-j or mariadb-c').conflicts('direct');
 const cdcOption = (): Option => new Option('--cdc', 'as the login for change data capture').conflicts(['administrator', 'pooled']);
 export const whoseOptions = (): Option[] => [new Option('--read-only', 'the address that spreads over replicas'), new Option('--administrator', 'as the administrator, who manages databases and users')];
 
@@ -70,19 +73,52 @@ const urlWithAuthority = (url: string, file: string | undefined): string => {
   return file === undefined || parameter === undefined ? url : `${url}&${parameter}=${encodeURIComponent(file)}`;
 };
 
+/** Returns all nodes in the syntax of each client library, by the library's name. */
+const driverTextsOf = ({ drivers = [], authorityFile }: Credentials): Record<string, string> => {
+  const authority = (parameter?: string): string => (parameter === undefined || authorityFile === undefined ? '' : `&${parameter}=${inQuery(authorityFile)}`);
+  return Object.fromEntries(drivers.map(({ driver, text, authorityParameter }) => [driver, `${text}${authority(authorityParameter)}`]));
+};
+
+/** MariaDB Connector/J does not decode parameters, so slashes stay. */
+const inQuery = (path: string): string => encodeURIComponent(path).replaceAll('%2F', '/');
+
+const textForDriver = (cluster: string, credentials: Credentials, driver: string): string => {
+  const texts = driverTextsOf(credentials);
+  if (Object.hasOwn(texts, driver)) return String(texts[driver]);
+  const known = Object.keys(texts).join(', ');
+  const choice = known === '' ? `Most clients of ${credentials.engine} take only one address.` : `Choose one of ${known}, not ${JSON.stringify(driver)}.`;
+  const detail = credentials.hosts === undefined ? `Clients of ${cluster} need no list of nodes. Leave --driver out.` : choice;
+  throw new CliFailure(EXIT.refused, { title: 'No such list of nodes', code: 'unknown-driver', detail });
+};
+
+const warnOfOneNode = (context: CliContext, cluster: string, credentials: Credentials): void => {
+  const drivers = Object.keys(driverTextsOf(credentials));
+  const remedy =
+    drivers.length === 0
+      ? `Most clients of ${credentials.engine} take only one address: ./holdfast clusters move-endpoint ${cluster} --address IP, or --dns-name NAME`
+      : `For all nodes, add --driver ${drivers.join('|')}`;
+  context.say(escapeLine(`This URL names one node, and stops working when the endpoint moves. ${remedy}`));
+};
+
 /** Implements both `clusters connect` and `credentials show`. */
 export const showCredentials = (usage: string, name: string): Leaf<Whose> => ({
   usage,
   summary: 'Show how clients connect: in a terminal user, password and addresses, otherwise only the URL; each use is audited',
   examples: [`DATABASE_URL="$(./holdfast ${name} shop)" npm start`, `./holdfast ${name} shop --read-only`, `./holdfast ${name} shop --direct`, `./holdfast ${name} shop --pooled`, `./holdfast ${name} shop --administrator`, `./holdfast ${name} shop --json`],
-  options: [...whoseOptions(), directOption(), pooledOption(), cdcOption()],
+  options: [...whoseOptions(), directOption(), pooledOption(), cdcOption(), driverOption()],
   run: async (context, [cluster = ''], whose) => {
     const credentials = await readCredentials(context, cluster, whose);
+    const forDriver = whose.driver === undefined ? undefined : textForDriver(cluster, credentials, whose.driver);
     context.document(credentials);
+    if (forDriver !== undefined) return context.print(`${escapeLine(forDriver)}\n`);
+    if (credentials.hosts !== undefined && whose.direct !== true) warnOfOneNode(context, cluster, credentials);
     if (!context.atTerminal) return context.print(`${escapeLine(credentials.url)}\n`);
     const { url, user, password, database, readWrite, readOnly, pooled, seeds, authorityFile } = credentials;
     const addresses = seeds === undefined ? { 'read-write': `${readWrite.host}:${readWrite.port}`, 'read-only': `${readOnly.host}:${readOnly.port}` } : { seeds: seeds.join(', ') };
-    context.rows(Object.entries({ url, user, password, database, ...addresses, ...(pooled && { pooled: `${pooled.host}:${pooled.port}` }), authority: authorityFile, 'old password until': credentials.formerValidUntil }), [{ header: 'what', cell: ([what]) => what }, { header: 'value', cell: ([, value]) => value }]);
+    const more = { ...(pooled && { pooled: `${pooled.host}:${pooled.port}` }), ...(credentials.hosts && { 'all nodes': credentials.hosts.join(', ') }) };
+    const last = { ...driverTextsOf(credentials), authority: authorityFile, 'old password until': credentials.formerValidUntil };
+    const rows = Object.entries({ url, user, password, database, ...addresses, ...more, ...last });
+    context.rows(rows, [{ header: 'what', cell: ([what]) => what }, { header: 'value', cell: ([, value]) => value }]);
     if (whose.cdc === true) return;
     // A URL among the arguments of a program would show the password to every user of this computer.
     context.say(`To open a session: ./holdfast psql ${escapeLine(cluster)}${whose.administrator === true ? ' --administrator' : ''}`);

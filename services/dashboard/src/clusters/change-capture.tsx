@@ -54,11 +54,12 @@ export const ChangeCapture = ({ cluster }: { cluster: Cluster }): ReactNode => {
   );
 };
 
-const State = ({ capture: { user, address, survivesFailover, publications = [], binaryLog: log } }: { capture: Capture }): ReactNode => (
+const State = ({ capture: { user, address, hosts, survivesFailover, publications = [], binaryLog: log } }: { capture: Capture }): ReactNode => (
   <Facts>
     {{
       User: user,
       Address: address && <Copyable text={`${address.host}:${address.port}`} what="the address for capture tools" />,
+      'All nodes': hosts && `${hosts.join(', ')}: the address can move to each`,
       'After a failover': survivesFailover === true ? 'Consumers can resume on the new primary.' : 'Consumers need a new slot and a new snapshot.',
       Publications: publications.map(({ name, database }) => `${name} in ${database}`).join(', ') || undefined,
       Position: log && <Code>{log.position}</Code>,

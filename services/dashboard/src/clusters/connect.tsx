@@ -6,6 +6,7 @@ import { useChange } from '../api/live.js';
 import { ActionButton, Copyable } from '../parts/controls.js';
 import { Time } from '../parts/format.js';
 import { Facts, Problem, Section } from '../parts/page.js';
+import { EndpointPlace } from './endpoint.js';
 
 type Credentials = Schemas['Credentials'];
 type Address = Credentials['readWrite'];
@@ -14,7 +15,8 @@ type Address = Credentials['readWrite'];
 export const Connect = ({ cluster }: { cluster: Cluster }): ReactNode => {
   const { id, endpoint, seeds } = cluster;
   const reveal = useChange((login: 'application' | 'administrator') => answer(api.GET('/v1/clusters/{cluster}/credentials', { params: { path: { cluster: id }, query: { login } } })));
-  const at = (port: number | undefined, what: string): ReactNode => endpoint && port !== undefined && <Copyable text={`${endpoint.address}:${port}`} what={`the ${what} address`} />;
+  const hostsAt = (port: number): string => (endpoint?.hosts ?? [endpoint?.host]).map((host) => `${host}:${port}`).join();
+  const at = (port: number | undefined, what: string): ReactNode => port !== undefined && <Copyable text={hostsAt(port)} what={`the ${what} address`} />;
   const whyNot = endpoint === undefined && (seeds ?? []).length === 0 ? 'The cluster has no addresses yet.' : undefined;
   return (
     <Section title="Connect" description={whyNot}>
@@ -23,6 +25,7 @@ export const Connect = ({ cluster }: { cluster: Cluster }): ReactNode => {
           'Read-write': at(endpoint?.readWritePort, 'read-write'),
           'Read-only': at(endpoint?.readOnlyPort, 'read-only'),
           Pooled: at(endpoint?.pooledPort, 'pooled'),
+          Endpoint: endpoint && <EndpointPlace endpoint={endpoint} />,
           'Seed nodes': seeds?.[0] && <Copyable text={seeds.join(',')} what="the seed nodes" />,
         }}
       </Facts>
@@ -43,10 +46,13 @@ export const Revealed = ({ name, credentials }: { name: string; credentials: Cre
   const { user, password, database, authority, formerValidUntil } = credentials;
   const addresses: Record<string, Address | undefined> = { 'Read-write': credentials.readWrite, 'Read-only': credentials.readOnly, ...(credentials.pooled && { Pooled: credentials.pooled }) };
   const [addressName, setAddressName] = useState('Read-write');
-  const [format, setFormat] = useState('URL');
+  const [format, setFormat] = useState(credentials.readWrite.drivers?.[0]?.title ?? 'URL');
   const [isVisible, setVisible] = useState(false);
   const certificateFile = `${name}-ca.pem`;
-  const formats = formatsOf(credentials, addresses[addressName] ?? credentials.readWrite, authority && certificateFile);
+  const address = addresses[addressName] ?? credentials.readWrite;
+  const ofAllNodes = driverFormatsOf(address, certificateFile);
+  const ofOneNode = formatsOf(credentials, address, authority && certificateFile);
+  const formats: Record<string, string | undefined> = address.drivers?.[0] === undefined ? ofOneNode : { ...ofAllNodes, URL: ofOneNode['URL'] };
   const text = formats[format] ?? '';
   const inUrl = /^[^:]+:\/\/[^:]*:([^@]*)@/.exec(credentials.readWrite.url)?.[1] ?? password;
   const masked = (secret: string): string => (isVisible ? secret : secret.replaceAll(inUrl, '••••••••').replaceAll(password, '••••••••'));
@@ -66,6 +72,12 @@ export const Revealed = ({ name, credentials }: { name: string; credentials: Cre
         <NativeSelect size="xs" aria-label="Address" data={Object.keys(addresses)} value={addressName} onChange={(event) => setAddressName(event.target.value)} />
       </Group>
       <Copyable block text={text} shown={masked(text)} what="the connection string" />
+      {address.hosts !== undefined && !(format in ofAllNodes) && (
+        <Text size="xs" c="dimmed">
+          This names one node, and stops working when the endpoint moves.
+          {address.drivers?.[0] === undefined && ' Most clients of this engine take only one address: give the cluster one that moves, or a DNS name.'}
+        </Text>
+      )}
       <Group justify="space-between" gap="xs">
         <Checkbox label="Show the password" checked={isVisible} onChange={(event) => setVisible(event.target.checked)} />
         {authority !== undefined && <Button variant="subtle" size="compact-sm" leftSection={<IconDownload size={16} />} onClick={() => saveFile(certificateFile, authority)}>CA certificate</Button>}
@@ -74,6 +86,10 @@ export const Revealed = ({ name, credentials }: { name: string; credentials: Cre
     </Stack>
   );
 };
+
+/** All nodes, by the name of each client library that takes several. */
+const driverFormatsOf = ({ drivers = [] }: Address, certificate: string): Record<string, string> =>
+  Object.fromEntries(drivers.map(({ title, text, authorityParameter: name }) => [title, name === undefined ? text : `${text}&${name}=${certificate}`]));
 
 /** By the name of the format. @param certificate the file of the certificate authority, where connections are encrypted */
 const formatsOf = ({ user, password, database = '', seeds }: Credentials, { host, port, url }: Address, certificate: string | undefined): Record<string, string> => {

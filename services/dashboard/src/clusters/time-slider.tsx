@@ -11,7 +11,7 @@ import { Problem, useUrlState } from '../parts/page.js';
 const TYPES = [
   ...['ClusterRequested', 'ClusterDeployed', 'ClusterStopped', 'ClusterStarted', 'ClusterDeleted', 'SettingsChanged', 'ParametersChanged', 'AllowlistChanged', 'MaintenanceBegan', 'MaintenanceEnded'],
   ...['PrimaryStarted', 'ReplicaJoined', 'MemberJoined', 'ShardNodeJoined', 'NodeRemoved', 'NodeFenced', 'NodeUnfenced', 'NodePromoted', 'NodeRejoined', 'NodeDrained', 'NodeUndrained', 'NodesSwapped'],
-  ...['EndpointRouted', 'PoolOpened', 'PoolClosed', 'ExtensionsChanged'],
+  ...['EndpointRouted', 'EndpointMoved', 'EndpointReleased', 'PoolOpened', 'PoolClosed', 'ExtensionsChanged'],
 ];
 /** Earlier times are reached through the time field. */
 const FACTS_MAX = 500;

@@ -6,10 +6,11 @@ import type { Cluster, ClusterNode } from '../api/client.js';
 import { inWords } from '../parts/format.js';
 import { Link } from '../parts/page.js';
 import { NodeState } from './cluster.js';
+import { endpointRolesOf } from './endpoint.js';
 import { isPrimary, isReplica } from './wishes.js';
 
 const WIDTH = 188;
-const HEIGHT = 68;
+const HEIGHT = 76;
 const ROW = HEIGHT + 14;
 /** Between an address and a node, and between a primary and its replicas, where the lag is written. */
 const NEAR = 56;
@@ -74,7 +75,7 @@ export const Topology = ({ cluster, lagOf }: { cluster: Cluster; lagOf: (node: C
     <div className="topology" ref={ref} data-stacked={zoom < ZOOM_MIN || undefined}>
       <div style={zoom < ZOOM_MIN ? {} : { ...size, zoom }}>
         <svg {...size} aria-hidden>{edges.map((each, index) => <Line key={index} {...each} />)}</svg>
-        {endpoint && <Address at={readWrite} title="Read-write" address={`${endpoint.address}:${endpoint.readWritePort}`} />}
+        {endpoint && <Address at={readWrite} title="Read-write" address={`${endpoint.host}:${endpoint.readWritePort}`} />}
         {nodes.map((node) => (
           <Card key={node.id} at={places.get(node.name) ?? readWrite} kind={isReplica(node) ? 'replica' : 'primary'}>
             <Link to={`/clusters/${cluster.name}/nodes/${node.name}`} fw={600} c="inherit">{node.name}</Link>
@@ -82,9 +83,10 @@ export const Topology = ({ cluster, lagOf }: { cluster: Cluster; lagOf: (node: C
               <Text size="xs" c="dimmed" truncate>{node.shard === undefined ? inWords(node.role) : `${isPrimary(node) ? 'Primary' : 'Replica'} ${node.shard}`}</Text>
               <NodeState node={node} short />
             </Group>
+            {endpointRolesOf(endpoint, node.name) && <Text size="xs" truncate>{endpointRolesOf(endpoint, node.name)}</Text>}
           </Card>
         ))}
-        {endpoint && <Address at={readOnly} title="Read-only" address={`${endpoint.address}:${endpoint.readOnlyPort}`} />}
+        {endpoint && <Address at={readOnly} title="Read-only" address={`${endpoint.host}:${endpoint.readOnlyPort}`} />}
       </div>
     </div>
   );

@@ -1,0 +1,74 @@
+import {
+  allNodesOf,
+  clientHostsOf,
+  endpointMachineId,
+  forwardingOf,
+  grantorOf,
+  holderOf,
+  type ClusterEndpoint,
+  type ClusterNode,
+  type ExistingCluster,
+} from '@holdfast/domain';
+import { z } from 'zod';
+
+export const endpointView = z
+  .object({
+    address: z.string().meta({ description: 'The IP address at which it listens now.' }),
+    host: z.string().meta({ description: 'What clients are given: `address`, or `dnsName` where no address moves.' }),
+    hosts: z
+      .array(z.string())
+      .optional()
+      .meta({ description: 'Only where `host` is lost with its node: the addresses of all nodes, which clients try in turn.' }),
+    place: z.enum(['machine', 'nodes']).meta({ description: 'Whether it has a machine of its own, or is a role of nodes.' }),
+    moving: z.literal(true).optional().meta({ description: '`address` moves with the role.' }),
+    dnsName: z.string().optional().meta({ description: 'The name that the DNS hook points at `address`.' }),
+    holder: z.string().optional().meta({ description: 'Name of the node that has the address, and runs the proxy and the pool.' }),
+    grantor: z.string().optional().meta({ description: 'Name of the node that grants the primary’s leases.' }),
+    formerHolders: z
+      .array(z.string())
+      .optional()
+      .meta({ description: 'Machines that may still run the proxy or have the address. Each is closed when it answers.' }),
+    readWritePort: z.int(),
+    readOnlyPort: z.int(),
+    pooledPort: z.int().optional().meta({ description: 'Only after enable-pool.' }),
+    poolMode: z.enum(['session', 'transaction']).optional().meta({ description: 'Only after enable-pool.' }),
+    readWriteNode: z.string().optional().meta({ description: 'Name of the node.' }),
+    readOnlyNodes: z.array(z.string()),
+    withheldNodes: z.array(z.string()).optional().meta({ description: 'Those of `readOnlyNodes` that get no readers, since their data is old.' }),
+  })
+  .meta({ id: 'Endpoint' });
+type EndpointView = z.infer<typeof endpointView>;
+
+export const viewEndpoint = (cluster: ExistingCluster, endpoint: ClusterEndpoint, withheld: readonly ClusterNode[]): EndpointView => {
+  const { address, readWritePort, readOnlyPort, readWriteNodeId, readOnlyNodeIds } = endpoint;
+  const nameOf = (id: string): string => cluster.nodes.find((node) => node.id === id)?.name ?? id;
+  return {
+    address,
+    ...placeOf(cluster, endpoint),
+    readWritePort,
+    readOnlyPort,
+    ...(cluster.pool === undefined ? {} : { pooledPort: cluster.pool.port, poolMode: cluster.pool.mode ?? ('transaction' as const) }),
+    ...(readWriteNodeId === undefined ? {} : { readWriteNode: forwardingOf(cluster) === undefined ? nameOf(readWriteNodeId) : 'the source of the migration' }),
+    readOnlyNodes: readOnlyNodeIds.map(nameOf),
+    ...(withheld.length === 0 ? {} : { withheldNodes: withheld.map(({ name }) => name) }),
+  };
+};
+
+type Place = Pick<EndpointView, 'host' | 'hosts' | 'place' | 'moving' | 'dnsName' | 'holder' | 'grantor' | 'formerHolders'>;
+
+const placeOf = (cluster: ExistingCluster, endpoint: ClusterEndpoint): Place => {
+  const { host, all } = clientHostsOf(cluster, endpoint);
+  const [holder, grantor, dnsName] = [holderOf(cluster), grantorOf(cluster), cluster.endpointOnNodes?.dnsName];
+  const machines = [...allNodesOf(cluster), { id: endpointMachineId(cluster.id), name: `${cluster.name}-endpoint` }];
+  const formerHolders = endpoint.formerHolderIds?.map((former) => machines.find(({ id }) => id === former)?.name ?? former);
+  return {
+    host,
+    ...(all && { hosts: [...all] }),
+    place: holder === undefined ? 'machine' : 'nodes',
+    ...(endpoint.isMoving && { moving: true }),
+    ...(dnsName !== undefined && { dnsName }),
+    ...(holder && { holder: holder.name }),
+    ...(grantor && { grantor: grantor.name }),
+    ...(formerHolders && { formerHolders }),
+  };
+};

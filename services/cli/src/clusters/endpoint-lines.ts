@@ -1,0 +1,28 @@
+import type { ClusterView } from '../client/holdfast-api.js';
+import { readersOf } from './max-lag.js';
+
+type Endpoint = NonNullable<ClusterView['endpoint']>;
+
+/** The addresses of a cluster, where they lead, and which machines serve them. */
+export const endpointLines = (endpoint: Endpoint | undefined): string[] => {
+  if (endpoint === undefined) return ['Read-write    -', 'Read-only     -'];
+  // The API of an earlier release has no `host`.
+  const { address, host = address, readWriteNode = 'nobody', pooledPort, poolMode } = endpoint;
+  return [
+    `Read-write    ${host}:${endpoint.readWritePort} → ${readWriteNode}`,
+    `Read-only     ${host}:${endpoint.readOnlyPort} → ${readersOf(endpoint)}`,
+    ...(pooledPort === undefined ? [] : [`Pooled        ${host}:${pooledPort} → ${readWriteNode}${poolMode === 'session' ? ' (session mode)' : ''}`]),
+    ...roleLines(endpoint),
+  ];
+};
+
+const roleLines = ({ address, hosts, moving, dnsName, holder, grantor, formerHolders }: Endpoint): string[] => {
+  if (holder === undefined) return [];
+  return [
+    `Endpoint      ${holder} ${moving === true ? `holds ${address}, which moves` : `listens at its own address, ${address}`}`,
+    ...(dnsName === undefined ? [] : [`DNS name      ${dnsName} → ${address}`]),
+    ...(hosts === undefined ? [] : [`All nodes     ${hosts.join(', ')}: give clients all, since the endpoint can move to each`]),
+    ...(grantor === undefined ? [] : [`Leases        granted by ${grantor}`]),
+    ...(formerHolders === undefined ? [] : [`Not closed    the former endpoint on ${formerHolders.join(', ')}; it is closed when that machine answers`]),
+  ];
+};

@@ -1,0 +1,31 @@
+import { Stack, Text } from '@mantine/core';
+import type { ReactNode } from 'react';
+import type { Cluster } from '../api/client.js';
+
+type Endpoint = NonNullable<Cluster['endpoint']>;
+
+/** What a node does for the endpoint, in a few words. */
+export const endpointRolesOf = (endpoint: Endpoint | undefined, node: string): string | undefined => {
+  if (endpoint?.formerHolders?.includes(node) === true) return 'Former endpoint, not closed';
+  if (endpoint?.holder === node) return endpoint.grantor === node ? 'Holds address, grants leases' : 'Holds the address';
+  return endpoint?.grantor === node ? 'Grants the leases' : undefined;
+};
+
+/** Where the endpoint is, and what happens to its address when that machine is lost. */
+export const EndpointPlace = ({ endpoint }: { endpoint: Endpoint }): ReactNode => {
+  const { address, holder, grantor, moving, dnsName, formerHolders } = endpoint;
+  if (holder === undefined) return 'On a machine of its own';
+  const name = dnsName === undefined ? '' : ` ${dnsName} follows it.`;
+  const allNodes = dnsName === undefined ? ' It can move to any node, so give clients all of them.' : name;
+  return (
+    <Stack gap={2}>
+      <span>{moving === true ? `${holder} holds ${address}, which moves if that node is lost.${name}` : `On ${holder}, at ${address}.${allNodes}`}</span>
+      {grantor !== undefined && <span>{grantor} grants the primary’s leases.</span>}
+      {formerHolders !== undefined && (
+        <Text span inherit c="var(--bad)">
+          The former endpoint on {formerHolders.join(', ')} is closed when that machine answers.
+        </Text>
+      )}
+    </Stack>
+  );
+};

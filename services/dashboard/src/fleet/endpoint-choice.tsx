@@ -1,0 +1,56 @@
+import { NativeSelect, SimpleGrid, TextInput } from '@mantine/core';
+import type { ReactNode } from 'react';
+import { faultOf, type Cluster, type Schemas } from '../api/client.js';
+import { MODES } from '../clusters/modes.js';
+import { useUrlState, type UrlState } from '../parts/page.js';
+
+type Choice = Pick<Schemas['DeployClusterBody'], 'endpoint' | 'address' | 'dnsName'>;
+type Kind = Pick<Cluster, 'mode' | 'provider'>;
+
+const PLACES = [
+  { value: '', label: 'Automatic' },
+  { value: 'nodes', label: 'On the nodes' },
+  { value: 'machine', label: 'On a machine of its own' },
+];
+
+const canChoose = ({ mode, provider }: Kind): boolean => provider !== 'local' && !MODES[mode].hasShards;
+
+/** The fields of a deployment that say where its endpoint is. */
+export const endpointChoiceOf = (choices: UrlState, kind: Kind): Choice => {
+  if (!canChoose(kind)) return {};
+  const endpoint = (['nodes', 'machine'] as const).find((each) => each === choices['endpoint']);
+  if (endpoint === 'machine') return { endpoint };
+  return { endpoint, address: choices['address']?.trim() || undefined, dnsName: choices['dnsName']?.trim() || undefined };
+};
+
+export const EndpointChoice = ({ input, error }: { input: Choice & Kind; error: unknown }): ReactNode => {
+  const [, change] = useUrlState();
+  if (!canChoose(input)) return undefined;
+  const field = (name: 'address' | 'dnsName', label: string, placeholder: string, description: string): ReactNode => (
+    <TextInput
+      {...{ label, placeholder, description }}
+      spellCheck={false}
+      defaultValue={input[name]}
+      error={faultOf(error, name)}
+      onChange={(event) => change({ [name]: event.target.value })}
+    />
+  );
+  return (
+    <>
+      <NativeSelect
+        label="Endpoint"
+        description="Where the proxy runs. Automatic: on the nodes with an address or a name, or if no host is left."
+        data={PLACES}
+        value={input.endpoint ?? ''}
+        error={faultOf(error, 'endpoint')}
+        onChange={(event) => change({ endpoint: event.target.value || undefined })}
+      />
+      {input.endpoint !== 'machine' && (
+        <SimpleGrid cols={{ base: 1, xs: 2 }}>
+          {field('address', 'Address that moves', '10.0.0.100', 'A spare one of the hosts’ network.')}
+          {field('dnsName', 'DNS name', 'shop.db.example.com', 'Kept up to date by the DNS hook.')}
+        </SimpleGrid>
+      )}
+    </>
+  );
+};
