@@ -2334,7 +2334,7 @@ export interface components {
                 because: string;
             };
             /** @enum {string} */
-            rule: "node-down" | "failover" | "operation-stuck" | "degraded" | "operation-failed" | "backups" | "no-backups" | "migration" | "slot-lost" | "slot-abandoned" | "slot-unprotected" | "disk" | "memory" | "cpu" | "connections" | "lag" | "certificate";
+            rule: "node-down" | "failover" | "operation-stuck" | "degraded" | "operation-failed" | "backups" | "dns-name" | "no-backups" | "migration" | "slot-lost" | "slot-abandoned" | "slot-unprotected" | "disk" | "memory" | "cpu" | "connections" | "lag" | "certificate";
             /** @enum {string} */
             severity: "critical" | "warning";
             /**
@@ -2416,7 +2416,7 @@ export interface components {
             /** @description Only of a rule that has a unit. */
             limit?: number;
             /** @enum {string} */
-            name: "node-down" | "failover" | "operation-stuck" | "degraded" | "operation-failed" | "backups" | "no-backups" | "migration" | "slot-lost" | "slot-abandoned" | "slot-unprotected" | "disk" | "memory" | "cpu" | "connections" | "lag" | "certificate";
+            name: "node-down" | "failover" | "operation-stuck" | "degraded" | "operation-failed" | "backups" | "dns-name" | "no-backups" | "migration" | "slot-lost" | "slot-abandoned" | "slot-unprotected" | "disk" | "memory" | "cpu" | "connections" | "lag" | "certificate";
             /** @enum {string} */
             severity: "critical" | "warning";
             summary: string;
@@ -2718,6 +2718,8 @@ export interface components {
                 sizeBytes: number;
             };
             enabled: boolean;
+            /** @description Only where `address` is lost with its node: all nodes, of which one listens at its port. */
+            hosts?: string[];
             /** @description Why the primary could not be asked for what follows. */
             problem?: string;
             readonly publications?: {
@@ -3617,19 +3619,52 @@ export interface components {
             password: string;
             /** @description Read-write, through a pool. In transaction mode its clients stay connected during a switchover. Only after enable-pool. */
             pooled?: {
+                /** @description `hosts` for each client library that takes several. Empty for Valkey and Redis. */
+                drivers?: {
+                    /** @description The parameter to add to `text`, with the path of the file of `authority`. */
+                    authorityParameter?: string;
+                    driver: string;
+                    /** @description May hold the password. JDBC URLs have neither user nor password. */
+                    text: string;
+                    title: string;
+                }[];
                 host: string;
+                /** @description Only where `host` is lost with its node: `host:port` of all nodes. One of them listens. */
+                hosts?: string[];
                 port: number;
                 /** @description Holds the password. */
                 url: string;
             };
             readOnly: {
+                /** @description `hosts` for each client library that takes several. Empty for Valkey and Redis. */
+                drivers?: {
+                    /** @description The parameter to add to `text`, with the path of the file of `authority`. */
+                    authorityParameter?: string;
+                    driver: string;
+                    /** @description May hold the password. JDBC URLs have neither user nor password. */
+                    text: string;
+                    title: string;
+                }[];
                 host: string;
+                /** @description Only where `host` is lost with its node: `host:port` of all nodes. One of them listens. */
+                hosts?: string[];
                 port: number;
                 /** @description Holds the password. */
                 url: string;
             };
             readWrite: {
+                /** @description `hosts` for each client library that takes several. Empty for Valkey and Redis. */
+                drivers?: {
+                    /** @description The parameter to add to `text`, with the path of the file of `authority`. */
+                    authorityParameter?: string;
+                    driver: string;
+                    /** @description May hold the password. JDBC URLs have neither user nor password. */
+                    text: string;
+                    title: string;
+                }[];
                 host: string;
+                /** @description Only where `host` is lost with its node: `host:port` of all nodes. One of them listens. */
+                hosts?: string[];
                 port: number;
                 /** @description Holds the password. */
                 url: string;
@@ -4024,7 +4059,30 @@ export interface components {
             reason?: string;
         };
         Endpoint: {
+            /** @description The IP address at which it listens now. */
             address: string;
+            /** @description The name that the DNS hook points at `address`. */
+            dnsName?: string;
+            /** @description Machines that may still run the proxy or have the address. Each is closed when it answers. */
+            formerHolders?: string[];
+            /** @description Name of the node that grants the primary’s leases. */
+            grantor?: string;
+            /** @description Name of the node that has the address, and runs the proxy and the pool. */
+            holder?: string;
+            /** @description What clients are given: `address`, or `dnsName` where no address moves. */
+            host: string;
+            /** @description Only where `host` is lost with its node: the addresses of all nodes, which clients try in turn. */
+            hosts?: string[];
+            /**
+             * @description `address` moves with the role.
+             * @enum {boolean}
+             */
+            moving?: true;
+            /**
+             * @description Whether it has a machine of its own, or is a role of nodes.
+             * @enum {string}
+             */
+            place: "machine" | "nodes";
             /** @description Only after enable-pool. */
             pooledPort?: number;
             /**
