@@ -36,7 +36,7 @@ export default {
     project('unit', [
       `${root}/{domain,workflows,activities,infra,engines,services}/**/src/**/!(*.int).test.ts`,
       `${root}/test/*.test.ts`,
-      `${root}/test/{chaos,support,bench,tidy}/!(*.chaos).test.ts`,
+      `${root}/test/{chaos,support,bench,soak,tidy}/!(*.chaos).test.ts`,
     ]),
     project('contract', [`${root}/test/contracts/**/*.test.ts`, `${root}/{infra,engines,services}/**/src/**/*.int.test.ts`]),
     project('machines', [`${root}/test/machines/**/*.test.ts`]),

@@ -11,6 +11,7 @@ import { makeOwnFolder, removeOwnFolder } from './lib/own-folder.mjs';
 import { openRecord } from './lib/record.mjs';
 import { collectResults } from './lib/results.mjs';
 import { nodeProgram, root, runLimited } from './lib/run-limited.mjs';
+import { runSource } from './lib/run-source.mjs';
 import { predictRun, runSuites } from './lib/run-suites.mjs';
 import { fileSuites, listCellSuites, PARTS, TOOLING_TESTS } from './lib/suites.mjs';
 import { clock, lineOf, plural, summaryOf, sumOf } from './lib/summary.mjs';
@@ -25,7 +26,9 @@ const HELP = `./holdfast test [NAME …] [options]
   --since COMMIT       with --all: what changed after this commit is tested first; by default the branch, or the last 12 hours of main
   --repeat-failed      runs a suite that failed once more, by itself; when it passes then, it counts as passed and is listed as unstable
   --record             writes how long suites took to test/durations.json
-  --list               prints the suites in their order, with --within those that fit, and runs nothing`;
+  --list               prints the suites in their order, with --within those that fit, and runs nothing
+./holdfast test soak [options]
+  Random faults on servers over SSH, for as long as you like: see ./holdfast test soak --help`;
 
 const MINUTE = 60_000;
 const LANES = Number(process.env.HOLDFAST_TEST_LANES ?? 2);
@@ -201,4 +204,5 @@ const main = async () => {
   process.exitCode = sumOf(results).failed > 0 || isIncomplete ? 1 : 0;
 };
 
-await main();
+if (process.argv[2] === 'soak') runSource('test/soak/main.ts', process.argv.slice(3));
+else await main();
