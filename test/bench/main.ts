@@ -22,6 +22,7 @@ import { describeMachine, machineFacts, type MachineFacts } from './machine-fact
 import { migration } from './migration.js';
 import { promote } from './promote.js';
 import { failover } from './failover.js';
+import { failoverOverSsh } from './failover-ssh.js';
 import { replay } from './replay.js';
 import { resharding } from './resharding.js';
 import { resync } from './resync.js';
@@ -29,7 +30,10 @@ import { stepOverhead } from './step-overhead.js';
 import { pauses } from './pauses.js';
 import { watch } from './watch.js';
 
-const BENCHMARKS: readonly Benchmark[] = [append, replay, longHistory, stepOverhead, accept, clustersList, audit, dashboard, deploy, addNode, resync, backups, backupLatency, migration, promote, failover, detection, watch, pauses, resharding, docker, leases];
+const BENCHMARKS: readonly Benchmark[] = [
+  ...[append, replay, longHistory, stepOverhead, accept, clustersList, audit, dashboard, deploy, addNode, resync, backups, backupLatency, migration, promote],
+  ...[failover, failoverOverSsh, detection, watch, pauses, resharding, docker, leases],
+];
 
 interface Outcome {
   readonly bench: string;
@@ -72,7 +76,9 @@ const main = async (): Promise<number> => {
   const machine = machineFacts();
   console.log(`${describeMachine(machine)}\n`);
   const outcomes: Outcome[] = [];
-  for (const bench of BENCHMARKS.filter(({ name }) => positionals.length === 0 || positionals.includes(name))) outcomes.push(await run(bench, runs));
+  // `failover` includes `failover-ssh`.
+  const isNamed = ({ name }: Benchmark): boolean => positionals.some((given) => name === given || name === `${given}-ssh`);
+  for (const bench of positionals.length === 0 ? BENCHMARKS : BENCHMARKS.filter(isNamed)) outcomes.push(await run(bench, runs));
   const file = values.json ?? join(REPOSITORY_ROOT, 'tmp', 'bench', `${begun.toISOString().replaceAll(':', '-')}.json`);
   report(outcomes, file, begun, machine);
   return outcomes.some((outcome) => outcome.problem !== undefined) ? 1 : 0;
