@@ -51,6 +51,10 @@ export const leaseTests = (scene: () => Scene): void => {
     expect(await first.leases.end(LEASE_QUIET_MS)).toBe(0);
   });
 
+  it('loads the gate before a server starts, also one whose unit is new', async () => {
+    expect(await scene().sh(primary, 'systemctl show --value --property=ExecStartPre holdfast-leased')).toContain('lease.pl gate');
+  });
+
   it('changes the grantor without a gap, and then depends on the new one alone', async () => {
     await lease(first);
     const failures = await failuresDuring(async () => {
@@ -90,6 +94,13 @@ export const leaseTests = (scene: () => Scene): void => {
     await primary.leases.waive();
     expect([await isServed(), await look(primary)]).toEqual([true, expect.any(Number)]);
     expect(await scene().sh(primary, 'systemctl is-active holdfast-lease; nft list tables | grep -c holdfast_lease || :')).toBe('inactive\n0');
+  });
+
+  it('keeps the holder of an earlier version from starting again after a waiver', async () => {
+    await lease(first);
+    await scene().sh(primary, "sed -i '/^Condition/d' /etc/systemd/system/holdfast-lease.service; systemctl daemon-reload");
+    await primary.leases.waive();
+    expect(await scene().sh(primary, 'systemctl start holdfast-lease; systemctl show --value --property=ConditionResult holdfast-lease')).toBe('no');
   });
 
   it('moves the lease server of an earlier version to its own unit without a gap', async () => {

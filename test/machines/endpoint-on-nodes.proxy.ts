@@ -9,7 +9,7 @@ import { at, GREETER, type Scene } from './endpoint-on-nodes.scene.js';
 const PORTS = { readWrite: 5432, readOnly: 5433 };
 const POOL = { port: 6432, readWritePort: 5432, password: 'of the pool', clients: [] };
 const ALL_PORTS = [5432, 5433, 6432];
-/** As docs/hosts.md has it. */
+/** As decision 0143 has it. */
 const LOG = `perl -MIO::Socket::UNIX -e '$s = IO::Socket::UNIX->new("/var/lib/holdfast/data/admin.sock") or die $!; print $s "show events connections\\n"; print <$s>'`;
 
 const [proxy, pool] = [new HaproxyEndpoint(), new PgbouncerPool()];
@@ -24,7 +24,7 @@ export const proxyTests = (scene: () => Scene): void => {
   beforeAll(async () => {
     [holder, other, client] = scene().nodes;
     await Promise.all([proxy.install(holder), holder.movingAddress.install(), holder.leases.install()]);
-    await pool.install(holder, 1);
+    await pool.install(holder);
     for (const [name, machine] of Object.entries({ holder, other })) {
       await machine.ensureService({ name: 'server', argv: ['perl', '-e', GREETER, name, machine.address, '5432'], stopSignal: 'SIGTERM' });
     }
@@ -32,7 +32,8 @@ export const proxyTests = (scene: () => Scene): void => {
   afterAll(() => holder.movingAddress.release());
 
   it('start before the address is there, on the port of the node’s own server', async () => {
-    await open(at(holder, scene().spare), holder);
+    const ensureSoftware = { value: () => Promise.reject(new Error('Clients must not wait for a package source.')) };
+    await open(Object.create(at(holder, scene().spare), { ensureSoftware }) as Machine, holder);
     await holder.movingAddress.hold(scene().spare);
     expect(await answers(client)).toEqual([true, true, true]);
   });

@@ -42,7 +42,8 @@ export const at = (machine: Machine, address: string): Machine => Object.create(
 
 export const startScene = async (): Promise<Scene> => {
   const [registry, containers] = await Promise.all([startRegistry(), startSshContainers()]);
-  for (const { address, user } of await Promise.all([0, 1, 2].map(() => containers.start()))) await registry.add(address, 22, user, containers.privateKey);
+  for (const { address, user } of await Promise.all([0, 1, 2].map(() => containers.start({ preinstalled: 'postgresql' }))))
+    await registry.add(address, 22, user, containers.privateKey);
   const provider = new SshProvider({ recipes: PACKAGE_RECIPES, registry: registry.registry });
   const create = async (): Promise<Node> => (await provider.create(request())) as Node;
   const nodes = [await create(), await create(), await create()] as const;

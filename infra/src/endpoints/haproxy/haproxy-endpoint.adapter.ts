@@ -7,9 +7,9 @@ import {
   asksReplicas, CLIENTS_FILE, CONFIG_FILE, listensAt, NOWHERE, planSlots, PRIMARY_SLOT, READ_ONLY, READ_STALE, READ_WRITE, readState, renderConfig, replicaSlot,
   REVISION, rulesOf, sameServer, SOCKET_FILE, WAIT_SCRIPT, WAIT_SCRIPT_FILE, type Ports, type RoutingState,
 } from './configuration.js';
+import { installedProgram, installProgram } from './program.js';
 import { AFFINITY_SCRIPT, AFFINITY_SCRIPT_FILE } from './reader-affinity.js';
 
-const SOFTWARE = 'haproxy';
 const SERVICE = 'haproxy';
 const START_TIMEOUT_MS = 10_000;
 const START_LOOK_MS = 10;
@@ -32,12 +32,12 @@ export class EndpointNotServing extends Error {
  */
 export class HaproxyEndpoint implements EndpointDriver, ReaderGate {
   async install(machine: Machine): Promise<void> {
-    await machine.ensureSoftware(SOFTWARE, 'any');
+    await installProgram(machine);
   }
 
   async open(machine: Machine, ports: Ports, routing: Routing): Promise<void> {
     // Clients may be waiting for an endpoint that moves, so what is independent runs concurrently.
-    const [config, hasClients] = await Promise.all([readIfThere(machine, CONFIG_FILE), machine.fileExists(CLIENTS_FILE), this.install(machine)]);
+    const [config, hasClients, program] = await Promise.all([readIfThere(machine, CONFIG_FILE), machine.fileExists(CLIENTS_FILE), installedProgram(machine)]);
     const before = config === undefined ? undefined : readState(config);
     const state: RoutingState = { ...planSlots(ports, routing, before), checksClients: true };
     // HAProxy reads its rules only when it starts. It is stopped first, since the new file would hide from a repeated call that it is outdated.
@@ -45,7 +45,7 @@ export class HaproxyEndpoint implements EndpointDriver, ReaderGate {
     const isOutdated = before !== undefined && (hasMoved || !hasSameRules(before, state) || (await this.runsOlderRevision(machine)));
     if (isOutdated) await machine.stopService(SERVICE, { timeoutMs: STOP_TIMEOUT_MS, killAfterTimeout: true });
     await Promise.all([machine.writeFile(WAIT_SCRIPT_FILE, WAIT_SCRIPT), hasClients || writeClients(machine, EVERYBODY), this.save(machine, state)]);
-    await this.settle(machine, state, await this.start(machine));
+    await this.settle(machine, state, await this.start(machine, program));
   }
 
   async route(machine: Machine, routing: Routing, options?: RouteOptions): Promise<void> {
@@ -111,9 +111,8 @@ export class HaproxyEndpoint implements EndpointDriver, ReaderGate {
     throw new EndpointNotServing(`HAProxy on ${machine.id} did not take the new list of clients: ${added.replaceAll(/^(?:> ?)*\n/gm, '').trim().slice(0, ANSWER_SHOWN_MAX)}`);
   }
 
-  private async start(machine: Machine): Promise<ServerState[]> {
-    const { binDirectory } = await machine.ensureSoftware(SOFTWARE, 'any');
-    await machine.ensureService({ name: SERVICE, argv: [`${binDirectory}/haproxy`, '-db', '-f', CONFIG_FILE], stopSignal: 'SIGTERM' });
+  private async start(machine: Machine, program?: string): Promise<ServerState[]> {
+    await machine.ensureService({ name: SERVICE, argv: [program ?? (await installedProgram(machine)), '-db', '-f', CONFIG_FILE], stopSignal: 'SIGTERM' });
     const deadline = performance.now() + START_TIMEOUT_MS;
     for (;;) {
       const servers = await this.runningServers(machine);

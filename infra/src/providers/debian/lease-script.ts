@@ -319,8 +319,9 @@ sub waive {
   unload_gate();
   to_disk(FOLDER);
   close($lock);
-  systemctl('stop', HOLDER) if -e UNITS . '/' . HOLDER . '.service';
-  # The holder of an earlier version takes no lock.
+  # The holder of an earlier version takes no lock, and its unit would start it at every boot.
+  install();
+  systemctl('stop', HOLDER);
   unload_gate();
   unlink(RUN . '/changing');
 }
