@@ -1,0 +1,147 @@
+import { createPublicKey, generateKeyPairSync } from 'node:crypto';
+import { afterAll, beforeAll, describe, expect, it } from '@jest/globals';
+import type { AllActivities } from '@holdfast/activities';
+import { foldCluster, MachineUnreachable, type ClusterEvent, type ExistingCluster, type Machine } from '@holdfast/domain';
+import { PostgresEventStore } from '@holdfast/infra/event-store-postgres';
+import { AnswerSigner } from '@holdfast/infra/temporal';
+import { NOBODY, type StepContext } from '@holdfast/workflows/contracts';
+import { onNodes } from '../../domain/src/cluster/endpoint.test-support.js';
+import { startEventStoreServer, type EventStoreServer } from '../support/event-store-server.js';
+import { Scene } from './activities.harness.js';
+
+const { privateKey } = generateKeyPairSync('ed25519');
+const keys = { signer: new AnswerSigner(privateKey), publicKey: createPublicKey(privateKey) };
+
+let server: EventStoreServer;
+let store: PostgresEventStore;
+beforeAll(async () => {
+  server = await startEventStoreServer();
+  store = PostgresEventStore.connect(server.url);
+  await store.migrate();
+}, 120_000);
+afterAll(async () => {
+  await store.close();
+  await server.stop();
+});
+
+/** Three nodes whose machines tell what is done to them. */
+const serving = async (roles: ClusterEvent[]) => {
+  const scene = new Scene(store, keys);
+  await scene.serving();
+  await scene.write(roles);
+  const state = async () => foldCluster((await scene.facts()) as unknown as ClusterEvent[]) as ExistingCluster;
+  const short = (id = '') => id.slice(id.lastIndexOf('-') + 1);
+  const done: string[] = [];
+  const hooks: Record<string, () => Promise<void>> = {};
+  const note = async (what: string) => {
+    await hooks[what]?.();
+    done.push(what);
+  };
+  const { providers, endpoint } = scene.ports.drivers;
+  const provider = providers['local']!;
+  const get = provider.get.bind(provider);
+  provider.get = async (id, fencing) => {
+    await hooks[`get ${short(id)}`]?.();
+    const tell = (verb: string) => () => note(`${verb} ${short(id)}`);
+    const leases = { grant: () => tell('grant')().then(() => short(id)), require: (key: string, _: string, ports: number[]) => note(`require ${key} ${ports.join()}`), waive: tell('waive') };
+    return { ...(await get(id, fencing)), leases, movingAddress: { hold: tell('hold'), release: tell('release') } } as unknown as Machine;
+  };
+  endpoint.open = (machine, _, { readWrite }) => note(`open ${short(machine.id)} at ${machine.addresses.bind}${readWrite ? '' : ' for nobody'}`);
+  endpoint.close = (machine) => note(`close ${short(machine.id)}`);
+  let token = 0;
+  return {
+    ...{ scene, done, hooks },
+    /** As one attempt of a step. */
+    step: <R>(call: (activities: AllActivities, context: StepContext) => Promise<R>) => {
+      const fencingToken = (token += 1);
+      return scene.run((activities, context) => call(activities, { ...context, fencingToken }));
+    },
+    /** SSH hangs, as on a server without power, and the watcher says so. */
+    lose: (ordinal: number) => {
+      hooks[`get n${ordinal}`] = () => new Promise(() => undefined);
+      scene.readings = [...scene.readings, { nodeId: scene.id(ordinal), condition: 'unreachable', isSilent: true, evidence: '', since: '' }];
+    },
+    roles: async () => {
+      const { machineId, grantorId, formerHolderIds = [], isPending = false } = (await state()).endpoint!;
+      return { holder: short(machineId), grantor: short(grantorId), former: formerHolderIds.map(short).join(), isPending };
+    },
+  };
+};
+const GATED = '5432,5433,15432,15433,6432';
+
+describe('an endpoint on nodes', () => {
+  it('leaves a lost holder without waiting for it, and closes it when it is back', async () => {
+    const { scene, step, lose, done, hooks, roles } = await serving(onNodes());
+    lose(2);
+    await step((a, c) => Promise.all([a.waiveLeases(c), a.takeOverAddress(c, {})]));
+    expect(done.splice(0).sort()).toEqual(['hold n3', 'open n3 at 10.0.0.100', 'waive n1']);
+    expect(await roles()).toEqual({ holder: 'n3', grantor: '', former: 'n2', isPending: true });
+    await step((a, c) => a.moveEndpoint(c, {}));
+    expect(done.splice(0).slice(-2)).toEqual(['grant n3', `require n3 ${GATED}`]);
+    expect(await roles()).toEqual({ holder: 'n3', grantor: 'n3', former: 'n2', isPending: false });
+    scene.readings = [];
+    delete hooks['get n2'];
+    await step((a, c) => a.moveEndpoint(c, {}));
+    expect(done).toEqual(expect.arrayContaining(['release n2', 'close n2']));
+    expect(await roles()).toMatchObject({ holder: 'n3', former: '' });
+  });
+
+  it('leaves the leases alone while it takes the address from a lost primary', async () => {
+    const { scene, step, lose, done, roles } = await serving(onNodes(1, 3));
+    lose(1);
+    await step((a, c) => a.takeOverAddress(c, { awayFrom: [scene.id(1)], writesTo: NOBODY }));
+    expect(done).toEqual(['open n3 at 10.0.0.100 for nobody', 'hold n3']);
+    expect(await roles()).toMatchObject({ holder: 'n3', grantor: 'n3' });
+  });
+
+  it('keeps the leases of a silent primary in the facts, since a failover needs them', async () => {
+    const { step, lose, roles } = await serving(onNodes());
+    [1, 2].forEach(lose);
+    await step((a, c) => a.waiveLeases(c));
+    await step((a, c) => a.moveEndpoint(c, {}));
+    expect(await roles()).toMatchObject({ holder: 'n3', grantor: 'n2' });
+  });
+
+  it('counts on no lease while the grantor changes, and refuses the fact of an attempt that was overtaken', async () => {
+    const { scene, step, hooks, roles } = await serving(onNodes(1, 2));
+    hooks[`require n3 ${GATED}`] = async () => {
+      expect(await roles()).toMatchObject({ grantor: '' });
+      await step((a, c) => a.moveLeases(c, {}));
+    };
+    await expect(step((a, c) => a.moveLeases(c, { awayFrom: [scene.id(2)] }))).rejects.toMatchObject({ type: 'leases-changed' });
+    expect(await roles()).toMatchObject({ grantor: 'n2' });
+  });
+
+  it('serves without leases when no replica is left to grant them, and says so', async () => {
+    const { step, lose, done, roles } = await serving(onNodes());
+    [2, 3].forEach(lose);
+    expect(await step((a, c) => a.moveEndpoint(c, {}))).toEqual({ notice: expect.stringContaining('serves without leases') });
+    expect([done.at(-1), await roles()]).toEqual(['waive n1', { holder: 'n1', grantor: '', former: 'n2', isPending: false }]);
+  });
+
+  it('fails, and so frees the cluster, when no node answers', async () => {
+    const { step, lose } = await serving(onNodes());
+    [1, 2, 3].forEach(lose);
+    await expect(step((a, c) => a.takeOverAddress(c, {}))).rejects.toMatchObject({ type: 'no-holder', nonRetryable: true });
+  });
+});
+
+describe('the waiver of a lease', () => {
+  const onMachine: ClusterEvent[] = [];
+
+  it('is awaited on a slow machine', async () => {
+    const { step, hooks, done } = await serving(onMachine);
+    await step((a, c) => a.routeEndpoint(c));
+    hooks['waive n1'] = () => new Promise((resolve) => setTimeout(resolve, 1_500));
+    await step((a, c) => a.waiveLeases(c));
+    expect(done.at(-1)).toBe('waive n1');
+  });
+
+  it('is reported and left pending where the machine does not answer', async () => {
+    const { step, hooks, roles } = await serving(onMachine);
+    await step((a, c) => a.routeEndpoint(c));
+    hooks['waive n1'] = () => Promise.reject(new MachineUnreachable('No answer.'));
+    expect(await step((a, c) => a.waiveLeases(c))).toEqual({ notice: expect.stringContaining('may stay blocked') });
+    expect(await roles()).toMatchObject({ isPending: true });
+  });
+});
