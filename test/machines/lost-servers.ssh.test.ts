@@ -18,13 +18,15 @@ describe('three synchronous nodes on three servers, with a pool and an allowlist
   beforeAll(async () => {
     hosts = await startSshCluster({
       hosts: 3,
+      // This computer is the network's gateway.
       input: (containers) => ({
-        ...{ replication: 'sync', allow: [containers.clientAddress], allowLockout: true },
+        ...{ replication: 'sync', allow: [containers.clientAddress.replace(/\d+$/, '1')], allowLockout: true },
         ...(isMoving && { address: containers.spareAddress() }),
       }),
     });
     await operation('/enable-pool');
     await hosts.stack.api.request('PUT', `/clusters/${hosts.name}/settings`, { failoversPerHour: 20 });
+    await expectWhole();
   }, 900_000);
   afterEach(stopWriters);
   afterAll(() => hosts?.stop(), 200_000);
@@ -101,7 +103,7 @@ describe('three synchronous nodes on three servers, with a pool and an allowlist
   };
 
   it('give both roles to a replica', async () => {
-    const cluster = await expectWhole();
+    const cluster = await readCluster(hosts.stack, hosts.name);
     expect([holderOf(cluster)?.role, grantorOf(cluster)?.id]).toEqual(['replica', holderOf(cluster)?.id]);
     expect(cluster.endpoint?.readWritePort).toBe(isMoving ? 5432 : 15432);
   });

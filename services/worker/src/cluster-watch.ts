@@ -262,7 +262,7 @@ export class ClusterWatch {
       const server = await this.serverOf(cluster, node);
       const isSilent = async (): Promise<boolean> => cluster.endpointOnNodes !== undefined && this.machines.isSilent(cluster.provider, node);
       const wasSilent = isSilent();
-      const finding = allowForMigration(cluster, node, await server.look(node));
+      const finding = allowForMigration(cluster, node, await this.lookUnlessSilent(server, node, wasSilent.then((was) => was && isSilent())));
       if (finding.condition !== 'unreachable') return finding;
       const isLost = finding.isDown !== true && (await wasSilent);
       if (!isLost) await this.parts.admission.ask(cluster, node);
@@ -278,6 +278,16 @@ export class ClusterWatch {
       this.servers.delete(node.id);
       return { condition: 'unknown', evidence: `${node.name}: it cannot be asked: ${error instanceof Error ? error.message : String(error)}` };
     }
+  }
+
+  /** A machine that stays silent is not given the rest of the server's time to answer: clients may be waiting for its roles. */
+  private async lookUnlessSilent(server: Watched, node: ClusterNode, staysSilent: Promise<boolean>): Promise<Positioned> {
+    const look = server.look(node);
+    const finding = await Promise.race([look, staysSilent.then((is) => (is ? undefined : look))]);
+    if (finding !== undefined) return finding;
+    server.close();
+    this.servers.delete(node.id);
+    return { condition: 'unreachable', evidence: `${node.name}: its machine does not answer at ${node.address ?? ''}.` };
   }
 
   /** Reports whether the node is a primary that has stopped renewing its lease. */

@@ -30,7 +30,13 @@ const plansFor = (shape: Partial<DeployClusterInput>): OperationPlan[] =>
     return result.planned ? [result.plan] : [];
   });
 
-const everyPlan = (check: (plan: OperationPlan) => void): void => fc.assert(fc.property(shapes, (shape) => plansFor(shape).forEach(check)), { numRuns: 60 });
+/** There are few shapes, and planning them all takes long. */
+const known = new Map<string, OperationPlan[]>();
+const knownPlansFor = (shape: Partial<DeployClusterInput>): OperationPlan[] => {
+  const key = JSON.stringify(shape);
+  return known.get(key) ?? (known.set(key, plansFor(shape)).get(key) as OperationPlan[]);
+};
+const everyPlan = (check: (plan: OperationPlan) => void): void => fc.assert(fc.property(shapes, (shape) => knownPlansFor(shape).forEach(check)), { numRuns: 60 });
 
 describe('every operation', () => {
   it.each(OPERATIONS.map((operation) => [operation.name, operation] as const))('%s is declared whole', (_, operation) => {
@@ -84,7 +90,7 @@ describe('every plan', () => {
     });
   });
   it('is the same for the same cluster, so that its hash can be agreed to', () => {
-    fc.assert(fc.property(shapes, (shape) => expect(JSON.stringify(plansFor(shape))).toBe(JSON.stringify(plansFor(shape)))), { numRuns: 20 });
+    fc.assert(fc.property(shapes, (shape) => expect(JSON.stringify(knownPlansFor(shape))).toBe(JSON.stringify(plansFor(shape)))), { numRuns: 20 });
   });
 });
 
@@ -93,7 +99,9 @@ describe('an operation that makes machines', () => {
   const deploy = (machines: MachineSupply | undefined, engineVersions: readonly string[], changes: Partial<DeployClusterInput> = {}) =>
     planOperation(ABSENT_CLUSTER, { kind: 'deploy-cluster', input: deployInput(changes) }, { ...CONTEXT, offer: { engineVersions, ...(machines === undefined ? {} : { machines }) } });
   it('is refused where there are too few, the endpoint counted', () => {
-    expect(deploy(supply(3), ['18'])).toMatchObject({ planned: false, refusal: { code: 'not-enough-machines' } });
+    expect(deploy(supply(3), ['18'], { endpoint: 'machine' })).toMatchObject({ planned: false, refusal: { code: 'not-enough-machines' } });
+    expect(deploy(supply(2), ['18'])).toMatchObject({ planned: false, refusal: { extra: { needed: 3 } } });
+    expect(deploy(supply(3), ['18'])).toMatchObject({ planned: true });
     expect(deploy(supply(4), ['18'])).toMatchObject({ planned: true });
     expect(deploy(undefined, ['18'])).toMatchObject({ planned: true });
   });
