@@ -28,7 +28,7 @@ afterAll(async () => {
 const serving = async (roles: ClusterEvent[]) => {
   const scene = new Scene(store, keys);
   await scene.serving();
-  await scene.write(roles);
+  if (roles.length > 0) await scene.write(roles);
   const state = async () => foldCluster((await scene.facts()) as unknown as ClusterEvent[]) as ExistingCluster;
   const short = (id = '') => id.slice(id.lastIndexOf('-') + 1);
   const done: string[] = [];

@@ -24,7 +24,7 @@ const DEPLOY_MS = 400_000;
 const OPERATION_MS = 200_000;
 /** A step is tried three times before its problem is journalled, and each try waits for signs of life. */
 const PROBLEM_MS = 120_000;
-const DEPLOY = { name: NAME, engine: 'postgresql', version: '15', mode: 'primary-replica', nodes: 2, provider: 'ssh' };
+const DEPLOY = { name: NAME, engine: 'postgresql', version: '15', mode: 'primary-replica', nodes: 2, provider: 'ssh', endpoint: 'machine' };
 /** Only a primary assigns a transaction id. */
 const WRITE = 'select pg_current_xact_id()';
 
@@ -193,7 +193,7 @@ describe('clusters on servers over SSH', () => {
   }, OPERATION_MS);
 
   it('that want the same servers at once never share one: one gets all it needs, the other gives back what it took', async () => {
-    const engine = { engine: 'valkey', version: '8', provider: 'ssh' };
+    const engine = { engine: 'valkey', version: '8', provider: 'ssh', endpoint: 'machine' };
     const both = await Promise.all([
       stack.api.accepted('POST', '/clusters', { ...engine, name: 'one', mode: 'primary-replica', nodes: 2 }),
       stack.api.accepted('POST', '/clusters', { ...engine, name: 'other', mode: 'single', nodes: 1 }),

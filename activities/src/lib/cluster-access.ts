@@ -120,8 +120,9 @@ export const engineNodes = (open: OpenCluster, nodeIds: readonly string[]): Prom
 
 /** Returns the nodes whose machines are reachable. */
 export const nodesInReach = async (open: OpenCluster, nodeIds: readonly string[]): Promise<EngineNode[]> => {
+  const silentIds = await open.silentIds();
   const found = await Promise.all(
-    nodeIds.map(async (id) => {
+    nodeIds.filter((id) => !silentIds.includes(id)).map(async (id) => {
       try {
         const node = await engineNode(open, id);
         await node.machine.metrics();

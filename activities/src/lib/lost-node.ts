@@ -1,15 +1,15 @@
 import { setTimeout as delay } from 'node:timers/promises';
-import { asideServedUntil, MachineUnreachable, type EngineCredentials, type EngineNode, type ReplicatedEngine } from '@holdfast/domain';
+import { asideServedUntil, MachineUnreachable, type Backend, type EngineCredentials, type EngineNode, type ReplicatedEngine } from '@holdfast/domain';
 import { Context } from '@temporalio/activity';
-import { endpointIdOf, isGone, memberOf, nodesInReach, type ClusterAccess, type OpenCluster } from './cluster-access.js';
+import { endpointIdOf, endpointMachine, isGone, memberOf, nodesInReach, type ClusterAccess, type OpenCluster } from './cluster-access.js';
 import { replicated } from './engine-drivers.js';
 import { ConditionNotMet } from './failures.js';
 import { cancellationSignal } from './poll.js';
+import { ifAnswers } from './silence.js';
 
 /** The same time that a failover allows a hung server: see `neededFailover`. */
 const SILENT_MS = 10_000;
 const LOOK_INTERVAL_MS = 500;
-const ROUTING_ANSWER_MS = 3_000;
 /** How often the endpoint is checked while work goes on. Quick work is never delayed by a check. */
 const ENDPOINT_INTERVAL_MS = 2_000;
 
@@ -67,17 +67,14 @@ export const isEndpointLost = async ({ cluster, provider, fencing, silentIds }: 
  * Throws `other-nodes-serve` if the endpoint routes writes to a machine that the facts list as set aside, or not at all. That happens only after a
  * restore of the event store. Starting the recorded nodes and routing to them would take clients away from the newer data.
  */
-export const expectRoutedByFacts = async ({ drivers }: ClusterAccess, { cluster, provider, fencing }: OpenCluster): Promise<void> => {
-  const asked = provider
-    .get(endpointIdOf(cluster), fencing)
-    .then(async (machine) => (await drivers.endpoint.inspect(machine)).routing.readWrite)
-    .catch((error: unknown) => {
-      if (!(error instanceof MachineUnreachable)) throw error;
-    });
-  // After a power cut the endpoint's machine may still be down, and the servers must not wait for it.
-  const writer = await Promise.race([asked, Context.current().sleep(ROUTING_ANSWER_MS)]);
-  if (writer === undefined || cluster.nodes.some(({ address }) => address === writer.host)) return;
-  const routed = (await provider.list()).find(({ clusterId, address, state }) => clusterId === cluster.id && address === writer.host && state === 'present');
+export const expectRoutedByFacts = async ({ drivers }: ClusterAccess, open: OpenCluster): Promise<void> => {
+  const { cluster, provider } = open;
+  let writer: Backend | undefined;
+  // After a power cut the endpoint's machine may still be down, and the servers must not wait for it. One that is only slow is waited for.
+  await ifAnswers(open, endpointIdOf(cluster), async () => (writer = (await drivers.endpoint.inspect(await endpointMachine(open))).routing.readWrite));
+  const host = writer?.host;
+  if (host === undefined || cluster.nodes.some(({ address }) => address === host)) return;
+  const routed = (await provider.list()).find(({ clusterId, address, state }) => clusterId === cluster.id && address === host && state === 'present');
   if (routed === undefined) return;
   const canRevert = asideServedUntil(cluster) !== undefined && cluster.aside?.nodes.some(({ id }) => id === routed.machineId) === true;
   const remedy = canRevert ? `To record that it serves: ./holdfast backups revert ${cluster.name}` : 'To move its data into a new cluster, see docs/disaster-recovery.md.';
@@ -96,7 +93,9 @@ export const whileEndpointLives = async (open: OpenCluster, work: (signal: Abort
   for (;;) {
     const end = await Promise.race([ended, delay(ENDPOINT_INTERVAL_MS, undefined, { ref: false })]);
     // A check that fails or is cancelled decides nothing: the outcome of the work is reported.
-    if (end !== true && (await isEndpointLost(open).catch(() => false))) break;
+    const isLostNow = end === true ? false : isEndpointLost(open).catch(() => false);
+    // Work that succeeds meanwhile does not wait for the check.
+    if (await Promise.race([isLostNow, ended.then((isDone) => !isDone && isLostNow)])) break;
     if (end !== undefined) return working;
   }
   lost.abort();
