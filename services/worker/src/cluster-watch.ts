@@ -262,11 +262,12 @@ export class ClusterWatch {
       const server = await this.serverOf(cluster, node);
       const isSilent = async (): Promise<boolean> => cluster.endpointOnNodes !== undefined && this.machines.isSilent(cluster.provider, node);
       const wasSilent = isSilent();
-      const finding = allowForMigration(cluster, node, await this.lookUnlessSilent(server, node, wasSilent.then((was) => was && isSilent())));
+      const finding = allowForMigration(cluster, node, await server.look(node));
       if (finding.condition !== 'unreachable') return finding;
-      const isLost = finding.isDown !== true && (await wasSilent);
-      if (!isLost) await this.parts.admission.ask(cluster, node);
       const isQuiet = (): Promise<boolean> => this.isQuiet(cluster, node);
+      // Asked twice, since a move breaks every client's connection.
+      const isLost = finding.isDown !== true && (await wasSilent) && ((await isQuiet()) || (await isSilent()));
+      if (!isLost) await this.parts.admission.ask(cluster, node);
       // If its machine or its lease renewals have fallen silent too, the node is lost. Otherwise retry, since only one connection may have broken.
       const again = isLost || (await isQuiet()) ? finding : allowForMigration(cluster, node, await server.look(node));
       if (again.condition !== 'unreachable') return again;
@@ -278,16 +279,6 @@ export class ClusterWatch {
       this.servers.delete(node.id);
       return { condition: 'unknown', evidence: `${node.name}: it cannot be asked: ${error instanceof Error ? error.message : String(error)}` };
     }
-  }
-
-  /** A machine that stays silent is not given the rest of the server's time to answer: clients may be waiting for its roles. */
-  private async lookUnlessSilent(server: Watched, node: ClusterNode, staysSilent: Promise<boolean>): Promise<Positioned> {
-    const look = server.look(node);
-    const finding = await Promise.race([look, staysSilent.then((is) => (is ? undefined : look))]);
-    if (finding !== undefined) return finding;
-    server.close();
-    this.servers.delete(node.id);
-    return { condition: 'unreachable', evidence: `${node.name}: its machine does not answer at ${node.address ?? ''}.` };
   }
 
   /** Reports whether the node is a primary that has stopped renewing its lease. */
