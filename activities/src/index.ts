@@ -27,6 +27,7 @@ import { ResyncActivities } from './resync.activities.js';
 import { NodeResyncActivities } from './resync-nodes.activities.js';
 import { ShardActivitiesOnDriver } from './shard.activities.js';
 import { SwitchoverActivities } from './switchover.activities.js';
+import { TuningActivitiesOnDriver } from './tuning.activities.js';
 
 export type { SignatureCheck } from './journal.activities.js';
 export { activityInterceptors, outsideTemporal, ownCallsOnly } from './lib/activity.interceptor.js';
@@ -69,6 +70,7 @@ export const createActivities = (ports: ActivityPorts): AllActivities => {
     ...methodsOf<PoolActivities>(new PoolActivitiesOnDriver(certifier)),
     ...methodsOf<Pick<EngineActivities, keyof InspectionActivities>>(new InspectionActivities(clusters)),
     ...methodsOf<Pick<EngineActivities, keyof ExtensionActivitiesOnDriver>>(new ExtensionActivitiesOnDriver(clusters)),
+    ...methodsOf<Pick<EngineActivities, keyof TuningActivitiesOnDriver>>(new TuningActivitiesOnDriver(clusters)),
     ...methodsOf<Pick<EngineActivities, keyof NodeActivities>>(new NodeActivities(certifier)),
     ...methodsOf<Pick<EngineActivities, keyof CertificateActivities>>(new CertificateActivities(certifier)),
     ...methodsOf<Pick<EngineActivities, keyof ConfigurationActivities>>(new ConfigurationActivities(clusters, ports)),

@@ -56,6 +56,8 @@ export type ClusterLifeEvent =
   | { type: 'ClusterStarted'; data: { clusterId: string } }
   /** New parameter values for all nodes; null restores Holdfast's default. Other parameters are unchanged. */
   | { type: 'ParametersChanged'; data: { clusterId: string; parameters: ServerParameters } }
+  /** Every node is tuned for its host, and nodes that are added get this plan. */
+  | { type: 'ClusterRetuned'; data: { clusterId: string; plan: string } }
   /** All extensions that the nodes have from now on. */
   | { type: 'ExtensionsChanged'; data: { clusterId: string; extensions: readonly string[] } }
   /** Clients are given this login from now on. */
@@ -93,6 +95,8 @@ export type ClusterNodeEvent =
   /** A node's reservation was undone, with everything created for it. */
   | { type: 'NodeReleased'; data: NodeData }
   | { type: 'NodeProvisioned'; data: NodeData & ProvisionedMachine & { port: number } }
+  /** The node's settings follow from this size from now on. */
+  | { type: 'NodeTuned'; data: NodeData & Pick<ClusterNode, 'plan' | 'tunedFor'> }
   | { type: 'NodeConfigured'; data: NodeData }
   /** The node's server presents this certificate from now on, and connections to it verify the certificate. */
   | { type: 'NodeCertified'; data: NodeData & NodeCertificate }

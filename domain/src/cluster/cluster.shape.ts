@@ -1,4 +1,5 @@
 import type { ClusterMode, Replication } from '../catalogue/engine-traits.js';
+import type { TunedFor } from '../catalogue/tuning-spec.js';
 import type { DefaultBackups } from '../backup/backup-choice.js';
 import type { MachineAddresses } from '../ports/machine.js';
 import type { CaptureObjects } from './change-capture.js';
@@ -45,6 +46,8 @@ export interface ClusterNode {
   readonly role: NodeRole;
   readonly status: NodeStatus;
   readonly plan: string;
+  /** Only with the plan HOST: what was measured when the node was made or last retuned. */
+  readonly tunedFor?: TunedFor;
   /** The node's engine version, if it differs from the cluster's, as during an upgrade. */
   readonly version?: string;
   /** Number of its shard, from 1; only in a sharded cluster. */

@@ -7,6 +7,7 @@ import { exchangeNodes, type ChangeNote, type ClusterNode, type ClusterSettings,
 import { evolveEndpoint, withoutFormerHolder, withoutLeaseToken } from './endpoint.state.js';
 import { loginOf, LOGINS } from './logins.js';
 import { modeWithOnePrimary, topologyOf } from './topology.js';
+import { withTuning } from './tuning.js';
 
 export type OperationOutcome = 'running' | 'succeeded' | 'failed' | 'cancelled' | 'undone';
 
@@ -123,6 +124,8 @@ const evolveLife = (cluster: ExistingCluster, event: Told<ClusterLifeEvent>): Ex
     }
     case 'ParametersChanged':
       return { ...cluster, parameters: { ...cluster.parameters, ...event.data.parameters } };
+    case 'ClusterRetuned':
+      return { ...cluster, plan: event.data.plan };
     case 'ExtensionsChanged':
       return { ...cluster, extensions: event.data.extensions };
     case 'SyncPolicyChanged': {
@@ -240,6 +243,8 @@ const evolveNode = (cluster: ExistingCluster, event: ClusterNodeEvent): Existing
       const { clusterId: _, nodeId, workerHost, ...machine } = event.data;
       return patchNode(onWorkerHost(cluster, workerHost), nodeId, { status: 'provisioned', ...machine });
     }
+    case 'NodeTuned':
+      return { ...cluster, nodes: cluster.nodes.map((node) => (node.id === event.data.nodeId ? withTuning(node, event.data) : node)) };
     case 'NodeConfigured':
       return patchNode(cluster, event.data.nodeId, { status: 'configured' });
     case 'NodeCertified': {

@@ -154,8 +154,14 @@ const MIGRATION_FACTS: Readonly<Record<string, number>> = { validate: 1, start: 
 const migratedFor = (kind: string, { mode = 'primary-replica' }: Partial<DeployClusterInput>): ClusterEvent[] =>
   MIGRATION.slice(0, kind.endsWith('-migration') && mode === 'primary-replica' ? (MIGRATION_FACTS[kind.replace('-migration', '')] ?? 0) : 0);
 
+const onHostsFor = (kind: string, changes: Partial<DeployClusterInput>): Partial<DeployClusterInput> =>
+  kind === 'retune-cluster' ? { provider: 'ssh', region: 'own', ...changes } : changes;
+
 /** A serving cluster on which the operation can begin, about its second node where it is about one. */
-export const clusterFor = (kind: string, changes: Partial<DeployClusterInput> = {}): ClusterEvent[] => [...servingCluster(changes), ...keptFor(kind, changes), ...swappedFor(kind, changes), ...migratedFor(kind, changes), ...(BEFORE[kind] === undefined ? [] : [BEFORE[kind]])];
+export const clusterFor = (kind: string, changes: Partial<DeployClusterInput> = {}): ClusterEvent[] => [
+  ...[...servingCluster(onHostsFor(kind, changes)), ...keptFor(kind, changes), ...swappedFor(kind, changes), ...migratedFor(kind, changes)],
+  ...(BEFORE[kind] === undefined ? [] : [BEFORE[kind]]),
+];
 
 /** The folded state; throws where the history makes no cluster. */
 export const existing = (...history: ClusterEvent[]): ExistingCluster => {

@@ -1,7 +1,7 @@
 import type { CatalogueEngine, ClusterMode, Replication } from '../catalogue/engine-traits.js';
 import { capabilitiesOf, workingModes, workingReplication } from '../catalogue/engines.js';
 import { extensionFaults } from '../catalogue/extensions.js';
-import { findPlan, findProvider, PLANS, PROVIDERS } from '../catalogue/providers.js';
+import { defaultPlanOf, findPlan, findProvider, PLANS, PROVIDERS } from '../catalogue/providers.js';
 import { refuse, type Fault, type Refusal } from '../kernel/decision.js';
 import type { DefaultBackups } from '../backup/backup-choice.js';
 import type { MachineSupply } from '../ports/provider.js';
@@ -203,7 +203,7 @@ const shardFaults = ({ engine, mode, nodes, shards, replicasPerShard }: DeployCl
 };
 
 const placeFaults = (input: DeployClusterInput, { notAllowed }: Offer): Fault[] => {
-  const faults = [...planFaults('plan', input.plan)];
+  const faults = [...planFaults('plan', input.plan, input.provider)];
   const provider = findProvider(input.provider);
   if (provider === undefined) {
     faults.push(fault('provider', 'unknown-provider', `There is no provider ${input.provider}. Known: ${PROVIDERS.map((known) => known.id).join(', ')}.`));
@@ -217,8 +217,11 @@ const placeFaults = (input: DeployClusterInput, { notAllowed }: Offer): Fault[] 
   return faults;
 };
 
-export const planFaults = (field: string, plan: string): Fault[] =>
-  findPlan(plan) === undefined ? [fault(field, 'unknown-plan', `There is no plan ${plan}. Known: ${PLANS.map((known) => known.id).join(', ')}.`)] : [];
+export const planFaults = (field: string, plan: string, provider: string): Fault[] => {
+  if (findPlan(plan) !== undefined || plan === defaultPlanOf(provider)) return [];
+  const known = new Set([...PLANS.map(({ id }) => id), defaultPlanOf(provider)]);
+  return [fault(field, 'unknown-plan', `There is no plan ${plan}. Known: ${[...known].join(', ')}.`)];
+};
 
 /** Machines that an operation makes. */
 export interface MachineDemand {

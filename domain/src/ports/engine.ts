@@ -1,3 +1,4 @@
+import type { ServerSize } from '../catalogue/tuning-spec.js';
 import type { KeptData, ServerParameters } from '../cluster/cluster.shape.js';
 import type { LocaleChoice } from '../cluster/locale.js';
 import type { LoginWithOwnPassword } from '../cluster/logins.js';
@@ -18,14 +19,13 @@ export interface ServerAddress {
 }
 
 /** One node as an engine driver sees it. */
-export interface EngineNode extends ServerAddress, LocaleChoice {
+export interface EngineNode extends ServerAddress, LocaleChoice, ServerSize {
   readonly machine: Machine;
   /** The server refuses unencrypted connections, except from its own computer. */
   readonly onlyEncrypted?: boolean;
   /** Change data capture is on in the node's cluster. */
   readonly capturesChanges?: boolean;
   readonly engineVersion: string;
-  readonly memoryBytes: number;
   /** Names of the extensions that were added to its cluster. */
   readonly extensions?: readonly string[];
 }

@@ -1,6 +1,6 @@
 import {
   type ChangeCapture, type Configured, type CopyProgress, type Divergence, type EngineBackups, type EngineCredentials, type EngineExtensions,
-  type EngineNode, type Inspection,
+  type EngineNode, type EngineTuning, type Inspection,
   type LocalTable, type LogPosition, type Migrator, type NodeHealth, type NodeProbe, type NodeSettings, type OwnHealth, type Rejoined, type ReplicatedEngine,
   type RowComparison, type ServerAddress, type ServerIdentity, type SyncPolicy,
 } from '@holdfast/domain';
@@ -26,6 +26,7 @@ import { followUpstream, startAsPrimary, waitUntilCaughtUp } from './start.js';
 import { condemnData, findDivergence, rejoinAsReplica, requireRoomForCopy } from './rejoin.js';
 import { defaultClientNetworks, Server, type ClientNetworks } from './server.js';
 import { hasMore, prepareSwitchover, promote, stopCleanly, waitForPosition } from './switchover.js';
+import { postgresqlTuning } from './tuning.js';
 
 type OnProgress = (progress: CopyProgress) => void;
 
@@ -51,6 +52,7 @@ export class PostgresqlEngine implements ReplicatedEngine {
   readonly extensions: EngineExtensions;
   readonly migrator: Migrator;
   readonly changeCapture: ChangeCapture;
+  readonly tuning: EngineTuning;
   readonly slots = POSTGRESQL_SLOTS;
   private readonly server: Server;
   private readonly editions: Editions | undefined;
@@ -62,6 +64,7 @@ export class PostgresqlEngine implements ReplicatedEngine {
     this.backups = this.editions?.around(backups) ?? backups;
     this.extensions = postgresqlExtensions(this.server);
     this.changeCapture = postgresqlCapture(this.server);
+    this.tuning = postgresqlTuning(this.server);
     this.migrator = postgresqlMigrator(this.server);
   }
 

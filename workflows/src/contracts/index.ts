@@ -4,5 +4,6 @@ export type * from './capture-activities.js';
 export * from './operation-workflow.js';
 export * from './engine-activities.js';
 export type * from './extension-activities.js';
+export type * from './tuning-activities.js';
 export * from './machine-activities.js';
 export * from './operation-start.js';

@@ -71,6 +71,7 @@ export const ENGINE_TIMEOUTS: TimeoutsOf<EngineActivities> = {
   downloadExtensions: '30m',
   installExtensions: '30m',
   applyExtensions: '10m',
+  applyTuning: '2m',
   stopNode: '5m',
   startNode: '5m',
 };

@@ -29,7 +29,7 @@ export const addNode = operation({
   input: INPUT,
   refuse: ({ cluster, input }) => {
     const { name, mode, nodes } = cluster;
-    const [fault] = input.plan === undefined ? [] : planFaults('plan', input.plan);
+    const [fault] = input.plan === undefined ? [] : planFaults('plan', input.plan, cluster.provider);
     if (fault !== undefined) return invalid(fault);
     const engine = findEngine(cluster.engine);
     if (engine !== undefined && capabilitiesOf(engine, cluster.version).onlineAdd !== 'works') {

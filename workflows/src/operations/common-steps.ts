@@ -1,5 +1,5 @@
 import {
-  nextNodes, topologyOf, type ClusterNode, type ClusterShape, type DeployClusterInput, type NodeRole, type RestoreSource, type ServerParameters,
+  nextNodes, sizeInWords, topologyOf, type ClusterNode, type ClusterShape, type DeployClusterInput, type NodeRole, type RestoreSource, type ServerParameters,
 } from '@holdfast/domain';
 import { nodePrefixOf, traitsOf } from '@holdfast/engines/specs';
 import type { ShardOrder } from '../contracts/engine-activities.js';
@@ -44,7 +44,7 @@ export const makeNodes = ({ cluster, step }: Pick<RunbookGiven, 'cluster' | 'ste
     step('claim-backup', { title: `Keep backup ${source.backupId} from expiring meanwhile.`, deadline: '1m', do: ({ backups }) => backups.claimBackup(source), noUndo: 'The claim ends with the operation.' });
   }
   step('provision-machines', {
-    title: `Create ${nodes.length === 1 ? '1 machine' : `${nodes.length} machines`} of size ${plan}${endpoint ? ' and one for the endpoint' : ''}.`,
+    title: `Create ${nodes.length === 1 ? '1 machine' : `${nodes.length} machines`} ${sizeInWords(plan)}${endpoint ? ' and one for the endpoint' : ''}.`,
     nodes,
     deadline: '15m',
     do: async ({ machines, each }) => {

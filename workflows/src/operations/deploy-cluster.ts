@@ -1,6 +1,6 @@
 import {
   allowlistFaults, canonicalEndpointChoice, canonicalLocaleChoice, DEFAULT_PLAN, defaultVersionOf, DEPLOYMENT, deploymentFaults,
-  findProvider, isSingleNode, MEMBERS_MIN, SHARDS_MIN, topologyOf,
+  defaultPlanOf, findProvider, isSingleNode, MEMBERS_MIN, SHARDS_MIN, topologyOf,
   extensionNames, previewFaults, supportWarnings, type ClusterNode, type ClusterShape, type DeployClusterInput, type Fault, type Topology,
 } from '@holdfast/domain';
 import { ENGINES, findEngine, specOf } from '@holdfast/engines/specs';
@@ -22,7 +22,7 @@ const INPUT = {
   replication: { type: 'choice', of: ['async', 'sync'], option: '--sync', means: 'sync', description: '`sync`: a commit waits for one replica. `async` when absent.' },
   provider: { type: 'text', description: 'Where the machines come from; `local` when absent.' },
   region: { type: 'text', description: 'The provider’s first when absent.' },
-  plan: { type: 'text', description: `Machine size; ${DEFAULT_PLAN} when absent. See \`./holdfast catalogue plans\`.` },
+  plan: { type: 'text', description: `Machine size. When absent: ${DEFAULT_PLAN}; on ssh HOST, which is each host's own. See \`./holdfast catalogue plans\`.` },
   allow: { type: 'networks', option: '--allow <address>', description: 'An IPv4 or IPv6 address, or a range such as 203.0.113.0/24, that may connect; everybody when absent.', example: '203.0.113.0/24' },
   allowLockout: ALLOW_LOCKOUT,
   ...ENDPOINT_FIELDS,
@@ -63,7 +63,7 @@ export const deployCluster = operation<typeof INPUT, DeployClusterInput>({
       replication: input.replication ?? 'async',
       provider,
       region: input.region ?? findProvider(provider)?.regions[0] ?? '',
-      plan: input.plan ?? DEFAULT_PLAN,
+      plan: input.plan ?? defaultPlanOf(provider),
       supportLevel: input.supportLevel ?? 1,
       ...(input.noBackups && DECLINED),
       ...(input.preview && { preview: true }),

@@ -33,6 +33,7 @@ import { restoreInPlace } from './restore-in-place.js';
 import { restrictAccess } from './restrict-access.js';
 import { resyncCluster } from './resync-cluster.js';
 import { retireCredentials } from './retire-credentials.js';
+import { retuneCluster } from './retune-cluster.js';
 import { revertRestore } from './revert-restore.js';
 import { rollBackMigration } from './roll-back-migration.js';
 import { rotateCredentials } from './rotate-credentials.js';
@@ -70,6 +71,7 @@ export const OPERATIONS: readonly Operation[] = [
   ...[enablePool, disablePool],
   ...[failOverCluster, repairCluster, replaceEndpoint, configureCluster, restrictAccess, renewCertificates, stopCluster, startCluster, deleteCluster],
   addExtensions,
+  retuneCluster,
   ...[restoreInPlace, revertRestore, acceptRestore],
   ...[inspectBackup, endBackupInspection],
   ...[enableCdc, disableCdc, dropCdcSlot],

@@ -1,5 +1,6 @@
 import {
   chooseRestorePoint, deploymentFaults, deploymentLike, findProvider, timeOf, topologyOf, type BackupSubject, type DeployClusterInput, type Fault,
+  defaultPlanOf, HOST_PLAN,
 } from '@holdfast/domain';
 import { ENGINES, specOf } from '@holdfast/engines/specs';
 import { DECLINED, NO_BACKUPS_FIELD } from './default-backups.js';
@@ -55,7 +56,7 @@ export const deploymentFrom = (subject: BackupSubject, { name, nodes, provider, 
   const count = nodes ?? like.nodes;
   return {
     input: {
-      ...{ ...like, name, nodes: count, plan: plan ?? like.plan },
+      ...{ ...like, name, nodes: count, plan: plan ?? (like.plan === HOST_PLAN ? defaultPlanOf(provider ?? like.provider) : like.plan) },
       ...(hasOnePrimary && (count === 1 ? { mode: 'single', replication: 'async' } : { mode: 'primary-replica' })),
       ...(provider !== undefined && { provider, region: findProvider(provider)?.regions[0] ?? '' }),
       ...(noBackups && DECLINED),

@@ -36,9 +36,12 @@ export class MemberServer {
 
   /** Writes the membership, then the configuration derived from it. Takes effect at the next start. */
   async save(node: EngineNode, membership: Membership, credentials: EngineCredentials): Promise<void> {
-    const { machine, name, port, memoryBytes } = node;
+    const { machine } = node;
     const library = await this.library(node);
-    const config = renderMember({ name, address: machine.address, port, memoryBytes, paths: pathsOf(node), encrypts: node.authority !== undefined, membership, library, transferPath: pathOn(node, GROUP_LAYOUT.transfer), credentials });
+    const config = renderMember({
+      ...node, address: machine.address, paths: pathsOf(node), encrypts: node.authority !== undefined, membership, library,
+      transferPath: pathOn(node, GROUP_LAYOUT.transfer), credentials,
+    });
     await machine.writeFile(GROUP_LAYOUT.members, JSON.stringify(membership), { mode: 0o600 });
     await machine.writeFile(LAYOUT.config, config, { mode: 0o600 });
   }

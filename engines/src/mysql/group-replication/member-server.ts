@@ -26,9 +26,10 @@ export class MemberServer {
 
   /** Writes the membership, then the configuration derived from it. Takes effect at the next start. */
   async save(node: EngineNode, membership: Membership, credentials: EngineCredentials): Promise<void> {
-    const { machine, name, port, memoryBytes } = node;
+    const { machine } = node;
     await machine.writeFile(MEMBERS_FILE, JSON.stringify(membership), { mode: 0o600 });
-    await machine.writeFile(LAYOUT.config, renderMember({ name, address: machine.address, port, memoryBytes, paths: pathsOf(node), encrypts: node.authority !== undefined, verifiesDonors: node.onlyEncrypted === true, membership, credentials }), { mode: 0o600 });
+    const source = { ...node, address: machine.address, paths: pathsOf(node), encrypts: node.authority !== undefined };
+    await machine.writeFile(LAYOUT.config, renderMember({ ...source, verifiesDonors: node.onlyEncrypted === true, membership, credentials }), { mode: 0o600 });
   }
 
   /** Starts the server. Returns when it accepts connections, whether or not it has joined. */

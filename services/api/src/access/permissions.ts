@@ -21,6 +21,7 @@ export const PERMISSIONS = {
   'GET /v1/nodes/{node}': 'cluster.read',
   'GET /v1/clusters/{cluster}/cdc': 'cluster.metrics',
   'GET /v1/clusters/{cluster}/extensions': 'cluster.read',
+  'GET /v1/clusters/{cluster}/tuning': 'cluster.metrics',
   'GET /v1/clusters/{cluster}/locales': 'cluster.metrics',
   'GET /v1/clusters/{cluster}/metrics': 'cluster.metrics',
   'GET /v1/clusters/{cluster}/nodes/{node}/metrics': 'cluster.metrics',
@@ -173,7 +174,7 @@ export const LOWEST_ROLES: Readonly<Record<Role | 'installation', readonly strin
     ...['node.add', 'node.promote', 'node.drain', 'node.undrain', 'node.reboot', 'node.inspect', 'node.end-inspection', 'endpoint.replace', 'pool.enable', 'pool.disable'],
     ...['credentials.read', 'credentials.rotate', 'credentials.retire', 'access.write', 'operation.answer', 'audit.read'],
     ...['backup.create', 'backup.verify', 'backup.inspect', 'backup.end-inspection'],
-    ...['cluster.logs', 'node.terminal', 'cdc.drop-slot', 'extension.add'],
+    ...['cluster.logs', 'node.terminal', 'cdc.drop-slot', 'extension.add', 'cluster.retune'],
     ...['migration.start', 'migration.compare', 'migration.cut-over', 'migration.roll-back', 'migration.logs'],
   ],
   admin: [

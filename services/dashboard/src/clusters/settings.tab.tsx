@@ -15,6 +15,7 @@ import { LagLimit } from './lag-limit.js';
 import { PendingRestarts } from './pending-restarts.js';
 import { DefaultUserRow } from './default-user-row.js';
 import { AutoFailoverRow, ProtectionRow, SupportRow, useSettings } from './settings-rows.js';
+import { Tuning } from './tuning.js';
 import { offersOf } from './wishes.js';
 
 const MIB = 1024 ** 2;
@@ -45,6 +46,7 @@ export const SettingsTab = (): ReactNode => {
       </Section>
       <Parameters cluster={cluster} />
       {/* These are read from the primary, which knows only the present. */}
+      {at === undefined && <Tuning cluster={cluster} />}
       {at === undefined && <ChangeCapture cluster={cluster} />}
       {at === undefined && <Extensions cluster={cluster} />}
       <Section title="Danger zone">
