@@ -17,6 +17,7 @@ import {
 import { partOf, replicated } from './lib/engine-drivers.js';
 import { ConditionNotMet, problemOf, Refused, toApplicationFailure } from './lib/failures.js';
 import { admitOnlyPeers } from './lib/firewall.js';
+import { measureNewNode } from './lib/first-tuning.js';
 import { prepareForRoles } from './lib/holder.js';
 import { isLost } from './lib/lost-node.js';
 import { cancellationSignal, forAll } from './lib/poll.js';
@@ -36,6 +37,8 @@ export class NodeActivities implements Pick<EngineActivities, 'installEngine' | 
   async installEngine(context: StepContext, nodeId: string): Promise<void> {
     const open = await this.clusters.open(context);
     const node = await engineNode(open, nodeId);
+    const tuned = await measureNewNode(open, nodeId);
+    if (tuned.length > 0) await this.clusters.ledger.record(context, tuned);
     await open.engine.server.install(node);
     await node.machine.leases?.install().catch((error: unknown) => {
       // The cluster works without leases. The user gets a notice when this node would need one.

@@ -18,7 +18,7 @@ type FactType = TerminalEvent['type'] | AlertEvent['type'] | AlertSettingsEvent[
 /** The compiler finds a type that is missing here. */
 const TYPES: Readonly<Record<FactType | DnsEvent['type'] | DefaultRepositoryEvent['type'] | ProjectEvent['type'] | SessionEvent['type'], true>> = {
   ...{ AuditExported: true, AuditVerificationFailed: true, ProposalMade: true, ProposalApproved: true, ApprovalVoided: true, ProposalRejected: true, ProposalWithdrawn: true, FourEyesTurnedOn: true, FourEyesTurnedOff: true },
-  ...{ CredentialsRotated: true, CredentialsRetired: true, ExtensionsChanged: true },
+  ...{ CredentialsRotated: true, CredentialsRetired: true, ExtensionsChanged: true, NodeTuned: true, ClusterRetuned: true },
   ...{ ChangeCaptureEnabled: true, ChangeCaptureDisabled: true, CaptureSlotDropped: true },
   ...{ ClusterRequested: true, ClusterDeployed: true, SettingsChanged: true, ParametersChanged: true, SyncPolicyChanged: true, AllowlistChanged: true, AllowlistEnforced: true, CredentialsRevealed: true, ClusterDiscarded: true, ClusterDeleted: true },
   ...{ MaintenanceBegan: true, MaintenanceEnded: true, ClusterStopped: true, ClusterStarted: true, NodeDrained: true, NodeUndrained: true, NodeRebooted: true },

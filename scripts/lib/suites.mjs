@@ -44,6 +44,11 @@ const CHOICES = {
   'contract/backups-mysql-contents': { setting: 'HOLDFAST_TEST_ENGINES', usual: ['mariadb', 'mysql'] },
   'contract/migration-mysql-contents': { setting: 'HOLDFAST_TEST_ENGINES', usual: ['mariadb', 'mysql'] },
   'contract/cdc-mysql': { setting: 'HOLDFAST_TEST_ENGINES', usual: ['mariadb', 'mysql'] },
+  'contract/tuning': {
+    setting: 'HOLDFAST_TEST_ENGINES',
+    usual: ['postgresql-18', 'valkey-9', 'mariadb-10.11'],
+    further: ['redis-7', 'mysql-8.4', 'mariadb-10.11-group', 'mysql-8.4-group'],
+  },
   'contract/parameters-mysql': { setting: 'HOLDFAST_TEST_ENGINES', usual: ['mariadb', 'mysql'] },
   'contract/replica-lag': { setting: 'HOLDFAST_TEST_ENGINES', usual: ['postgresql', 'valkey', 'mariadb'], further: ['galera', 'group-replication', 'mysql'] },
   'contract/postgresql-extensions': { setting: 'HOLDFAST_TEST_BACKUPS', usual: ['postgresql-15', 'postgresql-18'], further: ['postgresql-17'] },

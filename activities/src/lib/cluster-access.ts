@@ -1,7 +1,7 @@
 import { randomUUID } from 'node:crypto';
 import {
   authorityReference, checkPasswordReference, CLIENT_LOGINS, endpointMachineId, findNode, findPlan, identityIn, localeChoiceOf, LOGINS, MachineUnreachable,
-  requireWorkerHost, sameAddresses, SecretNotFound, secretReference, silentNodeIds,
+  requireWorkerHost, sameAddresses, SecretNotFound, secretReference, silentNodeIds, DEFAULT_PLAN, HOST_PLAN, serverSizeOf,
   type AcceptedLogins, type ClientLogin, type ClientLogins, type Cluster, type ClusterNode,
   type EndpointDriver, type EngineCredentials, type EngineNode, type EngineRegistry, type ExistingCluster, type FencingOptions, type Identity, type LoginKind,
   type Machine, type ModeDriver, type PasswordLogin, type PoolDriver, type Provider, type Secrets, type StoredLogin,
@@ -95,7 +95,7 @@ export const engineNode = async ({ cluster, provider, fencing, authority }: Omit
     name: member.name,
     port: member.port ?? traitsOf(cluster.engine).serverPort,
     engineVersion: member.version ?? cluster.version,
-    memoryBytes: sizeOf(member.plan).memoryBytes,
+    ...serverSizeOf(member),
     ...localeChoiceOf(cluster),
     ...(cluster.extensions && { extensions: cluster.extensions }),
     ...(cluster.changeCapture !== undefined && { capturesChanges: true }),
@@ -141,7 +141,8 @@ export const isGone = async (provider: Provider, machineId: string): Promise<boo
 
 /** Throws Refused with `unknown-plan` for a size that is no longer in the catalogue. */
 export const sizeOf = (planId: string): { cpuCount: number; memoryBytes: number; diskBytes: number } => {
-  const plan = findPlan(planId);
+  // A host is taken as it is, whatever size is asked for.
+  const plan = findPlan(planId === HOST_PLAN ? DEFAULT_PLAN : planId);
   if (plan === undefined) throw new Refused({ code: 'unknown-plan', detail: `There is no machine size ${planId}.` });
   const { cpuCount, memoryBytes, diskBytes } = plan;
   return { cpuCount, memoryBytes, diskBytes };

@@ -5,6 +5,7 @@ import type { ClusterMode, EngineCapabilities } from './capabilities.js';
 import type { ClientSpec } from './client-spec.js';
 import type { Evidence, Unmaintained } from './evidence.js';
 import type { ParameterSpec } from './parameters/parameter-spec.js';
+import type { TuningSpec } from './tuning-spec.js';
 
 export * from './capabilities.js';
 
@@ -59,6 +60,8 @@ export interface EngineTraits {
   readonly endpointPorts: { readonly readWrite: number; readonly readOnly: number };
   readonly client: ClientSpec;
   readonly parameters: ParameterSpec;
+  /** Absent if no setting follows from the size of a node. */
+  readonly tuning?: TuningSpec;
   readonly migration: MigrationTraits;
   /** Absent if the engine has no change data capture. */
   readonly changeCapture?: CaptureTrait;

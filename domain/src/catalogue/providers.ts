@@ -9,6 +9,8 @@ export interface CatalogueProvider {
   readonly untested?: string;
   /** The machines share one computer's network and have no firewall of their own. */
   readonly withoutFirewall?: true;
+  /** The machines exist before a node needs one, and have their own sizes. See `HOST_PLAN`. */
+  readonly hasHosts?: true;
 }
 
 const NOT_BUILT = 'Its adapter is not built yet.';
@@ -18,7 +20,7 @@ const UNTESTED_HOSTS =
 export const PROVIDERS: readonly CatalogueProvider[] = [
   { id: 'local', title: 'This machine', regions: ['local'], pricePerHourMicroUsd: {}, withoutFirewall: true },
   { id: 'docker', title: 'Docker', regions: ['local'], pricePerHourMicroUsd: {} },
-  { id: 'ssh', title: 'Your servers over SSH', regions: ['own'], pricePerHourMicroUsd: {}, untested: UNTESTED_HOSTS },
+  { id: 'ssh', title: 'Your servers over SSH', regions: ['own'], pricePerHourMicroUsd: {}, untested: UNTESTED_HOSTS, hasHosts: true },
   { id: 'hetzner', title: 'Hetzner Cloud', regions: ['fsn1', 'nbg1', 'hel1'], pricePerHourMicroUsd: {}, notDeployable: NOT_BUILT },
   { id: 'digitalocean', title: 'DigitalOcean', regions: ['fra1', 'ams3', 'nyc3'], pricePerHourMicroUsd: {}, notDeployable: NOT_BUILT },
   { id: 'aws', title: 'Amazon Web Services', regions: ['eu-central-1', 'us-east-1'], pricePerHourMicroUsd: {}, notDeployable: NOT_BUILT },
@@ -48,5 +50,13 @@ export const PLANS: readonly CataloguePlan[] = [
 ];
 
 export const DEFAULT_PLAN = 'SMALL-1C-1G';
+
+/** In place of a size: the server is tuned for the host that its node gets. It is not among PLANS. */
+export const HOST_PLAN = 'HOST';
+
+export const defaultPlanOf = (provider: string): string => (findProvider(provider)?.hasHosts === true ? HOST_PLAN : DEFAULT_PLAN);
+
+/** For a plan's sentence about new machines. */
+export const sizeInWords = (plan: string): string => (plan === HOST_PLAN ? 'with the size of the host' : `of size ${plan}`);
 
 export const findPlan = (id: string): CataloguePlan | undefined => PLANS.find((plan) => plan.id === id);

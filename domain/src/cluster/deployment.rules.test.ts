@@ -86,8 +86,8 @@ describe('a deployment', () => {
 
 describe('the size of a node', () => {
   it('is one of the catalogue', () => {
-    expect(planFaults('plan', 'MEDIUM-2C-4G')).toEqual([]);
-    expect(planFaults('size', 'HUGE')).toMatchObject([{ field: 'size', code: 'unknown-plan' }]);
+    expect(planFaults('plan', 'MEDIUM-2C-4G', 'local')).toEqual([]);
+    expect(planFaults('size', 'HUGE', 'local')).toMatchObject([{ field: 'size', code: 'unknown-plan' }]);
   });
 });
 

@@ -1,4 +1,4 @@
-import { PLANS } from '../catalogue/providers.js';
+import { HOST_PLAN, PLANS } from '../catalogue/providers.js';
 
 // These functions only choose a spelling. What they do not know stays as it is, and the rules refuse it with the known names.
 
@@ -23,7 +23,7 @@ export const cleanVersion = (engines: readonly Named[], engine: string, text: st
 };
 
 /** `small-1c-1g` → `SMALL-1C-1G`. */
-export const cleanPlan = (text: string): string => PLANS.find(({ id }) => cleanName(id) === cleanName(text))?.id ?? text.trim();
+export const cleanPlan = (text: string): string => [...PLANS.map(({ id }) => id), HOST_PLAN].find((id) => cleanName(id) === cleanName(text)) ?? text.trim();
 
 const SWITCHES: ReadonlyMap<string, boolean> = new Map([
   ...['on', 'yes', 'true', '1'].map((word): [string, boolean] => [word, true]),

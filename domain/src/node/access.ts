@@ -2,6 +2,7 @@ import type { CaptureStatus } from '../ports/change-capture.js';
 import type { LogPlace, ServiceLogLine } from '../ports/machine.js';
 import type { DatabaseLocale } from '../cluster/locale.js';
 import type { ExtensionVersions } from '../catalogue/extensions.js';
+import type { MachineSize } from '../catalogue/tuning-spec.js';
 import type { NodeSample } from './samples.js';
 
 /** What the API asks of workers about nodes: each call's request and answer. See decision 0110. */
@@ -11,6 +12,7 @@ export interface NodeCalls {
   readLog: [NodeAddress & { place: LogPlace }, readonly ServiceLogLine[]];
   readLocales: [NodeAddress, readonly DatabaseLocale[]];
   readCapture: [NodeAddress, CaptureStatus];
+  readMachineSize: [NodeAddress, MachineSize];
   readExtensions: [NodeAddress, ExtensionVersions];
   openTerminal: [NodeAddress & TerminalKey & { actor: string; size: TerminalSize }, null];
   /** Waits a few seconds for output after this many characters. */

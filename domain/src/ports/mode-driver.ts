@@ -8,6 +8,7 @@ import type { Migrator } from './migrator.js';
 import type { EngineMonitor } from '../node/samples.js';
 import type { LagGauge } from './replica-lag.js';
 import type { SlotKeeper } from './slot-keeper.js';
+import type { EngineTuning } from './tuning.js';
 
 /** The port that the servers of each topology implement. Each extends `ServerDriver`. */
 export interface ServerPorts {
@@ -27,6 +28,7 @@ export interface DriverParts {
   readonly migrator?: Migrator;
   readonly changeCapture?: ChangeCapture;
   readonly slots?: SlotKeeper;
+  readonly tuning?: EngineTuning;
 }
 
 /** The driver of an engine in one topology. */

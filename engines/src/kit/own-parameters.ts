@@ -13,6 +13,10 @@ export interface ParameterStore {
   readonly read: (name: string) => Promise<string>;
   /** Sets the value on the running server. Throws if the server rejects it. */
   readonly tell: (name: string, value: string) => Promise<void>;
+  /** Holdfast's values that follow from the node's size, which may have changed since a user set another. */
+  readonly tuned: Readonly<Record<string, string>>;
+  /** Throws ParameterRefused for changes that the node has no room for. Gets only values that are new to the node. */
+  readonly requireRoomFor: (changed: ServerParameters) => Promise<void>;
   /** Whether an error says that the server did not answer, and not that it refuses the value. */
   readonly isConnectionProblem: (error: unknown) => boolean;
 }
@@ -41,11 +45,12 @@ export const changeParameters = async (node: EngineNode, changes: ServerParamete
   const differs = ([name, value]: [string, string | null]): boolean => known.get(name)?.unsure === true || (known.get(name)?.value ?? null) !== value;
   const changed = Object.entries(changes).filter(differs);
   const wanted = Object.entries(changes).filter((change) => change[1] !== null || differs(change));
+  await store.requireRoomFor(Object.fromEntries(changed));
   // Save the original values first: a retry after a crash would mistake the new values for them.
   for (const [name] of changed) known.set(name, { ...(known.get(name) ?? { before: await read(name) }), unsure: true });
   if (changed.length > 0) await save(node, known, store);
   for (const [name, value] of wanted) {
-    const { before } = known.get(name) as OwnParameter;
+    const before = store.tuned[name] ?? (known.get(name) as OwnParameter).before;
     try {
       await tell(name, value ?? before);
     } catch (error) {

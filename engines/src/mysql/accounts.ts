@@ -1,6 +1,6 @@
 import { createHash } from 'node:crypto';
 import { type EngineCredentials, type EngineNode, type MemberCheck } from '@holdfast/domain';
-import { MYSQL_OPEN } from './spec/variables.js';
+import { MYSQL_OPEN_IN_SQL as MYSQL_OPEN } from './spec/variables.js';
 import { MYSQL_REPLICA_CHECK } from './spec/checks.js';
 import { escape, escapeId } from 'mysql2';
 import type { Dialect } from './dialect.js';

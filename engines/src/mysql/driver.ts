@@ -8,14 +8,16 @@ import { MARIADB } from './mariadb.dialect.js';
 import { MysqlEngine } from './mysql.adapter.js';
 import { MYSQL } from './mysql.dialect.js';
 import { mysqlMonitor } from './state.js';
+import { mysqlTuning } from './tuning.js';
 
 const driversOf = (dialect: Dialect, group: GaleraEngine | GroupReplicationEngine): EngineDrivers => {
   const replicated = new MysqlEngine(dialect);
   const shared = { passwords: replicated.passwords, monitor: mysqlMonitor(dialect), lag: mysqlLag(dialect) };
   const changeCapture = mysqlChangeCapture(dialect, replicated.passwords);
+  const tuning = mysqlTuning(dialect, 'primary-replica');
   return [
-    { ...shared, topology: 'primary-replica', server: replicated, backups: replicated.backups, migrator: replicated.migrator, changeCapture },
-    { ...shared, topology: 'group', server: group, backups: group.backups },
+    { ...shared, topology: 'primary-replica', server: replicated, backups: replicated.backups, migrator: replicated.migrator, changeCapture, tuning },
+    { ...shared, topology: 'group', server: group, backups: group.backups, tuning: mysqlTuning(dialect, 'group') },
   ];
 };
 

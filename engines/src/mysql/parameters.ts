@@ -1,11 +1,12 @@
 import { type EngineNode, type ServerParameters } from '@holdfast/domain';
 import { characterSetOf, mysqlBytesOf } from './spec/variables.js';
 import { escape } from 'mysql2';
-import { ParameterRefused } from '../kit/node-errors.js';
+import { ParameterRefused, SettingNotInForce } from '../kit/node-errors.js';
 import { changeParameters, peoplesParametersOf } from '../kit/own-parameters.js';
 import type { Dialect, Setting } from './dialect.js';
 import { LAYOUT } from './layout.js';
 import { isConnectionProblem, type Session } from './session.js';
+import { awaitResize, requireRoomFor, RESIZE_TIMEOUT_MS, tunedVariables } from './sizes.js';
 import { loadTimeZones } from './time-zones.js';
 import { whyClosed } from './spec/parameters.js';
 
@@ -26,14 +27,20 @@ export const setParameters = async (session: Session, node: EngineNode, paramete
   const { log_bin_trust_function_creators: usersTrust } = await peoplesParametersOf(node, LAYOUT.parameters);
   // A server of an earlier release has not read this from its configuration yet. It is also the value that an unset goes back to.
   if (typeof usersTrust !== 'string') await tell(session, 'log_bin_trust_function_creators', DEFAULTS.log_bin_trust_function_creators);
+  const resizes = 'innodb_buffer_pool_size' in parameters;
+  if (resizes) await awaitResize(session, node);
+  const tuned = tunedVariables(session.dialect, node);
   const inForce = await changeParameters(node, parameters, {
     path: LAYOUT.parameters,
     whyClosed,
     render: (set) => render(session.dialect, set),
     read: async (name) => (await session.query(`SELECT @@global.${variableOf(session.dialect, name)} AS value`))[0]?.['value'] ?? '',
-    tell: (name, value) => tell(session, name, value),
+    tell: (name, value) => tell(session, name, value, name in tuned ? RESIZE_TIMEOUT_MS : undefined),
+    tuned,
+    requireRoomFor: (changed) => requireRoomFor(session, node, changed),
     isConnectionProblem,
   });
+  if (resizes && (await awaitResize(session, node)) === 'failed') throw new SettingNotInForce(node.name, 'it could not resize its buffer pool. See its log.');
   for (const [name, value] of dependent(inForce, parameters)) await tell(session, name, value);
 };
 
@@ -51,11 +58,11 @@ export const shareParameters = async (session: Session, node: EngineNode): Promi
 /** MariaDB before 11.1 has only the older name. */
 const variableOf = ({ software }: Dialect, name: string): string => (software === 'mariadb' && name === 'transaction_isolation' ? 'tx_isolation' : name);
 
-const tell = async (session: Session, name: string, value: string): Promise<void> => {
+const tell = async (session: Session, name: string, value: string, timeoutMs?: number): Promise<void> => {
   // Flags that are not named keep their values in a running server, but have their defaults after a restart.
   const whole = name === 'optimizer_switch' ? `default,${value.replace(/^default(?:,|$)/, '')}`.replace(/,$/, '') : mysqlBytesOf(value);
   // The server rejects quoted values for numeric variables.
-  await session.query(`SET GLOBAL ${variableOf(session.dialect, name)} = ${/^-?\d+(\.\d+)?$/.test(whole) ? whole : escape(whole)}`);
+  await session.query(`SET GLOBAL ${variableOf(session.dialect, name)} = ${/^-?\d+(\.\d+)?$/.test(whole) ? whole : escape(whole)}`, [], timeoutMs);
 };
 
 /** Variables of which one changes or limits the other, in the order that gives both their values. */

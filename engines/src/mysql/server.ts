@@ -1,5 +1,7 @@
 import { createHash } from 'node:crypto';
-import { CommandFailed, type Configured, type EngineCredentials, type EngineNode, type LoginWithOwnPassword, type NodeSettings } from '@holdfast/domain';
+import {
+  CommandFailed, type Configured, type EngineCredentials, type EngineNode, type LoginWithOwnPassword, type NodeSettings, type ServerSize,
+} from '@holdfast/domain';
 import { escape } from 'mysql2';
 import { checkRestored } from '../kit/backup-workspace.js';
 import { LOG_TAIL_LINES, ServerDidNotStart, StopTimedOut, WrongNodeState } from '../kit/node-errors.js';
@@ -10,6 +12,8 @@ import type { Dialect, Setting } from './dialect.js';
 import { adminPortOf, LAYOUT, pathOn, pathsOf, roleOf, SERVICE, type Role, type ServerPaths } from './layout.js';
 import { DEFAULTS, setParameters } from './parameters.js';
 import { errorCode, isConnectionProblem, withSession, type Login, type Session } from './session.js';
+import { renderTuning } from './sizes.js';
+import { bufferPoolBytes } from './spec/tuning.js';
 import { readState, type ReplicationState } from './state.js';
 import { awaitTimeZones, loadTimeZones } from './time-zones.js';
 
@@ -40,7 +44,7 @@ export class Server {
   /** Writes the role, then the configuration derived from it. Takes effect at the next start. */
   async saveRole(node: EngineNode, role: Role): Promise<void> {
     const { machine } = node;
-    const config = renderConfig(this.dialect, { name: node.name, address: machine.address, port: node.port, memoryBytes: node.memoryBytes, paths: pathsOf(node), encrypts: node.authority !== undefined, role });
+    const config = renderConfig(this.dialect, { ...node, address: machine.address, paths: pathsOf(node), encrypts: node.authority !== undefined, role });
     await machine.writeFile(LAYOUT.role, JSON.stringify(role), { mode: 0o600 });
     await machine.writeFile(LAYOUT.config, config, { mode: 0o600 });
   }
@@ -195,10 +199,9 @@ const LOG_DAYS = 3;
 /** The largest value of `max_allowed_packet`. A primary has it while a migration writes to it, since a row takes up to three times its size in a statement. */
 export const PACKET_BYTES_MAX = 1024 * MIB;
 
-export interface ServerSource {
+export interface ServerSource extends ServerSize {
   readonly address: string;
   readonly port: number;
-  readonly memoryBytes: number;
   readonly paths: ServerPaths;
   /** Whether the server has a certificate. */
   readonly encrypts?: boolean;
@@ -212,8 +215,7 @@ export interface ConfigSource extends ServerSource {
 /** A number of 32 bits from the node's name, never 0: servers of a cluster must differ in it. */
 export const serverIdOf = (name: string): number => createHash('sha256').update(name).digest().readUInt32BE(0) || 1;
 
-/** Half of the memory, as the rest goes to connections and the system (https://mariadb.com/kb/en/innodb-buffer-pool/ gives up to 80 % to a dedicated server). */
-export const bufferPoolBytes = (memoryBytes: number): number => Math.max(Math.floor(memoryBytes / 2 / MIB), 16) * MIB;
+export { bufferPoolBytes };
 
 export const lines = (settings: readonly Setting[]): string => settings.map((setting) => `${setting.join('=')}\n`).join('');
 
@@ -255,4 +257,5 @@ const replication = ({ name, address, port, paths, role }: ConfigSource): readon
 export const includeParameters = ({ paths }: ServerSource): string => `!include ${paths.parameters}\n`;
 
 const renderConfig = (dialect: Dialect, source: ConfigSource): string =>
-  `${renderServer(dialect, source)}${lines([...replication(source), ...dialect.settings(source.memoryBytes), ...dialect.roleSettings(source.role)])}${includeParameters(source)}`;
+  `${renderServer(dialect, source)}${lines([...replication(source), ...dialect.settings(source.memoryBytes), ...dialect.roleSettings(source.role)])}` +
+  `${renderTuning(dialect, source, 'primary-replica')}${includeParameters(source)}`;

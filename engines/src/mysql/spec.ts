@@ -4,6 +4,7 @@ import { GALERA_CHECK, GROUP_REPLICATION_CHECK, MARIADB_REPLICA_CHECK, MYSQL_REP
 import { MARIADB_CLIENT, MYSQL_CLIENT } from './spec/client.js';
 import { parametersOf } from './spec/parameters.js';
 import { MARIADB_TESTED, MYSQL_TESTED } from './spec/tested.js';
+import { MARIADB_TUNING, MYSQL_TUNING } from './spec/tuning.js';
 import { MARIADB_VARIABLES, MYSQL_VARIABLES } from './spec/variables.js';
 
 export const MYSQL_TRAITS: EngineTraits = {
@@ -14,6 +15,7 @@ export const MYSQL_TRAITS: EngineTraits = {
   endpointPorts: { readWrite: 3306, readOnly: 3307 },
   client: MYSQL_CLIENT,
   parameters: parametersOf(MYSQL_VARIABLES),
+  tuning: MYSQL_TUNING,
   migration: { protocol: 'mysql', hasTables: true, copiesFiles: false, isFenceReplicated: false, wayBackTrustsSource: false },
   changeCapture: MYSQL_CAPTURE,
   syncCommitSurvivesFailover: true,
@@ -91,6 +93,7 @@ export const MYSQL_FAMILY: readonly CatalogueEngine[] = [
       client: MARIADB_CLIENT,
       changeCapture: MARIADB_CAPTURE,
       parameters: parametersOf(MARIADB_VARIABLES),
+      tuning: MARIADB_TUNING,
       groupChangePauseMs: 2_000,
       firstCertificateRestarts: true,
       peerPorts: { 'multi-primary': GALERA_PORTS },

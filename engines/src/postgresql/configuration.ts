@@ -1,5 +1,6 @@
-import { type EngineCredentials, type SyncPolicy } from '@holdfast/domain';
+import { type EngineCredentials, type ServerSize, type SyncPolicy } from '@holdfast/domain';
 import { POSTGRESQL_CHECK } from './spec/check.js';
+import { memoryOfPlan, settingsFor, workerProcessesFor } from './spec/tuning.js';
 import { NotASyncPolicy } from '../kit/node-errors.js';
 
 const KIB = 1024;
@@ -16,11 +17,10 @@ export const quoteConninfo = (value: string): string => `'${value.replaceAll('\\
 const quotePassfile = (value: string): string => value.replace(/[\\:]/g, (found) => `\\${found}`);
 
 const clamp = (value: number, least: number, most: number): number => Math.floor(Math.min(Math.max(value, least), most));
-const kilobytes = (bytes: number): string => `${Math.floor(bytes / KIB)}kB`;
 const megabytes = (bytes: number): string => `${Math.floor(bytes / MIB)}MB`;
 
 /**
- * A hot standby stops replaying when one of these is lower than on its primary. They therefore do not depend on the size of the machine,
+ * A hot standby stops replaying when one of these is lower than on its primary. They therefore do not depend on the node's own machine,
  * and a new replica takes its upstream's values: see `SHARED_SETTINGS`.
  */
 export const FIRST_SHARED_SETTINGS: Readonly<Record<string, string>> = {
@@ -35,6 +35,12 @@ export const FIRST_SHARED_SETTINGS: Readonly<Record<string, string>> = {
 
 /** Settings in which a node must not be lower than its primary. */
 export const SHARED_SETTINGS: readonly string[] = Object.keys(FIRST_SHARED_SETTINGS);
+
+/** Holdfast's values of them on a node. */
+export const sharedSettingsFor = ({ tunedFor }: ServerSize): Readonly<Record<string, string>> => ({
+  ...FIRST_SHARED_SETTINGS,
+  max_worker_processes: String(workerProcessesFor(tunedFor)),
+});
 
 export const renderSharedConfig = (settings: Readonly<Record<string, string>> = FIRST_SHARED_SETTINGS): string =>
   Object.entries(settings)
@@ -87,22 +93,14 @@ const OPERATION: Readonly<Record<string, string>> = {
   log_timezone: 'UTC',
 };
 
-/** Memory by the usual rules of thumb: a quarter for shared buffers, the rest left to the system's cache. */
-const memorySettings = (memoryBytes: number): Record<string, string> => ({
-  shared_buffers: megabytes(clamp(memoryBytes / 4, 16 * MIB, 16 * GIB)),
-  effective_cache_size: megabytes(clamp((memoryBytes * 6) / 10, 32 * MIB, 1024 * GIB)),
-  maintenance_work_mem: megabytes(clamp(memoryBytes / 16, 16 * MIB, GIB)),
-  work_mem: kilobytes(clamp(memoryBytes / 256, 2 * MIB, 64 * MIB)),
-});
-
 /**
  * How much WAL a disconnected replica or subscriber may retain without filling the disk; beyond that it needs a new copy. At most a tenth of
  * the disk, and a third of what is free.
  */
-const slotKeepBytes = (diskTotalBytes: number, diskFreeBytes: number): number => clamp(Math.min(diskTotalBytes / 10, diskFreeBytes / 3), 256 * MIB, 64 * GIB);
+const slotKeepBytes = ({ diskTotalBytes, diskFreeBytes, tunedFor }: MainSettings): number =>
+  clamp(Math.min(diskTotalBytes / 10, diskFreeBytes / 3), 256 * MIB, tunedFor === undefined ? 64 * GIB : Infinity);
 
-export interface MainSettings {
-  readonly memoryBytes: number;
+export interface MainSettings extends ServerSize {
   readonly diskTotalBytes: number;
   readonly diskFreeBytes: number;
   /** Absolute paths on the machine. */
@@ -120,9 +118,10 @@ export interface MainSettings {
 export const renderMainConfig = (settings: MainSettings): string => {
   const all: Record<string, string> = {
     ...REPLICATION,
-    max_slot_wal_keep_size: megabytes(slotKeepBytes(settings.diskTotalBytes, settings.diskFreeBytes)),
-    ...memorySettings(settings.memoryBytes),
+    max_slot_wal_keep_size: megabytes(slotKeepBytes(settings)),
+    ...memoryOfPlan(settings.memoryBytes),
     ...OPERATION,
+    ...(settings.tunedFor && Object.fromEntries(Object.entries(settingsFor(settings)).filter(([name]) => !SHARED_SETTINGS.includes(name)))),
     ...(settings.preloaded?.length ? { shared_preload_libraries: settings.preloaded.join(',') } : {}),
     ...settings.further,
     ...(settings.identityPath === undefined ? { ssl: 'off' } : { ssl: 'on', ssl_cert_file: settings.identityPath, ssl_key_file: settings.identityPath }),

@@ -6,8 +6,8 @@ import { POSTGRESQL_MONITOR } from './streaming.js';
 
 const driversOf = (flavour: PostgresqlFlavour): EngineDrivers => {
   const server = new PostgresqlEngine({ flavour });
-  const { passwords, backups, migrator, extensions, changeCapture, slots } = server;
-  const parts = { passwords, backups, migrator, extensions, changeCapture, slots };
+  const { passwords, backups, migrator, extensions, changeCapture, slots, tuning } = server;
+  const parts = { passwords, backups, migrator, extensions, changeCapture, slots, tuning };
   return [{ topology: 'primary-replica', server, ...parts, monitor: POSTGRESQL_MONITOR, lag: POSTGRESQL_LAG }];
 };
 

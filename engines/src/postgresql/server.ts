@@ -1,5 +1,7 @@
 import type { Command, EngineCredentials, EngineNode, Machine, ServiceSpec } from '@holdfast/domain';
-import { MIGRATION_SETTINGS, renderHba, renderMainConfig, renderPassfile, renderSharedConfig, SHARED_SETTINGS, withoutOwnedSettings } from './configuration.js';
+import {
+  MIGRATION_SETTINGS, renderHba, renderMainConfig, renderPassfile, renderSharedConfig, SHARED_SETTINGS, sharedSettingsFor, withoutOwnedSettings,
+} from './configuration.js';
 import { CERTIFICATE_FILES } from '../kit/connection-checks.js';
 import { LOG_TAIL_LINES, ServerDidNotStart, WrongNodeState } from '../kit/node-errors.js';
 import { OVERLAY } from './extensions/overlay-script.js';
@@ -65,6 +67,7 @@ export class Server {
     ]);
     const config = renderMainConfig({
       memoryBytes: node.memoryBytes,
+      tunedFor: node.tunedFor,
       ...{ diskTotalBytes, diskFreeBytes },
       hbaPath: pathOn(node, LAYOUT.hba),
       identPath: pathOn(node, LAYOUT.ident),
@@ -84,7 +87,9 @@ export class Server {
       machine.writeFile(LAYOUT.ident, '', { mode: 0o600 }),
       machine.writeFile(LAYOUT.passfile, renderPassfile(credentials.replication), { mode: 0o600 }),
       this.clearAutoConfig(node),
-      shared ? machine.writeFile(LAYOUT.sharedConfig, renderSharedConfig(shared), { mode: 0o600 }) : this.writeIfMissing(node, LAYOUT.sharedConfig, renderSharedConfig()),
+      shared
+        ? machine.writeFile(LAYOUT.sharedConfig, renderSharedConfig(shared), { mode: 0o600 })
+        : this.writeIfMissing(node, LAYOUT.sharedConfig, renderSharedConfig(sharedSettingsFor(node))),
       // PostgreSQL logs missing include files at every reload. Existing ones define the node's role and are left unchanged.
       ...[LAYOUT.upstreamConfig, LAYOUT.syncConfig].map((path) => this.writeIfMissing(node, path)),
     ]);

@@ -1,6 +1,6 @@
 // The parameters in which a replica must not be lower than its primary. See decision 0122.
 import type { Configured, EngineCredentials, EngineNode, ServerParameters } from '@holdfast/domain';
-import { FIRST_SHARED_SETTINGS, renderSharedConfig, SHARED_SETTINGS } from './configuration.js';
+import { renderSharedConfig, SHARED_SETTINGS, sharedSettingsFor } from './configuration.js';
 import { LAYOUT, pathOn } from './layout.js';
 import { isInRecovery, TOOL_TIMEOUT_MS, type Server } from './server.js';
 import { pendingRestartOf } from './settings-pending.js';
@@ -30,11 +30,18 @@ const replayedLimits = async (server: Server, node: EngineNode): Promise<Limits>
 const lowerIn = (own: Limits, other: Limits): string[] => SHARED_SETTINGS.filter((name) => (own.get(name) ?? Infinity) < (other.get(name) ?? 0));
 
 /** Puts Holdfast's values back for the limits that were unset. The file may hold those that the node's upstream ran with. */
-export const resetLimits = async ({ machine }: EngineNode, parameters: ServerParameters): Promise<void> => {
-  const unset = Object.entries(FIRST_SHARED_SETTINGS).filter(([name]) => parameters[name] === null);
+export const resetLimits = async (node: EngineNode, parameters: ServerParameters): Promise<void> => {
+  const { machine } = node;
+  const unset = Object.entries(sharedSettingsFor(node)).filter(([name]) => parameters[name] === null);
   if (unset.length === 0) return;
   const kept = (await machine.readFile(LAYOUT.sharedConfig)).split(/(?<=\n)/).filter((line) => !unset.some(([name]) => line.startsWith(`${name} `)));
   await machine.writeFile(LAYOUT.sharedConfig, kept.join('') + renderSharedConfig(Object.fromEntries(unset)), { mode: 0o600 });
+};
+
+/** Gives a retuned node its worker processes. They are never lowered: a switchover could not put that in force, and idle ones cost a few kB each. */
+export const raiseToTuning = async (node: EngineNode): Promise<void> => {
+  const [, has] = /^max_worker_processes = '(\d+)'/m.exec(await node.machine.readFile(LAYOUT.sharedConfig)) ?? [];
+  if (Number(has) < Number(sharedSettingsFor(node)['max_worker_processes'])) await resetLimits(node, { max_worker_processes: null });
 };
 
 export const restartsOf = async (server: Server, node: EngineNode, session: Session): Promise<Pick<Configured, 'restartNeeded' | 'stillHigher'>> => {

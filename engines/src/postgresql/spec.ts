@@ -6,6 +6,7 @@ import { EXTENSIONS } from './spec/extensions.js';
 import { HYDRA, HYDRA_CAPTURE, NO_MIGRATION } from './spec/hydra.js';
 import { PARAMETERS } from './spec/parameters.js';
 import { POSTGRESQL_TESTED, TIMESCALEDB_TESTED } from './spec/tested.js';
+import { TUNING } from './spec/tuning.js';
 
 const POSTGRESQL_TRAITS: EngineTraits = {
   shortName: 'pg',
@@ -15,6 +16,7 @@ const POSTGRESQL_TRAITS: EngineTraits = {
   endpointPorts: { readWrite: 5432, readOnly: 5433 },
   client: CLIENT,
   parameters: PARAMETERS,
+  tuning: TUNING,
   extensions: EXTENSIONS,
   migration: { protocol: 'postgresql', hasTables: true, copiesFiles: true, isFenceReplicated: true, wayBackTrustsSource: true },
   changeCapture: CHANGE_CAPTURE,

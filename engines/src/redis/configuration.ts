@@ -1,16 +1,14 @@
-import type { SyncPolicy } from '@holdfast/domain';
+import type { ServerSize, SyncPolicy } from '@holdfast/domain';
 import { NotASyncPolicy } from '../kit/node-errors.js';
 import { REDIS_7 } from './dialect.js';
-
-const MIB = 1024 * 1024;
+import { settingsFor } from './spec/tuning.js';
 
 /** A replica that has not confirmed for this long does not count. Replicas confirm once a second. */
 export const SYNC_LAG_SECONDS_MAX = 3;
 
-export interface ConfigSource {
+export interface ConfigSource extends ServerSize {
   readonly address: string;
   readonly port: number;
-  readonly memoryBytes: number;
   readonly paths: { readonly data: string; readonly users: string; readonly includes: readonly string[] };
   /** Login of this node on its upstream. */
   readonly replication: { readonly user: string; readonly password: string };
@@ -26,14 +24,7 @@ export const quoteWord = (word: string): string => {
   return `"${word.replaceAll('\\', '\\\\').replaceAll('"', '\\"')}"`;
 };
 
-/**
- * Reserves a quarter for copy-on-write during AOF rewrites and full synchronizations, and for client buffers: the
- * share that managed services reserve (https://docs.aws.amazon.com/AmazonElastiCache/latest/dg/redis-memory-management.html).
- */
-const dataBytesMax = (memoryBytes: number): number => Math.floor(memoryBytes * 0.75);
-
-/** The backlog for briefly disconnected replicas: a sixteenth of the memory, between the server's default and half a gigabyte. */
-const backlogBytes = (memoryBytes: number): number => Math.floor(Math.min(Math.max(memoryBytes / 16, MIB), 512 * MIB));
+const renderSizes = (size: ServerSize): string => Object.entries(settingsFor(size)).map((setting) => setting.join(' ')).join('\n');
 
 /**
  * A shard whose nodes are all gone does not keep the others from serving. Replicas do not change their shard by themselves.
@@ -72,7 +63,7 @@ unixsocketperm 700`;
 export const OWN_SOCKET = 'server.sock';
 
 /** Settings: https://valkey.io/topics/valkey.conf/ */
-export const renderConfig = ({ address, port, memoryBytes, paths, replication, sharded, certificate }: ConfigSource, dialect = REDIS_7): string =>
+export const renderConfig = ({ address, port, memoryBytes, tunedFor, paths, replication, sharded, certificate }: ConfigSource, dialect = REDIS_7): string =>
   `# Written by Holdfast.
 bind ${address}
 ${dialect.settings(address)}
@@ -89,7 +80,7 @@ appendonly yes
 appendfsync everysec
 save ""
 
-maxmemory ${dataBytesMax(memoryBytes)}
+${renderSizes({ memoryBytes, tunedFor })}
 maxmemory-policy noeviction
 # A damaged payload of RESTORE is refused instead of crashing the server.
 sanitize-dump-payload clients
@@ -102,7 +93,6 @@ masterauth ${quoteWord(replication.password)}
 replica-read-only yes
 repl-diskless-sync yes
 repl-diskless-sync-delay 0
-repl-backlog-size ${backlogBytes(memoryBytes)}
 # Never given up: a primary without replicas would begin a new history, and they could not go on where they were.
 repl-backlog-ttl 0
 ${sharded ? clusterSettings(address, port, certificate !== undefined) : ''}

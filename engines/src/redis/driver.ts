@@ -4,10 +4,11 @@ import { REDIS_LAG } from './lag.js';
 import type { RedisFlavour } from './layout.js';
 import { RedisShardedEngine } from './redis-sharded.adapter.js';
 import { RedisEngine } from './redis.adapter.js';
+import { REDIS_TUNING as tuning } from './tuning.js';
 
 const driversOf = (flavour: RedisFlavour): EngineDrivers => {
   const [replicated, sharded] = [new RedisEngine(flavour), new RedisShardedEngine(flavour)];
-  const shared = { passwords: replicated.passwords, monitor: REDIS_MONITOR, lag: REDIS_LAG };
+  const shared = { passwords: replicated.passwords, monitor: REDIS_MONITOR, lag: REDIS_LAG, tuning };
   return [
     { ...shared, topology: 'primary-replica', server: replicated, backups: replicated.backups, migrator: replicated.migrator },
     { ...shared, topology: 'slots', server: sharded, backups: sharded.backups },
@@ -19,5 +20,5 @@ const keydb = new RedisEngine('keydb');
 export const REDIS_DRIVERS: EngineRegistry = {
   redis: driversOf('redis'),
   valkey: driversOf('valkey'),
-  keydb: [{ topology: 'primary-replica', server: keydb, passwords: keydb.passwords, backups: keydb.backups, monitor: REDIS_MONITOR, lag: REDIS_LAG }],
+  keydb: [{ topology: 'primary-replica', server: keydb, passwords: keydb.passwords, backups: keydb.backups, monitor: REDIS_MONITOR, lag: REDIS_LAG, tuning }],
 };

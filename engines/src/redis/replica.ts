@@ -1,4 +1,6 @@
-import { type CopyProgress, type Divergence, type EngineCredentials, type EngineNode, type KeptData, type Rejoined, WorkerStopping } from '@holdfast/domain';
+import {
+  type CopyProgress, type Divergence, type EngineCredentials, type EngineNode, type KeptData, memoryForServer, type Rejoined, WorkerStopping,
+} from '@holdfast/domain';
 import { hasRoomBesideKept, moveToKept, planToKeep } from '../kit/kept-data.js';
 import { readIfThere } from '@holdfast/infra/machine-files';
 import { EngineNodeError, NotEnoughDisk, ReplicaNotReady, WrongNodeState } from '../kit/node-errors.js';
@@ -8,6 +10,7 @@ import { dialectOf } from './dialect.js';
 import { hasReached, isOfHistory, parseInfo, positionOf, readState, type ReplicationState } from './info.js';
 import { isReplicaOf, LAYOUT, pathOn, replicaOf, roleOf, saveTerm, saveUpstream, SERVICE, SINGLE_LOG, termOf } from './layout.js';
 import { leadOf, readLogEnd } from './most-advanced.js';
+import { peoplesParametersOf } from '../kit/own-parameters.js';
 import { adoptParameters } from './settings.js';
 import { endClients } from './primary.js';
 import type { Server } from './server.js';
@@ -78,8 +81,12 @@ const isCopying = async ({ server, node, upstream, credentials }: Copy): Promise
 const copyBytesOf = async (node: EngineNode, upstream: EngineNode, credentials: EngineCredentials): Promise<number> => {
   const info = parseInfo(await withSession(upstream, credentials.superuser, (session) => session.text('INFO', 'memory')));
   const dataBytes = Number(info.get('used_memory_dataset') ?? 0);
-  if (dataBytes > node.memoryBytes) {
-    throw new NotEnoughMemory(node.name, `${upstream.name} holds ${dataBytes} bytes of data, and this node has ${node.memoryBytes} bytes of memory. Use a larger machine.`);
+  // A limit that a user has set replaces the plan's, and the node gets it with its copy.
+  const isUsers = typeof (await peoplesParametersOf(upstream, LAYOUT.parameters))['maxmemory'] === 'string';
+  const memoryBytes = isUsers ? memoryForServer((await node.machine.metrics()).memoryTotalBytes) : node.memoryBytes;
+  if (dataBytes > memoryBytes) {
+    const sizes = `${upstream.name} holds ${dataBytes} bytes of data, and this node has ${memoryBytes} bytes of memory`;
+    throw new NotEnoughMemory(node.name, `${sizes}. Use a larger machine.`);
   }
   return 2 * dataBytes;
 };
@@ -111,16 +118,22 @@ export const isPointedTo = (state: ReplicationState, upstream: EngineNode): bool
   state.role === 'replica' && state.upstream?.host === upstream.machine.address && state.upstream.port === upstream.port;
 
 const PROGRESS_INTERVAL_MS = 2_000;
+/** A primary drops a replica whose buffer overflows, and the replica asks again without end. */
+const COPIES_MAX = 4;
+const BEGINS_AGAIN = `its copy began ${COPIES_MAX} times. If the primary's log speaks of output buffer limits, raise the parameter client-output-buffer-limit.`;
 
 /** Waits until the replica is connected and its copy is complete. There is no timeout while the copy makes progress. */
 export const waitUntilLinked = async ({ server, node, credentials, signal, onProgress }: Omit<Copy, 'upstream'>): Promise<void> => {
   let deadline = performance.now() + NO_PROGRESS_TIMEOUT_MS;
   let told = { at: performance.now(), doneBytes: 0 };
+  let copies = { broken: 0, bytes: 0 };
   const notFed = async (): Promise<Error> => new ReplicaNotReady(node.name, 'it receives nothing from its upstream.', await server.logTail(node));
   await waitFor(
     async () => {
       const state = await server.look(node, credentials);
       if (state?.linkUp && !state.loading) return true;
+      if (state) copies = { broken: copies.broken + Number(state.copiedBytes < copies.bytes), bytes: state.copiedBytes };
+      if (copies.broken >= COPIES_MAX) throw new ReplicaNotReady(node.name, BEGINS_AGAIN, await server.logTail(node));
       if (state?.syncing || state?.loading) deadline = performance.now() + NO_PROGRESS_TIMEOUT_MS;
       if (state && state.copiedBytes > told.doneBytes && performance.now() - told.at > PROGRESS_INTERVAL_MS) {
         told = { at: performance.now(), doneBytes: state.copiedBytes };

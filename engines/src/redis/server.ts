@@ -45,6 +45,7 @@ export class Server {
       address: machine.address,
       port: node.port,
       memoryBytes: node.memoryBytes,
+      tunedFor: node.tunedFor,
       paths: { data: pathOn(node, LAYOUT.data), users: pathOn(node, LAYOUT.users), includes: [pathOn(node, LAYOUT.sync), pathOn(node, LAYOUT.role)] },
       replication: { user: sharded ? credentials.replication.user : replicaUser(credentials, node.name), password: credentials.replication.password },
       ...(node.authority === undefined ? {} : { certificate: { identity: pathOn(node, CERTIFICATE_FILES.identity), authority: pathOn(node, CERTIFICATE_FILES.authority) } }),

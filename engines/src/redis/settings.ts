@@ -10,6 +10,8 @@ import { dialectOf } from './dialect.js';
 import { LAYOUT, pathOn } from './layout.js';
 import type { Server } from './server.js';
 import { isConnectionProblem, withSession } from './session.js';
+import { settingsFor } from './spec/tuning.js';
+import { requireRoomFor } from './tuning.js';
 
 /** A lower maxclients would lock out replicas and Holdfast. With maxmemory-clients, the server disconnects the largest clients first. */
 const CLIENTS_MIN = 100;
@@ -34,6 +36,8 @@ export const setParameters = async (node: EngineNode, parameters: ServerParamete
         return answer[1] ?? '';
       },
       tell: async (name, value) => void (await session.ask('CONFIG', 'SET', name, value)),
+      tuned: settingsFor(node),
+      requireRoomFor: (changed) => requireRoomFor(session, node, changed),
       isConnectionProblem,
     }),
   );

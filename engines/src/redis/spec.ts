@@ -3,6 +3,7 @@ import { REDIS_CHECK } from './spec/check.js';
 import { clientOf } from './spec/client.js';
 import { KEYDB_PARAMETERS, PARAMETERS } from './spec/parameters.js';
 import { KEYDB_TESTED, REDIS_TESTED, VALKEY_TESTED } from './spec/tested.js';
+import { TUNING } from './spec/tuning.js';
 
 const REDIS_TRAITS: EngineTraits = {
   shortName: 'rd',
@@ -13,6 +14,7 @@ const REDIS_TRAITS: EngineTraits = {
   endpointPorts: { readWrite: 6379, readOnly: 6380 },
   client: clientOf('redis'),
   parameters: PARAMETERS,
+  tuning: TUNING,
   migration: { protocol: 'redis', hasTables: false, copiesFiles: false, isFenceReplicated: false, wayBackTrustsSource: false },
   syncCommitSurvivesFailover: false,
   countsLogBytes: true,

@@ -59,6 +59,8 @@ const OF_CLUSTERS: Sentences = {
   ClusterDiscarded: (_, { cluster }) => `The deployment of ${cluster} was undone`,
   ClusterDeleted: (_, { cluster }) => `Cluster ${cluster} was deleted`,
   SettingsChanged: (data, { cluster }) => `Settings of ${cluster} were changed (${members(data)})`,
+  ClusterRetuned: (_, { cluster }) => `The servers of ${cluster} were tuned for their hosts`,
+  NodeTuned: ({ nodeId, plan, tunedFor }, { of }) => `${of(nodeId)} was tuned for ${tunedFor === undefined ? `plan ${plan}` : 'its host'}`,
   ExtensionsChanged: ({ extensions }, { cluster }) => `The extensions of ${cluster} are now: ${extensions.join(', ') || 'none'}`,
   ParametersChanged: ({ parameters }, { cluster }) => `Parameters of ${cluster} were changed (${list(inOrder(parameters).map(([name, value]) => `${name} = ${value ?? 'default'}`))})`,
   MaintenanceBegan: ({ subjectId, until }, { of }) => `${of(subjectId)} was put into maintenance until ${until}`,

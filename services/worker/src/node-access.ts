@@ -3,7 +3,7 @@ import { PassThrough } from 'node:stream';
 import { setTimeout as delay } from 'node:timers/promises';
 import { findDriver, presentable } from '@holdfast/activities';
 import {
-  credentialsStream, findNode, messageOf, TERMINAL_IDLE_MS, type DatabaseLocale,
+  credentialsStream, findNode, machineSizeOf, messageOf, TERMINAL_IDLE_MS, type DatabaseLocale,
   type EventStore, type ExistingCluster, type Machine, type ServiceLogLine, type TerminalEnd, type TerminalEvent, type TerminalKey, type TerminalOutput, type TerminalSize,
 } from '@holdfast/domain';
 import { serveCalls, type CallHandlers, type RequestOf } from '@holdfast/infra/relay';
@@ -83,6 +83,8 @@ export class NodeAccess {
       readCapture: (request) => ifWatched(request.clusterId, (cluster) => captures.read(cluster, request.nodeId)),
       readExtensions: ({ clusterId, nodeId }) =>
         ifWatched(clusterId, async (cluster) => findDriver(this.parts.engines, cluster)?.extensions?.versionsOn(await this.machineOf(cluster, nodeId)) ?? {}),
+      readMachineSize: ({ clusterId, nodeId }) =>
+        ifWatched(clusterId, async (cluster) => machineSizeOf(await (await this.machineOf(cluster, nodeId)).metrics())),
       openTerminal: (request) => ifWatched(request.clusterId, (cluster) => this.open(cluster, request)),
       readTerminal: (request) => this.find(request)?.read(request.offset),
       writeTerminal: (request) => this.find(request)?.write(request.text, request.size),

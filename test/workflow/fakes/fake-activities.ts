@@ -36,6 +36,7 @@ const ANSWERS: Readonly<Record<string, (args: readonly unknown[]) => unknown>> =
   expectMemberLost: () => ({ answeringIds: ['those-that-answer'] }),
   activatePasswords: () => undefined,
   applyExtensions: () => ({}),
+  applyTuning: () => ({ restartNeeded: ['shared_buffers'] }),
   certifyNode: ([, refuseClear]) => ({ issuedAt: '2027-01-01T00:00:00.000Z', expiresAt: '2027-04-01T00:00:00.000Z', names: ['127.0.0.1'], onlyEncrypted: refuseClear }),
   configureNode: () => ({ restartNeeded: ['max_connections'], changedPasswords: [] }),
 };

@@ -5,6 +5,7 @@ import type {
 import type { CaptureCalls } from './capture-activities.js';
 import type { StepContext } from './activity-context.js';
 import type { ExtensionActivities } from './extension-activities.js';
+import type { TuningActivities } from './tuning-activities.js';
 
 /** A step returns this as its result, and the failover report reads it from the journal. */
 export interface Reported {
@@ -23,7 +24,7 @@ export interface FailoverAllowances {
  * Engine actions on nodes. Addresses, ports and versions come from the cluster's facts, passwords from Secrets. An activity that needs the primary
  * throws the non-retryable `primary-lost` if the primary is lost and a replica could take over.
  */
-export interface EngineActivities extends CredentialCalls, CaptureCalls, ExtensionActivities {
+export interface EngineActivities extends CredentialCalls, CaptureCalls, ExtensionActivities, TuningActivities {
   /** Installs the engine and a certificate. Facts NodeCertified (if the server supports TLS) and NodeConfigured. */
   installEngine(context: StepContext, nodeId: string): Promise<void>;
   /**

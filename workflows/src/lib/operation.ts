@@ -37,6 +37,8 @@ export interface Operation<F extends Fields = Fields, I extends object = object>
   readonly removes?: (given: Pick<Given<I>, 'cluster' | 'input'>) => string | undefined;
   /** Whether it makes nodes of a cluster that exists: the provider is asked for free machines before the plan is made. */
   readonly makesNodes?: true;
+  /** Whether its plan follows from the machines' sizes: they are measured first, and added to the input as `machines`. */
+  readonly measuresMachines?: true;
   /** Whether it cancels the operation that holds the lock if the primary is lost. */
   readonly takesOver?: true;
   /** Whether it is a way back that loses nothing, and so needs no second person in a project with four eyes although it asks for a name. */

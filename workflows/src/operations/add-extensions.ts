@@ -137,11 +137,11 @@ const preload = ({ cluster, step }: Given, names: readonly string[]): void => {
   });
 };
 
-const reopen = ({ forwardStep }: Given, title: string): void => {
+const reopen = ({ forwardStep }: RunbookGiven, title: string): void => {
   forwardStep('open-endpoint', { title, deadline: '2m', do: ({ endpoint }) => endpoint.routeEndpoint(), skippable: 'by-watcher' });
 };
 
-const restartPrimary = (given: Given): Pick<RunbookSummary, 'writePauseMs' | 'dataAtRisk' | 'warnings'> => {
+export const restartPrimary = (given: RunbookGiven): Pick<RunbookSummary, 'writePauseMs' | 'dataAtRisk' | 'warnings'> => {
   const { cluster, forwardStep } = given;
   const primary = servingPrimaryOf(cluster);
   const common = { nodes: [primary], skippable: 'by-watcher' } as const;

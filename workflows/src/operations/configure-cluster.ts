@@ -1,6 +1,6 @@
 import {
   LOGINS, loweredLimits, parameterNameOf, readParameter, replicasOf, servingPrimaryOf, topologyOf, whyParametersConflict, type ClusterShape, type Configured,
-  type Fault, type ServerParameters, type Topology,
+  whyParametersDoNotFit, type Fault, type ServerParameters, type Topology,
 } from '@holdfast/domain';
 import { specOf, traitsOf } from '@holdfast/engines/specs';
 import { NOBODY } from '../contracts/activity-context.js';
@@ -79,6 +79,7 @@ const faultsOf = (cluster: ClusterShape, input: Input): Fault[] => {
     ...fault('no-restart', input.restart === true && !hasRestarts(cluster) ? NO_RESTART : undefined, 'restart'),
     ...wrong.flatMap((name) => fault('invalid-parameter', `No parameter has the name ${JSON.stringify(name)}: ${NAME_RULE}`)),
     ...[...refused, whyParametersConflict(specOf(cluster.engine), cluster, change)].flatMap((why) => fault('parameter-refused', why)),
+    ...fault('parameter-refused', whyParametersDoNotFit(specOf(cluster.engine), cluster, change)),
     ...set.filter((name, at) => set.indexOf(name) !== at).flatMap((name) => fault('invalid-parameter', `${name} is set twice, in different spellings.`)),
     ...unset.filter((name) => set.includes(name)).flatMap((name) => fault('set-and-unset', `${name} cannot be both set and unset.`, 'unset')),
     ...fault('too-many-parameters', count > PARAMETERS_MAX ? `At most ${PARAMETERS_MAX} parameters can be set.` : undefined),

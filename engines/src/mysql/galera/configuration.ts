@@ -6,6 +6,7 @@ import { backupLogin } from '../accounts.js';
 import { LAYOUT } from '../layout.js';
 import { MARIADB } from '../mariadb.dialect.js';
 import { includeParameters, renderServer, type ServerSource } from '../server.js';
+import { renderTuning } from '../sizes.js';
 import { errorCode, type Session } from '../session.js';
 
 /** Galera's additional files, relative to the machine's data directory. For the other files, see LAYOUT. */
@@ -112,7 +113,7 @@ sockopt=bind=${address}
 tmpdir=${transferPath}
 # Logs of earlier transfers would be kept in a folder that all servers of a computer share, and outlive the member there.
 sst-log-archive=0
-${transferTls}${includeParameters(source)}`;
+${transferTls}${renderTuning(MARIADB, source, 'group')}${includeParameters(source)}`;
 };
 
 /**

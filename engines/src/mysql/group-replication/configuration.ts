@@ -6,6 +6,7 @@ import { backupLogin, renderAccounts, renderCheckAccount } from '../accounts.js'
 import type { Setting } from '../dialect.js';
 import { MYSQL } from '../mysql.dialect.js';
 import { includeParameters, renderServer, serverIdOf, type ServerSource } from '../server.js';
+import { renderTuning } from '../sizes.js';
 
 /** The group's membership, from which the configuration is rendered. Only the driver writes it. */
 export const MEMBERS_FILE = 'group.json';
@@ -148,7 +149,8 @@ export const renderMember = (source: MemberSource): string => {
     // "loose": a server that makes its data directory loads no plugins.
     ...groupSettings(source).map(([setting, value]): Setting => [`loose_${setting}`, value]),
   ];
-  return `${renderServer(MYSQL, source)}${settings.map((setting) => `${setting.join('=')}\n`).join('')}${includeParameters(source)}`;
+  const tuning = renderTuning(MYSQL, source, 'group');
+  return `${renderServer(MYSQL, source)}${settings.map((setting) => `${setting.join('=')}\n`).join('')}${tuning}${includeParameters(source)}`;
 };
 
 /** The replication channel for distributed recovery. */

@@ -62,6 +62,7 @@ const COMMON: Readonly<Record<string, ValueRule>> = {
   explicit_defaults_for_timestamp: flag,
   group_concat_max_len: size(4),
   innodb_adaptive_hash_index: flag,
+  innodb_buffer_pool_size: size(32 * KIB * KIB, Infinity, KIB * KIB),
   innodb_ft_enable_stopword: flag,
   innodb_io_capacity: wholeNumber(100, UINT_MAX),
   innodb_io_capacity_max: wholeNumber(100, UINT_MAX),
@@ -109,6 +110,7 @@ export const MYSQL_VARIABLES: Readonly<Record<string, ValueRule>> = {
   block_encryption_mode: anyText,
   cte_max_recursion_depth: wholeNumber(0, UINT_MAX),
   information_schema_stats_expiry: wholeNumber(0, YEAR_SECONDS),
+  innodb_redo_log_capacity: size(32 * KIB * KIB, 512 * GIB, KIB * KIB),
   max_execution_time: timeLimit(wholeNumber(100, UINT_MAX)),
   range_optimizer_max_mem_size: size(0),
   sql_mode: sqlMode('TIME_TRUNCATE_FRACTIONAL'),
@@ -117,6 +119,7 @@ export const MYSQL_VARIABLES: Readonly<Record<string, ValueRule>> = {
 
 export const MARIADB_VARIABLES: Readonly<Record<string, ValueRule>> = {
   ...COMMON,
+  innodb_log_file_size: size(32 * KIB * KIB, 512 * GIB, KIB * KIB),
   max_recursive_iterations: wholeNumber(0, UINT_MAX),
   max_statement_time: timeLimit(matching(/^(?:[1-9]\d{0,6}(?:\.\d{1,6})?|0\.[1-9]\d{0,5})$/, 'seconds from 0.1 on')),
   sql_mode: sqlMode(
@@ -127,6 +130,11 @@ export const MARIADB_VARIABLES: Readonly<Record<string, ValueRule>> = {
 
 /** Those of both servers. */
 export const MYSQL_OPEN: readonly string[] = Object.keys({ ...MYSQL_VARIABLES, ...MARIADB_VARIABLES });
+
+export const REDO_VARIABLES: readonly string[] = ['innodb_redo_log_capacity', 'innodb_log_file_size'];
+
+/** Those that the administrator may set in SQL. The others must be checked against the machine first. */
+export const MYSQL_OPEN_IN_SQL: readonly string[] = MYSQL_OPEN.filter((name) => name !== 'innodb_buffer_pool_size' && !REDO_VARIABLES.includes(name));
 
 /** `utf8` is another name of `utf8mb3`. */
 const isSameSet = (one: string, other: string): boolean => one.toLowerCase().replace(/^utf8$/, 'utf8mb3') === other.replace(/^utf8$/, 'utf8mb3');

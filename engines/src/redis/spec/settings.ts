@@ -1,4 +1,5 @@
 import { choice, either, matching, powerOf, quantityOf, switchOf, wholeNumber, type ValueRule } from '@holdfast/domain/value-rules';
+import { redisBytesOf } from './tuning.js';
 
 const INT_MAX = 2_147_483_647;
 const flag = switchOf(/^(?:yes|no)$/i, 'yes', 'no');
@@ -18,13 +19,24 @@ const clientsMemory: ValueRule = (text) => {
   return matching(/^(?:0|[1-9]\d*(?:mb?|gb?))$/i, '0 (no limit) or whole megabytes such as 64mb')('value' in read ? read.value : text);
 };
 
+const sizeFrom =
+  (megabytes: number): ValueRule =>
+  (text) => {
+    const read = size(text);
+    return 'value' in read && redisBytesOf(read.value) >= megabytes * 1024 ** 2 ? read : { expected: `a size of at least ${megabytes}mb, such as 4gb` };
+  };
+
 /**
- * Valkey and Redis settings that users may set. None affects replication, durability, authentication or file locations.
+ * Valkey and Redis settings that users may set. None affects durability, authentication or file locations.
  * All can be changed at run time: https://valkey.io/topics/valkey.conf/
  */
 export const REDIS_SETTINGS: Readonly<Record<string, ValueRule>> = {
   // The exception: Holdfast's own, which admits clients that send the application's password without a user name.
   'default-user': switchOf(/^(?:yes|no)$/, 'yes', 'no'),
+  // Not 0, which is no limit: the system would kill the server when it has taken all memory.
+  maxmemory: sizeFrom(16),
+  'repl-backlog-size': sizeFrom(1),
+  'client-output-buffer-limit': matching(/^replica [1-9]\d*[mg]b (?:0 0|[1-9]\d*[mg]b [1-9]\d*)$/, 'limits for replicas, such as "replica 4gb 0 0"'),
   'maxmemory-policy': choice(
     'noeviction, allkeys-lru, allkeys-lfu, allkeys-random, volatile-lru, volatile-lfu, volatile-random, volatile-ttl, allkeys-lrm, volatile-lrm',
   ),
@@ -65,8 +77,8 @@ export const REDIS_SETTINGS: Readonly<Record<string, ValueRule>> = {
   'stream-node-max-entries': wholeNumber(0),
 };
 
-/** Redis 7 has added these, or renamed them. */
-const SINCE_REDIS_7 = /listpack|^(?:maxmemory-clients|busy-reply-threshold|latency-tracking)$/;
+/** Redis 7 has added these or renamed them, or reads several words in one pair of quotes. */
+const SINCE_REDIS_7 = /listpack|^(?:maxmemory-clients|busy-reply-threshold|latency-tracking|client-output-buffer-limit)$/;
 
 export const KEYDB_SETTINGS: Readonly<Record<string, ValueRule>> = {
   ...Object.fromEntries(Object.entries(REDIS_SETTINGS).filter(([name]) => !SINCE_REDIS_7.test(name))),

@@ -1,4 +1,5 @@
 import {
+  defaultPlanOf,
   choicesNeedingPreview, DEFAULT_PLAN, defaultVersionOf, HOURS_PER_MONTH, PLANS, PROVIDERS, supportOf, workingModes, workingReplication, type CatalogueEngine,
 } from '@holdfast/domain';
 import { ENGINES } from '@holdfast/engines/specs';
@@ -71,6 +72,7 @@ const providerList = z
         deployable: z.boolean(),
         notDeployable: z.string().optional(),
         untested: z.string().optional().meta({ description: 'What no suite covers on this provider, whatever the engine.' }),
+        defaultPlan: z.string().meta({ description: 'Of a deployment that names none. `HOST`: each server is tuned for its host.' }),
         prices: z.record(z.string(), price).meta({ description: 'By plan, in millionths of a US dollar; a month has 730 hours.' }),
       }),
     ),
@@ -113,6 +115,7 @@ class CatalogueController {
         ...{ id: provider.id, title: provider.title, regions: [...provider.regions], deployable: notDeployable === undefined },
         ...(notDeployable === undefined ? {} : { notDeployable }),
         ...(provider.untested === undefined ? {} : { untested: provider.untested }),
+        defaultPlan: defaultPlanOf(provider.id),
         prices: Object.fromEntries(PLANS.map(({ id }) => [id, priceOf(provider.pricePerHourMicroUsd[id] ?? 0)])),
       };
     });

@@ -14,6 +14,7 @@ import { Answers, Context, flag, instant, wholeNumber, type RequestContext } fro
 import { malformed } from '../problems/problem.js';
 import { CaptureController } from './capture.controller.js';
 import { ExtensionsController } from './extensions.controller.js';
+import { TuningController } from './tuning.controller.js';
 import { LocalesController } from './locales.controller.js';
 import { NodeGateway, type FoundNode } from './node-gateway.js';
 import { Terminals } from './terminals.js';
@@ -179,7 +180,7 @@ class NodesController {
 
 @Module({
   imports: [ClustersModule],
-  controllers: [NodesController, LocalesController, CaptureController, ExtensionsController],
+  controllers: [NodesController, LocalesController, CaptureController, ExtensionsController, TuningController],
   providers: [NodeGateway, Logs, Terminals],
   exports: [NodeGateway],
 })

@@ -73,13 +73,14 @@ export class OperationPlanner {
     private readonly offers: Offers,
     private readonly locator: ClusterLocator,
     private readonly withDefaultBackups: (project: string, request: OperationRequest) => Promise<OperationRequest>,
+    private readonly withMachineSizes: (cluster: Cluster, request: OperationRequest) => Promise<OperationRequest>,
   ) {}
 
   /** Throws the refusal as a problem. @param named the cluster that `target` names, if any */
   async plan(makeRequest: (cluster: Cluster) => OperationRequest, named: ExistingHistory | undefined, { address, project }: Pick<RequestContext, 'address' | 'project'>, target: string): Promise<PlannedOperation> {
     const { request: resolved, history, needs } = await this.resolve({ project }, makeRequest(named?.cluster ?? { status: 'absent' }), named, target);
-    const request = await this.withDefaultBackups(project, resolved);
     const cluster = history?.cluster ?? { status: 'absent' };
+    const request = await this.withMachineSizes(cluster, await this.withDefaultBackups(project, resolved));
     const place = makesCluster(request.kind) ? await this.newPlace(project, request.input as DeployClusterInput, history) : await this.placeOf(request, history);
     const aboutAddresses = Object.values(operationNamed(request.kind).input).some(({ type }) => type === 'networks');
     const caller = aboutAddresses ? await callerAt(address, addressToReach(cluster, request)) : undefined;

@@ -11,6 +11,8 @@ import { withDefaultBackups } from '../backups/new-clusters.js';
 import { PatientPlanner } from '../backups/patient-planner.js';
 import { CatalogueModule } from '../catalogue/catalogue.module.js';
 import { Offers } from '../catalogue/offers.js';
+import { withMachineSizes } from '../nodes/machine-sizes.js';
+import { NodeGateway } from '../nodes/node-gateway.js';
 import { ClusterLocator } from '../clusters/cluster-locator.js';
 import { ClustersModule } from '../clusters/clusters.module.js';
 import { waitFor } from '../facts/wait-for-position.js';
@@ -241,7 +243,8 @@ class PlansController {
       inject: [Offers, ClusterLocator, API_DEPENDENCIES],
       useFactory: (offers: Offers, locator: ClusterLocator, ports: ApiDependencies) => {
         const Planner = withEndpointChecks(ports.backsUpByDefault === true ? PatientPlanner : OperationPlanner, ports);
-        return new Planner(offers, locator, (project, request) => withDefaultBackups(ports, project, request));
+        const measured = withMachineSizes.bind(undefined, new NodeGateway(ports, locator));
+        return new Planner(offers, locator, (project, request) => withDefaultBackups(ports, project, request), measured);
       },
     },
     {

@@ -3,7 +3,7 @@ import { Option, type Command } from 'commander';
 import { bytesOf, numberOf, pastTime } from '../client/arguments.js';
 import { HoldfastApi, listOptions, pageQuery, type ClusterView, type FailoverReport, type ListOptions, type NodeView } from '../client/holdfast-api.js';
 import type { CliContext } from '../context.js';
-import { reasonOption, type Leaf, type Running } from '../leaf.js';
+import { addLeaf, reasonOption, type Leaf, type Running } from '../leaf.js';
 import { showLogs, showMetrics } from '../nodes/index.js';
 import { addWithOperations } from '../operations/add-with-operations.js';
 import { escapeLine, millisecondsOf, renderTable, showBytes, showTime, type Column } from '../output/format.js';
@@ -12,6 +12,7 @@ import { addCaptureCommands } from './cdc.js';
 import { showCredentials } from './credentials.js';
 import { endpointLines } from './endpoint-lines.js';
 import { addExtensionCommands } from './extensions.js';
+import { showTuning } from './tuning.js';
 import { maxLag } from './max-lag.js';
 import { pendingRestartLines } from './pending-restarts.js';
 
@@ -19,6 +20,7 @@ export const addClusterCommands = (program: Command, running: Running, verb?: st
   const noun = program.command('clusters').summary('Clusters: deploy, look at, connect to, protect, configure, fail over, repair, stop, start, delete').description('Clusters: deploy, look at, connect to, protect, configure, fail over, repair, stop, start, delete.');
   addCaptureCommands(noun, running);
   addExtensionCommands(noun, running);
+  addLeaf(noun, running, showTuning);
   return addWithOperations(noun, running, verb, [listClusters, showCluster, showCredentials('connect <cluster>', 'clusters connect'), supportLevel, protectCluster, autoFailover, autoReplace, maxLag, showFailoverReport, alternativeNames, maintainCluster]);
 };
 

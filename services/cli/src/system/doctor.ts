@@ -19,6 +19,7 @@ import { Stack, withoutPassword } from '../stack/stack.js';
 import { findSupervisors } from '../stack/supervisor.js';
 import { checkLocales } from './doctor-locales.js';
 import { checkOrigins, withOrigin } from './doctor-programs.js';
+import { checkTuning } from './doctor-tuning.js';
 import type { Finding } from './finding.js';
 import { scheduleStatus } from './own-backup.js';
 
@@ -284,7 +285,7 @@ const checkClusters = async (context: CliContext, parts: readonly PartStatus[]):
       count += items.length;
       for (const { name, health } of items) if (health === 'degraded' || health === 'unknown') findings.push(await checkCluster(api, name));
       for (const { name } of items) findings.push(...(await checkBackups(api, name)));
-      for (const cluster of items) notes.push(...(await checkLocales(api, cluster)));
+      for (const cluster of items) notes.push(...(await checkLocales(api, cluster)), ...(await checkTuning(api, cluster)));
       cursor = nextCursor;
     }
   } catch {

@@ -46,7 +46,7 @@ export const deploymentOf = (choices: UrlState, { engine, providers, plans }: Ca
     ...endpointChoiceOf(choices, { mode, provider: provider?.id ?? '' }),
     ...(choices['preview'] !== undefined && needsPreview(engine, { version, mode, replication: isSync ? 'sync' : 'async' }) && { preview: true }),
     region: provider?.regions.find((region) => region === choices['region']),
-    plan: choices['plan'] ?? plans.find((plan) => plan.default)?.id ?? '',
+    plan: plans.find(({ id }) => id === choices['plan'])?.id ?? provider?.defaultPlan ?? '',
     ...(choices['supportLevel'] !== undefined && { supportLevel: count('supportLevel', 1) as 1 | 2 | 3 }),
     ...(hasLocale(engine) && { locale: choices['locale']?.trim() || undefined, encoding: choices['encoding']?.trim() || undefined }),
     ...(choices['noBackups'] !== undefined && { noBackups: true }),
@@ -131,7 +131,13 @@ const Locale = ({ input, error }: FormProps): ReactNode => {
 
 const Machines = ({ catalogue: { engine, providers, plans }, input, error }: FormProps): ReactNode => {
   const [, change] = useUrlState();
-  const { regions = [], prices = {} } = providers.find(({ id }) => id === input.provider) ?? {};
+  const { regions = [], prices = {}, defaultPlan = '' } = providers.find(({ id }) => id === input.provider) ?? {};
+  const ofHost = { value: defaultPlan, title: 'That of its host', text: 'Each server is tuned for its host.' };
+  const sizes = plans.map(({ id, cpuCount, memoryBytes, diskBytes }) => ({
+    value: id,
+    title: id,
+    text: `${cpuCount} vCPU, ${showBytes(memoryBytes)} memory, ${showBytes(diskBytes)} disk. ${showUsd(prices[id]?.perMonthMicroUsd ?? 0)} a month`,
+  }));
   const versionsAt = (id: string): string => ((engine.available[id] ?? []).length === 0 ? `${engine.title} is not available there now.` : `${engine.title} ${engine.available[id]?.join(', ')}`);
   return (
     <Section title="Machines">
@@ -142,7 +148,7 @@ const Machines = ({ catalogue: { engine, providers, plans }, input, error }: For
         label="Size of each node"
         value={input.plan}
         error={error}
-        options={plans.map(({ id, cpuCount, memoryBytes, diskBytes }) => ({ value: id, title: id, text: `${cpuCount} vCPU, ${showBytes(memoryBytes)} memory, ${showBytes(diskBytes)} disk. ${showUsd(prices[id]?.perMonthMicroUsd ?? 0)} a month` }))}
+        options={plans.some(({ id }) => id === defaultPlan) ? sizes : [ofHost, ...sizes]}
       />
       <EndpointChoice input={input} error={error} />
     </Section>

@@ -1,0 +1,43 @@
+import { memoryForServer, whyMemoryIsShort, type ServerSize, type TunedSettings, type TuningSpec } from '@holdfast/domain';
+
+const MIB = 1024 ** 2;
+
+/** To the server `1m` is 1,000,000 bytes and `1mb` is 1,048,576. */
+export const redisBytesOf = (value: string): number => {
+  const [, digits, unit = '', binary] = /^(\d+)([kmg])?(b)?$/i.exec(value) ?? [];
+  return Number(digits) * (binary === undefined ? 1000 : 1024) ** (unit === '' ? 0 : 'kmg'.indexOf(unit.toLowerCase()) + 1);
+};
+
+/**
+ * Reserves a quarter for copy-on-write during AOF rewrites and full synchronizations, and for client buffers: the
+ * share that managed services reserve (https://docs.aws.amazon.com/AmazonElastiCache/latest/dg/redis-memory-management.html).
+ */
+const dataBytesMax = (memoryBytes: number): number => Math.floor(memoryBytes * 0.75);
+
+const megabytes = (bytes: number): string => `${Math.floor(bytes / MIB)}mb`;
+
+export const settingsFor = ({ memoryBytes, tunedFor }: ServerSize): TunedSettings => {
+  if (tunedFor === undefined) {
+    return {
+      maxmemory: String(dataBytesMax(memoryBytes)),
+      // For briefly disconnected replicas: a sixteenth of the memory, between the server's default and half a gigabyte.
+      'repl-backlog-size': String(Math.floor(Math.min(Math.max(memoryBytes / 16, MIB), 512 * MIB))),
+      // The server's default.
+      'client-output-buffer-limit': 'replica 256mb 64mb 60',
+    };
+  }
+  // Every replica holds all of its primary's data and may take over, so the cluster's smallest machine decides. The backlog counts as data.
+  const least = memoryForServer(tunedFor.leastMemoryBytes);
+  return {
+    maxmemory: megabytes(dataBytesMax(least)),
+    'repl-backlog-size': megabytes(Math.max(least / 32, MIB)),
+    // Holds the writes during a full copy. A soft limit would end every copy that takes longer than its seconds.
+    'client-output-buffer-limit': `replica ${megabytes(Math.max(memoryBytes / 8, 256 * MIB))} 0 0`,
+  };
+};
+
+const whyTooLarge: NonNullable<TuningSpec['whyTooLarge']> = (values, memoryBytes) =>
+  whyMemoryIsShort('maxmemory', redisBytesOf(values['maxmemory'] ?? '0'), memoryBytes) ??
+  whyMemoryIsShort('repl-backlog-size', redisBytesOf(values['repl-backlog-size'] ?? '0'), memoryBytes, 0.25);
+
+export const TUNING: TuningSpec = { settingsFor, needsRestart: false, whyTooLarge };

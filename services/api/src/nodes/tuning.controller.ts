@@ -1,0 +1,62 @@
+import { retuningOf, tunedSettingsOf, type MachineSize } from '@holdfast/domain';
+import { specOf } from '@holdfast/engines/specs';
+import { Controller, Get, Inject, Param } from '@nestjs/common';
+import { ApiTags } from '@nestjs/swagger';
+import { z } from 'zod';
+import { ClusterLocator } from '../clusters/cluster-locator.js';
+import { Answers, Context, type RequestContext } from '../http/requests.js';
+import { isMeasurable, measureMachines } from './machine-sizes.js';
+import { NodeGateway } from './node-gateway.js';
+
+const machineSize = z.object({ memoryBytes: z.int(), cpuCount: z.int(), diskBytes: z.int() }).meta({ id: 'MachineSize' });
+
+const setting = z.object({
+  name: z.string(),
+  value: z.string().meta({ description: 'As configured on the node.' }),
+  setByUser: z.boolean(),
+  afterRetuning: z.string().optional().meta({ description: 'Only if retune-cluster would change it.' }),
+});
+
+const tuningView = z
+  .object({
+    outdated: z.boolean().meta({ description: 'Whether retune-cluster would change a setting.' }),
+    items: z.array(
+      z.object({
+        node: z.string(),
+        plan: z.string(),
+        tunedFor: machineSize.optional().meta({ description: 'Only with the plan HOST.' }),
+        machine: machineSize.optional().meta({ description: 'As measured now. Only of hosts, while the cluster runs.' }),
+        settings: z.array(setting),
+      }),
+    ),
+  })
+  .meta({ id: 'ClusterTuning' });
+
+const shown = ({ memoryBytes, cpuCount, diskBytes }: MachineSize): MachineSize => ({ memoryBytes, cpuCount, diskBytes });
+
+@ApiTags('clusters')
+@Controller('v1/clusters/:cluster')
+export class TuningController {
+  constructor(
+    @Inject(ClusterLocator) private readonly locator: ClusterLocator,
+    @Inject(NodeGateway) private readonly gateway: NodeGateway,
+  ) {}
+
+  @Get('tuning')
+  @Answers(200, 'Lists the settings that follow from each node’s size, and what they would be for its host as it is now.', tuningView)
+  async tuning(@Context() context: RequestContext, @Param('cluster') given: string): Promise<z.infer<typeof tuningView>> {
+    const { cluster } = await this.locator.findOr404(context, given);
+    const spec = specOf(cluster.engine);
+    const machines = isMeasurable(cluster) ? await measureMachines(this.gateway, cluster) : {};
+    const items = retuningOf(spec, cluster, machines).map(({ node, changes }) => {
+      const machine = machines[node.id];
+      const settings = Object.entries(tunedSettingsOf(spec, cluster, node)).map(([name, value]) => {
+        const own = cluster.parameters?.[name] ?? undefined;
+        const change = machine && changes.find((each) => each.name === name);
+        return { name, value: own ?? value, setByUser: own !== undefined, ...(change && { afterRetuning: change.after }) };
+      });
+      return { node: node.name, plan: node.plan, ...(node.tunedFor && { tunedFor: shown(node.tunedFor) }), ...(machine && { machine }), settings };
+    });
+    return { outdated: items.some(({ settings }) => settings.some((each) => 'afterRetuning' in each)), items };
+  }
+}

@@ -1,0 +1,23 @@
+import { HoldfastApi } from '../client/holdfast-api.js';
+import type { Leaf } from '../leaf.js';
+
+export const showTuning: Leaf<object> = {
+  usage: 'tuning <cluster>',
+  summary: 'List the settings that follow from each node’s size, and what `clusters retune` would change',
+  examples: ['./holdfast clusters tuning shop', './holdfast clusters tuning shop --json'],
+  run: async (context, [cluster = '']) => {
+    const api = new HoldfastApi(context);
+    const answer = await api.answer(api.http.GET('/v1/clusters/{cluster}/tuning', { params: { path: { cluster } } }));
+    context.rows(
+      answer.items.flatMap(({ node, plan, settings }) => settings.map((setting) => ({ node, plan, ...setting }))),
+      [
+        { header: 'node', cell: (row) => row.node },
+        { header: 'setting', cell: (row) => row.name },
+        { header: 'value', cell: (row) => row.value },
+        { header: 'from', cell: (row) => (row.setByUser ? 'parameter' : row.plan) },
+        { header: 'after retuning', cell: (row) => row.afterRetuning },
+      ],
+      answer,
+    );
+  },
+};

@@ -1,0 +1,28 @@
+import { bytesInWords, defaultPlanOf, HOST_PLAN, messageOf, type MachineSize } from '@holdfast/domain';
+import type { HoldfastApi } from '../client/holdfast-api.js';
+import type { Finding } from './finding.js';
+
+const inWords = ({ memoryBytes, cpuCount, diskBytes }: MachineSize): string =>
+  `${bytesInWords(memoryBytes)} of memory, ${cpuCount} ${cpuCount === 1 ? 'core' : 'cores'} and ${bytesInWords(diskBytes)} of disk`;
+
+/** Suggests retuning a cluster whose hosts would give other settings. A cluster that is not healthy has a finding of its own, and is not asked. */
+export const checkTuning = async (
+  api: HoldfastApi,
+  { name, provider, status, health }: { readonly name: string; readonly provider: string; readonly status: string; readonly health?: string },
+): Promise<Finding[]> => {
+  if (defaultPlanOf(provider) !== HOST_PLAN || status !== 'running' || health !== 'healthy') return [];
+  const what = `tuning of ${name}`;
+  try {
+    const { items } = await api.answer(api.http.GET('/v1/clusters/{cluster}/tuning', { params: { path: { cluster: name } } }));
+    const [first, ...others] = items.filter(({ settings }) => settings.some(({ afterRetuning }) => afterRetuning !== undefined));
+    if (first?.machine === undefined) return [];
+    const { node, plan, tunedFor, machine } = first;
+    const tuned = tunedFor === undefined ? `plan ${plan}` : inWords(tunedFor);
+    const why =
+      tuned === inWords(machine) ? `${node} is tuned for other nodes than the cluster has` : `${node} is tuned for ${tuned}, and has ${inWords(machine)}`;
+    const found = `${why}${others.length === 0 ? '' : `; also outdated: ${others.map((other) => other.node).join(', ')}`}`;
+    return [{ what, verdict: 'note', found, advice: `See what would change: ./holdfast clusters retune ${name} --plan-only` }];
+  } catch (problem) {
+    return [{ what, verdict: 'note', found: `not checked: ${messageOf(problem)}`, advice: `See: ./holdfast clusters show ${name}` }];
+  }
+};
