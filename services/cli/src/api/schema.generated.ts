@@ -1335,6 +1335,23 @@ export interface paths {
         patch?: never;
         trace?: never;
     };
+    "/v1/clusters/{cluster}/retune": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        get?: never;
+        put?: never;
+        /** Tunes every server for the memory, cores and disk that its host has now. */
+        post: operations["retunecluster.request"];
+        delete?: never;
+        options?: never;
+        head?: never;
+        patch?: never;
+        trace?: never;
+    };
     "/v1/clusters/{cluster}/rotate-credentials": {
         parameters: {
             query?: never;
@@ -1397,6 +1414,23 @@ export interface paths {
         put?: never;
         /** Stops all servers of a cluster in good order and keeps their data. Clients are refused until it is started. */
         post: operations["stopcluster.request"];
+        delete?: never;
+        options?: never;
+        head?: never;
+        patch?: never;
+        trace?: never;
+    };
+    "/v1/clusters/{cluster}/tuning": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        /** Lists the settings that follow from each node’s size, and what they would be for its host as it is now. */
+        get: operations["tuning.tuning"];
+        put?: never;
+        post?: never;
         delete?: never;
         options?: never;
         head?: never;
@@ -3193,6 +3227,21 @@ export interface components {
         } | {
             input?: {
                 /**
+                 * @description Go on although tables that are not replicated have rows, which are lost (PostgreSQL: unlogged tables), or replication slots are lost.
+                 * @enum {boolean}
+                 */
+                allowDataLoss?: true;
+                /**
+                 * @description Restart the primary instead of switching over to a replica, even if its settings stay the same.
+                 * @enum {boolean}
+                 */
+                restart?: true;
+            };
+            /** @enum {string} */
+            operation: "retune-cluster";
+        } | {
+            input?: {
+                /**
                  * @description Restore every commit up to this time, and none after it.
                  * @example 2026-11-21T12:00:01Z
                  */
@@ -3529,6 +3578,26 @@ export interface components {
             terminationProtection: boolean;
             version: string;
         };
+        ClusterTuning: {
+            items: {
+                /** @description As measured now. Only of hosts, while the cluster runs. */
+                machine?: components["schemas"]["MachineSize"];
+                node: string;
+                plan: string;
+                settings: {
+                    /** @description Only if retune-cluster would change it. */
+                    afterRetuning?: string;
+                    name: string;
+                    setByUser: boolean;
+                    /** @description As configured on the node. */
+                    value: string;
+                }[];
+                /** @description Only with the plan HOST. */
+                tunedFor?: components["schemas"]["MachineSize"];
+            }[];
+            /** @description Whether retune-cluster would change a setting. */
+            outdated: boolean;
+        };
         CompareMigrationBody: {
             /** @description The plan that was agreed to: 412 when it would differ now. */
             planHash?: string;
@@ -3830,7 +3899,7 @@ export interface components {
              * @example 3
              */
             nodes?: number;
-            /** @description Machine size; SMALL-1C-1G when absent. See `./holdfast catalogue plans`. */
+            /** @description Machine size. When absent: SMALL-1C-1G; on ssh HOST, which is each host's own. See `./holdfast catalogue plans`. */
             plan?: string;
             /** @description The plan that was agreed to: 412 when it would differ now. */
             planHash?: string;
@@ -3928,7 +3997,7 @@ export interface components {
                  * @example 3
                  */
                 nodes?: number;
-                /** @description Machine size; SMALL-1C-1G when absent. See `./holdfast catalogue plans`. */
+                /** @description Machine size. When absent: SMALL-1C-1G; on ssh HOST, which is each host's own. See `./holdfast catalogue plans`. */
                 plan?: string;
                 /**
                  * @description Accept a mode or replication that was not tested on this version of the engine. The plan lists what is untested.
@@ -4481,6 +4550,11 @@ export interface components {
             level: "info" | "warning" | "error";
             text: string;
         };
+        MachineSize: {
+            cpuCount: number;
+            diskBytes: number;
+            memoryBytes: number;
+        };
         MaintenanceBody: {
             /** @description How long from now; 0 ends it. */
             forMs: number;
@@ -4790,7 +4864,7 @@ export interface components {
             undone?: string[];
         };
         /** @enum {string} */
-        OperationKind: "deploy-cluster" | "add-node" | "promote-node" | "remove-node" | "drain-node" | "undrain-node" | "reboot-node" | "inspect-node" | "end-inspection" | "resync-cluster" | "enable-pool" | "disable-pool" | "fail-over-cluster" | "repair-cluster" | "replace-endpoint" | "configure-cluster" | "restrict-access" | "renew-certificates" | "stop-cluster" | "start-cluster" | "delete-cluster" | "add-extensions" | "restore-in-place" | "revert-restore" | "accept-restore" | "inspect-backup" | "end-backup-inspection" | "enable-cdc" | "disable-cdc" | "drop-cdc-slot" | "rotate-credentials" | "retire-credentials" | "back-up-cluster" | "verify-backup" | "restore-backup" | "delete-backup" | "undelete-cluster" | "configure-migration" | "validate-migration" | "start-migration" | "compare-migration" | "cut-over-migration" | "roll-back-migration" | "finish-migration" | "cancel-migration";
+        OperationKind: "deploy-cluster" | "add-node" | "promote-node" | "remove-node" | "drain-node" | "undrain-node" | "reboot-node" | "inspect-node" | "end-inspection" | "resync-cluster" | "enable-pool" | "disable-pool" | "fail-over-cluster" | "repair-cluster" | "replace-endpoint" | "configure-cluster" | "restrict-access" | "renew-certificates" | "stop-cluster" | "start-cluster" | "delete-cluster" | "add-extensions" | "retune-cluster" | "restore-in-place" | "revert-restore" | "accept-restore" | "inspect-backup" | "end-backup-inspection" | "enable-cdc" | "disable-cdc" | "drop-cdc-slot" | "rotate-credentials" | "retire-credentials" | "back-up-cluster" | "verify-backup" | "restore-backup" | "delete-backup" | "undelete-cluster" | "configure-migration" | "validate-migration" | "start-migration" | "compare-migration" | "cut-over-migration" | "roll-back-migration" | "finish-migration" | "cancel-migration";
         OperationList: {
             items: components["schemas"]["OperationRow"][];
             nextCursor?: string;
@@ -5112,7 +5186,7 @@ export interface components {
                  * @example 3
                  */
                 nodes?: number;
-                /** @description Machine size; SMALL-1C-1G when absent. See `./holdfast catalogue plans`. */
+                /** @description Machine size. When absent: SMALL-1C-1G; on ssh HOST, which is each host's own. See `./holdfast catalogue plans`. */
                 plan?: string;
                 /**
                  * @description Accept a mode or replication that was not tested on this version of the engine. The plan lists what is untested.
@@ -5555,6 +5629,27 @@ export interface components {
             };
             /** @enum {string} */
             operation: "add-extensions";
+            /** @description The plan that was agreed to: 412 when it would differ now. */
+            planHash?: string;
+            /** @description Why; goes into the facts. */
+            reason?: string;
+        } | {
+            /** @description Id or name; absent for a deployment. */
+            cluster?: string;
+            input?: {
+                /**
+                 * @description Go on although tables that are not replicated have rows, which are lost (PostgreSQL: unlogged tables), or replication slots are lost.
+                 * @enum {boolean}
+                 */
+                allowDataLoss?: true;
+                /**
+                 * @description Restart the primary instead of switching over to a replica, even if its settings stay the same.
+                 * @enum {boolean}
+                 */
+                restart?: true;
+            };
+            /** @enum {string} */
+            operation: "retune-cluster";
             /** @description The plan that was agreed to: 412 when it would differ now. */
             planHash?: string;
             /** @description Why; goes into the facts. */
@@ -6035,6 +6130,8 @@ export interface components {
         };
         ProviderList: {
             items: {
+                /** @description Of a deployment that names none. `HOST`: each server is tuned for its host. */
+                defaultPlan: string;
                 deployable: boolean;
                 id: string;
                 notDeployable?: string;
@@ -6258,6 +6355,22 @@ export interface components {
             planHash?: string;
             /** @description Why; goes into the facts. */
             reason?: string;
+        };
+        RetuneClusterBody: {
+            /**
+             * @description Go on although tables that are not replicated have rows, which are lost (PostgreSQL: unlogged tables), or replication slots are lost.
+             * @enum {boolean}
+             */
+            allowDataLoss?: true;
+            /** @description The plan that was agreed to: 412 when it would differ now. */
+            planHash?: string;
+            /** @description Why; goes into the facts. */
+            reason?: string;
+            /**
+             * @description Restart the primary instead of switching over to a replica, even if its settings stay the same.
+             * @enum {boolean}
+             */
+            restart?: true;
         };
         RevertRestoreBody: {
             /** @description The name of what it is about, typed. */
@@ -6491,7 +6604,7 @@ export interface components {
             /** @description Facts name the actor `token:NAME`. A name is never used twice, also not after the token was revoked. */
             name: string;
             /** @description At most those of the token that creates it, which are also the default. */
-            permissions?: ("access.write" | "alert.answer" | "alert.configure" | "alert.read" | "audit.export" | "audit.read" | "backup.configure" | "backup.create" | "backup.delete" | "backup.destroy" | "backup.download" | "backup.end-inspection" | "backup.import" | "backup.inspect" | "backup.key" | "backup.read" | "backup.restore" | "backup.verify" | "catalogue.read" | "cdc.disable" | "cdc.drop-slot" | "cdc.enable" | "cluster.certify" | "cluster.configure" | "cluster.create" | "cluster.delete" | "cluster.fail-over" | "cluster.logs" | "cluster.maintain" | "cluster.metrics" | "cluster.plan" | "cluster.read" | "cluster.repair" | "cluster.resync" | "cluster.start" | "cluster.stop" | "cluster.undelete" | "codec.decode" | "credentials.administrator" | "credentials.read" | "credentials.retire" | "credentials.rotate" | "endpoint.replace" | "extension.add" | "host.read" | "host.write" | "machine.read" | "machine.write" | "member.read" | "member.write" | "metrics.read" | "migration.cancel" | "migration.compare" | "migration.configure" | "migration.cut-over" | "migration.finish" | "migration.logs" | "migration.roll-back" | "migration.start" | "migration.validate" | "node.add" | "node.drain" | "node.end-inspection" | "node.inspect" | "node.promote" | "node.reboot" | "node.remove" | "node.terminal" | "node.undrain" | "notifier.write" | "operation.answer" | "operation.override" | "operation.read" | "pool.disable" | "pool.enable" | "project.four-eyes" | "project.manage" | "proposal.create" | "proposal.decide" | "proposal.read" | "restore.accept" | "restore.replace" | "restore.revert" | "settings.protect" | "token.read" | "token.write")[];
+            permissions?: ("access.write" | "alert.answer" | "alert.configure" | "alert.read" | "audit.export" | "audit.read" | "backup.configure" | "backup.create" | "backup.delete" | "backup.destroy" | "backup.download" | "backup.end-inspection" | "backup.import" | "backup.inspect" | "backup.key" | "backup.read" | "backup.restore" | "backup.verify" | "catalogue.read" | "cdc.disable" | "cdc.drop-slot" | "cdc.enable" | "cluster.certify" | "cluster.configure" | "cluster.create" | "cluster.delete" | "cluster.fail-over" | "cluster.logs" | "cluster.maintain" | "cluster.metrics" | "cluster.plan" | "cluster.read" | "cluster.repair" | "cluster.resync" | "cluster.retune" | "cluster.start" | "cluster.stop" | "cluster.undelete" | "codec.decode" | "credentials.administrator" | "credentials.read" | "credentials.retire" | "credentials.rotate" | "endpoint.replace" | "extension.add" | "host.read" | "host.write" | "machine.read" | "machine.write" | "member.read" | "member.write" | "metrics.read" | "migration.cancel" | "migration.compare" | "migration.configure" | "migration.cut-over" | "migration.finish" | "migration.logs" | "migration.roll-back" | "migration.start" | "migration.validate" | "node.add" | "node.drain" | "node.end-inspection" | "node.inspect" | "node.promote" | "node.reboot" | "node.remove" | "node.terminal" | "node.undrain" | "notifier.write" | "operation.answer" | "operation.override" | "operation.read" | "pool.disable" | "pool.enable" | "project.four-eyes" | "project.manage" | "proposal.create" | "proposal.decide" | "proposal.read" | "restore.accept" | "restore.replace" | "restore.revert" | "settings.protect" | "token.read" | "token.write")[];
             /** @description Why; goes into the facts. */
             reason?: string;
             /** @description Id or name of the service account whose token it is; needs the permission `member.write`. By default the token is yours. */
@@ -9768,6 +9881,45 @@ export interface operations {
             };
         };
     };
+    "retunecluster.request": {
+        parameters: {
+            query?: never;
+            header?: {
+                /** @description Makes a repeat of this request answer the same. */
+                "Idempotency-Key"?: string;
+            };
+            path: {
+                /** @description Id or name. */
+                cluster: string;
+            };
+            cookie?: never;
+        };
+        requestBody?: {
+            content: {
+                "application/json": components["schemas"]["RetuneClusterBody"];
+            };
+        };
+        responses: {
+            /** @description Tunes every server for the memory, cores and disk that its host has now. */
+            202: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/json": components["schemas"]["AcceptedOperation"];
+                };
+            };
+            /** @description A problem. */
+            default: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+        };
+    };
     "rotatecredentials.request": {
         parameters: {
             query?: never;
@@ -9907,6 +10059,37 @@ export interface operations {
                 };
                 content: {
                     "application/json": components["schemas"]["AcceptedOperation"];
+                };
+            };
+            /** @description A problem. */
+            default: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+        };
+    };
+    "tuning.tuning": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path: {
+                cluster: string;
+            };
+            cookie?: never;
+        };
+        requestBody?: never;
+        responses: {
+            /** @description Lists the settings that follow from each node’s size, and what they would be for its host as it is now. */
+            200: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/json": components["schemas"]["ClusterTuning"];
                 };
             };
             /** @description A problem. */
