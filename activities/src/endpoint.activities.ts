@@ -1,6 +1,7 @@
 import { grantorIdOf, holderOf, MachineUnreachable } from '@holdfast/domain';
 import {
-  NOBODY, type EndpointActivities, type EndpointMove, type MachineActivities, type PoolActivities, type RoutingChange, type StepContext,
+  NOBODY, type ConversionActivities, type EndpointActivities, type EndpointMove, type MachineActivities, type PoolActivities, type RoutingChange,
+  type StepContext,
 } from '@holdfast/workflows/contracts';
 import { Context } from '@temporalio/activity';
 import type { Certifier } from './lib/certifier.js';
@@ -17,7 +18,7 @@ import { firstAnswering, unlessSilent } from './lib/silence.js';
 import { waitDeadline } from './lib/wait-deadline.js';
 
 /** Each call sets the whole state of the two addresses, so each may be repeated. */
-export class EndpointActivitiesOnDriver implements Omit<EndpointActivities, keyof PoolActivities> {
+export class EndpointActivitiesOnDriver implements Omit<EndpointActivities, keyof PoolActivities | keyof ConversionActivities> {
   constructor(
     private readonly clusters: ClusterAccess,
     private readonly certifier: Certifier,
@@ -155,7 +156,9 @@ const settleOnNodes = async (certifier: Certifier, context: StepContext, before:
   const order = { ...orderFor(open, {}), hasSuccessor: orderFor(open, { without: awayFrom }).hasSuccessor, awayFrom };
   await openOnHolder(clusters, open, order);
   const [pool, released] = await Promise.all([open.cluster.pool && restorePool(certifier, open), releaseFormer(clusters, context, open)]);
-  return allTold(await recordRouting(clusters, context, open, order, 'as-needed'), pool, released, await pointName(clusters.drivers, open));
+  const isElsewhere = move.to !== undefined && move.to !== open.cluster.endpoint?.machineId;
+  const elsewhere = isElsewhere ? `The chosen node does not answer, so ${holderOf(open.cluster)?.name} holds the endpoint.` : undefined;
+  return allTold(await recordRouting(clusters, context, open, order, 'as-needed'), pool, released, elsewhere, await pointName(clusters.drivers, open));
 };
 
 /** Leases stay while their grantor answers. They also stay while the primary does not: a failover needs them if the grantor is back first. */

@@ -1,5 +1,6 @@
 import type { ClusterPool, PoolMode } from '@holdfast/domain';
 import type { RoutingChange, StepContext } from './activity-context.js';
+import type { ConversionActivities } from './conversion-activities.js';
 
 /** Machines of a cluster. Node ids name reserved nodes of the cluster's state; destroying what does not exist is no error. */
 export interface MachineActivities {
@@ -27,10 +28,12 @@ export interface EndpointMove {
   readonly awayFrom?: readonly string[];
   /** The id of the node that gets the address. */
   readonly to?: string;
+  /** If that node does not answer, another gets it, and a notice says so. */
+  readonly orElsewhere?: true;
 }
 
 /** The two addresses of a cluster. Their routing is derived from the facts, only in `activities/src/lib/routing.ts`. */
-export interface EndpointActivities extends PoolActivities {
+export interface EndpointActivities extends PoolActivities, ConversionActivities {
   /** Installs the proxy. On nodes: prepares all that answer for both roles; `installEngine` prepares a new one. */
   installEndpoint(context: StepContext): Promise<void>;
   /** Fails unless these nodes, or else all, could take the moving address. */

@@ -6,6 +6,7 @@ import { findEngine, traitsOf } from '@holdfast/engines/specs';
 import { operation, type InputOf, type RunbookGiven, type RunbookSummary } from '../lib/operation.js';
 import { conflict, invalid, namesOf, notFound } from '../lib/plan-operation.js';
 import { evenGroupWarnings, GOES_WITH_THE_MACHINE, makeNodes, newNodes, newShards, ONLY_READS, shardsOf, shareOfShard } from './common-steps.js';
+import { certifyForEndpoint, clientsListNodes, FINISH_MOVE } from './endpoint-steps.js';
 
 const INPUT = {
   plan: { type: 'text', description: 'Machine size; the cluster’s own when absent.', example: 'MEDIUM-2C-4G' },
@@ -95,6 +96,17 @@ const replaceNode = ({ cluster, input, step, forwardStep }: RunbookGiven, plan: 
   };
 };
 
+/** Makes the machine of a replica or a member. Where the endpoint is on nodes, it may hold it as soon as it serves. */
+const makeNode = (given: RunbookGiven, added: ClusterNode): void => {
+  const { endpointOnNodes } = given.cluster;
+  makeNodes(given, [added], { endpoint: false });
+  // Without an address that moves, clients may reach every server by the new node's address.
+  if (endpointOnNodes !== undefined && endpointOnNodes.address === undefined) certifyForEndpoint(given);
+};
+
+const listWarnings = (cluster: ClusterShape, { name }: ClusterNode): string[] =>
+  clientsListNodes(cluster) ? [`The endpoint may move to ${name}. Add its address to the lists of your clients: see ./holdfast clusters connect.`] : [];
+
 /**
  * Adds one replica. Writes are never interrupted, the primary is not restarted, and no client reaches the new node before `publish`.
  * The undo destroys the node and releases its replication slot, unless it may be the only replica with acknowledged commits.
@@ -105,7 +117,7 @@ const addReplica = (given: RunbookGiven, plan: string): RunbookSummary => {
   const before = [primary, ...replicasOf(cluster)].map(({ id }) => id);
   const [added] = newNodes(cluster, [{ role: 'replica' }], plan) as [ClusterNode];
 
-  makeNodes(given, [added], { endpoint: false });
+  makeNode(given, added);
   step('clone-data', {
     title: `Copy the data of ${primary.name} to ${added.name}.`,
     nodes: [primary, added],
@@ -157,7 +169,8 @@ const addReplica = (given: RunbookGiven, plan: string): RunbookSummary => {
       return told;
     },
   });
-  return { nodesTouched: [primary, added], makes: [added], dataAtRisk: 'Nothing: existing nodes are only read.', undo: `Remove ${added.name}.` };
+  const warnings = listWarnings(cluster, added);
+  return { nodesTouched: [primary, added], makes: [added], dataAtRisk: 'Nothing: existing nodes are only read.', warnings, undo: `Remove ${added.name}.` };
 };
 
 /**
@@ -179,7 +192,15 @@ const addMember = (given: RunbookGiven, plan: string, lost?: ClusterNode): Runbo
     });
 
   expectLost('preflight');
-  makeNodes(given, [added], { endpoint: false });
+  if (lost !== undefined && cluster.endpoint?.machineId === lost.id) {
+    step('move-endpoint', {
+      title: `Move the endpoint from ${lost.name} to another member.`,
+      deadline: '3m',
+      do: ({ endpoint }) => endpoint.moveEndpoint({ awayFrom: [lost.id] }),
+      undo: FINISH_MOVE,
+    });
+  }
+  makeNode(given, added);
   // It may have come back meanwhile, and the next step shuts it out.
   const found = expectLost('check-again');
   const before = (): readonly string[] => found?.result.answeringIds ?? cluster.nodes.map(({ id }) => id);
@@ -221,7 +242,7 @@ const addMember = (given: RunbookGiven, plan: string, lost?: ClusterNode): Runbo
     makes: [added],
     writePauseMs: traitsOf(cluster.engine).groupChangePauseMs ?? 0,
     dataAtRisk: 'Nothing: existing members are only read.',
-    warnings: evenGroupWarnings(cluster.nodes.length + 1),
+    warnings: [...evenGroupWarnings(cluster.nodes.length + 1), ...listWarnings(cluster, added)],
     undo: `Remove ${added.name}.`,
   };
 };

@@ -124,12 +124,14 @@ export const openEndpoint = ({ step }: Pick<RunbookGiven, 'step'>): void => {
   });
 };
 
-export const closeEndpoint = ({ step }: Pick<RunbookGiven, 'step'>): void => {
+export const closeEndpoint = ({ cluster, step }: Pick<RunbookGiven, 'cluster' | 'step'>): void => {
   step('close-endpoint', {
     title: 'Close the read-write and the read-only address.',
     deadline: '2m',
     do: ({ endpoint }) => endpoint.closeEndpoint(),
     undo: { title: 'Open both addresses again.', do: ({ endpoint }) => endpoint.openEndpoint() },
+    // If no node answers, none can take the endpoint over, and the cluster could never be deleted.
+    ...(cluster.endpointOnNodes && { skippable: true }),
   });
 };
 

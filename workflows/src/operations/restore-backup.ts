@@ -4,6 +4,8 @@ import {
 } from '@holdfast/domain';
 import { ENGINES, specOf } from '@holdfast/engines/specs';
 import { DECLINED, NO_BACKUPS_FIELD } from './default-backups.js';
+import { ENDPOINT_FIELDS } from './endpoint-choice.js';
+import { endpointLike } from './endpoint-steps.js';
 import { operation, type InputOf, type Operation, type Resolved } from '../lib/operation.js';
 import { invalid } from '../lib/plan-operation.js';
 import { deployCluster } from './deploy-cluster.js';
@@ -16,6 +18,7 @@ export const RESTORE_POINT = {
 const INPUT = {
   name: { type: 'text', required: true, description: 'Name of the new cluster.', example: 'shop-restored' },
   ...RESTORE_POINT,
+  ...ENDPOINT_FIELDS,
   nodes: { type: 'number', description: 'As many as the source had when absent.' },
   provider: { type: 'text', description: 'That of the source when absent.' },
   plan: { type: 'text', description: 'Machine size; that of the source when absent.' },
@@ -57,6 +60,7 @@ export const deploymentFrom = (subject: BackupSubject, { name, nodes, provider, 
   return {
     input: {
       ...{ ...like, name, nodes: count, plan: plan ?? (like.plan === HOST_PLAN ? defaultPlanOf(provider ?? like.provider) : like.plan) },
+      ...endpointLike(subject.cluster, asked, provider),
       ...(hasOnePrimary && (count === 1 ? { mode: 'single', replication: 'async' } : { mode: 'primary-replica' })),
       ...(provider !== undefined && { provider, region: findProvider(provider)?.regions[0] ?? '' }),
       ...(noBackups && DECLINED),

@@ -5,6 +5,7 @@ import { operation, type RunbookGiven, type RunbookSummary, type StepTools } fro
 import { conflict, namesOf } from '../lib/plan-operation.js';
 import { GOES_WITH_THE_MACHINE, makeNodes, newNodes, ONLY_READS } from './common-steps.js';
 import { joinReplicas } from './deploy-cluster.js';
+import { MOVE_PAUSE_MS } from './endpoint-steps.js';
 import { RESTORE_POINT } from './restore-backup.js';
 import { refuseWhileInspected } from './stop-cluster.js';
 
@@ -131,10 +132,17 @@ export const adoptSettings = ({ step }: Given): void => {
 
 const SWAP_PAUSE_MS = 2_000;
 
+const whereClientsGo = ({ name, endpointOnNodes }: ClusterShape): string => {
+  if (endpointOnNodes === undefined || endpointOnNodes.address !== undefined) return 'Clients reconnect to the same addresses';
+  if (endpointOnNodes.dnsName !== undefined) return `Clients reconnect once they resolve ${endpointOnNodes.dnsName} anew`;
+  return `No address moves, so clients need those of the other nodes (./holdfast clusters connect ${name})`;
+};
+
 /** Leads clients to the nodes aside, which must be running, and stops the others. It needs nothing of the nodes that it replaces: they may be broken. */
 export const swapNodes = ({ cluster, step, forwardStep }: Given): Pick<RunbookSummary, 'writePauseMs' | 'undo'> & { readonly warnings: readonly string[] } => {
   const { name, nodes, pool } = cluster;
   const replaced = namesOf(nodes).join(', ');
+  const isOnNodes = cluster.endpointOnNodes !== undefined;
   step('hold-writes', {
     title: 'Close the connections through both addresses, and let new ones wait.',
     deadline: '30s',
@@ -150,14 +158,22 @@ export const swapNodes = ({ cluster, step, forwardStep }: Given): Pick<RunbookSu
 
   // Point of no return: this one fact tells the endpoint, the watcher and the backups which nodes are the cluster.
   forwardStep('swap-nodes', {
-    title: `Set ${replaced} aside, and lead both addresses to the other nodes.`,
+    title: isOnNodes ? `Set ${replaced} aside.` : `Set ${replaced} aside, and lead both addresses to the other nodes.`,
     deadline: '1m',
     writes: 'paused',
     do: async ({ record, endpoint }) => {
       await record({ type: 'NodesSwapped', era: eraOf(cluster) + 1, replacedIds: nodes.map(({ id }) => id) });
-      return endpoint.routeEndpoint();
+      return isOnNodes ? undefined : endpoint.routeEndpoint();
     },
   });
+  if (isOnNodes) {
+    forwardStep('move-endpoint', {
+      title: 'Move the endpoint to one of the other nodes. Connections that wait break once.',
+      deadline: '3m',
+      writes: 'paused',
+      do: ({ endpoint }) => endpoint.moveEndpoint({ awayFrom: nodes.map(({ id }) => id) }),
+    });
+  }
   forwardStep('end-archiving', { title: 'Archive the rest of the log of the replaced nodes, if it is archived.', nodes, deadline: '5m', do: ({ aside }) => aside.backups.endArchiving(), skippable: 'by-watcher' });
   forwardStep('stop-replaced', {
     title: `Stop ${replaced}. The data stays there.`,
@@ -169,9 +185,9 @@ export const swapNodes = ({ cluster, step, forwardStep }: Given): Pick<RunbookSu
   // The swap goes on without an endpoint that is lost, which may be back by now.
   forwardStep('confirm-routing', { title: 'Make sure that both addresses lead to the nodes that serve now.', deadline: '1m', do: ({ endpoint }) => endpoint.routeEndpoint(), skippable: 'by-watcher' });
   return {
-    writePauseMs: SWAP_PAUSE_MS,
+    writePauseMs: SWAP_PAUSE_MS + (isOnNodes ? MOVE_PAUSE_MS : 0),
     warnings: [
-      'Connections are closed at the swap. Clients reconnect to the same addresses, with the passwords that Holdfast shows. The direct URL, which lists the nodes, changes.',
+      `Connections are closed at the swap. ${whereClientsGo(cluster)}, with the passwords that Holdfast shows. The direct URL, which lists the nodes, changes.`,
       'Users other than app and admin go with the data: one that was dropped or got a new password since can log in as before.',
       ...(cluster.changeCapture === undefined ? [] : ['Change data capture is turned off. Enable it again afterwards, and let consumers take a new snapshot.']),
       'A full backup follows. Times between the swap and the end of that backup cannot be restored.',

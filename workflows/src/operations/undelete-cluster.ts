@@ -3,9 +3,10 @@ import { DECLINED, NO_BACKUPS_FIELD } from './default-backups.js';
 import { operation } from '../lib/operation.js';
 import { conflict } from '../lib/plan-operation.js';
 import { deployCluster } from './deploy-cluster.js';
+import { ENDPOINT_FIELDS } from './endpoint-choice.js';
 import { deploymentFrom, refuseDeployment } from './restore-backup.js';
 
-const INPUT = { noBackups: { ...NO_BACKUPS_FIELD, description: 'Schedule no backups, not even those that it had.' } } as const;
+const INPUT = { noBackups: { ...NO_BACKUPS_FIELD, description: 'Schedule no backups, not even those that it had.' }, ...ENDPOINT_FIELDS } as const;
 
 /** A cluster keeps its schedules, and also the decision to have none. One that had neither is treated as a new cluster. */
 const formerBackups = ({ cluster, backups }: BackupSubject): Pick<DeployClusterInput, 'defaultBackups'> => {
@@ -35,6 +36,8 @@ export const undeleteCluster = operation<typeof INPUT, DeployClusterInput>({
   refuse: refuseDeployment,
   runbook: (given) => {
     const { warnings = [], ...summary } = deployCluster.runbook(given);
-    return { ...summary, warnings: [...warnings, 'Its addresses are new, its users are app and admin even after a rotation, and it has no pool. Its new backups need a new recovery file.'] };
+    const addresses = (given.input.address ?? given.input.dnsName) === undefined ? 'Its addresses are new, its' : 'Its';
+    const differences = `${addresses} users are app and admin even after a rotation, and it has no pool. Its new backups need a new recovery file.`;
+    return { ...summary, warnings: [...warnings, differences] };
   },
 });
