@@ -1,12 +1,13 @@
 import type { CertificateIssuer } from '@holdfast/domain';
 import type {
   BackupActivities, BackupInspectionActivities, ClusterActivities, EndpointActivities, EngineActivities, GroupActivities, JournalActivities, MachineActivities,
-  MigrationActivities, PoolActivities, ShardActivities,
+  ConversionActivities, MigrationActivities, PoolActivities, ShardActivities,
 } from '@holdfast/workflows/contracts';
 import { BackupInspectionActivitiesOnDriver } from './backup-inspection.activities.js';
 import { BackupActivitiesOnRepositories } from './backup.activities.js';
 import { CaptureActivities } from './capture.activities.js';
 import { CertificateActivities } from './certificate.activities.js';
+import { ConversionActivitiesOnProviders } from './conversion.activities.js';
 import { CredentialActivities } from './credential.activities.js';
 import { AccessActivities, EndpointActivitiesOnDriver } from './endpoint.activities.js';
 import { ExtensionActivitiesOnDriver } from './extension.activities.js';
@@ -66,7 +67,8 @@ export const createActivities = (ports: ActivityPorts): AllActivities => {
     ...methodsOf<MigrationActivities>(new MigrationActivitiesOnDriver(clusters, ports, endpoint)),
     ...methodsOf<GroupActivities>(new GroupActivitiesOnDriver(clusters)),
     ...methodsOf<ShardActivities>(new ShardActivitiesOnDriver(clusters, watches)),
-    ...methodsOf<Omit<EndpointActivities, keyof PoolActivities>>(endpoint),
+    ...methodsOf<Omit<EndpointActivities, keyof PoolActivities | keyof ConversionActivities>>(endpoint),
+    ...methodsOf<ConversionActivities>(new ConversionActivitiesOnProviders(clusters)),
     ...methodsOf<PoolActivities>(new PoolActivitiesOnDriver(certifier)),
     ...methodsOf<Pick<EngineActivities, keyof InspectionActivities>>(new InspectionActivities(clusters)),
     ...methodsOf<Pick<EngineActivities, keyof ExtensionActivitiesOnDriver>>(new ExtensionActivitiesOnDriver(clusters)),

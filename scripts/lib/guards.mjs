@@ -56,6 +56,9 @@ export const GUARDS = {
   'workflows/src/operations/add-extensions': ['e2e/extensions'],
   'workflows/src/operations/configure-cluster': PARAMETERS,
   'workflows/src/operations/migration-steps': MIGRATIONS,
+  'workflows/src/operations/endpoint-steps': ['machines/endpoint-moves.ssh'],
+  'workflows/src/operations/move-endpoint': ['machines/endpoint-moves.ssh'],
+  'activities/src/conversion': ['machines/endpoint-moves.ssh'],
   'workflows/src/operations/fail-over-cluster': FAILOVERS,
   'workflows/src/operations/restore-': BACKUPS,
 

@@ -17,9 +17,11 @@ const CAUSE = 'Its workflow was terminated in Temporal.';
  * Everything that must hold for every operation, step by step: it does what its plan says, and it fails here, is late here, is cancelled here, is
  * lost here. What each step and each undo calls is in the reviewed snapshot beside the test file.
  */
-export const describeRunbooks = (sort: Parameters<typeof scenesOf>[0]): void => {
+export const describeRunbooks = (sort: Parameters<typeof scenesOf>[0]): void => describeScenes(scenesOf(sort));
+
+export const describeScenes = (scenes: readonly Scene[]): void => {
   const harness = new Harness();
-  describe.each(scenesOf(sort))('$name', (scene) => describeScene(harness, scene));
+  describe.each(scenes)('$name', (scene) => describeScene(harness, scene));
 };
 
 /** How one operation ended when something happened in one step. */

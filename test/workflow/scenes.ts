@@ -9,12 +9,15 @@ type Shape = Partial<DeployClusterInput>;
 const ENGINES = { 'multi-primary': { engine: 'mariadb', version: '10.11' }, sharded: { engine: 'valkey', version: '9' } } as const;
 const engineOf = ({ mode }: Shape): Shape => (mode === 'multi-primary' || mode === 'sharded' ? ENGINES[mode] : {});
 
-/** The request for an operation on a cluster of this shape. @param input more fields of the input @param target ordinal of the node that it is about */
-export const requestFor = (kind: string, shape: Shape = {}, input: object = {}, target = 2): Request => {
+/**
+ * The request for an operation on a cluster of this shape.
+ * @param input more fields of the input @param target ordinal of the node that it is about @param later events that follow the deployment
+ */
+export const requestFor = (kind: string, shape: Shape = {}, input: object = {}, target = 2, later: readonly ClusterEvent[] = []): Request => {
   const full = { ...engineOf(shape), ...shape };
   const deploys = makesCluster(kind);
   const operation = OPERATIONS.find(({ name }) => name === kind);
-  const before = deploys ? [] : clusterFor(kind, full);
+  const before = deploys ? [] : [...clusterFor(kind, full), ...later];
   const cluster: Cluster = deploys ? { status: 'absent' } : existing(...before);
   const node = cluster.status === 'absent' ? undefined : cluster.nodes[target - 1];
   const about = operation?.route.includes('{node}') ? { nodeId: node?.id, confirm: node?.name } : { confirm: 'orders' };

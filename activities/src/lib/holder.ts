@@ -43,7 +43,7 @@ export const assignHolder = async (clusters: ClusterAccess, context: StepContext
   return clusters.open(context);
 };
 
-const chooseHolder = async (open: OpenCluster, { awayFrom = [], to }: EndpointMove): Promise<ClusterNode> => {
+const chooseHolder = async (open: OpenCluster, { awayFrom = [], to, orElsewhere }: EndpointMove): Promise<ClusterNode> => {
   const { cluster } = open;
   // Where no other node serves, one that is still rejoining will do. A single node keeps the address.
   const returning = cluster.nodes.filter((node) => node.returning === true && !awayFrom.includes(node.id));
@@ -51,7 +51,8 @@ const chooseHolder = async (open: OpenCluster, { awayFrom = [], to }: EndpointMo
   const isPresent = ({ id }: ClusterNode): boolean => id === cluster.endpoint?.machineId;
   // A fenced node keeps the address unless told otherwise: only its server is out of service.
   const present = cluster.nodes.filter((node) => isPresent(node) && (all.length === 0 || !awayFrom.includes(node.id)));
-  const candidates = to === undefined ? [...present, ...all.filter((node) => !isPresent(node))] : cluster.nodes.filter(({ id }) => id === to);
+  const others = to === undefined || orElsewhere === true ? [...present, ...all.filter((node) => !isPresent(node))] : [];
+  const candidates = [...new Set([...cluster.nodes.filter(({ id }) => id === to), ...others])];
   const holder = await firstAnswering(open, candidates);
   if (holder !== undefined) return holder;
   const why = candidates.length === 0 ? 'there is no other node that serves' : `none of ${candidates.map(({ name }) => name).join(', ')} answers`;

@@ -37,14 +37,16 @@ export interface RoutingOrder {
  * The only place that decides routing. Writes go to the primary, or to the first member of a group to avoid write conflicts between
  * members. Reads go to all other nodes. Only nodes recorded as active get clients; a drained node gets them only if it is the primary.
  */
-export const orderFor = ({ cluster }: OpenCluster, { writesTo, without = [] }: RoutingChange): RoutingOrder & { readonly hasSuccessor: boolean } => {
+export const orderFor = ({ cluster }: OpenCluster, change: RoutingChange): RoutingOrder & { readonly hasSuccessor: boolean } => {
+  const { writesTo, without = [], awayFrom = [] } = change;
   const serving = cluster.nodes.filter(({ id, status }) => status === 'active' && !without.includes(id));
   const takesWrites = ({ id, role, drained }: ClusterNode): boolean =>
     writesTo === undefined ? role === 'primary' || (role === 'member' && drained !== true) : id === writesTo;
   const writer = serving.find(takesWrites);
   const readers = serving.filter(({ id, role, drained }) => id !== writer?.id && role !== 'primary' && drained !== true);
   const hasSuccessor = serving.some(({ id, role }) => id !== writer?.id && role === 'replica');
-  return { ...(writer === undefined || writesTo === NOBODY ? {} : { readWriteNodeId: writer.id }), readOnlyNodeIds: readers.map(({ id }) => id), hasSuccessor };
+  const writes = writer === undefined || writesTo === NOBODY ? {} : { readWriteNodeId: writer.id };
+  return { ...writes, readOnlyNodeIds: readers.map(({ id }) => id), hasSuccessor, awayFrom };
 };
 
 /** The routing that the facts have. */

@@ -109,6 +109,10 @@ const CAPTURE_ENABLED: ClusterEvent = { type: 'ChangeCaptureEnabled', data: { cl
 /** What must have happened before the operation can begin. */
 const BEFORE: Readonly<Record<string, ClusterEvent>> = {
   'disable-pool': { type: 'PoolOpened', data: { clusterId: CLUSTER_ID, port: 6432 } },
+  'move-endpoint': {
+    type: 'EndpointProvisioned',
+    data: { clusterId: CLUSTER_ID, machineId: `${CLUSTER_ID}-endpoint`, address: '10.0.0.9', readWritePort: 5432, readOnlyPort: 5433 },
+  },
   'disable-cdc': CAPTURE_ENABLED,
   'drop-cdc-slot': CAPTURE_ENABLED,
   'start-cluster': { type: 'ClusterStopped', data: { clusterId: CLUSTER_ID } },
@@ -155,7 +159,7 @@ const migratedFor = (kind: string, { mode = 'primary-replica' }: Partial<DeployC
   MIGRATION.slice(0, kind.endsWith('-migration') && mode === 'primary-replica' ? (MIGRATION_FACTS[kind.replace('-migration', '')] ?? 0) : 0);
 
 const onHostsFor = (kind: string, changes: Partial<DeployClusterInput>): Partial<DeployClusterInput> =>
-  kind === 'retune-cluster' ? { provider: 'ssh', region: 'own', ...changes } : changes;
+  ['retune-cluster', 'move-endpoint'].includes(kind) ? { provider: 'ssh', region: 'own', ...changes } : changes;
 
 /** A serving cluster on which the operation can begin, about its second node where it is about one. */
 export const clusterFor = (kind: string, changes: Partial<DeployClusterInput> = {}): ClusterEvent[] => [

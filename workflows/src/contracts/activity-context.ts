@@ -35,6 +35,8 @@ export interface RoutingChange {
   readonly writesTo?: string;
   /** Nodes that get no clients although they serve. */
   readonly without?: readonly string[];
+  /** Nodes that must not grant leases, since their machines are about to go. */
+  readonly awayFrom?: readonly string[];
   /** With `nobody`: also closes the connections to the former writer, which goes on running. */
   readonly disconnect?: true;
   /** Goes on without a lost endpoint even with `without`. Any routing that takes no clients away does so anyway: see decision 0091. */

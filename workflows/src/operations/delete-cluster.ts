@@ -1,4 +1,4 @@
-import { allNodesOf, asideServedUntil, chooseBackup, DELETED_DAYS, repositoryRefusal, topologyOf, type ClusterShape } from '@holdfast/domain';
+import { allNodesOf, asideServedUntil, chooseBackup, DELETED_DAYS, holderOf, repositoryRefusal, topologyOf, type ClusterShape } from '@holdfast/domain';
 import { operation, type InputOf, type RunbookGiven, type RunbookSummary } from '../lib/operation.js';
 import { conflict, invalid, namesOf } from '../lib/plan-operation.js';
 import { CLEAN_UP } from './back-up-cluster.js';
@@ -138,7 +138,7 @@ const forgetCluster = (given: RunbookGiven): RunbookSummary => {
   const { cluster, step, forwardStep } = given;
   const { name, endpoint } = cluster;
   const nodes = allNodesOf(cluster);
-  const left = [...namesOf(nodes), ...(endpoint === undefined ? [] : [`${name}-endpoint`])];
+  const left = [...namesOf(nodes), ...(endpoint === undefined || holderOf(cluster) !== undefined ? [] : [`${name}-endpoint`])];
   step('check-host', {
     title: `Wait 20 s for a worker on the computer of ${name}: none may answer, nor have watched the cluster within 5 min.`,
     nodes,

@@ -1,6 +1,7 @@
 import { topologyOf, type ClusterNode, type ClusterShape } from '@holdfast/domain';
 import { operation, type InputOf, type RunbookGiven, type RunbookSummary } from '../lib/operation.js';
 import { conflict, invalid } from '../lib/plan-operation.js';
+import { isHolder, moveEndpointAway, withMove } from './endpoint-steps.js';
 import { PROMOTION_INPUT, refuseInspected, switchOver, takeShardOver } from './promote-node.js';
 
 const INPUT = {
@@ -47,9 +48,26 @@ export const drainNode = operation({
         if (hasEndpoint) await endpoint.routeEndpoint();
       },
     });
-    return { nodesTouched: [node], dataAtRisk: 'Nothing: the node goes on as it is, without clients.', ...moved, undo: `Put ${node.name} back: ./holdfast nodes undrain ${node.name}.` };
+    giveUpEndpoint(given);
+    const undo = `Put ${node.name} back: ./holdfast nodes undrain ${node.name}.`;
+    return withMove(cluster, node, { nodesTouched: [node], dataAtRisk: 'Nothing: the node goes on as it is, without clients.', ...moved, undo });
   },
 });
+
+/** Comes last, since the move would break the connections that were given time to finish. The routing has already chosen another grantor, if there is one. */
+const giveUpEndpoint = (given: RunbookGiven<Input>): void => {
+  const { cluster, node, forwardStep } = given;
+  if (!isHolder(cluster, node)) return;
+  moveEndpointAway(given, node, 'forward');
+  if (node.role === 'member' || cluster.nodes.filter(({ status }) => status === 'active').length > 2) return;
+  forwardStep('grant-leases', {
+    title: `Let ${node.name} grant the leases, since no other replica can.`,
+    nodes: [node],
+    deadline: '1m',
+    do: ({ endpoint }) => endpoint.routeEndpoint(),
+    skippable: true,
+  });
+};
 
 const waitForClients = ({ node, input: { graceMs = GRACE_MS }, step }: RunbookGiven<Input>): void => {
   const seconds = Math.ceil(graceMs / 1000);
@@ -63,8 +81,10 @@ const waitForClients = ({ node, input: { graceMs = GRACE_MS }, step }: RunbookGi
 };
 
 /** Returns a node that can take over this node's clients: a replica for a primary, any other member for a member. */
-export const successorOf = ({ nodes }: Pick<ClusterShape, 'nodes'>, { id, role, shard }: ClusterNode): ClusterNode | undefined => {
+export const successorOf = (cluster: ClusterShape, { id, role, shard }: ClusterNode): ClusterNode | undefined => {
   const wanted: ClusterNode['role'] = role === 'primary' ? 'replica' : role === 'shard-primary' ? 'shard-replica' : role;
+  // A primary that holds the endpoint takes it along when it is lost, so the holder comes last.
+  const nodes = cluster.nodes.toSorted((one, other) => Number(isHolder(cluster, one)) - Number(isHolder(cluster, other)));
   const able = nodes.filter((other) => other.id !== id && other.role === wanted && other.shard === shard && other.status === 'active' && other.drained !== true && other.differs === undefined);
   return able.find(({ inspectionPort }) => inspectionPort === undefined) ?? able[0];
 };

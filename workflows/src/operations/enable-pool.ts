@@ -36,7 +36,13 @@ export const enablePool = operation({
     const { mode = before } = input;
     const changesMode = cluster.pool !== undefined && mode !== before;
     const primary = servingPrimaryOf(cluster);
-    step('install-pool', { title: 'Install PgBouncer on the machine of the endpoint.', deadline: '15m', do: ({ endpoint }) => endpoint.installPool(), noUndo: 'The program does not run yet.' });
+    const where = cluster.endpointOnNodes === undefined ? 'the machine of the endpoint' : 'every node, since each may hold the endpoint';
+    step('install-pool', {
+      title: `Install PgBouncer on ${where}.`,
+      deadline: '15m',
+      do: ({ endpoint }) => endpoint.installPool(),
+      noUndo: 'The program does not run yet.',
+    });
     const opened = step('open-pool', {
       title: `Open port ${POOL_PORT}, and check that the pool can look up users on ${primary.name}.`,
       deadline: '2m',

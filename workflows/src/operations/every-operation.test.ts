@@ -61,7 +61,8 @@ describe('every plan', () => {
         'inspect-node', 'inspect-backup', 'end-backup-inspection', 'fail-over-cluster', 'promote-node', 'renew-certificates'].includes(name)).sort());
     expect(kinds({ mode: 'sharded', shards: 4, replicasPerShard: 2, nodes: 12 })).toEqual(OPERATIONS.map(({ name }) => name)
       .filter((name) => !makesCluster(name) && !/-migration$|-cdc|-extensions/.test(name) && !['disable-pool', 'enable-pool', 'end-inspection',
-        'inspect-node', 'renew-certificates', 'replace-endpoint', 'restore-in-place', 'revert-restore', 'accept-restore'].includes(name)).sort());
+        'inspect-node', 'renew-certificates', 'replace-endpoint', 'move-endpoint',
+        'restore-in-place', 'revert-restore', 'accept-restore'].includes(name)).sort());
   });
   it('has steps with names of their own, sentences, and a deadline', () => {
     everyPlan((plan) => {

@@ -22,6 +22,7 @@ import { failOverCluster } from './fail-over-cluster.js';
 import { finishMigration } from './finish-migration.js';
 import { inspectBackup } from './inspect-backup.js';
 import { inspectNode } from './inspect-node.js';
+import { moveEndpoint } from './move-endpoint.js';
 import { promoteNode } from './promote-node.js';
 import { rebootNode } from './reboot-node.js';
 import { removeNode } from './remove-node.js';
@@ -72,6 +73,7 @@ export const OPERATIONS: readonly Operation[] = [
   ...[failOverCluster, repairCluster, replaceEndpoint, configureCluster, restrictAccess, renewCertificates, stopCluster, startCluster, deleteCluster],
   addExtensions,
   retuneCluster,
+  moveEndpoint,
   ...[restoreInPlace, revertRestore, acceptRestore],
   ...[inspectBackup, endBackupInspection],
   ...[enableCdc, disableCdc, dropCdcSlot],

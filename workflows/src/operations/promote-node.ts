@@ -8,6 +8,7 @@ import { operation, type InputOf, type RunbookGiven, type RunbookSummary } from 
 import { conflict } from '../lib/plan-operation.js';
 import { slotWarnings, whySlotsForbid } from '../lib/slot-warnings.js';
 import { ONLY_READS, shardsOf } from './common-steps.js';
+import { isHolder } from './endpoint-steps.js';
 
 /** Input shared by all operations that may switch the primary. */
 export const PROMOTION_INPUT = {
@@ -172,11 +173,15 @@ export const switchOver = ({ cluster, input, node: candidate, step, forwardStep 
     warnings: [
       `Connections to ${old.name} are closed; clients reconnect through the read-write address.`,
       ...pooledWarnings(cluster.pool),
+      ...(isHolder(cluster, candidate) ? [holderWarning(cluster.name, candidate.name)] : []),
       ...slotWarnings(cluster, !dataLoss),
     ],
     undo: `Promote ${old.name} again.`,
   };
 };
+
+const holderWarning = (cluster: string, node: string): string =>
+  `${node} keeps the endpoint, which would have to move if it is lost. To move it to a replica now: ./holdfast clusters move-endpoint ${cluster}`;
 
 const pooledWarnings = (pool: ClusterPool | undefined): string[] => (pool === undefined ? [] : [pool.mode === 'session' ? SESSION_WARNING : POOLED_WARNING]);
 const SESSION_WARNING = `Clients of the pooled address are disconnected, since it is in session mode. Running transactions get ${POOL_DRAIN_SECONDS} s to end.`;

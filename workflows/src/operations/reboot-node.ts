@@ -4,6 +4,7 @@ import { operation, type InputOf, type RunbookGiven } from '../lib/operation.js'
 import { conflict } from '../lib/plan-operation.js';
 import { ONLY_READS } from './common-steps.js';
 import { moveRoleAway, successorOf } from './drain-node.js';
+import { hasEndpointRole, isHolder, leaving, moveEndpointAway, withMove } from './endpoint-steps.js';
 import { PROMOTION_INPUT, refuseInspected } from './promote-node.js';
 
 const INPUT = {
@@ -40,9 +41,13 @@ export const rebootNode = operation({
     const pause = pauseWithout(cluster, node);
     const moved = moveRoleAway(given);
     if (moved === undefined) prepare(given, pause !== undefined);
+    else moveEndpointAway(given, node, 'forward');
     restart(given, pause !== undefined);
-    if (hasClients(cluster, node)) forwardStep('open-endpoint', { title: `Lead clients to ${node.name} again.`, nodes: [node], deadline: '2m', do: ({ endpoint }) => endpoint.routeEndpoint() });
-    return {
+    if (hasClients(cluster, node) || hasEndpointRole(cluster, node)) {
+      const title = hasClients(cluster, node) ? `Lead clients to ${node.name} again.` : 'Let the primary serve during leases alone again.';
+      forwardStep('open-endpoint', { title, nodes: [node], deadline: '2m', do: ({ endpoint }) => endpoint.routeEndpoint() });
+    }
+    return withMove(cluster, node, {
       nodesTouched: [node],
       dataAtRisk: `Nothing: ${node.name} is shut down cleanly.`,
       writePauseMs: node.role === 'member' ? (traitsOf(cluster.engine).groupChangePauseMs ?? 0) : 0,
@@ -50,7 +55,7 @@ export const rebootNode = operation({
       ...(pause === undefined ? {} : { writePauseMs: RESTART_MS }),
       warnings: [...(moved?.warnings ?? []), ...(pause === undefined ? [] : [`While ${node.name} restarts, ${pause}.`])],
       undo: moved === undefined ? 'There is nothing to undo.' : `Promote ${node.name} again.`,
-    };
+    });
   },
 });
 
@@ -74,17 +79,21 @@ const pauseWithout = (cluster: ClusterShape, node: ClusterNode): string | undefi
   return confirming >= SYNC_REPLICAS_REQUIRED ? undefined : 'commits wait for it, since no other replica can confirm them';
 };
 
-const prepare = ({ cluster, node, step }: Given, waits: boolean): void => {
+const prepare = (given: Given, waits: boolean): void => {
+  const { cluster, node, step } = given;
   const others = cluster.nodes.filter(({ id }) => id !== node.id);
   if (node.role === 'member') {
     step('preflight', { title: `Check that the others have a majority without ${node.name}.`, nodes: others, deadline: '60s', do: ({ group }) => group.preflightLeave(others.map(({ id }) => id)), noUndo: ONLY_READS });
   }
+  moveEndpointAway(given, node);
   if (!hasClients(cluster, node)) return;
+  const keepsEndpoint = isHolder(cluster, node) && !hasEndpointRole(cluster, node);
+  const waiting = keepsEndpoint ? 'Let new connections wait. They fail while the machine is down, since it holds the endpoint.' : 'Let new connections wait.';
   step('leave-endpoint', {
-    title: waits && node.role === 'primary' ? 'Let new connections wait.' : `Lead no client to ${node.name}.`,
+    title: waits && node.role === 'primary' ? waiting : `Lead no client to ${node.name}.`,
     nodes: [node],
     deadline: '1m',
-    do: ({ endpoint }) => endpoint.routeEndpoint({ without: [node.id] }),
+    do: ({ endpoint }) => endpoint.routeEndpoint(leaving(cluster, node)),
     undo: { title: `Lead clients to ${node.name} again.`, do: ({ endpoint }) => endpoint.routeEndpoint() },
   });
 };

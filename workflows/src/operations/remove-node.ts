@@ -5,6 +5,7 @@ import { traitsOf } from '@holdfast/engines/specs';
 import { operation, type Given, type RunbookGiven, type RunbookSummary } from '../lib/operation.js';
 import { conflict, invalid, namesOf } from '../lib/plan-operation.js';
 import { destroyNodes, evenGroupWarnings, ONLY_READS, shardsOf, shareOfShard } from './common-steps.js';
+import { clientsListNodes, leaving, moveEndpointAway, withMove } from './endpoint-steps.js';
 
 const INPUT = {
   wholeShard: { type: 'flag', description: 'Sharded cluster: the node’s whole shard is removed; its data moves to the others first.' },
@@ -42,7 +43,10 @@ export const removeNode = operation({
       group: () => (lost === true ? removeLostMember(given) : removeMember(given)),
       slots: () => (wholeShard === true ? removeShard(given) : removeShardReplica(given)),
     };
-    return runbooks[topologyOf(given.cluster).name]();
+    const { cluster, node } = given;
+    const summary = withMove(cluster, node, runbooks[topologyOf(cluster).name]());
+    if (!clientsListNodes(cluster)) return summary;
+    return { ...summary, warnings: [...(summary.warnings ?? []), `Take the address of ${node.name} from the lists of your clients.`] };
   },
 });
 
@@ -73,11 +77,12 @@ const removeReplica = ({ cluster, node, step, forwardStep }: RunbookGiven, lost:
     do: ({ engine }) => engine.verifyReplication(primary.id, othersOf(replicas, node).map(({ id }) => id), 'before-a-change'),
     noUndo: ONLY_READS,
   });
+  moveEndpointAway({ cluster, step, forwardStep }, node);
   step('leave-endpoint', {
     title: `Lead no new reader to ${node.name}.`,
     nodes: [node],
     deadline: '1m',
-    do: ({ endpoint }) => endpoint.routeEndpoint({ without: [node.id] }),
+    do: ({ endpoint }) => endpoint.routeEndpoint(leaving(cluster, node)),
     undo: { title: `Open the read-only address to ${node.name} again.`, do: ({ endpoint }) => endpoint.routeEndpoint() },
   });
   if (cluster.replication === 'sync') {
@@ -223,12 +228,13 @@ const removeLostMember = (given: RunbookGiven): RunbookSummary => {
   };
 };
 
-const leaveEndpoint = ({ node, step }: RunbookGiven): void => {
+const leaveEndpoint = ({ cluster, node, step, forwardStep }: RunbookGiven): void => {
+  moveEndpointAway({ cluster, step, forwardStep }, node);
   step('leave-endpoint', {
     title: `Lead no new client to ${node.name}.`,
     nodes: [node],
     deadline: '1m',
-    do: ({ endpoint }) => endpoint.routeEndpoint({ without: [node.id] }),
+    do: ({ endpoint }) => endpoint.routeEndpoint(leaving(cluster, node)),
     undo: { title: `Lead clients to ${node.name} again.`, do: ({ endpoint }) => endpoint.routeEndpoint() },
   });
 };

@@ -1,7 +1,8 @@
-import { allEncrypt, capabilitiesOf, primaryOf, replicasOf, topologyOf, type ClusterNode, type NodeCertificate } from '@holdfast/domain';
+import { allEncrypt, capabilitiesOf, primaryOf, replicasOf, topologyOf, type ClusterNode } from '@holdfast/domain';
 import { findEngine, traitsOf } from '@holdfast/engines/specs';
-import { operation, type ClusterFact, type InputOf } from '../lib/operation.js';
+import { operation, type InputOf } from '../lib/operation.js';
 import { conflict } from '../lib/plan-operation.js';
+import { certifiedFacts, type Certified } from './endpoint-steps.js';
 
 const INPUT = {
   refuseClear: { type: 'flag', description: 'From now on, connections that are not encrypted are refused, but those that do not leave the server’s computer. New clusters begin so.' },
@@ -59,7 +60,7 @@ export const renewCertificates = operation<typeof INPUT, InputOf<typeof INPUT>>(
     forwardStep('publish', {
       title: 'Record the certificates: from now on, whoever connects asks for them.',
       deadline: '1m',
-      do: ({ record }) => record(...factsOf(certified.result)),
+      do: ({ record }) => record(...certifiedFacts(certified.result)),
     });
     if (runs && cluster.pool !== undefined) {
       forwardStep('certify-pool', {
@@ -86,7 +87,8 @@ export const renewCertificates = operation<typeof INPUT, InputOf<typeof INPUT>>(
         title: 'Refuse connections that are not encrypted.',
         nodes,
         deadline: '2m',
-        do: async ({ engine, each, record }) => record(...factsOf(await each(nodes, async ({ id }) => ({ nodeId: id, certificate: await engine.certifyNode(id, true) })))),
+        do: async ({ engine, each, record }) =>
+          record(...certifiedFacts(await each(nodes, async ({ id }) => ({ nodeId: id, certificate: await engine.certifyNode(id, true) })))),
         skippable: true,
       });
     }
@@ -107,10 +109,3 @@ export const renewCertificates = operation<typeof INPUT, InputOf<typeof INPUT>>(
 
 /** A clean restart flushes the server's memory to disk and reads much of it back. */
 const RESTART_MINUTES = 5;
-
-interface Certified {
-  readonly nodeId: string;
-  readonly certificate: NodeCertificate | null;
-}
-
-const factsOf = (certified: readonly Certified[]): ClusterFact[] => certified.flatMap(({ nodeId, certificate }) => (certificate === null ? [] : [{ type: 'NodeCertified' as const, nodeId, ...certificate }]));

@@ -2,6 +2,7 @@ import { findNode, servingPrimaryOf, topologyOf, type ClusterNode, type ClusterS
 import { traitsOf } from '@holdfast/engines/specs';
 import { operation, type InputOf, type RunbookGiven, type RunbookSummary, type StepTools } from '../lib/operation.js';
 import { conflict, invalid, namesOf, notFound } from '../lib/plan-operation.js';
+import { FINISH_MOVE, isHolder, whatClientsDo } from './endpoint-steps.js';
 
 const INPUT = {
   node: { type: 'text', description: 'Only this replica or member, by id or name. Default: all.', example: 'pg-3f9a1c' },
@@ -59,6 +60,7 @@ const resyncReplicas = (given: RunbookGiven<Input>): RunbookSummary => {
     do: ({ engine }) => engine.compareReplicas(primary.id, replicas.map(({ id }) => id), depth),
     noUndo: 'It changes no data.',
   });
+  const moveWarnings = aligns ? moveEndpoint(given, replicas, () => compared.result.differences) : [];
   if (aligns) for (const index of replicas.keys()) alignReplica(given, replicas, index + 1, () => compared.result.differences);
   publish(given, () => compared.result.differences);
 
@@ -73,6 +75,7 @@ const resyncReplicas = (given: RunbookGiven<Input>): RunbookSummary => {
     warnings: [
       ...warnings,
       'Connections to a replica are closed when its turn comes.',
+      ...moveWarnings,
       `If no other replica follows meanwhile, no failover is possible, and commits are on ${primary.name} alone.`,
     ],
     undo: 'It cannot be undone; the fact NodeRejoined says where the former data of a replica is kept.',
@@ -89,6 +92,26 @@ const publish = ({ input, forwardStep }: RunbookGiven<Input>, differences: () =>
     deadline: '1m',
     do: ({ record }) => record({ type: input.checkOnly === true ? 'ClusterCompared' : 'ClusterResynced', differences: differences() }),
   });
+};
+
+/**
+ * Lists the step that moves the endpoint once, to a node that need not be aligned, and returns the plan's warning.
+ * The granting of leases leaves each node when it is taken out of service.
+ */
+const moveEndpoint = ({ cluster, step }: RunbookGiven<Input>, nodes: readonly ClusterNode[], differences: () => readonly ReplicaDifference[]): string[] => {
+  const holder = nodes.find((node) => isHolder(cluster, node));
+  if (holder === undefined) return [];
+  step('move-endpoint', {
+    title: `If ${holder.name} is to be aligned, move the endpoint to another node. Connections through it break once then.`,
+    nodes: [holder],
+    deadline: '3m',
+    do: async ({ endpoint }) => {
+      const awayFrom = differences().map(({ nodeId }) => nodeId);
+      return awayFrom.includes(holder.id) ? endpoint.moveEndpoint({ awayFrom }) : undefined;
+    },
+    undo: FINISH_MOVE,
+  });
+  return [`${holder.name} holds the endpoint, which moves if it is aligned. ${whatClientsDo(cluster)}`];
 };
 
 /** Lists the steps for one replica. The comparison decides which one; they do nothing where fewer replicas differ. */
@@ -151,6 +174,7 @@ const resyncNodes = (given: RunbookGiven<Input>): RunbookSummary => {
     do: ({ engine }) => engine.compareNodes(nodes.map(({ id }) => id), depth),
     noUndo: 'It changes no data.',
   });
+  const moveWarnings = input.checkOnly === true ? [] : moveEndpoint(given, nodes, () => compared.result.differences);
   if (input.checkOnly !== true) for (const index of nodes.keys()) alignNode(given, nodes, index + 1, () => compared.result.differences[index]);
   publish(given, () => compared.result.differences);
 
@@ -161,7 +185,7 @@ const resyncNodes = (given: RunbookGiven<Input>): RunbookSummary => {
     nodesTouched: nodes,
     writePauseMs: isGroup ? (traitsOf(cluster.engine).groupChangePauseMs ?? 0) : 0,
     dataAtRisk: `${depth === 'copy' ? `All data on ${names}` : `Data on ${names} that differs`} is erased and replaced by that of ${isGroup ? 'another member' : source}. The former data stays on its machine for 7 days if the disk has room.`,
-    warnings: [...warnings, 'Connections to a node are closed when its turn comes.', meanwhile],
+    warnings: [...warnings, 'Connections to a node are closed when its turn comes.', meanwhile, ...moveWarnings],
     undo: 'It cannot be undone; the operation says where the former data of a node is kept.',
   };
 };

@@ -24,7 +24,8 @@ export const startCluster = operation({
     const { cluster, input, step, forwardStep } = given;
     const { nodes } = cluster;
     const { hasEndpoint, hasShards } = topologyOf(cluster);
-    if (hasEndpoint) {
+    // An endpoint on nodes needs no machine but theirs, and moves once the cluster runs if its holder is lost.
+    if (hasEndpoint && cluster.endpointOnNodes === undefined) {
       step('check-endpoint', { title: 'Check that the machine of the endpoint answers.', deadline: '2m', do: ({ endpoint }) => endpoint.installEndpoint(), noUndo: 'It changes nothing.' });
     }
     startServers(given, {

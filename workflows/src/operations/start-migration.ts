@@ -76,6 +76,7 @@ export const startMigration = operation({
         ...checksAt(validation?.checks ?? [], 'amber').map(({ id, found }) => `${id}: ${found}`),
         `Until the cut-over, ${cluster.name} is not for clients' writes, is not backed up, and does not fail over by itself. Do not change the source's tables meanwhile.`,
         ...(forward ? [`Whoever may connect to ${cluster.name} reaches the source, which presents its own certificate and wants its own passwords. The pooled address does not work meanwhile.`] : []),
+        ...(forward && cluster.endpointOnNodes ? ['Any node may come to hold the endpoint, so the source must admit clients from all of them.'] : []),
       ],
       undo: `./holdfast migrations cancel ${cluster.name}.`,
     };

@@ -1,4 +1,4 @@
-import { topologyOf, type ClusterNode, type ClusterShape, type Refusal } from '@holdfast/domain';
+import { grantorOf, topologyOf, type ClusterNode, type ClusterShape, type Refusal } from '@holdfast/domain';
 import { operation, type RunbookGiven, type StepUndo } from '../lib/operation.js';
 import { conflict, namesOf } from '../lib/plan-operation.js';
 import { closeEndpoint, ONLY_READS, stopNodes } from './common-steps.js';
@@ -27,6 +27,16 @@ export const stopCluster = operation({
       step('preflight', { title: `Check that ${last.name}, which stops last, takes writes.`, nodes: [last], deadline: '2m', do: ({ group }) => group.expectServing(last.id), noUndo: ONLY_READS });
     }
     if (hasEndpoint) closeEndpoint(given);
+    const grantor = grantorOf(cluster);
+    // Otherwise the primary could not be started again without the grantor's machine.
+    if (grantor !== undefined) {
+      step('waive-lease', {
+        title: `Let the primary do without leases from ${grantor.name}.`,
+        deadline: '30s',
+        do: ({ endpoint }) => endpoint.moveLeases({ awayFrom: nodes.map(({ id }) => id) }),
+        noUndo: 'Opening the addresses again restores the leases.',
+      });
+    }
     if (startsTogether) stopGroup(given);
     // Stop the primary first, so that replicas receive all its log. Shard replicas would fail over, so they stop before their primary.
     else stopNodes(given, { primaries: failoverBy === 'servers' ? 'last' : 'first', machinesStay: true });

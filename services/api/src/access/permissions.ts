@@ -172,6 +172,7 @@ export const LOWEST_ROLES: Readonly<Record<Role | 'installation', readonly strin
     ...['alert.answer', 'proposal.create', 'proposal.decide'],
     ...['cluster.maintain', 'cluster.fail-over', 'cluster.resync', 'cluster.repair', 'cluster.configure', 'cluster.certify', 'cluster.start'],
     ...['node.add', 'node.promote', 'node.drain', 'node.undrain', 'node.reboot', 'node.inspect', 'node.end-inspection', 'endpoint.replace', 'pool.enable', 'pool.disable'],
+    'endpoint.move',
     ...['credentials.read', 'credentials.rotate', 'credentials.retire', 'access.write', 'operation.answer', 'audit.read'],
     ...['backup.create', 'backup.verify', 'backup.inspect', 'backup.end-inspection'],
     ...['cluster.logs', 'node.terminal', 'cdc.drop-slot', 'extension.add', 'cluster.retune'],

@@ -41,6 +41,11 @@ export const SettingsTab = (): ReactNode => {
               <OperationButton wish={{ command: 'clusters replace-endpoint', verb: 'Replace endpoint', title: `Replace the endpoint of ${cluster.name}`, cluster }} />
             </Row>
           )}
+          {cluster.endpoint && cluster.provider !== 'local' && (
+            <Row title="Place of the endpoint" description="It can move to a node, and get an address or a DNS name that follows it.">
+              <OperationButton wish={{ command: 'clusters move-endpoint', verb: 'Move endpoint', title: `Move the endpoint of ${cluster.name}`, cluster }} />
+            </Row>
+          )}
           <SupportRow />
         </div>
       </Section>
