@@ -98,7 +98,8 @@ const memoryOf = (cluster: ClusterShape, input: Input, { id }: ClusterNode): num
 const nextPrimary = (cluster: ClusterShape, input: Input): ClusterNode | undefined => {
   const primary = primaryToRestart(cluster, input);
   if (primary === undefined || input.restart === true) return undefined;
-  return successorOf({ nodes: cluster.nodes.toSorted((one, other) => memoryOf(cluster, input, other) - memoryOf(cluster, input, one)) }, primary);
+  const nodes = cluster.nodes.toSorted((one, other) => memoryOf(cluster, input, other) - memoryOf(cluster, input, one));
+  return successorOf({ ...cluster, nodes }, primary);
 };
 
 const inWords = ({ node, tunedFor: { memoryBytes, cpuCount, diskBytes }, changes }: Retuning): string => {
