@@ -960,6 +960,23 @@ export interface paths {
         patch?: never;
         trace?: never;
     };
+    "/v1/clusters/{cluster}/move-endpoint": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        get?: never;
+        put?: never;
+        /** Moves the endpoint to another node, or gives it an address or a DNS name. One that has a machine of its own becomes a role of nodes. */
+        post: operations["moveendpoint.request"];
+        delete?: never;
+        options?: never;
+        head?: never;
+        patch?: never;
+        trace?: never;
+    };
     "/v1/clusters/{cluster}/nodes": {
         parameters: {
             query?: never;
@@ -3242,6 +3259,26 @@ export interface components {
         } | {
             input?: {
                 /**
+                 * @description A spare address of the hosts’ network. One node has it, and another takes it over. Or that of the endpoint’s own host, to keep it.
+                 * @example 10.0.0.100
+                 */
+                address?: string;
+                /**
+                 * @description A name that the DNS hook points at the node that takes clients.
+                 * @example db.example.com
+                 */
+                dnsName?: string;
+                /**
+                 * @description The node that gets the endpoint, by id or name. Default: a replica.
+                 * @example pg-3f9a1c
+                 */
+                to?: string;
+            };
+            /** @enum {string} */
+            operation: "move-endpoint";
+        } | {
+            input?: {
+                /**
                  * @description Restore every commit up to this time, and none after it.
                  * @example 2026-11-21T12:00:01Z
                  */
@@ -3375,12 +3412,27 @@ export interface components {
         } | {
             input?: {
                 /**
+                 * @description A spare address of the hosts’ network. One node has it, and another takes it over.
+                 * @example 10.0.0.100
+                 */
+                address?: string;
+                /**
                  * @description Restore every commit up to this time, and none after it.
                  * @example 2026-11-21T12:00:01Z
                  */
                 at?: string;
                 /** @description Id of the backup. With neither this nor a time, the newest data is restored. */
                 backup?: string;
+                /**
+                 * @description A name that the DNS hook points at the node that takes clients.
+                 * @example db.example.com
+                 */
+                dnsName?: string;
+                /**
+                 * @description Where the proxy runs. When absent: on nodes with an address or a DNS name, or if no host is left; else on a machine of its own.
+                 * @enum {string}
+                 */
+                endpoint?: "nodes" | "machine";
                 /**
                  * @description Name of the new cluster.
                  * @example shop-restored
@@ -3412,6 +3464,21 @@ export interface components {
             operation: "delete-backup";
         } | {
             input?: {
+                /**
+                 * @description A spare address of the hosts’ network. One node has it, and another takes it over.
+                 * @example 10.0.0.100
+                 */
+                address?: string;
+                /**
+                 * @description A name that the DNS hook points at the node that takes clients.
+                 * @example db.example.com
+                 */
+                dnsName?: string;
+                /**
+                 * @description Where the proxy runs. When absent: on nodes with an address or a DNS name, or if no host is left; else on a machine of its own.
+                 * @enum {string}
+                 */
+                endpoint?: "nodes" | "machine";
                 /**
                  * @description Schedule no backups, not even those that it had.
                  * @enum {boolean}
@@ -4711,6 +4778,29 @@ export interface components {
                 text: string;
             }[];
         };
+        MoveEndpointBody: {
+            /**
+             * @description A spare address of the hosts’ network. One node has it, and another takes it over. Or that of the endpoint’s own host, to keep it.
+             * @example 10.0.0.100
+             */
+            address?: string;
+            /** @description The name of what it is about, typed. */
+            confirm: string;
+            /**
+             * @description A name that the DNS hook points at the node that takes clients.
+             * @example db.example.com
+             */
+            dnsName?: string;
+            /** @description The plan that was agreed to: 412 when it would differ now. */
+            planHash?: string;
+            /** @description Why; goes into the facts. */
+            reason?: string;
+            /**
+             * @description The node that gets the endpoint, by id or name. Default: a replica.
+             * @example pg-3f9a1c
+             */
+            to?: string;
+        };
         Node: {
             address?: string;
             /** @description Absent where connections are not encrypted. */
@@ -4864,7 +4954,7 @@ export interface components {
             undone?: string[];
         };
         /** @enum {string} */
-        OperationKind: "deploy-cluster" | "add-node" | "promote-node" | "remove-node" | "drain-node" | "undrain-node" | "reboot-node" | "inspect-node" | "end-inspection" | "resync-cluster" | "enable-pool" | "disable-pool" | "fail-over-cluster" | "repair-cluster" | "replace-endpoint" | "configure-cluster" | "restrict-access" | "renew-certificates" | "stop-cluster" | "start-cluster" | "delete-cluster" | "add-extensions" | "retune-cluster" | "restore-in-place" | "revert-restore" | "accept-restore" | "inspect-backup" | "end-backup-inspection" | "enable-cdc" | "disable-cdc" | "drop-cdc-slot" | "rotate-credentials" | "retire-credentials" | "back-up-cluster" | "verify-backup" | "restore-backup" | "delete-backup" | "undelete-cluster" | "configure-migration" | "validate-migration" | "start-migration" | "compare-migration" | "cut-over-migration" | "roll-back-migration" | "finish-migration" | "cancel-migration";
+        OperationKind: "deploy-cluster" | "add-node" | "promote-node" | "remove-node" | "drain-node" | "undrain-node" | "reboot-node" | "inspect-node" | "end-inspection" | "resync-cluster" | "enable-pool" | "disable-pool" | "fail-over-cluster" | "repair-cluster" | "replace-endpoint" | "configure-cluster" | "restrict-access" | "renew-certificates" | "stop-cluster" | "start-cluster" | "delete-cluster" | "add-extensions" | "retune-cluster" | "move-endpoint" | "restore-in-place" | "revert-restore" | "accept-restore" | "inspect-backup" | "end-backup-inspection" | "enable-cdc" | "disable-cdc" | "drop-cdc-slot" | "rotate-credentials" | "retire-credentials" | "back-up-cluster" | "verify-backup" | "restore-backup" | "delete-backup" | "undelete-cluster" | "configure-migration" | "validate-migration" | "start-migration" | "compare-migration" | "cut-over-migration" | "roll-back-migration" | "finish-migration" | "cancel-migration";
         OperationList: {
             items: components["schemas"]["OperationRow"][];
             nextCursor?: string;
@@ -5659,6 +5749,32 @@ export interface components {
             cluster?: string;
             input?: {
                 /**
+                 * @description A spare address of the hosts’ network. One node has it, and another takes it over. Or that of the endpoint’s own host, to keep it.
+                 * @example 10.0.0.100
+                 */
+                address?: string;
+                /**
+                 * @description A name that the DNS hook points at the node that takes clients.
+                 * @example db.example.com
+                 */
+                dnsName?: string;
+                /**
+                 * @description The node that gets the endpoint, by id or name. Default: a replica.
+                 * @example pg-3f9a1c
+                 */
+                to?: string;
+            };
+            /** @enum {string} */
+            operation: "move-endpoint";
+            /** @description The plan that was agreed to: 412 when it would differ now. */
+            planHash?: string;
+            /** @description Why; goes into the facts. */
+            reason?: string;
+        } | {
+            /** @description Id or name; absent for a deployment. */
+            cluster?: string;
+            input?: {
+                /**
                  * @description Restore every commit up to this time, and none after it.
                  * @example 2026-11-21T12:00:01Z
                  */
@@ -5864,12 +5980,27 @@ export interface components {
             cluster?: string;
             input?: {
                 /**
+                 * @description A spare address of the hosts’ network. One node has it, and another takes it over.
+                 * @example 10.0.0.100
+                 */
+                address?: string;
+                /**
                  * @description Restore every commit up to this time, and none after it.
                  * @example 2026-11-21T12:00:01Z
                  */
                 at?: string;
                 /** @description Id of the backup. With neither this nor a time, the newest data is restored. */
                 backup?: string;
+                /**
+                 * @description A name that the DNS hook points at the node that takes clients.
+                 * @example db.example.com
+                 */
+                dnsName?: string;
+                /**
+                 * @description Where the proxy runs. When absent: on nodes with an address or a DNS name, or if no host is left; else on a machine of its own.
+                 * @enum {string}
+                 */
+                endpoint?: "nodes" | "machine";
                 /**
                  * @description Name of the new cluster.
                  * @example shop-restored
@@ -5913,6 +6044,21 @@ export interface components {
             /** @description Id or name; absent for a deployment. */
             cluster?: string;
             input?: {
+                /**
+                 * @description A spare address of the hosts’ network. One node has it, and another takes it over.
+                 * @example 10.0.0.100
+                 */
+                address?: string;
+                /**
+                 * @description A name that the DNS hook points at the node that takes clients.
+                 * @example db.example.com
+                 */
+                dnsName?: string;
+                /**
+                 * @description Where the proxy runs. When absent: on nodes with an address or a DNS name, or if no host is left; else on a machine of its own.
+                 * @enum {string}
+                 */
+                endpoint?: "nodes" | "machine";
                 /**
                  * @description Schedule no backups, not even those that it had.
                  * @enum {boolean}
@@ -6250,12 +6396,27 @@ export interface components {
         };
         RestoreBackupBody: {
             /**
+             * @description A spare address of the hosts’ network. One node has it, and another takes it over.
+             * @example 10.0.0.100
+             */
+            address?: string;
+            /**
              * @description Restore every commit up to this time, and none after it.
              * @example 2026-11-21T12:00:01Z
              */
             at?: string;
             /** @description Id of the backup. With neither this nor a time, the newest data is restored. */
             backup?: string;
+            /**
+             * @description A name that the DNS hook points at the node that takes clients.
+             * @example db.example.com
+             */
+            dnsName?: string;
+            /**
+             * @description Where the proxy runs. When absent: on nodes with an address or a DNS name, or if no host is left; else on a machine of its own.
+             * @enum {string}
+             */
+            endpoint?: "nodes" | "machine";
             /**
              * @description Name of the new cluster.
              * @example shop-restored
@@ -6604,7 +6765,7 @@ export interface components {
             /** @description Facts name the actor `token:NAME`. A name is never used twice, also not after the token was revoked. */
             name: string;
             /** @description At most those of the token that creates it, which are also the default. */
-            permissions?: ("access.write" | "alert.answer" | "alert.configure" | "alert.read" | "audit.export" | "audit.read" | "backup.configure" | "backup.create" | "backup.delete" | "backup.destroy" | "backup.download" | "backup.end-inspection" | "backup.import" | "backup.inspect" | "backup.key" | "backup.read" | "backup.restore" | "backup.verify" | "catalogue.read" | "cdc.disable" | "cdc.drop-slot" | "cdc.enable" | "cluster.certify" | "cluster.configure" | "cluster.create" | "cluster.delete" | "cluster.fail-over" | "cluster.logs" | "cluster.maintain" | "cluster.metrics" | "cluster.plan" | "cluster.read" | "cluster.repair" | "cluster.resync" | "cluster.retune" | "cluster.start" | "cluster.stop" | "cluster.undelete" | "codec.decode" | "credentials.administrator" | "credentials.read" | "credentials.retire" | "credentials.rotate" | "endpoint.replace" | "extension.add" | "host.read" | "host.write" | "machine.read" | "machine.write" | "member.read" | "member.write" | "metrics.read" | "migration.cancel" | "migration.compare" | "migration.configure" | "migration.cut-over" | "migration.finish" | "migration.logs" | "migration.roll-back" | "migration.start" | "migration.validate" | "node.add" | "node.drain" | "node.end-inspection" | "node.inspect" | "node.promote" | "node.reboot" | "node.remove" | "node.terminal" | "node.undrain" | "notifier.write" | "operation.answer" | "operation.override" | "operation.read" | "pool.disable" | "pool.enable" | "project.four-eyes" | "project.manage" | "proposal.create" | "proposal.decide" | "proposal.read" | "restore.accept" | "restore.replace" | "restore.revert" | "settings.protect" | "token.read" | "token.write")[];
+            permissions?: ("access.write" | "alert.answer" | "alert.configure" | "alert.read" | "audit.export" | "audit.read" | "backup.configure" | "backup.create" | "backup.delete" | "backup.destroy" | "backup.download" | "backup.end-inspection" | "backup.import" | "backup.inspect" | "backup.key" | "backup.read" | "backup.restore" | "backup.verify" | "catalogue.read" | "cdc.disable" | "cdc.drop-slot" | "cdc.enable" | "cluster.certify" | "cluster.configure" | "cluster.create" | "cluster.delete" | "cluster.fail-over" | "cluster.logs" | "cluster.maintain" | "cluster.metrics" | "cluster.plan" | "cluster.read" | "cluster.repair" | "cluster.resync" | "cluster.retune" | "cluster.start" | "cluster.stop" | "cluster.undelete" | "codec.decode" | "credentials.administrator" | "credentials.read" | "credentials.retire" | "credentials.rotate" | "endpoint.move" | "endpoint.replace" | "extension.add" | "host.read" | "host.write" | "machine.read" | "machine.write" | "member.read" | "member.write" | "metrics.read" | "migration.cancel" | "migration.compare" | "migration.configure" | "migration.cut-over" | "migration.finish" | "migration.logs" | "migration.roll-back" | "migration.start" | "migration.validate" | "node.add" | "node.drain" | "node.end-inspection" | "node.inspect" | "node.promote" | "node.reboot" | "node.remove" | "node.terminal" | "node.undrain" | "notifier.write" | "operation.answer" | "operation.override" | "operation.read" | "pool.disable" | "pool.enable" | "project.four-eyes" | "project.manage" | "proposal.create" | "proposal.decide" | "proposal.read" | "restore.accept" | "restore.replace" | "restore.revert" | "settings.protect" | "token.read" | "token.write")[];
             /** @description Why; goes into the facts. */
             reason?: string;
             /** @description Id or name of the service account whose token it is; needs the permission `member.write`. By default the token is yours. */
@@ -6614,6 +6775,21 @@ export interface components {
             items: components["schemas"]["Token"][];
         };
         UndeleteClusterBody: {
+            /**
+             * @description A spare address of the hosts’ network. One node has it, and another takes it over.
+             * @example 10.0.0.100
+             */
+            address?: string;
+            /**
+             * @description A name that the DNS hook points at the node that takes clients.
+             * @example db.example.com
+             */
+            dnsName?: string;
+            /**
+             * @description Where the proxy runs. When absent: on nodes with an address or a DNS name, or if no host is left; else on a machine of its own.
+             * @enum {string}
+             */
+            endpoint?: "nodes" | "machine";
             /**
              * @description Schedule no backups, not even those that it had.
              * @enum {boolean}
@@ -8963,6 +9139,45 @@ export interface operations {
         };
         responses: {
             /** @description Checks whether the source can be migrated, and says what would not be carried over. */
+            202: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/json": components["schemas"]["AcceptedOperation"];
+                };
+            };
+            /** @description A problem. */
+            default: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+        };
+    };
+    "moveendpoint.request": {
+        parameters: {
+            query?: never;
+            header?: {
+                /** @description Makes a repeat of this request answer the same. */
+                "Idempotency-Key"?: string;
+            };
+            path: {
+                /** @description Id or name. */
+                cluster: string;
+            };
+            cookie?: never;
+        };
+        requestBody: {
+            content: {
+                "application/json": components["schemas"]["MoveEndpointBody"];
+            };
+        };
+        responses: {
+            /** @description Moves the endpoint to another node, or gives it an address or a DNS name. One that has a machine of its own becomes a role of nodes. */
             202: {
                 headers: {
                     [name: string]: unknown;
