@@ -16,7 +16,8 @@ export const Connect = ({ cluster }: { cluster: Cluster }): ReactNode => {
   const { id, endpoint, seeds } = cluster;
   const reveal = useChange((login: 'application' | 'administrator') => answer(api.GET('/v1/clusters/{cluster}/credentials', { params: { path: { cluster: id }, query: { login } } })));
   const hostsAt = (port: number): string => (endpoint?.hosts ?? [endpoint?.host]).map((host) => `${host}:${port}`).join();
-  const at = (port: number | undefined, what: string): ReactNode => port !== undefined && <Copyable text={hostsAt(port)} what={`the ${what} address`} />;
+  const at = (port: number | undefined, what: string): ReactNode =>
+    port !== undefined && <Copyable text={hostsAt(port)} shown={hostsAt(port).replaceAll(',', ', ')} what={`the ${what} address`} />;
   const whyNot = endpoint === undefined && (seeds ?? []).length === 0 ? 'The cluster has no addresses yet.' : undefined;
   return (
     <Section title="Connect" description={whyNot}>

@@ -6,8 +6,8 @@ type Endpoint = NonNullable<Cluster['endpoint']>;
 
 /** What a node does for the endpoint, in a few words. */
 export const endpointRolesOf = (endpoint: Endpoint | undefined, node: string): string | undefined => {
-  if (endpoint?.formerHolders?.includes(node) === true) return 'Former endpoint, not closed';
-  if (endpoint?.holder === node) return endpoint.grantor === node ? 'Holds address, grants leases' : 'Holds the address';
+  if (endpoint?.formerHolders?.includes(node) === true) return 'Former holder';
+  if (endpoint?.holder === node) return endpoint.grantor === node ? 'Holder and grantor' : 'Holds the address';
   return endpoint?.grantor === node ? 'Grants the leases' : undefined;
 };
 
