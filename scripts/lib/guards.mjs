@@ -145,7 +145,8 @@ export const GUARDS = {
   'infra/src/providers/': ['contract/provider', 'contract/takeover', 'e2e/recover', 'e2e/unknown-machines'],
   'infra/src/providers/debian/': ['contract/maker-sources', ...PROVIDERS, 'machines/firewall.*', 'machines/silent-primary.*', 'model/leases'],
   'infra/src/providers/docker/': ['machines/provider.docker', 'machines/debian-image.docker', 'machines/*.docker', 'machines/cluster.docker'],
-  'infra/src/providers/local/': ['contract/machine', 'contract/provider', 'contract/takeover', 'contract/machine-reaper'],
+  '*pid-files': ['contract/power-cut', 'machines/machine.ssh'],
+  'infra/src/providers/local/': ['contract/power-cut', 'contract/machine', 'contract/provider', 'contract/takeover', 'contract/machine-reaper'],
   'infra/src/providers/ssh/': ['contract/ssh-*', 'machines/provider.ssh', 'machines/*.ssh'],
   'infra/src/read-models/': ['contract/projections', 'contract/audit', 'contract/alerts', 'contract/node-samples', 'contract/api*'],
   'infra/src/relay/': ['contract/node-access', 'browser/node'],
@@ -153,7 +154,7 @@ export const GUARDS = {
   'infra/src/storage/': ['contract/event-store-copy', 'e2e/kurrentdb', 'contract/stack'],
   'infra/src/temporal/': ['contract/temporal-*', 'contract/dispatcher', 'workflow/*', 'e2e/temporal-ui'],
   'infra/src/waiting/': ['e2e/every-engine', 'contract/endpoint*'],
-  'infra/src/machine-files/': ['e2e/every-engine', 'contract/endpoint*'],
+  'infra/src/machine-files/': ['contract/power-cut', 'e2e/every-engine', 'contract/endpoint*'],
   'infra/src/toolchain/': ['contract/toolchain', 'contract/provider', 'contract/stack', 'e2e/every-engine'],
 
   'services/api/': ['contract/api*', 'contract/input', 'contract/cli', 'contract/proposals', 'contract/node-access', 'contract/audit', 'browser/clusters'],

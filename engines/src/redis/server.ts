@@ -192,7 +192,7 @@ has_successor() {
 
 close() {
   touch -r ${LAYOUT.lastWrite} ${LAYOUT.closed}
-  sync ${LAYOUT.closed} .
+  sync -d ${LAYOUT.closed} .
 }
 
 # The server has this script's process number. A clean stop without the mark, and its machine starts it open.
@@ -225,7 +225,7 @@ if [ -e ${LAYOUT.running} ]; then
 fi
 echo "$boot" > ${LAYOUT.boot}
 : > ${LAYOUT.running}
-sync ${LAYOUT.boot} ${LAYOUT.running} .
+sync -d ${LAYOUT.boot} ${LAYOUT.running} .
 set -- "$program" "$config" --pidfile "$PWD/${LAYOUT.running}"
 if [ -e ${LAYOUT.parameters} ]; then set -- "$@" --include "$PWD/${LAYOUT.parameters}"; fi
 if [ -e ${LAYOUT.closed} ]; then

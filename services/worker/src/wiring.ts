@@ -109,6 +109,7 @@ const localProvider = ({ machinesDirectory, tools }: Configuration, workerHost: 
     rootDirectory: machinesDirectory,
     toolsDirectory: tools,
     software: LOCAL_SOFTWARE,
+    recipes: PACKAGE_RECIPES,
     workerHost,
     ...(runAs === undefined ? {} : { runAs }),
   });

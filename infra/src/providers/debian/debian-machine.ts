@@ -58,7 +58,7 @@ export class DebianMachine implements Machine {
   }
 
   static over(transport: Transport, id: string, address: string, packages: PackageSettings, offers?: PackageOffers): DebianMachine {
-    const runner = new MachineRunner(id, transport);
+    const runner = new MachineRunner(id, transport, packages.recipes);
     return new DebianMachine(id, address, runner, new DebianSoftware(runner, packages, offers));
   }
 

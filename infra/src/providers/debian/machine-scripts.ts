@@ -78,9 +78,9 @@ signal_main() { systemctl --quiet kill --kill-who=main --signal="$1" "$unit" 2> 
 
 # Waits for the program that had this number; a number given again soon after is not taken for it by its unit.
 main_is_gone_within() {
-  deadline=$(($(date +%s%3N) + $1))
+  deadline=$(($(date +%s%N) + $1 * 1000000))
   while [ -d "/proc/$main" ] && [ "$(property MainPID)" = "$main" ]; do
-    [ "$(date +%s%3N)" -lt "$deadline" ] || return 1
+    [ "$(date +%s%N)" -lt "$deadline" ] || return 1
     sleep 0.02
   done
 }
@@ -89,7 +89,7 @@ main_is_gone_within() {
 stop() {
   [ -f "$file" ] || return 0
   rm -f "$wanted"
-  sync ${WANTED_DIRECTORY}
+  sync -d ${WANTED_DIRECTORY}
   main=$(property MainPID)
   if [ "$main" != 0 ]; then
     signal_main "$1" || :
@@ -114,7 +114,7 @@ ensure() {
   fi
   if [ "$is_same" = no ]; then
     printf %s "$text" > "$file.unfinished"
-    sync "$file.unfinished"
+    sync -d "$file.unfinished"
     # As 'systemctl enable' does, which would have systemd read all units once more.
     mkdir -p "\${enabled%/*}"
     ln -sfn "$file" "$enabled"
@@ -127,7 +127,7 @@ ensure() {
   [ "$(property NeedDaemonReload)" != yes ] || systemctl daemon-reload
   [ -L "$enabled" ] || systemctl --quiet enable "$unit"
   : > "$wanted"
-  sync "$wanted" ${WANTED_DIRECTORY}
+  sync -d "$wanted" ${WANTED_DIRECTORY}
   case $(property SubState) in
     running) ;;
     # Does not wait for the pause before the next start.
@@ -188,10 +188,11 @@ mkdir -p ${SCRIPTS_DIRECTORY} ${ROOT_DIRECTORY} ${WANTED_DIRECTORY}
 [ "$(stat -c %U ${DATA_DIRECTORY})" = ${ACCOUNT} ] || chown ${ACCOUNT}:${ACCOUNT} ${DATA_DIRECTORY}
 ${Object.entries(SCRIPTS).map(([name, text]) => installing(`${SCRIPTS_DIRECTORY}/${name}`, text)).join('')}`;
 
-const installing = (path: string, text: string): string => `if ! [ -f ${path} ]; then
+const installing = (path: string, text: string): string => `if ! [ -s ${path} ]; then
   cat > ${path}.$$ << '${END}'
 ${text.trimEnd()}
 ${END}
+  sync -d ${path}.$$
   mv ${path}.$$ ${path}
 fi
 `;

@@ -62,7 +62,7 @@ draft=$(mktemp /var/lib/holdfast/.machine.XXXXXX)
 trap 'rm -f "$draft"' EXIT
 cat > "$draft"
 chmod 644 "$draft"
-sync "$draft"
+sync -d "$draft"
 ln "$draft" ${MARKER_PATH} 2> /dev/null || exit 17`;
 
 /** Exit code of WRITE_MARKER if a marker already exists. */
@@ -74,7 +74,7 @@ draft=$(mktemp /var/lib/holdfast/.machine.XXXXXX)
 trap 'rm -f "$draft"' EXIT
 cat > "$draft"
 chmod 644 "$draft"
-sync "$draft"
+sync -d "$draft"
 mv "$draft" ${MARKER_PATH}`;
 
 export const READ_MARKER = `[ ! -e ${MARKER_PATH} ] || cat ${MARKER_PATH}`;

@@ -7,6 +7,7 @@ import { NO_LONGER_ADMIT } from '../debian/debian-software.js';
 import { REMOVE_ADDRESS } from '../debian/address-script.js';
 import { REMOVE_LEASES } from '../debian/lease-script.js';
 import { REMOVE_SOURCES } from '../debian/maker-sources.js';
+import { REMOVE_SYSTEM_SETTINGS } from '../debian/system-settings.js';
 import { withTools } from '../debian/package-recipes.js';
 import { ACCOUNT, ROOT_DIRECTORY, TransportFailed, type TransportCommand } from '../debian/transport.js';
 import { parseMarker, type HostMarker } from './host-marker.js';
@@ -150,9 +151,9 @@ const figure = <K extends string>(key: K, text: string | undefined, unit: number
 /** As in NTP (RFC 5905, 8): the offset from the midpoint of the request, accurate to half the round-trip time. */
 const measureClock = async (transport: SshTransport, timeoutMs: number): Promise<Pick<HostMeasures, 'clockOffsetMs' | 'clockUncertaintyMs'>> => {
   const asked = Date.now();
-  const { stdout } = await askHost(transport, { script: 'date +%s%3N', as: 'login', timeoutMs });
+  const { stdout } = await askHost(transport, { script: 'date +%s%N', as: 'login', timeoutMs });
   const answered = Date.now();
-  const theirs = /^\d{1,16}$/.test(stdout.trim()) ? Number(stdout.trim()) : undefined;
+  const theirs = /^\d{10,20}$/.test(stdout.trim()) ? Number(stdout.trim().slice(0, -6)) : undefined;
   if (theirs === undefined) return {};
   return { clockOffsetMs: Math.round(theirs - (asked + answered) / 2), clockUncertaintyMs: Math.ceil((answered - asked) / 2) };
 };
@@ -300,9 +301,10 @@ const APT = 'apt-get -q -y -o DPkg::Lock::Timeout=300';
  * dependencies; keeps packages that were there before or that others have installed.
  */
 export const giveBackScript = (recipes: readonly PackageRecipe[]): string => `set -u
-export DEBIAN_FRONTEND=noninteractive
+export DEBIAN_FRONTEND=noninteractive NEEDRESTART_SUSPEND=1
 rm -f /etc/systemd/system/holdfast-*.service /etc/systemd/system/multi-user.target.wants/holdfast-*.service /run/holdfast-services.lock /run/holdfast-access.lock
 ${REMOVE_LEASES}
+${REMOVE_SYSTEM_SETTINGS}
 systemctl daemon-reload
 systemctl --quiet reset-failed 'holdfast-*' 2> /dev/null
 rm -rf ${ROOT_DIRECTORY}/data ${ROOT_DIRECTORY}/wanted

@@ -106,7 +106,7 @@ type Origin = 'manual' | 'scheduled';
 
 const prefixOf = ({ configuration }: StackPlaces, origin: Origin): string => `holdfast-${configuration.installation}-${origin}-`;
 
-const PACK = 'umask 077; tar -c -C "$1" manifest.json event-store.dump $6 -C "$2" --dereference keys worker-host | age --recipient "$3" > "$4" && sync "$4" && mv "$4" "$5" && sync "${5%/*}/"';
+const PACK = 'umask 077; tar -c -C "$1" manifest.json event-store.dump $6 -C "$2" --dereference keys worker-host | age --recipient "$3" > "$4" && sync -d "$4" && mv "$4" "$5" && sync -d "${5%/*}/"';
 
 /** Returns the file, which gets its name only when it is complete and on the disk. */
 const backUp = async (places: StackPlaces, { to, recipient }: Target, origin: Origin): Promise<string> => {

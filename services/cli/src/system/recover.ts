@@ -84,7 +84,7 @@ const restore = async (context: CliContext, stack: Stack, backup: string, identi
     for (const name of ['keys', 'worker-host']) renameSync(join(work, name), join(home, name));
     writeFileSync(join(home, 'installation'), manifest.installation);
     await (places.elsewhere.database ? advanceServerTo : startStoreAbove)(stack, BigInt(manifest.nextTransaction));
-    const script = 'pg_restore --single-transaction --no-owner --no-acl --dbname="$STORE" "$1/event-store.dump" && sync "$1/manifest.json" "$2"/{keys/*,keys,worker-host,installation,.}';
+    const script = 'pg_restore --single-transaction --no-owner --no-acl --dbname="$STORE" "$1/event-store.dump" && sync -d "$1/manifest.json" "$2"/{keys/*,keys,worker-host,installation,.}';
     await runScript(places, 'Restoring the event store', script, work, home);
     if (manifest.format === FORMATS.apart) await withStorage(places, (storage) => storage.importFacts(join(work, FACTS_FILE)));
     renameSync(join(work, 'manifest.json'), restoredFile(home));
