@@ -118,6 +118,14 @@ it('starts when the pid it left behind is now that of somebody else, who is left
   expect(stranger.exitCode ?? stranger.signalCode).toBe(null);
 });
 
+it('starts when a power cut has left its pid file empty', async () => {
+  const before = await ask('select count(*)::int as n from kept');
+  await server.kill();
+  writeFileSync(pidFile(), '');
+  await server.start();
+  expect(await ask('select count(*)::int as n from kept')).toEqual(before);
+});
+
 it('says what to do with facts that were dumped from a server that was further on, and that helps', async () => {
   const before = PostgresEventStore.connect(server.url);
   await before.migrate();

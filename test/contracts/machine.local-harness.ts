@@ -5,6 +5,7 @@ import { dirname, join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import type { Machine } from '@holdfast/domain';
 import { LocalProvider } from '@holdfast/infra/providers/local';
+import { PACKAGE_RECIPES } from '@holdfast/engines/packages';
 import { LOCAL_SOFTWARE } from '@holdfast/engines/programs';
 import { unprivilegedUser } from '@holdfast/infra/toolchain';
 import { from, startWorkerProcess } from '../support/worker-process.js';
@@ -23,11 +24,11 @@ export const localHarnessIn = async (parent: string): Promise<LocalHarness> => {
   chmodSync(dirname(rootDirectory), 0o755);
   const runAs = unprivilegedUser();
   const options = { rootDirectory, toolsDirectory, ...(runAs ? { runAs } : {}) };
-  const provider = new LocalProvider({ ...options, software: LOCAL_SOFTWARE });
+  const provider = new LocalProvider({ ...options, software: LOCAL_SOFTWARE, recipes: PACKAGE_RECIPES });
   const directoryOf = (machineId: string): string => join(rootDirectory, 'machines', machineId);
   return {
     provider,
-    another: new LocalProvider({ ...options, software: LOCAL_SOFTWARE }),
+    another: new LocalProvider({ ...options, software: LOCAL_SOFTWARE, recipes: PACKAGE_RECIPES }),
     leaveHalfCreated: async (machineId) => void mkdirSync(join(directoryOf(machineId), 'services'), { recursive: true }),
     killSupervisor: async (machine: Machine, service) => {
       const pid = Number(readFileSync(join(directoryOf(machine.id), 'services', service, 'supervisor'), 'utf8').split(' ')[0]);

@@ -69,6 +69,17 @@ describe('Borg', () => {
     expect(await push('log/a')).toMatchObject({ exitCode: 0 });
   });
 
+  it("takes over its own machine's lock when another program has the pid, but not from a Borg that runs", async () => {
+    const borg = join((await machine.ensureSoftware('borg', 'any')).binDirectory, 'borg');
+    const hostId = readdirSync(join(url, 'c/hosts')).find((entry) => entry.startsWith(`${machine.id}=`))?.split('=')[1] ?? '';
+    const env = { BORG_HOST_ID: hostId, BORG_BASE_DIR: join(folder, 'dead') };
+    const whileHeld = await machine.exec({ argv: [borg, 'with-lock', files, program, 'push', 'log/held', 'secret'], env, timeoutMs });
+    expect(whileHeld.stderr).toContain('borg break-lock');
+    await machine.exec({ argv: [borg, 'with-lock', files, 'sh', '-c', 'kill -9 $PPID'], env, timeoutMs });
+    await machine.run({ argv: ['sh', '-c', 'mv "$1"/* "$1/$2.1-0"', 'sh', join(files, 'lock.exclusive'), hostId], timeoutMs });
+    expect(await push('log/b')).toMatchObject({ exitCode: 0 });
+  });
+
   it('releases the lock of a removed machine once it is quiet, and of no other', async () => {
     const borg = join((await machine.ensureSoftware('borg', 'any')).binDirectory, 'borg');
     const hosts = join(url, 'c/hosts');

@@ -4,21 +4,33 @@ import { PACKAGE_RECIPES } from '@holdfast/engines/packages';
 import { SshHosts, SshProvider } from '@holdfast/infra/providers/ssh';
 import { startRegistry, type TestRegistry } from '../support/host-registry.js';
 import { startSshContainers, type SshContainers } from '../support/ssh-containers.js';
+import { systemImage, systemNamed } from '../support/system-images.js';
 import { startRelay, type TcpRelay } from '../support/tcp-relay.js';
 import { from, startWorkerProcess, type WorkerProcess } from '../support/worker-process.js';
 import type { ProviderHarness } from '../contracts/machine.harness.js';
 
+export interface SshHarness extends ProviderHarness {
+  readonly provider: SshProvider;
+  readonly asRoot: (machine: Machine, ...argv: readonly string[]) => Promise<string>;
+  /** The same machine over a connection that has not been used yet, as a worker has it after an upgrade. */
+  reconnect(machine: Machine): Promise<Machine>;
+  /** Switches the server off and on again. */
+  cutPower(machine: Machine): Promise<void>;
+}
+
 /** So many containers with systemd and sshd as servers that somebody has brought. */
-export const sshHarness = async (hosts: number): Promise<ProviderHarness & { provider: SshProvider; asRoot: (machine: Machine, ...argv: readonly string[]) => Promise<string> }> => {
+export const sshHarness = async (hosts: number, system = 'debian-12'): Promise<SshHarness> => {
   const [registry, containers] = await Promise.all([startRegistry(), startSshContainers()]);
+  const image = await systemImage(system, containers.socketPath);
   // Every other one lets in an account that becomes root by sudo.
-  const servers = await Promise.all(Array.from({ length: hosts }, (_, at) => containers.start(at % 2 === 0 ? { sudo: 'without-password' } : {})));
+  const servers = await Promise.all(Array.from({ length: hosts }, (_, at) => containers.start(at % 2 === 0 ? { sudo: 'without-password', image } : { image })));
   for (const { address, user } of servers) await registry.add(address, 22, user, containers.privateKey);
   const addresses = servers.map(({ address }) => address);
   const relays = new Map(await Promise.all(addresses.map(async (address) => [address, await startRelay(22, address)] as const)));
   const provider = new SshProvider({ recipes: PACKAGE_RECIPES, registry: registry.registry });
   const another = new SshProvider({ recipes: PACKAGE_RECIPES, registry: registry.registry });
   const far = new SshProvider({ recipes: PACKAGE_RECIPES, registry: behind(registry, relays) });
+  const fresh = new SshProvider({ recipes: PACKAGE_RECIPES, registry: registry.registry });
   const uids = new Map<string, number>();
   const hostOf = async (machineId: string): Promise<RegisteredHost | undefined> => (await registry.registry.list()).find(({ assignment }) => assignment?.machineId === machineId);
   const lastAddress = new Map<string, string>();
@@ -30,8 +42,10 @@ export const sshHarness = async (hosts: number): Promise<ProviderHarness & { pro
   return {
     ...{ provider, another },
     asRoot: ({ address }, ...argv) => containers.inside(address, ...argv),
+    reconnect: ({ id }) => fresh.get(id),
+    cutPower: ({ address }) => containers.kill(address).then(() => containers.boot(address)),
     cuttable: { provider: far, cut: () => relays.forEach((relay) => relay.cut()) },
-    limits: { postgresql: '15', stopMs: 1_500, manyMachines: 3 },
+    limits: { postgresql: systemNamed(system).postgresql, stopMs: 1_500, manyMachines: 3 },
     leaveHalfCreated: async (machineId) => {
       const free = (await registry.registry.list()).find(({ assignment }) => assignment === undefined);
       if (free === undefined) throw new Error('No host is free.');
@@ -55,7 +69,7 @@ export const sshHarness = async (hosts: number): Promise<ProviderHarness & { pro
     },
     worker: (program) => sshWorker(program, registry.access),
     destroy: async () => {
-      await Promise.all([provider.close(), another.close(), far.close(), ...[...relays.values()].map((relay) => relay.close())]);
+      await Promise.all([provider.close(), another.close(), fresh.close(), far.close(), ...[...relays.values()].map((relay) => relay.close())]);
       await containers.stop();
       await registry.stop();
     },

@@ -29,6 +29,12 @@ export interface MakerOffer {
   readonly sources: readonly AptSource[];
 }
 
+/**
+ * For each service, the files in which its server notes its pid and which keep it from starting. Before each start, the machine removes
+ * those in whose folder no process works. Paths are relative to the machine's data directory, name a folder in it, and have no blanks.
+ */
+export type PidFiles = Readonly<Record<string, readonly string[]>>;
+
 /** How a software is installed on a Debian or Ubuntu machine. */
 export interface PackageRecipe {
   readonly software: string;
@@ -47,6 +53,7 @@ export interface PackageRecipe {
   readonly units: readonly string[];
   /** AppArmor's profile for the server's program, which lets it use no other folders than its packagers'. */
   readonly profile?: string;
+  readonly pidFiles?: PidFiles;
   /** System accounts and groups that the packages create and do not remove. */
   readonly accounts?: readonly string[];
   /** Packages that the image of Docker machines downloads in advance, from its release and from that release's backports. */

@@ -166,7 +166,7 @@ export const restoreOnce = async (job: RestoreJob, own: { readonly service: stri
   await machine.removePath(own.data);
   await inWorkspace(job, async () => {
     await fill();
-    await runFor(job, ['sh', '-c', 'chmod 700 "$1" && mv -T "$1" "$2" && find "$2" -exec sync . {} +', 'sh', WORKSPACE_DATA, own.data]);
+    await runFor(job, ['sh', '-c', 'chmod 700 "$1" && mv -T "$1" "$2" && find "$2" -exec sync -d . {} +', 'sh', WORKSPACE_DATA, own.data]);
   });
   await machine.writeFile(RESTORED, order);
 };
@@ -203,5 +203,9 @@ export const startSandbox = async ({ node, signal }: BackupJob, argv: Command['a
 /** A clean stop, for data that will be used. */
 export const stopSandbox = ({ machine }: EngineNode): Promise<void> => machine.stopService(WORKSPACE, { timeoutMs: SANDBOX_TIMEOUT_MS, killAfterTimeout: false });
 
+/** Defines the shell function `milliseconds [-r FILE]`. Not every `date` can shorten its nanoseconds. */
+export const MILLISECONDS = 'milliseconds() { nanoseconds=$(date "$@" +%s%N) && echo "${nanoseconds%??????}"; }';
+
 /** Milliseconds since 1970 by the node's clock. */
-export const timeOn = async ({ machine }: EngineNode): Promise<number> => Number((await machine.run({ argv: ['date', '+%s%3N'], timeoutMs: TOOL_TIMEOUT_MS })).stdout);
+export const timeOn = async ({ machine }: EngineNode): Promise<number> =>
+  Number((await machine.run({ argv: ['date', '+%s%N'], timeoutMs: TOOL_TIMEOUT_MS })).stdout.trim().slice(0, -6));

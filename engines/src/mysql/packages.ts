@@ -1,4 +1,5 @@
 import type { MakerOffer, PackageRecipe } from '@holdfast/domain';
+import { MYSQL_PID_FILES } from './spec/pid-files.js';
 
 /** The repository has a component for each series, and no packages for arm64 (https://dev.mysql.com/doc/refman/8.4/en/linux-installation-apt-repo.html). */
 const fromOracle = (version: string, component: string, releases: readonly string[]): MakerOffer => ({
@@ -51,6 +52,8 @@ export const MYSQL_RECIPES: readonly PackageRecipe[] = [
     programs: { of: ['mariadb-server', 'mariadb-server-core', 'mariadb-client', 'mariadb-client-core', 'mariadb-backup', 'galera-4', 'rsync'] },
     units: ['mariadb.service'],
     accounts: ['mysql'],
+    profile: '/etc/apparmor.d/mariadbd',
+    pidFiles: MYSQL_PID_FILES,
     cached: { release: ['mariadb-server', 'mariadb-backup', 'galera-4'] },
     fromMaker: [fromMariaDb('11.8', ['bookworm', 'trixie', 'jammy', 'noble']), fromMariaDb('10.11', ['bookworm', 'jammy', 'noble'])],
   },
@@ -62,6 +65,7 @@ export const MYSQL_RECIPES: readonly PackageRecipe[] = [
     units: [],
     accounts: ['mysql'],
     profile: '/etc/apparmor.d/usr.sbin.mysqld',
+    pidFiles: MYSQL_PID_FILES,
     fromMaker: [
       fromOracle('9.7', 'mysql-9.7-lts', ['bookworm', 'trixie', 'noble']),
       fromOracle('8.4', 'mysql-8.4-lts', ['bookworm', 'trixie', 'jammy', 'noble']),

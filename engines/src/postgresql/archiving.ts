@@ -1,5 +1,6 @@
 import { createHash } from 'node:crypto';
 import type { AttachedRepository, EngineCredentials, EngineNode, LogArchiving } from '@holdfast/domain';
+import { MILLISECONDS } from '../kit/backup-workspace.js';
 import { CERTIFICATE_FILES } from '../kit/connection-checks.js';
 import { EngineNodeError, WrongNodeState } from '../kit/node-errors.js';
 import { readIfThere } from '@holdfast/infra/machine-files';
@@ -63,8 +64,10 @@ read_history() {
   timelines+=($((16#$timeline)))
 }
 
+${MILLISECONDS}
+
 # Only the node that has written a file knows its time.
-time_of() { if ((at == own)); then date -r "$wal/$file" +%s%3N; else echo 0; fi; }
+time_of() { if ((at == own)); then milliseconds -r "$wal/$file"; else echo 0; fi; }
 
 # Of earlier timelines, only those that begin in the log that is still to be shipped.
 ship_histories() {

@@ -1,4 +1,5 @@
 import type { AptSource, PackageRecipe } from '@holdfast/domain';
+import { POSTGRESQL_PID_FILES } from './spec/pid-files.js';
 
 /** https://www.postgresql.org/download/linux/debian/ */
 export const PGDG: AptSource = {
@@ -28,6 +29,7 @@ export const POSTGRESQL_RECIPES: readonly PackageRecipe[] = [
     ...LAYOUT,
     software: 'postgresql',
     packagings: [{ leading: 'postgresql-#', companions: [] }],
+    pidFiles: POSTGRESQL_PID_FILES,
     cached: { release: ['postgresql-15'] },
     fromMaker: [{ ...PLATFORMS, versions: ['18', '17', '16', '15', '14'], sources: [PGDG] }],
   },

@@ -1,7 +1,7 @@
 import type { Divergence, EngineCredentials, EngineNode, KeptData, LogPosition, Rejoined } from '@holdfast/domain';
 import { CommandFailed } from '@holdfast/domain';
 import { copyToKept, freeBytesBesideKept, hasRoomBesideKept, moveToKept, planToKeep, sizeOnDisk } from '../kit/kept-data.js';
-import { readIfThere } from '@holdfast/infra/machine-files';
+import { readIfThere, removeStalePidFiles } from '@holdfast/infra/machine-files';
 import { NoRoomForFormerData, NotEnoughDisk, ServerDidNotStart, WrongNodeState } from '../kit/node-errors.js';
 import { runWhileWriting } from '@holdfast/infra/waiting';
 import { conninfoOf } from './configuration.js';
@@ -258,6 +258,7 @@ const isOfServersMajor = async (node: EngineNode, program: string): Promise<bool
 const recoverFromCrash = async ({ server, node, signal }: Rejoin): Promise<void> => {
   if (isCleanlyStopped(await server.controlData(node))) return;
   await node.machine.removePath(`${LAYOUT.data}/standby.signal`);
+  await removeStalePidFiles(node.machine, [`${LAYOUT.data}/postmaster.pid`]);
   await runWhileWriting(node.machine, LAYOUT.data, {
     argv: [
       await server.program(node, 'postgres'),

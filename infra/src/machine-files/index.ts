@@ -1,5 +1,7 @@
 import type { Machine } from '@holdfast/domain';
 
+export { REMOVE_STALE_PID_FILES, removeStalePidFiles } from './pid-files.js';
+
 /** Returns the file's text, or undefined if it does not exist. Takes one round trip. */
 export const readIfThere = async (machine: Machine, path: string): Promise<string | undefined> => {
   try {

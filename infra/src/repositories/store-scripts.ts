@@ -41,9 +41,9 @@ unless_purged() { inside "$1" '[ ! -e "$base/$cluster" ] && [ -e "$base/${MARKER
 upload() {
   local file='.unfinished/$flat@$unique' publish='mv -fT' stale='-mtime +0'
   case $1 in file) publish='ln -T' ;; stream-*) stale='-name "$flat@*"' ;; esac
-  inside "mkdir -p .unfinished && { find .unfinished -type f $stale -delete 2> /dev/null; cat > $file && sync $file; } || { rm -f $file; exit 1; }" || return
+  inside "mkdir -p .unfinished && { find .unfinished -type f $stale -delete 2> /dev/null; cat > $file && sync -d $file; } || { rm -f $file; exit 1; }" || return
   [ -e "$tmp/complete" ] || { inside "rm -f $file"; return 1; }
-  inside 'folder=$(dirname $name); mkdir -p $folder && '"$publish $file"' $name && sync $folder $(dirname $folder) .; status=$?; '"rm -f $file"'; exit $status'
+  inside 'folder=$(dirname $name); mkdir -p $folder && '"$publish $file"' $name && sync -d $folder $(dirname $folder) .; status=$?; '"rm -f $file"'; exit $status'
 }
 download() { inside 'cat $name' < /dev/null; }
 store_find() { inside 'found=$(ls -d $name 2>&1) && echo $name || case $found in *"No such file"*) ;; *) echo "$found" >&2; exit 1 ;; esac' < /dev/null | at_most 1000; }
@@ -91,11 +91,20 @@ case $action in put | get) lock_wait=1500 ;; *) lock_wait=90 ;; esac
 host_id=$HOSTNAME@$(cat /etc/machine-id 2> /dev/null)$(stat -Lc %i /proc/self/ns/pid)
 # In a shared folder, hosts/MACHINE=HOST-ID tells whose a lock is. A repository that is full or read-only must still be readable.
 [ "$machine" = control-plane ] || [ ! -d "$files" ] || { mkdir -p "$hosts" && touch "$hosts/$machine=$host_id"; } 2> /dev/null
+# After a power cut, another program may have the pid of a lock's holder. Only that holder's entry is removed, as Borg would do it.
+drop_stale_locks() {
+  local entry pid words
+  for entry in {"$files","$streams","$BORG_BASE_DIR"/.cache/borg/*}/lock.exclusive/"$host_id".*; do
+    pid=\${entry##*.}
+    [ -e "$entry" ] && words=$(tr '\\0' ' ' < "/proc/\${pid%-*}/cmdline") && [[ $words != *borg* ]] && rm "$entry" && rmdir "\${entry%/*}"
+  done 2> /dev/null
+}
 borg() (
   cd "$here" || exit
   # ssh logs to a file, because Borg may notice the closed connection before it has read the reason.
   export BORG_PASSCOMMAND='cat key' BORG_BASE_DIR=\${cache:-$here/cache} BORG_RSH="\${ssh_bin@Q}/ssh -F ssh_config -E \${tmp@Q}/ssh.log" BORG_HOST_ID=$host_id
   export BORG_RELOCATED_REPO_ACCESS_IS_OK=no BORG_UNKNOWN_UNENCRYPTED_REPO_ACCESS_IS_OK=\${unencrypted:-no} BORG_DELETE_I_KNOW_WHAT_I_AM_DOING=YES
+  drop_stale_locks
   # Borg tries a lock only 20 times however long it waits, so many short waits get it sooner than a long one.
   SECONDS=0
   until { said=$("$borg_bin/borg" --lock-wait 10 "$@" 2>&1 >&7 | tail -c 20000); } 7>&1; do

@@ -97,8 +97,9 @@ export class EmbeddedPostgres {
     for (const orphan of orphans) send('SIGKILL', orphan);
     await Promise.all(orphans.map((orphan) => gone(orphan, KILLED_TIMEOUT_MS)));
     const file = join(this.data, PID_FILE);
-    // PostgreSQL assumes that any process of its user with that PID is a running server, even a zombie.
-    if (this.pid() === undefined && existsSync(`/proc/${pidIn(file)}`)) await this.remove(file);
+    // PostgreSQL assumes that any process of its user with that PID is a running server, even a zombie. It refuses an empty file too.
+    const isInTheWay = existsSync(`/proc/${pidIn(file)}`) || (pidIn(file) === 0 && processesIn(this.data).length === 0);
+    if (this.pid() === undefined && isInTheWay) await this.remove(file);
   }
 
   private async initialise(): Promise<void> {

@@ -1,6 +1,6 @@
 import { createHash, randomUUID } from 'node:crypto';
 import type { AttachedRepository, EngineCredentials, EngineNode, LogArchiving } from '@holdfast/domain';
-import { timeOn } from '../../kit/backup-workspace.js';
+import { MILLISECONDS, timeOn } from '../../kit/backup-workspace.js';
 import { COPY_TIMEOUT_MS } from '../../kit/kept-data.js';
 import { readIfThere } from '@holdfast/infra/machine-files';
 import { WrongNodeState } from '../../kit/node-errors.js';
@@ -41,6 +41,7 @@ const COUNT = `count() {
 
 /** Runs on every node, and works while the node is the primary. Arguments: client, repository program, expression for the position. Names: see archive.ts. */
 const SCRIPT = `# Written by Holdfast.
+${MILLISECONDS}
 client=$1 repository=$2 logged=$3
 ask() { timeout 60 "$client" --defaults-file=${FILES.login} --batch --raw --skip-column-names --execute="$1"; }
 ${COUNT}
@@ -82,7 +83,7 @@ push_closed() {
   [ -n "$open" ] || return
   set -- $missing
   while [ $# -gt 0 ]; do
-    closed=$(date -r "${LAYOUT.data}/$1" +%s%3N) && push "$closed" "$2" "$3" "${LAYOUT.data}/$1" || return
+    closed=$(milliseconds -r "${LAYOUT.data}/$1") && push "$closed" "$2" "$3" "${LAYOUT.data}/$1" || return
     archived=$3
     shift 3
   done
@@ -100,7 +101,7 @@ commits_move() {
 round() {
   [ -n "$archived" ] || resume || return
   push_closed || return
-  now=$(date +%s%3N)
+  now=$(milliseconds)
   gtids=$(ask "SELECT $logged") || return
   position=$(echo "$gtids" | count)
   if [ "$position" -le "$open_from" ] || [ "$position" -le "$archived" ]; then
@@ -130,7 +131,7 @@ while :; do
     *'"role":"primary"'* | *'"role":"fenced"'*)
       promoted=$(echo "$role" | sed -n 's/.*"promotedAt":\\([0-9]*\\).*/\\1/p')
       promotions=$(echo "$role" | sed -n 's/.*"promotions":\\[\\([^]]*\\).*/\\1/p' | tr '",' '  ')
-      [ "$timeline" = "\${promoted:-0}" ] || { timeline=\${promoted:-0} archived=; date +%s%3N > ${FILES.began}; }
+      [ "$timeline" = "\${promoted:-0}" ] || { timeline=\${promoted:-0} archived=; milliseconds > ${FILES.began}; }
       try_round ;;
     *)
       # A former primary stores the end of its log: a successor that was copied lately does not have it.

@@ -121,7 +121,7 @@ const MAIN = String.raw`refresh() {
   touch "$new/versions" "$new/server.conf"
   fill
   [ -z "$(ls "$new/share/extension")" ] || connect
-  find "$new" -type f -exec sync {} +
+  find "$new" -type f -exec sync -d {} +
   ln -sfn "files-$stamp" "$here/next"
   mv -T "$here/next" "$here/current"
   find "$here" -maxdepth 1 -name 'files-*' ! -name "files-$stamp" -exec rm -rf {} +

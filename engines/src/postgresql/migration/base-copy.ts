@@ -64,9 +64,9 @@ type Report = (name: string, change: Partial<Pick<TableProgress, 'state' | 'byte
 
 /** The cluster's parameters stay. */
 const EXCHANGE = `for file in postgresql.auto.conf ${LAYOUT.initialConfig}; do
-    if [ -e ${LAYOUT.data}/$file ]; then cp ${LAYOUT.data}/$file "$1"; sync "$1"/$file; fi
+    if [ -e ${LAYOUT.data}/$file ]; then cp ${LAYOUT.data}/$file "$1"; sync -d "$1"/$file; fi
   done
-  sync "$1"/${ORIGIN} "$1"; mv -t ${LAYOUT.replaced} ${LAYOUT.data}; mv -T "$1" ${LAYOUT.data}; sync .`;
+  sync -d "$1"/${ORIGIN} "$1"; mv -t ${LAYOUT.replaced} ${LAYOUT.data}; mv -T "$1" ${LAYOUT.data}; sync -d .`;
 
 /** @param fill makes a data directory `data` in the folder, and returns what its origin is */
 const replaceData = async (server: Server, job: Job, fill: (folder: string) => Promise<string>): Promise<void> => {

@@ -175,7 +175,7 @@ const RESTRICT = `${LOCKED}
 ${ADMIT}
 cat > ${RULES}.new
 nft -f ${RULES}.new
-sync ${RULES}.new ${CONTROLLERS}
+sync -d ${RULES}.new ${CONTROLLERS}
 mv ${RULES}.new ${RULES}
 if [ "$(cat ${UNIT_FILE} 2> /dev/null; echo .)" != "$(cat << 'END'
 ${UNIT_TEXT}.

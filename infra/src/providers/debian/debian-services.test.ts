@@ -1,5 +1,6 @@
 import { describe, expect, it } from '@jest/globals';
-import { journalLines, quoteForUnit, unitFile, unitName } from './debian-services.js';
+import { journalLines, quoteForUnit, unitFile } from './debian-services.js';
+import { unitName } from './unit-name.js';
 
 describe('a unit file', () => {
   it('quotes what would end a word, name a variable or be a specifier', () => {

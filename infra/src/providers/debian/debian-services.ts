@@ -2,6 +2,7 @@ import { CommandFailed, type LogPlace, type Machine, type ServiceLogLine, type S
 import { ACCOUNT, BASE_ENVIRONMENT, DATA_DIRECTORY, WANTED_DIRECTORY } from './transport.js';
 import { capture, type MachineRunner } from './machine-runner.js';
 import { SERVICE_EXIT_CODES, SERVICES_PATH } from './machine-scripts.js';
+import { unitName } from './unit-name.js';
 
 type StopOptions = Parameters<Machine['stopService']>[1];
 
@@ -113,14 +114,6 @@ export const journalLines = (place: LogPlace, output: string): ServiceLogLine[] 
 
 /** Stored as a comment in the unit file, where every worker can read it. */
 const reloadNote = ({ reloadSignal }: ServiceSpec): string => (reloadSignal === undefined ? '' : `# reload: ${reloadSignal}\n`);
-
-const NAME = /^[a-z0-9][a-z0-9-]{0,62}$/;
-
-/** Throws for an invalid service name. */
-export const unitName = (service: string): string => {
-  if (!NAME.test(service)) throw new Error(`${JSON.stringify(service)} is not the name of a service: lower-case letters, digits and hyphens.`);
-  return `holdfast-${service}.service`;
-};
 
 /**
  * One word of a unit's line (systemd.syntax(7), systemd.service(5) "COMMAND LINES"): in double quotes with escapes for what would

@@ -20,6 +20,8 @@ const INSTALL_MS = 900_000;
 const TRIES = 3;
 /** Messages of dpkg and apt for a full disk. Not retried: updating the package lists would fail too and hide the cause. */
 const DISK_FULL = /No space left on device|You don't have enough free space/;
+/** After each run of apt, Ubuntu's needrestart would restart every service of the host that has an outdated library. */
+const APT_ENVIRONMENT = { DEBIAN_FRONTEND: 'noninteractive', NEEDRESTART_SUSPEND: '1' };
 const LINKS_DIRECTORY = '/usr/local/lib/holdfast/software';
 
 /** Programs of a Debian machine, from its own package sources, or else from their makers'. */
@@ -201,7 +203,7 @@ export class DebianSoftware {
 
   private async asRoot(script: string, args: readonly string[], timeoutMs: number): Promise<void> {
     const argv: [string, ...string[]] = ['sh', '-c', script, 'sh', ...args];
-    const result = await capture(this.runner, { argv, as: 'root', env: { DEBIAN_FRONTEND: 'noninteractive' }, timeoutMs });
+    const result = await capture(this.runner, { argv, as: 'root', env: APT_ENVIRONMENT, timeoutMs });
     if (result.exitCode !== 0) throw new CommandFailed(this.runner.machineId, ['apt-get', ...args], result.exitCode, withoutCredentials(`${result.stdout}${result.stderr}`).trim().slice(-2000));
   }
 }

@@ -43,9 +43,9 @@ sub record_token {
   print $file "$token\\n" or die "$!\\n";
   close($file) or die "$!\\n";
   chmod(0644, '${TOKEN_PATH}.new') or die "$!\\n";
-  system('sync', '${TOKEN_PATH}.new') == 0 or die "the token cannot be written to the disk\\n";
+  system('sync', '-d', '${TOKEN_PATH}.new') == 0 or die "the token cannot be written to the disk\\n";
   rename('${TOKEN_PATH}.new', '${TOKEN_PATH}') or die "$!\\n";
-  system('sync', '${ROOT_DIRECTORY}') == 0 or die "the token cannot be written to the disk\\n";
+  system('sync', '-d', '${ROOT_DIRECTORY}') == 0 or die "the token cannot be written to the disk\\n";
 }
 
 sub enter_fence {

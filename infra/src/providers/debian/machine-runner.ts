@@ -1,11 +1,12 @@
 import { randomBytes } from 'node:crypto';
 import { StringDecoder } from 'node:string_decoder';
-import { CommandFailed, MachineUnreachable, type Command, type CommandResult } from '@holdfast/domain';
+import { CommandFailed, MachineUnreachable, type Command, type CommandResult, type PackageRecipe } from '@holdfast/domain';
 import { ACCOUNT, BASE_ENVIRONMENT, DATA_DIRECTORY, OutputTail, TransportFailed, type Transport } from './transport.js';
 import { STALE_TOKEN_WORDS, TOKEN_PATH, tokenRefusal } from './fencing.js';
 import { preparation, RUNNER_PATH } from './machine-scripts.js';
 import { OWN_CODE_LINE, RUNNER_EXIT_CODES } from './runner-script.js';
 import { CommandNotBegun, framesFor, onePiece, ShortCommands, type ShortCommand } from './short-commands.js';
+import { systemSettings } from './system-settings.js';
 
 /** A command for the runner. */
 export interface Job {
@@ -51,6 +52,7 @@ export class MachineRunner {
   constructor(
     readonly machineId: string,
     private readonly transport: Transport,
+    private readonly recipes: readonly PackageRecipe[] = [],
   ) {
     this.short = new ShortCommands(transport);
   }
@@ -92,7 +94,8 @@ export class MachineRunner {
     const output = new OutputTail(ERRORS_BYTES_MAX);
     const over = AbortSignal.timeout(PREPARE_MS);
     const onOutput = (_stream: string, piece: Uint8Array): void => output.add(Buffer.from(piece));
-    const code = await this.reach('the preparation of the machine', () => this.transport.exec({ argv: ['sh', '-s'], stdin: onePiece(preparation()), onOutput, signal: over }));
+    const stdin = onePiece(preparation() + systemSettings(this.recipes));
+    const code = await this.reach('the preparation of the machine', () => this.transport.exec({ argv: ['sh', '-s'], stdin, onOutput, signal: over }));
     if (code !== 0) throw new Error(`Machine ${this.machineId} could not be prepared (exit code ${code}): ${output.text().trim()}`);
   }
 

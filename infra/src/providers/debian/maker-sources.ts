@@ -82,7 +82,7 @@ if ! apt-get -q $alone -o APT::Get::List-Cleanup=false -o APT::Update::Error-Mod
   exit 1
 fi
 install -m 644 "$work/sources/new.sources" "$source.disabled"
-sync "$keyring" "$source.disabled"
+sync -d "$keyring" "$source.disabled"
 mv "$source.disabled" "$source"`;
 
 export const argumentsOf = ({ id, url, suite, component, keyUrl, fingerprint }: AptSource): readonly string[] => [

@@ -43,3 +43,12 @@ export const policyScript = (recipes: readonly PackageRecipe[]): string => {
   const listFiles = files && `for file in ${files}; do [ ! -e "$file" ] || echo "file=$file"; done; `;
   return `${listFiles}names=$(apt-cache pkgnames) && echo "$names" | grep -xE '${names.join('|')}' | sort | LC_ALL=C xargs -r apt-cache policy`;
 };
+
+/** The pid files of each service. Several engines may use one name for a service. */
+export const pidFilesIn = (recipes: readonly PackageRecipe[]): ReadonlyMap<string, readonly string[]> => {
+  const merged = new Map<string, readonly string[]>();
+  for (const [service, files] of recipes.flatMap(({ pidFiles = {} }) => Object.entries(pidFiles))) {
+    merged.set(service, [...new Set([...(merged.get(service) ?? []), ...files])]);
+  }
+  return merged;
+};

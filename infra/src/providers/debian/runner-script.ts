@@ -44,8 +44,16 @@ sub await_systemd {
   }
 }
 
+# From version 258 on, systemd-run expands variables in the arguments of a scope. Before 254 it lacks the option.
+sub literal_arguments {
+  open(my $asked, '-|', 'systemd-run', '--version') or fail("systemd-run: $!");
+  my ($version) = join('', <$asked>) =~ /^systemd (\\d+)/ or fail('systemd-run does not tell its version');
+  return $version >= 254 ? ('--expand-environment=no') : ();
+}
+
 sub start {
   await_systemd();
+  my @literal = literal_arguments();
   my %environment = map { split /=/, $_, 2 } split /\\0/, $_[0];
   my $newer = $token eq '-' ? undef : eval { enter_fence($token) };
   fail("the fencing token: $@") if $@;
@@ -65,6 +73,7 @@ sub start {
   my @shell = ('sh', '-c', 'printf . >&9 && exec 9>&-; ${REQUIRE_TOKEN}; shift; cd -- "$1" && shift && exec "$@"', 'sh', $token, $directory, @command);
   # A description of its own: systemd takes the command's words for it otherwise, and refuses those that it cannot print.
   my @scope = ('systemd-run', '--scope', '--quiet', '--collect', '--slice=holdfast-commands', "--unit=$unit", '--description=A command of Holdfast', "--property=RuntimeMaxSec=$seconds", '--');
+  splice(@scope, 1, 0, @literal);
   exec { $scope[0] } @scope, @as, @shell or fail("systemd-run: $!");
 }
 

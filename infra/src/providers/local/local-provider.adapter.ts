@@ -3,8 +3,12 @@ import { chmodSync, chownSync, existsSync, mkdirSync, readFileSync } from 'node:
 import { rename, rm } from 'node:fs/promises';
 import { createServer } from 'node:net';
 import { join, resolve } from 'node:path';
-import { isOfAnother, MachineUnreachable, PortTaken, requireOrderedBy, type Clock, type FencingOptions, type Machine, type MachineListing, type MachineRequest, type Provider } from '@holdfast/domain';
+import {
+  isOfAnother, MachineUnreachable, PortTaken, requireOrderedBy, type Clock, type FencingOptions, type Machine, type MachineListing, type MachineRequest,
+  type PackageRecipe, type Provider,
+} from '@holdfast/domain';
 import { openFiles, processIds } from '../../processes/index.js';
+import { pidFilesIn } from '../debian/package-recipes.js';
 import { OWN_SOFTWARE, type LocalSoftware } from '../../toolchain/local-software.js';
 import { exclusively } from '../debian/exclusively.js';
 import { machineToken } from '../debian/fencing.js';
@@ -23,6 +27,8 @@ export interface LocalProviderOptions {
   readonly toolsDirectory: string;
   /** Default: no engine's programs but PostgreSQL's. */
   readonly software?: LocalSoftware;
+  /** The engines' recipes, which name their pid files. Needed by a provider that starts services. */
+  readonly recipes?: readonly PackageRecipe[];
   /** The user that runs the machines' programs; required when Holdfast runs as root. */
   readonly runAs?: UserIds;
   readonly addressRange?: AddressRange;
@@ -170,7 +176,7 @@ export class LocalProvider implements Provider {
 
   private placeIn(folder: string, machineId: string): MachinePlace {
     if (!MACHINE_ID.test(machineId)) throw new Error(`${JSON.stringify(machineId)} is not the id of a machine.`);
-    return placeOf(join(folder, machineId), machineId, this.options.runAs);
+    return { ...placeOf(join(folder, machineId), machineId, this.options.runAs), pidFiles: pidFilesIn(this.options.recipes ?? []) };
   }
 }
 

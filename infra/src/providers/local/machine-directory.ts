@@ -15,6 +15,8 @@ export interface MachinePlace {
   readonly dataDirectory: string;
   /** Absent: as the user that Holdfast runs as. */
   readonly runAs?: UserIds;
+  /** By the name of the service. */
+  readonly pidFiles?: ReadonlyMap<string, readonly string[]>;
 }
 
 export interface UserIds {

@@ -4,6 +4,7 @@ import { chownSync, closeSync, existsSync, fstatSync, mkdirSync, openSync, readd
 import { join } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
 import { CommandFailed, type ServiceSpec } from '@holdfast/domain';
+import { REMOVE_STALE_PID_FILES } from '../../machine-files/index.js';
 import { argumentsOf } from '../../processes/index.js';
 import { baseEnvironment, isAlive, killGroup, parseIdentity, programName, replaceFile, SERVICES_FOLDER, waitUntilGone, type MachinePlace, type ProcessIdentity } from './machine-directory.js';
 
@@ -16,6 +17,7 @@ const FAILURE_LOG_LINES = 20;
 /** Starts a supervisor with a new token, which supersedes any previous one. Returns when its program is running. */
 export const startSupervisor = async (place: MachinePlace, files: ServiceFiles, spec: ServiceSpec): Promise<void> => {
   const script = await installScript(place);
+  await installPreparation(files, place.pidFiles?.get(spec.name));
   const token = randomBytes(12).toString('hex');
   await files.saveToken(token);
   const log = openLog(place, files);
@@ -74,6 +76,11 @@ const installScript = async (place: MachinePlace): Promise<string> => {
   return script;
 };
 
+/** The supervisor runs this file before each start of the program. */
+const installPreparation = async (files: ServiceFiles, pidFiles: readonly string[] | undefined): Promise<void> => {
+  if (pidFiles !== undefined) await replaceFile(files.path('prepare.sh'), `set -- ${pidFiles.join(' ')}\n${REMOVE_STALE_PID_FILES}`, 0o644, false);
+};
+
 /** The log is owned by the machine's user, because programs reopen /dev/stderr by name. */
 const openLog = (place: MachinePlace, files: ServiceFiles): number => {
   const path = files.path('log');
@@ -128,10 +135,16 @@ child_lives() {
   [ "$started" = "$child_started" ] && [ "$state" != Z ]
 }
 
+# As the program's user, who owns the files.
+prepare() {
+  if [ "$uid" = - ]; then sh -s; else setpriv --reuid "$uid" --regid "$gid" --clear-groups -- sh -s; fi
+}
+
 # The program takes the place of this subshell: same number, a session of its own.
 start() (
   exec 9>&- 8>> "$directory/run.lock"
   flock -w 5 8 || exit "$left_behind"
+  [ ! -e "$directory/prepare.sh" ] || prepare < "$directory/prepare.sh"
   identify child
   wanted || exit 0
   [ "$uid" = - ] && exec setsid -- "$@"
@@ -190,7 +203,8 @@ while wanted; do
     end_holders
     continue
   fi
-  if { read -r child_pid _ < "$directory/child"; } 2> /dev/null; then end_rest "$child_pid"; fi
+  # On a full disk the file may still be that of an earlier boot.
+  if { read -r child_pid _ _ child_token < "$directory/child"; } 2> /dev/null && [ "$child_token" = "$token" ]; then end_rest "$child_pid"; fi
   read -r up _ < /proc/uptime
   [ $((\${up%%.*} - begun)) -lt 60 ] || pause=0
   echo "holdfast: the program ended with $code; it is started again in $pause s" >&2

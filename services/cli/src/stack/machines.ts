@@ -17,7 +17,8 @@ const providersOf = async ({ configuration, tools }: StackPlaces): Promise<reado
   if (existsSync(configuration.machinesDirectory)) {
     const [{ LocalProvider: Local }, { unprivilegedUser }] = await Promise.all([import('@holdfast/infra/providers/local'), import('@holdfast/infra/toolchain')]);
     const runAs = unprivilegedUser();
-    providers.push(new Local({ rootDirectory: configuration.machinesDirectory, toolsDirectory: tools, ...(runAs === undefined ? {} : { runAs }) }));
+    const folders = { rootDirectory: configuration.machinesDirectory, toolsDirectory: tools };
+    providers.push(new Local({ ...folders, recipes: PACKAGE_RECIPES, ...(runAs === undefined ? {} : { runAs }) }));
   }
   if (process.env['DOCKER_HOST'] !== undefined || existsSync(DOCKER_SOCKET)) {
     const { DockerProvider: Docker } = await import('@holdfast/infra/providers/docker');
