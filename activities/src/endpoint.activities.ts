@@ -155,10 +155,17 @@ const settleOnNodes = async (certifier: Certifier, context: StepContext, before:
   const { awayFrom = [] } = move;
   const order = { ...orderFor(open, {}), hasSuccessor: orderFor(open, { without: awayFrom }).hasSuccessor, awayFrom };
   await openOnHolder(clusters, open, order);
-  const [pool, released] = await Promise.all([open.cluster.pool && restorePool(certifier, open), releaseFormer(clusters, context, open)]);
+  // Side by side: until the primary has leases again, a failover needs a person.
+  const parts: (() => Promise<Told | string>)[] = [
+    () => recordRouting(clusters, context, open, order, 'as-needed'),
+    async () => open.cluster.pool && restorePool(certifier, open),
+    () => releaseFormer(clusters, context, open),
+    () => pointName(clusters.drivers, open),
+  ];
+  const told = await forAll(parts, (part) => part());
   const isElsewhere = move.to !== undefined && move.to !== open.cluster.endpoint?.machineId;
   const elsewhere = isElsewhere ? `The chosen node does not answer, so ${holderOf(open.cluster)?.name} holds the endpoint.` : undefined;
-  return allTold(await recordRouting(clusters, context, open, order, 'as-needed'), pool, released, elsewhere, await pointName(clusters.drivers, open));
+  return allTold(...told, elsewhere);
 };
 
 /** Leases stay while their grantor answers. They also stay while the primary does not: a failover needs them if the grantor is back first. */

@@ -1,4 +1,4 @@
-import { MachineUnreachable, poolPasswordReference, servingPrimaryOf, type ClusterPool, type PoolMode } from '@holdfast/domain';
+import { holderOf, MachineUnreachable, poolPasswordReference, servingPrimaryOf, type ClusterPool, type PoolMode } from '@holdfast/domain';
 import type { PoolActivities, StepContext } from '@holdfast/workflows/contracts';
 import type { Certifier } from './lib/certifier.js';
 import { claimedNode, endpointIdOf, endpointMachine, isGone, type ClusterAccess } from './lib/cluster-access.js';
@@ -18,9 +18,9 @@ export class PoolActivitiesOnDriver implements PoolActivities {
   async installPool(context: StepContext): Promise<void> {
     const open = await this.clusters.open(context);
     const { pool } = this.clusters.drivers;
-    await pool.install(await endpointMachine(open));
-    // A node that does not answer gets it with the address.
-    if (open.cluster.endpointOnNodes !== undefined) await onEveryMachine(open, (machine) => pool.install(machine));
+    if (holderOf(open.cluster) === undefined) return pool.install(await endpointMachine(open));
+    // A node that does not answer installs it when it gets the address.
+    await onEveryMachine(open, (machine) => pool.install(machine));
   }
 
   async openPool(context: StepContext, mode?: PoolMode): Promise<ClusterPool & { readonly notice?: string }> {

@@ -1,5 +1,5 @@
 import { setTimeout as delay } from 'node:timers/promises';
-import { POOL_DRAIN_SECONDS, POOL_PORT, poolPasswordReference, type ClusterPool, type Machine, type PoolPause, type PoolSettings } from '@holdfast/domain';
+import { holderOf, POOL_DRAIN_SECONDS, POOL_PORT, poolPasswordReference, type ClusterPool, type Machine, type PoolPause, type PoolSettings } from '@holdfast/domain';
 import { traitsOf } from '@holdfast/engines/specs';
 import type { Certifier } from './certifier.js';
 import { endpointMachine, type ClusterAccess, type OpenCluster } from './cluster-access.js';
@@ -39,7 +39,9 @@ export const restorePool = async (certifier: Certifier, open: OpenCluster): Prom
   const late = delay(INSTALL_MS, `PgBouncer was not installed within ${INSTALL_MS / 1000} s.`, { ref: false });
   let notice: string | undefined;
   const start = async (): Promise<void> => void ({ notice } = await startPool(certifier, open));
-  const problem = (await Promise.race([problemOf(install), late])) ?? (await problemOf(start));
+  // Nodes have the program beforehand, and clients that wait for a move must not wait for a package source too.
+  const notInstalled = holderOf(open.cluster) === undefined ? await Promise.race([problemOf(install), late]) : undefined;
+  const problem = notInstalled ?? (await problemOf(start));
   return problem === undefined
     ? notice
     : `The pooled address is not open; the other addresses are. To open it, run ./holdfast clusters enable-pool ${open.cluster.name}. ${problem}`;
