@@ -5,7 +5,7 @@ import { waitFor } from '../../waiting/index.js';
 import { inNetworks } from '../../networks/index.js';
 import { FILES, renderConfig, renderHba, setupFor, type Setup } from './configuration.js';
 import { withFreeBind } from './free-bind.js';
-import { installedProgram, installProgram } from './program.js';
+import { forgetStandIn, installedProgram, installProgram } from './program.js';
 import { has, limitsOf, versionIn } from './versions.js';
 
 const PGBOUNCER = 'pgbouncer';
@@ -96,7 +96,7 @@ export class PgbouncerPool implements PoolDriver {
   async close(machine: Machine): Promise<void> {
     await stop(machine);
     for (const service of [PGBOUNCER, CONTROL]) await machine.removeService(service);
-    // The record of the installed program stays: the endpoint may move here again, and must not wait for a package source then.
+    await forgetStandIn(machine);
     for (const file of [...Object.values(FILES), CONTROL_SOCKET]) await machine.removePath(file);
   }
 }

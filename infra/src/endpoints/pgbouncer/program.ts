@@ -1,5 +1,6 @@
 import { setTimeout as delay } from 'node:timers/promises';
 import { messageOf, type Machine } from '@holdfast/domain';
+import { readIfThere } from '../../machine-files/index.js';
 import { versionIn } from './versions.js';
 
 const SOFTWARE = 'pgbouncer';
@@ -37,4 +38,10 @@ export const installedProgram = async (machine: Machine): Promise<Program> => {
   const installed = (await machine.fileExists(PROGRAM_FILE)) ? (JSON.parse(await machine.readFile(PROGRAM_FILE)) as Installed) : await installProgram(machine);
   const { stdout } = await machine.run({ argv: [installed.path, '--version'], timeoutMs: ASK_MS });
   return { ...installed, version: versionIn(stdout) };
+};
+
+/** Forgets an old version that stood in for the newest. The record of the newest stays: if the endpoint moves here again, it must not wait for a package source. */
+export const forgetStandIn = async (machine: Machine): Promise<void> => {
+  const text = await readIfThere(machine, PROGRAM_FILE);
+  if (text !== undefined && (JSON.parse(text) as Installed).whyOld !== undefined) await machine.removePath(PROGRAM_FILE);
 };
