@@ -6,6 +6,7 @@ import {
 import type { MachineActivities, StepContext } from '@holdfast/workflows/contracts';
 import { Context } from '@temporalio/activity';
 import { memberOf, sizeOf, type ClusterAccess, type OpenCluster } from './lib/cluster-access.js';
+import { hostWishOf, hostWishOfNode } from './lib/host-wish.js';
 import { isLost } from './lib/lost-node.js';
 import { waitDeadline } from './lib/wait-deadline.js';
 
@@ -34,13 +35,14 @@ export class MachineActivitiesOnProviders implements Omit<MachineActivities, 'en
       name: member.name,
       ports: [...new Set([...portsOfNode(specOf(cluster.engine), cluster.mode), ...portsOfHolder(cluster)])],
       ...sizeOf(member.plan),
+      host: await hostWishOfNode(await this.clusters.ledger.accepted(context), { cluster, provider }, member),
     });
     await this.clusters.ledger.record(context, [{ type: 'NodeProvisioned', data: { clusterId: cluster.id, nodeId, ...whereabouts(machine, provider), port } }]);
   }
 
   async provisionEndpoint(context: StepContext): Promise<void> {
     const open = await this.clusters.open(context);
-    await recordEndpoint(this.clusters, context, open, await createEndpoint(context, open));
+    await recordEndpoint(this.clusters, context, open, await createEndpoint(this.clusters, context, open));
   }
 
   async replaceEndpoint(context: StepContext): Promise<void> {
@@ -49,7 +51,7 @@ export class MachineActivitiesOnProviders implements Omit<MachineActivities, 'en
     const patienceMs = open.provider.supply === undefined ? RESTART_MS : HOST_RESTART_MS;
     const answering = await endpointInReach(open, await waitDeadline(this.clusters.ledger, context, patienceMs));
     if (answering === undefined) await open.provider.destroy(endpointMachineId(open.cluster.id), { isLost: true });
-    await recordEndpoint(this.clusters, context, open, answering ?? (await createEndpoint(context, open)));
+    await recordEndpoint(this.clusters, context, open, answering ?? (await createEndpoint(this.clusters, context, open)));
   }
 
   async rebootNode(context: StepContext, nodeId: string): Promise<{ notice?: string }> {
@@ -87,10 +89,12 @@ export class MachineActivitiesOnProviders implements Omit<MachineActivities, 'en
 const portsOfHolder = (cluster: ExistingCluster): number[] =>
   cluster.endpointOnNodes === undefined ? [] : Object.values(endpointPortsOf(cluster, traitsOf(cluster.engine).endpointPorts));
 
-const createEndpoint = ({ operationId }: StepContext, { cluster, provider }: OpenCluster): Promise<Machine> => {
+const createEndpoint = async ({ ledger }: ClusterAccess, context: StepContext, { cluster, provider }: OpenCluster): Promise<Machine> => {
+  const { operationId } = context;
   const { readWrite, readOnly } = traitsOf(cluster.engine).endpointPorts;
   const named = { machineId: endpointMachineId(cluster.id), clusterId: cluster.id, operationId, name: `${cluster.name}-endpoint` };
-  return provider.create({ ...named, ports: [readWrite, readOnly, ...(cluster.pool ? [cluster.pool.port] : [])], ...sizeOf(ENDPOINT_SIZE) });
+  const host = hostWishOf(await ledger.accepted(context), { cluster, provider }, named.machineId);
+  return provider.create({ ...named, host, ports: [readWrite, readOnly, ...(cluster.pool ? [cluster.pool.port] : [])], ...sizeOf(ENDPOINT_SIZE) });
 };
 
 const recordEndpoint = async ({ ledger }: ClusterAccess, context: StepContext, { cluster, provider }: OpenCluster, machine: Machine): Promise<void> => {

@@ -137,7 +137,8 @@ export const nodesInReach = async (open: OpenCluster, nodeIds: readonly string[]
 };
 
 /** Reports whether the machine does not exist or is quarantined. Throws if the provider cannot list its machines. */
-export const isGone = async (provider: Provider, machineId: string): Promise<boolean> => !(await provider.list()).some((machine) => machine.machineId === machineId && machine.state === 'present');
+export const isGone = async (provider: Provider, machineId: string): Promise<boolean> =>
+  !(await provider.list({ machineId })).some((machine) => machine.machineId === machineId && machine.state === 'present');
 
 /** Throws Refused with `unknown-plan` for a size that is no longer in the catalogue. */
 export const sizeOf = (planId: string): { cpuCount: number; memoryBytes: number; diskBytes: number } => {

@@ -1,7 +1,7 @@
 import { createHash } from 'node:crypto';
 import {
   aboutAside, ABSENT_CLUSTER, CLUSTER_FOLD, clusterStream, decideRecord, evolveCluster, exchangeNodes, operationStream, VersionConflict, type Cluster, type ClusterEvent,
-  type EventStore, type ExistingCluster, type NewFact, type RecordedFact,
+  type EventStore, type ExistingCluster, type NewFact, type OperationAcceptedData, type RecordedFact,
 } from '@holdfast/domain';
 import type { StepContext } from '@holdfast/workflows/contracts';
 import { Refused } from './failures.js';
@@ -27,6 +27,11 @@ export class ClusterLedger {
       throw new Refused({ code: 'lock-not-held', detail: `Operation ${context.operationId} does not hold the lock of cluster ${cluster.name}.` });
     }
     return context.aside ? exchangeNodes(cluster) : cluster;
+  }
+
+  /** The operation's request and plan. */
+  async accepted({ operationId }: StepContext): Promise<OperationAcceptedData | undefined> {
+    return (await this.store.readOperationBounds(operationId))[0]?.data as OperationAcceptedData | undefined;
   }
 
   /** The facts of the operation. Throws Refused with `lock-not-held` when its runner has changed since the caller's run began. */

@@ -1,3 +1,4 @@
+import type { DataFiles } from '../host/host-offer.js';
 import type { CaptureTrait } from '../cluster/change-capture.js';
 import type { PROTOCOLS } from '../grammar/connection-url.js';
 import type { MemberCheck } from '../ports/endpoint.js';
@@ -52,6 +53,8 @@ export interface EngineTraits {
   readonly adminPort?: number;
   /** Port of the read-only server on a node's kept data. Absent where the engine has no such server. */
   readonly inspectionPort?: number;
+  /** What a plan measures to refuse a host that is too small. If absent, only the copy finds that out. */
+  readonly dataFiles?: DataFiles;
   /** By mode: ports for traffic between nodes, besides the server port. */
   readonly peerPorts?: Readonly<Partial<Record<ClusterMode, readonly number[]>>>;
   /** By mode: the endpoint's health check. Absent if a TCP check is enough. */

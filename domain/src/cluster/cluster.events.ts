@@ -42,6 +42,8 @@ export type ClusterLifeEvent =
         encoding?: string;
         extensions?: readonly string[];
         defaultBackups?: ClusterShape['defaultBackups'];
+        hostLabels?: ClusterShape['hostLabels'];
+        zones?: number;
         endpointOnNodes?: EndpointOnNodes;
       };
     }

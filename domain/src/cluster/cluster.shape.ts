@@ -1,6 +1,7 @@
 import type { ClusterMode, Replication } from '../catalogue/engine-traits.js';
 import type { TunedFor } from '../catalogue/tuning-spec.js';
 import type { DefaultBackups } from '../backup/backup-choice.js';
+import type { PlacementRules } from '../host/host-offer.js';
 import type { MachineAddresses } from '../ports/machine.js';
 import type { CaptureObjects } from './change-capture.js';
 import type { ClientLogins } from './logins.js';
@@ -149,7 +150,7 @@ export interface NodeSet extends Pick<ClusterShape, 'nodes' | 'mode' | 'unconfir
 }
 
 /** What a cluster consists of. A plan is made from it, and its operation runs with exactly this state. */
-export interface ClusterShape extends ClusterSettings {
+export interface ClusterShape extends ClusterSettings, PlacementRules {
   /** `stopped`: the servers were shut down cleanly and keep their data. */
   readonly status: 'deploying' | 'running' | 'stopped' | 'deleted';
   readonly id: string;

@@ -4,6 +4,7 @@ import { extensionFaults } from '../catalogue/extensions.js';
 import { defaultPlanOf, findPlan, findProvider, PLANS, PROVIDERS } from '../catalogue/providers.js';
 import { refuse, type Fault, type Refusal } from '../kernel/decision.js';
 import type { DefaultBackups } from '../backup/backup-choice.js';
+import type { PlacementRequest } from '../host/host-offer.js';
 import type { MachineSupply } from '../ports/provider.js';
 import { alternativeNamesFault } from './certificates.js';
 import type { ServerParameters } from './cluster.shape.js';
@@ -12,7 +13,7 @@ import { localeFaults, type LocaleChoice } from './locale.js';
 import { isSingleNode, topologyOf, type Topology } from './topology.js';
 
 /** A request for a new cluster, with all defaults filled in. */
-export interface DeployClusterInput extends LocaleChoice, EndpointChoice {
+export interface DeployClusterInput extends LocaleChoice, EndpointChoice, PlacementRequest {
   readonly name: string;
   readonly engine: string;
   readonly version: string;

@@ -115,7 +115,7 @@ export const clusterRequested = (
   context: Pick<OperationContext, 'clusterId' | 'generation' | 'project'> & Partial<Pick<OperationContext, 'offer'>>,
 ): ClusterLifeEvent => {
   const { nodes: _, shards: __, allowLockout: ___, source: ____, preview: _____, ...asked } = input;
-  const { endpoint: _endpoint, address: _address, dnsName: _dnsName, ...rest } = asked;
+  const { endpoint: _endpoint, address: _address, dnsName: _dnsName, hosts: _hosts, ...rest } = asked;
   const project = projectOfCluster(context);
   const endpointOnNodes = endpointOnNodesFor(input, context.offer?.machines);
   const decided = { ...(project === DEFAULT_PROJECT ? {} : { project }), ...(endpointOnNodes && { endpointOnNodes }) };

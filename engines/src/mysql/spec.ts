@@ -11,6 +11,7 @@ export const MYSQL_TRAITS: EngineTraits = {
   shortName: 'my',
   serverPort: 3306,
   inspectionPort: 3326,
+  dataFiles: { directory: 'data', except: ['binlog.*', 'relay*', 'ibtmp*'], isInMemory: false },
   adminPort: 3316,
   endpointPorts: { readWrite: 3306, readOnly: 3307 },
   client: MYSQL_CLIENT,

@@ -12,6 +12,7 @@ const POSTGRESQL_TRAITS: EngineTraits = {
   shortName: 'pg',
   serverPort: 5432,
   inspectionPort: 5452,
+  dataFiles: { directory: 'pgdata', except: ['pg_wal', 'pgsql_tmp'], isInMemory: false },
   memberChecks: checksOfReplicas(POSTGRESQL_CHECK),
   endpointPorts: { readWrite: 5432, readOnly: 5433 },
   client: CLIENT,

@@ -8,6 +8,8 @@ import { TUNING } from './spec/tuning.js';
 const REDIS_TRAITS: EngineTraits = {
   shortName: 'rd',
   serverPort: 6379,
+  // Leaves the snapshot with which the append-only file begins.
+  dataFiles: { directory: 'data', except: ['*.aof', 'dump.rdb', 'temp-*'], isInMemory: true },
   // The cluster bus: the server port plus 10000, unless cluster-port is set (redis.conf).
   peerPorts: { sharded: [16379] },
   memberChecks: checksOfReplicas(REDIS_CHECK),

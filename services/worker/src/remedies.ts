@@ -6,16 +6,18 @@ import {
   holderOf, needsEndpointMoved, needsEndpointTidied, operationIdOf,
   operationStream, statusWord, topologyOf, VersionConflict, type Clock, type ClusterEvent, type EventStore, type ExistingCluster, type FailoverTrigger,
   type HealthEvent, type NodeReading, type OperationEvent, type OperationJournal, type OperationPlan, type OperationRequest, type OperatorVerb,
-  type RecordedFact, type SettingsChange,
+  type Offer, type Provider, type RecordedFact, type SettingsChange,
 } from '@holdfast/domain';
 import { specOf } from '@holdfast/engines/specs';
 import { digestOf } from '@holdfast/infra/digest';
+import { withHostsReserved } from '@holdfast/infra/hosts';
 import { answerKey, type OperatorAnswer, type SignedAnswer } from '@holdfast/workflows/contracts';
 import { failOverCluster, operationNamed, planOperation, renewCertificates, repairCluster, replaceEndpoint, retireCredentials } from '@holdfast/workflows/operations';
 import { WorkflowUpdateFailedError } from '@temporalio/client';
 import type { Logger } from 'pino';
 import type { DirectRuns } from './direct-runs.js';
 import { readOperation } from './dispatch-table.js';
+import { offerForRemedy } from './replacement-hosts.js';
 import type { OperationStarter } from './workflow-run.js';
 
 const ACTOR = 'system:watcher';
@@ -35,6 +37,7 @@ const REASONS: Readonly<Record<string, string>> = {
 
 export interface RemedyParts {
   readonly store: EventStore;
+  readonly providers?: Readonly<Partial<Record<string, Provider>>>;
   readonly operations: Pick<OperationStarter, 'answer' | 'once'>;
   readonly direct: Pick<DirectRuns, 'isTemporalAway' | 'consider' | 'stop'>;
   readonly clock: Clock;
@@ -93,7 +96,8 @@ export class Remedies {
     // Not awaited: Temporal may be down, and health checks must continue.
     if (cluster.busyWith !== undefined) return this.aside(this.takeOver(cluster, readings, cluster.busyWith, remedy.kind, evidence));
     const trigger = remedy.kind === failOverCluster.name ? failoverTrigger(cluster, readings) : undefined;
-    if (!(await this.accept(clusterId, { kind: remedy.kind, input }, evidence, trigger))) return;
+    const offer = await offerForRemedy(this.parts.providers?.[cluster.provider], cluster, { kind: remedy.kind, input });
+    if (!(await this.accept(clusterId, { kind: remedy.kind, input }, offer, evidence, trigger))) return;
     remedy.begun(now);
     this.parts.logger.info({ clusterId, evidence, operation: remedy.kind }, 'A cluster needs an operation; it begins.');
   }
@@ -193,11 +197,11 @@ export class Remedies {
     if (switchedOff !== undefined) this.parts.logger.warn({ clusterId, reason, setting }, 'A cluster has needed an automatic operation too often; that is off until somebody switches it on.');
   }
 
-  private async accept(clusterId: string, { kind, input }: OperationRequest, reason: string, trigger?: FailoverTrigger): Promise<boolean> {
+  private async accept(clusterId: string, { kind, input }: OperationRequest, offer: Offer, reason: string, trigger?: FailoverTrigger): Promise<boolean> {
     const accepted = await this.append(clusterId, (cluster) => {
       // The watcher supplies the confirmation that a user would type.
       const request = { kind, input: operationNamed(kind).confirm ? { ...input, confirm: cluster.name } : input };
-      const context = { clusterId, generation: cluster.generation, offer: { engineVersions: [] } };
+      const context = { clusterId, generation: cluster.generation, offer };
       const planned = planOperation(cluster, request, context);
       if (!planned.planned) return undefined;
       const operationId = operationIdOf(kind, cluster.name, randomUUID());
@@ -229,7 +233,8 @@ export class Remedies {
     if (decided === undefined || decided.events.length === 0) return undefined;
     const { events, ...about } = decided;
     try {
-      await store.append(clusterStream(clusterId), known.last.version, acceptanceFacts(events, { ...about, actor: ACTOR }, deterministicUuid));
+      const facts = acceptanceFacts(events, { ...about, actor: ACTOR }, deterministicUuid);
+      await withHostsReserved(store, facts, () => store.append(clusterStream(clusterId), known.last.version, facts));
       return about.operationId;
     } catch (error) {
       if (error instanceof VersionConflict) return undefined;

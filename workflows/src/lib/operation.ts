@@ -185,6 +185,8 @@ export interface RunbookSummary {
   /** Nodes whose machines are made, or destroyed. */
   readonly makes?: readonly ClusterNode[];
   readonly destroys?: readonly ClusterNode[];
+  /** Nodes that keep their machines, but whose place the new nodes take. */
+  readonly setsAside?: readonly ClusterNode[];
   readonly makesEndpoint?: true;
 }
 

@@ -9,6 +9,7 @@ import { ENDPOINT_FIELDS, endpointDemand, endpointWarnings } from './endpoint-ch
 import { operation, type InputOf, type RunbookGiven, type RunbookSummary } from '../lib/operation.js';
 import { invalid, namesOf } from '../lib/plan-operation.js';
 import { evenGroupWarnings, GOES_WITH_THE_MACHINE, makeNodes, NEW_CLUSTER, newNodes, newShards, ONLY_READS, openEndpoint, publishCluster, shardsOf } from './common-steps.js';
+import { PLACEMENT_FIELDS, placementOf } from '../lib/placement-fields.js';
 import { ALLOW_LOCKOUT, enforcementOf } from './restrict-access.js';
 
 const INPUT = {
@@ -26,6 +27,7 @@ const INPUT = {
   allow: { type: 'networks', option: '--allow <address>', description: 'An IPv4 or IPv6 address, or a range such as 203.0.113.0/24, that may connect; everybody when absent.', example: '203.0.113.0/24' },
   allowLockout: ALLOW_LOCKOUT,
   ...ENDPOINT_FIELDS,
+  ...PLACEMENT_FIELDS,
   locale: { type: 'text', description: 'PostgreSQL: C.UTF-8 (the default) sorts by code point; a language such as en-US sorts by its rules.' },
   encoding: { type: 'text', description: 'PostgreSQL: the encoding of new databases, such as LATIN1. Default: UTF8.' },
   extensions: { type: 'texts', option: '--extension <name>', description: 'PostgreSQL: an extension that the nodes get, such as postgis.' },
@@ -73,6 +75,7 @@ export const deployCluster = operation<typeof INPUT, DeployClusterInput>({
       ...(input.extensions !== undefined && { extensions: extensionNames(engine, input.extensions) }),
       ...canonicalLocaleChoice(input),
       ...canonicalEndpointChoice(input),
+      ...placementOf(input),
     };
   },
   refuse: ({ input, offer, caller }) => {

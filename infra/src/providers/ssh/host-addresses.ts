@@ -1,4 +1,4 @@
-import type { AddressProblem, HostRegistry } from '@holdfast/domain';
+import { ipAddressOf, type AddressProblem, type HostRegistry } from '@holdfast/domain';
 import { within } from '../../networks/index.js';
 import { checkAddressOnHost } from '../debian/index.js';
 import { SshHosts } from './hosts.js';
@@ -17,7 +17,7 @@ export class SshHostAddresses {
   constructor(private readonly registry: HostRegistry) {}
 
   async isOfHost(address: string): Promise<boolean> {
-    return (await this.registry.list()).some((host) => host.address === address);
+    return (await this.registry.list()).some((host) => ipAddressOf(host) === address);
   }
 
   /** Passes over hosts that do not answer, and throws if none does. */

@@ -66,6 +66,7 @@ export const PERMISSIONS = {
   'GET /v1/hosts': 'host.read',
   'POST /v1/hosts': 'host.write',
   'POST /v1/hosts/{host}/check': 'host.write',
+  'PUT /v1/hosts/{host}/settings': 'host.write',
   'DELETE /v1/hosts/{host}': 'host.write',
   'GET /v1/machines': 'machine.read',
   'POST /v1/machines/{machine}/keep': 'machine.write',

@@ -3,9 +3,11 @@ import {
   acceptanceFacts, clusterStream, clusterToPlan, decideOperation, DEFAULT_PROJECT, DuplicateFact, hasFourEyes, inputReference, makesCluster, operationIdOf,
   portsOfNode, PROPOSALS_FOLD, proposalsStream, statusWord, VersionConflict, type Cluster, type ClusterEvent, type DeployClusterInput, type EventStore,
   type ExpectedVersion, type OperationContext, type OperationPlan, type OperationRequest, type OperatorVerb, type RecordedFact, type Secrets,
+  ADDITION, scopeOfAddition, type SupplyScope,
 } from '@holdfast/domain';
 import { specOf } from '@holdfast/engines/specs';
 import { digestOf } from '@holdfast/infra/digest';
+import { HostTaken, withHostsReserved } from '@holdfast/infra/hosts';
 import { operationNamed, planOperation, type NeededPermission, type Operation } from '@holdfast/workflows/operations';
 import { Inject, Injectable } from '@nestjs/common';
 import { v4, v5 } from 'uuid';
@@ -20,6 +22,7 @@ import { Problem, refused, unavailable } from '../problems/problem.js';
 import { AnswerRefused, TemporalUnavailable, type OperationStarter, type TemporalGateway } from '../temporal/temporal-gateway.js';
 import { operationKind } from './operation-request.js';
 import { withSubjects } from './plan-subjects.js';
+import { scopeOfBackup } from './supply-scope.js';
 import { OperationReader, stateOf, type OperationHistory } from './view-operation.js';
 
 /** The body of a 202 response. It is built only from the acceptance facts, so a retry always gets the same response. */
@@ -78,10 +81,12 @@ export class OperationPlanner {
 
   /** Throws the refusal as a problem. @param named the cluster that `target` names, if any */
   async plan(makeRequest: (cluster: Cluster) => OperationRequest, named: ExistingHistory | undefined, { address, project }: Pick<RequestContext, 'address' | 'project'>, target: string): Promise<PlannedOperation> {
-    const { request: resolved, history, needs } = await this.resolve({ project }, makeRequest(named?.cluster ?? { status: 'absent' }), named, target);
+    const { request: resolved, history, needs, scope } = await this.resolve({ project }, makeRequest(named?.cluster ?? { status: 'absent' }), named, target);
     const cluster = history?.cluster ?? { status: 'absent' };
     const request = await this.withMachineSizes(cluster, await this.withDefaultBackups(project, resolved));
-    const place = makesCluster(request.kind) ? await this.newPlace(project, request.input as DeployClusterInput, history) : await this.placeOf(request, history);
+    const place = makesCluster(request.kind)
+      ? await this.newPlace(project, request.input as DeployClusterInput, history, scope)
+      : await this.placeOf(request, history, scope);
     const aboutAddresses = Object.values(operationNamed(request.kind).input).some(({ type }) => type === 'networks');
     const caller = aboutAddresses ? await callerAt(address, addressToReach(cluster, request)) : undefined;
     const planned = planOperation(cluster, request, { ...place.context, ...(caller === undefined ? {} : { caller }) });
@@ -91,30 +96,36 @@ export class OperationPlanner {
   }
 
   /** Completes a request from the backups of the cluster that it names. A restore then acts on another cluster: the one that it makes. */
-  private async resolve(caller: InProject, { kind, input }: OperationRequest, named: ExistingHistory | undefined, target: string): Promise<{ request: OperationRequest; history: ExistingHistory | undefined; needs?: NeededPermission | undefined }> {
+  private async resolve(caller: InProject, { kind, input }: OperationRequest, named: ExistingHistory | undefined, target: string):
+    Promise<{ request: OperationRequest; history: ExistingHistory | undefined; needs?: NeededPermission | undefined; scope?: SupplyScope }> {
     const { withBackups } = operationNamed(kind);
     if (withBackups === undefined) return { request: { kind, input }, history: named };
-    const resolved = withBackups(input, await this.locator.findBackups(caller, target));
+    const subject = await this.locator.findBackups(caller, target);
+    const resolved = withBackups(input, subject);
     if (resolved.refusal !== undefined) throw refused(resolved.refusal);
     const { input: completed, needs } = resolved as { input: object; needs?: NeededPermission };
     const request = { kind, input: completed };
-    return { request, needs, history: makesCluster(kind) ? await this.locator.findByName(caller, (request.input as DeployClusterInput).name) : named };
+    const scope = scopeOfBackup(subject, completed);
+    return { request, needs, scope, history: makesCluster(kind) ? await this.locator.findByName(caller, (request.input as DeployClusterInput).name) : named };
   }
 
-  private async newPlace(project: string, input: DeployClusterInput, history: ExistingHistory | undefined): Promise<Pick<PlannedOperation, 'clusterName' | 'context' | 'expected'>> {
+  private async newPlace(project: string, input: DeployClusterInput, history: ExistingHistory | undefined, scope?: SupplyScope):
+    Promise<Pick<PlannedOperation, 'clusterName' | 'context' | 'expected'>> {
     const { generation = 1, status = 'absent' } = history?.cluster ?? {};
     // A name that is free again gets a new stream; a name in use is refused by the rules.
     const next = status === 'deleted' ? generation + 1 : generation;
-    const offer = await this.offers.offerFor(input);
+    const offer = await this.offers.offerFor(input, { ...scope, address: input.address, isNewCluster: true });
     return { clusterName: input.name, context: { clusterId: clusterIdFor(input.name, next, project), generation: next, project, offer }, expected: 'no-stream' };
   }
 
-  private async placeOf({ kind }: OperationRequest, history: ExistingHistory | undefined): Promise<Pick<PlannedOperation, 'clusterName' | 'context' | 'expected'>> {
+  private async placeOf({ kind, input }: OperationRequest, history: ExistingHistory | undefined, scope?: SupplyScope):
+    Promise<Pick<PlannedOperation, 'clusterName' | 'context' | 'expected'>> {
     const cluster = history?.cluster;
     // Only a deployment needs the available versions; added nodes use the cluster's version.
     const machines =
       operationNamed(kind).makesNodes === true && cluster?.status === 'running'
-        ? await this.offers.machinesFor(cluster.provider, portsOfNode(specOf(cluster.engine), cluster.mode))
+        ? await this.offers.machinesFor(cluster.provider, portsOfNode(specOf(cluster.engine), cluster.mode),
+            kind === ADDITION ? scopeOfAddition(specOf(cluster.engine), cluster, input) : { ...scope, address: cluster.endpointOnNodes?.address })
         : {};
     return {
       clusterName: cluster?.name ?? '',
@@ -126,6 +137,8 @@ export class OperationPlanner {
 
 /** Others may change the cluster between reading and appending; more conflicts than this in a row are reported to the caller. */
 const ATTEMPTS_MAX = 5;
+/** Concurrent deployments plan the same hosts, and one of them gets them in each round. */
+const HOST_ATTEMPTS_MAX = 25;
 
 /**
  * Accepts operations: one read of the cluster's stream, the domain's decision, one append. The fact is the queue and the lock;
@@ -151,7 +164,8 @@ export class OperationAcceptance {
         return await this.attempt(order, unique);
       } catch (error) {
         // DuplicateFact: the same request was accepted meanwhile.
-        if (!(error instanceof VersionConflict || error instanceof DuplicateFact) || attempt >= ATTEMPTS_MAX) throw error;
+        const attemptsMax = error instanceof HostTaken ? HOST_ATTEMPTS_MAX : ATTEMPTS_MAX;
+        if (!(error instanceof VersionConflict || error instanceof DuplicateFact) || attempt >= attemptsMax) throw error;
       }
     }
   }
@@ -191,7 +205,7 @@ export class OperationAcceptance {
     const reason = order.reason === undefined ? {} : { reason: order.reason };
     const facts = acceptanceFacts(decision.events, { operationId: identity.operationId, actor: order.context.actor, ...reason }, (namespace, text) => v5(text, namespace));
     for (const [field, value] of Object.entries(order.secrets ?? {})) await this.secrets.put(inputReference(context.clusterId, identity.operationId, field), value);
-    const { position, deduplicated } = await this.store.append(clusterStream(context.clusterId), expected, facts);
+    const { position, deduplicated } = await withHostsReserved(this.store, facts, () => this.store.append(clusterStream(context.clusterId), expected, facts));
     // A concurrent request with the same key won. Its body may differ, so handle this request as a retry.
     if (deduplicated) return this.attempt(order, unique);
     const { operationId } = identity;

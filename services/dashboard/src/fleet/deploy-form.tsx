@@ -12,6 +12,7 @@ import { splitList } from '../parts/grammar.js';
 import { EndpointChoice, endpointChoiceOf } from './endpoint-choice.js';
 import { MODES } from '../clusters/modes.js';
 import { isBuilt, needsPreview, SupportNotice } from './engine-support.js';
+import { HostChoice, placementOf } from './host-place.js';
 
 export type Engine = Schemas['EngineList']['items'][number];
 
@@ -49,6 +50,7 @@ export const deploymentOf = (choices: UrlState, { engine, providers, plans }: Ca
     plan: plans.find(({ id }) => id === choices['plan'])?.id ?? provider?.defaultPlan ?? '',
     ...(choices['supportLevel'] !== undefined && { supportLevel: count('supportLevel', 1) as 1 | 2 | 3 }),
     ...(hasLocale(engine) && { locale: choices['locale']?.trim() || undefined, encoding: choices['encoding']?.trim() || undefined }),
+    ...(provider?.id === 'ssh' && placementOf(choices)),
     ...(choices['noBackups'] !== undefined && { noBackups: true }),
     ...(allow.length > 0 && { allow, ...(choices['allowLockout'] !== undefined && { allowLockout: true }) }),
   };
@@ -142,6 +144,7 @@ const Machines = ({ catalogue: { engine, providers, plans }, input, error }: For
   return (
     <Section title="Machines">
       <Cards name="provider" label="Provider" value={input.provider} error={error} options={providers.filter(({ deployable }) => deployable).map(({ id, title }) => ({ value: id, title, text: versionsAt(id) }))} />
+      {input.provider === 'ssh' && <HostChoice error={error} />}
       {regions.length > 1 && <NativeSelect label="Region" data={regions} value={input.region} error={faultOf(error, 'region')} onChange={(event) => change({ region: event.target.value })} />}
       <Cards
         name="plan"
