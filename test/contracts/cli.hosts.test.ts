@@ -123,7 +123,8 @@ describe('hosts on the command line, over the real API and a real sshd', () => {
   it('are too few for a deployment, which is refused with why, and changes nothing', async () => {
     await holdfast(add('--key', join(home, 'key')));
     const before = await api.factCount();
-    const deploy = ['clusters', 'deploy', 'shop', '--engine', 'postgresql', '--version', '18', '--nodes', '2', '--provider', 'ssh', '--yes'];
+    const deploy = ['clusters', 'deploy', 'shop', '--engine', 'postgresql', '--version', '18', '--nodes', '2',
+      '--provider', 'ssh', '--endpoint', 'machine', '--yes'];
     const few = await holdfast(deploy);
     expect(few.code).toBe(2);
     expect(few.err).toContain('3 machines are needed, one for each node and one for the endpoint, and 1 is free: 2 more are needed.');

@@ -69,6 +69,10 @@ describe('finding the host of a machine among many', () => {
     expect(rows).toBeLessThan(4);
   });
 
+  it('asks only that host whether the machine exists', async () => {
+    expect(await provider.list({ machineId: 'n1' })).toMatchObject([{ machineId: 'n1', state: 'present' }]);
+  });
+
   it('notices at once that another process has given the host to another machine', async () => {
     await registry.stranger.free(hostId, 'n1');
     await registry.stranger.assign(hostId, assignment('n2'));

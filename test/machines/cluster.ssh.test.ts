@@ -192,27 +192,22 @@ describe('clusters on servers over SSH', () => {
     for (const address of asTheyWere.keys()) await isAsItWas(address);
   }, OPERATION_MS);
 
-  it('that want the same servers at once never share one: one gets all it needs, the other gives back what it took', async () => {
+  it('that want the same servers at once never share one: one gets all it needs, and the other is refused', async () => {
     const engine = { engine: 'valkey', version: '8', provider: 'ssh', endpoint: 'machine' };
     const both = await Promise.all([
-      stack.api.accepted('POST', '/clusters', { ...engine, name: 'one', mode: 'primary-replica', nodes: 2 }),
-      stack.api.accepted('POST', '/clusters', { ...engine, name: 'other', mode: 'single', nodes: 1 }),
+      stack.api.post('/clusters', { ...engine, name: 'one', mode: 'primary-replica', nodes: 2 }),
+      stack.api.post('/clusters', { ...engine, name: 'other', mode: 'single', nodes: 1 }),
     ]);
-    const ends = both.map((id) => stack.ended(id, DEPLOY_MS).then((state) => ({ id, state })));
-    const first = await Promise.race(ends);
-    expect(first.state).toBe('succeeded');
-    const [winner, loser] = first.id === both[0] ? ['one', 'other'] : ['other', 'one'];
-    const lost = both.find((id) => id !== first.id) ?? '';
-    expect(await problemOf(lost, 'provision-machines')).toMatchObject({ code: 'no-free-host', message: expect.stringContaining('1 more is needed') });
+    const [won, lost] = both.toSorted((one, other) => one.status - other.status);
+    expect([won?.status, lost?.body['code']]).toEqual([202, 'not-enough-machines']);
+    const winner = won === both[0] ? 'one' : 'other';
+    await stack.succeeded((won?.body['operation'] as unknown as { id: string }).id, DEPLOY_MS);
     await serversSayWhatFactsSay(stack, winner);
     const { id } = await readCluster(stack, winner);
     const served = (await hosts()).filter(({ clusterId }) => clusterId === id).map(({ address }) => address);
     expect(served).toHaveLength(winner === 'one' ? 3 : 2);
-    await stack.api.post(`/operations/${lost}/cancel`, {});
-    expect((await Promise.all(ends)).map(({ state }) => state).sort()).toEqual(['cancelled', 'succeeded']);
     expect(addressesOf(await hosts(), 'in-use')).toEqual(served.sort());
     for (const address of asTheyWere.keys()) if (!served.includes(address)) await isAsItWas(address);
-    expect((await stack.api.get(`/clusters/${loser}`)).body['status']).toBe('deleted');
     await operation('DELETE', `/clusters/${winner}`, { confirm: winner, noBackup: true });
     for (const address of asTheyWere.keys()) await isAsItWas(address);
   }, DEPLOY_MS);

@@ -1,4 +1,5 @@
 import type { Fault } from '../kernel/decision.js';
+import { freeMachinesFor, type PlacementRequest } from '../host/host-offer.js';
 import type { MachineSupply } from '../ports/provider.js';
 import type { ClusterShape, EndpointOnNodes } from './cluster.shape.js';
 import { topologyOf } from './topology.js';
@@ -9,14 +10,15 @@ export interface EndpointChoice extends EndpointOnNodes {
 }
 
 type Kind = Pick<ClusterShape, 'engine' | 'mode' | 'provider'>;
+type Deployment = EndpointChoice & PlacementRequest & Kind & { readonly nodes: number };
 
 /**
  * Where a new cluster's endpoint goes; undefined for a machine of its own. A request that does not say gets a machine, as it did in earlier
  * releases, unless the free hosts suffice only for the nodes.
  */
-export const endpointOnNodesFor = (input: EndpointChoice & Kind & { readonly nodes: number }, machines?: MachineSupply): EndpointOnNodes | undefined => {
+export const endpointOnNodesFor = (input: Deployment, machines?: MachineSupply): EndpointOnNodes | undefined => {
   const { endpoint, address, dnsName } = input;
-  const isShort = machines !== undefined && machines.free <= input.nodes;
+  const isShort = machines !== undefined && freeMachinesFor(input, machines) <= input.nodes;
   const isOnNodes = endpoint === undefined ? (address ?? dnsName) !== undefined || isShort : endpoint === 'nodes';
   if (!isOnNodes || !topologyOf(input).hasEndpoint) return undefined;
   return { ...(address !== undefined && { address }), ...(dnsName !== undefined && { dnsName }) };

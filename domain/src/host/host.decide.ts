@@ -1,8 +1,9 @@
 import { accept, refuse, type Decision } from '../kernel/decision.js';
-import { hostIdOf, type Host, type HostAssignment, type HostCheck, type HostEvent, type RegisteredHost } from './host.state.js';
+import { changedPlace, hostPlaceFaults } from './host-place.js';
+import { hostIdOf, type Host, type HostAssignment, type HostCheck, type HostEvent, type HostSetup, type RegisteredHost } from './host.state.js';
 
 /** What is needed to reach a server. */
-export interface HostAddress {
+export interface HostAddress extends HostSetup {
   readonly address: string;
   readonly port: number;
   readonly user: string;
@@ -18,13 +19,32 @@ const PORT_MAX = 65_535;
 
 export type HostRefusalCode = 'host-known' | 'unknown-host' | 'host-in-use' | 'host-key-changed' | 'host-key-unproven' | 'host-refused' | 'invalid-host';
 
-export const decideRegisterHost = (host: Host, { address, port, user, keyReference }: HostAddress): Decision<HostEvent, HostRefusalCode> => {
-  if (!HOST_ADDRESS.test(address)) return refuse('invalid', 'invalid-host', 'The address is neither a host name nor an IP address.');
-  if (!Number.isInteger(port) || port < 1 || port > PORT_MAX) return refuse('invalid', 'invalid-host', `The port is not between 1 and ${PORT_MAX}.`);
-  if (!USER.test(user)) return refuse('invalid', 'invalid-host', 'The user is not a name of a Linux user.');
+/** No character that a systemd unit or a shell would read, and no part that begins with a dot. */
+const DATA_PATH = /^(\/[A-Za-z0-9_][A-Za-z0-9_.-]{0,99}){1,16}$/;
+/** Holdfast's own folder, and folders that the system empties or makes up. */
+const NOT_FOR_DATA = /^\/(var\/lib\/holdfast|dev|proc|sys|run|tmp|var\/tmp)(\/|$)/;
+
+const loginFault = ({ address, port, user }: Pick<HostAddress, 'address' | 'port' | 'user'>, whose: string): string | undefined => {
+  if (!HOST_ADDRESS.test(address)) return `${whose} address is neither a host name nor an IP address.`;
+  if (!Number.isInteger(port) || port < 1 || port > PORT_MAX) return `${whose} port is not between 1 and ${PORT_MAX}.`;
+  return USER.test(user) ? undefined : `${whose} user is not a name of a Linux user.`;
+};
+
+const directoryFault = (path: string | undefined): string | undefined => {
+  if (path === undefined) return undefined;
+  if (!DATA_PATH.test(path)) return 'The data directory must be an absolute path of letters, digits and ._-, such as /mnt/data. Name where a disk is mounted.';
+  return NOT_FOR_DATA.test(path) ? `Data cannot be kept in ${path}. Name a directory on a disk, such as /mnt/data.` : undefined;
+};
+
+export const decideRegisterHost = (host: Host, given: HostAddress): Decision<HostEvent, HostRefusalCode> => {
+  const { address, port, user, keyReference, jump } = given;
+  const dataDirectory = given.dataDirectory?.replace(/(?<=.)\/$/, '');
+  const fault = loginFault(given, 'The') ?? (jump && loginFault(jump, "The jump host's")) ?? directoryFault(dataDirectory) ?? hostPlaceFaults(given)[0]?.detail;
+  if (fault !== undefined) return refuse('invalid', 'invalid-host', fault);
+  const setup = { ...changedPlace(given, {}), ...(jump && { jump }), ...(dataDirectory !== undefined && { dataDirectory }) };
   const hostId = hostIdOf(address, port);
   if (host.status === 'registered') return refuse('conflict', 'host-known', `Host ${host.id} is registered already. Remove it first to change its user or key.`, { hostId });
-  return accept<HostEvent>({ type: 'HostRegistered', data: { hostId, address: address.toLowerCase(), port, user, keyReference } });
+  return accept<HostEvent>({ type: 'HostRegistered', data: { hostId, address: address.toLowerCase(), port, user, keyReference, ...setup } });
 };
 
 /**
@@ -90,7 +110,7 @@ export const decideRemoveHost = (host: Host, { isLost, isWanted }: { readonly is
 };
 
 const servesAlready = (host: RegisteredHost, { machineId, clusterId }: HostAssignment): string => `Host ${host.id} serves machine ${machineId} of cluster ${clusterId}.`;
-const unknownHost = (): { accepted: false; refusal: { kind: 'not-found'; code: 'unknown-host'; detail: string } } => ({
+export const unknownHost = (): { accepted: false; refusal: { kind: 'not-found'; code: 'unknown-host'; detail: string } } => ({
   accepted: false,
   refusal: { kind: 'not-found', code: 'unknown-host', detail: 'There is no such host.' },
 });

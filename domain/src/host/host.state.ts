@@ -1,9 +1,20 @@
 import type { StateFold } from '../ports/event-store.js';
+import type { HostPlace } from './host-place.js';
 
 /** Events of one user-provided server, in stream `host-{id}`. The stream is also the lock for assigning the host. */
 export type HostEvent =
   /** The private key is stored in Secrets under `keyReference`. No fact contains the key or anything derived from it. */
-  | { type: 'HostRegistered'; data: { hostId: string; address: string; port: number; user: string; keyReference: string } }
+  | { type: 'HostRegistered'; data: { hostId: string; address: string; port: number; user: string; keyReference: string } & HostSetup }
+  /** Its zone and all its labels from now on. */
+  | { type: 'HostLabelled'; data: HostPlace & { hostId: string } }
+  /** What its name resolves to. Holdfast and its clusters use only this address. */
+  | { type: 'HostAddressPinned'; data: { hostId: string; ipAddress: string } }
+  /** The host key that its jump host must present from now on. */
+  | { type: 'HostJumpKeyPinned'; data: { hostId: string; fingerprint: string } }
+  /** An operation's plan names it, and no other plan may while that operation runs. */
+  | { type: 'HostReserved'; data: HostReservation & { hostId: string } }
+  /** The operation was not accepted. */
+  | { type: 'HostReservationEnded'; data: { hostId: string; operationId: string } }
   /** The host key (`SHA256:…`) that the server must present from now on. `replaced`: the previous key, if a user accepted a change. */
   | { type: 'HostKeyPinned'; data: { hostId: string; fingerprint: string; replaced?: string } }
   /** The host is usable if `problems` is empty. */
@@ -13,6 +24,20 @@ export type HostEvent =
   /** Nothing of the machine is left on it. */
   | { type: 'HostFreed'; data: { hostId: string; machineId: string } }
   | { type: 'HostRemoved'; data: { hostId: string; /** What stayed on it when it was given up. */ left?: Pick<HostAssignment, 'machineId' | 'clusterId'> } };
+
+/** What a user may say when registering a host, besides the login. */
+export interface HostSetup extends HostPlace {
+  /** The server through which SSH reaches it. */
+  readonly jump?: { readonly address: string; readonly port: number; readonly user: string; readonly keyReference: string };
+  /** Where the data is kept, if not under /var/lib. */
+  readonly dataDirectory?: string;
+}
+
+export interface HostReservation {
+  readonly operationId: string;
+  /** By the event store's clock. */
+  readonly reservedAt: string;
+}
 
 /** The machine that a host serves, with the labels that its marker carries. */
 export interface HostAssignment {
@@ -42,7 +67,7 @@ export interface HostCheck {
   readonly measured: HostMeasures;
 }
 
-export interface RegisteredHost {
+export interface RegisteredHost extends HostSetup {
   readonly status: 'registered';
   readonly id: string;
   readonly address: string;
@@ -51,6 +76,12 @@ export interface RegisteredHost {
   readonly keyReference: string;
   /** The host key that it must show; absent until it was reached for the first time. */
   readonly fingerprint?: string;
+  readonly jumpFingerprint?: string;
+  /** Of a host that is registered by name. Read it with `ipAddressOf`. */
+  readonly ipAddress?: string;
+  /** The deepest mount point on which a check has found `dataDirectory`. */
+  readonly dataMount?: string;
+  readonly reservation?: HostReservation;
   /** Absent until the first check. */
   readonly check?: HostCheck;
   /** The machine it serves. */
@@ -58,6 +89,9 @@ export interface RegisteredHost {
 }
 
 export type Host = { readonly status: 'absent' } | { readonly status: 'removed'; readonly id: string; readonly keyReference: string } | RegisteredHost;
+
+/** The address that Holdfast and clusters use. It is a name only before the first check, or if an earlier release assigned the host. */
+export const ipAddressOf = ({ ipAddress, address }: RegisteredHost): string => ipAddress ?? address;
 
 export const ABSENT_HOST: Host = { status: 'absent' };
 
@@ -71,11 +105,26 @@ export const evolveHost = (host: Host, event: HostEvent): Host => {
   switch (event.type) {
     case 'HostKeyPinned':
       return { ...host, fingerprint: event.data.fingerprint };
-    case 'HostChecked':
-      return { ...host, check: { problems: event.data.problems, measured: event.data.measured } };
+    case 'HostJumpKeyPinned':
+      return { ...host, jumpFingerprint: event.data.fingerprint };
+    case 'HostAddressPinned':
+      return { ...host, ipAddress: event.data.ipAddress };
+    case 'HostLabelled': {
+      const [{ zone: _, labels: __, ...rest }, { hostId: ___, ...place }] = [host, event.data];
+      return { ...rest, ...place };
+    }
+    case 'HostChecked': {
+      const { problems, measured } = event.data;
+      const { dataMount = '' } = measured;
+      return { ...host, check: { problems, measured }, ...(dataMount.length > (host.dataMount ?? '').length && { dataMount }) };
+    }
+    case 'HostReserved':
+      return { ...host, reservation: { operationId: event.data.operationId, reservedAt: event.data.reservedAt } };
+    case 'HostReservationEnded':
+      return withoutReservation(host);
     case 'HostAssigned': {
       const { hostId: _, ...assignment } = event.data;
-      return { ...host, assignment };
+      return { ...withoutReservation(host), assignment };
     }
     case 'HostFreed': {
       const { assignment: _, ...free } = host;
@@ -88,6 +137,8 @@ export const evolveHost = (host: Host, event: HostEvent): Host => {
   }
 };
 
+export const withoutReservation = ({ reservation: _, ...host }: RegisteredHost): RegisteredHost => host;
+
 export const foldHost = (events: Iterable<HostEvent>): Host => {
   let host: Host = ABSENT_HOST;
   for (const event of events) host = evolveHost(host, event);
@@ -95,7 +146,12 @@ export const foldHost = (events: Iterable<HostEvent>): Host => {
 };
 
 /** Raise `shape` when a stored event is folded differently. */
-export const HOST_FOLD: StateFold<Host> = { name: 'host', shape: 1, initial: ABSENT_HOST, evolve: (host, fact) => evolveHost(host, fact as unknown as HostEvent) };
+export const HOST_FOLD: StateFold<Host> = {
+  name: 'host',
+  shape: 2,
+  initial: ABSENT_HOST,
+  evolve: (host, fact) => evolveHost(host, fact as unknown as HostEvent),
+};
 
 /** The status shown to users. */
 export type HostStatusWord = 'unchecked' | 'refused' | 'free' | 'in-use';
@@ -115,6 +171,12 @@ export interface HostMeasures {
   readonly becomesRoot?: boolean;
   /** Free space on the data file system. */
   readonly diskFreeBytes?: number;
+  /** The mount point of the data directory that the user named; absent if that directory does not exist. */
+  readonly dataMount?: string;
+  /** A mount point above that directory which /etc/fstab lists, and on which nothing is mounted. */
+  readonly unmounted?: string;
+  /** Its addresses, each with the length of its network's prefix. */
+  readonly networks?: readonly string[];
   /** The host's clock minus the local clock, and the uncertainty: half the round-trip time. */
   readonly clockOffsetMs?: number;
   readonly clockUncertaintyMs?: number;
@@ -134,6 +196,11 @@ export type HostProblemCode =
   | 'host-without-systemd'
   | 'host-without-root'
   | 'host-disk-too-small'
+  | 'host-disk-missing'
+  | 'host-name-unresolved'
+  | 'host-name-ambiguous'
+  | 'host-name-moved'
+  | 'host-no-direct-route'
   | 'host-clock-off'
   | 'host-taken';
 
@@ -162,10 +229,10 @@ export interface ExpectedMachine {
 }
 
 /** Returns all problems that make a reachable host unusable. `expected` is the machine of this installation that the host's marker may name. */
-export const judgeHost = (measured: HostMeasures, expected?: ExpectedMachine): readonly HostProblem[] => [
+export const judgeHost = (measured: HostMeasures, expected?: ExpectedMachine, disk: HostDisk = {}): readonly HostProblem[] => [
   ...judgeSystem(measured),
   ...judgeRoot(measured),
-  ...judgeDisk(measured),
+  ...(judgeMount(measured, disk) ?? judgeDisk(measured, disk)),
   ...judgeClock(measured),
   ...judgeMarker(measured, expected),
 ];
@@ -182,10 +249,21 @@ const judgeSystem = ({ system, systemVersion, hasSystemd }: HostMeasures): HostP
 const judgeRoot = ({ becomesRoot }: HostMeasures): HostProblem[] =>
   becomesRoot === true ? [] : [{ code: 'host-without-root', detail: 'Its user is not root, and sudo asks for a password or is not there. Allow it: USER ALL=(ALL) NOPASSWD: ALL.' }];
 
-const judgeDisk = ({ diskFreeBytes }: HostMeasures): HostProblem[] =>
+type HostDisk = Pick<RegisteredHost, 'dataDirectory' | 'dataMount'>;
+
+const judgeMount = ({ dataMount, unmounted }: HostMeasures, { dataDirectory, dataMount: before = '' }: HostDisk): HostProblem[] | undefined => {
+  if (dataDirectory === undefined) return undefined;
+  const missing = unmounted ?? (dataMount !== undefined && dataMount.length < before.length ? before : undefined);
+  if (missing !== undefined) return [{ code: 'host-disk-missing', detail: `No disk is mounted on ${missing}, where its data directory is. Mount it.` }];
+  if (dataMount !== undefined) return undefined;
+  return [{ code: 'host-disk-missing', detail: `Its data directory ${dataDirectory} does not exist. Mount its disk, or create it.` }];
+};
+
+const judgeDisk = ({ diskFreeBytes }: HostMeasures, { dataDirectory: place = '/var/lib' }: HostDisk): HostProblem[] =>
   diskFreeBytes !== undefined && diskFreeBytes >= HOST_DISK_FREE_BYTES_MIN
     ? []
-    : [{ code: 'host-disk-too-small', detail: `${gib(diskFreeBytes ?? 0)} GiB are free under /var/lib; at least ${gib(HOST_DISK_FREE_BYTES_MIN)} GiB are needed.` }];
+    : [{ code: 'host-disk-too-small',
+      detail: `${gib(diskFreeBytes ?? 0)} GiB are free under ${place}; at least ${gib(HOST_DISK_FREE_BYTES_MIN)} GiB are needed.` }];
 
 const judgeClock = ({ clockOffsetMs = 0, clockUncertaintyMs = 0 }: HostMeasures): HostProblem[] => {
   // Allow for the uncertainty of the measurement.

@@ -1,3 +1,5 @@
+import type { PlannedHost } from '../host/host-offer.js';
+
 /** How a step is undone, or why it need not be. */
 export type PlannedUndo = { readonly how: string } | { readonly none: string };
 
@@ -26,6 +28,8 @@ export interface OperationPlan {
   readonly steps: readonly PlannedStep[];
   /** Names of the nodes touched. */
   readonly nodesTouched: readonly string[];
+  /** The host of each new machine. Absent if the provider has no hosts, and in plans of earlier releases. */
+  readonly hosts?: readonly PlannedHost[];
   /** How long clients are expected to be unable to write; 0 when they never are. */
   readonly expectedWritePauseMs: number;
   /** What could be lost, as a sentence. */

@@ -1,3 +1,4 @@
+import type { HostOffer, HostWish, SupplyScope } from '../host/host-offer.js';
 import type { HostRefusalCode } from '../host/host.decide.js';
 import type { HostAssignment, HostCheck, RegisteredHost } from '../host/host.state.js';
 import type { Refusal } from '../kernel/decision.js';
@@ -20,6 +21,8 @@ export interface MachineRequest {
   readonly cpuCount: number;
   readonly memoryBytes: number;
   readonly diskBytes: number;
+  /** Only for a provider with hosts. */
+  readonly host?: HostWish;
 }
 
 export interface MachineListing {
@@ -43,6 +46,8 @@ export interface MachineSupply {
   readonly unusable: readonly { readonly id: string; readonly reason: string }[];
   /** A sentence that says how to add machines. */
   readonly remedy: string;
+  /** Present if a plan chooses the hosts. */
+  readonly hosts?: HostOffer;
 }
 
 export interface FencingOptions {
@@ -94,7 +99,7 @@ export interface Provider {
   /** Restarts it: services that were not stopped on purpose run again afterwards. */
   reboot(machineId: string): Promise<void>;
   /** Lists all machines with this installation's labels, including partly created ones. */
-  list(): Promise<MachineListing[]>;
+  list(wanted?: { /** The provider may leave other machines out, and need not wait for them. */ readonly machineId: string }): Promise<MachineListing[]>;
   /** Stops a machine that no fact knows, keeps its data and marks it with the time. */
   quarantine(machineId: string): Promise<void>;
   /** Versions of a software that its machines can get, newest first. */
@@ -103,7 +108,7 @@ export interface Provider {
    * Returns the current capacity for nodes or endpoints that need these ports. Uncached and read-only.
    * Absent if the provider can create any number of machines.
    */
-  supply?(ports: readonly number[]): Promise<MachineSupply>;
+  supply?(ports: readonly number[], scope?: SupplyScope): Promise<MachineSupply>;
 }
 
 /** Another operation has ordered a machine of this id, and the facts do not know it. It is left as it is. */
@@ -158,16 +163,20 @@ export class PortTaken extends Error {
  * host to two machines. Changes throw HostRefused when the rules forbid them, and may be repeated.
  */
 export interface HostRegistry {
-  /** All that are registered now, in the order of their ids. */
+  /** All that are registered now, in the order of their ids. A free host has a reservation only while that holds. */
   list(): Promise<readonly RegisteredHost[]>;
   /** Undefined when it was never registered, or is removed. */
   find(hostId: string): Promise<RegisteredHost | undefined>;
   /** The private key, in the OpenSSH or PEM format; never to be written anywhere. */
-  privateKey(host: RegisteredHost): Promise<string>;
+  privateKey(host: Pick<RegisteredHost, 'keyReference'>): Promise<string>;
   /** What this installation writes on hosts to tell its machines from those of another. */
   owner(): Promise<string>;
   /** Pins the host key. Throws HostRefused `host-key-changed` if it differs from the pinned key, unless a user has `agreed` to it. */
   pinKey(hostId: string, fingerprint: string, agreed?: string): Promise<void>;
+  /** The same for its jump host. */
+  pinJumpKey(hostId: string, fingerprint: string, agreed?: string): Promise<void>;
+  /** Records what the host's name resolves to, unless the host is in use. */
+  pinAddress(hostId: string, ipAddress: string): Promise<void>;
   recordCheck(hostId: string, check: HostCheck): Promise<void>;
   assign(hostId: string, assignment: HostAssignment): Promise<void>;
   free(hostId: string, machineId: string): Promise<void>;

@@ -1,10 +1,13 @@
 import { createHash } from 'node:crypto';
 import {
-  decideAssignHost, decideFreeHost, decidePinHostKey, decideRecordCheck, HOST_FOLD, HOST_STREAM_PREFIX, HostRefused, hostStream, POSITION_START,
-  VersionConflict, type Decision, type EventStore, type FactMetadata, type Host, type HostAssignment, type HostCheck, type HostEvent,
-  type HostRefusalCode, type HostRegistry, type Position, type RegisteredHost, type Secrets,
+  decideAssignHost, decideFreeHost, decidePinAddress, decidePinHostKey, decidePinJumpKey, decideRecordCheck, withoutReservation, type EventStore,
+  type FactMetadata, type HostAssignment, type HostCheck, type HostRegistry, type RegisteredHost, type Secrets,
 } from '@holdfast/domain';
-import { v4 } from 'uuid';
+import { HostLedger } from './host-ledger.js';
+import { isReservationHeld } from './reservations.js';
+
+export { HostLedger, type HostHistory } from './host-ledger.js';
+export { HostTaken, withHostsReserved } from './reservations.js';
 
 /** Made once for each installation, as all secrets are; its digest is written on hosts, so that two installations tell their machines apart. */
 const OWNER_REFERENCE = 'installation/hosts-owner';
@@ -15,15 +18,20 @@ export class EventStoreHostRegistry implements HostRegistry {
 
   /** @param meta the actor, recorded in every fact that this registry appends */
   constructor(
-    store: EventStore,
+    private readonly store: EventStore,
     private readonly secrets: Secrets,
     private readonly meta: FactMetadata,
   ) {
     this.ledger = new HostLedger(store);
   }
 
-  list(): Promise<readonly RegisteredHost[]> {
-    return this.ledger.registered();
+  async list(): Promise<readonly RegisteredHost[]> {
+    const hosts: RegisteredHost[] = [];
+    for (const host of await this.ledger.registered()) {
+      const hasLapsed = host.reservation !== undefined && !(await isReservationHeld(this.store, host.reservation));
+      hosts.push(hasLapsed ? withoutReservation(host) : host);
+    }
+    return hosts;
   }
 
   async find(hostId: string): Promise<RegisteredHost | undefined> {
@@ -31,7 +39,7 @@ export class EventStoreHostRegistry implements HostRegistry {
     return host.status === 'registered' ? host : undefined;
   }
 
-  privateKey(host: RegisteredHost): Promise<string> {
+  privateKey(host: Pick<RegisteredHost, 'keyReference'>): Promise<string> {
     return this.secrets.get(host.keyReference);
   }
 
@@ -41,6 +49,14 @@ export class EventStoreHostRegistry implements HostRegistry {
 
   async pinKey(hostId: string, fingerprint: string, agreed?: string): Promise<void> {
     await this.ledger.change(hostId, (host) => decidePinHostKey(host, fingerprint, agreed), this.meta);
+  }
+
+  async pinJumpKey(hostId: string, fingerprint: string, agreed?: string): Promise<void> {
+    await this.ledger.change(hostId, (host) => decidePinJumpKey(host, fingerprint, agreed), this.meta);
+  }
+
+  async pinAddress(hostId: string, ipAddress: string): Promise<void> {
+    await this.ledger.change(hostId, (host) => decidePinAddress(host, ipAddress), this.meta);
   }
 
   async recordCheck(hostId: string, check: HostCheck): Promise<void> {
@@ -56,74 +72,5 @@ export class EventStoreHostRegistry implements HostRegistry {
   async free(hostId: string, machineId: string): Promise<void> {
     const meta = { ...this.meta, reason: `Machine ${machineId} is destroyed.`, correlationId: machineId };
     await this.ledger.change(hostId, (host) => decideFreeHost(host, machineId), meta);
-  }
-}
-
-const ATTEMPTS_MAX = 10;
-/** A list of all hosts must leave most connections of the pool to others. */
-const READS_AT_ONCE = 4;
-
-/** A host, the version of its stream, and where in the global order its last fact stands. */
-export interface HostHistory {
-  readonly host: Host;
-  readonly version: number;
-  readonly position: Position;
-}
-
-/** Hosts' streams: read from snapshots, and changed by decisions of the domain. */
-export class HostLedger {
-  private listing: Promise<unknown> = Promise.resolve();
-  private nextListing: Promise<RegisteredHost[]> | undefined;
-
-  constructor(private readonly store: EventStore) {}
-
-  async load(hostId: string): Promise<HostHistory> {
-    const known = await this.store.readState(hostStream(hostId), HOST_FOLD);
-    return { host: known?.state ?? HOST_FOLD.initial, version: known?.last.version ?? -1, position: known?.last.position ?? POSITION_START };
-  }
-
-  /** All registered hosts, by id. Concurrent callers share a reading, but only one that begins after their call, so nobody gets an older state. */
-  registered(): Promise<RegisteredHost[]> {
-    const begin = (): Promise<RegisteredHost[]> => {
-      this.nextListing = undefined;
-      return this.readAll();
-    };
-    this.nextListing ??= this.listing.then(begin, begin);
-    this.listing = this.nextListing;
-    return this.nextListing;
-  }
-
-  private async readAll(): Promise<RegisteredHost[]> {
-    const ids = await this.ids();
-    const histories: HostHistory[] = [];
-    for (let at = 0; at < ids.length; at += READS_AT_ONCE) histories.push(...(await Promise.all(ids.slice(at, at + READS_AT_ONCE).map((id) => this.load(id)))));
-    return histories.map(({ host }) => host).filter((host) => host.status === 'registered');
-  }
-
-  /** Ids of all hosts that were ever registered, sorted. */
-  async ids(): Promise<readonly string[]> {
-    return (await this.store.listStreams(HOST_STREAM_PREFIX)).map((stream) => stream.slice(HOST_STREAM_PREFIX.length));
-  }
-
-  /** Decides on the latest state, and retries after a version conflict. Throws HostRefused. */
-  async change(hostId: string, decide: (host: Host) => Decision<HostEvent, HostRefusalCode>, meta: FactMetadata): Promise<HostHistory> {
-    for (let attempt = 1; ; attempt += 1) {
-      const { host, version } = await this.load(hostId);
-      const decision = decide(host);
-      if (!decision.accepted) throw new HostRefused(decision.refusal);
-      if (decision.events.length > 0 && !(await this.append(hostId, version, decision.events, meta, attempt))) continue;
-      return this.load(hostId);
-    }
-  }
-
-  private async append(hostId: string, version: number, events: readonly HostEvent[], meta: FactMetadata, attempt: number): Promise<boolean> {
-    try {
-      const facts = events.map((event) => ({ id: v4(), type: event.type, schemaVersion: 1, data: event.data, meta }));
-      await this.store.append(hostStream(hostId), version < 0 ? 'no-stream' : version, facts);
-      return true;
-    } catch (error) {
-      if (!(error instanceof VersionConflict) || attempt >= ATTEMPTS_MAX) throw error;
-      return false;
-    }
   }
 }

@@ -106,7 +106,7 @@ export const inEpoch = (provider: Provider, store: EventStore): Provider => {
     ...(provider.supply && { supply: provider.supply.bind(provider) }),
     get,
     create: (request) => provider.create(request),
-    list: () => provider.list(),
+    list: (wanted) => provider.list(wanted),
     softwareVersions: (software) => provider.softwareVersions(software),
     destroy: (machineId, options) => (options?.isLost ? provider.destroy(machineId, options) : ifOurs(machineId, () => provider.destroy(machineId, options))),
     reboot: (machineId) => ifOurs(machineId, () => provider.reboot(machineId)),

@@ -90,7 +90,7 @@ function dependenciesOf({ keys, tools, home, backupsDirectory, temporal: { ui } 
     nodes: { samples: new NodeSamples(pool), workers: new RelayCaller(pool, loadOrCreateKeyFile(keys.secrets)), terminals: configuration.terminals },
     allowedProviders: configuration.providers,
     trustedProxies: configuration.trustedProxies,
-    supplies: { ssh: (ports) => sshHosts.supply(ports) },
+    supplies: { ssh: (ports, scope) => sshHosts.supply(ports, scope) },
     hosts: { secrets, check: (host, meta, agreedKey) => new SshHosts(new EventStoreHostRegistry(store, secrets, meta)).check(host, undefined, agreedKey) },
     startWorkflow: startWith(client),
     temporalWorkflowsUrl: ui && `${ui}/namespaces/${configuration.temporal.namespace}/workflows`,

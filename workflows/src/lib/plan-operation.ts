@@ -17,6 +17,7 @@ import {
   type Refusal,
 } from '@holdfast/domain';
 import type { Duration, ForwardStep, Given, Operation, RunbookSummary, StepResult, StepUndo } from './operation.js';
+import { planHosts } from './plan-hosts.js';
 
 /** What an operation would do, or why it cannot be done now. */
 export type PlanResult = { readonly planned: true; readonly plan: OperationPlan } | { readonly planned: false; readonly refusal: Refusal };
@@ -31,9 +32,11 @@ export const makePlan = (operation: Operation, cluster: Cluster, request: Operat
   const { steps, summary } = readRunbook(operation, given);
   const { makes = [], makesEndpoint = false } = summary;
   const { machines } = context.offer;
+  const hosts = planHosts(given.cluster, request.input, summary, machines);
+  if (!('addTo' in hosts)) return { planned: false, refusal: 'faults' in hosts ? invalid(...hosts.faults) : hosts.refusal };
   const missing = machines === undefined ? undefined : supplyRefusal({ nodes: makes.length, endpoint: makesEndpoint }, machines);
   if (missing !== undefined) return { planned: false, refusal: missing };
-  return { planned: true, plan: planOf(operation, given.cluster, steps.map((step) => step.planned), summary) };
+  return { planned: true, plan: hosts.addTo(planOf(operation, given.cluster, steps.map((step) => step.planned), summary)) };
 };
 
 /** Whether the operation is about the node that its route names. */

@@ -7,12 +7,14 @@ import { operation, type InputOf, type RunbookGiven, type RunbookSummary } from 
 import { conflict, invalid, namesOf, notFound } from '../lib/plan-operation.js';
 import { evenGroupWarnings, GOES_WITH_THE_MACHINE, makeNodes, newNodes, newShards, ONLY_READS, shardsOf, shareOfShard } from './common-steps.js';
 import { certifyForEndpoint, clientsListNodes, FINISH_MOVE } from './endpoint-steps.js';
+import { HOST_FIELDS } from '../lib/placement-fields.js';
 
 const INPUT = {
   plan: { type: 'text', description: 'Machine size; the cluster’s own when absent.', example: 'MEDIUM-2C-4G' },
   shard: { type: 'number', description: 'Sharded cluster: number of the shard that gets one more replica.' },
   newShard: { type: 'flag', description: 'Sharded cluster: one more shard, a primary with its replicas.' },
   replace: { type: 'text', description: 'A member of a group or a replica of a shard whose machine is lost, by id or name. It is removed once the new node serves. Needs the permission `node.remove`, too.' },
+  ...HOST_FIELDS,
 } as const;
 
 export type AddNodeInput = InputOf<typeof INPUT>;

@@ -9,6 +9,7 @@ import { endpointLike } from './endpoint-steps.js';
 import { operation, type InputOf, type Operation, type Resolved } from '../lib/operation.js';
 import { invalid } from '../lib/plan-operation.js';
 import { deployCluster } from './deploy-cluster.js';
+import { inheritedPlacement, PLACEMENT_FIELDS, placementOf } from '../lib/placement-fields.js';
 
 export const RESTORE_POINT = {
   backup: { type: 'text', description: 'Id of the backup. With neither this nor a time, the newest data is restored.' },
@@ -23,6 +24,7 @@ const INPUT = {
   provider: { type: 'text', description: 'That of the source when absent.' },
   plan: { type: 'text', description: 'Machine size; that of the source when absent.' },
   noBackups: NO_BACKUPS_FIELD,
+  ...PLACEMENT_FIELDS,
 } as const;
 
 export const refuseDeployment: NonNullable<Operation<never, DeployClusterInput>['refuse']> = ({ input, offer }) => {
@@ -64,6 +66,8 @@ export const deploymentFrom = (subject: BackupSubject, { name, nodes, provider, 
       ...(hasOnePrimary && (count === 1 ? { mode: 'single', replication: 'async' } : { mode: 'primary-replica' })),
       ...(provider !== undefined && { provider, region: findProvider(provider)?.regions[0] ?? '' }),
       ...(noBackups && DECLINED),
+      ...((provider ?? like.provider) === like.provider && inheritedPlacement(subject.cluster, count)),
+      ...placementOf(asked),
       source: { clusterId, backupId: backup.id, backupAt: timeOf(backup), ...(at !== undefined && { at }), ...(parameters && { parameters }), ...(isUndeletion && { isUndeletion }) },
     },
   };

@@ -6,14 +6,17 @@ import { conflict, namesOf } from '../lib/plan-operation.js';
 import { GOES_WITH_THE_MACHINE, makeNodes, newNodes, ONLY_READS } from './common-steps.js';
 import { joinReplicas } from './deploy-cluster.js';
 import { MOVE_PAUSE_MS } from './endpoint-steps.js';
+import { HOST_FIELDS } from '../lib/placement-fields.js';
 import { RESTORE_POINT } from './restore-backup.js';
 import { refuseWhileInspected } from './stop-cluster.js';
+
+const INPUT = { ...RESTORE_POINT, ...HOST_FIELDS } as const;
 
 /**
  * Builds a second set of nodes from a backup while the first serves, and swaps the two. Whatever fails before `swap-nodes` removes the new set and leaves the
  * data as it was. The replaced nodes stay, stopped, for revert-restore and until accept-restore. See decision 0079.
  */
-export const restoreInPlace = operation<typeof RESTORE_POINT, { readonly backup: string; readonly backupAt: string; readonly at?: string }>({
+export const restoreInPlace = operation<typeof INPUT, { readonly backup: string; readonly backupAt: string; readonly at?: string }>({
   name: 'restore-in-place',
   summary: 'Replaces the data of a cluster by a backup or a point in time, and keeps the former data until that is accepted.',
   route: 'POST /v1/clusters/{cluster}/restore-in-place',
@@ -22,7 +25,7 @@ export const restoreInPlace = operation<typeof RESTORE_POINT, { readonly backup:
   examples: ['shop --at 2026-11-21T12:00:01Z --plan-only', 'shop --backup b-6f2b8f8e7a11 --confirm shop --wait'],
   confirm: true,
   duringMigration: 'never',
-  input: RESTORE_POINT,
+  input: INPUT,
   makesNodes: true,
   withBackups: ({ at: asked, ...input }, subject) => {
     const point = chooseRestorePoint(specOf(subject.cluster.engine), subject, { ...input, ...(asked !== undefined && { at: asked }) });
@@ -51,6 +54,7 @@ export const restoreInPlace = operation<typeof RESTORE_POINT, { readonly backup:
       ...summary,
       nodesTouched: nodes,
       makes: nodes,
+      setsAside: cluster.nodes,
       warnings: [...summary.warnings, `While the copy is built, ${topologyOf(cluster).startsTogether ? 'a group that goes down is not repaired until you cancel the restore' : 'a lost primary cancels the restore, and a lost replica is not repaired'}.`],
       dataAtRisk: `Clients lose everything that was written after ${at ?? backupAt}, also during this restore. It stays on ${namesOf(models).join(', ')} until the restore is accepted.`,
     };

@@ -3,10 +3,15 @@ import { DECLINED, NO_BACKUPS_FIELD } from './default-backups.js';
 import { operation } from '../lib/operation.js';
 import { conflict } from '../lib/plan-operation.js';
 import { deployCluster } from './deploy-cluster.js';
+import { PLACEMENT_FIELDS } from '../lib/placement-fields.js';
 import { ENDPOINT_FIELDS } from './endpoint-choice.js';
 import { deploymentFrom, refuseDeployment } from './restore-backup.js';
 
-const INPUT = { noBackups: { ...NO_BACKUPS_FIELD, description: 'Schedule no backups, not even those that it had.' }, ...ENDPOINT_FIELDS } as const;
+const INPUT = {
+  noBackups: { ...NO_BACKUPS_FIELD, description: 'Schedule no backups, not even those that it had.' },
+  ...ENDPOINT_FIELDS,
+  ...PLACEMENT_FIELDS,
+} as const;
 
 /** A cluster keeps its schedules, and also the decision to have none. One that had neither is treated as a new cluster. */
 const formerBackups = ({ cluster, backups }: BackupSubject): Pick<DeployClusterInput, 'defaultBackups'> => {

@@ -1,17 +1,15 @@
+import { isIP } from 'node:net';
 import { setTimeout as delay } from 'node:timers/promises';
 import {
-  HostRefused, judgeHost, MachineUnreachable, MARKER_PATH, PortTaken, type ExpectedMachine, type HostCheck, type HostMeasures, type HostProblem,
-  type HostRegistry, type PackageRecipe, type RegisteredHost,
+  HostRefused, ipAddressOf, judgeHost, MachineUnreachable, MARKER_PATH, PortTaken, type ExpectedMachine, type HostCheck, type HostMeasures, type HostProblem,
+  type HostRegistry, type RegisteredHost,
 } from '@holdfast/domain';
-import { NO_LONGER_ADMIT } from '../debian/debian-software.js';
-import { REMOVE_ADDRESS } from '../debian/address-script.js';
-import { REMOVE_LEASES } from '../debian/lease-script.js';
-import { REMOVE_SOURCES } from '../debian/maker-sources.js';
-import { REMOVE_SYSTEM_SETTINGS } from '../debian/system-settings.js';
-import { withTools } from '../debian/package-recipes.js';
-import { ACCOUNT, ROOT_DIRECTORY, TransportFailed, type TransportCommand } from '../debian/transport.js';
+import { ROOT_DIRECTORY, TransportFailed, type TransportCommand } from '../debian/transport.js';
+import { INSPECT_DISK } from './data-disk.js';
+import { blockedLeasePort, blockedTcpPort, ownAddressTowards } from './direct-route.js';
 import { parseMarker, type HostMarker } from './host-marker.js';
-import { DEFAULT_SSH_LIMITS, SshConnectFailed, SshTransport, type SshLimits } from './ssh-transport.js';
+import { hasName, nameMoved, resolveBySystem, resolveHost, type NameResolver } from './host-names.js';
+import { DEFAULT_SSH_LIMITS, SshConnectFailed, SshTransport, type SshLimits, type SshTarget } from './ssh-transport.js';
 
 /** Connections to the hosts of a registry, one transport for each, and their checks. */
 export class SshHosts {
@@ -20,12 +18,13 @@ export class SshHosts {
   constructor(
     readonly registry: HostRegistry,
     private readonly limits: SshLimits = DEFAULT_SSH_LIMITS,
+    private readonly resolve: NameResolver = resolveBySystem,
   ) {}
 
   /** Connects at first use. Pins the host key, or verifies it against the pinned one. */
   to(host: RegisteredHost): SshTransport {
-    // A host that was removed and added again may have another user.
-    const key = `${host.id} ${host.user}`;
+    // A host that was removed and added again may have another login.
+    const key = JSON.stringify([host.id, host.user, host.keyReference, host.ipAddress, host.jump]);
     const known = this.transports.get(key);
     if (known !== undefined) return known;
     const transport = this.connectionTo(host);
@@ -37,11 +36,14 @@ export class SshHosts {
    * Inspects a host and records the result. By default it may serve only the machine that the facts assign. An unreachable or unusable host is not an error.
    * @param agreedKey a fingerprint that a person has read on the host itself, in place of the pinned one
    */
-  async check(host: RegisteredHost, expected?: ExpectedMachine, agreedKey?: string): Promise<HostCheck> {
+  async check(given: RegisteredHost, expected?: ExpectedMachine, agreedKey?: string): Promise<HostCheck> {
+    const { host, problems } = await this.resolved(given);
     // Over a new connection: one that is open already proves neither key nor login.
     const transport = this.connectionTo(host, agreedKey);
     try {
-      const check = await checkOver(transport, expected ?? (await this.machineOf(host)));
+      const hasAddress = problems.length === 0 || (host.assignment ?? host.ipAddress) !== undefined;
+      const found = hasAddress ? await checkOver(host, transport, expected ?? (await this.machineOf(host))) : { problems: [], measured: {} };
+      const check = { ...found, problems: [...problems, ...found.problems] };
       await this.registry.recordCheck(host.id, check);
       return check;
     } finally {
@@ -49,15 +51,34 @@ export class SshHosts {
     }
   }
 
+  /** A free host follows its name. One in use keeps its address. */
+  private async resolved(host: RegisteredHost): Promise<{ host: RegisteredHost; problems: HostProblem[] }> {
+    if (!hasName(host)) return { host, problems: [] };
+    const { ipAddress, problem } = await resolveHost(host, this.resolve);
+    if (problem !== undefined) return { host, problems: [problem] };
+    if (host.assignment !== undefined) return { host, problems: (host.ipAddress ?? ipAddress) === ipAddress ? [] : [nameMoved(host, ipAddress)] };
+    await this.registry.pinAddress(host.id, ipAddress);
+    return { host: { ...host, ipAddress }, problems: [] };
+  }
+
   /**
-   * Returns why an unassigned host cannot be used now, or undefined if it can. Reuses the existing connection and records nothing.
+   * Measures an unassigned host, and says why it cannot be used now. Reuses the existing connection and records nothing.
    * Does not connect to a host that was never checked, because its key is not pinned yet.
    */
-  async whyNotNow(host: RegisteredHost, ports: readonly number[], timeoutMs: number): Promise<string | undefined> {
-    if (host.check === undefined) return `It was not checked yet. Check it: holdfast hosts check ${host.id}.`;
-    const { problems } = await checkOver(this.to(host), undefined, timeoutMs);
-    if (problems.length > 0) return problems.map(({ detail }) => detail).join(' ');
-    return portTakenOn(host, this.to(host), ports, timeoutMs).then(messageOf, (error: unknown) => problemOrThrow(error).detail);
+  async lookNow(host: RegisteredHost, ports: readonly number[], timeoutMs: number): Promise<{ measured: HostMeasures; reason?: string | undefined }> {
+    const unchecked = { measured: {}, reason: `It was not checked yet. Check it: holdfast hosts check ${host.id}.` };
+    if (host.check === undefined) return unchecked;
+    if (hasName(host)) {
+      const { ipAddress, problem } = await resolveHost(host, this.resolve);
+      if (problem !== undefined) return { measured: {}, reason: problem.detail };
+      if ((host.ipAddress ?? ipAddress) !== ipAddress) return { measured: {}, reason: nameMoved(host, ipAddress).detail };
+      if (host.fingerprint === undefined) return unchecked;
+    }
+    const { problems, measured } = await checkOver(host, this.to(host), undefined, timeoutMs);
+    if (problems.length > 0) return { measured, reason: problems.map(({ detail }) => detail).join(' ') };
+    const blocked = host.jump === undefined ? undefined : await blockedTcpPort(ipAddressOf(host), ports);
+    const taken = await portTakenOn(host, this.to(host), ports, timeoutMs).then(messageOf, (error: unknown) => problemOrThrow(error).detail);
+    return { measured, reason: blocked?.detail ?? taken };
   }
 
   private async machineOf({ assignment }: RegisteredHost): Promise<ExpectedMachine | undefined> {
@@ -70,21 +91,36 @@ export class SshHosts {
   }
 
   private connectionTo(host: RegisteredHost, agreedKey?: string): SshTransport {
+    const { id: hostId, jump } = host;
+    const address = ipAddressOf(host);
+    // The accepted key is that of the jump host or that of the host.
+    let agreedForHost = agreedKey;
+    const through: SshTarget | undefined = jump && {
+      ...{ hostId, address: jump.address, port: jump.port, user: jump.user },
+      privateKey: () => this.registry.privateKey(jump),
+      acceptHostKey: (fingerprint) => {
+        if (fingerprint === agreedKey) agreedForHost = undefined;
+        return this.registry.pinJumpKey(hostId, fingerprint, agreedKey);
+      },
+    };
     return new SshTransport(
       {
-        ...{ hostId: host.id, address: host.address, port: host.port, user: host.user },
+        ...{ hostId, address, port: host.port, user: host.user },
         privateKey: () => this.registry.privateKey(host),
-        acceptHostKey: (fingerprint) => this.registry.pinKey(host.id, fingerprint, agreedKey),
+        acceptHostKey: (fingerprint) => this.registry.pinKey(hostId, fingerprint, agreedForHost),
+        ...(through && { jump: through, ownAddress: () => ownAddressTowards(address) }),
       },
       this.limits,
     );
   }
 }
 
-const checkOver = async (transport: SshTransport, expected: ExpectedMachine | undefined, timeoutMs?: number): Promise<HostCheck> => {
+const checkOver = async (host: RegisteredHost, transport: SshTransport, expected: ExpectedMachine | undefined, timeoutMs = ASK_MS): Promise<HostCheck> => {
   try {
-    const { measured } = await inspectHost(transport, timeoutMs);
-    return { problems: judgeHost(measured, expected), measured };
+    const { measured } = await inspectHost(transport, timeoutMs, host.dataDirectory);
+    // On a host in use, the port belongs to its lease server.
+    const blocked = host.jump === undefined || measured.marker !== undefined ? undefined : await blockedLeasePort(transport, ipAddressOf(host), timeoutMs);
+    return { problems: [...judgeHost(measured, expected, host), ...(blocked ? [blocked] : [])], measured };
   } catch (error) {
     if (error instanceof HostRefused) throw error;
     return { problems: [problemOrThrow(error)], measured: {} };
@@ -111,8 +147,8 @@ interface HostLook {
 }
 
 /** Read-only. Throws TransportFailed and MachineUnreachable. */
-const inspectHost = async (transport: SshTransport, timeoutMs = ASK_MS): Promise<HostLook> => {
-  const { stdout } = await askHost(transport, { script: INSPECT, as: 'login', timeoutMs });
+const inspectHost = async (transport: SshTransport, timeoutMs = ASK_MS, dataDirectory = ''): Promise<HostLook> => {
+  const { stdout } = await askHost(transport, { script: INSPECT, args: [dataDirectory], as: 'login', timeoutMs });
   const said = new Map(stdout.split('\n').map((line) => [line.slice(0, line.indexOf('=')), line.slice(line.indexOf('=') + 1).trim()] as const));
   const markerLine = said.get('marker');
   const marker = markerLine === undefined ? undefined : (parseMarker(markerLine) ?? UNREADABLE);
@@ -138,7 +174,17 @@ const measuresOf = (said: ReadonlyMap<string, string>): HostMeasures => ({
   ...figure('diskFreeBytes', said.get('disk'), 1),
   ...figure('cpuCount', said.get('cpus'), 1),
   ...figure('memoryBytes', said.get('memory'), 1024),
+  ...path('dataMount', said.get('mount')),
+  ...path('unmounted', said.get('unmounted')),
+  ...networksIn(said.get('networks') ?? ''),
 });
+
+const path = <K extends string>(key: K, text = ''): Partial<Record<K, string>> => (/^\/[ -~]{0,500}$/.test(text) ? ({ [key]: text } as Record<K, string>) : {});
+
+const networksIn = (text: string): Pick<HostMeasures, 'networks'> => {
+  const networks = [...text.matchAll(/(\S+)\/(\d+)/g)].filter(([, base = '', bits]) => Number(bits) <= ({ 4: 32, 6: 128 }[isIP(base)] ?? -1));
+  return networks.length === 0 ? {} : { networks: networks.map(([network]) => network) };
+};
 
 const word = <K extends string>(key: K, text: string | undefined): Partial<Record<K, string>> => {
   const value = text?.replaceAll(/["']/g, '') ?? '';
@@ -229,7 +275,7 @@ export const portTakenOn = async (host: RegisteredHost, transport: SshTransport,
   const listeners = await tellHost(transport, `Asking ${host.id} who listens`, { script: LISTENERS, args: ports.map(String), timeoutMs });
   const [, port, pid, name] = /^(\d+) (\d+) (.*)$/m.exec(listeners) ?? [];
   if (port === undefined) return undefined;
-  return new PortTaken(host.address, Number(port), pid === '0' ? 'an unknown program' : `${name} (pid ${pid})`);
+  return new PortTaken(ipAddressOf(host), Number(port), pid === '0' ? 'an unknown program' : `${name} (pid ${pid})`);
 };
 
 /** A server with much memory tests it for minutes before it starts. */
@@ -258,88 +304,6 @@ const isUp = async (transport: SshTransport): Promise<boolean> => {
 };
 
 /**
- * Ends everything that runs for a machine, as root. `sh -c SCRIPT sh SECONDS`: services are asked to stop and have that long.
- * Units stay, and do not start again by themselves.
- */
-export const END_EVERYTHING = `set -u
-rm -f ${ROOT_DIRECTORY}/wanted/*
-units=$(ls /etc/systemd/system 2> /dev/null | grep -x 'holdfast-.*[.]service')
-if [ -n "$units" ]; then
-  timeout "$1" systemctl --quiet stop $units || systemctl --quiet kill --signal=KILL $units
-  systemctl --quiet stop $units
-fi
-systemctl --quiet kill --signal=KILL holdfast-commands.slice 2> /dev/null
-${REMOVE_ADDRESS}
-# What has left its unit still is the account's.
-if uid=$(id -u ${ACCOUNT} 2> /dev/null); then
-  for round in 1 2 3 4 5 6 7 8 9 10; do
-    left=
-    for process in /proc/[0-9]*; do
-      [ "$(stat -c %u "$process" 2> /dev/null)" = "$uid" ] || continue
-      grep -q '^State:.*[ZX]' "$process/status" 2> /dev/null && continue
-      left=yes
-      kill -KILL "\${process#/proc/}" 2> /dev/null
-    done
-    [ -n "$left" ] || exit 0
-    sleep 0.2
-  done
-  echo 'Processes of the account ${ACCOUNT} do not end.' >&2
-  exit 1
-fi
-exit 0`;
-
-/** Packages that engines and endpoints bring, as extended regular expressions of their names. */
-const packagesIn = (recipes: readonly PackageRecipe[]): string =>
-  withTools(recipes).flatMap(({ packagings }) => packagings.flatMap(({ leading, companions }) => [leading, ...companions])).join('|').replaceAll('#', '[0-9]+');
-const unitsIn = (recipes: readonly PackageRecipe[]): string => withTools(recipes).flatMap(({ units }) => units).join(' ');
-/** Holdfast's account, and system accounts that the packages create and do not remove. */
-const accountsIn = (recipes: readonly PackageRecipe[]): string => [ACCOUNT, ...new Set(withTools(recipes).flatMap(({ accounts = [] }) => accounts))].join(' ');
-const APT = 'apt-get -q -y -o DPkg::Lock::Timeout=300';
-
-/**
- * Removes a machine from its host, as root, the marker last. Idempotent. Removes the packages that Holdfast installed and their unused
- * dependencies; keeps packages that were there before or that others have installed.
- */
-export const giveBackScript = (recipes: readonly PackageRecipe[]): string => `set -u
-export DEBIAN_FRONTEND=noninteractive NEEDRESTART_SUSPEND=1
-rm -f /etc/systemd/system/holdfast-*.service /etc/systemd/system/multi-user.target.wants/holdfast-*.service /run/holdfast-services.lock /run/holdfast-access.lock
-${REMOVE_LEASES}
-${REMOVE_SYSTEM_SETTINGS}
-systemctl daemon-reload
-systemctl --quiet reset-failed 'holdfast-*' 2> /dev/null
-rm -rf ${ROOT_DIRECTORY}/data ${ROOT_DIRECTORY}/wanted
-before=${ROOT_DIRECTORY}/before
-if [ -f $before/packages ]; then
-  installed() { dpkg-query --show --showformat='\${db:Status-Status} \${Package}\\n' | sed -n 's/^\\(installed\\|config-files\\) //p' | sort -u; }
-  new() { installed | comm -13 $before/packages -; }
-  ours=$(new | grep -xE '${packagesIn(recipes)}')
-  # Packages that others have installed meanwhile may depend on gpg, and would be removed with it.
-  if [ "$(apt-get -s purge gpg 2> /dev/null | grep -c '^Purg')" != 1 ]; then ours=$(echo "$ours" | grep -vx gpg); fi
-  if [ -n "$ours" ]; then
-    ${APT} purge $ours || exit 1
-    systemctl --quiet unmask ${unitsIn(recipes)}
-  fi
-  # What is only recommended or suggested by others came for ours alone.
-  apt-get -s -o APT::AutoRemove::RecommendsImportant=false -o APT::AutoRemove::SuggestsImportant=false autoremove 2> /dev/null | sed -n 's/^Remv \\([^ ]*\\).*/\\1/p' | sort -u > $before/unneeded
-  theirs=$(new | comm -12 - $before/unneeded)
-  if [ -n "$ours" ] && [ -n "$theirs" ]; then ${APT} purge $theirs || exit 1; fi
-fi
-${REMOVE_SOURCES}
-if grep -qs '^# holdfast' /usr/sbin/policy-rc.d; then rm -f /usr/sbin/policy-rc.d; fi
-if [ -f $before/accounts ]; then
-  for account in ${accountsIn(recipes)}; do
-    if ! grep -qx "$account" $before/accounts && id -u "$account" > /dev/null 2>&1; then userdel "$account" || exit 1; fi
-    if ! grep -qx "$account" $before/groups && getent group "$account" > /dev/null; then groupdel "$account" || exit 1; fi
-  done
-fi
-${NO_LONGER_ADMIT}
-rm -rf /usr/local/lib/holdfast
-find ${ROOT_DIRECTORY} -mindepth 1 -maxdepth 1 ! -path ${MARKER_PATH} -exec rm -rf {} +
-rm -f ${MARKER_PATH}
-rmdir ${ROOT_DIRECTORY} 2> /dev/null
-exit 0`;
-
-/**
  * Facts of a host as KEY=VALUE lines, as the account that logs in. Reads only.
  * systemd is process 1 where /run/systemd/system exists: sd_booted(3).
  */
@@ -348,8 +312,16 @@ if [ -d /run/systemd/system ]; then echo systemd=yes; else echo systemd=no; fi
 if [ "$(id -u)" = 0 ] || sudo -n true 2> /dev/null; then echo root=yes; else echo root=no; fi
 place=/var/lib; [ ! -d ${ROOT_DIRECTORY} ] || place=${ROOT_DIRECTORY}
 echo "disk=$(df -B1 --output=avail "$place" | tail -n 1)"
+${INSPECT_DISK}
+echo "networks=$(ip -o address show scope global 2> /dev/null | awk '{ printf "%s ", $4 }')"
 echo "cpus=$(nproc)"
-echo "memory=$(sed -n 's/^MemTotal: *\\([0-9]*\\) kB/\\1/p' /proc/meminfo)"
+memory=$(sed -n 's/^MemTotal: *\\([0-9]*\\) kB/\\1/p' /proc/meminfo)
+# A container sees the memory of its host, but has a limit.
+group() { sed -n "s|/init.scope$||; s/^[0-9]*:$1://p" /proc/1/cgroup 2> /dev/null; }
+for limit in $(cat "/sys/fs/cgroup$(group '')/memory.max" "/sys/fs/cgroup/memory$(group memory)/memory.limit_in_bytes" 2> /dev/null); do
+  if [ "$limit" != max ] && [ $((limit / 1024)) -lt "$memory" ]; then memory=$((limit / 1024)); fi
+done
+echo "memory=$memory"
 echo "boot=$(cat /proc/sys/kernel/random/boot_id) $(sed 's/.*) //' /proc/1/stat | cut -d " " -f 20)"
 if [ -e ${MARKER_PATH} ]; then echo "marker=$(cat ${MARKER_PATH})"; fi`;
 

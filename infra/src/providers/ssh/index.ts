@@ -1,3 +1,4 @@
+export type { NameResolver } from './host-names.js';
 export { SshHosts } from './hosts.js';
 export { DEFAULT_SSH_LIMITS, faultOfPrivateKey, fingerprintOf, openConnection, SshConnectFailed, SshTransport, type SshLimits, type SshTarget } from './ssh-transport.js';
 export { NoFreeHost } from './ssh-provider.adapter.js';

@@ -1,9 +1,13 @@
 import {
+  hasLabels,
   HostRefused,
   hostStatusWord,
+  ipAddressOf,
   isOfAnother,
+  largestFirst,
   MachineUnreachable,
   requireOrderedBy,
+  showLabels,
   type Clock,
   type FencingOptions,
   type HostAssignment,
@@ -15,25 +19,31 @@ import {
   type PortTaken,
   type Provider,
   type RegisteredHost,
+  type SupplyScope,
 } from '@holdfast/domain';
 import { DebianMachine } from '../debian/debian-machine.js';
 import type { PackageSettings } from '../debian/package-recipes.js';
+import { dataFolderOf, MOUNT_DATA } from './data-disk.js';
 import { GuardedTransport, MARKER_IS_THERE, markerFor, markerText, parseMarker, READ_MARKER, REPLACE_MARKER, WRITE_MARKER, type HostMarker } from './host-marker.js';
-import { askHost, END_EVERYTHING, giveBackScript, portTakenOn, reaching, restartHost, SshHosts, tellHost, unlessUnreachable } from './hosts.js';
+import type { NameResolver } from './host-names.js';
+import { ADD_HOSTS, supplyOf, whyReserved } from './host-supply.js';
+import { askHost, portTakenOn, reaching, restartHost, SshHosts, tellHost, unlessUnreachable } from './hosts.js';
 import { MachineHosts } from './machine-hosts.js';
 import { offeredVersions } from './offered-versions.js';
+import { END_EVERYTHING, giveBackScript } from './release-scripts.js';
 import type { SshLimits, SshTransport } from './ssh-transport.js';
 
 export interface SshProviderOptions extends PackageSettings {
   readonly registry: HostRegistry;
   readonly clock?: Clock;
   readonly limits?: SshLimits;
+  readonly resolveName?: NameResolver;
 }
 
 const MACHINE_ID = /^[A-Za-z0-9][A-Za-z0-9_.-]{0,127}$/;
 const ASK_MS = 30_000;
-/** Short, because a person waits. A host that answers more slowly counts as unusable. */
-const LOOK_MS = 5_000;
+/** A failover waits for this. The machine of a host that is slower counts as present, which is the safe answer. */
+const ASSIGNED_MS = 1_000;
 /** apt may wait for another apt, and fetch. */
 const GIVE_BACK_MS = 900_000;
 /** Data is not needed any more, but servers may have to release shared resources. */
@@ -53,7 +63,7 @@ export class SshProvider implements Provider {
   private readonly machines = new Map<string, { readonly marker: string; readonly machine: DebianMachine }>();
 
   constructor(private readonly options: SshProviderOptions) {
-    this.hosts = new SshHosts(options.registry, options.limits);
+    this.hosts = new SshHosts(options.registry, options.limits, options.resolveName);
     this.assigned = new MachineHosts(options.registry);
     this.clock = options.clock ?? { now: () => new Date() };
   }
@@ -64,6 +74,10 @@ export class SshProvider implements Provider {
     const host = (await this.assigned.search(request.machineId)) ?? (await this.choose(request));
     const owner = await this.options.registry.owner();
     const marker = await reaching(request.machineId, () => this.mark(host, markerFor(request, owner, this.clock.now().toISOString())));
+    if (host.dataDirectory !== undefined) {
+      const mount = { script: MOUNT_DATA, args: [dataFolderOf(host.dataDirectory, marker), host.dataMount ?? '/'], timeoutMs: ASK_MS };
+      await reaching(request.machineId, () => tellHost(this.hosts.to(host), `Mounting the data directory of ${host.id}`, mount));
+    }
     const machine = this.machineOn(host, marker);
     await machine.prepare();
     return machine;
@@ -109,9 +123,11 @@ export class SshProvider implements Provider {
   }
 
   /** Lists the machines of unreachable hosts from the facts, so that none is missed. */
-  async list(): Promise<MachineListing[]> {
+  async list(wanted?: { readonly machineId: string }): Promise<MachineListing[]> {
+    const assigned = wanted && (await this.assigned.find(wanted.machineId));
     const owner = await this.options.registry.owner();
-    const listings = await Promise.all((await this.options.registry.list()).map((host) => this.listingOf(host, owner)));
+    const hosts = assigned ? [assigned] : (await this.options.registry.list()).filter(({ assignment }) => wanted === undefined || assignment === undefined);
+    const listings = await Promise.all(hosts.map((host) => this.listingOf(host, owner, assigned ? ASSIGNED_MS : ASK_MS)));
     return listings.filter((listing) => listing !== undefined);
   }
 
@@ -134,13 +150,8 @@ export class SshProvider implements Provider {
     return offeredVersions(free.map((host) => this.hosts.to(host)), software, this.options);
   }
 
-  /** Checks all unassigned hosts concurrently. */
-  async supply(ports: readonly number[]): Promise<MachineSupply> {
-    const hosts = await this.options.registry.list();
-    const idle = hosts.filter(({ assignment }) => assignment === undefined);
-    const reasons = await Promise.all(idle.map(async (host) => ({ id: host.id, reason: await this.hosts.whyNotNow(host, ports, LOOK_MS) })));
-    const unusable = reasons.flatMap(({ id, reason }) => (reason === undefined ? [] : [{ id, reason }]));
-    return { free: idle.length - unusable.length, inUse: hosts.length - idle.length, unusable, remedy: ADD_HOSTS };
+  supply(ports: readonly number[], scope: SupplyScope = {}): Promise<MachineSupply> {
+    return supplyOf(this.hosts, ports, scope);
   }
 
   /** Ends all connections. */
@@ -148,14 +159,21 @@ export class SshProvider implements Provider {
     return this.hosts.close();
   }
 
-  /** Checks free hosts one after the other until one will do, and takes it. */
+  /** Checks the planned host, or else the free hosts one after the other until one will do, and takes it. */
   private async choose(request: MachineRequest): Promise<RegisteredHost> {
     const owner = await this.options.registry.owner();
     const refused = new Map<string, string>();
     let squatted: PortTaken | undefined;
     const hosts = await this.options.registry.list();
-    for (const host of hosts.filter(({ assignment }) => assignment === undefined)) {
-      const { problems } = await this.hosts.check(host, { machineId: request.machineId, owner });
+    for (const listed of candidatesFor(request, hosts)) {
+      const reserved = whyReserved(listed, request.operationId);
+      if (reserved !== undefined) {
+        refused.set(listed.id, reserved);
+        continue;
+      }
+      const { problems } = await this.hosts.check(listed, { machineId: request.machineId, owner });
+      // The check may have pinned its address.
+      const host = (await this.options.registry.find(listed.id)) ?? listed;
       const taken = problems.length > 0 ? undefined : await reaching(request.machineId, () => portTakenOn(host, this.hosts.to(host), request.ports));
       if (problems.length > 0 || taken !== undefined) {
         refused.set(host.id, taken?.message ?? problems.map(({ detail }) => detail).join(' '));
@@ -209,8 +227,8 @@ export class SshProvider implements Provider {
     await tellHost(transport, `Setting ${marker.machineId} aside`, { script: REPLACE_MARKER, stdin: text, timeoutMs: ASK_MS });
   }
 
-  private async readMarker(transport: SshTransport): Promise<HostMarker | undefined> {
-    return parseMarker(await tellHost(transport, 'Reading the marker', { script: READ_MARKER, as: 'login', timeoutMs: ASK_MS }));
+  private async readMarker(transport: SshTransport, timeoutMs = ASK_MS): Promise<HostMarker | undefined> {
+    return parseMarker(await tellHost(transport, 'Reading the marker', { script: READ_MARKER, as: 'login', timeoutMs }));
   }
 
   /** Finds the host by the facts, or by the markers if the facts were restored from an older backup. Throws MachineUnreachable. */
@@ -224,15 +242,16 @@ export class SshProvider implements Provider {
     return found.find(({ marker }) => marker !== undefined) ?? {};
   }
 
-  private async listingOf(host: RegisteredHost, owner: string): Promise<MachineListing | undefined> {
-    const marker = await this.readMarker(this.hosts.to(host)).catch(unlessUnreachable);
+  private async listingOf(host: RegisteredHost, owner: string, timeoutMs: number): Promise<MachineListing | undefined> {
+    const marker = await this.readMarker(this.hosts.to(host), timeoutMs).catch(unlessUnreachable);
     if (marker?.owner === owner) {
       const { machineId, clusterId, operationId, name, createdAt, quarantinedAt } = marker;
-      return { machineId, clusterId, ...(operationId === undefined ? {} : { operationId }), name, address: host.address, createdAt, ...(quarantinedAt === undefined ? { state: 'present' } : { state: 'quarantined', quarantinedAt }) };
+      return { machineId, clusterId, ...(operationId === undefined ? {} : { operationId }), name, address: ipAddressOf(host), createdAt,
+        ...(quarantinedAt === undefined ? { state: 'present' } : { state: 'quarantined', quarantinedAt }) };
     }
     if (host.assignment === undefined) return undefined;
     const { machineId, clusterId, name, assignedAt } = host.assignment;
-    return { machineId, clusterId, name, address: host.address, createdAt: assignedAt, state: 'present' };
+    return { machineId, clusterId, name, address: ipAddressOf(host), createdAt: assignedAt, state: 'present' };
   }
 
   /** Caches one object per marker, so that a machine is prepared only once. */
@@ -240,11 +259,16 @@ export class SshProvider implements Provider {
     const text = markerText(marker);
     const known = this.machines.get(host.id);
     if (known?.marker === text) return known.machine;
-    const machine = DebianMachine.over(new GuardedTransport(this.hosts.to(host), marker), marker.machineId, host.address, this.options);
+    const machine = DebianMachine.over(new GuardedTransport(this.hosts.to(host), marker), marker.machineId, ipAddressOf(host), this.options);
     this.machines.set(host.id, { marker: text, machine });
     return machine;
   }
 }
+
+const candidatesFor = ({ host: { hostId, labels = {}, isSmallest } = {} }: MachineRequest, hosts: readonly RegisteredHost[]): RegisteredHost[] =>
+  hosts
+    .filter((host) => host.assignment === undefined && (hostId === undefined ? hasLabels(host, labels) : host.id === hostId))
+    .sort((one, other) => (isSmallest === true ? -1 : 1) * largestFirst(one.check?.measured ?? {}, other.check?.measured ?? {}));
 
 const assertMachineId = (machineId: string): void => {
   if (!MACHINE_ID.test(machineId)) throw new Error(`${JSON.stringify(machineId)} is not the id of a machine.`);
@@ -255,14 +279,20 @@ export class NoFreeHost extends Error {
   override readonly name = 'NoFreeHost';
 }
 
-const ADD_HOSTS = 'Add a host: holdfast hosts add ADDRESS --user USER --key FILE.';
-
 /** @param refused why each host that was free would not do, by the host's id */
 const noFreeHost = (request: MachineRequest, hosts: readonly RegisteredHost[], refused: ReadonlyMap<string, string>): NoFreeHost => {
+  const { hostId: plannedId, labels } = request.host ?? {};
+  if (plannedId !== undefined) {
+    const other = hosts.find(({ id }) => id === plannedId)?.assignment?.machineId;
+    const why = refused.get(plannedId) ?? (other === undefined ? 'It was removed.' : `It serves machine ${other}.`);
+    const remedy = 'The step continues when it can be used. To get another host, cancel the operation and run it again.';
+    return new NoFreeHost(`The plan names host ${plannedId} for ${request.name}, and it cannot be used: ${why} ${remedy}`);
+  }
   const inUse = hosts.filter((host) => hostStatusWord(host) === 'in-use').length;
   const reasons = [...refused].map(([hostId, why]) => `${hostId}: ${why}`);
   return new NoFreeHost(
-    `No host is free for ${request.name} (machine ${request.machineId}). Each node needs a host of its own, and so does the endpoint: 1 more is needed. ` +
+    `No host${labels === undefined ? '' : ` with the labels ${showLabels(labels)}`} is free for ${request.name} (machine ${request.machineId}). ` +
+      `Each node needs a host of its own, and so does the endpoint: 1 more is needed. ` +
       `Of ${hosts.length} registered, ${inUse} serve a machine and ${refused.size} cannot be used.` +
       `${reasons.length === 0 ? '' : ` ${reasons.join(' ')}`} ${ADD_HOSTS}`,
   );

@@ -29,7 +29,10 @@ export class SshTransport implements Transport {
 
   /** Throws SshConnectFailed when there is no connection: then nothing was started. */
   async exec(command: TransportCommand): Promise<number> {
-    const argv = this.target.user === 'root' ? command.argv : ['sudo', '-n', '--', ...command.argv];
+    // The firewall admits the address in SSH_CLIENT, which must be this computer's and not the jump host's.
+    const own = await this.target.ownAddress?.();
+    const program = own === undefined ? command.argv : ['env', `SSH_CLIENT=${own} 0 0`, ...command.argv];
+    const argv = this.target.user === 'root' ? program : ['sudo', '-n', '--', ...program];
     return this.execAsUser({ ...command, argv: argv as TransportCommand['argv'] });
   }
 
@@ -244,6 +247,10 @@ export interface SshTarget {
   readonly privateKey: () => Promise<string>;
   /** Called with the host key's fingerprint before login. Rejects if it is not the known one. */
   readonly acceptHostKey: (fingerprint: string) => Promise<void>;
+  /** The server that forwards the connection. It runs no program, and sees neither the key nor the traffic. */
+  readonly jump?: SshTarget;
+  /** With a jump host: the address from which this computer reaches the server directly. */
+  readonly ownAddress?: () => Promise<string | undefined>;
 }
 
 /** Timeouts; tests use shorter ones. */
@@ -280,6 +287,34 @@ export const fingerprintOf = (hostKey: Buffer): string => `SHA256:${createHash('
 
 /** Connects and logs in. Throws SshConnectFailed, or what `acceptHostKey` threw when that is no refusal. */
 export const openConnection = async (target: SshTarget, limits: SshLimits): Promise<ssh2.Client> => {
+  if (target.jump === undefined) return logIn(target, limits);
+  const jump = await logIn(target.jump, limits).catch((problem: unknown) => {
+    const isUnnamed = problem instanceof SshConnectFailed && problem.code !== 'host-key-changed';
+    throw isUnnamed ? new SshConnectFailed(problem.code, `The jump host failed: ${problem.message}`, { cause: problem }) : problem;
+  });
+  try {
+    const client = await logIn(target, limits, await forward(jump, target, limits));
+    return client.once('close', () => jump.destroy());
+  } catch (problem) {
+    jump.destroy();
+    throw problem;
+  }
+};
+
+const forward = (jump: Client, target: SshTarget, { connectMs }: SshLimits): Promise<ClientChannel> =>
+  new Promise((resolve, reject) => {
+    const remedy = 'It must reach the host, and its sshd must have AllowTcpForwarding.';
+    const fail = (cause: string): void =>
+      reject(new SshConnectFailed('host-unreachable', `The jump host does not forward to ${placeOf(target)}: ${cause}. ${remedy}`));
+    const timer = setTimeout(() => fail(`no answer within ${connectMs} ms`), connectMs).unref();
+    jump.forwardOut('127.0.0.1', 0, target.address, target.port, (problem, channel) => {
+      clearTimeout(timer);
+      if (problem) fail(problem.message);
+      else resolve(channel);
+    });
+  });
+
+const logIn = async (target: SshTarget, limits: SshLimits, sock?: ClientChannel): Promise<ssh2.Client> => {
   const privateKey = await target.privateKey();
   return new Promise((resolve, reject) => {
     const client = new ssh2.Client();
@@ -297,7 +332,7 @@ export const openConnection = async (target: SshTarget, limits: SshLimits): Prom
     client.on('error', (problem) => reject(refusal === undefined ? failureOf(target, problem) : refusalOf(refusal)));
     client.once('close', () => reject(new SshConnectFailed('host-unreachable', `${placeOf(target)} closed the connection before the login was done.`)));
     client.once('ready', () => resolve(client));
-    connect(client, { ...configurationOf(target, limits), privateKey, hostVerifier: verify }, reject);
+    connect(client, { ...configurationOf(target, limits), ...(sock && { sock }), privateKey, hostVerifier: verify }, reject);
   });
 };
 

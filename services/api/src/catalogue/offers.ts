@@ -1,12 +1,12 @@
 import { findEngine, specOf } from '@holdfast/engines/specs';
-import { findProvider, portsOfCluster, type DeployClusterInput, type MachineSupply, type Offer } from '@holdfast/domain';
+import { findProvider, portsOfCluster, type DeployClusterInput, type MachineSupply, type Offer, type SupplyScope } from '@holdfast/domain';
 import { unavailable } from '../problems/problem.js';
 
 /** Asks one provider for the versions of a software that its machines can get, newest first. */
 export type VersionSource = (software: string) => Promise<readonly string[]>;
 
 /** Returns the remaining machines of a provider with a fixed pool. */
-export type SupplySource = (ports: readonly number[]) => Promise<MachineSupply>;
+export type SupplySource = (ports: readonly number[], scope?: SupplyScope) => Promise<MachineSupply>;
 
 /** A version that is installed or removed is noticed after at most this time. */
 const MEMORY_MS = 5_000;
@@ -41,7 +41,7 @@ export class Offers {
    * The offer for a deployment. For an unknown or unsupported engine or provider it holds the catalogue's versions, so that the rules report
    * that fault and not a missing version.
    */
-  async offerFor({ provider, engine, mode }: Pick<DeployClusterInput, 'provider' | 'engine' | 'mode'>): Promise<Offer> {
+  async offerFor({ provider, engine, mode }: Pick<DeployClusterInput, 'provider' | 'engine' | 'mode'>, scope?: SupplyScope): Promise<Offer> {
     const known = findEngine(engine);
     if (known === undefined) return { engineVersions: [] };
     const notAllowed = this.whyNotAllowed(provider);
@@ -49,16 +49,19 @@ export class Offers {
     if (known.notDeployable !== undefined || findProvider(provider)?.notDeployable !== undefined || this.sources[provider] === undefined) {
       return { engineVersions: known.versions };
     }
-    const [engineVersions, machines] = await Promise.all([this.versions(provider, engine), this.machinesFor(provider, portsOfCluster(specOf(engine), mode))]);
+    const [engineVersions, machines] = await Promise.all([
+      this.versions(provider, engine),
+      this.machinesFor(provider, portsOfCluster(specOf(engine), mode), scope),
+    ]);
     return { engineVersions, ...machines };
   }
 
   /** Machines that the provider still has; empty for a provider without a limit. Not cached, because users add hosts just before they deploy. */
-  async machinesFor(provider: string, ports: readonly number[]): Promise<Pick<Offer, 'machines'>> {
+  async machinesFor(provider: string, ports: readonly number[], scope?: SupplyScope): Promise<Pick<Offer, 'machines'>> {
     const ask = this.supplies[provider];
     if (ask === undefined) return {};
     try {
-      return { machines: await ask(ports) };
+      return { machines: await ask(ports, scope) };
     } catch (error) {
       throw unavailable('provider-unavailable', `Provider ${provider} does not say which machines it has: ${error instanceof Error ? error.message : String(error)}`);
     }

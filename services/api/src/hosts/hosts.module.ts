@@ -1,11 +1,11 @@
 import {
-  CLUSTER_FOLD, clusterStream, decideRegisterHost, decideRemoveHost, hostIdOf, hostSecretsPrefix, hostStatusWord, machineIdsOf, type EventStore,
-  type FactMetadata, type Host, type RegisteredHost,
+  CLUSTER_FOLD, clusterStream, decideLabelHost, decideRegisterHost, decideRemoveHost, hostIdOf, hostSecretsPrefix, hostStatusWord, machineIdsOf,
+  type EventStore, type FactMetadata, type Host, type HostPlaceChange, type HostSetup, type RegisteredHost,
 } from '@holdfast/domain';
 import { HostLedger } from '@holdfast/infra/hosts';
 import { cleanPem } from '@holdfast/domain/grammar';
 import { faultOfPrivateKey } from '@holdfast/infra/providers/ssh';
-import { Body, Controller, Delete, Get, Inject, Injectable, Module, Param, Post, Query } from '@nestjs/common';
+import { Body, Controller, Delete, Get, Inject, Injectable, Module, Param, Post, Put, Query } from '@nestjs/common';
 import { ApiBody, ApiTags } from '@nestjs/swagger';
 import { v4 } from 'uuid';
 import { z } from 'zod';
@@ -14,12 +14,15 @@ import { Answers, Context, reason, type RequestContext } from '../http/requests.
 import { cleanedBy, trimmed } from '../http/values.js';
 import { notFound, Problem } from '../problems/problem.js';
 import { splitAddress } from './host-address.js';
+import { hostSettingsBody, SETUP_FIELDS, SETUP_VIEW } from './host-fields.js';
 
-export interface HostRegistration {
+export interface HostRegistration extends Omit<HostSetup, 'jump'> {
   readonly address: string;
   readonly port: number;
   readonly user: string;
   readonly privateKey: string;
+  readonly jump?: string | undefined;
+  readonly jumpPrivateKey?: string | undefined;
   readonly reason?: string | undefined;
 }
 
@@ -41,20 +44,34 @@ class HostsService {
   }
 
   /** Stores the key and registers the host; nothing is sent to it yet. */
-  async register(context: RequestContext, { address, port, user, privateKey, reason }: HostRegistration): Promise<RegisteredHost> {
+  async register(context: RequestContext, { privateKey, jump: through, jumpPrivateKey, reason, ...given }: HostRegistration): Promise<RegisteredHost> {
     const fault = faultOfPrivateKey(privateKey);
     if (fault !== undefined) throw new Problem(422, 'invalid-host-key', fault);
-    const hostId = hostIdOf(address, port);
+    const jumpFault = jumpPrivateKey === undefined ? undefined : faultOfPrivateKey(jumpPrivateKey);
+    if (jumpFault !== undefined) throw new Problem(422, 'invalid-host-key', `The key of the jump host cannot be used. ${jumpFault}`);
+    if (jumpPrivateKey !== undefined && through === undefined) {
+      throw new Problem(422, 'invalid-host', 'There is a key for a jump host, but no jump host. Name it with --jump.');
+    }
+    const hostId = hostIdOf(given.address, given.port);
     const keyReference = `${hostSecretsPrefix(hostId)}${v4()}`;
+    // The second reference begins with the first, so that both keys are destroyed together.
+    const jumpReference = jumpPrivateKey === undefined ? keyReference : `${keyReference}/jump`;
+    const jump = through === undefined ? {} : { jump: { ...jumpHostOf(through, given.user), keyReference: jumpReference } };
     // Store the key first: a host registered without a key could never be reached.
     await this.gateway.secrets.put(keyReference, privateKey);
     try {
-      return registeredOr404(await this.ledger.change(hostId, (host) => decideRegisterHost(host, { address, port, user, keyReference }), metaOf(context, reason)), hostId);
+      if (jumpPrivateKey !== undefined) await this.gateway.secrets.put(jumpReference, jumpPrivateKey);
+      const registration = { ...given, ...jump, keyReference };
+      return registeredOr404(await this.ledger.change(hostId, (host) => decideRegisterHost(host, registration), metaOf(context, reason)), hostId);
     } catch (error) {
       const { host } = await this.ledger.load(hostId);
       if (host.status !== 'registered' || host.keyReference !== keyReference) await this.gateway.secrets.destroy(keyReference);
       throw error;
     }
+  }
+
+  async label(context: RequestContext, hostId: string, { reason, ...change }: HostPlaceChange & { reason?: string | undefined }): Promise<RegisteredHost> {
+    return registeredOr404(await this.ledger.change(hostId, (host) => decideLabelHost(host, change), metaOf(context, reason)), hostId);
   }
 
   /** Checks a host over SSH. Problems of the host are returned, not thrown. */
@@ -89,6 +106,11 @@ class HostsService {
   }
 }
 
+const jumpHostOf = (text: string, usualUser: string): { address: string; port: number; user: string } => {
+  const { address, port = SSH_PORT, user = usualUser } = splitAddress({ address: text });
+  return { address, port, user };
+};
+
 const machineOn = (host: Host): string | undefined => (host.status === 'registered' ? host.assignment?.machineId : undefined);
 
 const registeredOr404 = ({ host }: { readonly host: Host }, hostId: string): RegisteredHost => {
@@ -110,6 +132,10 @@ const registerBody = z
     user: trimmed(z.string().min(1).max(32)).optional().meta({ description: 'root when absent; another must be able to sudo without a password.' }),
     privateKey: cleanedBy(cleanPem, z.string().min(1).max(KEY_CHARACTERS_MAX))
       .meta({ description: 'OpenSSH or PEM, without a passphrase. Stored encrypted, and never shown again.', writeOnly: true }),
+    ...SETUP_FIELDS,
+    jumpPrivateKey: cleanedBy(cleanPem, z.string().min(1).max(KEY_CHARACTERS_MAX))
+      .optional()
+      .meta({ description: 'The key for the jump host; `privateKey` when absent.', writeOnly: true }),
     reason,
   })
   .meta({ id: 'RegisterHostBody' });
@@ -137,6 +163,7 @@ const hostView = z
     address: z.string(),
     port: z.int(),
     user: z.string(),
+    ...SETUP_VIEW,
     status: z.enum(['unchecked', 'refused', 'free', 'in-use']),
     fingerprint: z.string().optional().meta({ description: 'Of the host key that it must show; pinned when it was first reached.' }),
     problems: z.array(z.object({ code: z.string(), detail: z.string() })).meta({ description: 'What the last check found: why it cannot be used.' }),
@@ -185,6 +212,16 @@ class HostsController {
     return viewHost(await this.hosts.check(context, host, body ?? {}));
   }
 
+  @Put(':host/settings')
+  @Answers(200, 'Changes the zone or the labels of a server. No node moves.', hostView)
+  async label(
+    @Context() context: RequestContext,
+    @Param('host') host: string,
+    @Body({ schema: hostSettingsBody }) body: z.infer<typeof hostSettingsBody>,
+  ): Promise<HostView> {
+    return viewHost(await this.hosts.label(context, host, body));
+  }
+
   @Delete(':host')
   @Answers(204, 'Removes a server that serves no machine, with its key; a lost one also with a machine that no cluster knows any more.')
   async remove(@Context() context: RequestContext, @Param('host') host: string, @Query({ schema: removeQuery }) query: z.infer<typeof removeQuery>): Promise<void> {
@@ -194,6 +231,8 @@ class HostsController {
 
 const viewHost = (host: RegisteredHost): HostView => ({
   ...{ id: host.id, address: host.address, port: host.port, user: host.user, status: hostStatusWord(host) },
+  ...{ ipAddress: host.ipAddress, zone: host.zone, labels: host.labels, dataDirectory: host.dataDirectory },
+  ...(host.jump && { jump: { address: host.jump.address, port: host.jump.port, user: host.jump.user, fingerprint: host.jumpFingerprint } }),
   ...(host.fingerprint === undefined ? {} : { fingerprint: host.fingerprint }),
   problems: (host.check?.problems ?? []).map(({ code, detail }) => ({ code, detail })),
   ...(host.check === undefined ? {} : { measured: measuredOf(host.check.measured) }),

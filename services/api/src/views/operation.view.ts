@@ -37,6 +37,10 @@ export const operationPlan = z
     steps: z.array(plannedStep),
     subjects: z.array(planSubject).meta({ description: 'Every node of the cluster and those that are created, by ordinal.' }),
     nodesTouched: z.array(z.string()),
+    hosts: z
+      .array(z.object({ machineId: z.string(), name: z.string(), hostId: z.string(), zone: z.string().optional() }))
+      .optional()
+      .meta({ description: 'Provider ssh: the host of each new node, and of the machine named `endpoint`.' }),
     expectedWritePauseMs: z.int(),
     dataAtRisk: z.string(),
     costChange: z.object({ perHourMicroUsd: z.int(), perMonthMicroUsd: z.int() }).meta({ description: 'Millionths of a US dollar.' }),

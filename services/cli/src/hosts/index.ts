@@ -7,12 +7,15 @@ import type { CliContext } from '../context.js';
 import { addLeaf, reasonOption, type Leaf, type Running } from '../leaf.js';
 import { showBytes, type Column } from '../output/format.js';
 import { CliFailure, EXIT, type ExitCode } from '../problem.js';
+import { labelOption, setHost, showLabels, zoneOption } from './set-host.js';
 
 export const addHostCommands = (program: Command, running: Running): void => {
-  const noun = program.command('hosts').summary('Servers of yours: add, list, check, remove').description('Servers of yours, which the provider ssh makes nodes of: add, list, check, remove.');
+  const noun = program.command('hosts').summary('Servers of yours: add, list, check, set, remove')
+    .description('Servers of yours, which the provider ssh makes nodes of: add, list, check, set, remove.');
   addLeaf(noun, running, listHosts);
   addLeaf(noun, running, addHost);
   addLeaf(noun, running, checkHost);
+  addLeaf(noun, running, setHost);
   addLeaf(noun, running, removeHost);
 };
 
@@ -31,6 +34,11 @@ interface AddOptions {
   readonly user?: string;
   readonly port?: number;
   readonly key: string;
+  readonly zone?: string;
+  readonly label?: Readonly<Record<string, string>>;
+  readonly dataDirectory?: string;
+  readonly jump?: string;
+  readonly jumpKey?: string;
   readonly reason?: string;
 }
 
@@ -40,17 +48,27 @@ const KEY_BYTES_MAX = 28_000;
 const addHost: Leaf<AddOptions> = {
   usage: 'add <address>',
   summary: 'Add a server of yours, and check it; its private key is kept encrypted',
-  examples: ['./holdfast hosts add 203.0.113.5 --key ~/.ssh/holdfast', './holdfast hosts add db1.example.com --user admin --port 2222 --key - --json < ./key'],
+  examples: [
+    './holdfast hosts add 203.0.113.5 --key ~/.ssh/holdfast',
+    './holdfast hosts add db1.example.com --user admin --port 2222 --key - --json < ./key',
+    './holdfast hosts add 10.0.0.5 --key ./key --zone rack-1 --label disk=nvme --data-directory /mnt/data --jump admin@bastion.example.com',
+  ],
   options: [
     new Option('--key <file>', 'the private key for SSH, without a passphrase; - reads it from standard input').makeOptionMandatory(),
     new Option('--user <name>', 'account; root by default, another must be able to sudo without a password'),
     new Option('--port <number>', 'of its SSH server; 22 by default').argParser(numberOf),
+    zoneOption(),
+    labelOption(),
+    new Option('--data-directory <path>', 'where the data is kept, usually the mount point of a disk; under /var/lib by default'),
+    new Option('--jump <host>', 'the jump host for SSH, as [user@]host[:port]'),
+    new Option('--jump-key <file>', 'the private key for the jump host; that of --key by default'),
     reasonOption(),
   ],
-  run: async (context, [address = ''], { key, user, port, reason }): Promise<ExitCode> => {
+  run: async (context, [address = ''], { key, user, port, reason, zone, label, dataDirectory, jump, jumpKey }): Promise<ExitCode> => {
     const api = new HoldfastApi(context);
     const body = {
-      ...{ address, privateKey: await readKey(context, key) },
+      ...{ address, privateKey: await readKey(context, key), zone, labels: label, dataDirectory, jump },
+      ...(jumpKey === undefined || jumpKey === key ? {} : { jumpPrivateKey: await readKey(context, jumpKey, '--jump-key') }),
       ...(user === undefined ? {} : { user }),
       ...(port === undefined ? {} : { port }),
       ...(reason === undefined ? {} : { reason }),
@@ -64,12 +82,12 @@ const addHost: Leaf<AddOptions> = {
 };
 
 /** Reads the key from a file or standard input, never from an argument: other users can see arguments. */
-const readKey = async (context: CliContext, file: string): Promise<string> => {
+const readKey = async (context: CliContext, file: string, option = '--key'): Promise<string> => {
   if (file === '-') return readInput(context);
   try {
     return textIn(file);
   } catch (error) {
-    throw unreadable(`The file given with --key cannot be used. ${(error as Error).message}`);
+    throw unreadable(`The file given with ${option} cannot be used. ${(error as Error).message}`);
   }
 };
 
@@ -131,12 +149,16 @@ const hostColumns = (context: CliContext): readonly Column<HostView>[] => [
   { header: 'memory', cell: (row) => amount(context, row.measured?.memoryBytes) },
   { header: 'disk free', cell: (row) => amount(context, row.measured?.diskFreeBytes) },
   { header: 'problems', cell: (row) => row.problems.map(({ code }) => code).join(', ') },
+  { header: 'zone', cell: (row) => row.zone },
+  { header: 'labels', cell: (row) => showLabels(row.labels) },
 ];
 
 const amount = (context: CliContext, bytes: number | undefined): string | number | undefined => (bytes !== undefined && context.atTerminal ? showBytes(bytes) : bytes);
 
 /** Prints the result of a host check. */
 const sayFindings = (context: CliContext, host: HostView): void => {
+  if (host.ipAddress !== undefined) context.print(`${host.id} is used at ${host.ipAddress}.\n`);
+  if (host.jump?.fingerprint !== undefined) context.print(`Its jump host shows the key ${host.jump.fingerprint}.\n`);
   if (host.fingerprint !== undefined) context.print(`${host.id} shows the key ${host.fingerprint}.\n`);
   for (const { code, detail } of host.problems) context.print(`${context.paint('red', code)}: ${detail}\n`);
   if (host.problems.length === 0) context.print(`${host.id} can be used.\n`);

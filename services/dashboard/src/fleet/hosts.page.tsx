@@ -7,6 +7,7 @@ import { ActionButton, Copyable } from '../parts/controls.js';
 import { FormButton } from '../parts/form-button.js';
 import { inWords, plural, Sentence, showBytes, State, type Look } from '../parts/format.js';
 import { DataTable, Empty, Link, Loaded, Page, Problem, Section } from '../parts/page.js';
+import { EditPlace, labelsIn, Place, PlaceFields } from './host-place.js';
 
 type Host = Schemas['Host'];
 
@@ -21,6 +22,7 @@ export const HostsPage = (): ReactNode => {
   const actions = (host: Host): ReactNode => (
     <>
       <ActionButton variant="default" permission="host.write" aria-label={`Check ${host.id}`} loading={check.isPending && check.variables === host.id} onClick={() => check.mutate(host.id)}>Check</ActionButton>
+      <EditPlace host={host} />
       <Remove host={host} />
     </>
   );
@@ -31,7 +33,9 @@ export const HostsPage = (): ReactNode => {
       <Section title="All hosts">
         <Loaded query={hosts}>
           {({ items }) => items.length === 0 ? <Empty title="No server is registered" command="./holdfast hosts add ADDRESS --key FILE" /> : (
-            <DataTable label="Hosts" rows={items} keyOf={({ id }) => id} columns={{ Host: (host) => <Address host={host} />, State: (host) => <HostState host={host} />, Machine: (host) => <Measured host={host} />, Actions: actions }} />
+            <DataTable label="Hosts" rows={items} keyOf={({ id }) => id} columns={{
+              Host: (host) => <Address host={host} />, State: (host) => <HostState host={host} />,
+              Zone: (host) => <Place host={host} />, Machine: (host) => <Measured host={host} />, Actions: actions }} />
           )}
         </Loaded>
       </Section>
@@ -39,10 +43,11 @@ export const HostsPage = (): ReactNode => {
   );
 };
 
-const Address = ({ host: { address, port, user, fingerprint } }: { host: Host }): ReactNode => (
+const Address = ({ host: { address, ipAddress, port, user, fingerprint, jump, dataDirectory } }: { host: Host }): ReactNode => (
   <Stack gap={2}>
     <Text fw={600} style={{ overflowWrap: 'anywhere' }}>{address}</Text>
-    <Text size="xs" c="dimmed">{user}, port {port}</Text>
+    <Text size="xs" c="dimmed">{user}, port {port}{ipAddress && `, at ${ipAddress}`}{jump && `, through ${jump.address}`}</Text>
+    {dataDirectory !== undefined && <Text size="xs" c="dimmed" style={{ overflowWrap: 'anywhere' }}>Data in {dataDirectory}</Text>}
     {fingerprint !== undefined && <Copyable text={fingerprint} shown={`${fingerprint.slice(0, 19)}…`} what={`the fingerprint of ${address}`} />}
   </Stack>
 );
@@ -74,7 +79,11 @@ const Measured = ({ host: { measured: { system, systemVersion = '', cpuCount, me
 
 const AddHost = ({ check }: { check: (host: string) => void }): ReactNode => {
   const add = useChange(async (body: Schemas['RegisterHostBody']) => check((await answer(api.POST('/v1/hosts', { body }))).id), HOSTS);
-  const submit = (form: (name: string) => string): Schemas['RegisterHostBody'] => ({ address: form('address'), port: Number(form('port')), user: form('user'), privateKey: `${form('privateKey')}\n` });
+  const submit = (form: (name: string) => string): Schemas['RegisterHostBody'] => ({
+    ...{ address: form('address'), port: Number(form('port')), user: form('user'), privateKey: `${form('privateKey')}\n` },
+    ...{ zone: form('zone') || undefined, labels: labelsIn(form('labels')), dataDirectory: form('dataDirectory') || undefined },
+    ...{ jump: form('jump') || undefined, jumpPrivateKey: form('jumpPrivateKey') === '' ? undefined : `${form('jumpPrivateKey')}\n` },
+  });
   return (
     <FormButton label="Add host" variant="filled" title="Add a host" verb="Add and check" permission="host.write" change={add} submit={submit} hint="The check changes nothing on the server. The host key that it shows first is trusted from then on.">
       <TextInput name="address" label="Address" description="Its name or IP address, as clients and the other nodes reach it too." required data-autofocus error={faultOf(add.error, 'address')} />
@@ -83,6 +92,12 @@ const AddHost = ({ check }: { check: (host: string) => void }): ReactNode => {
         <NumberInput name="port" label="Port" description="Of its SSH server" defaultValue={22} hideControls required error={faultOf(add.error, 'port')} />
       </SimpleGrid>
       <Textarea name="privateKey" label="Private key" description="Without a passphrase. It is stored encrypted, and never shown again." required rows={4} autoComplete="off" spellCheck={false} />
+      <PlaceFields error={add.error} />
+      <SimpleGrid cols={2}>
+        <TextInput name="dataDirectory" label="Data directory" description="Where a disk is mounted" placeholder="/var/lib" />
+        <TextInput name="jump" label="Jump host" description="If SSH needs one" placeholder="admin@bastion:22" error={faultOf(add.error, 'jump')} />
+      </SimpleGrid>
+      <Textarea name="jumpPrivateKey" label="Key for the jump" description="Only if it is another one." rows={1} autoComplete="off" spellCheck={false} />
     </FormButton>
   );
 };

@@ -1,0 +1,87 @@
+import { hasLabels, type HostLabels, type HostPlace } from './host-place.js';
+import { hostIdOf } from './host.state.js';
+
+/** What a cluster asks of the hosts of all its nodes, also of later ones. */
+export interface PlacementRules {
+  /** A host must have all of them. */
+  readonly hostLabels?: HostLabels;
+  /** The least number of zones that the nodes are in. */
+  readonly zones?: number;
+}
+
+/** What one request asks. Its rules replace those of the cluster. */
+export interface PlacementRequest extends PlacementRules {
+  /** The hosts of the new nodes in their order, then that of the endpoint's machine. */
+  readonly hosts?: readonly string[];
+}
+
+/** A host that is free and can be used now. */
+export interface FreeHost extends HostPlace {
+  readonly id: string;
+  readonly memoryBytes: number;
+  readonly cpuCount: number;
+  readonly diskFreeBytes: number;
+}
+
+/** The hosts among which a plan chooses. */
+export interface HostOffer {
+  readonly free: readonly FreeHost[];
+  readonly inUse: readonly { readonly id: string; readonly machineId: string; readonly zone?: string }[];
+  /** The data that each new node gets. Absent if it gets none, or if no node that has it answers. */
+  readonly data?: DataSize;
+}
+
+export interface DataSize {
+  readonly bytes: number;
+  /** The server also holds all of it in memory. */
+  readonly isInMemory: boolean;
+}
+
+/** The files of a server that a new node gets a copy of. */
+export interface DataFiles {
+  /** Relative to the machine's data directory. */
+  readonly directory: string;
+  /** Patterns of `du --exclude`: logs, which are not copied. */
+  readonly except: readonly string[];
+  readonly isInMemory: boolean;
+}
+
+/** What a provider needs to know of the cluster that it is asked for hosts for. */
+export interface SupplyScope {
+  /** The cluster's moving address, which must be in a network of each host. */
+  readonly address?: string | undefined;
+  readonly isNewCluster?: boolean;
+  /** The machines that have the data which the new node will copy. */
+  readonly copies?: { readonly machineIds: readonly string[]; readonly files: DataFiles };
+  /** The size of the backup that the new nodes are filled from. */
+  readonly restores?: DataSize;
+}
+
+/** The host that a plan names for a machine. */
+export interface PlannedHost {
+  readonly machineId: string;
+  /** The node's name, or `endpoint`. */
+  readonly name: string;
+  readonly hostId: string;
+  readonly zone?: string;
+}
+
+/** Which host a machine is created on. */
+export interface HostWish {
+  /** This host and no other. */
+  readonly hostId?: string | undefined;
+  /** Without `hostId`: a host with these labels, the largest unless `isSmallest`. */
+  readonly labels?: HostLabels | undefined;
+  readonly isSmallest?: boolean;
+}
+
+const SSH_PORT = 22;
+
+/** A host is named by its id, or by its address if SSH has the usual port. */
+export const isNamed = ({ id }: { readonly id: string }, name: string): boolean => id === name.toLowerCase() || id === hostIdOf(name, SSH_PORT);
+
+/** How many of the free machines a deployment may use. */
+export const freeMachinesFor = (
+  { hosts: names = [], hostLabels = {} }: PlacementRequest,
+  { free, hosts }: { readonly free: number; readonly hosts?: HostOffer },
+): number => (hosts === undefined ? free : hosts.free.filter((host) => hasLabels(host, hostLabels) || names.some((name) => isNamed(host, name))).length);

@@ -1,0 +1,87 @@
+import { BlockList, isIPv6 } from 'node:net';
+import { ipAddressOf, type DataSize, type FreeHost, type HostMeasures, type MachineSupply, type RegisteredHost, type SupplyScope } from '@holdfast/domain';
+import { measureData } from './data-disk.js';
+import { askHost, unlessUnreachable, type SshHosts } from './hosts.js';
+
+export const ADD_HOSTS = 'Add a host: holdfast hosts add ADDRESS --user USER --key FILE.';
+
+/** Short, because a person waits. A host that answers more slowly counts as unusable. */
+const LOOK_MS = 5_000;
+
+interface Look {
+  readonly host: RegisteredHost;
+  readonly measured: HostMeasures;
+  /** Why it cannot be used. */
+  readonly reason?: string | undefined;
+}
+
+/** Checks all unassigned hosts concurrently. Records nothing. */
+export const supplyOf = async (hosts: SshHosts, ports: readonly number[], scope: SupplyScope): Promise<MachineSupply> => {
+  const all = await hosts.registry.list();
+  const idle = all.filter(({ assignment }) => assignment === undefined);
+  const lookAt = async (host: RegisteredHost): Promise<Look> => {
+    const reason = whyReserved(host);
+    return reason === undefined ? { host, ...(await hosts.lookNow(host, ports, LOOK_MS)) } : { host, measured: {}, reason };
+  };
+  const [seen, data] = await Promise.all([Promise.all(idle.map(lookAt)), scope.restores ?? dataOf(hosts, all, scope)]);
+  const looks = withinNetwork(withoutTwins(seen), scope);
+  const free = looks.filter(({ reason }) => reason === undefined).map(freeHostOf);
+  const inUse = all.flatMap(({ id, assignment, zone }) => (assignment ? [{ id, machineId: assignment.machineId, ...(zone !== undefined && { zone }) }] : []));
+  return {
+    free: free.length,
+    inUse: inUse.length,
+    unusable: looks.flatMap(({ host: { id }, reason }) => (reason === undefined ? [] : [{ id, reason }])),
+    remedy: ADD_HOSTS,
+    hosts: { free, inUse, ...(data && { data }) },
+  };
+};
+
+export const whyReserved = ({ reservation }: RegisteredHost, operationId?: string): string | undefined =>
+  reservation === undefined || reservation.operationId === operationId ? undefined : `It is reserved for operation ${reservation.operationId}.`;
+
+const freeHostOf = ({ host: { id, zone, labels }, measured: { memoryBytes = 0, cpuCount = 0, diskFreeBytes = 0 } }: Look): FreeHost => ({
+  ...{ id, memoryBytes, cpuCount, diskFreeBytes },
+  ...(zone !== undefined && { zone }),
+  ...(labels && { labels }),
+});
+
+/** A server that is registered both by name and by address can serve only one machine. */
+const withoutTwins = (looks: readonly Look[]): Look[] => {
+  const firstIds = new Map<string, string>();
+  return looks.map((look) => {
+    if (look.reason !== undefined) return look;
+    const place = `${ipAddressOf(look.host)} ${look.host.port}`;
+    const firstId = firstIds.get(place);
+    if (firstId !== undefined) return { ...look, reason: `It is the same server as ${firstId}.` };
+    firstIds.set(place, look.host.id);
+    return look;
+  });
+};
+
+const withinNetwork = (looks: readonly Look[], { address, isNewCluster }: SupplyScope): readonly Look[] => {
+  if (address === undefined) return looks;
+  const judged = looks.map((look) => {
+    const { networks } = look.measured;
+    if (look.reason !== undefined || networks === undefined || contains(networks, address)) return look;
+    return { ...look, reason: `The cluster's address ${address} is in none of its networks (${networks.join(', ')}).` };
+  });
+  // If no host fits a new cluster, the address is wrong, which the check of the address reports.
+  return isNewCluster === true && judged.every(({ reason }) => reason !== undefined) ? looks : judged;
+};
+
+const contains = (networks: readonly string[], address: string): boolean => {
+  const familyOf = (text: string): 'ipv4' | 'ipv6' => (isIPv6(text) ? 'ipv6' : 'ipv4');
+  const list = new BlockList();
+  for (const [base = '', bits] of networks.map((network) => network.split('/'))) list.addSubnet(base, Number(bits), familyOf(base));
+  return list.check(address, familyOf(address));
+};
+
+/** The smallest copy among the nodes that answer, so that no host is refused for what only one node has. */
+const dataOf = async (hosts: SshHosts, all: readonly RegisteredHost[], { copies }: SupplyScope): Promise<DataSize | undefined> => {
+  if (copies === undefined) return undefined;
+  const sources = all.filter(({ assignment }) => assignment !== undefined && copies.machineIds.includes(assignment.machineId));
+  const question = { ...measureData(copies.files), timeoutMs: LOOK_MS };
+  const answers = await Promise.all(sources.map((host) => askHost(hosts.to(host), question).catch(unlessUnreachable)));
+  const sizes = answers.flatMap((answer) => /^\d+/.exec(answer?.stdout ?? '') ?? []).map(Number);
+  return sizes.length === 0 ? undefined : { bytes: Math.min(...sizes), isInMemory: copies.files.isInMemory };
+};

@@ -1,0 +1,54 @@
+import {
+  endpointMachineId,
+  HOST_PLAN,
+  placeMachines,
+  whyTooSmallToJoin,
+  placementFaults,
+  type ClusterShape,
+  type Fault,
+  type MachineSupply,
+  type OperationPlan,
+  type PlacementOrder,
+  type PlannedHost,
+  type Refusal,
+} from '@holdfast/domain';
+import { specOf } from '@holdfast/engines/specs';
+import type { RunbookSummary } from './operation.js';
+
+/** The step of `makeNodes` that creates machines. */
+const PROVISION = 'provision-machines';
+
+export type HostsOfPlan =
+  { readonly refusal: Refusal } | { readonly faults: readonly [Fault, ...Fault[]] } | { readonly addTo: (plan: OperationPlan) => OperationPlan };
+
+/** Chooses the hosts of the machines that a runbook makes. Workflows do not read them: the activities find them in the accepted plan. */
+export const planHosts = (cluster: ClusterShape, input: object, summary: RunbookSummary, machines: MachineSupply | undefined): HostsOfPlan => {
+  const { makes = [], destroys = [], setsAside = [], makesEndpoint } = summary;
+  const unchanged = { addTo: (plan: OperationPlan): OperationPlan => plan };
+  if (makes.length === 0) return unchanged;
+  const order: PlacementOrder = {
+    nodes: makes,
+    endpointId: makesEndpoint === true ? endpointMachineId(cluster.id) : undefined,
+    staying: cluster.nodes.filter(({ id }) => ![...destroys, ...setsAside].some((node) => node.id === id)),
+    request: input,
+    rules: cluster,
+    ...(makes.some(({ plan }) => plan === HOST_PLAN) && { whyTooLittleMemory: (bytes: number) => whyTooSmallToJoin(specOf(cluster.engine), cluster, bytes) }),
+  };
+  const [fault, ...faults] = placementFaults(order, machines?.hosts !== undefined);
+  if (fault !== undefined) return { faults: [fault, ...faults] };
+  if (machines?.hosts === undefined) return unchanged;
+  const placed = placeMachines(order, { ...machines, hosts: machines.hosts });
+  if ('refusal' in placed) return placed;
+  const { hosts, warnings } = placed;
+  const title = `Take ${hosts.length === 1 ? 'the host' : 'the hosts'} ${hosts.map(describe).join(', ')}.`;
+  return {
+    addTo: (plan) => ({
+      ...plan,
+      hosts,
+      steps: plan.steps.map((step) => (step.name === PROVISION ? { ...step, title } : step)),
+      warnings: [...plan.warnings, ...warnings],
+    }),
+  };
+};
+
+const describe = ({ name, hostId, zone }: PlannedHost): string => `${hostId}${zone === undefined ? '' : ` in zone ${zone}`} for ${name}`;
