@@ -1679,6 +1679,23 @@ export interface paths {
         patch?: never;
         trace?: never;
     };
+    "/v1/hosts/{host}/settings": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        get?: never;
+        /** Changes the zone or the labels of a server. No node moves. */
+        put: operations["hosts.label"];
+        post?: never;
+        delete?: never;
+        options?: never;
+        head?: never;
+        patch?: never;
+        trace?: never;
+    };
     "/v1/machines": {
         parameters: {
             query?: never;
@@ -2337,6 +2354,12 @@ export interface components {
             restart?: true;
         };
         AddNodeBody: {
+            /** @description Provider ssh: a label that the hosts must have. By default those of the cluster. */
+            hostLabels?: {
+                [key: string]: string;
+            };
+            /** @description Provider ssh: the host of each new node, the primary first, and then that of the endpoint. Holdfast chooses the rest. */
+            hosts?: string[];
             /**
              * @description Sharded cluster: one more shard, a primary with its replicas.
              * @enum {boolean}
@@ -2959,6 +2982,12 @@ export interface components {
         };
         ClusterPlanBody: {
             input?: {
+                /** @description Provider ssh: a label that the hosts must have. By default those of the cluster. */
+                hostLabels?: {
+                    [key: string]: string;
+                };
+                /** @description Provider ssh: the host of each new node, the primary first, and then that of the endpoint. Holdfast chooses the rest. */
+                hosts?: string[];
                 /**
                  * @description Sharded cluster: one more shard, a primary with its replicas.
                  * @enum {boolean}
@@ -3285,6 +3314,12 @@ export interface components {
                 at?: string;
                 /** @description Id of the backup. With neither this nor a time, the newest data is restored. */
                 backup?: string;
+                /** @description Provider ssh: a label that the hosts must have. By default those of the cluster. */
+                hostLabels?: {
+                    [key: string]: string;
+                };
+                /** @description Provider ssh: the host of each new node, the primary first, and then that of the endpoint. Holdfast chooses the rest. */
+                hosts?: string[];
             };
             /** @enum {string} */
             operation: "restore-in-place";
@@ -3433,6 +3468,12 @@ export interface components {
                  * @enum {string}
                  */
                 endpoint?: "nodes" | "machine";
+                /** @description Provider ssh: a label that the hosts must have, also those of later nodes. */
+                hostLabels?: {
+                    [key: string]: string;
+                };
+                /** @description Provider ssh: the host of each new node, the primary first, and then that of the endpoint. Holdfast chooses the rest. */
+                hosts?: string[];
                 /**
                  * @description Name of the new cluster.
                  * @example shop-restored
@@ -3449,6 +3490,8 @@ export interface components {
                 plan?: string;
                 /** @description That of the source when absent. */
                 provider?: string;
+                /** @description Provider ssh: the least number of zones that the nodes must be in, also after later changes. */
+                zones?: number;
             };
             /** @enum {string} */
             operation: "restore-backup";
@@ -3479,11 +3522,19 @@ export interface components {
                  * @enum {string}
                  */
                 endpoint?: "nodes" | "machine";
+                /** @description Provider ssh: a label that the hosts must have, also those of later nodes. */
+                hostLabels?: {
+                    [key: string]: string;
+                };
+                /** @description Provider ssh: the host of each new node, the primary first, and then that of the endpoint. Holdfast chooses the rest. */
+                hosts?: string[];
                 /**
                  * @description Schedule no backups, not even those that it had.
                  * @enum {boolean}
                  */
                 noBackups?: true;
+                /** @description Provider ssh: the least number of zones that the nodes must be in, also after later changes. */
+                zones?: number;
             };
             /** @enum {string} */
             operation: "undelete-cluster";
@@ -3944,6 +3995,12 @@ export interface components {
             engine: string;
             /** @description PostgreSQL: an extension that the nodes get, such as postgis. */
             extensions?: string[];
+            /** @description Provider ssh: a label that the hosts must have, also those of later nodes. */
+            hostLabels?: {
+                [key: string]: string;
+            };
+            /** @description Provider ssh: the host of each new node, the primary first, and then that of the endpoint. Holdfast chooses the rest. */
+            hosts?: string[];
             /** @description PostgreSQL: C.UTF-8 (the default) sorts by code point; a language such as en-US sorts by its rules. */
             locale?: string;
             /**
@@ -4000,6 +4057,8 @@ export interface components {
              * @example 18
              */
             version?: string;
+            /** @description Provider ssh: the least number of zones that the nodes must be in, also after later changes. */
+            zones?: number;
         };
         DeploymentPlanBody: {
             input?: {
@@ -4042,6 +4101,12 @@ export interface components {
                 engine: string;
                 /** @description PostgreSQL: an extension that the nodes get, such as postgis. */
                 extensions?: string[];
+                /** @description Provider ssh: a label that the hosts must have, also those of later nodes. */
+                hostLabels?: {
+                    [key: string]: string;
+                };
+                /** @description Provider ssh: the host of each new node, the primary first, and then that of the endpoint. Holdfast chooses the rest. */
+                hosts?: string[];
                 /** @description PostgreSQL: C.UTF-8 (the default) sorts by code point; a language such as en-US sorts by its rules. */
                 locale?: string;
                 /**
@@ -4094,6 +4159,8 @@ export interface components {
                  * @example 18
                  */
                 version?: string;
+                /** @description Provider ssh: the least number of zones that the nodes must be in, also after later changes. */
+                zones?: number;
             };
             /** @enum {string} */
             operation: "deploy-cluster";
@@ -4500,9 +4567,21 @@ export interface components {
         Host: {
             address: string;
             clusterId?: string;
+            dataDirectory?: string;
             /** @description Of the host key that it must show; pinned when it was first reached. */
             fingerprint?: string;
             id: string;
+            /** @description Of a host that is registered by name: the address that Holdfast and clusters use. */
+            ipAddress?: string;
+            jump?: {
+                address: string;
+                fingerprint?: string;
+                port: number;
+                user: string;
+            };
+            labels?: {
+                [key: string]: string;
+            };
             /** @description The machine it serves. */
             machineId?: string;
             /** @description By the last check; absent before it. */
@@ -4524,9 +4603,20 @@ export interface components {
             /** @enum {string} */
             status: "unchecked" | "refused" | "free" | "in-use";
             user: string;
+            zone?: string;
         };
         HostList: {
             items: components["schemas"]["Host"][];
+        };
+        HostSettingsBody: {
+            /** @description Null removes a label. Labels that are not named stay. */
+            labels?: {
+                [key: string]: string | null;
+            };
+            /** @description Why; goes into the facts. */
+            reason?: string;
+            /** @description Hosts of one zone can fail together: a rack, a room or a site. The nodes of a cluster are spread over zones. Null removes it. */
+            zone?: string | null;
         };
         ImportBackupsBody: {
             cluster: string;
@@ -4967,6 +5057,13 @@ export interface components {
             };
             dataAtRisk: string;
             expectedWritePauseMs: number;
+            /** @description Provider ssh: the host of each new node, and of the machine named `endpoint`. */
+            hosts?: {
+                hostId: string;
+                machineId: string;
+                name: string;
+                zone?: string;
+            }[];
             kind: components["schemas"]["OperationKind"];
             /**
              * @description Absent for a single node, and for one primary with replicas.
@@ -5254,6 +5351,12 @@ export interface components {
                 engine: string;
                 /** @description PostgreSQL: an extension that the nodes get, such as postgis. */
                 extensions?: string[];
+                /** @description Provider ssh: a label that the hosts must have, also those of later nodes. */
+                hostLabels?: {
+                    [key: string]: string;
+                };
+                /** @description Provider ssh: the host of each new node, the primary first, and then that of the endpoint. Holdfast chooses the rest. */
+                hosts?: string[];
                 /** @description PostgreSQL: C.UTF-8 (the default) sorts by code point; a language such as en-US sorts by its rules. */
                 locale?: string;
                 /**
@@ -5306,6 +5409,8 @@ export interface components {
                  * @example 18
                  */
                 version?: string;
+                /** @description Provider ssh: the least number of zones that the nodes must be in, also after later changes. */
+                zones?: number;
             };
             /** @enum {string} */
             operation: "deploy-cluster";
@@ -5317,6 +5422,12 @@ export interface components {
             /** @description Id or name; absent for a deployment. */
             cluster?: string;
             input?: {
+                /** @description Provider ssh: a label that the hosts must have. By default those of the cluster. */
+                hostLabels?: {
+                    [key: string]: string;
+                };
+                /** @description Provider ssh: the host of each new node, the primary first, and then that of the endpoint. Holdfast chooses the rest. */
+                hosts?: string[];
                 /**
                  * @description Sharded cluster: one more shard, a primary with its replicas.
                  * @enum {boolean}
@@ -5781,6 +5892,12 @@ export interface components {
                 at?: string;
                 /** @description Id of the backup. With neither this nor a time, the newest data is restored. */
                 backup?: string;
+                /** @description Provider ssh: a label that the hosts must have. By default those of the cluster. */
+                hostLabels?: {
+                    [key: string]: string;
+                };
+                /** @description Provider ssh: the host of each new node, the primary first, and then that of the endpoint. Holdfast chooses the rest. */
+                hosts?: string[];
             };
             /** @enum {string} */
             operation: "restore-in-place";
@@ -6001,6 +6118,12 @@ export interface components {
                  * @enum {string}
                  */
                 endpoint?: "nodes" | "machine";
+                /** @description Provider ssh: a label that the hosts must have, also those of later nodes. */
+                hostLabels?: {
+                    [key: string]: string;
+                };
+                /** @description Provider ssh: the host of each new node, the primary first, and then that of the endpoint. Holdfast chooses the rest. */
+                hosts?: string[];
                 /**
                  * @description Name of the new cluster.
                  * @example shop-restored
@@ -6017,6 +6140,8 @@ export interface components {
                 plan?: string;
                 /** @description That of the source when absent. */
                 provider?: string;
+                /** @description Provider ssh: the least number of zones that the nodes must be in, also after later changes. */
+                zones?: number;
             };
             /** @enum {string} */
             operation: "restore-backup";
@@ -6059,11 +6184,19 @@ export interface components {
                  * @enum {string}
                  */
                 endpoint?: "nodes" | "machine";
+                /** @description Provider ssh: a label that the hosts must have, also those of later nodes. */
+                hostLabels?: {
+                    [key: string]: string;
+                };
+                /** @description Provider ssh: the host of each new node, the primary first, and then that of the endpoint. Holdfast chooses the rest. */
+                hosts?: string[];
                 /**
                  * @description Schedule no backups, not even those that it had.
                  * @enum {boolean}
                  */
                 noBackups?: true;
+                /** @description Provider ssh: the least number of zones that the nodes must be in, also after later changes. */
+                zones?: number;
             };
             /** @enum {string} */
             operation: "undelete-cluster";
@@ -6349,6 +6482,16 @@ export interface components {
         RegisterHostBody: {
             /** @description Host name or IP address, as clients and the other nodes reach it too; or `user@host:port`. */
             address: string;
+            /** @description An existing directory, usually where a disk is mounted. Under /var/lib when absent. */
+            dataDirectory?: string;
+            /** @description The jump host for SSH, as `[user@]host[:port]`. By default the user is that of the host. */
+            jump?: string;
+            /** @description The key for the jump host; `privateKey` when absent. */
+            jumpPrivateKey?: string;
+            /** @description A deployment can ask for hosts with certain labels. */
+            labels?: {
+                [key: string]: string;
+            };
             /** @description Of its SSH server; 22 when absent. */
             port?: number;
             /** @description OpenSSH or PEM, without a passphrase. Stored encrypted, and never shown again. */
@@ -6357,6 +6500,8 @@ export interface components {
             reason?: string;
             /** @description root when absent; another must be able to sudo without a password. */
             user?: string;
+            /** @description Hosts of one zone can fail together: a rack, a room or a site. The nodes of a cluster are spread over zones. */
+            zone?: string;
         };
         ReleaseMachineBody: {
             /** @description The id of the machine once more. */
@@ -6417,6 +6562,12 @@ export interface components {
              * @enum {string}
              */
             endpoint?: "nodes" | "machine";
+            /** @description Provider ssh: a label that the hosts must have, also those of later nodes. */
+            hostLabels?: {
+                [key: string]: string;
+            };
+            /** @description Provider ssh: the host of each new node, the primary first, and then that of the endpoint. Holdfast chooses the rest. */
+            hosts?: string[];
             /**
              * @description Name of the new cluster.
              * @example shop-restored
@@ -6437,6 +6588,8 @@ export interface components {
             provider?: string;
             /** @description Why; goes into the facts. */
             reason?: string;
+            /** @description Provider ssh: the least number of zones that the nodes must be in, also after later changes. */
+            zones?: number;
         };
         RestoreInPlaceBody: {
             /**
@@ -6448,6 +6601,12 @@ export interface components {
             backup?: string;
             /** @description The name of what it is about, typed. */
             confirm: string;
+            /** @description Provider ssh: a label that the hosts must have. By default those of the cluster. */
+            hostLabels?: {
+                [key: string]: string;
+            };
+            /** @description Provider ssh: the host of each new node, the primary first, and then that of the endpoint. Holdfast chooses the rest. */
+            hosts?: string[];
             /** @description The plan that was agreed to: 412 when it would differ now. */
             planHash?: string;
             /** @description Why; goes into the facts. */
@@ -6790,6 +6949,12 @@ export interface components {
              * @enum {string}
              */
             endpoint?: "nodes" | "machine";
+            /** @description Provider ssh: a label that the hosts must have, also those of later nodes. */
+            hostLabels?: {
+                [key: string]: string;
+            };
+            /** @description Provider ssh: the host of each new node, the primary first, and then that of the endpoint. Holdfast chooses the rest. */
+            hosts?: string[];
             /**
              * @description Schedule no backups, not even those that it had.
              * @enum {boolean}
@@ -6799,6 +6964,8 @@ export interface components {
             planHash?: string;
             /** @description Why; goes into the facts. */
             reason?: string;
+            /** @description Provider ssh: the least number of zones that the nodes must be in, also after later changes. */
+            zones?: number;
         };
         UndrainNodeBody: {
             /** @description The plan that was agreed to: 412 when it would differ now. */
@@ -10864,6 +11031,41 @@ export interface operations {
         };
         responses: {
             /** @description Looks at a server and says what is wrong with it; pins its host key at first use. */
+            200: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/json": components["schemas"]["Host"];
+                };
+            };
+            /** @description A problem. */
+            default: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+        };
+    };
+    "hosts.label": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path: {
+                host: string;
+            };
+            cookie?: never;
+        };
+        requestBody: {
+            content: {
+                "application/json": components["schemas"]["HostSettingsBody"];
+            };
+        };
+        responses: {
+            /** @description Changes the zone or the labels of a server. No node moves. */
             200: {
                 headers: {
                     [name: string]: unknown;
