@@ -198,8 +198,16 @@ sub become {
   POSIX::_exit(126);
 }
 
+# A host may have been given to another machine since the session began. Its caller then starts a new one, which is refused.
+sub is_admitted {
+  my $path = $ENV{HOLDFAST_GUARD_FILE} // return 1;
+  open(my $file, '<', $path) or return 0;
+  return (<$file> // '') =~ s/\\n$//r eq $ENV{HOLDFAST_GUARD_LINE};
+}
+
 sub run {
   my ($job, $environment, $input) = @_;
+  exit unless is_admitted();
   my ($token, @words) = split /\\0/, $job, -1;
   my @pipes;
   for (1 .. 3) { pipe(my $read, my $write) or return say_frame('${NOT_BEGUN}', "pipe: $!"); push @pipes, [$read, $write] }

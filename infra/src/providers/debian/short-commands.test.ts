@@ -12,11 +12,12 @@ import { TransportFailed, type Transport, type TransportCommand } from './transp
 class OwnComputer implements Transport {
   readonly programs: ChildProcess[] = [];
   ended = 0;
+  env = process.env;
 
   constructor(private readonly script: string) {}
 
   async exec({ argv, stdin, onOutput, signal }: TransportCommand): Promise<number> {
-    const child = spawn('perl', [this.script, ...argv.slice(2)], { signal, stdio: 'pipe' });
+    const child = spawn('perl', [this.script, ...argv.slice(2)], { signal, stdio: 'pipe', env: this.env });
     this.programs.push(child);
     const outputs = [this.read(child.stdout, (piece) => onOutput('stdout', piece)), this.read(child.stderr, (piece) => onOutput('stderr', piece))];
     child.stdin.on('error', () => undefined); // The end of the program says it.
@@ -118,12 +119,14 @@ describe('short commands', () => {
     await until(() => machine.ended === 1);
   });
 
-  it('have a program each where the transport lets each in anew', async () => {
-    commands = new ShortCommands({ checksEach: true, exec: (command) => machine.exec(command) });
-    expect(await run(['echo', 'one'])).toMatchObject({ stdout: 'one\n' });
-    expect(await run(['echo', 'two'])).toMatchObject({ stdout: 'two\n' });
-    expect(machine.programs).toHaveLength(2);
-    await until(() => machine.ended === 2);
+  it('leave their program once the file that let it in has changed', async () => {
+    const marker = join(folder, 'marker');
+    machine.env = { ...process.env, HOLDFAST_GUARD_FILE: marker, HOLDFAST_GUARD_LINE: 'ours' };
+    writeFileSync(marker, 'ours\n');
+    for (const word of ['one', 'two']) expect(await run(['echo', word])).toMatchObject({ stdout: `${word}\n` });
+    expect(machine.programs).toHaveLength(1);
+    writeFileSync(marker, 'theirs\n');
+    await expect(run(['echo', 'three'])).rejects.toThrow('the program that runs commands there ended');
   });
 
   it('end a program there that announces more than this process may keep', async () => {

@@ -45,8 +45,7 @@ export class ShortCommands {
     try {
       return await session.run(command, over);
     } finally {
-      if (this.transport.checksEach) session.close();
-      else if (session.isOpen) this.keep(session);
+      if (session.isOpen) this.keep(session);
     }
   }
 

@@ -15,8 +15,6 @@ export interface Transport {
    * still, or have ended. Throws `signal.reason` when that is aborted.
    */
   exec(command: TransportCommand): Promise<number>;
-  /** Set when access is checked for each program, because the host may have been assigned to another machine meanwhile. Sessions are not reused then. */
-  readonly checksEach?: true;
   /** Closes the connection and ends the programs that use it. */
   close?(): Promise<void>;
 }

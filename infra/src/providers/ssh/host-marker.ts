@@ -83,13 +83,13 @@ export const READ_MARKER = `[ ! -e ${MARKER_PATH} ] || cat ${MARKER_PATH}`;
 const GUARD_REFUSED = 121;
 /** Starts a program only while the host carries the marker that is expected: `sh -c GUARD sh MARKER PROGRAM ARGUMENTS`. */
 const GUARD = `[ "$(cat ${MARKER_PATH} 2> /dev/null)" = "$1" ] || { echo 'holdfast-guard: the host serves this machine no more.' >&2; exit ${GUARD_REFUSED}; }
+export HOLDFAST_GUARD_FILE=${MARKER_PATH} HOLDFAST_GUARD_LINE="$1"
 shift
 exec "$@"`;
 const GUARD_WORDS = 'holdfast-guard:';
 
-/** Runs programs on a host only while its marker names this machine. */
+/** Runs programs on a host only while its marker names this machine. A session checks the marker again before each of its commands. */
 export class GuardedTransport implements Transport {
-  readonly checksEach = true;
   private readonly expected: string;
 
   constructor(
