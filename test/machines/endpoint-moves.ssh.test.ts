@@ -92,6 +92,7 @@ describe('a cluster of three nodes whose endpoint has a machine', () => {
     await hosts.containers.kill(address);
     await hosts.stack.succeeded(operation, LIMIT_MS);
     expect((await expectSettled()).endpoint).toMatchObject({ address, isMoving: true });
+    expect((await hosts.stack.api.request('DELETE', `/hosts/${address}-22`)).status).toBe(204);
   });
 
   it('moves it to the primary, and off it when that is rebooted', async () => {

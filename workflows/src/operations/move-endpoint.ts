@@ -180,7 +180,7 @@ const change = (given: RunbookGiven<Input>, target: ClusterNode): void => {
       title: 'Destroy the machine that the endpoint had.',
       deadline: '15m',
       do: ({ endpoint }) => endpoint.freeEndpointMachine(),
-      // `doctor` reports a machine that is left.
+      // A failover must not wait for it. A machine that is left goes with the cluster.
       skippable: 'by-watcher',
     });
   }
