@@ -4,6 +4,16 @@ import { fileSuites } from './suites.mjs';
 /** The suite for each feature in which the server has no part. */
 export const SHARED_SUITES = { allowlist: 'e2e/restrict-access' };
 
+const HOST_SYSTEMS = [
+  ['Debian 12', '`machines/machine.ssh`', 'the contract of machines, and every other suite'],
+  ['Debian 13', '`machines/machine.ssh debian-13`', 'only a command and a service; the whole suite has not passed yet'],
+  [
+    'Ubuntu 24.04, 26.04',
+    '`machines/machine.ssh like-ubuntu`',
+    '**Ubuntu itself was not run.** The contract of machines ran on Debian testing with uutils, sudo-rs, systemd 262 and needrestart',
+  ],
+];
+
 const CELLS = { works: 'works', preview: '**preview**', 'not-built': 'not built', 'not-in-engine': '–' };
 
 const table = (header, rows) => [header, header.map(() => '---'), ...rows].map((cells) => `| ${cells.join(' | ')} |`).join('\n');
@@ -65,6 +75,9 @@ export const supportMatrix = (engines, domain) => {
     table(['engine', 'needs `--preview` for', 'maintenance'], noticeRows(versions, domain)),
     '## Other engines, and providers',
     table(['name', 'limit'], limits),
+    '## Operating systems of hosts',
+    'See [operating systems](operating-systems.md).',
+    table(['system', 'suite', 'what ran'], HOST_SYSTEMS),
     '## Evidence',
     `Run a suite with \`./holdfast test 'SUITE'\`. The server has no part in the allowlist, so \`${SHARED_SUITES.allowlist}\` shows it for every engine.`,
     table(['engine', 'provider', 'suite', 'shows', 'runs'], evidenceRows(versions, domain)),

@@ -15,7 +15,8 @@ export interface CatalogueProvider {
 
 const NOT_BUILT = 'Its adapter is not built yet.';
 const UNTESTED_HOSTS =
-  "Hosts were tested only with Debian 12 on x86-64: not with Debian 13, Ubuntu or arm64. The makers' package sources were tested only with a stand-in.";
+  "Clusters were tested only on Debian 12 on x86-64, not on Debian 13. Ubuntu and the makers' package sources were tested only with stand-ins, " +
+  'and arm64 not at all.';
 
 export const PROVIDERS: readonly CatalogueProvider[] = [
   { id: 'local', title: 'This machine', regions: ['local'], pricePerHourMicroUsd: {}, withoutFirewall: true },
