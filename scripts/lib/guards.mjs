@@ -36,7 +36,7 @@ const POSTGRESQL_BACKUPS = ['contract/backups-postgresql', 'contract/backup-insp
 export const GUARDS = {
   '*-migration.ts': MIGRATIONS,
   '*lag.ts': ['contract/replica-lag'],
-  '*dns': ['contract/dns-hook', 'contract/endpoint-on-nodes'],
+  '*dns': ['contract/dns-hook', 'contract/endpoint-on-nodes', 'machines/dns-name.ssh'],
   '*endpoint': ['machines/lost-servers.ssh'],
   '*locale': ['e2e/locale', 'contract/postgresql-defaults'],
   '*packages.ts': MAKER_SOURCES,

@@ -262,7 +262,7 @@ export interface Firewall {
 /**
  * Leases prevent an unreachable primary from serving clients alongside its successor. The endpoint's machine grants them to one node at a time.
  * That node's packet filter passes the server's replies only during a lease, and expires the lease by itself. The control plane is not involved in
- * renewals, so its downtime does not affect the databases. See decision 0054.
+ * renewals, so its downtime alone does not affect the databases. See decision 0054.
  */
 export interface MachineLeases {
   /** On a node that may become the grantor: runs the lease server, which grants nothing until `grant`. Watchers ask it whether the machine is up. */

@@ -147,4 +147,4 @@ export const toDocument = (problem: Problem, instance: string, correlationId: st
 });
 
 /** `wrong-confirmation` → `Wrong confirmation`. */
-const titleOf = (code: string): string => `${code.charAt(0).toUpperCase()}${code.slice(1).replaceAll('-', ' ')}`;
+const titleOf = (code: string): string => `${code.charAt(0).toUpperCase()}${code.slice(1).replaceAll('-', ' ')}`.replace(/\bdns\b/i, 'DNS');

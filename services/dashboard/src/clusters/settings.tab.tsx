@@ -37,7 +37,7 @@ export const SettingsTab = (): ReactNode => {
           <Pool cluster={cluster} />
           <DefaultUserRow cluster={cluster} />
           {cluster.endpoint && (
-            <Row title="Endpoint" description="If the machine of the two addresses is lost, a new one can be made.">
+            <Row title="Endpoint" description="If the machine of the two addresses is lost, another one can take its place.">
               <OperationButton wish={{ command: 'clusters replace-endpoint', verb: 'Replace endpoint', title: `Replace the endpoint of ${cluster.name}`, cluster }} />
             </Row>
           )}
