@@ -8,7 +8,7 @@ export const withEndpointChecks = (Planner: typeof OperationPlanner, parts: Endp
     override async plan(...order: Parameters<OperationPlanner['plan']>): Promise<PlannedOperation> {
       const planned = await super.plan(...order);
       const { request, cluster, plan } = planned;
-      const hostIds = ((plan as { hosts?: { hostId: string }[] }).hosts ?? []).map(({ hostId }) => hostId);
+      const hostIds = (plan.hosts ?? []).map(({ hostId }) => hostId);
       const existing = cluster.status === 'absent' || cluster.status === 'deleted' ? undefined : cluster;
       await checkEndpoint(parts, canonicalEndpointChoice(request.input), { project: order[2].project, cluster: existing, hostIds });
       return planned;
