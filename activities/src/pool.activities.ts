@@ -48,21 +48,24 @@ export class PoolActivitiesOnDriver implements PoolActivities {
     }
   }
 
-  async closePool(context: StepContext): Promise<void> {
+  async closePool(context: StepContext): Promise<{ notice: string } | undefined> {
     const { drivers } = this.clusters;
     const open = await this.clusters.open(context);
     const { cluster } = open;
     const credentials = await this.clusters.credentials(context);
-    const { id: primaryId } = servingPrimaryOf(cluster);
+    const { id: primaryId, name } = servingPrimaryOf(cluster);
+    let told: { notice: string } | undefined;
     try {
       await replicated(open).dismissPool?.(await claimedNode(open, primaryId), credentials);
     } catch (error) {
       // Waiting would keep a replica from taking over. The role's password is removed from the machine in any case.
       if (!(await isLost(open, primaryId, credentials))) throw error;
+      told = { notice: `The pool's role was not locked, because ${name} does not answer. To lock it, enable and disable the pool once there is a primary.` };
     }
-    if (await isGone(open.provider, endpointIdOf(cluster))) return;
+    if (await isGone(open.provider, endpointIdOf(cluster))) return told;
     const machine = await endpointMachine(open);
     await drivers.pool.close(machine);
     if (cluster.allowlist !== undefined) await drivers.endpoint.admit(machine, cluster.allowlist);
+    return told;
   }
 }

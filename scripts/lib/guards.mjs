@@ -102,6 +102,7 @@ export const GUARDS = {
   '*programs.ts': ['contract/toolchain', 'e2e/every-engine'],
   'engines/src/postgresql/extensions/': ['contract/postgresql-extensions', 'e2e/extensions', 'machines/extensions.ssh'],
   'engines/src/postgresql/spec/extensions': ['contract/postgresql-extensions'],
+  'engines/src/kit/kept-probe': ['contract/busy-servers', 'contract/watcher', 'e2e/health', 'machines/control-plane.ssh'],
   'engines/src/kit/': ['e2e/every-engine', 'contract/backup-inspection', 'contract/engine-*', 'contract/backups-*'],
   'engines/src/mysql/': [
     ...['contract/engine-mysql.mariadb', 'contract/parameters-mysql', 'contract/engine-mysql.mysql', 'e2e/every-engine m*', 'contract/engine-groups'],
@@ -139,7 +140,8 @@ export const GUARDS = {
     ...SHARDS,
   ],
   'engines/src/redis/migration/': ['contract/migration-redis*', 'contract/redis-migrated-writes', 'e2e/migration valkey'],
-  'infra/src/event-store-': ['contract/event-store*', 'e2e/kurrentdb'],
+  'infra/src/event-store-': ['contract/event-store*', 'contract/database-failover', 'e2e/kurrentdb'],
+  'infra/src/event-store-postgres/primary-': ['contract/database-failover', 'contract/event-store*', 'machines/control-plane.ssh'],
   'infra/src/hosts/': ['contract/ssh-hosts', 'contract/host-registry', 'contract/host-placement', 'machines/provider.ssh'],
   'infra/src/migrations/': ['contract/projections', ...UPGRADES, 'contract/event-store*'],
   'infra/src/notifiers/': ALERTS,

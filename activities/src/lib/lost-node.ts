@@ -22,7 +22,8 @@ export const isLost = async (open: OpenCluster, nodeId: string, credentials?: En
   for (;;) {
     if (await isGone(open.provider, nodeId)) return true;
     const [node] = await nodesInReach(open, [nodeId]);
-    const health = node && credentials && (await replicated(open).health(node, credentials));
+    // One long attempt: a busy server may fail every short one.
+    const health = node && credentials && (await replicated(open).health(node, credentials, Math.ceil(Math.max(deadline - performance.now(), SILENT_MS / 5))));
     if (node !== undefined && (health === undefined || health.reachable || health.because === 'starting' || health.because === 'full')) return false;
     if (performance.now() >= deadline) return true;
     await Context.current().sleep(LOOK_INTERVAL_MS);

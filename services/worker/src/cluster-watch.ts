@@ -143,8 +143,8 @@ export class ClusterWatch {
     // Once the primary is lost, do not suppress faults that an operation would explain: the failover needs the replicas' real state.
     const primary = this.readings.get(nodes.find(({ role }) => role === 'primary')?.id ?? '');
     const operation = primary?.condition === 'unreachable' ? undefined : await this.runningOperation(cluster);
-    const seen = await Promise.all([...nodes.map((node) => this.readingOf(cluster, node, operation)), this.readingOfEndpoint(cluster)]);
-    const readings = seen.filter((reading) => reading !== undefined);
+    const seen = await Promise.all([this.readingsOf(cluster, nodes, operation), this.readingOfEndpoint(cluster)]);
+    const readings = seen.flat().filter((reading) => reading !== undefined);
     this.forgetOthers(nodes);
     this.machines.keepOnly([...nodes.map(({ id }) => id), cluster.endpoint?.machineId ?? '']);
     let isHeld = true;
@@ -194,9 +194,16 @@ export class ClusterWatch {
     return this.operation.running;
   }
 
+  /** Dates all findings together: replicas that seem to have stopped before their primary was lost may not take over. */
+  private async readingsOf(cluster: ExistingCluster, nodes: readonly ClusterNode[], operation?: RunningOperation): Promise<(KeptReading | undefined)[]> {
+    const found = await Promise.all(nodes.map((node) => this.find(cluster, node)));
+    const isInDoubt = nodes.some(({ role }, at) => (role === 'primary' || role === 'shard-primary') && found[at] === undefined);
+    const dated = found.map((finding) => (isInDoubt && finding?.condition === 'replication-broken' ? undefined : finding));
+    return nodes.map((node, at) => this.readingOf(cluster, node, dated[at], operation));
+  }
+
   /** The reading stays as it was until another finding is certain, and not explained by the operation. */
-  private async readingOf(cluster: ExistingCluster, node: ClusterNode, operation: RunningOperation | undefined): Promise<KeptReading | undefined> {
-    const finding = await this.find(cluster, node);
+  private readingOf(cluster: ExistingCluster, node: ClusterNode, finding: NodeFinding | undefined, operation?: RunningOperation): KeptReading | undefined {
     if (finding === undefined) return this.readings.get(node.id);
     // No operation explains the loss of a machine on which the others depend.
     const isNeeded = finding.isSilent === true && cluster.nodes.length > 1 && [holderOf(cluster)?.id, grantorOf(cluster)?.id].includes(node.id);

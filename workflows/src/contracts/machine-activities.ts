@@ -70,5 +70,5 @@ export interface PoolActivities {
   openPool(context: StepContext, mode?: PoolMode): Promise<ClusterPool & { readonly notice?: string }>;
   /** Renews the pool's certificate without disconnecting clients. Returns null if the machine is unreachable. */
   certifyPool(context: StepContext): Promise<ClusterPool | null>;
-  closePool(context: StepContext): Promise<void>;
+  closePool(context: StepContext): Promise<{ notice: string } | undefined>;
 }

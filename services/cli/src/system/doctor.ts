@@ -17,6 +17,7 @@ import { ownerOfTools, SERVICE } from '../stack/service.js';
 import { withStorage, type StackPlaces } from '../stack/stack-places.js';
 import { Stack, withoutPassword } from '../stack/stack.js';
 import { findSupervisors } from '../stack/supervisor.js';
+import { checkDatabaseReplication } from './doctor-database.js';
 import { checkLocales } from './doctor-locales.js';
 import { checkOrigins, withOrigin } from './doctor-programs.js';
 import { checkTuning } from './doctor-tuning.js';
@@ -319,7 +320,7 @@ const checkReaders = async ({ env, repository }: StackPlaces, parts: readonly Pa
   try {
     const writer = await storage.findOpenWriter(OPEN_MS_MAX);
     if (writer === undefined && isApart) return await storage.store.head().then(() => [good('facts', `${withoutPassword(configuration.eventStoreUrl)} answers`)]);
-    if (writer === undefined) return [];
+    if (writer === undefined) return await checkDatabaseReplication(storage);
     return [bad('facts', `new ones are stored, and not read: ${writer.what} has had a transaction open in the event store's database since ${writer.since.toISOString()}`, `End it there: ${writer.end};`)];
   } catch (problem) {
     // Otherwise the finding of the part `event-store` tells why.
