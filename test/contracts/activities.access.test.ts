@@ -105,7 +105,8 @@ describe('the pool', () => {
     scene.world.machines.delete(scene.id(1));
     expect(await scene.failureOf((a, c) => a.openPool(c))).toMatchObject({ type: 'primary-lost', nonRetryable: true });
     scene.world.machines.delete(`${scene.clusterId}-endpoint`);
-    await scene.run((a, c) => a.closePool(c));
+    Object.assign(scene.driver().server, { dismissPool: async () => undefined });
+    expect(await scene.run((a, c) => a.closePool(c))).toEqual({ notice: expect.stringContaining('was not locked') });
   });
 });
 

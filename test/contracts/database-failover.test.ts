@@ -8,6 +8,7 @@ import { afterAll, beforeAll, describe, expect, it } from '@jest/globals';
 import { EventStoreUnavailable, POSITION_START, type NewFact } from '@holdfast/domain';
 import { forLibpq, openStorage, whileLocked, type Storage } from '@holdfast/infra/storage';
 import { locatePostgres } from '@holdfast/infra/toolchain';
+import { checkDatabaseReplication } from '../../services/cli/src/system/doctor-database.js';
 import { eventually } from '../support/api-client.js';
 import { startDatabaseServers, startForwarder, type DatabaseServers, type Forwarder } from '../support/database-servers.js';
 import { toolsDirectory } from '../support/event-store-server.js';
@@ -65,6 +66,18 @@ describe('a busy server', () => {
       const { pool } = open(at(address.port));
       const slow = Array.from({ length: 17 }, (_, index) => outcomeOf(pool.query('select pg_sleep($1)', [index < 16 ? 4 : 0])));
       expect(new Set(await Promise.all(slow))).toEqual(new Set(['answered']));
+    },
+    LIMIT_MS,
+  );
+});
+
+describe('doctor', () => {
+  it(
+    'says whether commits wait for a replica',
+    async () => {
+      const verdictsWith = async (options: string): Promise<string[]> =>
+        (await checkDatabaseReplication(open(`${at(address.port)}?options=${encodeURIComponent(options)}`))).map(({ verdict }) => verdict);
+      expect([await verdictsWith('-c synchronous_commit=on'), await verdictsWith('-c synchronous_commit=local')]).toEqual([['good'], ['note']]);
     },
     LIMIT_MS,
   );

@@ -1,6 +1,7 @@
 import { spawn, type ChildProcess } from 'node:child_process';
 import { once } from 'node:events';
 import { cpSync, mkdirSync, readFileSync, symlinkSync, writeFileSync } from 'node:fs';
+import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { eventually } from './api-client.js';
 import { freePort } from './free-ports.js';
@@ -31,7 +32,9 @@ export class ServiceProcess {
   static async start(name: 'api' | 'worker' | 'projector', env: NodeJS.ProcessEnv, build = REPOSITORY_ROOT): Promise<ServiceProcess> {
     const port = await freePort();
     const listen = name === 'api' ? { HOLDFAST_API_PORT: String(port) } : { HOLDFAST_MONITORING_ADDRESS: `127.0.0.1:${port}` };
-    return new ServiceProcess(spawn(process.execPath, [join(build, 'services', name, 'dist', 'main.js')], { env: { ...env, ...listen } }), `http://127.0.0.1:${port}`);
+    // By this directory the runner finds what a killed suite has left.
+    const options = { cwd: tmpdir(), env: { ...env, ...listen } };
+    return new ServiceProcess(spawn(process.execPath, [join(build, 'services', name, 'dist', 'main.js')], options), `http://127.0.0.1:${port}`);
   }
 
   static async killAll(): Promise<void> {
@@ -49,6 +52,10 @@ export class ServiceProcess {
 
   async says(text: string): Promise<void> {
     await this.until(`it logs "${text}"`, async () => this.log.includes(text) || undefined);
+  }
+
+  signal(signal: NodeJS.Signals): void {
+    this.child.kill(signal);
   }
 
   /** Returns the exit code, once the process has ended. */
