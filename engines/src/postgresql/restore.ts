@@ -5,7 +5,7 @@ import { NotEnoughDisk, WrongNodeState } from '../kit/node-errors.js';
 import { readIfThere } from '@holdfast/infra/machine-files';
 import { detailsOf, planReplay, type Replay } from './archived-log.js';
 import { CAPTURE_ROLES } from './change-capture/consumers.js';
-import { FIRST_SHARED_SETTINGS, renderSharedConfig } from './configuration.js';
+import { renderSharedConfig, sharedSettingsFor } from './configuration.js';
 import { WRITE_BEHIND } from './copy.js';
 import { protectSuperuser } from './extensions/settings.js';
 import { LAYOUT, majorOf } from './layout.js';
@@ -51,7 +51,10 @@ export const restore = async (server: Server, job: RestoreJob): Promise<void> =>
     await forgetMigrations((script, database) => sandbox.psql(script, database));
     // Only their coordinator may end prepared transactions, and the server does not start without room for them.
     const prepared = await sandbox.session.query('select from pg_prepared_xacts');
-    if (prepared.length > 0) await machine.writeFile(LAYOUT.sharedConfig, renderSharedConfig({ ...FIRST_SHARED_SETTINGS, ...roomForPrepared(job, prepared.length) }), { mode: 0o600 });
+    if (prepared.length > 0) {
+      const limits = { ...sharedSettingsFor(node), ...roomForPrepared(job, prepared.length) };
+      await machine.writeFile(LAYOUT.sharedConfig, renderSharedConfig(limits), { mode: 0o600 });
+    }
     await sandbox.stop();
     await machine.writeFile(LAYOUT.restored, order);
     await renameDirectory(node, `${LAYOUT.sandbox}/data`, LAYOUT.data);
