@@ -38,7 +38,12 @@ export const systemSettings = (recipes: readonly PackageRecipe[]): string => {
 ${putting(NEEDRESTART_PATH, NEEDRESTART)}${putting(PID_FILES_PATH, REMOVE_STALE_PID_FILES)}${pidFiles.map((each) => dropIn(...each)).join('')}
 for unit in ${pidFiles.map(([service]) => unitName(service)).join(' ')}; do
   [ -f "${UNITS}/$unit" ] && [ -S /run/systemd/private ] || continue
-  if [ "$(systemctl show --value --property=NeedDaemonReload "$unit")" = yes ]; then systemctl daemon-reload; fi
+  # systemd 252 does not notice a new folder of drop-ins by itself.
+  case $(systemctl show --property=NeedDaemonReload,ExecStartPre "$unit") in
+    *NeedDaemonReload=yes*) systemctl daemon-reload ;;
+    *${PID_FILES_PATH}*) ;;
+    *) systemctl daemon-reload ;;
+  esac
 done
 `;
 };
