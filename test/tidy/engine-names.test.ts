@@ -4,7 +4,7 @@ import { repositoryFiles } from './repository-files.js';
 
 /** Source outside engines/ that may name an engine, each with its reason. The list only shrinks. */
 const EXCEPTIONS: Readonly<Record<string, string>> = {
-  'activities/src/endpoint.activities.ts': 'the wire protocols of health checks',
+  'activities/src/lib/routing.ts': 'the wire protocols of health checks',
   'domain/src/ports/endpoint.ts': 'the wire protocols of health checks',
   'infra/src/endpoints/haproxy/configuration.ts': 'the wire protocols of health checks',
   'domain/src/grammar/connection-url.ts': 'the schemes of URLs',

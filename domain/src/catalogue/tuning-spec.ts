@@ -1,4 +1,4 @@
-import type { Topology } from '../cluster/topology.js';
+import type { Topology } from './topology-name.js';
 
 /** What a machine has for a database, as measured on it. */
 export interface MachineSize {

@@ -1,8 +1,8 @@
 import type { ClusterMode } from '../catalogue/engine-traits.js';
 import type { NodeRole } from './cluster.shape.js';
+import type { Topology } from '../catalogue/topology-name.js';
 
-/** How the servers of a cluster work together. Code that differs for each is a `Record<Topology, …>`, so that a missing case does not compile. */
-export type Topology = 'primary-replica' | 'group' | 'slots';
+export type { Topology };
 
 /** What the rest of the code may ask about a topology. */
 export interface TopologyTraits {

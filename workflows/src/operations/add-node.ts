@@ -7,7 +7,7 @@ import { operation, type InputOf, type RunbookGiven, type RunbookSummary } from 
 import { conflict, invalid, namesOf, notFound } from '../lib/plan-operation.js';
 import { evenGroupWarnings, GOES_WITH_THE_MACHINE, makeNodes, newNodes, newShards, ONLY_READS, shardsOf, shareOfShard } from './common-steps.js';
 import { certifyForEndpoint, clientsListNodes, FINISH_MOVE } from './endpoint-steps.js';
-import { HOST_FIELDS } from '../lib/placement-fields.js';
+import { HOST_FIELDS } from './placement-fields.js';
 
 const INPUT = {
   plan: { type: 'text', description: 'Machine size; the cluster’s own when absent.', example: 'MEDIUM-2C-4G' },

@@ -9,7 +9,7 @@ import { ENDPOINT_FIELDS, endpointDemand, endpointWarnings } from './endpoint-ch
 import { operation, type InputOf, type RunbookGiven, type RunbookSummary } from '../lib/operation.js';
 import { invalid, namesOf } from '../lib/plan-operation.js';
 import { evenGroupWarnings, GOES_WITH_THE_MACHINE, makeNodes, NEW_CLUSTER, newNodes, newShards, ONLY_READS, openEndpoint, publishCluster, shardsOf } from './common-steps.js';
-import { PLACEMENT_FIELDS, placementOf } from '../lib/placement-fields.js';
+import { PLACEMENT_FIELDS, placementOf } from './placement-fields.js';
 import { ALLOW_LOCKOUT, enforcementOf } from './restrict-access.js';
 
 const INPUT = {

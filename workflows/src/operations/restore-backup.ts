@@ -9,7 +9,7 @@ import { endpointLike } from './endpoint-steps.js';
 import { operation, type InputOf, type Operation, type Resolved } from '../lib/operation.js';
 import { invalid } from '../lib/plan-operation.js';
 import { deployCluster } from './deploy-cluster.js';
-import { inheritedPlacement, PLACEMENT_FIELDS, placementOf } from '../lib/placement-fields.js';
+import { inheritedPlacement, PLACEMENT_FIELDS, placementOf } from './placement-fields.js';
 
 export const RESTORE_POINT = {
   backup: { type: 'text', description: 'Id of the backup. With neither this nor a time, the newest data is restored.' },

@@ -6,7 +6,7 @@ import { conflict, namesOf } from '../lib/plan-operation.js';
 import { GOES_WITH_THE_MACHINE, makeNodes, newNodes, ONLY_READS } from './common-steps.js';
 import { joinReplicas } from './deploy-cluster.js';
 import { MOVE_PAUSE_MS } from './endpoint-steps.js';
-import { HOST_FIELDS } from '../lib/placement-fields.js';
+import { HOST_FIELDS } from './placement-fields.js';
 import { RESTORE_POINT } from './restore-backup.js';
 import { refuseWhileInspected } from './stop-cluster.js';
 

@@ -3,7 +3,7 @@ import { DECLINED, NO_BACKUPS_FIELD } from './default-backups.js';
 import { operation } from '../lib/operation.js';
 import { conflict } from '../lib/plan-operation.js';
 import { deployCluster } from './deploy-cluster.js';
-import { PLACEMENT_FIELDS } from '../lib/placement-fields.js';
+import { PLACEMENT_FIELDS } from './placement-fields.js';
 import { ENDPOINT_FIELDS } from './endpoint-choice.js';
 import { deploymentFrom, refuseDeployment } from './restore-backup.js';
 
