@@ -43,7 +43,11 @@ const serving = async (roles: ClusterEvent[]) => {
   provider.get = async (id, fencing) => {
     await hooks[`get ${short(id)}`]?.();
     const tell = (verb: string) => () => note(`${verb} ${short(id)}`);
-    const leases = { grant: () => tell('grant')().then(() => short(id)), require: (key: string, _: string, ports: number[]) => note(`require ${key} ${ports.join()}`), waive: tell('waive') };
+    const leases = {
+      grant: () => tell('grant')().then(() => short(id)),
+      require: (key: string, _: string, ports: number[]) => note(`require ${key} ${ports.join()}`),
+      waive: tell('waive'),
+    };
     return { ...(await get(id, fencing)), leases, movingAddress: { hold: tell('hold'), release: tell('release') } } as unknown as Machine;
   };
   endpoint.open = (machine, _, { readWrite }) => note(`open ${short(machine.id)} at ${machine.addresses.bind}${readWrite ? '' : ' for nobody'}`);

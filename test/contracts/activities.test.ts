@@ -115,10 +115,13 @@ const ACTIVITIES: readonly (readonly [keyof AllActivities, (scene: Scene) => Pro
   ['endOperation', serving, (a, c) => a.endOperation(c, { type: 'OperationSucceeded', data: end(c) }), ['OperationSucceeded']],
 ];
 
+/** These need more of a machine than the fakes have: see activities.roles.test.ts, and the suites lost-servers, endpoint-moves and tuning over SSH. */
+const ON_SERVERS = ['applyTuning', 'awaitFreeAddress', 'checkAddress', 'freeEndpointMachine', 'moveEndpoint', 'moveLeases', 'takeOverAddress'];
+
 describe('every activity', () => {
   it('is in this table', () => {
     // Those of migrations only pass calls on to a driver, whose contract repeats them on real servers; test/e2e/migration.e2e.test.ts kills them.
-    expect([...new Set(ACTIVITIES.map(([name]) => name)), ...Object.keys(MIGRATION_TIMEOUTS), 'appendJournal', 'lastWatched', 'placeCluster', 'raiseFencingToken', 'verifyAnswer'].sort()).toEqual(Object.keys(activitiesOf()).sort());
+    expect([...new Set(ACTIVITIES.map(([name]) => name)), ...Object.keys(MIGRATION_TIMEOUTS), ...ON_SERVERS, 'appendJournal', 'lastWatched', 'placeCluster', 'raiseFencingToken', 'verifyAnswer'].sort()).toEqual(Object.keys(activitiesOf()).sort());
   });
 
   /** Runs it undisturbed and answers what it recorded and what the world then is, without the scene's own ids. */

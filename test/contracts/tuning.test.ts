@@ -116,15 +116,15 @@ for (const { id, version } of CHOSEN.filter(({ isGroup }) => !isGroup)) {
         await ask(primary, ['CONFIG', 'SET', 'rdbcompression', 'no', 'rdb-key-save-delay', '10000']);
         const slow = await harness.createNode(`tuning-${id}-slow`);
         const isCopying = async (): Promise<boolean> => /master_sync_read_bytes:[1-9]/.test(String(await ask(slow, ['INFO', 'replication']).catch(String)));
-        let outcome: unknown;
+        let outcome: string | undefined;
         const joined = join(harness, slow, primary).then(
           () => (outcome = 'joined'),
-          (error: unknown) => (outcome = error),
+          (error: unknown) => (outcome = String(error)),
         );
         for (; outcome === undefined; await delay(200))
           if (await isCopying()) await ask(primary, ['CLIENT', 'KILL', 'USER', `${harness.credentials.replication.user}:${slow.name}`]);
         await joined;
-        expect(String(outcome)).toContain('its copy began 4 times');
+        expect(outcome).toContain('its copy began 4 times');
         await harness.engine.halt(slow);
         await ask(primary, ['CONFIG', 'SET', 'rdb-key-save-delay', '0']);
       });

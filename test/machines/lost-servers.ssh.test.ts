@@ -67,7 +67,8 @@ describe('three synchronous nodes on three servers, with a pool and an allowlist
       const { body } = await hosts.stack.api.get(`/clusters/${hosts.name}`);
       if (body['health']?.['state'] === 'healthy') return true;
       // Sooner than the watcher would. Refused while another operation runs.
-      if ((await readCluster(hosts.stack, hosts.name)).nodes.some(({ status }) => status === 'fenced')) await hosts.stack.api.post(`/clusters/${hosts.name}/repair`);
+      if ((await readCluster(hosts.stack, hosts.name)).nodes.some(({ status }) => status === 'fenced'))
+        await hosts.stack.api.post(`/clusters/${hosts.name}/repair`);
       return undefined;
     });
     const cluster = await settled('all nodes serve, and one grants leases', isWhole);
@@ -89,7 +90,8 @@ describe('three synchronous nodes on three servers, with a pool and an allowlist
       const writer = isMoving ? await writeThroughEndpoint(hosts.stack, hosts.name) : undefined;
       const lostAt = new Date().toISOString();
       await hosts.containers[how](address);
-      const hasNoRole = (cluster: ExistingCluster): boolean => ![servingPrimaryOf(cluster).id, holderOf(cluster)?.id, grantorOf(cluster)?.id ?? id].includes(id);
+      const hasNoRole = (cluster: ExistingCluster): boolean =>
+        ![servingPrimaryOf(cluster).id, holderOf(cluster)?.id, grantorOf(cluster)?.id ?? id].includes(id);
       const after = await settled('others have its roles', hasNoRole);
       console.log(`Lost at ${lostAt.slice(14, 23)}. ${await lastSteps(after, 1)}`);
       await (writer ?? (await writeThroughEndpoint(hosts.stack, hosts.name))).nextAcknowledged(PATIENCE_MS);

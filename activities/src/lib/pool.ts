@@ -1,5 +1,14 @@
 import { setTimeout as delay } from 'node:timers/promises';
-import { holderOf, POOL_DRAIN_SECONDS, POOL_PORT, poolPasswordReference, type ClusterPool, type Machine, type PoolPause, type PoolSettings } from '@holdfast/domain';
+import {
+  holderOf,
+  POOL_DRAIN_SECONDS,
+  POOL_PORT,
+  poolPasswordReference,
+  type ClusterPool,
+  type Machine,
+  type PoolPause,
+  type PoolSettings,
+} from '@holdfast/domain';
 import { traitsOf } from '@holdfast/engines/specs';
 import type { Certifier } from './certifier.js';
 import { endpointMachine, type ClusterAccess, type OpenCluster } from './cluster-access.js';

@@ -29,7 +29,11 @@ const IPV4 = new RegExp(`^${OCTET}(?:\\.${OCTET}){3}$`);
 const DNS_NAME = /^(?=.{1,253}$)(?:[a-z0-9](?:[a-z0-9-]{0,61}[a-z0-9])?\.)+[a-z](?:[a-z0-9-]{0,61}[a-z0-9])?$/;
 
 /** Returns the fields as facts have them: a name in lower case, and without its final dot. */
-export const canonicalEndpointChoice = ({ endpoint, address, dnsName }: { readonly [K in keyof EndpointChoice]?: EndpointChoice[K] | undefined }): EndpointChoice => ({
+export const canonicalEndpointChoice = ({
+  endpoint,
+  address,
+  dnsName,
+}: { readonly [K in keyof EndpointChoice]?: EndpointChoice[K] | undefined }): EndpointChoice => ({
   ...(endpoint !== undefined && { endpoint }),
   ...(address !== undefined && { address: address.trim() }),
   ...(dnsName !== undefined && { dnsName: dnsName.trim().toLowerCase().replace(/\.$/, '') }),
@@ -42,10 +46,17 @@ export const endpointFaults = (input: EndpointChoice & Kind): Fault[] => {
   const fault = (code: string, detail: string, of = field): Fault[] => [{ field: of, code, detail }];
   if (field === 'endpoint' && endpoint !== 'nodes') return [];
   if (!topologyOf(input).hasEndpoint) return fault('no-endpoint', `Mode ${mode} has no endpoint: clients connect to its nodes.`);
-  if (provider === 'local') return fault('endpoint-not-on-nodes', 'On provider local the endpoint has an address of its own on this computer. Choose provider ssh or docker.');
-  if (endpoint === 'machine') return fault('endpoint-not-on-nodes', 'An endpoint with a machine of its own has that machine’s address. Leave out one of the two options.');
+  if (provider === 'local')
+    return fault('endpoint-not-on-nodes', 'On provider local the endpoint has an address of its own on this computer. Choose provider ssh or docker.');
+  if (endpoint === 'machine')
+    return fault('endpoint-not-on-nodes', 'An endpoint with a machine of its own has that machine’s address. Leave out one of the two options.');
   if (address !== undefined && !IPV4.test(address)) {
-    return fault('invalid-address', `${JSON.stringify(address)} is not an IPv4 address. Give a spare one of the hosts’ network without a prefix length, such as 10.0.0.100.`);
+    return fault(
+      'invalid-address',
+      `${JSON.stringify(address)} is not an IPv4 address. Give a spare one of the hosts’ network without a prefix length, such as 10.0.0.100.`,
+    );
   }
-  return dnsName === undefined || DNS_NAME.test(dnsName) ? [] : fault('invalid-dns-name', `${JSON.stringify(dnsName)} is not a DNS name such as db.example.com.`, 'dnsName');
+  return dnsName === undefined || DNS_NAME.test(dnsName)
+    ? []
+    : fault('invalid-dns-name', `${JSON.stringify(dnsName)} is not a DNS name such as db.example.com.`, 'dnsName');
 };

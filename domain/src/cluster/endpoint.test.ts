@@ -34,7 +34,10 @@ describe('the roles of an endpoint on nodes', () => {
 
   it('belong to no node where the endpoint has a machine', () => {
     const data = { clusterId: CLUSTER_ID, machineId: 'own', address: '10.0.0.9', readWritePort: 1, readOnlyPort: 2 };
-    const leased: ClusterEvent = { type: 'EndpointRouted', data: { clusterId: CLUSTER_ID, readWriteNodeId: idOf(1), readOnlyNodeIds: [], leasedNodeId: idOf(1) } };
+    const leased: ClusterEvent = {
+      type: 'EndpointRouted',
+      data: { clusterId: CLUSTER_ID, readWriteNodeId: idOf(1), readOnlyNodeIds: [], leasedNodeId: idOf(1) },
+    };
     const cluster = existing(...servingCluster(), { type: 'EndpointProvisioned', data }, leased);
     expect([holderOf(cluster), grantorOf(cluster), grantorIdOf(cluster)]).toEqual([undefined, undefined, 'own']);
   });
@@ -51,6 +54,12 @@ describe('the roles of an endpoint on nodes', () => {
     expect(idsOf(grantorCandidates(drained, idOf(1)))).toEqual([2, 3].map(idOf));
     expect(idsOf(grantorCandidates(existing(...servingCluster(), ...onNodes(1, 3)), idOf(1)))).toEqual([3, 2].map(idOf));
     expect(idsOf(grantorCandidates(busy(), idOf(3), [idOf(2)]))).toEqual([]);
+  });
+
+  it('tell which computer has the machines, and ignore facts of a later release', () => {
+    const { type, data } = heldBy(2, 'EndpointProvisioned');
+    expect(busy({ type, data: { ...data, workerHost: 'here' } } as ClusterEvent).workerHost).toBe('here');
+    expect(busy({ type: 'EndpointPainted', data } as unknown as ClusterEvent)).toEqual(busy());
   });
 
   it('are chosen once, and can be given back to a machine', () => {

@@ -2,7 +2,7 @@ import type { ClusterMode } from '../catalogue/engine-traits.js';
 import type { NodeRole } from './cluster.shape.js';
 import type { Topology } from '../catalogue/topology-name.js';
 
-export type { Topology };
+export * from '../catalogue/topology-name.js';
 
 /** What the rest of the code may ask about a topology. */
 export interface TopologyTraits {

@@ -47,7 +47,9 @@ describe('the loss of a machine, where the endpoint is on nodes', () => {
   it('is told once, with what happens next', () => {
     const cluster = clusterOf(...onNodes());
     expect(healthOfCluster(cluster, { nodes: seen('up lost up') })?.evidence?.match(/n2\./g)).toHaveLength(1);
-    const blocked = seen('blocked lost up').map((reading) => (reading.condition === 'healthy' ? { ...reading, condition: 'replication-broken' as const } : reading));
+    const blocked = seen('blocked lost up').map((reading) =>
+      reading.condition === 'healthy' ? { ...reading, condition: 'replication-broken' as const } : reading,
+    );
     expect(whyNoFailover(cluster, blocked)).toContain('clusters replace-endpoint orders');
     expect(whyNoFailover(cluster, seen('lost lost up'))).toContain('--primary-is-off');
   });
@@ -56,7 +58,12 @@ describe('the loss of a machine, where the endpoint is on nodes', () => {
 describe('after a loss', () => {
   it('a former holder is closed when it is back', () => {
     const moved = clusterOf(...onNodes(), heldBy(3), routed(3));
-    expect(['up lost up', 'up blocked up', 'up up up', 'blocked up up'].map((states) => needsEndpointTidied(moved, seen(states)))).toEqual([false, true, true, false]);
+    expect(['up lost up', 'up blocked up', 'up up up', 'blocked up up'].map((states) => needsEndpointTidied(moved, seen(states)))).toEqual([
+      false,
+      true,
+      true,
+      false,
+    ]);
   });
 
   it('the primary gets leases again when a replica is back', () => {

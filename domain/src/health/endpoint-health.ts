@@ -45,5 +45,10 @@ export const needsEndpointTidied = (cluster: ExistingCluster, readings: readonly
   // Beside a primary that does not serve, the operation would only be in the way of a failover.
   if (primaryId !== undefined && !isHealthy(primaryId)) return false;
   if (endpoint.formerHolderIds?.some((id) => readingOf(readings, id) !== undefined && silentAmong(readings, id) === undefined) === true) return true;
-  return primaryId !== undefined && hasManagedFailover(cluster) && endpoint.leasedNodeId === undefined && grantorCandidates(cluster, primaryId).some(({ id }) => isHealthy(id));
+  return (
+    primaryId !== undefined &&
+    hasManagedFailover(cluster) &&
+    endpoint.leasedNodeId === undefined &&
+    grantorCandidates(cluster, primaryId).some(({ id }) => isHealthy(id))
+  );
 };
