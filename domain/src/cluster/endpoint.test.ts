@@ -28,6 +28,7 @@ describe('the roles of an endpoint on nodes', () => {
   it('remember a former holder until it is closed, removed or the holder again', () => {
     expect(busy(heldBy(3), heldBy(2)).endpoint?.formerHolderIds).toEqual([idOf(3)]);
     expect(busy(heldBy(3), released(2)).endpoint).not.toHaveProperty('formerHolderIds');
+    expect(busy(released(3))).toEqual(busy());
     expect(busy(heldBy(3), { type: 'NodeRemoved', data: about(2) }).endpoint).not.toHaveProperty('formerHolderIds');
     expect([outcome(busy(heldBy(3)), released(2)), outcome(busy(), released(3)), outcome(busy(heldBy(3)), heldBy(3))]).toEqual([1, 0, 0]);
   });
