@@ -67,7 +67,9 @@ export const toApplicationFailure = (error: unknown, nodeId?: string): Applicati
   if (error instanceof ApplicationFailure) return error;
   const { code, final, detail } = verdictOf(error);
   // The ENOSPC message of Node.js names a temporary file, which does not help the user.
-  const message = presentable(error instanceof Error ? error.message : String(error)).replace(/^ENOSPC: no space left on device, .*/, 'No space is left on the disk.');
+  const said = presentable(error instanceof Error ? error.message : String(error)).replace(/^ENOSPC: no space left on device, .*/, NO_SPACE);
+  // The cause comes first: the command that met it may be long.
+  const message = code === 'disk-full' && error instanceof CommandFailed ? `${NO_SPACE} ${said}` : said;
   // An activity may be about several nodes, and the message names the one that has the problem.
   const node = /\bcl-[0-9a-f]+-n\d+\b/.exec(message)?.[0] ?? nodeId;
   const located = { ...(node === undefined ? {} : { node }), ...detail };
@@ -127,6 +129,8 @@ const detailOf = (error: unknown): FailureDetail => {
 };
 
 const tail = (output: string): FailureDetail => (output === '' ? {} : { outputTail: presentable(output) });
+
+const NO_SPACE = 'No space is left on the disk.';
 
 /** The C library's message for ENOSPC, and the message of apt's free space check. */
 const DISK_FULL_TEXTS = ['No space left on device', "You don't have enough free space in "];
