@@ -161,6 +161,17 @@ describe('the ssh transport', () => {
     // The next is another connection.
     expect((await ask(transport, ['true'])).exitCode).toBe(0);
   });
+  it('goes on working when a host starts a program that its caller has given up', async () => {
+    const transport = transportTo();
+    await ask(transport, ['true']);
+    const hanging = sshd.sessions();
+    for (const pid of hanging) process.kill(pid, 'SIGSTOP');
+    const late = transport.exec({ argv: ['cat'], stdin: open(), onOutput: () => undefined, signal: AbortSignal.timeout(100) });
+    await expect(late).rejects.toMatchObject({ name: expect.stringContaining('Error') });
+    for (const pid of hanging) process.kill(pid, 'SIGCONT');
+    // Jest fails the test if a rejection is left unhandled meanwhile, which would end a worker.
+    expect((await ask(transport, ['sleep', '0.2'])).exitCode).toBe(0);
+  });
   it('gives a network up that swallows everything, and one that never answers', async () => {
     const quiet = await startRelay(sshd.port);
     try {

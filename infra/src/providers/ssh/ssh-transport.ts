@@ -131,7 +131,8 @@ const runOnConnection = (client: Client, line: string, command: Omit<TransportCo
     const done = (problem: Error | undefined, channel?: ClientChannel): void => {
       command.signal.removeEventListener('abort', onAbort);
       if (channel === undefined) reject(new NoChannel(`The host cannot start a program now: ${problem?.message ?? 'it gave no reason'}.`, { cause: problem }));
-      else resolve(followChannel(channel, command));
+      // Not passed to `resolve`: after an abort that would leave its rejection unhandled, which ends the process.
+      else followChannel(channel, command).then(resolve, reject);
     };
     try {
       client.exec(line, done);
@@ -338,7 +339,8 @@ const logIn = async (target: SshTarget, limits: SshLimits, sock?: ClientChannel)
 
 const connect = (client: ssh2.Client, configuration: ConnectConfig, reject: (problem: unknown) => void): void => {
   try {
-    client.connect(configuration);
+    // Nagle's algorithm and delayed acknowledgements would add 40 ms to every short command.
+    client.connect(configuration).setNoDelay(true);
   } catch {
     // The library's message may contain parts of the key.
     reject(new SshConnectFailed('host-login-refused', 'The private key that is kept for this host cannot be read. Remove the host, and add it with another key.'));
