@@ -125,7 +125,7 @@ export const nodesInReach = async (open: OpenCluster, nodeIds: readonly string[]
     nodeIds.filter((id) => !silentIds.includes(id)).map(async (id) => {
       try {
         const node = await engineNode(open, id);
-        await node.machine.metrics();
+        await (node.machine.ping?.() ?? node.machine.metrics());
         return [node];
       } catch (error) {
         if (error instanceof MachineUnreachable) return [];

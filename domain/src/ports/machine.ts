@@ -155,6 +155,8 @@ export interface Machine {
   exchange(socketPath: string, text: string, timeoutMs: number): Promise<string>;
 
   metrics(): Promise<MachineMetrics>;
+  /** Only finds out whether the machine takes commands. Absent where `metrics` is as quick. */
+  ping?(): Promise<void>;
   /** A machine that shares its computer with others reports the processor time and memory of this service, and the computer's disk and network. */
   usage(service: string): Promise<MachineUsage>;
 

@@ -94,7 +94,8 @@ export const followUpstream = async (server: Server, node: EngineNode, upstream:
   else await server.writeConfiguration(node, credentials, upstream);
   await node.machine.writeFile(LAYOUT.upstreamConfig, renderUpstreamConfig(settings), { mode: 0o600 });
   await node.machine.writeFile(`${LAYOUT.data}/standby.signal`, '', { mode: 0o600 });
-  await server.start(node, credentials);
+  // A running server has just answered, and after a failover commits wait for it.
+  if (!running) await server.start(node, credentials);
   await withSession(node, credentials.superuser, async (session) => {
     await awaitSlots(session, []);
     if (running) await reloadConfiguration(session);

@@ -74,9 +74,16 @@ export class DebianMachine implements Machine {
   }
 
   async assertFencingToken(): Promise<void> {
-    if (this.fencingToken === undefined) return;
+    if (this.fencingToken !== undefined) await this.runNothing(this.fencingToken);
+  }
+
+  ping(): Promise<void> {
+    return this.runNothing();
+  }
+
+  private async runNothing(fencingToken?: bigint): Promise<void> {
     const argv = ['true'] as const;
-    const { exitCode, stderr } = await capture(this.runner, { argv, fencingToken: this.fencingToken, as: 'account', isShort: true, timeoutMs: ASK_MS });
+    const { exitCode, stderr } = await capture(this.runner, { argv, fencingToken, as: 'account', isShort: true, timeoutMs: ASK_MS });
     if (exitCode !== 0) throw new CommandFailed(this.id, argv, exitCode, stderr);
   }
 

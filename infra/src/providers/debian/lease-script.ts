@@ -41,8 +41,6 @@ export const LEASE_SCRIPT = `#!/usr/bin/perl
 #          perl lease.pl install | require TOKEN ADDRESS PORT,… | waive TOKEN | gate | holder               on a node's; the key is on standard input
 use strict;
 use warnings;
-use IO::Select ();
-use IO::Socket::IP ();
 use constant { FOLDER => '${ROOT_DIRECTORY}/lease', RUN => '/run/holdfast-lease', DROP_IN => '${DROP_IN}' };
 use constant { HOLDER => 'holdfast-lease', GRANTOR => 'holdfast-grantor', IP_FREEBIND => 15, START_SECONDS => 5 };
 use constant { ASK_SECONDS => ${LEASE_TIMES.askMs / 1000}, LEASE_SECONDS => ${LEASE_TIMES.leaseMs / 1000}, WAIT_SECONDS => ${LEASE_TIMES.waitMs / 1000}, FIRST_SECONDS => 10, HEARD_SECONDS => 0.8 };
@@ -339,5 +337,7 @@ mkdir($_) for FOLDER, RUN;
 my ($verb, @arguments) = @ARGV;
 my %verbs = (serve => \\&serve, grant => \\&grant, asked => \\&asked, end => \\&end_grants, grantor => \\&grantor,
   install => \\&install, require => \\&require_lease, waive => \\&waive, gate => \\&gate, holder => \\&holder);
+# Clients wait for these three, and loading the modules takes longer than their work.
+if ($verb !~ /^(asked|end|waive)$/) { require IO::Select; require IO::Socket::IP }
 $verbs{$verb}->(@arguments);
 `;

@@ -15,7 +15,8 @@ const EXCHANGE_SCRIPT = `#!/usr/bin/perl
 # perl exchange.pl FOLDER NAME MILLISECONDS ANSWER_BYTES_MAX
 use strict;
 use warnings;
-use IO::Socket::UNIX ();
+# No module for sockets: loading one takes longer than the exchange, and a failover makes several. The numbers are Linux's.
+my ($AF_UNIX, $SOCK_STREAM, $MSG_DONTWAIT) = (1, 1, 0x40);
 
 my ($folder, $name, $milliseconds, $answer_max) = @ARGV;
 my $left = $milliseconds / 1000;
@@ -27,9 +28,9 @@ $SIG{PIPE} = 'IGNORE';
 # For a listener that does not accept; whole seconds are all that alarm knows.
 alarm(int($left) + 2);
 chdir($folder) or refuse();
-my $socket = IO::Socket::UNIX->new(Peer => $name) or refuse();
+socket(my $socket, $AF_UNIX, $SOCK_STREAM, 0) or refuse();
+connect($socket, pack('S Z108', $AF_UNIX, $name)) or refuse();
 my ($fd, $is_told, $answered) = (fileno($socket), 0, 0);
-$socket->blocking(0);
 for (;;) {
   my ($readable, $writable) = ('', '');
   vec($readable, $fd, 1) = 1;
@@ -37,7 +38,7 @@ for (;;) {
   (my $ready, $left) = select($readable, $writable, undef, $left);
   exit ${EXCHANGE_EXIT_CODES.timeout} if $ready == 0 || $left <= 0;
   if (!$is_told && vec($writable, $fd, 1)) {
-    my $written = $text eq '' ? 0 : syswrite($socket, $text, 65536);
+    my $written = $text eq '' ? 0 : send($socket, substr($text, 0, 65536), $MSG_DONTWAIT);
     refuse() unless defined $written || $!{EAGAIN};
     substr($text, 0, $written // 0, '');
     if ($text eq '') { shutdown($socket, 1); $is_told = 1 }
