@@ -73,8 +73,7 @@ export class EndpointActivitiesOnDriver implements Omit<EndpointActivities, keyo
     const reroute = (): Promise<void> => unlessSilent(open, endpointIdOf(open.cluster), () => route(this.clusters, open, order));
     // Quicker than opening, which also mends whatever made this fail.
     if (open.cluster.endpoint?.isPending !== true && (await problemOf(reroute)) === undefined) return;
-    await openOnHolder(this.clusters, open, order);
-    await releaseFormer(this.clusters, context, open, true);
+    await releaseFormer(this.clusters, context, await openOnHolder(this.clusters, context, open, { order, move }), true);
   }
 
   async moveLeases(context: StepContext, { awayFrom = [] }: Pick<EndpointMove, 'awayFrom'>): Promise<Told> {
@@ -151,20 +150,20 @@ const route = async (clusters: ClusterAccess, open: OpenCluster, order: RoutingO
 /** Brings the address, the leases and the pool to the nodes that are to have them. */
 const settleOnNodes = async (certifier: Certifier, context: StepContext, before: OpenCluster, move: EndpointMove): Promise<Told> => {
   const { clusters } = certifier;
-  const open = await assignHolder(clusters, context, before, move);
+  const assigned = await assignHolder(clusters, context, before, move);
   const { awayFrom = [] } = move;
-  const order = { ...orderFor(open, {}), hasSuccessor: orderFor(open, { without: awayFrom }).hasSuccessor, awayFrom };
-  await openOnHolder(clusters, open, order);
+  const order = { ...orderFor(assigned, {}), hasSuccessor: orderFor(assigned, { without: awayFrom }).hasSuccessor, awayFrom };
+  const open = await openOnHolder(clusters, context, assigned, { order, move });
   // Side by side: until the primary has leases again, a failover needs a person.
   const parts: (() => Promise<Told | string>)[] = [
-    () => recordRouting(clusters, context, open, order, 'as-needed'),
+    () => recordRouting(clusters, context, open, order, 'as-needed', false),
     async () => open.cluster.pool && restorePool(certifier, open),
     () => releaseFormer(clusters, context, open),
     () => pointName(clusters.drivers, open),
   ];
   const told = await forAll(parts, (part) => part());
   const isElsewhere = move.to !== undefined && move.to !== open.cluster.endpoint?.machineId;
-  const elsewhere = isElsewhere ? `The chosen node does not answer, so ${holderOf(open.cluster)?.name} holds the endpoint.` : undefined;
+  const elsewhere = isElsewhere ? `The chosen node does not answer or cannot open the proxy, so ${holderOf(open.cluster)?.name} holds the endpoint.` : undefined;
   return allTold(...told, elsewhere);
 };
 

@@ -1,4 +1,4 @@
-import { confirmsCommits, judgeDisk, MachineUnreachable, primaryOf, replicasBehind, replicasOf, SUCCESSOR_GONE, SYNC_REPLICAS_REQUIRED, syncPolicyOf, whyLossNeedsConsent, type ClusterNode, type EngineCredentials, type EngineNode, type FailoverCandidate, type FailoverFindings, type FencingMethod, type NodeHealth, type NodeReading } from '@holdfast/domain';
+import { confirmsCommits, grantorOf, judgeDisk, MachineUnreachable, primaryOf, replicasBehind, replicasOf, SUCCESSOR_GONE, SYNC_REPLICAS_REQUIRED, syncPolicyOf, whyLossNeedsConsent, type ClusterNode, type EngineCredentials, type EngineNode, type FailoverCandidate, type FailoverFindings, type FencingMethod, type NodeHealth, type NodeReading } from '@holdfast/domain';
 import { specOf } from '@holdfast/engines/specs';
 import type { EngineActivities, FailoverAllowances, Reported, StepContext } from '@holdfast/workflows/contracts';
 import { Context } from '@temporalio/activity';
@@ -12,6 +12,7 @@ import { announceReturn, setPrimaryPolicy } from './lib/replicas.js';
 import { adoptParameters, oneAtATime, starts } from './lib/restarts.js';
 import { ConditionNotMet, presentable } from './lib/failures.js';
 import { claimedNode, engineNode, isGone, memberOf, nodesInReach, type OpenCluster, type ClusterAccess } from './lib/cluster-access.js';
+import { ifAnswers } from './lib/silence.js';
 import type { WatchRecord } from './lib/watch-record.js';
 
 /** Time to wait for a slow replica, which may be the most advanced one. */
@@ -64,7 +65,8 @@ export class RecoveryActivities implements Recovery {
   async unhaltPrimary(context: StepContext, nodeId: string): Promise<void> {
     const open = await this.clusters.open(context);
     // Without a lease the primary serves nobody, until the endpoint's replacement grants one.
-    await whileEndpointLives(open, () => grantAgain(open, nodeId));
+    const [grantor, grant] = [grantorOf(open.cluster), (): Promise<void> => grantAgain(open, nodeId)];
+    await (grantor === undefined ? whileEndpointLives(open, grant) : ifAnswers(open, grantor.id, grant));
     const [inReach] = (await isGone(open.provider, nodeId)) ? [] : await nodesInReach(open, [nodeId]);
     // A server that does not start must not keep the cluster locked: the next failover replaces it.
     if (inReach !== undefined) await starts(open, inReach, await this.clusters.credentials(context));

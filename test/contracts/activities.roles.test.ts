@@ -5,7 +5,7 @@ import { foldCluster, MachineUnreachable, type ClusterEvent, type ExistingCluste
 import { PostgresEventStore } from '@holdfast/infra/event-store-postgres';
 import { AnswerSigner } from '@holdfast/infra/temporal';
 import { NOBODY, type StepContext } from '@holdfast/workflows/contracts';
-import { onNodes } from '../../domain/src/cluster/endpoint.test-support.js';
+import { heldBy, onNodes, routed } from '../../domain/src/cluster/endpoint.test-support.js';
 import { startEventStoreServer, type EventStoreServer } from '../support/event-store-server.js';
 import { Scene } from './activities.harness.js';
 
@@ -64,6 +64,11 @@ const serving = async (roles: ClusterEvent[]) => {
     lose: (ordinal: number) => {
       hooks[`get n${ordinal}`] = () => new Promise(() => undefined);
       scene.readings = [...scene.readings, { nodeId: scene.id(ordinal), condition: 'unreachable', isSilent: true, evidence: '', since: '' }];
+    },
+    /** It answers again. */
+    bringBack: (ordinal: number) => {
+      delete hooks[`get n${ordinal}`];
+      scene.readings = scene.readings.filter(({ nodeId }) => nodeId !== scene.id(ordinal));
     },
     roles: async () => {
       const { machineId, grantorId, formerHolderIds = [], isPending = false } = (await state()).endpoint!;
@@ -127,6 +132,101 @@ describe('an endpoint on nodes', () => {
     const { step, lose } = await serving(onNodes());
     [1, 2, 3].forEach(lose);
     await expect(step((a, c) => a.takeOverAddress(c, {}))).rejects.toMatchObject({ type: 'no-holder', nonRetryable: true });
+  });
+});
+
+describe('the leases of a primary that is lost', () => {
+  it('do not keep a failover from being undone when the grantor is lost too, and are restored later', async () => {
+    const { scene, step, lose, roles } = await serving([...onNodes(1, 2), heldBy(3)]);
+    [1, 2].forEach(lose);
+    await step(async (a, c) => a.unhaltPrimary(c, scene.id(1)).then(() => a.moveEndpoint(c, {})));
+    expect(await roles()).toMatchObject({ holder: 'n3', grantor: 'n2', isPending: true });
+  });
+
+  it('are granted again when its failover is undone, also if it still holds the address', async () => {
+    const { scene, step, lose, done } = await serving(onNodes(1, 2));
+    lose(1);
+    await step((a, c) => a.unhaltPrimary(c, scene.id(1)));
+    expect(done).toEqual(['grant n2']);
+  });
+
+  it('stay in the facts when an operation finds that the address is lost with it', async () => {
+    const { step, lose, roles } = await serving(onNodes(1, 2));
+    lose(1);
+    await step((a, c) => a.routeEndpoint(c));
+    expect(await roles()).toMatchObject({ grantor: 'n2', isPending: true });
+  });
+
+  it('stay with their node when a conversion is undone, and go back to the machine by way of none', async () => {
+    const { scene, step, lose, bringBack, hooks, roles } = await serving([...onNodes().slice(0, 1), routed()]);
+    await step((a, c) => a.moveLeases(c, {}));
+    expect(await roles()).toMatchObject({ grantor: 'n2' });
+    lose(1);
+    await step((a, c) => a.moveLeases(c, { awayFrom: [1, 2, 3].map(scene.id) }));
+    await scene.write([{ type: 'EndpointChosen', data: { clusterId: scene.clusterId } }]);
+    hooks['get n1'] = () => Promise.reject(new MachineUnreachable('No answer.'));
+    await step((a, c) => a.routeEndpoint(c));
+    expect(await roles()).toMatchObject({ holder: 'endpoint', grantor: 'n2', isPending: false });
+    bringBack(1);
+    const meanwhile: string[] = [];
+    hooks['require endpoint 5432'] = async () => void meanwhile.push((await roles()).grantor);
+    await step((a, c) => a.routeEndpoint(c));
+    expect([meanwhile, await roles()]).toEqual([[''], { holder: 'endpoint', grantor: '', former: '', isPending: false }]);
+  });
+});
+
+describe('a move of the address', () => {
+  const isFull = () => Promise.reject(new Error('No space left on device'));
+
+  it('goes on to the next node when one cannot open the proxy', async () => {
+    const { step, lose, hooks, done, roles } = await serving(onNodes());
+    lose(2);
+    hooks['open n3 at 10.0.0.100'] = isFull;
+    await step((a, c) => a.takeOverAddress(c, {}));
+    expect([done.filter((what) => what.startsWith('hold')), (await roles()).holder]).toEqual([['hold n1'], 'n1']);
+  });
+
+  it('can be undone when the chosen node cannot open the proxy', async () => {
+    const { scene, step, hooks, roles } = await serving(onNodes());
+    hooks['open n3 at 10.0.0.100'] = isFull;
+    await expect(step((a, c) => a.moveEndpoint(c, { to: scene.id(3) }))).rejects.toMatchObject({ type: 'disk-full' });
+    await step((a, c) => a.openEndpoint(c));
+    expect(await roles()).toEqual({ holder: 'n2', grantor: 'n2', former: '', isPending: false });
+  });
+
+  it('is not finished by a node that was given up meanwhile', async () => {
+    const { scene, step, lose, hooks, done } = await serving(onNodes());
+    let resume = (): void => undefined;
+    hooks['open n3 at 10.0.0.100'] = () => new Promise((resolve) => ((resume = resolve), lose(3)));
+    await expect(step((a, c) => a.moveEndpoint(c, { to: scene.id(3) }))).rejects.toMatchObject({ type: 'machine-unreachable' });
+    resume();
+    await step((a, c) => a.moveEndpoint(c, {}));
+    expect(done.filter((what) => what.startsWith('hold'))).toEqual(['hold n2']);
+  });
+
+  it('stays pending after a routing, which opens no pool', async () => {
+    const { step, lose, roles } = await serving(onNodes(2, 3));
+    lose(2);
+    await step((a, c) => a.takeOverAddress(c, {}));
+    await step((a, c) => a.routeEndpoint(c));
+    expect(await roles()).toMatchObject({ holder: 'n3', isPending: true });
+  });
+
+  it('does not wait for a former holder that is slow to close once the primary is down', async () => {
+    const { scene, step, hooks, roles } = await serving([...onNodes(), heldBy(3)]);
+    hooks['close n2'] = () => {
+      scene.readings = [{ nodeId: scene.id(1), condition: 'unreachable', isDown: true, evidence: '', since: '' }];
+      return new Promise(() => undefined);
+    };
+    expect(await step((a, c) => a.moveEndpoint(c, {}))).toEqual({ notice: expect.stringContaining('closed later') });
+    expect(await roles()).toMatchObject({ holder: 'n3', former: 'n2', isPending: false });
+  });
+
+  it('does not fail because a former holder cannot be closed', async () => {
+    const { step, hooks, roles } = await serving([...onNodes(), heldBy(3)]);
+    hooks['close n2'] = () => Promise.reject(new Error('systemd does not answer.'));
+    expect(await step((a, c) => a.moveEndpoint(c, {}))).toEqual({ notice: expect.stringContaining('systemd does not answer.') });
+    expect(await roles()).toMatchObject({ former: 'n2' });
   });
 });
 

@@ -57,6 +57,12 @@ export class ClusterAccess {
     return { cluster, provider };
   }
 
+  /** Whether the watcher gets no answer from the primary's server now, so that a failover may be waiting for the cluster's lock. */
+  async isPrimaryUnreachable({ id, nodes }: ExistingCluster): Promise<boolean> {
+    const primary = nodes.find(({ role }) => role === 'primary');
+    return (await this.watches.kept(id)).some(({ nodeId, condition }) => nodeId === primary?.id && condition === 'unreachable');
+  }
+
   async credentials(context: StepContext, options?: CredentialsOptions): Promise<EngineCredentials> {
     const { logins } = this.opened.get(context) ?? (await this.ledger.held(context));
     return ensureCredentials(this.secrets, context.clusterId, () => this.ledger.held(context), { ...options, logins });

@@ -2,18 +2,21 @@ import { setTimeout as delay } from 'node:timers/promises';
 import { allNodesOf, endpointPortsOf, findNode, holderCandidates, holderOf, type ClusterNode, type EndpointPlace, type Machine } from '@holdfast/domain';
 import { traitsOf } from '@holdfast/engines/specs';
 import type { EndpointMove, StepContext } from '@holdfast/workflows/contracts';
-import { endpointMachine, isGone, type ClusterAccess, type OpenCluster } from './cluster-access.js';
-import { ConditionNotMet } from './failures.js';
+import { Context } from '@temporalio/activity';
+import { endpointIdOf, endpointMachine, isGone, type ClusterAccess, type OpenCluster } from './cluster-access.js';
+import { ConditionNotMet, problemOf, toApplicationFailure } from './failures.js';
 import { forAll } from './poll.js';
 import { withPool } from './pool.js';
 import { recordedOrder, recordRouting, routingOf, type RoutingOrder } from './routing.js';
 import { firstAnswering, ifAnswers, unlessSilent } from './silence.js';
 
-/** How long waiting clients are kept waiting for a former holder. One that takes longer stays in the facts, and is closed later. */
+/** How long clients or a failover are kept waiting for a former holder. One that takes longer stays in the facts, and is closed later. */
 const URGENT_RELEASE_MS = 500;
+/** Failures that say nothing against the holder, or after which the next try chooses another anyway. */
+const NOT_THE_HOLDERS = ['stale-fencing-token', 'control-plane-superseded', 'event-store-unavailable', 'machine-unreachable'];
 
 /** Starts the proxy on the endpoint's machine, or brings it up to date, and gives that machine the moving address. */
-export const openProxy = async (clusters: ClusterAccess, open: OpenCluster, order: RoutingOrder): Promise<void> => {
+export const openProxy = async (clusters: ClusterAccess, open: OpenCluster, order: RoutingOrder, abandoned?: AbortSignal): Promise<void> => {
   const { allowlist, pool, endpoint, engine } = open.cluster;
   const usual = traitsOf(engine).endpointPorts;
   const ports = endpoint === undefined ? usual : { readWrite: endpoint.readWritePort, readOnly: endpoint.readOnlyPort };
@@ -22,6 +25,8 @@ export const openProxy = async (clusters: ClusterAccess, open: OpenCluster, orde
   const clients = allowlist ?? (endpoint?.isPending === true && holderOf(open.cluster) !== undefined ? [] : undefined);
   if (clients !== undefined) await clusters.drivers.endpoint.admit(machine, pool === undefined ? clients : withPool(machine, clients));
   await clusters.drivers.endpoint.open(machine, ports, await routingOf(clusters, open, order));
+  // A later claim under the same token would outrank that of the node that was chosen instead.
+  abandoned?.throwIfAborted();
   // Last, so that no client finds the address with nobody listening.
   if (endpoint?.isMoving === true) await machine.movingAddress?.hold(endpoint.address);
 };
@@ -65,19 +70,31 @@ const placeOn = ({ cluster }: OpenCluster, { id, address = '', addresses }: Clus
   return { clusterId: cluster.id, machineId: id, ...reached, ...endpointPortsOf(cluster, traitsOf(cluster.engine).endpointPorts) };
 };
 
-/** Closes the proxy and the pool of former holders, and takes the address from them. Returns a notice about those that do not answer. */
+/** Closes the proxy and the pool of former holders, and takes the address from them. Returns a notice about those that the watcher closes later. */
 export const releaseFormer = async (clusters: ClusterAccess, context: StepContext, open: OpenCluster, isUrgent = false): Promise<string | undefined> => {
   const { cluster, provider, fencing } = open;
   const left = await forAll(cluster.endpoint?.formerHolderIds ?? [], async (machineId) => {
     const isNode = allNodesOf(cluster).some(({ id }) => id === machineId);
-    const isRemoved = !isNode && (await isGone(provider, machineId));
-    const closed = isRemoved || ifAnswers(open, machineId, async () => closeOn(clusters, await provider.get(machineId, fencing)));
-    if (!(await (isUrgent ? Promise.race([closed, delay(URGENT_RELEASE_MS, false)]) : closed))) return findNode(cluster, machineId)?.name ?? [];
+    const close = async (): Promise<void> => {
+      if (!isNode && (await isGone(provider, machineId))) return;
+      await unlessSilent(open, machineId, async () => closeOn(clusters, await provider.get(machineId, fencing)));
+    };
+    const problem = await unlessNeeded(problemOf(close), async () => isUrgent || clusters.isPrimaryUnreachable(cluster));
+    const name = findNode(cluster, machineId)?.name;
+    if (problem !== undefined) return name === undefined ? [] : [`${name} had the address, and its proxy is closed later. ${problem}`];
     await clusters.ledger.record(context, [{ type: 'EndpointReleased', data: { clusterId: cluster.id, machineId } }]);
     return [];
   });
-  const names = left.flat();
-  return names.length === 0 ? undefined : `${names.join(', ')} had the address and does not answer. Its proxy is closed when it is back.`;
+  return left.flat().join(' ') || undefined;
+};
+
+/** Returns the problem of `closing`, but stops waiting for it once the cluster is needed for something more urgent. */
+const unlessNeeded = async (closing: Promise<string | undefined>, isNeeded: () => Promise<boolean>): Promise<string | undefined> => {
+  for (;;) {
+    const end = await Promise.race([closing, delay(URGENT_RELEASE_MS, false as const, { ref: false })]);
+    if (end !== false) return end;
+    if (await isNeeded()) return 'A failover does not wait for that.';
+  }
 };
 
 const closeOn = async ({ drivers }: ClusterAccess, machine: Machine): Promise<void> => {
@@ -86,9 +103,32 @@ const closeOn = async ({ drivers }: ClusterAccess, machine: Machine): Promise<vo
   await drivers.endpoint.close(machine);
 };
 
-/** Opens the addresses on the holder. Throws MachineUnreachable if it is lost meanwhile, so that the next try chooses another. */
-export const openOnHolder = (clusters: ClusterAccess, open: OpenCluster, order: RoutingOrder): Promise<void> =>
-  unlessSilent(open, open.cluster.endpoint?.machineId ?? '', () => openProxy(clusters, open, order));
+/**
+ * Opens the addresses on the holder, and returns the cluster after that. A new holder that answers but cannot open them, as with a full disk,
+ * passes them on to another node, unless only it was asked for. Throws MachineUnreachable if it is lost meanwhile, so that the next try chooses another.
+ */
+export const openOnHolder = async (
+  clusters: ClusterAccess,
+  context: StepContext,
+  open: OpenCluster,
+  { order, move }: { readonly order: RoutingOrder; readonly move: EndpointMove },
+): Promise<OpenCluster> => {
+  const { cluster } = open;
+  const abandoned = new AbortController();
+  try {
+    await unlessSilent(open, endpointIdOf(cluster), () => openProxy(clusters, open, order, abandoned.signal));
+    return open;
+  } catch (error) {
+    abandoned.abort();
+    const awayFrom = [...(move.awayFrom ?? []), endpointIdOf(cluster)];
+    const { type, message } = toApplicationFailure(error);
+    const isNew = cluster.endpoint?.isPending === true && cluster.endpoint.formerHolderIds !== undefined;
+    const mayPassOn = isNew && (move.to === undefined || move.orElsewhere === true) && !NOT_THE_HOLDERS.includes(type ?? '');
+    if (!mayPassOn || holderCandidates(cluster, [...awayFrom, ...(await open.silentIds())]).length === 0) throw error;
+    Context.current().log.warn('A node cannot open the endpoint, so another one gets it.', { nodeId: endpointIdOf(cluster), problem: message });
+    return openOnHolder(clusters, context, await assignHolder(clusters, context, open, { awayFrom }), { order, move: { awayFrom } });
+  }
+};
 
 /** Installs on a node what it needs to have the address and to grant leases, so that neither takes long when it comes to that. */
 export const prepareForRoles = async ({ drivers }: ClusterAccess, { cluster }: OpenCluster, machine: Machine): Promise<void> => {

@@ -1,10 +1,11 @@
 import {
-  grantorCandidates, grantorIdOf, LEASE_QUIET_MS, LeaseHeld, MachineUnreachable, portsOfEndpoint, portsOfNode, StaleFencingToken, type EngineNode, type Machine,
+  grantorCandidates, grantorIdOf, grantorOf, LEASE_QUIET_MS, LeaseHeld, MachineUnreachable, portsOfEndpoint, portsOfNode, StaleFencingToken,
+  type EngineNode, type Machine,
 } from '@holdfast/domain';
 import { specOf, traitsOf } from '@holdfast/engines/specs';
 import { Context } from '@temporalio/activity';
 import { endpointIdOf, engineNode, isGone, memberOf, nodesInReach, type OpenCluster } from './cluster-access.js';
-import { ConditionNotMet } from './failures.js';
+import { ConditionNotMet, problemOf } from './failures.js';
 import { firstAnswering, ifAnswers, unlessSilent } from './silence.js';
 
 export const isLeased = ({ cluster }: OpenCluster, nodeId: string): boolean => cluster.endpoint?.leasedNodeId === nodeId;
@@ -18,6 +19,8 @@ export interface Leases {
   readonly grantorId?: string;
   /** This repeats what the facts said; the primary has not confirmed it. */
   readonly isUnchanged?: true;
+  /** The primary may be blocked when it is back, so the watcher has to restore its leases then. */
+  readonly isPending?: true;
   /** The provider's machines have no leases, so there is none to waive. */
   readonly hasNoGate?: true;
   readonly notice?: string;
@@ -36,22 +39,42 @@ interface Wanted {
  * this runs past points of no return, and clusters work without leases. The lease server always runs, since watchers use it to check the endpoint's machine.
  */
 export const grantLeases = async (open: OpenCluster, primaryId: string, wanted: Wanted): Promise<Leases> => {
-  if (open.cluster.endpointOnNodes !== undefined) return wanted.isRequired ? grantOnNode(open, primaryId, wanted) : { isLeased: false };
+  const isOnNodes = open.cluster.endpointOnNodes !== undefined;
+  // Also after a conversion that was undone while the primary was silent.
+  const isByNode = isLeased(open, primaryId) && grantorOf(open.cluster) !== undefined;
+  const mayChange = isByNode || (isOnNodes && wanted.isRequired);
+  if (mayChange && (await firstAnswering(open, [{ id: primaryId }])) === undefined) return keepLeases(open, primaryId, wanted);
+  if (isOnNodes) return wanted.isRequired ? grantOnNode(open, primaryId, wanted) : { isLeased: false };
+  if (isByNode) await wanted.turnOff();
   const endpoint = await open.provider.get(endpointIdOf(open.cluster), open.fencing);
   if (endpoint.leases === undefined) return { isLeased: false, hasNoGate: true };
   const key = await endpoint.leases.grant(primaryId);
   if (!wanted.isRequired) return { isLeased: false };
   // Nothing is known to have changed.
-  return (await enforce(open, primaryId, endpoint, key)) ?? { isLeased: isLeased(open, primaryId) };
+  return (await enforce(open, primaryId, endpoint, key)) ?? { isLeased: !isByNode && isLeased(open, primaryId) };
+};
+
+/** What the facts say about the leases of this primary. */
+export const recordedLeases = (open: OpenCluster, primaryId: string): Leases => {
+  const grantorId = isLeased(open, primaryId) ? grantorIdOf(open.cluster) : undefined;
+  return { isLeased: grantorId !== undefined, ...(grantorId !== undefined && { grantorId }), isUnchanged: true };
+};
+
+/** A silent primary keeps its leases in the facts, or it could be replaced only by a person. A failover that was undone may have ended the grants. */
+const keepLeases = async (open: OpenCluster, primaryId: string, { awayFrom }: Wanted): Promise<Leases> => {
+  const kept = recordedLeases(open, primaryId);
+  const { grantorId } = kept;
+  if (grantorId === undefined || open.cluster.endpointOnNodes === undefined) return kept;
+  const mayStay = grantorCandidates(open.cluster, primaryId, awayFrom).some(({ id }) => id === grantorId);
+  const isGranted = mayStay && (await problemOf(() => unlessSilent(open, grantorId, () => grantAgain(open, primaryId)))) === undefined;
+  return isGranted ? kept : { ...kept, isPending: true };
 };
 
 /** The grantor changes only while the facts say that there are no leases: a failover would ask the wrong one to end them. */
 const grantOnNode = async (open: OpenCluster, primaryId: string, { awayFrom, turnOff }: Wanted): Promise<Leases> => {
   const { cluster, provider, fencing } = open;
-  const presentId = isLeased(open, primaryId) ? grantorIdOf(cluster) : undefined;
-  const asBefore: Leases = { isLeased: presentId !== undefined, ...(presentId !== undefined && { grantorId: presentId }), isUnchanged: true };
-  // A silent primary keeps its leases in the facts, or it could be replaced only by a person.
-  if ((await firstAnswering(open, [{ id: primaryId }])) === undefined) return asBefore;
+  const asBefore = recordedLeases(open, primaryId);
+  const presentId = asBefore.grantorId;
   const grantor = await firstAnswering(open, grantorCandidates(cluster, primaryId, awayFrom));
   if (grantor === undefined) return { isLeased: false, notice: `${withoutLeases(open, primaryId)} No replica can grant them now; one does when it is back.` };
   if (grantor.id !== presentId) await turnOff();
@@ -122,7 +145,8 @@ export const outlastLease = async (open: OpenCluster, primaryId: string): Promis
 
 const stillLeased = (open: OpenCluster, primaryId: string): ConditionNotMet => {
   const { name } = memberOf(open.cluster, primaryId);
-  return new ConditionNotMet('machine-unreachable', `The machine of ${name} cannot be reached from here, and still renews its lease: clients may write. Check the network between here and ${name}.`, name, true);
+  const sentence = `The machine of ${name} cannot be reached from here, and still renews its lease: clients may write.`;
+  return new ConditionNotMet('machine-unreachable', `${sentence} Check the network between here and ${name}.`, name, true);
 };
 
 /** Throws if the primary still serves, or if its machine is unreachable and not known to be off. */

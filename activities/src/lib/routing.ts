@@ -1,7 +1,9 @@
 import {
   checkPasswordReference,
   forwardingOf,
+  grantorOf,
   hasManagedFailover,
+  holderOf,
   topologyOf,
   type Backend,
   type ClusterNode,
@@ -12,7 +14,7 @@ import { traitsOf } from '@holdfast/engines/specs';
 import { NOBODY, type RoutingChange, type StepContext } from '@holdfast/workflows/contracts';
 import { memberOf, type ClusterAccess, type OpenCluster } from './cluster-access.js';
 import { ConditionNotMet } from './failures.js';
-import { grantLeases, waiveLease, type Leases } from './leases.js';
+import { grantLeases, isLeased, recordedLeases, waiveLease, type Leases } from './leases.js';
 
 export type Told = { readonly notice: string } | undefined;
 
@@ -57,27 +59,32 @@ export const recordedOrder = ({ cluster }: OpenCluster): RoutingOrder => {
 
 /**
  * Records the routing and whether the primary needs a lease. A lease is required only if a replica could take over, so that the primary is never fenced
- * needlessly. `later` defers leases in the middle of an operation. While writes are paused, the facts keep the previous routing.
+ * needlessly. `later` defers leases in the middle of an operation, and `kept` leaves them as they are.
+ * While writes are paused, the facts keep the previous routing.
+ *
+ * @param isPending by default an endpoint on nodes stays pending: a routing alone opens no pool, and takes no address
  */
 export const recordRouting = async (
   { ledger }: ClusterAccess,
   context: StepContext,
   open: OpenCluster,
   { readWriteNodeId, readOnlyNodeIds, hasSuccessor = readOnlyNodeIds.length > 0, awayFrom = [] }: RoutingOrder,
-  leases: 'as-needed' | 'later' | 'waived',
-  isPending = leases === 'waived' && open.cluster.endpoint?.isPending === true,
+  leases: 'as-needed' | 'later' | 'kept' | 'waived',
+  isPending = (leases === 'waived' || holderOf(open.cluster) !== undefined) && open.cluster.endpoint?.isPending === true,
 ): Promise<Told> => {
   if (readWriteNodeId === undefined) return undefined;
   const { clusterId, fencingToken: leaseToken } = context;
-  const record = ({ isLeased, grantorId, isUnchanged }: Leases, pending = isPending): Promise<void> => {
-    const isOrdered = open.cluster.endpointOnNodes !== undefined && leaseToken !== undefined && isUnchanged !== true;
-    const leased = isLeased && { leasedNodeId: readWriteNodeId, ...(grantorId !== undefined && { grantorId }) };
+  const mayNodeGrant = open.cluster.endpointOnNodes !== undefined || grantorOf(open.cluster) !== undefined;
+  const record = ({ isLeased: hasLease, grantorId, isUnchanged }: Leases, pending: boolean): Promise<void> => {
+    const isOrdered = mayNodeGrant && leaseToken !== undefined && isUnchanged !== true;
+    const leased = hasLease && { leasedNodeId: readWriteNodeId, ...(grantorId !== undefined && { grantorId }) };
     const rest = { ...leased, ...(isOrdered && { leaseToken }), ...(pending && { isPending: true as const }) };
     return ledger.record(context, [{ type: 'EndpointRouted', data: { clusterId, readWriteNodeId, readOnlyNodeIds: [...readOnlyNodeIds], ...rest } }]);
   };
   const wanted = { isRequired: hasManagedFailover(open.cluster) && hasSuccessor, awayFrom, turnOff: () => record({ isLeased: false }, true) };
-  const found: Leases = leases === 'as-needed' ? await grantLeases(open, readWriteNodeId, wanted) : { isLeased: false };
-  await record(found);
+  const unasked: Leases = leases === 'kept' ? recordedLeases(open, readWriteNodeId) : { isLeased: false };
+  const found = leases === 'as-needed' ? await grantLeases(open, readWriteNodeId, wanted) : unasked;
+  await record(found, isPending || found.isPending === true);
   // Waive only after recording, so that a failover never relies on a lease that is not enforced.
   const notWaived = found.isLeased || found.hasNoGate === true || leases === 'later' ? undefined : await waiveLease(open, readWriteNodeId);
   // The watcher repeats what is pending.
@@ -87,7 +94,9 @@ export const recordRouting = async (
 
 /** Records a routing that the lost endpoint does not have, so that the watcher starts replace-endpoint even if the machine comes back. See decision 0091. */
 export const recordPending = async (clusters: ClusterAccess, context: StepContext, open: OpenCluster, order: RoutingOrder): Promise<Told> => {
-  await recordRouting(clusters, context, open, order, 'later', true);
+  // The lost holder may be the primary, whose failover needs the leases. If it is the grantor, replace-endpoint waives them.
+  const isKept = holderOf(open.cluster) !== undefined && isLeased(open, order.readWriteNodeId ?? '');
+  await recordRouting(clusters, context, open, order, isKept ? 'kept' : 'later', true);
   const byHand = `during maintenance, run ./holdfast clusters replace-endpoint ${open.cluster.name}.`;
   return { notice: `The endpoint's machine does not answer. It is brought up to date or replaced after this operation; ${byHand}` };
 };

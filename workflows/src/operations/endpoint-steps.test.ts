@@ -39,6 +39,11 @@ describe('an endpoint on nodes', () => {
     expect(planOf(kind, about(3), onNodes(2))).toEqual(planOf(kind, about(3), []));
   });
 
+  it('can be replaced although the last check of a switchover waits for its lost holder', () => {
+    const verifyOf = (later: readonly ClusterEvent[]) => planOf('promote-node', about(3), later).steps.find(({ name }) => name === 'verify');
+    expect([verifyOf(onNodes(2))?.dispensable, verifyOf([])?.dispensable]).toEqual([true, undefined]);
+  });
+
   it('stays on a single node that is rebooted', () => {
     const later = [...onNodes().slice(0, 1), heldBy(1, 'EndpointProvisioned')];
     const { steps } = planOf('reboot-node', { ...about(1), allowDowntime: true }, later, { mode: 'single', nodes: 1 });

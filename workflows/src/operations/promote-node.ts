@@ -162,7 +162,8 @@ export const switchOver = ({ cluster, input, node: candidate, step, forwardStep 
       if (cluster.replication === 'sync' && patched('switchover-confirmed-by-followers')) await engine.confirmByFollowers(candidate.id);
       await engine.verifyReplication(candidate.id, [...otherIds.filter((id) => repointed?.result?.leftOutIds?.includes(id) !== true), old.id]);
     },
-    skippable: true,
+    // It waits for a replica that is lost meanwhile, which may have the address or grant the leases.
+    skippable: cluster.endpointOnNodes === undefined ? true : 'by-watcher',
   });
 
   return {
