@@ -3,7 +3,8 @@ import { createSocket, type Socket } from 'node:dgram';
 import { isIP, isIPv6 } from 'node:net';
 import { CommandFailed, LeaseHeld, LeaseNotGranted, type MachineAddresses, type MachineLeases } from '@holdfast/domain';
 import type { DebianSoftware } from './debian-software.js';
-import { LEASE_EXIT_CODES, LEASE_PORT } from './lease-script.js';
+import { tokenRefusal } from './fencing.js';
+import { LEASE_EXIT_CODES, LEASE_PORT, SETTLED_WORDS } from './lease-script.js';
 import { capture, type MachineRunner } from './machine-runner.js';
 import { LEASE_PATH } from './machine-scripts.js';
 
@@ -60,6 +61,10 @@ export class DebianLeases implements MachineLeases {
     const { machineId } = this.runner;
     if (exitCode === LEASE_EXIT_CODES.notGranted) throw new LeaseNotGranted(`Machine ${machineId} gets no leases from its grantor. Does a firewall drop UDP between them?`);
     if (exitCode === LEASE_EXIT_CODES.isHeld) throw new LeaseHeld('The primary still gets leases from the endpoint\'s machine.');
+    // Retries share the token and would all be refused, while the primary may be blocked. This refusal gives the step a higher one.
+    if (exitCode !== 0 && this.fencingToken !== undefined && stderr.includes(SETTLED_WORDS)) {
+      throw Object.assign(tokenRefusal(machineId, this.fencingToken, this.fencingToken), { message: `Machine ${machineId}: ${SETTLED_WORDS}` });
+    }
     if (exitCode !== 0) throw new CommandFailed(machineId, argv, exitCode, stderr.trim());
     return stdout.trim();
   }

@@ -12,6 +12,9 @@ export const LEASE_TIMES = { askMs: 500, leaseMs: 2_000, waitMs: 2_600 } as cons
 
 export const LEASE_EXIT_CODES = { notGranted: 48, isHeld: 49 } as const;
 
+/** What the script says when it refuses to change a requirement: see decision 0147. */
+export const SETTLED_WORDS = 'A lease is already required under this fencing token, and only a later step can change that.';
+
 /** Lets a server start only while the gate is loaded: see LEASE_SCRIPT. It holds for all units of Holdfast on the machine. */
 const DROP_IN = '/etc/systemd/system/holdfast-.service.d/lease.conf';
 
@@ -274,7 +277,7 @@ sub install { write_units(); reload_units() }
 # The attempts of a step share their token, and an earlier one may arrive late. So a requirement that was confirmed stands until a higher token.
 # FOLDER/settled has its token. TOKEN is - for a caller without one.
 sub refuse_if_settled {
-  die "A lease is already required under this fencing token, and only a later step can change that.\\n" if line_of(FOLDER . '/settled') eq $_[0];
+  die "${SETTLED_WORDS}\\n" if line_of(FOLDER . '/settled') eq $_[0];
 }
 
 # RUN/changing exists until the gate and the holder follow FOLDER/holds: a call that is killed may leave the holder with the former grantor.
