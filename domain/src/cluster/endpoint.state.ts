@@ -54,6 +54,16 @@ const withFormer = ({ formerHolderIds: _, ...endpoint }: ClusterEndpoint, ids: r
 export const withoutFormerHolder = <C extends ClusterShape>(cluster: C, machineId: string): C =>
   evolveEndpoint(cluster, { type: 'EndpointReleased', data: { clusterId: cluster.id, machineId } });
 
+/**
+ * For a cluster whose facts may be out of date. Another node may grant the leases by now, and a failover that asked the former one would not wait for them.
+ * Without leases it needs the primary's machine, or a person's word.
+ */
+export const distrustLeases = ({ id: clusterId, endpoint, endpointOnNodes }: ClusterShape): EndpointEvent[] => {
+  if (endpointOnNodes === undefined || endpoint?.leasedNodeId === undefined) return [];
+  const { leasedNodeId: readWriteNodeId, readOnlyNodeIds, isPending } = endpoint;
+  return [{ type: 'EndpointRouted', data: { clusterId, readWriteNodeId, readOnlyNodeIds, ...(isPending && { isPending }) } }];
+};
+
 /** True when the state already says what the event would say. */
 export const isEndpointRecorded = ({ endpoint, endpointOnNodes }: ClusterShape, event: EndpointEvent): boolean => {
   switch (event.type) {

@@ -3,6 +3,7 @@ import type { ClusterEvent } from './cluster.events.js';
 import { acceptedOperation, CLUSTER_ID, deployInput, existing, servingCluster, succeeded } from './cluster.test-support.js';
 import { endpointPortsOf, grantorCandidates, grantorIdOf, grantorOf, holderCandidates, holderOf, portsOfEndpoint } from './endpoint-roles.js';
 import { canonicalEndpointChoice, endpointFaults, endpointOnNodesFor } from './endpoint.rules.js';
+import { distrustLeases } from './endpoint.state.js';
 import { heldBy, idOf, MOVING, onNodes, routed } from './endpoint.test-support.js';
 import { clusterRequested } from './operation.decide.js';
 import { decideRecord } from './record.decide.js';
@@ -18,6 +19,13 @@ const outcome = (cluster: ReturnType<typeof busy>, event: ClusterEvent) => {
 };
 
 describe('the roles of an endpoint on nodes', () => {
+  it('count on no grantor after a recovery of the control plane', () => {
+    const recovered = (...events: ClusterEvent[]) => busy(...events, ...distrustLeases(busy(...events)));
+    expect([grantorIdOf(recovered()), recovered().endpoint?.readWriteNodeId]).toEqual([undefined, idOf(1)]);
+    expect(recovered(heldBy(3)).endpoint).toMatchObject({ isPending: true });
+    expect([busy(routed()), existing(...servingCluster())].flatMap(distrustLeases)).toEqual([]);
+  });
+
   it('move one by one: the leases stay with their grantor when the address moves', () => {
     const moved = busy(heldBy(3));
     expect([holderOf(moved)?.id, grantorOf(moved)?.id]).toEqual([idOf(3), idOf(2)]);

@@ -5,7 +5,8 @@ import { userInfo } from 'node:os';
 import { fileURLToPath } from 'node:url';
 import { presentable } from '@holdfast/activities';
 import {
-  allNodesOf, CLUSTER_FOLD, CLUSTER_STREAM_PREFIX, clusterStream, CONTROL_PLANE_STREAM, ControlPlaneSuperseded, decideMaintenance, findNode, machineIdsOf, MAINTENANCE_MS_MAX, messageOf, StaleFencingToken, watchedNodes,
+  allNodesOf, CLUSTER_FOLD, CLUSTER_STREAM_PREFIX, clusterStream, CONTROL_PLANE_STREAM, ControlPlaneSuperseded, decideMaintenance, distrustLeases,
+  findNode, machineIdsOf, MAINTENANCE_MS_MAX, messageOf, StaleFencingToken, watchedNodes,
   type ClusterEvent, type ClusterNode, type ControlPlaneRecovered, type ExistingCluster, type Provider, type RecoveryDifference,
 } from '@holdfast/domain';
 import { Sealer } from '@holdfast/infra/audit';
@@ -80,6 +81,7 @@ class Recovery {
         await this.record(clusterStream(cluster.id), maintenance.events);
         inMaintenance.push(cluster.name);
       }
+      for (const event of distrustLeases(cluster)) await this.record(clusterStream(cluster.id), [event]);
       await this.endOperations(cluster);
     }
     await this.record(CONTROL_PLANE_STREAM, [{ type: 'ControlPlaneRecovered', data: { epoch, backupAt, differences } }]);
