@@ -36,6 +36,10 @@ export class EndpointActivitiesOnDriver implements Omit<EndpointActivities, keyo
     const open = { ...all, cluster: { ...all.cluster, nodes: all.cluster.nodes.filter(({ id }) => nodeIds?.includes(id) ?? true) } };
     const { endpoint, endpointOnNodes: { address } = {} } = open.cluster;
     if (address === undefined) return;
+    // Concurrent requests pass the API's check together. Each records its address before this step, so at least one finds the other.
+    if (endpoint?.address !== address && (await this.clusters.ledger.isAddressOfAnother(context, address))) {
+      throw new ConditionNotMet('address-in-use', `Another cluster has asked for the address ${address} at the same time. Choose another.`, undefined, true);
+    }
     const silent = await onEveryMachine(open, async ({ movingAddress }, { name }) => {
       if (movingAddress === undefined) throw new ConditionNotMet('address-not-supported', `The machine of ${name} cannot take a second address.`, name, true);
       const problem = await movingAddress.check(address);

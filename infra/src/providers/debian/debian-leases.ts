@@ -42,6 +42,8 @@ export class DebianLeases implements MachineLeases {
   }
 
   async require(key: string, endpointAddress: string, ports: readonly number[]): Promise<void> {
+    // The key comes from another machine. With blanks, it would replace the words from which root builds the gate here.
+    if (!/^\w{1,64}$/.test(key)) throw new LeaseNotGranted(`The grantor at ${endpointAddress} gave no valid key for machine ${this.runner.machineId}.`);
     await this.tell(['require', String(this.fencingToken ?? '-'), endpointAddress, ports.join(',')], key);
   }
 
