@@ -16,6 +16,9 @@ describe('a unit file', () => {
     expect(text).toContain('\nKillSignal=SIGINT\n');
     expect(text.match(/LANG=/g)).toHaveLength(1);
   });
+  it.each(['+/bin/db', '!/bin/db', '-+/bin/db', '@/bin/db', ':/bin/db', '|/bin/db', ';', ''])('is refused for the program %j', (program) => {
+    expect(() => unitFile({ name: 'db', argv: [program, '/bin/db'], stopSignal: 'SIGINT' })).toThrow('neither a path nor a name');
+  });
   it('has a name that is one', () => {
     expect(unitName('db-1')).toBe('holdfast-db-1.service');
     for (const bad of ['', '../up', 'A', 'a b', 'a.b', 'x'.repeat(64)]) expect(() => unitName(bad)).toThrow(/name of a service/);

@@ -134,6 +134,8 @@ export const quoteForUnit = (word: string, where: 'command' | 'environment'): st
  * two instances never overlap. At machine shutdown it has 90 s to stop, systemd's default.
  */
 export const unitFile = (spec: ServiceSpec): string => {
+  // Even in quotes, systemd reads a leading `+` or `!` as "run as root". The path may come from a file that the account can write.
+  if (!/^[\w/]/.test(spec.argv[0])) throw new Error(`The program of service ${spec.name}, ${JSON.stringify(spec.argv[0])}, is neither a path nor a name.`);
   const environment = Object.entries({ ...BASE_ENVIRONMENT, ...spec.env }).map(([key, value]) => `Environment=${quoteForUnit(`${key}=${value}`, 'environment')}`);
   return `${[
     '[Unit]',
