@@ -197,9 +197,7 @@ describe('the hosts of a plan', () => {
   it('are the only ones that a machine is created on', async () => {
     const hostId = ids[1] ?? '';
     await registry.assign(hostId, { ...request(), machineId: 'other', assignedAt: new Date().toISOString() });
-    await expect(provider.create({ ...request(), host: { hostId } })).rejects.toThrow(
-      new RegExp(`The plan names host ${hostId} .* It serves machine other\\.`),
-    );
+    await expect(provider.create({ ...request(), host: { hostId } })).rejects.toThrow(new RegExp(`The plan names host ${hostId} .* It is in use\\.`));
     await expect(provider.create({ ...request(), host: { labels: { env: 'test' } } })).rejects.toThrow('No host with the labels env=test is free');
   });
 
@@ -221,7 +219,7 @@ describe('the hosts of a plan', () => {
       answers.map(async (answer) => (await api.store.readOperationBounds(answer.body.operation.id))[0]?.data as { plan: OperationPlan }),
     );
     expect(plans.flatMap(({ plan }) => hostsOf(plan)).sort()).toEqual(Object.values(ids).sort());
-    expect(await deploy('three', '--plan-only')).toEqual(refusal(`It is reserved for operation ${operation.id}.`));
+    expect(await deploy('three', '--plan-only')).toEqual(refusal('It is reserved for another operation.'));
 
     const stream = clusterStream(operation.cluster.id);
     expect((await api.store.readState(stream, CLUSTER_FOLD))?.state).toMatchObject({ hostLabels: { env: 'prod' } });

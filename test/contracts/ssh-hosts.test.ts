@@ -113,9 +113,9 @@ describe('hosts over real sshd', () => {
     await write('}{ not a marker');
     expect(codesOf(await hosts.check(host))).toEqual(['host-taken']);
     const provider = new SshProvider({ recipes: PACKAGE_RECIPES, registry: registry.registry, limits: LIMITS });
-    await expect(provider.create(request())).rejects.toMatchObject({ name: 'NoFreeHost', message: expect.stringContaining('carries the marker of machine unknown') });
+    await expect(provider.create(request())).rejects.toMatchObject({ name: 'NoFreeHost', message: expect.stringContaining('marker of another machine') });
     expect(await provider.list()).toEqual([]);
-    expect(await provider.supply([])).toMatchObject({ free: 0, unusable: [{ id: host.id, reason: expect.stringContaining('carries the marker of machine unknown') }] });
+    expect(await provider.supply([])).toMatchObject({ free: 0, unusable: [{ id: host.id, reason: expect.stringContaining('marker of another machine') }] });
     await hosts.to(host).exec({ argv: ['rm', '-r', '/var/lib/holdfast'], stdin: (async function* () {})(), onOutput: () => undefined, signal: new AbortController().signal });
     await registry.remove(host.id);
     await provider.close();

@@ -87,7 +87,7 @@ describe('the hosts of a new cluster', () => {
   it.each([
     [['nobody'], 'unknown-host: There is no host nobody.'],
     [['down'], 'host-refused: Host down-22 cannot be used: It is down.'],
-    [['used1'], 'host-in-use: Host used1 serves machine n1.'],
+    [['used1'], 'host-in-use: Host used1 is in use.'],
     [['a1', 'a1'], 'host-named-twice'],
   ])('cannot be %j', (hosts, refusal) => {
     expect(outcome(zoned('a1', 'b1', 'c1'), { request: { hosts } }, { inUse: usedIn('a') })).toContain(refusal);

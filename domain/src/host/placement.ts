@@ -110,7 +110,7 @@ const namedHosts = (order: PlacementOrder, supply: Supply): FreeHost[] | { refus
   for (const name of request.hosts ?? []) {
     const isIt = (host: { readonly id: string }): boolean => isNamed(host, name);
     const [host, used, broken] = [hosts.free.find(isIt), hosts.inUse.find(isIt), unusable.find(isIt)];
-    if (used !== undefined) return conflict('host-in-use', `Host ${used.id} serves machine ${used.machineId}. Name a free host: see holdfast hosts list.`);
+    if (used !== undefined) return conflict('host-in-use', `Host ${used.id} is in use. Name a free host: see holdfast hosts list.`);
     if (broken !== undefined) return conflict('host-refused', `Host ${broken.id} cannot be used: ${broken.reason}`);
     if (host === undefined) return { refusal: { kind: 'not-found', code: 'unknown-host', detail: `There is no host ${name}. See: holdfast hosts list.` } };
     if (found.includes(host))

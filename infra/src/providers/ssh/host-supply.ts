@@ -36,8 +36,9 @@ export const supplyOf = async (hosts: SshHosts, ports: readonly number[], scope:
   };
 };
 
+/** Does not name the operation: its id has the name of a cluster, which may be another project's. */
 export const whyReserved = ({ reservation }: RegisteredHost, operationId?: string): string | undefined =>
-  reservation === undefined || reservation.operationId === operationId ? undefined : `It is reserved for operation ${reservation.operationId}.`;
+  reservation === undefined || reservation.operationId === operationId ? undefined : 'It is reserved for another operation.';
 
 const freeHostOf = ({ host: { id, zone, labels }, measured: { memoryBytes = 0, cpuCount = 0, diskFreeBytes = 0 } }: Look): FreeHost => ({
   ...{ id, memoryBytes, cpuCount, diskFreeBytes },

@@ -75,7 +75,7 @@ export class SshHosts {
       if (host.fingerprint === undefined) return unchecked;
     }
     const { problems, measured } = await checkOver(host, this.to(host), undefined, timeoutMs);
-    if (problems.length > 0) return { measured, reason: problems.map(({ detail }) => detail).join(' ') };
+    if (problems.length > 0) return { measured, reason: whyUnusable(host, problems) };
     const blocked = host.jump === undefined ? undefined : await blockedTcpPort(ipAddressOf(host), ports);
     const taken = await portTakenOn(host, this.to(host), ports, timeoutMs).then(messageOf, (error: unknown) => problemOrThrow(error).detail);
     return { measured, reason: blocked?.detail ?? taken };
@@ -126,6 +126,10 @@ const checkOver = async (host: RegisteredHost, transport: SshTransport, expected
     return { problems: [problemOrThrow(error)], measured: {} };
   }
 };
+
+/** For plans and steps, which members of any project read. A marker names a cluster that may be another project's. */
+export const whyUnusable = ({ id }: RegisteredHost, problems: readonly HostProblem[]): string =>
+  problems.map(({ code, detail }) => (code === 'host-taken' ? `It carries the marker of another machine. See: holdfast hosts check ${id}.` : detail)).join(' ');
 
 const problemOrThrow = (error: unknown): HostProblem => {
   const problem = problemOf(error);

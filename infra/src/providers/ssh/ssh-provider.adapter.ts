@@ -27,7 +27,7 @@ import { dataFolderOf, MOUNT_DATA } from './data-disk.js';
 import { GuardedTransport, MARKER_IS_THERE, markerFor, markerText, parseMarker, READ_MARKER, REPLACE_MARKER, WRITE_MARKER, type HostMarker } from './host-marker.js';
 import type { NameResolver } from './host-names.js';
 import { ADD_HOSTS, supplyOf, whyReserved } from './host-supply.js';
-import { askHost, portTakenOn, reaching, restartHost, SshHosts, tellHost, unlessUnreachable } from './hosts.js';
+import { askHost, portTakenOn, reaching, restartHost, SshHosts, tellHost, unlessUnreachable, whyUnusable } from './hosts.js';
 import { MachineHosts } from './machine-hosts.js';
 import { offeredVersions } from './offered-versions.js';
 import { END_EVERYTHING, giveBackScript } from './release-scripts.js';
@@ -176,7 +176,7 @@ export class SshProvider implements Provider {
       const host = (await this.options.registry.find(listed.id)) ?? listed;
       const taken = problems.length > 0 ? undefined : await reaching(request.machineId, () => portTakenOn(host, this.hosts.to(host), request.ports));
       if (problems.length > 0 || taken !== undefined) {
-        refused.set(host.id, taken?.message ?? problems.map(({ detail }) => detail).join(' '));
+        refused.set(host.id, taken?.message ?? whyUnusable(host, problems));
         squatted ??= taken;
         continue;
       }
@@ -284,7 +284,7 @@ const noFreeHost = (request: MachineRequest, hosts: readonly RegisteredHost[], r
   const { hostId: plannedId, labels } = request.host ?? {};
   if (plannedId !== undefined) {
     const other = hosts.find(({ id }) => id === plannedId)?.assignment?.machineId;
-    const why = refused.get(plannedId) ?? (other === undefined ? 'It was removed.' : `It serves machine ${other}.`);
+    const why = refused.get(plannedId) ?? (other === undefined ? 'It was removed.' : 'It is in use.');
     const remedy = 'The step continues when it can be used. To get another host, cancel the operation and run it again.';
     return new NoFreeHost(`The plan names host ${plannedId} for ${request.name}, and it cannot be used: ${why} ${remedy}`);
   }
