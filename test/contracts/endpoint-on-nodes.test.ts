@@ -141,6 +141,17 @@ describe('a plan', () => {
     expect(answer.json()).toMatchObject({ status: 422, code: 'no-dns-hook' });
   });
 
+  it('takes an address only from the networks that the installation allows, and asks no host about others', async () => {
+    const { addressNetworks } = readConfiguration({ HOLDFAST_HOME: folder, HOLDFAST_ADDRESS_NETWORKS: '10.0.0.96/28, 10.0.0.7' }, folder);
+    const app = await createApi({ ...api.dependencies, addressNetworks });
+    const plan = async (address: string): Promise<unknown> => {
+      const payload = { operation: 'deploy-cluster', input: { ...body, address } };
+      return (await app.inject({ method: 'POST', url: '/v1/plans', headers: { authorization: `Bearer ${api.token}` }, payload })).json().code;
+    };
+    const codes = await Promise.all(['10.0.0.111', '10.0.0.7', '10.0.0.112', '192.0.2.2'].map(plan)).finally(() => app.close());
+    expect(codes).toEqual([undefined, undefined, 'address-not-allowed', 'address-not-allowed']);
+  });
+
   it('takes the address and the name of a deleted cluster, and repeats its answer to the same request', async () => {
     await taken.append({ type: 'ClusterDeleted', data: { clusterId: taken.id } });
     const send = (): Promise<Reply> => api.post('/clusters', { ...body, address: '10.0.0.200', dnsName: 'taken.db.test' }, { 'idempotency-key': 'once' });

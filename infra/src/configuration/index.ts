@@ -61,6 +61,8 @@ export interface Configuration {
   readonly trustedProxies: readonly string[];
   /** The only networks in which the source of a migration may be. Empty: no such limit. */
   readonly migrationNetworks: readonly string[];
+  /** The only networks from which a cluster may get an address that moves. Empty: no such limit. */
+  readonly addressNetworks: readonly string[];
   readonly dns: DnsSettings | undefined;
   /** Whether, and from where, hosts get the package sources of engines' makers. */
   readonly makerSources: MakerSourcePolicy;
@@ -159,6 +161,7 @@ export const readConfiguration = (given: NodeJS.ProcessEnv, repository: string):
     parts: someOf('HOLDFAST_PARTS', env, ['api', 'worker', 'projector']),
     trustedProxies: listOf(env['HOLDFAST_TRUSTED_PROXIES']),
     migrationNetworks: networks('HOLDFAST_MIGRATION_NETWORKS', env),
+    addressNetworks: networks('HOLDFAST_ADDRESS_NETWORKS', env),
     dns: readDnsSettings(env, ConfigurationError),
     makerSources: { isAllowed: yesOrNo('HOLDFAST_MAKER_SOURCES', env, true), ...packageMirror(env), ...mirrorKey(env) },
     terminals: {

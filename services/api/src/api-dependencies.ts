@@ -68,6 +68,8 @@ export interface ApiDependencies {
   readonly temporalWorkflowsUrl?: string | undefined;
   readonly hosts: HostGateway;
   readonly hostAddresses?: HostAddresses;
+  /** The only networks from which a cluster may get an address. Empty or absent: no such limit. */
+  readonly addressNetworks?: readonly string[];
   /** The domains under which clusters may have names. Absent without a DNS hook. */
   readonly dnsSuffixes?: readonly string[] | undefined;
   readonly nodes: NodeDependencies;

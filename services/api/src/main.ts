@@ -80,6 +80,7 @@ function dependenciesOf({ keys, tools, home, backupsDirectory, temporal: { ui } 
     sessions: new Sessions(storage),
     publicUrl: configuration.publicUrl,
     oidc: configuration.oidc,
+    addressNetworks: configuration.addressNetworks,
     dnsSuffixes: configuration.dns?.suffixes,
     hostAddresses: new SshHostAddresses(new EventStoreHostRegistry(store, secrets, { actor: 'system:api', correlationId: 'ssh' })),
     versionSources: {

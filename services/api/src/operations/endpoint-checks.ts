@@ -9,6 +9,7 @@ import {
   type EventStore,
   type ExistingCluster,
 } from '@holdfast/domain';
+import { inNetworks } from '@holdfast/infra/networks';
 import { Problem, unavailable } from '../problems/problem.js';
 
 /** What a plan needs to know about the addresses of hosts. */
@@ -21,6 +22,8 @@ export interface HostAddresses {
 
 export interface EndpointCheckParts {
   readonly store: Pick<EventStore, 'listStreams' | 'readState'>;
+  /** The only networks from which a cluster may get an address. Empty or absent: no such limit. */
+  readonly addressNetworks?: readonly string[];
   /** The domains under which clusters may have names. Absent without a DNS hook. */
   readonly dnsSuffixes?: readonly string[] | undefined;
   readonly hostAddresses?: HostAddresses | undefined;
@@ -39,6 +42,8 @@ const refusal = (field: keyof EndpointOnNodes, code: string, detail: string): Pr
 
 /** Throws a Problem unless a cluster can have the address and the DNS name that a request asks for. What it has already is not checked again. */
 export const checkEndpoint = async (parts: EndpointCheckParts, wanted: EndpointOnNodes, { project, cluster, hostIds }: Asking): Promise<void> => {
+  // Also that of the endpoint's own host, which would be lost to the installation.
+  if (wanted.address !== undefined && wanted.address !== cluster?.endpointOnNodes?.address) checkNetwork(wanted.address, parts.addressNetworks);
   const address = mayKeep(cluster, wanted.address) ? undefined : wanted.address;
   const dnsName = wanted.dnsName === cluster?.endpointOnNodes?.dnsName ? undefined : wanted.dnsName;
   if (address === undefined && dnsName === undefined) return;
@@ -62,6 +67,13 @@ const mayKeep = (cluster: ExistingCluster | undefined, address: string | undefin
   cluster !== undefined &&
   [cluster.endpoint?.address, cluster.endpointOnNodes?.address].includes(address) &&
   cluster.nodes.every((node) => node.address !== address);
+
+/** ARP cannot tell a spare address from that of a server which is restarting. */
+const checkNetwork = (address: string, networks: readonly string[] = []): void => {
+  if (networks.length === 0 || inNetworks(networks)(address)) return;
+  const detail = `The address ${address} is not in ${networks.join(', ')}, as this installation requires (HOLDFAST_ADDRESS_NETWORKS).`;
+  throw refusal('address', 'address-not-allowed', detail);
+};
 
 const checkSuffix = (name: string, suffixes: readonly string[] | undefined): void => {
   if (suffixes === undefined) {
