@@ -1,3 +1,4 @@
+import { isIP } from 'node:net';
 import { CommandFailed, type Firewall } from '@holdfast/domain';
 import { ROOT_DIRECTORY } from './transport.js';
 import type { DebianSoftware } from './debian-software.js';
@@ -48,7 +49,8 @@ export class DebianFirewall implements Firewall {
 
   async sourcesTowards(addresses: readonly string[]): Promise<readonly string[]> {
     const { stdout } = await capture(this.runner, { argv: ['sh', '-c', SOURCES, 'sh', ...addresses], as: 'account', isShort: true, timeoutMs: ASK_MS });
-    return stdout.split('\n').filter((line) => line !== '');
+    // They go into the rules of the other machines.
+    return stdout.split('\n').filter((line) => isIP(line) !== 0 && !line.includes('%'));
   }
 
   private async change(what: string, script: string, args: readonly string[] = [], input = ''): Promise<number> {
