@@ -4,7 +4,7 @@ import { holderOf } from '../cluster/endpoint-roles.js';
 import { maintenanceOf } from '../cluster/settings.decide.js';
 import { faultsOf, healthOfCluster } from '../health/cluster-health.js';
 import { lostEndpoint } from '../health/endpoint-health.js';
-import { endpointLosses, primaryWithoutLeases } from '../health/endpoint-loss.js';
+import { primaryWithoutLeases } from '../health/endpoint-loss.js';
 import { watchedNodes, type ClusterReadings } from '../health/node-health.js';
 import { adviceForLag, ignoringLag } from '../health/replica-lag.js';
 import { isReplicating, writerOf } from '../migration/migration.state.js';
@@ -193,13 +193,12 @@ const failuresOf = ({ cluster, spec, readings, now }: AlertSubject): AlertFindin
   const endpoint = holderOf(cluster) === undefined ? lostEndpoint(cluster, nodes) : undefined;
   const faults = [...(endpoint === undefined ? [] : [{ ...endpoint, node: { name: 'its endpoint' } }]), ...faultsOf(cluster, nodes)];
   if (faults.length === 0) return [{ ...described, rule: 'degraded', title: 'it is degraded' }];
-  const evidence = [...endpointLosses(cluster, nodes), health.evidence].join(' ');
   // A primary without leases does not answer, whether it lives or not. It counts as failed once it needs them no longer.
   const closedId = primaryWithoutLeases(cluster, nodes);
   return faults.map(({ nodeId, node, condition, since }) => {
     const isDown = condition === 'unreachable';
     const title = `${node.name} ${isDown ? 'is down' : 'does not do its part'}`;
-    return { ...described, evidence, nodeId, since, rule: isDown ? 'node-down' : 'degraded', title, onlyHolds: nodeId === closedId };
+    return { ...described, nodeId, since, rule: isDown ? 'node-down' : 'degraded', title, onlyHolds: nodeId === closedId };
   });
 };
 

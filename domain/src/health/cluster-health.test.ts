@@ -207,7 +207,7 @@ describe('the endpoint’s machine', () => {
   const lost: NodeReading = { nodeId: machineId, condition: 'unreachable', evidence: 'It does not answer.', since: after(5_000).toISOString() };
   it('is part of what people are told of the cluster, and of what is mended', () => {
     const healthy = seen('healthy', 'healthy', 'healthy');
-    const advice = 'It gets another machine by itself within a minute. To begin now: ./holdfast clusters replace-endpoint orders';
+    const advice = 'Its replacement begins by itself within a minute. To begin now: ./holdfast clusters replace-endpoint orders';
     expect(healthOfCluster(served, { nodes: [...healthy, lost] })).toEqual({ state: 'degraded', evidence: 'It does not answer.', since: lost.since, advice });
     expect(healthOfCluster({ ...served, busyWith: { operationId: 'op-1', kind: 'add-node' } }, { nodes: [...healthy, lost] })?.advice).toMatch(/^add-node runs\./);
     expect(lostEndpoint(served, [...healthy, lost])).toBe(lost);

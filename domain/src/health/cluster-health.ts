@@ -5,6 +5,7 @@ import { maintenanceOf, replaceAfterMsOf } from '../cluster/settings.decide.js';
 import { confirmsCommits } from '../cluster/sync-policy.js';
 import { nextStepOf, writerOf } from '../migration/migration.state.js';
 import { lostEndpoint } from './endpoint-health.js';
+import { adviceForEndpoint, canMoveEndpoint, endpointLosses } from './endpoint-loss.js';
 import type { FailoverTrigger } from './node-reading.js';
 import { healthOfNode, watchedNodes, type ClusterReadings, type NodeCondition, type NodeHealthNow, type NodeReading } from './node-health.js';
 import { adviceForLag, ignoringLag } from './replica-lag.js';
@@ -25,13 +26,13 @@ interface Fault extends NodeReading {
 
 /** Returns undefined if no node is expected to serve. @param now needed to mention active maintenance in the advice */
 export const healthOfCluster = (spec: EngineSpec, cluster: ExistingCluster, readings: ClusterReadings, now?: Date): ClusterHealth | undefined =>
-  judge(cluster, readings, (fault) => adviceFor(spec, cluster, fault, readings.nodes, now));
+  judge(cluster, readings, (fault) => adviceFor(spec, cluster, fault, readings.nodes, now), now);
 
 /** As `healthOfCluster`, for callers that show no advice. */
 export const healthWithoutAdvice = (cluster: ExistingCluster, readings: ClusterReadings): Omit<ClusterHealth, 'advice'> | undefined =>
   judge(cluster, readings, () => '');
 
-const judge = (cluster: ExistingCluster, readings: ClusterReadings, advise: (fault: Fault) => string): ClusterHealth | undefined => {
+const judge = (cluster: ExistingCluster, readings: ClusterReadings, advise: (fault: Fault) => string, now?: Date): ClusterHealth | undefined => {
   if (cluster.status === 'stopped') return undefined;
   const found = cluster.nodes.flatMap((node) => healthOfNode(node, readings) ?? []);
   if (found.length === 0) return undefined;
@@ -44,10 +45,12 @@ const judge = (cluster: ExistingCluster, readings: ClusterReadings, advise: (fau
     return { state: 'degraded', ...told(faults, 'Clients cannot write: the cut-over has not opened the cluster.'), advice: nextStepOf(cluster) };
   }
   if (worst !== undefined || endpoint !== undefined) {
-    const isOnlyLag = worst?.condition === 'lagging';
-    const adviceForRest = endpoint === undefined ? adviceForLag : adviceForEndpoint;
-    const advice = worst === undefined || isOnlyLag ? adviceForRest(cluster) : advise(worst);
-    return { state: 'degraded', ...told([...faults, ...(endpoint === undefined || faults.some(({ nodeId }) => nodeId === endpoint.nodeId) ? [] : [endpoint])], worst && (WITHOUT[worst.node.role] || whyCommitsWait(cluster, faults))), advice };
+    const failure = worst?.condition === 'lagging' ? undefined : worst;
+    const isEndpointFirst = endpoint !== undefined && (failure === undefined || canMoveEndpoint(cluster, readings.nodes));
+    const advice = isEndpointFirst ? adviceForEndpoint(cluster, now) : failure === undefined ? adviceForLag(cluster) : advise(failure);
+    const seen = endpoint === undefined || faults.some(({ nodeId }) => nodeId === endpoint.nodeId) ? faults : [...faults, endpoint];
+    const effects = [worst && (WITHOUT[worst.node.role] || whyCommitsWait(cluster, faults)), ...endpointLosses(cluster, readings.nodes)];
+    return { state: 'degraded', ...told(seen, effects.filter(Boolean).join(' ')), advice };
   }
   const unknown = found.filter(({ condition }) => condition === 'unknown');
   if (unknown.length > 0) return { state: 'unknown', ...told(unknown), advice: readings.lostAt === undefined ? 'Nodes are checked every second. If this lasts: ./holdfast logs worker' : 'Start the worker: ./holdfast up' };
@@ -139,11 +142,6 @@ const restOf = (cluster: ExistingCluster, nodeId: string, now?: Date): string | 
   const found = now && (maintenanceOf(cluster, cluster.id, now) ?? maintenanceOf(cluster, nodeId, now));
   return found && `It is in maintenance until ${found.until} (${found.by}${found.reason === undefined ? '' : `: ${found.reason}`})`;
 };
-
-const adviceForEndpoint = ({ name, busyWith }: ExistingCluster): string =>
-  busyWith === undefined
-    ? `It gets another machine by itself within a minute. To begin now: ./holdfast clusters replace-endpoint ${name}`
-    : `${busyWith.kind} runs. What can be undone is cancelled soon, so that the endpoint gets another machine. To follow it: ./holdfast operations watch ${busyWith.operationId}`;
 
 /** Time for a group to reconnect, and to readmit a killed member, by itself. */
 const GROUP_DOWN_MS = 15_000;
@@ -316,8 +314,10 @@ export const whyNoFailover = (spec: EngineSpec, cluster: ExistingCluster, found:
 
 const whyGrantorFirst = ({ name }: ExistingCluster, primary: NodeReading): string =>
   primary.isSilent === true
-    ? `The node that grants its leases is lost too, so nobody can tell whether it still serves. Bring either back, or switch both off and run ./holdfast clusters fail-over ${name} --primary-is-off.`
-    : `Its machine answers, and it serves again once another node has the address and grants its leases. If that does not begin by itself: ./holdfast clusters replace-endpoint ${name}`;
+    ? `The node that grants its leases is lost too, so nobody can tell whether it still serves. ` +
+      `Bring either back, or switch both off and run ./holdfast clusters fail-over ${name} --primary-is-off.`
+    : `Its machine answers, and it serves again once another node has the address and grants its leases. ` +
+      `If that does not begin by itself: ./holdfast clusters replace-endpoint ${name}`;
 
 /** Returns why the data loss of a failover needs consent, or undefined. @param lossBytes what the best replica lacks; NaN if unknown */
 export const whyLossNeedsConsent = (spec: EngineSpec, cluster: ExistingCluster, lossBytes: number): string | undefined => {

@@ -1,5 +1,5 @@
 import type { ClusterEvent } from '../cluster/cluster.events.js';
-import { existing, servingCluster } from '../cluster/cluster.test-support.js';
+import { CLUSTER_ID, existing, servingCluster } from '../cluster/cluster.test-support.js';
 import { heldBy, idOf, onNodes, routed } from '../cluster/endpoint.test-support.js';
 import { healthOfCluster, neededFailover, whyNoFailover } from '../rules-with-specs.test-support.js';
 import { needsEndpointMoved, needsEndpointTidied } from './endpoint-health.js';
@@ -52,6 +52,27 @@ describe('the loss of a machine, where the endpoint is on nodes', () => {
     );
     expect(whyNoFailover(cluster, blocked)).toContain('clusters replace-endpoint orders');
     expect(whyNoFailover(cluster, seen('lost lost up'))).toContain('--primary-is-off');
+  });
+});
+
+describe('the health of a cluster whose holder is lost', () => {
+  const REPLACE = './holdfast clusters replace-endpoint orders';
+
+  it.each(['up lost up', 'blocked lost up', 'blocked lost lost'])('says that the address does not work, and how to move it: %s', (states) => {
+    expect(healthOfCluster(clusterOf(...onNodes()), { nodes: seen(states) }, after(0))).toMatchObject({
+      evidence: expect.stringContaining("holds the cluster's address, which does not work"),
+      advice: `Another node takes over the address and the leases within seconds. If none does: ${REPLACE}`,
+    });
+  });
+
+  it('promises no move during maintenance', () => {
+    const until = after(60_000).toISOString();
+    const cluster = clusterOf(...onNodes(), { type: 'MaintenanceBegan', data: { clusterId: CLUSTER_ID, subjectId: CLUSTER_ID, until } });
+    expect(healthOfCluster(cluster, { nodes: seen('blocked lost up') }, after(0))?.advice).toContain(`is not replaced by itself. Run: ${REPLACE}`);
+  });
+
+  it.each(['lost lost up', 'lost lost lost'])('advises no move if the primary is lost too: %s', (states) => {
+    expect(healthOfCluster(clusterOf(...onNodes()), { nodes: seen(states) }, after(0))?.advice).not.toContain(REPLACE);
   });
 });
 

@@ -1,5 +1,7 @@
 import type { ClusterShape } from '../cluster/cluster.shape.js';
+import type { ExistingCluster } from '../cluster/cluster.state.js';
 import { grantorIdOf, holderOf } from '../cluster/endpoint-roles.js';
+import { maintenanceOf } from '../cluster/settings.decide.js';
 import type { NodeReading } from './node-health.js';
 
 type Roles = Pick<ClusterShape, 'nodes' | 'aside' | 'endpoint'>;
@@ -30,4 +32,25 @@ export const endpointLosses = (cluster: Roles, readings: readonly NodeReading[])
     ...(closedId === undefined ? [] : [closed]),
     ...formers.map(({ name }) => `${name} held the cluster's address, which has moved to ${nameOf(endpoint.machineId)}.`),
   ];
+};
+
+/** Whether an endpoint on nodes has a node to go to, and no failover comes first. */
+export const canMoveEndpoint = (cluster: Roles, readings: readonly NodeReading[]): boolean => {
+  const lost = cluster.nodes.filter(({ id }) => isLost(cluster, readings, id));
+  return holderOf(cluster) !== undefined && lost.length < cluster.nodes.length && lost.every(({ role }) => role !== 'primary');
+};
+
+/** What happens about a lost holder, grantor or endpoint machine, and what to run otherwise. */
+export const adviceForEndpoint = (cluster: ExistingCluster, now?: Date): string => {
+  const { id, name, busyWith } = cluster;
+  const command = `./holdfast clusters replace-endpoint ${name}`;
+  const maintenance = now && maintenanceOf(cluster, id, now);
+  if (maintenance !== undefined) return `The cluster is in maintenance until ${maintenance.until}, so the endpoint is not replaced by itself. Run: ${command}`;
+  if (busyWith !== undefined) {
+    const watch = `./holdfast operations watch ${busyWith.operationId}`;
+    return `${busyWith.kind} runs. Unless it replaces the endpoint, it is cancelled soon if it can be undone. To follow it: ${watch}`;
+  }
+  return holderOf(cluster) === undefined
+    ? `Its replacement begins by itself within a minute. To begin now: ${command}`
+    : `Another node takes over the address and the leases within seconds. If none does: ${command}`;
 };
