@@ -1,4 +1,5 @@
 import { topologyOf, type ClusterShape } from '@holdfast/domain';
+import { traitsOf } from '@holdfast/engines/specs';
 import type { RunbookSummary } from '../lib/operation.js';
 
 /** The fields by which a request says where the endpoint is. */
@@ -27,10 +28,13 @@ export const endpointDemand = ({ endpointOnNodes }: ClusterShape): Pick<RunbookS
 
 /** What the choice costs when a server is lost. */
 export const endpointWarnings = (cluster: ClusterShape): string[] => {
-  const { endpointOnNodes, provider } = cluster;
+  const { endpointOnNodes, provider, engine } = cluster;
   if (!topologyOf(cluster).hasEndpoint || endpointOnNodes?.address !== undefined) return [];
   if (endpointOnNodes?.dnsName !== undefined)
     return [`No address moves: when its node is lost, clients wait until their cached answer for ${endpointOnNodes.dnsName} expires.`];
+  if (endpointOnNodes !== undefined && traitsOf(engine).client.severalHosts === undefined) {
+    return [`No address moves, and most clients of ${engine} take only one: they lose the cluster when the endpoint moves. Give --address or --dns-name.`];
+  }
   if (endpointOnNodes !== undefined) {
     return [
       'No address moves: one node at a time takes clients, so they must try all nodes, and a lost one costs them a connect timeout. --address avoids this.',
