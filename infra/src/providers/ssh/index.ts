@@ -4,3 +4,4 @@ export { DEFAULT_SSH_LIMITS, faultOfPrivateKey, fingerprintOf, openConnection, S
 export { NoFreeHost } from './ssh-provider.adapter.js';
 export { SshProvider, type SshProviderOptions } from './ssh-provider.adapter.js';
 export { SshHostAddresses } from './host-addresses.js';
+export { MachineHosts } from './machine-hosts.js';

@@ -4,7 +4,7 @@ import type { HostRegistry, RegisteredHost } from '@holdfast/domain';
 export class MachineHosts {
   private hostIds = new Map<string, string>();
 
-  constructor(private readonly registry: HostRegistry) {}
+  constructor(private readonly registry: Pick<HostRegistry, 'find' | 'list'>) {}
 
   async find(machineId: string): Promise<RegisteredHost | undefined> {
     const hostId = this.hostIds.get(machineId);

@@ -16,6 +16,7 @@ import { allowlistView, clusterRow, clusterView, nodeView, viewAllowlist, viewCl
 import { addressToReach, callerAt, ClusterLocator, type ExistingHistory } from './cluster-locator.js';
 import { viewBackups } from '../views/backups.view.js';
 import { FiguresController } from './figures.controller.js';
+import { NodeHosts } from './node-hosts.js';
 import { CredentialsService, credentialsView, type CredentialsView } from './credentials.service.js';
 
 export interface ClusterFilter {
@@ -41,6 +42,7 @@ class ClustersService {
     @Inject(ClusterLocator) private readonly locator: ClusterLocator,
     @Inject(EVENT_STORE) private readonly store: EventStore,
     @Inject(READ_MODELS) private readonly readModels: ReadModels,
+    @Inject(NodeHosts) private readonly hosts: NodeHosts,
   ) {}
 
   async list({ project }: InProject, filter: ClusterFilter): Promise<Page<ClusterRow>> {
@@ -70,7 +72,8 @@ class ClustersService {
     const [seen, subject] = await Promise.all([this.readModels.readingsOf(history.clusterId), this.locator.withBackups(history.cluster)]);
     const { summary, problem, needsRecoveryFile } = viewBackups(subject);
     const backups = { summary, ...(needsRecoveryFile && { needsRecoveryFile }), ...(problem && { failingSince: problem.since }) };
-    return { ...viewCluster(history, seen), backups };
+    const view = viewCluster(history, seen);
+    return { ...view, nodes: await Promise.all(view.nodes.map((node) => this.hosts.addTo(node, history.cluster))), backups };
   }
 
   async changeSettings(context: RequestContext, cluster: string, { reason, ...settings }: SettingsChange & { readonly reason?: string | undefined }): Promise<ClusterView> {
@@ -105,7 +108,8 @@ class ClustersService {
     const history = clusterId === undefined ? undefined : await this.locator.load(caller, clusterId);
     const node = history === undefined ? undefined : findNode(history.cluster, idOrName);
     if (history === undefined || node === undefined) throw notFound('unknown-node', `There is no node ${idOrName}.`);
-    return { ...viewNode(history.cluster, node, await this.readModels.readingsOf(history.clusterId)), cluster: { id: history.clusterId, name: history.cluster.name } };
+    const view = viewNode(history.cluster, node, await this.readModels.readingsOf(history.clusterId));
+    return { ...(await this.hosts.addTo(view, history.cluster)), cluster: { id: history.clusterId, name: history.cluster.name } };
   }
 
   /** Searches the read model, then the facts that it has not seen yet, so that a new node is found even while the projector is down. */
@@ -239,7 +243,10 @@ class ClustersController {
 
 @Module({
   controllers: [ClustersController, FiguresController],
-  providers: [ClustersService, CredentialsService, { provide: ClusterLocator, inject: [API_DEPENDENCIES], useFactory: ({ store, backups }: ApiDependencies) => new ClusterLocator(store, backups.readings) }],
+  providers: [
+    ClustersService, CredentialsService, NodeHosts,
+    { provide: ClusterLocator, inject: [API_DEPENDENCIES], useFactory: ({ store, backups }: ApiDependencies) => new ClusterLocator(store, backups.readings) },
+  ],
   exports: [ClusterLocator],
 })
 export class ClustersModule {}

@@ -37,6 +37,8 @@ export const nodeView = z
     version: z.string().optional().meta({ description: 'Of the engine there; the cluster’s where it is absent.' }),
     address: z.string().optional(),
     port: z.int().optional(),
+    host: z.string().optional().meta({ description: 'Provider ssh: the id of its host. Absent with `at`.' }),
+    zone: z.string().optional().meta({ description: 'The zone that its host has now. Absent with `at`.' }),
     certificate: z.object({ issuedAt: z.iso.datetime(), expiresAt: z.iso.datetime(), onlyEncrypted: z.boolean() }).optional().meta({ description: 'Absent where connections are not encrypted.' }),
     kept: keptData.optional(),
     inspectionPort: z.int().optional().meta({ description: 'Port of the read-only server on its kept data, while there is one.' }),
@@ -66,6 +68,8 @@ export const clusterView = z
     provider: z.string(),
     region: z.string(),
     plan: z.string(),
+    hostLabels: z.record(z.string(), z.string()).optional().meta({ description: 'The labels that the hosts of new nodes must have.' }),
+    zones: z.int().optional().meta({ description: 'The least number of zones that its nodes must be in.' }),
     supportLevel: z.int(),
     backups: z
       .object({ summary: z.string(), needsRecoveryFile: z.literal(true).optional(), failingSince: z.iso.datetime().optional() })
@@ -133,6 +137,8 @@ export const viewCluster = (history: ExistingHistory, seen?: ClusterReadings, no
     provider: cluster.provider,
     region: cluster.region,
     plan: cluster.plan,
+    ...(cluster.hostLabels && { hostLabels: cluster.hostLabels }),
+    ...(cluster.zones !== undefined && { zones: cluster.zones }),
     supportLevel: cluster.supportLevel,
     terminationProtection: cluster.terminationProtection,
     ...(hasManagedFailover(cluster) ? { autoFailover, maxLossBytes, failoversPerHour, leased: cluster.endpoint?.leasedNodeId !== undefined } : {}),

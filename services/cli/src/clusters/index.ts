@@ -15,6 +15,7 @@ import { addExtensionCommands } from './extensions.js';
 import { showTuning } from './tuning.js';
 import { maxLag } from './max-lag.js';
 import { pendingRestartLines } from './pending-restarts.js';
+import { hostColumnsOf, placementLines } from './placement-lines.js';
 
 export const addClusterCommands = (program: Command, running: Running, verb?: string): Promise<void> => {
   const noun = program.command('clusters').summary('Clusters: deploy, look at, connect to, protect, configure, fail over, repair, stop, start, delete').description('Clusters: deploy, look at, connect to, protect, configure, fail over, repair, stop, start, delete.');
@@ -132,7 +133,7 @@ const listNodes: Leaf<object> = {
   run: async (context, [cluster = '']) => {
     const api = new HoldfastApi(context);
     const answer = await api.answer(api.http.GET('/v1/clusters/{cluster}/nodes', { params: { path: { cluster } } }));
-    context.rows(answer.items, nodeColumns, answer);
+    context.rows(answer.items, nodeColumnsOf(answer.items), answer);
   },
 };
 
@@ -153,7 +154,7 @@ const paintHealth = (context: CliContext, health: string, text = health): string
 /** Such as `shard-primary 2, 5461 slots`. */
 const roleOf = ({ role, shard, slots }: NodeView): string => `${role}${shard === undefined ? '' : ` ${shard}`}${slots === undefined ? '' : `, ${slots} slots`}`;
 
-const nodeColumns: readonly Column<NodeView>[] = [
+const nodeColumnsOf = (nodes: readonly NodeView[]): readonly Column<NodeView>[] => [
   { header: 'node', cell: (node) => node.name },
   { header: 'role', cell: (node) => roleOf(node) },
   { header: 'status', cell: (node) => [node.status, ...(node.drained === true ? ['drained'] : []), ...(node.maintenance === undefined ? [] : ['in maintenance'])].join(', ') },
@@ -161,6 +162,7 @@ const nodeColumns: readonly Column<NodeView>[] = [
   { header: 'plan', cell: (node) => node.plan },
   { header: 'id', cell: (node) => node.id },
   { header: 'health', cell: (node) => node.health?.condition },
+  ...hostColumnsOf(nodes),
 ];
 
 /** Such as `degraded since 12:00:01: pg-3f9a1c: it does not answer …`, and what to do. */
@@ -209,6 +211,7 @@ const renderCluster = async (cluster: ClusterView, context: CliContext, at: stri
     ...(cluster.locale === undefined ? [] : [`Locale        ${cluster.locale}`]),
     ...(cluster.encoding === undefined ? [] : [`Encoding      ${cluster.encoding}`]),
     `Machines      ${cluster.provider}/${cluster.region}, ${cluster.plan}`,
+    ...placementLines(cluster),
     ...(cluster.seeds === undefined ? endpointLines(endpoint) : [`Seeds         ${cluster.seeds.join(', ') || '-'}`]),
     `Protection    ${cluster.terminationProtection ? 'on: it cannot be deleted' : 'off'}${noteText(cluster.settingsChanged?.['terminationProtection'], context)}`,
     ...(cluster.autoFailover === undefined ? [] : [await failoverLine(cluster, context)]),
@@ -225,7 +228,7 @@ const renderCluster = async (cluster: ClusterView, context: CliContext, at: stri
     ...pendingRestartLines(cluster),
     `Operation     ${operation === undefined ? 'none' : `${operation.kind} (${operation.id})`}`,
   ].map(escapeLine);
-  const nodes = renderTable(cluster.nodes, nodeColumns, { terminal: context.atTerminal, headers: context.options.headers !== false });
+  const nodes = renderTable(cluster.nodes, nodeColumnsOf(cluster.nodes), { terminal: context.atTerminal, headers: context.options.headers !== false });
   return `${lines.join('\n')}\nStatus        ${paintClusterStatus(context, cluster.status)}${healthLines(cluster, context)}\n\n${nodes}`;
 };
 

@@ -38,6 +38,7 @@ export const NodesTab = (): ReactNode => {
           Lag: (node) => (isReplica(node) || node.role === 'member' ? <Lag samples={lag} node={node} /> : '–'),
           Load: (node) => <Load samples={lag} node={node} />,
           Address: ({ address, port, name }) => (address === undefined ? '–' : <Copyable text={`${address}:${port}`} what={`the address of ${name}`} />),
+          ...(cluster.nodes.some(({ host }) => host !== undefined) && { Host: (node: ClusterNode) => <HostOf node={node} /> }),
           Size: ({ plan }) => <span style={{ whiteSpace: 'nowrap' }}>{plan}</span>,
           Actions: (node) => <NodeActions cluster={cluster} node={node} />,
         }}
@@ -45,6 +46,13 @@ export const NodesTab = (): ReactNode => {
     </Section>
   );
 };
+
+const HostOf = ({ node: { host = '–', zone } }: { node: ClusterNode }): ReactNode => (
+  <>
+    {host}
+    {zone !== undefined && <Text size="xs" c="dimmed">Zone {zone}</Text>}
+  </>
+);
 
 const StateWithEvidence = ({ node }: { node: ClusterNode }): ReactNode => (
   <Stack gap={2} align="flex-start" maw={300}>

@@ -8,6 +8,7 @@ import { OperationButton } from '../operations/operation-controls.js';
 import { OperationState, useOperations } from '../operations/operation.js';
 import { Copyable, useSession } from '../parts/controls.js';
 import { inWords, plural, Time } from '../parts/format.js';
+import { showLabels } from '../parts/grammar.js';
 import { DataTable, Empty, Facts, Link, Loaded, Row, Section, useUrlState } from '../parts/page.js';
 import { canWaitForReplica, lossLimitOf, useAllowlist, useCluster } from './cluster.js';
 import { Connect } from './connect.js';
@@ -45,7 +46,15 @@ export const OverviewTab = (): ReactNode => {
         <Stack>
           <Controls cluster={cluster} at={at} />
           <Section title="Details">
-            <Facts>{{ Size: cluster.plan, Created: <Time at={cluster.requestedAt} exact />, Id: <Copyable text={cluster.id} what="the id" /> }}</Facts>
+            <Facts>
+              {{
+                Size: cluster.plan,
+                'Host labels': cluster.hostLabels && showLabels(cluster.hostLabels),
+                Zones: cluster.zones !== undefined && `At least ${cluster.zones}`,
+                Created: <Time at={cluster.requestedAt} exact />,
+                Id: <Copyable text={cluster.id} what="the id" />,
+              }}
+            </Facts>
           </Section>
         </Stack>
       </SimpleGrid>

@@ -4,7 +4,7 @@ import type { ReactNode } from 'react';
 import { answer, api, faultOf, type Schemas } from '../api/client.js';
 import { useChange } from '../api/live.js';
 import { FormButton } from '../parts/form-button.js';
-import { splitList } from '../parts/grammar.js';
+import { showLabels, splitList } from '../parts/grammar.js';
 import { useUrlState, type UrlState } from '../parts/page.js';
 
 type Host = Schemas['Host'];
@@ -12,12 +12,6 @@ type Labels = Record<string, string>;
 
 /** A label without a value gets an empty one, which the API refuses with the rule. */
 export const labelsIn = (text: string): Labels => Object.fromEntries(splitList(text).map((pair) => [pair.replace(/=.*/, ''), pair.replace(/^[^=]*=?/, '')]));
-
-const showLabels = (labels: Labels = {}): string =>
-  Object.entries(labels)
-    .map((pair) => pair.join('='))
-    .sort()
-    .join(', ');
 
 export const Place = ({ host: { zone, labels } }: { host: Host }): ReactNode => (
   <>

@@ -97,7 +97,7 @@ const AddHost = ({ check }: { check: (host: string) => void }): ReactNode => {
         <TextInput name="dataDirectory" label="Data directory" description="Where a disk is mounted" placeholder="/var/lib" />
         <TextInput name="jump" label="Jump host" description="If SSH needs one" placeholder="admin@bastion:22" error={faultOf(add.error, 'jump')} />
       </SimpleGrid>
-      <Textarea name="jumpPrivateKey" label="Key for the jump" description="Only if it is another one." rows={1} autoComplete="off" spellCheck={false} />
+      <Textarea name="jumpPrivateKey" label="Key of the jump host" description="If it is not the same." rows={1} autoComplete="off" spellCheck={false} />
     </FormButton>
   );
 };
