@@ -1,27 +1,9 @@
-import { createPublicKey, generateKeyPairSync } from 'node:crypto';
 import { ENGINE_DRIVERS } from '@holdfast/engines/drivers';
-import { afterAll, beforeAll, describe, expect, it, jest } from '@jest/globals';
+import { describe, expect, it, jest } from '@jest/globals';
 import { secretReference } from '@holdfast/domain';
-import { PostgresEventStore } from '@holdfast/infra/event-store-postgres';
-import { AnswerSigner } from '@holdfast/infra/temporal';
-import { startEventStoreServer, type EventStoreServer } from '../support/event-store-server.js';
 import { Scene, THIRD } from './activities.harness.js';
 import { primaryLost, serving, withKeptData, type Call } from './activities.stages.js';
-
-const { privateKey } = generateKeyPairSync('ed25519');
-const keys = { signer: new AnswerSigner(privateKey), publicKey: createPublicKey(privateKey) };
-
-let server: EventStoreServer;
-let store: PostgresEventStore;
-beforeAll(async () => {
-  server = await startEventStoreServer();
-  store = PostgresEventStore.connect(server.url);
-  await store.migrate();
-}, 120_000);
-afterAll(async () => {
-  await store.close();
-  await server.stop();
-});
+import { keys, store } from './activities.store.js';
 
 describe('who may connect', () => {
   const listed = ['203.0.113.0/24'];

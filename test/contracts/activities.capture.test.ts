@@ -1,27 +1,9 @@
-import { createPublicKey, generateKeyPairSync } from 'node:crypto';
-import { afterAll, beforeAll, describe, expect, it } from '@jest/globals';
+import { describe, expect, it } from '@jest/globals';
 import { NO_CAPTURE_OBJECTS } from '@holdfast/domain';
-import { PostgresEventStore } from '@holdfast/infra/event-store-postgres';
-import { AnswerSigner } from '@holdfast/infra/temporal';
-import { startEventStoreServer, type EventStoreServer } from '../support/event-store-server.js';
 import { capturing, slotsNamed } from './activities.capture-fakes.js';
 import { Scene } from './activities.harness.js';
 import { clusterOf, run, serving } from './activities.stages.js';
-
-const { privateKey } = generateKeyPairSync('ed25519');
-const keys = { signer: new AnswerSigner(privateKey), publicKey: createPublicKey(privateKey) };
-
-let server: EventStoreServer;
-let store: PostgresEventStore;
-beforeAll(async () => {
-  server = await startEventStoreServer();
-  store = PostgresEventStore.connect(server.url);
-  await store.migrate();
-}, 120_000);
-afterAll(async () => {
-  await store.close();
-  await server.stop();
-});
+import { keys, store } from './activities.store.js';
 
 const sceneOf = async (stage: (scene: Scene) => Promise<void>): Promise<Scene> => {
   const scene = new Scene(store, keys);

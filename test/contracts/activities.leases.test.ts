@@ -1,26 +1,9 @@
-import { createPublicKey, generateKeyPairSync } from 'node:crypto';
-import { afterAll, beforeAll, describe, expect, it } from '@jest/globals';
-import { PostgresEventStore } from '@holdfast/infra/event-store-postgres';
-import { AnswerSigner } from '@holdfast/infra/temporal';
+import { describe, expect, it } from '@jest/globals';
 import { NOBODY } from '@holdfast/workflows/contracts';
-import { startEventStoreServer, type EventStoreServer } from '../support/event-store-server.js';
 import { FIRST, Scene, SECOND } from './activities.harness.js';
+import { keys, store } from './activities.store.js';
 
-const { privateKey } = generateKeyPairSync('ed25519');
-const keys = { signer: new AnswerSigner(privateKey), publicKey: createPublicKey(privateKey) };
 const ALLOWED = { primaryIsOff: false, dataLoss: false };
-
-let server: EventStoreServer;
-let store: PostgresEventStore;
-beforeAll(async () => {
-  server = await startEventStoreServer();
-  store = PostgresEventStore.connect(server.url);
-  await store.migrate();
-}, 120_000);
-afterAll(async () => {
-  await store.close();
-  await server.stop();
-});
 
 describe('a primary on a machine with a packet filter', () => {
   const serving = async (): Promise<{ scene: Scene; leases: NonNullable<Scene['world']['leases']> }> => {

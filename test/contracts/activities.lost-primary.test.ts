@@ -1,32 +1,15 @@
-import { createPublicKey, generateKeyPairSync } from 'node:crypto';
-import { afterAll, beforeAll, describe, expect, it } from '@jest/globals';
+import { describe, expect, it } from '@jest/globals';
 import { endpointMachineId, primaryOf, type ClusterEvent, type NodeCondition, type NodeReading } from '@holdfast/domain';
-import { PostgresEventStore } from '@holdfast/infra/event-store-postgres';
-import { AnswerSigner } from '@holdfast/infra/temporal';
 import { operationNamed } from '@holdfast/workflows/operations';
 import { acceptedOperation } from '../../domain/src/cluster/cluster.test-support.js';
 import { givenOf, readRunbook, type ListedStep } from '../../workflows/src/lib/plan-operation.js';
-import { startEventStoreServer, type EventStoreServer } from '../support/event-store-server.js';
 import { FIRST, Scene, SECOND, THIRD } from './activities.harness.js';
 import { clusterOf, primaryLost, run, syncServing, type Call } from './activities.stages.js';
+import { keys, store } from './activities.store.js';
 
-const { privateKey } = generateKeyPairSync('ed25519');
-const keys = { signer: new AnswerSigner(privateKey), publicKey: createPublicKey(privateKey) };
 /** Many cases at once, since each waits now and then until a silence counts as a loss; more would be too many for one event store. */
 const AT_ONCE = 8;
 const ALL_MS = 600_000;
-
-let server: EventStoreServer;
-let store: PostgresEventStore;
-beforeAll(async () => {
-  server = await startEventStoreServer();
-  store = PostgresEventStore.connect(server.url);
-  await store.migrate();
-}, 120_000);
-afterAll(async () => {
-  await store.close();
-  await server.stop();
-});
 
 const stepsOf = async (kind: string, input: (scene: Scene) => object): Promise<string[]> => {
   const scene = new Scene(store, keys);

@@ -1,25 +1,7 @@
-import { createPublicKey, generateKeyPairSync } from 'node:crypto';
-import { afterAll, beforeAll, describe, expect, it } from '@jest/globals';
-import { PostgresEventStore } from '@holdfast/infra/event-store-postgres';
-import { AnswerSigner } from '@holdfast/infra/temporal';
-import { startEventStoreServer, type EventStoreServer } from '../support/event-store-server.js';
+import { describe, expect, it } from '@jest/globals';
 import { fakeShards } from './activities.mode-fakes.js';
 import { FIRST, Scene, SECOND, THIRD } from './activities.harness.js';
-
-const { privateKey } = generateKeyPairSync('ed25519');
-const keys = { signer: new AnswerSigner(privateKey), publicKey: createPublicKey(privateKey) };
-
-let server: EventStoreServer;
-let store: PostgresEventStore;
-beforeAll(async () => {
-  server = await startEventStoreServer();
-  store = PostgresEventStore.connect(server.url);
-  await store.migrate();
-}, 120_000);
-afterAll(async () => {
-  await store.close();
-  await server.stop();
-});
+import { keys, store } from './activities.store.js';
 
 type Ask = Parameters<Scene['failureOf']>[0];
 

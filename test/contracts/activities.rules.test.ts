@@ -1,28 +1,10 @@
-import { createPublicKey, generateKeyPairSync } from 'node:crypto';
-import { afterAll, beforeAll, describe, expect, it } from '@jest/globals';
+import { describe, expect, it } from '@jest/globals';
 import { secretReference, type EngineNode } from '@holdfast/domain';
-import { PostgresEventStore } from '@holdfast/infra/event-store-postgres';
-import { AnswerSigner } from '@holdfast/infra/temporal';
 import type { AllActivities } from '@holdfast/activities';
 import { resumedKey } from '@holdfast/workflows/contracts';
-import { startEventStoreServer, type EventStoreServer } from '../support/event-store-server.js';
 import { FIRST, Scene, SECOND, THIRD } from './activities.harness.js';
 import { deploying, end, fenced, installed, serving, syncServing, type Call } from './activities.stages.js';
-
-const { privateKey } = generateKeyPairSync('ed25519');
-const keys = { signer: new AnswerSigner(privateKey), publicKey: createPublicKey(privateKey) };
-
-let server: EventStoreServer;
-let store: PostgresEventStore;
-beforeAll(async () => {
-  server = await startEventStoreServer();
-  store = PostgresEventStore.connect(server.url);
-  await store.migrate();
-}, 120_000);
-afterAll(async () => {
-  await store.close();
-  await server.stop();
-});
+import { keys, store } from './activities.store.js';
 
 describe('passwords of a cluster', () => {
   it('that runs are never created anew: the failure says what to restore, and the step goes on afterwards', async () => {

@@ -1,32 +1,16 @@
-import { generateKeyPairSync } from 'node:crypto';
 import { setTimeout as delay } from 'node:timers/promises';
-import { afterAll, beforeAll, describe, expect, it } from '@jest/globals';
+import { describe, expect, it } from '@jest/globals';
 import { endpointMachineId, primaryOf } from '@holdfast/domain';
-import { PostgresEventStore } from '@holdfast/infra/event-store-postgres';
-import { AnswerSigner } from '@holdfast/infra/temporal';
 import { NOBODY } from '@holdfast/workflows/contracts';
-import { startEventStoreServer, type EventStoreServer } from '../support/event-store-server.js';
 import { FIRST, Scene, SECOND, THIRD } from './activities.harness.js';
 import { clusterOf, run } from './activities.stages.js';
+import { keys, store } from './activities.store.js';
 
-const { privateKey, publicKey } = generateKeyPairSync('ed25519');
 const TEST_MS = 90_000;
-
-let server: EventStoreServer;
-let store: PostgresEventStore;
-beforeAll(async () => {
-  server = await startEventStoreServer();
-  store = PostgresEventStore.connect(server.url);
-  await store.migrate();
-}, 120_000);
-afterAll(async () => {
-  await store.close();
-  await server.stop();
-});
 
 /** A synchronous cluster of three whose lock is held by an operation of this kind. */
 const during = async (kind: string): Promise<Scene> => {
-  const scene = new Scene(store, { signer: new AnswerSigner(privateKey), publicKey });
+  const scene = new Scene(store, keys);
   await scene.serving('sync');
   await scene.run((all, context, id) => all.applySyncPolicy(context, [id(1), id(2), id(3)]));
   await scene.nextOperation(kind);
@@ -87,7 +71,7 @@ describe('an undone add-node', () => {
 
 describe('an undone add-node of a shard', () => {
   const sharded = async (): Promise<Scene> => {
-    const scene = new Scene(store, { signer: new AnswerSigner(privateKey), publicKey });
+    const scene = new Scene(store, keys);
     await scene.servingAs('sharded');
     return scene;
   };
@@ -164,7 +148,7 @@ describe('an undone add-node of a shard', () => {
 });
 
 it.each(['machine', 'server'] as const)('a synchronous switchover leaves out a replica whose %s is lost', async (what) => {
-  const scene = new Scene(store, { signer: new AnswerSigner(privateKey), publicKey });
+  const scene = new Scene(store, keys);
   await scene.serving('sync');
   scene.world.lost.set(scene.id(3), what);
   expect(await scene.run((a, c, id) => a.repointReplicas(c, id(2), [id(3)]))).toEqual({ leftOutIds: [scene.id(3)], notice: expect.stringContaining(THIRD.name) });
@@ -174,7 +158,7 @@ describe('an operation whose endpoint is lost frees its cluster:', () => {
   const lose = ({ world, clusterId }: Scene): void => void world.machines.delete(endpointMachineId(clusterId));
 
   it('the undo of a failover needs it neither for a lease nor to route to a primary that stays fenced', async () => {
-    const scene = new Scene(store, { signer: new AnswerSigner(privateKey), publicKey });
+    const scene = new Scene(store, keys);
     await scene.serving();
     scene.world.leases = { required: new Set(), grantedMsAgo: 0 };
     await scene.run((a, c) => a.routeEndpoint(c));
@@ -217,7 +201,7 @@ describe('an operation whose endpoint is lost frees its cluster:', () => {
   });
 
   it.each(['before', 'during'])('a cancelled resync leaves its member fenced if that happens %s the copy', async (when) => {
-    const scene = new Scene(store, { signer: new AnswerSigner(privateKey), publicKey });
+    const scene = new Scene(store, keys);
     await scene.servingAs('multi-primary');
     await scene.run((a, c, id) => a.fenceNode(c, id(3), true, false));
     const copies: (AbortSignal | undefined)[] = [];

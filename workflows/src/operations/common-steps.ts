@@ -20,7 +20,11 @@ export const newNodes = (cluster: ClusterShape, places: readonly { readonly role
   }));
 
 /** The first steps for new nodes: reserve, provision, install. The undo removes the nodes and, in a deployment, the cluster. */
-export const makeNodes = ({ cluster, step }: Pick<RunbookGiven, 'cluster' | 'step'>, nodes: readonly ClusterNode[], made: { readonly endpoint: boolean; readonly source?: RestoreSource | undefined }): void => {
+export const makeNodes = (
+  { cluster, step }: Pick<RunbookGiven, 'cluster' | 'step'>,
+  nodes: readonly ClusterNode[],
+  made: { readonly endpoint: boolean; readonly source?: RestoreSource | undefined },
+): void => {
   const { source } = made;
   const endpoint = made.endpoint && cluster.endpointOnNodes === undefined;
   const [{ plan }] = nodes as [ClusterNode];
