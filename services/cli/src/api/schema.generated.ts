@@ -2868,6 +2868,10 @@ export interface components {
                 /** @enum {string} */
                 state: "healthy" | "degraded" | "unknown";
             };
+            /** @description The labels that the hosts of new nodes must have. */
+            hostLabels?: {
+                [key: string]: string;
+            };
             id: string;
             /** @description Whether the primary serves during leases alone, so that a replica can take over although its machine is silent. Where `autoFailover` is. */
             leased?: boolean;
@@ -2929,6 +2933,8 @@ export interface components {
             supportLevel: number;
             terminationProtection: boolean;
             version: string;
+            /** @description The least number of zones that its nodes must be in. */
+            zones?: number;
         };
         ClusterExtensions: {
             items: {
@@ -4523,6 +4529,8 @@ export interface components {
                 /** Format: date-time */
                 since?: string;
             };
+            /** @description Provider ssh: the id of its host. Absent with `at`. */
+            host?: string;
             id: string;
             /** @description Port of the read-only server on its kept data, while there is one. */
             inspectionPort?: number;
@@ -4549,6 +4557,8 @@ export interface components {
             status: "reserved" | "provisioned" | "configured" | "active" | "fenced" | "stopped";
             /** @description Of the engine there; the cluster’s where it is absent. */
             version?: string;
+            /** @description The zone that its host has now. Absent with `at`. */
+            zone?: string;
         };
         FourEyes: {
             enabled: boolean;
@@ -4917,6 +4927,8 @@ export interface components {
                 /** Format: date-time */
                 since?: string;
             };
+            /** @description Provider ssh: the id of its host. Absent with `at`. */
+            host?: string;
             id: string;
             /** @description Port of the read-only server on its kept data, while there is one. */
             inspectionPort?: number;
@@ -4943,6 +4955,8 @@ export interface components {
             status: "reserved" | "provisioned" | "configured" | "active" | "fenced" | "stopped";
             /** @description Of the engine there; the cluster’s where it is absent. */
             version?: string;
+            /** @description The zone that its host has now. Absent with `at`. */
+            zone?: string;
         };
         NodeList: {
             items: components["schemas"]["Node"][];
