@@ -72,7 +72,8 @@ export const ENGINE_TIMEOUTS: TimeoutsOf<EngineActivities> = {
   installExtensions: '30m',
   applyExtensions: '10m',
   applyTuning: '2m',
-  stopNode: '5m',
+  // InnoDB may flush for an hour.
+  stopNode: '65m',
   startNode: '5m',
 };
 
@@ -80,7 +81,7 @@ export const GROUP_TIMEOUTS: TimeoutsOf<GroupActivities> = {
   bootstrapGroup: '5m',
   joinGroup: '24d',
   rememberMembers: '2m',
-  leaveGroup: '5m',
+  leaveGroup: '65m',
   verifyGroup: '2m',
   preflightLeave: '1m',
   preflightLost: '2m',

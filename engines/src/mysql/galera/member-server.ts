@@ -12,6 +12,7 @@ import { MARIADB } from '../mariadb.dialect.js';
 import { endClients } from '../primary.js';
 import { Server } from '../server.js';
 import { withSession, type Session } from '../session.js';
+import { shutDown } from '../shutdown.js';
 import { PROBE_LIMITS } from '../state.js';
 import { GROUP_LAYOUT, MEMBER_STARTER, membershipOf, renderMember, type Membership } from './configuration.js';
 
@@ -102,7 +103,7 @@ export class MemberServer {
     // A shutdown would block clients for seconds. Disconnecting them first lets them move to another member.
     await withSession(MARIADB, node, credentials.superuser, (session) => endClients(session, credentials));
     try {
-      await machine.stopService(SERVICE, { timeoutMs, killAfterTimeout: false });
+      await shutDown(machine, timeoutMs);
     } catch (error) {
       if (!(error instanceof CommandFailed)) throw error;
       throw new StopTimedOut(node.name, `it did not stop in ${timeoutMs} ms. Once it has, its machine starts it again.`, await this.programs.logTail(node));

@@ -7,6 +7,7 @@ import { MYSQL } from '../mysql.dialect.js';
 import { endClients } from '../primary.js';
 import { Server } from '../server.js';
 import { errorCode, isConnectionProblem, withSession, type Row, type Session } from '../session.js';
+import { shutDown } from '../shutdown.js';
 import { PROBE_LIMITS } from '../state.js';
 import { donorChecks, groupName, MEMBERS_FILE, membershipOf, membershipSettings, renderMember, renderMemberAccounts, type Membership, type Peer } from './configuration.js';
 
@@ -109,7 +110,7 @@ export class MemberServer {
     if (!seen.reachable || !seen.hasQuorum) return this.programs.stopInAnyCase(node);
     try {
       await this.sayGoodbye(node, credentials, timeoutMs);
-      await machine.stopService(SERVICE, { timeoutMs, killAfterTimeout: false });
+      await shutDown(machine, timeoutMs);
     } catch (error) {
       if (!(error instanceof CommandFailed) && !isConnectionProblem(error)) throw error;
       throw new StopTimedOut(node.name, `it did not leave its group and stop in ${timeoutMs} ms. Its machine starts it again when it has, and it then joins again.`, await this.programs.logTail(node));

@@ -1,0 +1,19 @@
+import { CommandFailed, type Machine } from '@holdfast/domain';
+import { STALL_MS, whileWriting } from '@holdfast/infra/waiting';
+import { LAYOUT, SERVICE } from './layout.js';
+
+/**
+ * Stops the server cleanly. InnoDB first writes all modified pages, which takes many minutes with a large pool and redo log, so the timeout starts again
+ * while files change, for up to an hour. Throws CommandFailed, and leaves the server running, if it has not stopped by then.
+ */
+export const shutDown = async (machine: Machine, timeoutMs: number): Promise<void> => {
+  const { hasProgressed } = whileWriting(machine, LAYOUT.data, timeoutMs / 2);
+  const deadline = performance.now() + STALL_MS;
+  for (;;) {
+    try {
+      return await machine.stopService(SERVICE, { timeoutMs, killAfterTimeout: false });
+    } catch (error) {
+      if (!(error instanceof CommandFailed) || error.exitCode !== 'timeout' || performance.now() > deadline || !(await hasProgressed())) throw error;
+    }
+  }
+};
