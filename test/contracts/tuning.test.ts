@@ -6,7 +6,7 @@ import { ENGINE_DRIVERS } from '@holdfast/engines/drivers';
 import { GaleraEngine, GroupReplicationEngine } from '@holdfast/engines/mysql';
 import { traitsOf } from '@holdfast/engines/specs';
 import { inOneSession, MYSQL_CREDENTIALS, mysqlHarness, PORT } from './engine-mysql.harness.js';
-import { request } from './machine.harness.js';
+import { eventually, request } from './machine.harness.js';
 import { deploy, join, never, PATIENCE_MS, readRows, switchOver, writeRows, type EngineHarness } from './engine.harness.js';
 import { localHarness, type LocalHarness } from './machine.local-harness.js';
 import { installWithCertificate } from './node-identity.js';
@@ -110,7 +110,31 @@ for (const { id, version } of CHOSEN.filter(({ isGroup }) => !isGroup)) {
       expect(await read(replica)).toEqual(family.large);
     });
 
+    if (id === 'mariadb') {
+      test('starts with room to enlarge its pool, which some releases do not leave by themselves', async () => {
+        expect(Object.values(await family.read(replica, ['innodb_buffer_pool_size_max']))).toEqual([String(LARGE.memoryBytes)]);
+      });
+    }
+
     if (traitsOf(id).limitsOwnMemory) {
+      test("keeps its backlog within a user's limit, also over retuning and a restart", async () => {
+        const backlog = async (node: EngineNode): Promise<number> => Number((await read(node))['repl-backlog-size']) / MIB;
+        await configure(primary, { maxmemory: '24mb' });
+        // Fills the tuned backlog of 24 MiB, and leaves next to no data.
+        for (let round = 0; round < 300; round += 1) await ask(primary, ['SET', 'overwritten', 'x'.repeat(100_000)]);
+        await configure(replica, { maxmemory: '48mb' });
+        await apply(replica);
+        const retuned = await backlog(replica);
+        await restart(replica);
+        expect([await backlog(primary), retuned, await backlog(replica)]).toEqual([1, 2, 2]);
+        for (const node of [primary, replica]) await configure(node, { maxmemory: null });
+        await expect(configure(primary, { 'repl-backlog-size': '300mb' })).rejects.toThrow('counts towards maxmemory');
+        expect(await backlog(primary)).toBe(24);
+        // A full backlog is no data that would have to be deleted first.
+        for (let round = 0; round < 300; round += 1) await ask(primary, ['SET', 'overwritten', 'x'.repeat(100_000)]);
+        for (const maxmemory of ['20mb', null]) await configure(primary, { maxmemory });
+      });
+
       test('reports a copy that its primary cuts off again and again', async () => {
         await ask(primary, ['EVAL', "for i = 1, 2000 do redis.call('SET', 'slow' .. i, string.rep('x', 4000)) end", '0']);
         await ask(primary, ['CONFIG', 'SET', 'rdbcompression', 'no', 'rdb-key-save-delay', '10000']);
@@ -145,6 +169,27 @@ for (const { id, version } of CHOSEN.filter(({ isGroup }) => !isGroup)) {
     }
   });
 }
+
+it(
+  'waits for a MariaDB that flushes for longer than a stop may take, and not for one that hangs',
+  async () => {
+    const harness = mysqlHarness('mariadb', '10.11', (name) => local.provider.create(request([PORT], name)), local.destroy);
+    const node = await harness.createNode('tuning-flushing');
+    const stopAfter = async (shutdown: string): Promise<void> => {
+      const script = `mkdir -p data; trap '${shutdown}; touch data/clean; exit' TERM; touch ready; while :; do sleep 0.1; done`;
+      await node.machine.ensureService({ name: 'mysql', argv: ['sh', '-c', script], stopSignal: 'SIGTERM' });
+      await eventually('it runs', () => node.machine.fileExists('ready'));
+      await node.machine.removePath('ready');
+      await harness.engine.stop(node, harness.credentials, 4_000);
+    };
+    await stopAfter('trap "" TERM; for page in $(seq 50); do echo > data/pages; sleep 0.1; done');
+    expect([await node.machine.fileExists('data/clean'), (await node.machine.serviceStatus('mysql')).state]).toEqual([true, 'stopped']);
+    await node.machine.removePath('data');
+    // It is killed, and cannot be started again since it is no server.
+    await expect(stopAfter('trap "" TERM; sleep 600')).rejects.toThrow('no data directory');
+  },
+  TIMEOUT_MS,
+);
 
 for (const { id, version } of CHOSEN.filter(({ isGroup }) => isGroup)) {
   it(

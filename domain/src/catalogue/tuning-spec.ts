@@ -26,6 +26,8 @@ export interface ServerSize {
 /** Values by the engine's names, in a form that its configuration file accepts. */
 export type TunedSettings = Readonly<Record<string, string>>;
 
+type Values = Readonly<Record<string, string | null>>;
+
 /** How an engine's settings follow from the size of a node. */
 export interface TuningSpec {
   /**
@@ -33,10 +35,14 @@ export interface TuningSpec {
    * Parameters that users set take precedence.
    */
   settingsFor(size: ServerSize, topology: Topology): TunedSettings;
+  /** Values that follow from the parameters that users have set, and replace those of the node's size. */
+  followingFrom?(parameters: Values): TunedSettings;
+  /** Returns what a server may delete when its values change like this. */
+  dataAtRisk?(before: Values, after: Values): string | undefined;
   /** Whether a server must restart before all of them are in force. */
   readonly needsRestart: boolean;
   /** Returns why a machine with this much memory cannot run with these values. Absent if only the server can tell. */
-  whyTooLarge?(values: Readonly<Record<string, string | null>>, memoryBytes: number): string | undefined;
+  whyTooLarge?(values: Values, memoryBytes: number): string | undefined;
 }
 
 const MIB = 1024 ** 2;

@@ -26,12 +26,14 @@ export const serverSizeOf = (node: Sized): ServerSize =>
     : { memoryBytes: memoryForServer(node.tunedFor.memoryBytes), tunedFor: node.tunedFor };
 
 /** Holdfast's values on the node, without the parameters that users have set. */
-export const tunedSettingsOf = ({ traits }: EngineSpec, cluster: Pick<Tuned, 'engine' | 'mode'>, node: Sized): TunedSettings =>
-  traits.tuning?.settingsFor(serverSizeOf(node), topologyOf(cluster).name) ?? {};
+export const tunedSettingsOf = ({ traits }: EngineSpec, cluster: Omit<Tuned, 'nodes'>, node: Sized): TunedSettings => ({
+  ...traits.tuning?.settingsFor(serverSizeOf(node), topologyOf(cluster).name),
+  ...traits.tuning?.followingFrom?.({ ...cluster.parameters }),
+});
 
-const valuesOn = (spec: EngineSpec, cluster: Tuned, node: Sized, parameters = cluster.parameters): ServerParameters => ({
-  ...tunedSettingsOf(spec, cluster, node),
-  ...Object.fromEntries(Object.entries(parameters ?? {}).filter(([, value]) => value !== null)),
+const valuesOn = (spec: EngineSpec, cluster: Tuned, node: Sized, parameters = cluster.parameters ?? {}): ServerParameters => ({
+  ...tunedSettingsOf(spec, { ...cluster, parameters }, node),
+  ...Object.fromEntries(Object.entries(parameters).filter(([, value]) => value !== null)),
 });
 
 const serving = ({ nodes }: Tuned): ClusterNode[] => nodes.filter(({ status }) => status === 'active' || status === 'fenced');
@@ -72,6 +74,12 @@ export const whyParametersDoNotFit = (spec: EngineSpec, cluster: Tuned, change: 
   return undefined;
 };
 
+/** Returns what servers may delete when the parameters change. */
+export const dataAtRiskOfParameters = (spec: EngineSpec, cluster: Tuned, change: ServerParameters): string | undefined =>
+  cluster.nodes
+    .map((node) => spec.traits.tuning?.dataAtRisk?.(valuesOn(spec, cluster, node), valuesOn(spec, cluster, node, { ...cluster.parameters, ...change })))
+    .find(Boolean);
+
 /** A new kernel changes the memory by some megabytes, which is no reason to restart a server. */
 const isNear = (one: number, other: number): boolean => Math.abs(one - other) <= 0.05 * other;
 
@@ -94,6 +102,8 @@ export interface Retuning {
   readonly changes: readonly SettingChange[];
   /** Why the machine cannot run with the parameters that users have set. */
   readonly misfit?: string;
+  /** What its server may delete. */
+  readonly dataAtRisk?: string | undefined;
 }
 
 /** @param machines by node id. A node that is missing keeps the size that it has. */
@@ -109,7 +119,7 @@ export const retuningOf = (spec: EngineSpec, cluster: Tuned, machines: Readonly<
       .filter((name) => before[name] !== after[name])
       .map((name) => ({ name, before: String(before[name]), after: String(after[name]) }));
     const misfit = spec.traits.tuning?.whyTooLarge?.(after, tunedFor.memoryBytes);
-    return { node, tunedFor, changes, ...(misfit !== undefined && { misfit }) };
+    return { node, tunedFor, changes, dataAtRisk: spec.traits.tuning?.dataAtRisk?.(before, after), ...(misfit !== undefined && { misfit }) };
   });
 };
 

@@ -19,6 +19,8 @@ export const tunedVariables = (dialect: Dialect, size: ServerSize, topology: Top
 export const renderTuning = (dialect: Dialect, size: ServerSize, topology: Topology): string => {
   if (size.tunedFor === undefined) return '';
   const lines = Object.entries(tunedVariables(dialect, size, topology)).map(([name, value]) => `loose_${name}=${value}\n`);
+  // Address space only. Without it, some releases cannot enlarge the pool beyond the size that they started with.
+  if (dialect.software === 'mariadb') lines.push(`loose_innodb_buffer_pool_size_max=${Math.ceil(size.tunedFor.memoryBytes / 2 ** 23) * 8}M\n`);
   return `[${dialect.serverProgram}]\n${lines.join('')}`;
 };
 

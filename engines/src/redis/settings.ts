@@ -10,7 +10,7 @@ import { dialectOf } from './dialect.js';
 import { LAYOUT, pathOn } from './layout.js';
 import type { Server } from './server.js';
 import { isConnectionProblem, withSession } from './session.js';
-import { settingsFor } from './spec/tuning.js';
+import { BACKLOG, followingFrom, settingsFor } from './spec/tuning.js';
 import { requireRoomFor } from './tuning.js';
 
 /** A lower maxclients would lock out replicas and Holdfast. With maxmemory-clients, the server disconnects the largest clients first. */
@@ -26,18 +26,24 @@ const refuseLockout = ({ name }: EngineNode, { maxclients, 'maxmemory-clients': 
 export const setParameters = async (node: EngineNode, parameters: ServerParameters, { superuser }: EngineCredentials): Promise<void> => {
   if (Object.keys(parameters).length === 0) return;
   refuseLockout(node, parameters);
+  const after = { ...(await peoplesParametersOf(node, LAYOUT.parameters)), ...parameters };
+  const tuned = { ...settingsFor(node), ...followingFrom(after) };
   await withSession(node, superuser, (session) =>
     changeParameters(node, parameters, {
       path: LAYOUT.parameters,
       whyClosed: (name, value) => dialectOf(node).parameters.whyClosed(name, value),
-      render: (set) => set.map(([name, value]) => `${name} ${quoteWord(value)}\n`).join(''),
+      render: (set) => [...Object.entries(followingFrom(Object.fromEntries(set))), ...set].map(([name, value]) => `${name} ${quoteWord(value)}\n`).join(''),
       read: async (name) => {
         const answer = (await session.ask('CONFIG', 'GET', name)) as string[];
         return answer[1] ?? '';
       },
-      tell: async (name, value) => void (await session.ask('CONFIG', 'SET', name, value)),
-      tuned: settingsFor(node),
-      requireRoomFor: (changed) => requireRoomFor(session, node, changed),
+      tell: async (name, value) => {
+        // First, so that no key is evicted to make room for a backlog that is about to shrink.
+        if (name === 'maxmemory') await session.ask('CONFIG', 'SET', BACKLOG, String(after[BACKLOG] ?? tuned[BACKLOG]));
+        await session.ask('CONFIG', 'SET', name, value);
+      },
+      tuned,
+      requireRoomFor: (changed) => requireRoomFor(session, node, changed, after),
       isConnectionProblem,
     }),
   );

@@ -1,6 +1,6 @@
 import {
   LOGINS, loweredLimits, parameterNameOf, readParameter, replicasOf, servingPrimaryOf, topologyOf, whyParametersConflict, type ClusterShape, type Configured,
-  whyParametersDoNotFit, type Fault, type ServerParameters, type Topology,
+  dataAtRiskOfParameters, whyParametersDoNotFit, type Fault, type ServerParameters, type Topology,
 } from '@holdfast/domain';
 import { specOf, traitsOf } from '@holdfast/engines/specs';
 import { NOBODY } from '../contracts/activity-context.js';
@@ -162,7 +162,9 @@ const configure = (given: RunbookGiven<Input>): RunbookSummary => {
     nodesTouched: nodes,
     whenLate: 'undo',
     ...(mayRestartPrimary && { writePauseMs: RESTART_MS }),
-    dataAtRisk: mayRestartPrimary ? 'Nothing: servers are shut down cleanly.' : 'Nothing: the primary is not restarted.',
+    dataAtRisk:
+      dataAtRiskOfParameters(specOf(cluster.engine), cluster, change) ??
+      (mayRestartPrimary ? 'Nothing: servers are shut down cleanly.' : 'Nothing: the primary is not restarted.'),
     warnings: [
       ...replicaWarnings,
       ...(mayRestartPrimary ? [primaryWarning(given, change)] : []),

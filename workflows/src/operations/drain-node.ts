@@ -86,7 +86,13 @@ export const successorOf = (cluster: ClusterShape, { id, role, shard }: ClusterN
   // A primary that holds the endpoint takes it along when it is lost, so the holder comes last.
   const nodes = cluster.nodes.toSorted((one, other) => Number(isHolder(cluster, one)) - Number(isHolder(cluster, other)));
   const able = nodes.filter((other) => other.id !== id && other.role === wanted && other.shard === shard && other.status === 'active' && other.drained !== true && other.differs === undefined);
-  return able.find(({ inspectionPort }) => inspectionPort === undefined) ?? able[0];
+  return firstOfLargest(able.filter(({ inspectionPort }) => inspectionPort === undefined)) ?? able[0];
+};
+
+/** Passes over nodes whose hosts have clearly less memory than another's. Hosts that were not measured count only where none was. */
+const firstOfLargest = (nodes: readonly ClusterNode[]): ClusterNode | undefined => {
+  const memoryOf = ({ tunedFor }: ClusterNode): number => tunedFor?.memoryBytes ?? 0;
+  return nodes.find((node) => memoryOf(node) >= 0.9 * Math.max(...nodes.map(memoryOf)));
 };
 
 /** Lists the switchover steps of promote-node. Lists nothing and returns undefined if the node is not a primary or has no successor. */

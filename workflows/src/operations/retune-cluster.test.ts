@@ -1,6 +1,7 @@
 import type { ClusterEvent, DeployClusterInput, MachineSize, OperationPlan } from '@holdfast/domain';
 import { ABSENT_CLUSTER } from '@holdfast/domain';
 import { CLUSTER_ID, clusterFor, existing, node, servingCluster } from '../../../domain/src/cluster/cluster.test-support.js';
+import { onNodes } from '../../../domain/src/cluster/endpoint.test-support.js';
 import { deployCluster } from './deploy-cluster.js';
 import { planOperation, type PlanResult } from './index.js';
 
@@ -23,6 +24,8 @@ const planned = (result: PlanResult): OperationPlan => {
   return result.plan;
 };
 const stepsOf = (result: PlanResult): string[] => planned(result).steps.map(({ name }) => name);
+
+const having = (parameters: Record<string, string>): ClusterEvent => ({ type: 'ParametersChanged', data: { clusterId: CLUSTER_ID, parameters } });
 
 const WITHOUT_PAUSE = ['check-nodes', 'tune-servers', 'publish', 'check-settings'];
 
@@ -51,6 +54,44 @@ describe('retune-cluster', () => {
     expect(planOperation(existing(...servingCluster()), { kind: 'retune-cluster', input: {} }, CONTEXT)).toMatchObject({ refusal: { code: 'sized-by-plan' } });
     const set: ClusterEvent = { type: 'ParametersChanged', data: { clusterId: CLUSTER_ID, parameters: { maxmemory: '6gb' } } };
     expect(plan(hosts(8, 4, 8), VALKEY, [set])).toMatchObject({ refusal: { code: 'host-too-small', detail: expect.stringContaining(node(2).name) } });
+  });
+});
+
+describe('the successor of a primary', () => {
+  const promoted = (result: PlanResult): string | undefined => planned(result).steps.find(({ name }) => name === 'promote')?.title;
+
+  it('is the holder if the other replica is much smaller', () => {
+    const sizes = [...tunedFor(64).slice(0, 2), ...tunedFor(8).slice(2)];
+    expect(promoted(plan(hosts(64, 64, 8), {}, onNodes(2)))).toContain(node(2).name);
+    expect(promoted(plan({ nodeId: node(1).nodeId }, {}, [...onNodes(2), ...sizes], 'reboot-node'))).toContain(node(2).name);
+  });
+
+  it('is not the holder among replicas of about one size', () => {
+    expect(promoted(plan(hosts(64, 64, 63), {}, onNodes(2)))).toContain(node(3).name);
+  });
+});
+
+describe('a limit of memory', () => {
+  it('of PostgreSQL is refused for a host that has no room for it', () => {
+    for (const value of ['6GB', '6.5GB', '786432']) {
+      expect(plan(hosts(8, 4, 8), {}, [having({ shared_buffers: value })])).toMatchObject({ refusal: { code: 'host-too-small' } });
+      expect(plan(hosts(8, 8, 8), {}, [having({ shared_buffers: value })])).toMatchObject({ planned: true });
+    }
+  });
+
+  it('that a user has set decides the backlog, which counts towards it', () => {
+    expect(planned(plan(hosts(64, 64, 64), VALKEY, [having({ maxmemory: '1gb' })])).warnings[0]).not.toContain('repl-backlog-size');
+    const lowered = plan({ set: { maxmemory: '1gb' } }, VALKEY, [having({ 'repl-backlog-size': '600mb' })], 'configure-cluster');
+    expect(lowered).toMatchObject({ refusal: { code: 'parameter-refused', detail: expect.stringContaining('counts towards maxmemory') } });
+  });
+
+  it('puts the keys of a cache at risk when it gets lower', () => {
+    const cache = [...tunedFor(8), having({ 'maxmemory-policy': 'allkeys-lru' })];
+    const risks = (more: ClusterEvent[], gib: number): string[] =>
+      [plan(hosts(gib, gib, gib), VALKEY, more), plan({ set: { maxmemory: `${gib * 768}mb` } }, VALKEY, more, 'configure-cluster')].map(
+        (result) => planned(result).dataAtRisk.split(/[ :]/)[0] ?? '',
+      );
+    expect([risks(cache, 4), risks(cache, 8), risks(tunedFor(8), 4)].join(' ')).toBe('Keys,Keys Nothing,Nothing Nothing,Nothing');
   });
 });
 

@@ -72,7 +72,7 @@ export const retuneCluster = operation<typeof INPUT, Input>({
     const restarted = primary !== undefined && successor === undefined ? restartPrimary(given) : undefined;
     verify(given);
     return {
-      dataAtRisk: 'Nothing: servers that must restart are shut down cleanly.',
+      dataAtRisk: retunings(cluster, input).find(({ dataAtRisk }) => dataAtRisk)?.dataAtRisk ?? 'Nothing: servers that must restart are shut down cleanly.',
       ...(topologyOf(cluster).agreesOnCommits && { writePauseMs: traitsOf(cluster.engine).groupChangePauseMs ?? 0 }),
       ...switched,
       ...restarted,
@@ -94,11 +94,11 @@ const primaryToRestart = (cluster: ClusterShape, input: Input): ClusterNode | un
 const memoryOf = (cluster: ClusterShape, input: Input, { id }: ClusterNode): number =>
   Number(retunings(cluster, input).find(({ node }) => node.id === id)?.tunedFor.memoryBytes);
 
-/** The replica with the most memory. */
+/** Chosen by the hosts' new sizes. */
 const nextPrimary = (cluster: ClusterShape, input: Input): ClusterNode | undefined => {
   const primary = primaryToRestart(cluster, input);
   if (primary === undefined || input.restart === true) return undefined;
-  const nodes = cluster.nodes.toSorted((one, other) => memoryOf(cluster, input, other) - memoryOf(cluster, input, one));
+  const nodes = retunings(cluster, input).map(({ node, tunedFor }) => ({ ...node, tunedFor }));
   return successorOf({ ...cluster, nodes }, primary);
 };
 

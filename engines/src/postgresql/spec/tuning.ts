@@ -1,4 +1,5 @@
-import type { ServerSize, TunedFor, TunedSettings, TuningSpec } from '@holdfast/domain';
+import { whyMemoryIsShort, type ServerSize, type TunedFor, type TunedSettings, type TuningSpec } from '@holdfast/domain';
+import { powerOf, quantityOf } from '@holdfast/domain/value-rules';
 
 const MIB = 1024 ** 2;
 const GIB = 1024 * MIB;
@@ -63,5 +64,13 @@ const ofMachine = (memoryBytes: number, tunedFor: TunedFor): TunedSettings => {
 export const settingsFor = ({ memoryBytes, tunedFor }: ServerSize): TunedSettings =>
   tunedFor === undefined ? { ...memoryOfPlan(memoryBytes), ...OF_EVERY_PLAN } : ofMachine(memoryBytes, tunedFor);
 
-/** Whether a user's value fits is tried out on each machine: see `refuseUnlessItStarts`. */
-export const TUNING: TuningSpec = { settingsFor, needsRestart: true };
+/** A number without a unit counts blocks. */
+const BLOCK_BYTES = 8192;
+
+/** For hosts that get a value with their copy. A running server also tries it out: see `refuseUnlessItStarts`. */
+const whyTooLarge: NonNullable<TuningSpec['whyTooLarge']> = ({ shared_buffers: buffers }, memoryBytes) => {
+  const { amount, unit } = quantityOf(buffers ?? '0');
+  return whyMemoryIsShort('shared_buffers', amount * (unit === '' ? BLOCK_BYTES : 1024 ** (powerOf(unit) ?? NaN)), memoryBytes);
+};
+
+export const TUNING: TuningSpec = { settingsFor, needsRestart: true, whyTooLarge };

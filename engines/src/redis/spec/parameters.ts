@@ -1,5 +1,6 @@
 import { ruleAmong, whyNotOpen, type ParameterSpec } from '@holdfast/domain';
 import { KEYDB_SETTINGS, REDIS_SETTINGS } from './settings.js';
+import { whyBacklogLeavesNoRoom } from './tuning.js';
 
 export const whyClosed = (name: string): string | undefined => whyNotOpen(name, Object.keys(REDIS_SETTINGS));
 
@@ -9,6 +10,7 @@ export const PARAMETERS: ParameterSpec = {
   whyClosed,
   quotes: `'"`,
   mayNeedRestart: () => false,
+  conflictOf: whyBacklogLeavesNoRoom,
 };
 
 export const KEYDB_PARAMETERS: ParameterSpec = {

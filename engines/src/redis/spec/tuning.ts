@@ -1,4 +1,4 @@
-import { memoryForServer, whyMemoryIsShort, type ServerSize, type TunedSettings, type TuningSpec } from '@holdfast/domain';
+import { bytesInWords, memoryForServer, whyMemoryIsShort, type ServerParameters, type ServerSize, type TunedSettings, type TuningSpec } from '@holdfast/domain';
 
 const MIB = 1024 ** 2;
 
@@ -40,4 +40,22 @@ const whyTooLarge: NonNullable<TuningSpec['whyTooLarge']> = (values, memoryBytes
   whyMemoryIsShort('maxmemory', redisBytesOf(values['maxmemory'] ?? '0'), memoryBytes) ??
   whyMemoryIsShort('repl-backlog-size', redisBytesOf(values['repl-backlog-size'] ?? '0'), memoryBytes, 0.25);
 
-export const TUNING: TuningSpec = { settingsFor, needsRestart: false, whyTooLarge };
+export const BACKLOG = 'repl-backlog-size';
+
+/** The backlog counts as data, so that of a large host could take all of a user's limit. It gets the share that it has of a tuned one. */
+export const followingFrom = ({ maxmemory }: ServerParameters): TunedSettings =>
+  typeof maxmemory === 'string' ? { [BACKLOG]: megabytes(Math.max(redisBytesOf(maxmemory) / 24, MIB)) } : {};
+
+export const whyBacklogLeavesNoRoom = ({ maxmemory, [BACKLOG]: backlog }: ServerParameters): string | undefined =>
+  typeof maxmemory === 'string' && typeof backlog === 'string' && redisBytesOf(backlog) > redisBytesOf(maxmemory) / 2
+    ? `${BACKLOG} ${backlog} counts towards maxmemory, and may take at most half of its ${bytesInWords(redisBytesOf(maxmemory))}.`
+    : undefined;
+
+/** With any other policy, a limit below the data is refused. */
+const dataAtRisk: NonNullable<TuningSpec['dataAtRisk']> = (before, after) => {
+  const [had, limit] = [redisBytesOf(String(before['maxmemory'])), redisBytesOf(String(after['maxmemory']))];
+  const evicts = after['maxmemory-policy']?.startsWith('allkeys') === true;
+  return evicts && limit < had ? `Keys that do not fit into the lower maxmemory of ${bytesInWords(limit)} are evicted.` : undefined;
+};
+
+export const TUNING: TuningSpec = { settingsFor, followingFrom, dataAtRisk, needsRestart: false, whyTooLarge };
