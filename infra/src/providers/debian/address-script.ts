@@ -182,6 +182,8 @@ sub keep_claim {
       return;
     }
     if (defined $user && !defined $heard && $now > $warned) { warn "$user also answers for $address.\n"; $warned = $now + 60 }
+    # A bond or a bridge may get another hardware address. The socket's name has the present one.
+    return if substr(getsockname($link->{socket}), 12, 6) ne $link->{mac};
     my $is_here = is_here($address);
     return if $was_here && !$is_here;
     $used = $now if defined $user;
