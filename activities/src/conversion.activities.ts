@@ -3,6 +3,7 @@ import type { ConversionActivities, StepContext } from '@holdfast/workflows/cont
 import { Context } from '@temporalio/activity';
 import { memberOf, type ClusterAccess } from './lib/cluster-access.js';
 import { ConditionNotMet } from './lib/failures.js';
+import { endSessionsThrough } from './lib/lost-proxy.js';
 
 const LOOK_EVERY_MS = 500;
 
@@ -32,6 +33,7 @@ export class ConversionActivitiesOnProviders implements ConversionActivities {
       await provider.destroy(machineId, { isLost: true });
       notice = `The former machine of the endpoint does not answer, and was given up. If it comes back, stop holdfast-haproxy there. ${error.message}`;
     }
+    if (known === 'lost' && cluster.endpoint?.machineId === machineId) notice ??= await endSessionsThrough(await this.clusters.open(context), cluster.endpoint);
     await this.clusters.ledger.record(context, [{ type: 'EndpointReleased', data: { clusterId: cluster.id, machineId } }]);
     return notice === undefined ? {} : { notice };
   }

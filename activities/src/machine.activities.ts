@@ -8,6 +8,7 @@ import { Context } from '@temporalio/activity';
 import { memberOf, sizeOf, type ClusterAccess, type OpenCluster } from './lib/cluster-access.js';
 import { hostWishOf, hostWishOfNode } from './lib/host-wish.js';
 import { isLost } from './lib/lost-node.js';
+import { endSessionsThrough } from './lib/lost-proxy.js';
 import { waitDeadline } from './lib/wait-deadline.js';
 
 /** The endpoint's machine only forwards: the smallest size. */
@@ -51,6 +52,8 @@ export class MachineActivitiesOnProviders implements Omit<MachineActivities, 'en
     const patienceMs = open.provider.supply === undefined ? RESTART_MS : HOST_RESTART_MS;
     const answering = await endpointInReach(open, await waitDeadline(this.clusters.ledger, context, patienceMs));
     if (answering === undefined) await open.provider.destroy(endpointMachineId(open.cluster.id), { isLost: true });
+    const notEnded = answering === undefined ? await endSessionsThrough(open, open.cluster.endpoint ?? {}) : undefined;
+    if (notEnded !== undefined) Context.current().log.warn(notEnded);
     await recordEndpoint(this.clusters, context, open, answering ?? (await createEndpoint(this.clusters, context, open)));
   }
 

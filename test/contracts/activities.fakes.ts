@@ -75,6 +75,7 @@ export class FakeWorld {
   /** Who may connect to machines, by machine. */
   readonly guardedPorts = new Map<string, readonly number[]>();
   readonly firewalls = new Map<string, readonly string[]>();
+  readonly disconnected = new Set<string>();
   /** Machines that have the endpoint's program. */
   readonly endpointPrograms = new Set<string>();
   readonly passwords = new Map<string, string>();
@@ -164,6 +165,7 @@ const machineOf = (world: FakeWorld, id: string): Machine => {
     },
     guards: async (port) => world.guardedPorts.get(id)?.includes(port) === true,
     open: async () => void world.firewalls.delete(id),
+    disconnect: async (address, ports) => void world.disconnected.add(`${id} from ${address} to ${ports.join()}`),
     admitHoldfast: async () => undefined,
     sourcesTowards: async () => [machine.address.replace('127.1.', '127.2.')],
   };

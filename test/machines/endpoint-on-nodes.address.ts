@@ -47,6 +47,43 @@ export const addressTests = (scene: () => Scene): void => {
     await eventually('it is back', () => has(one));
   });
 
+  it('is announced with the new hardware address of its interface, as after the failover of a bond', async () => {
+    const { sh, spare } = scene();
+    const [before, after] = [await sh(one, 'cat /sys/class/net/eth0/address'), '02:00:00:00:00:26'];
+    const isKnownAt = async (mac: string): Promise<boolean> => (await sh(client, 'ip neighbour show "$1"', spare)).includes(mac);
+    await hold(one);
+    await reached();
+    // Its ARP requests tell the neighbours, and this computer, about the machine's own address.
+    const neighbours = [one.address.replace(/\d+$/, '1'), two.address, client.address].join(' ');
+    const change = `ip link set dev eth0 address "$1"; for to in ${neighbours}; do bash -c "echo > /dev/udp/$to/9"; done`;
+    await sh(one, change, after);
+    await eventually('the client knows it', () => isKnownAt(after), 10_000).finally(() => sh(one, change, before));
+    await eventually('the client knows the former one again', () => isKnownAt(before), 10_000);
+  });
+
+  it('leaves no session on a server when its holder falls silent', async () => {
+    const { sh } = scene();
+    const sessions = (): Promise<string> => sh(one, 'ss -Htn state established "sport = :$1" | grep -o "[0-9.]*:[0-9]* *$" | cut -d: -f1 | sort', String(PORT));
+    const isWaiting = async (): Promise<boolean> => (await sh(one, 'pgrep -c -f "[0].0.0.0 $1"', String(PORT))) !== '1';
+    const over = new AbortController();
+    const stay = (from: Machine): Promise<unknown> =>
+      from.exec({ argv: ['perl', '-e', STAYING, `${one.address}:${PORT}`], ...LIMIT, signal: over.signal }).catch(String);
+    const staying = [stay(two), stay(client)];
+    await eventually('both are connected', async () => (await sessions()).split('\n').length === 2);
+    await sh(two, 'nft "add table ip off; add chain ip off out { type filter hook output priority 0; }; add rule ip off out tcp dport $1 drop"', String(PORT));
+    try {
+      await one.firewall?.disconnect(two.address, [PORT + 1]);
+      expect((await sessions()).split('\n')).toHaveLength(2);
+      await one.firewall?.disconnect(two.address, [PORT]);
+      expect(await sessions()).toBe(client.address);
+      await one.firewall?.disconnect(client.address, [PORT]);
+      await eventually('the server has noticed', async () => !(await isWaiting()));
+    } finally {
+      over.abort();
+      await Promise.all([sh(two, 'nft delete table ip off'), ...staying]);
+    }
+  });
+
   it('is given up by a holder that was cut off, which takes its neighbours along', async () => {
     const { sh, spare } = scene();
     await hold(one);
