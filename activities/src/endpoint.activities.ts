@@ -11,6 +11,7 @@ import { ConditionNotMet, problemOf } from './lib/failures.js';
 import { addressesAmong, findMachines } from './lib/firewall.js';
 import { assignHolder, onEveryMachine, openOnHolder, openProxy, prepareForRoles, releaseFormer } from './lib/holder.js';
 import { whileEndpointLives } from './lib/lost-node.js';
+import { endSessionsOfLostHolders } from './lib/lost-proxy.js';
 import { forAll } from './lib/poll.js';
 import { PAUSE_NOTICES, restorePool, withPool } from './lib/pool.js';
 import { allTold, backendOf, orderFor, recordedOrder, recordPending, recordRouting, routingOf, type RoutingOrder, type Told } from './lib/routing.js';
@@ -163,6 +164,7 @@ const settleOnNodes = async (certifier: Certifier, context: StepContext, before:
     () => recordRouting(clusters, context, open, order, 'as-needed', false),
     async () => open.cluster.pool && restorePool(certifier, open),
     () => releaseFormer(clusters, context, open),
+    () => endSessionsOfLostHolders(open),
     () => pointName(clusters.drivers, open),
   ];
   const told = await forAll(parts, (part) => part());

@@ -230,6 +230,31 @@ describe('a move of the address', () => {
   });
 });
 
+describe('the sessions that came through a proxy', () => {
+  const endedFrom = (scene: Scene, address: string | undefined, ordinals: number[]): Set<string> =>
+    new Set(ordinals.map((ordinal) => `${scene.id(ordinal)} from ${address} to 5432`));
+  const clusterOf = async (scene: Scene): Promise<ExistingCluster> => foldCluster((await scene.facts()) as unknown as ClusterEvent[]) as ExistingCluster;
+
+  it('are ended on the other nodes when its holder is lost, and left to a holder that answers', async () => {
+    const { scene, step, lose } = await serving(onNodes());
+    await step((a, c) => a.moveEndpoint(c, { to: scene.id(3) }));
+    expect(scene.world.disconnected.size).toBe(0);
+    lose(3);
+    await step((a, c) => a.moveEndpoint(c, {}));
+    expect(scene.world.disconnected).toEqual(endedFrom(scene, (await clusterOf(scene)).nodes[2]?.address, [1, 2]));
+  });
+
+  it('are ended when its own machine is replaced, or switched off in a conversion', async () => {
+    for (const isReplaced of [true, false]) {
+      const { scene, step } = await serving([]);
+      const { machineId = '', address } = (await clusterOf(scene)).endpoint ?? {};
+      scene.world.machines.delete(machineId);
+      await step(async (a, c) => (isReplaced ? a.replaceEndpoint(c) : void (await a.freeEndpointMachine(c, 'lost'))));
+      expect(scene.world.disconnected).toEqual(endedFrom(scene, address, [1, 2, 3]));
+    }
+  });
+});
+
 describe('the waiver of a lease', () => {
   const onMachine: ClusterEvent[] = [];
 

@@ -255,6 +255,8 @@ export interface Firewall {
   guards(port: number): Promise<boolean>;
   /** Removes Holdfast's rules, so that any address can connect. */
   open(): Promise<void>;
+  /** Ends the connections from this address to these ports, also if it does not answer. It may connect again. */
+  disconnect(address: string, ports: readonly number[]): Promise<void>;
   /** Lets the computer where this process runs connect, whatever the rules. */
   admitHoldfast(): Promise<void>;
   /** Returns the source addresses that the machine uses to reach these addresses. */

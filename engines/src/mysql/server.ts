@@ -12,6 +12,7 @@ import type { Dialect, Setting } from './dialect.js';
 import { adminPortOf, LAYOUT, pathOn, pathsOf, roleOf, SERVICE, type Role, type ServerPaths } from './layout.js';
 import { DEFAULTS, setParameters } from './parameters.js';
 import { errorCode, isConnectionProblem, withSession, type Login, type Session } from './session.js';
+import { shutDown } from './shutdown.js';
 import { renderTuning } from './sizes.js';
 import { bufferPoolBytes } from './spec/tuning.js';
 import { readState, type ReplicationState } from './state.js';
@@ -117,7 +118,7 @@ export class Server {
 
   private async stop(node: EngineNode, timeoutMs: number, killAfterTimeout: boolean): Promise<void> {
     const { state } = await node.machine.serviceStatus(SERVICE);
-    if (state !== 'absent') await node.machine.stopService(SERVICE, { timeoutMs, killAfterTimeout });
+    if (state !== 'absent') await (killAfterTimeout ? node.machine.stopService(SERVICE, { timeoutMs, killAfterTimeout }) : shutDown(node.machine, timeoutMs));
   }
 
   logTail(node: EngineNode): Promise<string[]> {

@@ -39,6 +39,10 @@ export class DebianFirewall implements Firewall {
     await this.change('open', OPEN);
   }
 
+  async disconnect(address: string, ports: readonly number[]): Promise<void> {
+    await this.change('disconnect', DISCONNECT, [address.includes(':') ? `[${address}]` : address, ports.map((port) => `sport = :${port}`).join(' or ')]);
+  }
+
   /** Not fenced, because read-only callers need access too. A machine without nft has no rules. */
   async admitHoldfast(): Promise<void> {
     if (performance.now() - (DebianFirewall.admittedAt.get(this.runner) ?? -Infinity) < ADMITTED_MS) return;
@@ -213,6 +217,9 @@ fi
 rm -f ${RULES}
 command -v nft > /dev/null || exit 0
 if nft list chain ${TABLE} input > /dev/null 2>&1; then nft delete table ${TABLE}; fi`;
+
+/** Arguments: ADDRESS FILTER. Does nothing on a kernel without CONFIG_INET_DIAG_DESTROY. */
+const DISCONNECT = 'ss -K -Htn dst "$1" and "( $2 )" > /dev/null';
 
 /** Arguments: ADDRESS.... Prints the source address for each that has a route, one per line. */
 const SOURCES = `for address in "$@"; do ip -o route get "$address" 2> /dev/null | sed -n 's/.* src \\([0-9a-f.:]*\\).*/\\1/p'; done | sort -u`;
