@@ -1,6 +1,7 @@
 import { mariadbDefaults } from './engine-mariadb.defaults.js';
 import { mysqlHarness } from './engine-mysql.harness.js';
 import { MARIADB_WORDS, mysqlSpecifics } from './engine-mysql.specifics.js';
+import { waitingCommits } from './engine-mysql.waiting-commits.js';
 import { replicatedEngineContract } from './engine.contract.js';
 import { successors } from './engine.contract-successors.js';
 import type { EngineHarness } from './engine.harness.js';
@@ -19,3 +20,4 @@ replicatedEngineContract(`MariaDB ${VERSION}`, onLocalMachines);
 mysqlSpecifics(`MariaDB ${VERSION}`, onLocalMachines, MARIADB_WORDS);
 mariadbDefaults(`MariaDB ${VERSION}`, onLocalMachines);
 successors(`MariaDB ${VERSION}`, onLocalMachines);
+waitingCommits(`MariaDB ${VERSION}`, onLocalMachines);

@@ -1,5 +1,6 @@
 import { mysqlHarness } from './engine-mysql.harness.js';
 import { MYSQL_WORDS, mysqlSpecifics } from './engine-mysql.specifics.js';
+import { waitingCommits } from './engine-mysql.waiting-commits.js';
 import { replicatedEngineContract } from './engine.contract.js';
 import { successors } from './engine.contract-successors.js';
 import type { EngineHarness } from './engine.harness.js';
@@ -17,3 +18,4 @@ const onLocalMachines = async (): Promise<EngineHarness> => {
 replicatedEngineContract(`MySQL ${VERSION}`, onLocalMachines);
 mysqlSpecifics(`MySQL ${VERSION}`, onLocalMachines, MYSQL_WORDS);
 successors(`MySQL ${VERSION}`, onLocalMachines);
+waitingCommits(`MySQL ${VERSION}`, onLocalMachines);

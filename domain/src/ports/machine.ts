@@ -139,7 +139,7 @@ export interface Machine {
    * Past the limit: kills its whole process group when `killAfterTimeout`, else throws CommandFailed and leaves it running
    * (and enabled).
    */
-  stopService(name: string, options: { timeoutMs: number; killAfterTimeout: boolean; signal?: ServiceSpec['stopSignal'] }): Promise<void>;
+  stopService(name: string, options: { timeoutMs: number; killAfterTimeout: boolean; signal?: ServiceSpec['stopSignal'] | 'SIGKILL' }): Promise<void>;
   reloadService(name: string): Promise<void>;
   removeService(name: string): Promise<void>;
   serviceStatus(name: string): Promise<ServiceStatus>;

@@ -135,7 +135,7 @@ export interface Dialect {
   /** Marks a former primary's own transactions as applied, if the server does not do that itself. Replication must be stopped. */
   standWhereItWrote(session: Session): Promise<void>;
   /** Why a server at `position` cannot go on with the upstream's log; undefined when it can. */
-  gapTo(upstream: Session, position: string): Promise<Gap | undefined>;
+  gapTo(upstream: Session, position: string, upstreamNode: EngineNode): Promise<Gap | undefined>;
   /** With `?` for host, port, account and its password. */
   readonly changeUpstream: string;
   /** Suffix of `changeUpstream`, with `?` for the CA file that verifies the upstream. */

@@ -2,9 +2,10 @@ import { createHash } from 'node:crypto';
 import { MARIADB_REPLICA_CHECK } from './spec/checks.js';
 import { NotASyncPolicy } from '../kit/node-errors.js';
 import { mariadbAdministration, renderCheckAccount } from './accounts.js';
-import { OWN_SQL_MODE, OWN_VARIABLES, type Dialect, type Gap, type Row, type Session } from './dialect.js';
+import { OWN_SQL_MODE, OWN_VARIABLES, type Dialect, type Gap, type Row } from './dialect.js';
 import { pathsOf } from './layout.js';
 import { copyByBackup } from './mariadb-copy.js';
+import { firstInLog } from './mariadb-log.js';
 import { unappliedBytes } from './state.js';
 
 /** 49 days, so that a commit is effectively never acknowledged without its replica. */
@@ -84,18 +85,6 @@ export const gapBetween = (position: string, { name, position: theirs, applied, 
   return missed && { problem: `it is at ${position || 'the beginning'}, and the log of ${name} begins with ${first ?? `what comes after ${theirs}`}`, hasMore: false };
 };
 
-/** Enough events to cover a binary log's header: format description, GTID list, checkpoints. */
-const LOG_HEADER_EVENTS = 20;
-
-const firstInLog = async (session: Session): Promise<string | undefined> => {
-  for (const log of await session.query('SHOW BINARY LOGS')) {
-    const events = await session.query(`SHOW BINLOG EVENTS IN ? LIMIT ${LOG_HEADER_EVENTS}`, [log['Log_name']]);
-    const first = events.find((event) => event['Event_type'] === 'Gtid');
-    if (first !== undefined) return /GTID (\d+-\d+-\d+)/.exec(first['Info'] ?? '')?.[1];
-  }
-  return undefined;
-};
-
 /** The GTIDs in this server's binary log, plus those it received by replication or with a copy. */
 const APPLIED = "CONCAT(@@global.gtid_binlog_state, ',', @@global.gtid_slave_pos)";
 
@@ -120,6 +109,8 @@ export const MARIADB: Dialect = {
     ['slave_parallel_mode', 'optimistic'],
     ['rpl_semi_sync_master_timeout', String(ACK_TIMEOUT_MS)],
     ['rpl_semi_sync_master_wait_point', 'AFTER_SYNC'],
+    // A replica that stops following first connects to its primary. For a silent one, a failover would wait 5 s at each replica. 0 means no limit.
+    ['rpl_semi_sync_slave_kill_conn_timeout', '1'],
   ],
   roleSettings: ({ role, requiredAcks, isClosed }) => [
     ['rpl_semi_sync_master_enabled', role === 'primary' && requiredAcks > 0 ? '1' : '0'],
@@ -194,10 +185,10 @@ export const MARIADB: Dialect = {
     const [applied, written] = [own?.['applied'] ?? '', own?.['written'] ?? ''];
     if (applied !== written && hasReached(written, applied)) await session.query('SET GLOBAL gtid_slave_pos = ?', [written]);
   },
-  gapTo: async (upstream, position) => {
+  gapTo: async (upstream, position, node) => {
     const [row] = await upstream.query(`SELECT @@global.gtid_current_pos AS position, ${APPLIED} AS applied`);
     // Read the log after the position, so that it includes any write in between.
-    return gapBetween(position, { name: upstream.nodeName, position: row?.['position'] ?? '', applied: row?.['applied'] ?? '', first: await firstInLog(upstream) });
+    return gapBetween(position, { name: upstream.nodeName, position: row?.['position'] ?? '', applied: row?.['applied'] ?? '', first: await firstInLog(node) });
   },
   changeUpstream: 'CHANGE MASTER TO MASTER_HOST = ?, MASTER_PORT = ?, MASTER_USER = ?, MASTER_PASSWORD = ?, MASTER_CONNECT_RETRY = 1, MASTER_HEARTBEAT_PERIOD = 2, MASTER_USE_GTID = slave_pos',
   // Since 11.4 replicas encrypt by default, with the certificate that the upstream made for itself.

@@ -119,7 +119,7 @@ export class MysqlEngine implements ReplicatedEngine {
   }
 
   halt(node: EngineNode): Promise<void> {
-    return this.server.stopInAnyCase(node);
+    return this.server.halt(node);
   }
 
   start(node: EngineNode, credentials: EngineCredentials): Promise<void> {

@@ -12,7 +12,7 @@ import { clearForCopy, condemnData } from './data-directory.js';
 import type { Copying, Dialect, Gap } from './dialect.js';
 import { addressOf, LAYOUT, pathOn, type Rejoined, replicaAccount, type Role, roleOf } from './layout.js';
 import { endClients, endOtherDrivers } from './primary.js';
-import { applyRole, type Server } from './server.js';
+import { applyRole, type Server, waitsForReplicas } from './server.js';
 import { type Session, withSession } from './session.js';
 import { hasMore as hasMoreTransactions, readState, type ReplicationState } from './state.js';
 
@@ -104,7 +104,7 @@ const pointTo = async (server: Server, session: Session, node: EngineNode, upstr
 
 /** The node's position must be read first: the upstream keeps writing, so the reverse order could show a false gap. */
 const gapOf = ({ position }: ReplicationState, dialect: Dialect, upstream: EngineNode, credentials: EngineCredentials): Promise<Gap | undefined> =>
-  withSession(dialect, upstream, credentials.superuser, (theirs) => dialect.gapTo(theirs, position));
+  withSession(dialect, upstream, credentials.superuser, (theirs) => dialect.gapTo(theirs, position, upstream));
 
 const isPointedTo = ({ upstream }: ReplicationState, node: EngineNode): boolean => upstream?.host === node.machine.address && upstream.port === node.port;
 
@@ -234,6 +234,7 @@ const goOn = async ({ server, node, upstream, credentials, signal }: Clone, role
   // Keep the record of a copy that an earlier call made.
   const rejoined: Rejoined = role.seed !== undefined && role.rejoined ? role.rejoined : { upstream: addressOf(upstream), way: 'as-is' };
   const replica: Role = { ...role, role: 'replica', rejoined };
+  if (waitsForReplicas(role)) await server.halt(node);
   await server.saveRole(node, replica);
   await server.start(node, credentials);
   const gap = await withSession(server.dialect, node, credentials.superuser, async (session) => {

@@ -25,6 +25,8 @@ const TOOL_TIMEOUT_MS = 120_000;
 /** Servers have been seen to ignore a shutdown request for minutes. Used only for a server that has no clients. */
 const KILL_AFTER_MS = 15_000;
 
+export const waitsForReplicas = (role: Role | undefined): boolean => role?.role === 'primary' && role.requiredAcks > 0;
+
 /** The server of one node: its programs, files and service. */
 export class Server {
   /** Programs do not move while this process lives. */
@@ -114,6 +116,12 @@ export class Server {
 
   stopInAnyCase(node: EngineNode): Promise<void> {
     return this.stop(node, KILL_AFTER_MS, true);
+  }
+
+  /** Kills a synchronous primary: a shutdown, like switching semi-sync off, would acknowledge the commits that still wait for a replica. */
+  async halt(node: EngineNode): Promise<void> {
+    if (!waitsForReplicas(await roleOf(node)) || !(await this.isRunning(node))) return this.stopInAnyCase(node);
+    await node.machine.stopService(SERVICE, { timeoutMs: KILL_AFTER_MS, killAfterTimeout: true, signal: 'SIGKILL' });
   }
 
   private async stop(node: EngineNode, timeoutMs: number, killAfterTimeout: boolean): Promise<void> {

@@ -126,16 +126,19 @@ const replicasOf = async (session: Session): Promise<ReplicaView[]> => {
   // The administrator may read the log too, as a migration out of this cluster does.
   const senders = (await listConnections(session)).filter(({ command, user }) => command.startsWith('Binlog Dump') && replicaNameOf(user) !== undefined);
   if (senders.length === 0) return [];
-  const logs = await session.query('SHOW BINARY LOGS');
-  const sync = await session.query("SHOW GLOBAL STATUS WHERE Variable_name IN ('Rpl_semi_sync_master_status', 'Rpl_semi_sync_source_status')");
+  const names = ['Binlog_snapshot_position', 'Rpl_semi_sync_master_status', 'Rpl_semi_sync_source_status'];
+  const rows = await session.query('SHOW GLOBAL STATUS WHERE Variable_name IN (?)', [names]);
+  const [committedBytes, ...sync] = names.map((name) => rows.find((row) => row['Variable_name'] === name)?.['Value']);
+  // Only MariaDB has that position, and only there SHOW BINARY LOGS hangs while commits wait for a replica.
+  const logBytes = Number(committedBytes ?? (await session.query('SHOW BINARY LOGS')).at(-1)?.['File_size'] ?? 0);
   // The dump thread of a broken connection may linger beside the new one. A replica's newest thread is listed last.
   const newest = new Map(senders.map(({ user, state }) => [user, state]));
   return [...newest].map(([user, state]) => ({
     name: replicaNameOf(user) ?? user,
     streaming: true,
     ...(!ALL_SENT.test(state) && { catchingUp: true }),
-    synchronous: sync[0]?.['Value'] === 'ON',
-    replayLagBytes: ALL_SENT.test(state) ? 0 : Number(logs.at(-1)?.['File_size'] ?? 0),
+    synchronous: sync.includes('ON'),
+    replayLagBytes: ALL_SENT.test(state) ? 0 : logBytes,
   }));
 };
 
