@@ -24,11 +24,11 @@ interface Client {
 export const WRITE_INTERVAL_MS = 50;
 const DIRECT_INTERVAL_MS = 200;
 const WRITERS = ['writer-1', 'writer-2'];
-/** A former primary may answer on a connection that was opened before its fault, so some clients keep theirs. */
+/** A former primary may answer late, on a connection that was opened before its fault, so some clients keep theirs. */
 const PATIENT_MS = 120_000;
 const READ_MS = 60_000;
 
-const within = async <T>(limitMs: number, answer: Promise<T>): Promise<T> => {
+export const within = async <T>(limitMs: number, answer: Promise<T>): Promise<T> => {
   let timer: NodeJS.Timeout | undefined;
   const late = new Promise<never>((_, reject) => (timer = setTimeout(() => reject(new Error(`No answer in ${limitMs} ms.`)), limitMs)));
   return Promise.race([answer, late]).finally(() => clearTimeout(timer));
@@ -59,6 +59,7 @@ export class Clients {
       ...at('the address', url),
       ...cluster.nodes.flatMap((node): Client[] => [
         { name: `writer at ${node.name}`, url: this.urlOf(node), does: 'write', intervalMs: DIRECT_INTERVAL_MS, answerMs: timeoutMs },
+        { name: `patient writer at ${node.name}`, url: this.urlOf(node), does: 'write', intervalMs: DIRECT_INTERVAL_MS, answerMs: PATIENT_MS },
         ...at(node.name, this.urlOf(node)),
       ]),
     ];

@@ -1,11 +1,11 @@
 import { appendFileSync, cpSync, mkdirSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
-import type { RecordedFact } from '@holdfast/domain';
+import { LOGINS, secretReference, type RecordedFact } from '@holdfast/domain';
 import { using } from '../bench/benchmark.js';
 import type { Json } from '../support/api-client.js';
 import type { SshCluster } from '../support/ssh-cluster.js';
-import type { Attempt } from './history.js';
+import { replicationStatus } from './replication-status.js';
 import type { Subject } from './subject.js';
 
 const READING_MS = 1_000;
@@ -38,19 +38,25 @@ export class Evidence {
   }
 
   /** Runs the work. However it ends, also by an interrupt, the clients are stopped and everything is saved before the servers are removed. */
-  during<T>({ servers, clients }: Subject, work: () => Promise<T>): Promise<T> {
+  during<T>(subject: Subject, work: () => Promise<T>): Promise<T> {
+    const { servers, clients } = subject;
     const finish = async (stopWatching: () => Promise<void>): Promise<void> => {
       await Promise.all([stopWatching(), clients.stop()]);
-      await this.collect(servers, clients.attempts);
+      await this.collect(subject);
     };
     const fail = (error: unknown): never => {
       this.say(`FAILED: ${String(error)}`);
       throw error;
     };
+    const checked = async (): Promise<T> => {
+      const result = await work();
+      subject.expectNoCrash();
+      return result;
+    };
     return using(
       () => Promise.resolve(this.watch(servers)),
       finish,
-      () => work().catch(fail),
+      () => checked().catch(fail),
     );
   }
 
@@ -76,24 +82,35 @@ export class Evidence {
   }
 
   /** Saves the history, the facts and all logs. What cannot be read is noted, and does not keep the rest from being saved. */
-  private async collect({ stack, containers, addresses }: SshCluster, attempts: readonly Attempt[]): Promise<void> {
+  private async collect(subject: Subject): Promise<void> {
+    const { stack, containers, addresses } = subject.servers;
+    cpSync(join(stack.configuration.home, 'log'), join(this.folder, 'control-plane'), { recursive: true });
     const save = async (file: string, read: () => Promise<string> | string): Promise<void> => {
       const text = await Promise.resolve()
         .then(read)
         .catch((error: unknown) => `Could not be read: ${String(error)}\n`);
       writeFileSync(join(this.folder, file), text);
     };
-    await save('history.jsonl', () => jsonLines(attempts.map((attempt) => ({ at: timeOf(attempt.startMs), ...attempt }))));
+    await save('history.jsonl', () => jsonLines(subject.clients.attempts.map((attempt) => ({ at: timeOf(attempt.startMs), ...attempt }))));
     const facts = allFacts(stack);
     await save('facts.jsonl', async () => jsonLines(await facts));
     await save('operations.log', async () => (await facts).flatMap(operationLine).join(''));
-    for (const address of addresses) {
-      await save(`server-${address}.journal`, () => containers.inside(address, 'sh', '-c', JOURNAL));
-      await save(`server-${address}.state`, () => containers.inside(address, 'sh', '-c', `exec 2>&1; ${SERVER_STATE}; true`));
-    }
-    cpSync(join(stack.configuration.home, 'log'), join(this.folder, 'control-plane'), { recursive: true });
+    const saveServer = (address: string): Promise<void>[] => [
+      save(`server-${address}.journal`, () => containers.inside(address, 'sh', '-c', JOURNAL)),
+      save(`server-${address}.state`, () => containers.inside(address, 'sh', '-c', `exec 2>&1; ${SERVER_STATE}; true`)),
+      save(`server-${address}.replication`, () => replicationAt(subject, address)),
+    ];
+    await Promise.all(addresses.flatMap(saveServer));
   }
 }
+
+const replicationAt = async (subject: Subject, address: string): Promise<string> => {
+  const cluster = await subject.state();
+  const node = cluster.nodes.find((each) => each.address === address);
+  if (node === undefined) return 'It has no node.\n';
+  const password = await subject.servers.stack.secrets.get(secretReference(cluster.id, 'superuser'));
+  return replicationStatus(cluster.engine, { node, members: cluster.nodes, superuser: { ...LOGINS.superuser, password } });
+};
 
 const allFacts = async ({ store }: SshCluster['stack']): Promise<readonly RecordedFact[]> => {
   const all: RecordedFact[] = [];

@@ -67,6 +67,7 @@ const runRound = async (subject: Subject, round: Round, evidence: Evidence): Pro
   const endMs = performance.now();
   const { violations, missing } = await subject.verdict(mark);
   if (violations.length > 0) throw new Error(`Round ${round.number}: ${violations.map(({ message }) => message).join('\n')}`);
+  subject.expectNoCrash();
   const operations = Object.values(after.operations).filter(({ id }) => before.operations[id] === undefined);
   const report = [
     `healed after ${Math.round((endMs - mark.atMs) / 1000)} s`,

@@ -1,3 +1,5 @@
+import { readFileSync } from 'node:fs';
+import { join } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
 import {
   CLUSTER_FOLD,
@@ -130,6 +132,13 @@ export class Subject {
     const rows = await this.clients.rowsAt(servingPrimaryOf(cluster));
     const recent = attempts.filter(({ startMs }) => startMs >= mark.atMs);
     return { violations: [...checkRows(attempts, rows), ...checkPrimaries(recent, primaries)], missing: missingWrites(attempts, rows).length, primaries };
+  }
+
+  /** Throws if a part of the control plane has ended by itself. The supervisor hides that by starting it again; it does not report parts that a test kills. */
+  expectNoCrash(): void {
+    const log = readFileSync(join(this.servers.stack.configuration.home, 'log', 'supervisor.log'), 'utf8');
+    const crashes = log.split('\n').filter((line) => line.includes('; it is started again'));
+    if (crashes.length > 0) throw new Error(`A part of the control plane has crashed: ${crashes.join('\n')}`);
   }
 
   private async facts(): Promise<readonly ClusterEvent[]> {
