@@ -11,12 +11,12 @@ import {
   type ExistingCluster,
 } from '@holdfast/domain';
 import type { CaptureCalls, StepContext } from '@holdfast/workflows/contracts';
-import { Context } from '@temporalio/activity';
 import { captureJob } from './lib/capture-job.js';
 import { acceptedLogins, unknownPassword, type ClusterAccess } from './lib/cluster-access.js';
 import { partOf } from './lib/engine-drivers.js';
 import { Refused, toApplicationFailure } from './lib/failures.js';
 import { whilePrimaryLives } from './lib/lost-node.js';
+import type { Told } from './lib/routing.js';
 
 /** Manages the login, publications and slots of change data capture. */
 export class CaptureActivities implements CaptureCalls {
@@ -40,7 +40,8 @@ export class CaptureActivities implements CaptureCalls {
     });
   }
 
-  async withdrawCapture(context: StepContext, created: CaptureObjects): Promise<void> {
+  async withdrawCapture(context: StepContext, created: CaptureObjects): Promise<Told> {
+    let told: Told;
     try {
       await onPrimary(this.clusters, context, async (driver, job, { changeCapture }) => {
         await driver.drop(job, created);
@@ -52,9 +53,10 @@ export class CaptureActivities implements CaptureCalls {
     } catch (error) {
       // Waiting would keep a replica from taking over.
       if (toApplicationFailure(error).type !== 'primary-lost') throw error;
-      Context.current().log.warn('The primary is lost. Its successor may keep the new publications and slots, and a login whose password nobody has.');
+      told = { notice: leftOnSuccessor(created) };
     }
     await this.clusters.secrets.destroy(rotationReference(context.clusterId, context.operationId));
+    return told;
   }
 
   disableCapture(context: StepContext): Promise<void> {
@@ -82,6 +84,11 @@ export class CaptureActivities implements CaptureCalls {
     });
   }
 }
+
+const leftOnSuccessor = ({ publications, slots }: CaptureObjects): string => {
+  const left = [...publications.map(({ name }) => `the publication ${name}`), ...slots.map(({ name }) => `the slot ${name}`), `the login ${LOGINS.cdc.user}`];
+  return `The primary is lost, so its successor may keep ${left.join(', ')}. After the failover, enable change data capture again to use or remove them.`;
+};
 
 const statusOf = (driver: ChangeCapture, { primary, credentials }: CaptureJob): Promise<CaptureStatus> => driver.read(primary, credentials.superuser);
 

@@ -50,11 +50,12 @@ export class CredentialActivities implements CredentialCalls {
     if (problems.length > 0) throw new ConditionNotMet('password-not-added', `Not every server accepts the new password; the present one stays valid. ${problems.join(' ')} ${remedyFor(account.open)}`, undefined, true);
   }
 
-  async withdrawPassword(context: StepContext, login: ShownLogin): Promise<void> {
+  async withdrawPassword(context: StepContext, login: ShownLogin): Promise<{ readonly notice: string } | undefined> {
     const account = await openAccount(this.clusters, context, login);
     const problems = await enforce(account, await acceptedLogins(this.clusters.secrets, account.current));
-    if (problems.length > 0) Context.current().log.warn('A password that was shown to nobody stays on some servers until the next rotation.', { problems });
     await this.clusters.secrets.destroy(rotationReference(context.clusterId, context.operationId));
+    if (problems.length === 0) return undefined;
+    return { notice: `The new password, which was shown to nobody, may stay on some servers until the next rotation. ${problems.join(' ')}` };
   }
 
   async publishPassword(context: StepContext, { login, user, graceMs }: Rotation): Promise<{ formerValidUntil: string }> {

@@ -12,6 +12,7 @@ import { ConditionNotMet, presentable, problemOf, Refused } from './lib/failures
 import { whilePrimaryLives } from './lib/lost-node.js';
 import { cancellationSignal } from './lib/poll.js';
 import { disconnectPool } from './lib/pool.js';
+import { allTold, type Told } from './lib/routing.js';
 
 export interface MigrationPorts {
   readonly migrations: MigrationReadings;
@@ -150,12 +151,14 @@ export class MigrationActivitiesOnDriver implements MigrationActivities {
     await migrator.fence(job, 'source');
   }
 
-  async openSide(context: StepContext, side: Side): Promise<void> {
+  async openSide(context: StepContext, side: Side): Promise<Told> {
+    let told: Told;
     await onSide(this.clusters, this.ports, context, side, async ({ migrator, job, migration }) => {
       // A side is opened only after the fact that names it. So the other one is known to be closed without asking it.
       if (writerOf({ migration }) !== side) throw new Refused({ code: 'not-the-writer', detail: `The ${side} is not opened, since it is not the side that takes the writes.` });
-      await migrator.open(job, side);
+      told = (await migrator.open(job, side)) ?? undefined;
     });
+    return told;
   }
 
   async switchWrites(context: StepContext, to: Side, facts: readonly ClusterEvent[]): ReturnType<MigrationActivities['switchWrites']> {
@@ -165,7 +168,8 @@ export class MigrationActivitiesOnDriver implements MigrationActivities {
       this.clusters.ledger.record(context, [{ type, data: { clusterId: context.clusterId } }]);
     const isLeftClosed = open.cluster.migration?.isLeftClosed === true;
     const work = async (): ReturnType<MigrationActivities['switchWrites']> => {
-      const told = await this.openSide(context, to).then(() => this.endpoint.routeEndpoint(context)).catch(async (error: unknown) => {
+      const route = async (opened: Told): Promise<Told> => allTold(opened, await this.endpoint.routeEndpoint(context));
+      const told = await this.openSide(context, to).then(route).catch(async (error: unknown) => {
         // The step may be skipped now, and a primary that returns looks healthy.
         if (to === 'target' && !isLeftClosed && !(error instanceof StaleFencingToken)) await note('MigrationLeftClosed');
         throw error;
@@ -218,18 +222,19 @@ export class MigrationActivitiesOnDriver implements MigrationActivities {
     await migrator.erase({ ...job, replicas: job.replicas.filter(isActive) });
   }
 
-  async endMigration(context: StepContext, phase: 'finished' | 'cancelled'): Promise<void> {
+  async endMigration(context: StepContext, phase: 'finished' | 'cancelled'): Promise<Told> {
     const { clusterId } = context;
     const { migration, pool } = await this.clusters.ledger.held(context);
     // A switch that was skipped has left the read-write address holding its clients.
-    if (phase === 'finished') await this.endpoint.routeEndpoint(context);
+    let told = phase === 'finished' ? await this.endpoint.routeEndpoint(context) : undefined;
     if (pool !== undefined && (phase === 'cancelled' || migration?.isLeftClosed === true)) {
       // As after a switch. The migration must be able to end without the endpoint.
-      for (const problem of await disconnectPool(this.clusters, await this.clusters.open(context))) Context.current().log.warn(problem);
+      told = allTold(told, ...(await disconnectPool(this.clusters, await this.clusters.open(context))));
     }
     await this.clusters.ledger.record(context, [{ type: 'MigrationEnded', data: { clusterId, phase } }]);
     await this.ports.migrations.setObserved(clusterId, false);
     if (migration !== undefined) await this.clusters.secrets.destroy(inputReference(clusterId, migration.configuredBy, ''));
+    return told;
   }
 }
 

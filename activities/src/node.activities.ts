@@ -22,6 +22,7 @@ import { prepareForRoles } from './lib/holder.js';
 import { isLost } from './lib/lost-node.js';
 import { cancellationSignal, forAll } from './lib/poll.js';
 import { adoptParameters, restartFollower, restartIfNeeded, STOP_TIMEOUT_MS } from './lib/restarts.js';
+import { allTold } from './lib/routing.js';
 
 /** Pause before a failed flush of the log is tried once more. */
 const FLUSH_AGAIN_MS = 5_000;
@@ -55,9 +56,9 @@ export class NodeActivities implements Pick<EngineActivities, 'installEngine' | 
 
   async startPrimary(context: StepContext, nodeId: string): Promise<{ notice: string } | undefined> {
     const open = await this.clusters.open(context);
-    await replicated(open).startAsPrimary(await engineNode(open, nodeId), await this.clusters.credentials(context));
+    const told = await replicated(open).startAsPrimary(await engineNode(open, nodeId), await this.clusters.credentials(context));
     await this.clusters.ledger.record(context, [{ type: 'PrimaryStarted', data: { clusterId: context.clusterId, nodeId } }]);
-    return open.engine.server.noticeOfFirstStart?.();
+    return allTold(told ?? undefined, await open.engine.server.noticeOfFirstStart?.());
   }
 
   /** Does nothing if the node has never served or its machine is gone. */

@@ -80,7 +80,7 @@ export class RecoveryActivities implements Recovery {
     return { successorId: memberOf(open.cluster, successor.name).id, findings: { candidates }, ...doubt };
   }
 
-  async promoteSuccessor(context: StepContext, successorId: string, otherIds: readonly string[]): Promise<{ nodeId: string }> {
+  async promoteSuccessor(context: StepContext, successorId: string, otherIds: readonly string[]): Promise<{ nodeId: string; notice?: string }> {
     const open = await this.clusters.open(context);
     const credentials = await this.clusters.credentials(context);
     const { name, returning } = memberOf(open.cluster, successorId);
@@ -102,9 +102,9 @@ export class RecoveryActivities implements Recovery {
     // Consumers of the new primary wait for the nodes that it has reserved, so that they are not ahead of those in another failover.
     const awaitedIds = open.cluster.changeCapture !== undefined && open.engine.slots !== undefined ? otherIds : [];
     for (const id of awaitedIds) await replicated(open).reserveReplica(successor, memberOf(open.cluster, id).name, credentials);
-    await replicated(open).promote(successor, credentials);
+    const told = await replicated(open).promote(successor, credentials);
     await replicated(open).setSyncPolicy(successor, policy, credentials);
-    return { nodeId: successorId };
+    return { nodeId: successorId, ...told };
   }
 
   async attachFollowers(context: StepContext, primaryId: string, replicaIds: readonly string[]): Promise<{ leftOut: readonly string[] }> {

@@ -102,9 +102,9 @@ export class SwitchoverActivities implements Switchover {
     await replicated(open).waitForPosition(await engineNode(open, nodeId), logPosition, await this.clusters.credentials(context), CATCH_UP_TIMEOUT_MS);
   }
 
-  async promote(context: StepContext, nodeId: string): Promise<void> {
+  async promote(context: StepContext, nodeId: string): Promise<{ readonly notice: string } | undefined> {
     const open = await this.clusters.open(context);
-    await replicated(open).promote(await claimedNode(open, nodeId), await this.clusters.credentials(context));
+    return (await replicated(open).promote(await claimedNode(open, nodeId), await this.clusters.credentials(context))) ?? undefined;
   }
 
   /**

@@ -87,6 +87,12 @@ describe('the switch of a cut-over', () => {
     expect((await scene.recorded()).filter((type) => type.startsWith('Migration'))).toEqual(['MigrationCutOver', 'MigrationLeftClosed', 'MigrationOpened']);
   });
 
+  it('passes on that the opened side refuses writes', async () => {
+    const { scene } = await migrating(MIGRATION, { open: async () => ({ notice: 'It refuses writes.' }) });
+    Object.assign(scene.ports.drivers.endpoint, { route: async () => undefined });
+    expect(await scene.run((a, c) => a.switchWrites(c, 'target', []))).toEqual({ notice: 'It refuses writes.' });
+  });
+
   it('is tried again while the primary answers, or no failover would follow', async () => {
     const { scene: answering } = await migrating(MIGRATION, { open: away });
     const { scene: manual } = await migrating([...MIGRATION, fact('SettingsChanged', { autoFailover: false })]);
@@ -104,6 +110,13 @@ describe('finishing', () => {
     Object.assign(scene.ports.drivers.endpoint, { route });
     await scene.run((a, c) => a.endMigration(c, 'finished'));
     expect(routed).toEqual([FIRST.name]);
+  });
+
+  it('or cancelling says when pooled clients stay connected', async () => {
+    const { scene } = await migrating([...REPLICATING, fact('PoolOpened', { port: 6432 })]);
+    Object.assign(scene.ports, { migrations: { setObserved: async () => undefined } });
+    Object.assign(scene.ports.drivers.pool, { disconnect: away });
+    expect(await scene.run((a, c) => a.endMigration(c, 'cancelled'))).toEqual({ notice: expect.stringContaining('Pooled clients may still be logged in') });
   });
 });
 

@@ -9,6 +9,7 @@ import { BACKUP_ACTIVITIES } from './activities.backup-stages.js';
 import { CAPTURE_ACTIVITIES } from './activities.capture-fakes.js';
 import { Scene } from './activities.harness.js';
 import { MODE_ACTIVITIES } from './activities.mode-stages.js';
+import { ROLE_ACTIVITIES } from './activities.role-stages.js';
 import { deploying, end, fenced, installed, oneAway, primaryLost, promoted, provisioned, serving, syncServing, withKeptData, type Call } from './activities.stages.js';
 
 const { privateKey } = generateKeyPairSync('ed25519');
@@ -112,16 +113,15 @@ const ACTIVITIES: readonly (readonly [keyof AllActivities, (scene: Scene) => Pro
   ...MODE_ACTIVITIES,
   ...BACKUP_ACTIVITIES,
   ...CAPTURE_ACTIVITIES,
+  ...ROLE_ACTIVITIES,
   ['endOperation', serving, (a, c) => a.endOperation(c, { type: 'OperationSucceeded', data: end(c) }), ['OperationSucceeded']],
 ];
-
-/** These need more of a machine than the fakes have: see activities.roles.test.ts, and the suites lost-servers, endpoint-moves and tuning over SSH. */
-const ON_SERVERS = ['applyTuning', 'awaitFreeAddress', 'checkAddress', 'freeEndpointMachine', 'moveEndpoint', 'moveLeases', 'takeOverAddress'];
 
 describe('every activity', () => {
   it('is in this table', () => {
     // Those of migrations only pass calls on to a driver, whose contract repeats them on real servers; test/e2e/migration.e2e.test.ts kills them.
-    expect([...new Set(ACTIVITIES.map(([name]) => name)), ...Object.keys(MIGRATION_TIMEOUTS), ...ON_SERVERS, 'appendJournal', 'lastWatched', 'placeCluster', 'raiseFencingToken', 'verifyAnswer'].sort()).toEqual(Object.keys(activitiesOf()).sort());
+    const others = [...Object.keys(MIGRATION_TIMEOUTS), 'appendJournal', 'lastWatched', 'placeCluster', 'raiseFencingToken', 'verifyAnswer'];
+    expect([...new Set(ACTIVITIES.map(([name]) => name)), ...others].sort()).toEqual(Object.keys(activitiesOf()).sort());
   });
 
   /** Runs it undisturbed and answers what it recorded and what the world then is, without the scene's own ids. */

@@ -5,6 +5,7 @@ import { escape } from 'mysql2';
 import { StaleFencingToken, type EngineNode } from '@holdfast/domain';
 import { administration, OWN_PASSWORDS } from './engine-mysql.administration.js';
 import { histories, outliving, room } from './engine-mysql.copies.js';
+import { refusedEvents } from './engine-mysql.events.js';
 import { ask, type Client, connectTo, files, MYSQL_CREDENTIALS, unlessGone, SERVICE } from './engine-mysql.harness.js';
 import { TEST_TIMEOUT_MS } from './engine.contract-context.js';
 import { deploy, type EngineHarness, type MakeEngineHarness, never, PATIENCE_MS, pause, readRows, switchOver, type TestCluster, writeRows } from './engine.harness.js';
@@ -75,6 +76,7 @@ export const mysqlSpecifics = (name: string, make: MakeEngineHarness, words: Wor
     secrecy(context);
     restarts(context);
     serving(context);
+    refusedEvents(context);
     if (words.copiesAlone) outliving(context);
     room(context);
     histories(context);

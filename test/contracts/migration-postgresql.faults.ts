@@ -53,7 +53,7 @@ export const faultTests = (scene: Scene): void =>
     const differences = async (writer: 'source' | 'target' = 'source'): Promise<unknown> => (await scene.migrator.compare(job, writer, () => undefined)).differences;
     const problem = async (): Promise<string | undefined> => (await scene.migrator.observe(job, 'source')).problem;
     const prepare = (): Promise<void> => scene.migrator.prepare(job, 'source', { reverse: true });
-    const undo = (): Promise<void> => scene.migrator.turn(job, 'source', { replicate: true }).then(() => scene.migrator.open(job, 'source'));
+    const undo = (): Promise<unknown> => scene.migrator.turn(job, 'source', { replicate: true }).then(() => scene.migrator.open(job, 'source'));
     const isWaiting = (query: string) => holdsSoon(async () => expect(await sql(`select from pg_stat_activity where wait_event_type = 'Lock' and query ~ '${query}'`)).not.toEqual([]), PATIENCE_MS);
 
     it('is validated', async () => {

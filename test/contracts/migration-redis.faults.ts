@@ -241,6 +241,23 @@ export const redisMigrationFaults = (to: string): void =>
       await ask(job.target, ['DEL', 'new']);
     }, TEST_MS);
 
+    it('says that it refuses writes when it is opened without its replica, also when that is repeated', async () => {
+      const { engine } = harness.nodes;
+      const away = job.replicas[0]!;
+      job = nextJob(job);
+      await engine.setSyncPolicy(job.target, { required: 1, among: [away.name] }, credentials);
+      await migrator.copy(job, quietly);
+      await engine.halt(away);
+      const told = [await migrator.open(job, 'target'), await migrator.open(job, 'target')];
+      await expect(writeToTarget('refused')).rejects.toThrow('NOREPLICAS');
+      await engine.start(away, credentials);
+      await holdsSoon(async () => void (await writeToTarget('taken')));
+      told.push(await migrator.open(job, 'target'));
+      await cancel(migrator, job);
+      const refusing = { notice: expect.stringMatching(/refuses writes.*0 of the 1 /) };
+      expect(told).toEqual([refusing, refusing, undefined]);
+    }, TEST_MS);
+
     it('keeps the copy when the source restarts empty, and can be opened without the source', async () => {
       job = nextJob(job);
       await migrator.copy(job, quietly);

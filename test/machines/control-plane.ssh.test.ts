@@ -1,7 +1,7 @@
 // Holdfast on two hosts loses a server of its own at the moment when a cluster over SSH loses its primary. The tests build on each other.
 import { setTimeout as delay } from 'node:timers/promises';
 import { afterAll, beforeAll, describe, expect, it } from '@jest/globals';
-import { operationStream, primaryOf, servingPrimaryOf, type ExistingCluster } from '@holdfast/domain';
+import { operationStream, primaryOf, servingPrimaryOf, type ExistingCluster, type RecordedFact } from '@holdfast/domain';
 import { startWriter } from '../../services/cli/src/demo/write-gap.js';
 import { awaitWrites } from '../chaos/failover-rounds.js';
 import { eventually } from '../support/api-client.js';
@@ -85,8 +85,31 @@ const losing = async (play: (killPrimary: () => Promise<void>) => Promise<Contro
   }
 };
 
+/** Strikes as soon as the failover has begun to stop the old primary, and checks that steps were left to do. */
+const inMidFailover = async (strike: () => Promise<void>, then?: () => Promise<void>): Promise<void> => {
+  const id = (await until('the failover is accepted', ({ busyWith }) => busyWith?.kind === FAILOVER)).busyWith?.operationId ?? '';
+  const starts = async (): Promise<RecordedFact[]> => (await scene.stack.store.readStream(operationStream(id))).filter(({ type }) => type === 'StepStarted');
+  await until('it stops the old primary', async () => (await starts()).some(({ data }) => (data as { step: string }).step === 'stop-primary'));
+  await strike();
+  const struckAt = Date.now();
+  await then?.();
+  await until('the failover has ended', ({ busyWith }) => busyWith?.operationId !== id);
+  expect(Date.parse((await starts()).at(-1)?.at ?? '')).toBeGreaterThan(struckAt);
+};
+
+/** Kills the watching host in the middle of a failover. Returns the types of that operation's events. */
+const losingTheWatcher = (before = (): void => undefined): Promise<string[]> =>
+  losing(async (killPrimary) => {
+    const [watching, other] = await roles();
+    before();
+    await killPrimary();
+    await inMidFailover(() => watching.kill());
+    hosts = [other];
+    return other;
+  });
+
 beforeAll(async () => {
-  [database, temporal] = await Promise.all([startDatabaseServers(2), TemporalProcess.make()]);
+  [database, temporal] = await Promise.all([startDatabaseServers(3), TemporalProcess.make()]);
   await Promise.all([database.addReplica(), temporal.start()]);
   toTemporal = await startRelay(Number(temporal.address.split(':')[1]));
   const env = { HOLDFAST_DATABASE_URL: database.url, TEMPORAL_ADDRESS: `127.0.0.1:${toTemporal.port}` };
@@ -121,6 +144,26 @@ describe('a cluster is failed over without a loss', () => {
   );
 
   it(
+    'by the other host when the one that watches it is killed during the failover',
+    async () => {
+      await losingTheWatcher();
+      hosts.push(await ControlPlaneHost.start(scene.stack));
+    },
+    LIMIT_MS,
+  );
+
+  it(
+    'by the other host when the one that runs the failover without Temporal is killed during it',
+    async () => {
+      const events = await losingTheWatcher(() => toTemporal.fallSilent());
+      expect(events.filter((type) => type === 'RunnerChanged')).toHaveLength(2);
+      toTemporal.recover();
+      hosts.push(await ControlPlaneHost.start(scene.stack));
+    },
+    LIMIT_MS,
+  );
+
+  it(
     'when its database falls silent together with Temporal, and a replica of it is promoted',
     async () => {
       const events = await losing(async (killPrimary) => {
@@ -134,6 +177,23 @@ describe('a cluster is failed over without a loss', () => {
       });
       expect(events).toContain('RunnerChanged');
       toTemporal.recover();
+      await Promise.all(hosts.map((host) => host.ready()));
+    },
+    LIMIT_MS,
+  );
+
+  it(
+    'when its database is killed during the failover',
+    async () => {
+      await database.addReplica();
+      await losing(async (killPrimary) => {
+        await killPrimary();
+        await inMidFailover(
+          () => database.losePrimary('is killed'),
+          () => database.promote(),
+        );
+        return hosts[0] as ControlPlaneHost;
+      });
       await Promise.all(hosts.map((host) => host.ready()));
     },
     LIMIT_MS,

@@ -1,7 +1,7 @@
 import { describe, expect, it } from '@jest/globals';
 import { Context } from '@temporalio/activity';
 import { failing, faltering, hanging, nthOf } from './fakes/behaviours.js';
-import { endData, journalOf, undone } from './fakes/fake-world.js';
+import { endData, journalOf, undone, type Behaviour } from './fakes/fake-world.js';
 import { Harness, reached, runWithoutTemporal } from './harness.js';
 import { requestFor } from './scenes.js';
 
@@ -15,6 +15,14 @@ describe('an operation whose primary is lost frees its cluster for a failover, w
     expect(world.of('OperationStuck')).toEqual([]);
     expect(undone(world)).toEqual(['clone-data', 'provision-machines', 'reserve-nodes']);
     expect(endData(world)).toMatchObject({ step: 'clone-data', problem: { code: 'primary-lost' } });
+  }, TIMEOUT_MS);
+
+  it('an undo that is left out says so, with and without Temporal', async () => {
+    const [request, behaviour] = [requestFor('promote-node'), lost(({ step }) => step === 'fence-primary')];
+    for (const world of [await harness.run(request, { behaviour }), await runWithoutTemporal(request, [], behaviour)]) {
+      const result = { notice: 'The undo was not completed. The primary pg-000001 does not answer any more.' };
+      expect(world.of('StepUndone')).toContainEqual(expect.objectContaining({ step: 'fence-primary', result }));
+    }
   }, TIMEOUT_MS);
 
   it('after it, it ends without the steps that need the new primary, and says so', async () => {
@@ -33,6 +41,14 @@ describe('an operation whose primary is lost frees its cluster for a failover, w
     expect(started.world.end?.type).toBe('OperationSucceeded');
   }, TIMEOUT_MS);
 });
+
+it('an undo passes on that the endpoint was not reached, with and without Temporal', async () => {
+  const [request, result] = [requestFor('promote-node'), { notice: 'The endpoint does not answer.' }];
+  const behaviour: Behaviour = (call) => (call.undoes ? Promise.resolve(result) : failing(nthOf('promote', 1))(call));
+  for (const world of [await harness.run(request, { behaviour }), await runWithoutTemporal(request, [], behaviour)]) {
+    expect(world.of('StepUndone')).toContainEqual(expect.objectContaining({ step: 'fence-primary', result }));
+  }
+}, TIMEOUT_MS);
 
 it('a failover whose successor is destroyed in its promotion is undone, with and without Temporal', async () => {
   const [request, behaviour] = [requestFor('fail-over-cluster', { nodes: 3 }), failing(nthOf('promote', 1), 'successor-gone')];

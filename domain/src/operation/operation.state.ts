@@ -63,7 +63,8 @@ export type OperationEvent =
   | { type: 'StepSkipped'; data: StepData & { actor: string } }
   /** Written before anything is undone: from here an interrupted operation never goes forward again. */
   | { type: 'UndoStarted'; data: StepData }
-  | { type: 'StepUndone'; data: StepData }
+  /** The notice says what the undo has left. */
+  | { type: 'StepUndone'; data: StepData & { result?: { notice: string } } }
   | { type: 'PointOfNoReturnPassed'; data: StepData }
   | { type: 'OperationStuck'; data: StepData & { undoing: boolean; problem: StepProblem; answers: readonly OperatorVerb[] } }
   | { type: 'OperatorAnswered'; data: StepData & { verb: OperatorVerb; actor: string; reason?: string } }

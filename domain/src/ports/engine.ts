@@ -259,8 +259,8 @@ export interface ServerDriver<Health> {
  * even after an interrupted call.
  */
 export interface ReplicatedEngine extends ServerDriver<OwnHealth> {
-  /** Creates the data directory, configuration and users, and starts the server. Returns when it accepts writes. */
-  startAsPrimary(node: EngineNode, credentials: EngineCredentials): Promise<void>;
+  /** Creates the data directory, configuration and users, and starts the server. Returns when it accepts writes, with a notice as `promote` has. */
+  startAsPrimary(node: EngineNode, credentials: EngineCredentials): Promise<{ readonly notice: string } | void>;
   /** Makes the upstream retain the log that the replica needs (PostgreSQL: a physical replication slot). */
   reserveReplica(upstream: EngineNode, replicaName: string, credentials: EngineCredentials): Promise<void>;
   /** Undoes `reserveReplica`. */
@@ -339,8 +339,8 @@ export interface ReplicatedEngine extends ServerDriver<OwnHealth> {
   condemnData(node: EngineNode, primary: EngineNode, credentials: EngineCredentials): Promise<void>;
   /** False from `condemnData` until the new copy is complete, and during any other copy or rewind. A server may answer meanwhile. */
   hasCompleteData(node: EngineNode): Promise<boolean>;
-  /** Promotes a replica and returns when it accepts writes. Does nothing if it is already a primary. */
-  promote(node: EngineNode, credentials: EngineCredentials): Promise<void>;
+  /** Promotes a replica and returns when it accepts writes. Does nothing if it is already a primary. A notice names what it could not take over. */
+  promote(node: EngineNode, credentials: EngineCredentials): Promise<{ readonly notice: string } | void>;
   /**
    * Makes a former primary (fenced or stopped) a replica of `upstream`: unchanged if its log is a prefix of the upstream's,
    * else by rewind, else by a new copy. Returns the method used, and the location of any data that only this node had.

@@ -121,9 +121,9 @@ export interface Migrator {
   turn(job: MigrationJob, writer: Side, options: { readonly replicate: boolean }): Promise<void>;
   /**
    * Lets the side take clients' writes, and ends any replication into it. Needs only that side: the source is opened even if the target's server is down, and `target` may then be a replica. If the target is opened without a `drain`, because the source is gone,
-   * its sequences are moved past the values in their columns.
+   * its sequences are moved past the values in their columns. Returns a notice if the side is open and still refuses writes.
    */
-  open(job: MigrationJob, side: Side): Promise<void>;
+  open(job: MigrationJob, side: Side): Promise<{ readonly notice: string } | void>;
   /**
    * Ends replication in both directions, and removes from the side what the migration has created there: slots, publications, subscriptions, accounts, the source's password.
    * Needs only that side, and leaves the data and a fence as they are. The target may be another node than before, after a failover.

@@ -42,7 +42,7 @@ export class MysqlEngine implements ReplicatedEngine {
     return certify(this.server, node, identity, credentials);
   }
 
-  startAsPrimary(node: EngineNode, credentials: EngineCredentials): Promise<void> {
+  startAsPrimary(node: EngineNode, credentials: EngineCredentials): Promise<{ readonly notice: string } | undefined> {
     return startAsPrimary(this.server, node, credentials);
   }
 
@@ -154,7 +154,7 @@ export class MysqlEngine implements ReplicatedEngine {
     return (await machine.fileExists(LAYOUT.data)) && !(await machine.fileExists(LAYOUT.unfinished));
   }
 
-  promote(node: EngineNode, credentials: EngineCredentials): Promise<void> {
+  promote(node: EngineNode, credentials: EngineCredentials): Promise<{ readonly notice: string } | undefined> {
     return promote(this.server, node, credentials);
   }
 

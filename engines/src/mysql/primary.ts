@@ -11,7 +11,7 @@ import { withoutReaders } from './change-capture-readers.js';
 import type { Dialect } from './dialect.js';
 import { addressOf, lasting, LAYOUT, pathOn, roleOf, type Address, type Role } from './layout.js';
 import { applyRole, prepareForUsers, type Server } from './server.js';
-import { errorCode, isConnectionProblem, withSession, withSessionAt, type Row, type Session } from './session.js';
+import { errorCode, isConnectionProblem, messageOf, withSession, withSessionAt, type Row, type Session } from './session.js';
 import { whyBlocked } from './lag.js';
 import { killConnection, listConnections, readState } from './state.js';
 
@@ -21,9 +21,12 @@ const APPLY_TIMEOUT_MS = 10 * 60_000;
 const LOCK_CHECK_INTERVAL_MS = 250;
 /** Older ones are in the archive of the binary log, if there is one. */
 const PROMOTIONS_MAX = 20;
+const EVENTS_NAMED_MAX = 10;
+
+type Told = { readonly notice: string } | undefined;
 
 /** Starts a new, empty primary or the existing one. Never promotes a replica. */
-export const startAsPrimary = async (server: Server, node: EngineNode, credentials: EngineCredentials): Promise<void> => {
+export const startAsPrimary = async (server: Server, node: EngineNode, credentials: EngineCredentials): Promise<Told> => {
   const role = await roleOf(node);
   if (role !== undefined && role.role !== 'primary') throw new WrongNodeState(node.name, `it is ${role.role === 'replica' ? 'a replica' : 'fenced'}; it can only be promoted.`);
   const isRestored = await checkRestored(node);
@@ -32,10 +35,10 @@ export const startAsPrimary = async (server: Server, node: EngineNode, credentia
     await server.saveRole(node, { role: 'primary', requiredAcks: 0 });
   }
   await server.start(node, credentials);
-  await withSession(server.dialect, node, credentials.superuser, async (session) => {
+  return withSession(server.dialect, node, credentials.superuser, async (session) => {
     await prepareForUsers(session, credentials);
     await refuseClear(session, node, credentials);
-    if (isRestored) await takeOverEvents(session, node);
+    return isRestored ? takeOverEvents(session, node) : undefined;
   });
 };
 
@@ -43,17 +46,18 @@ export const startAsPrimary = async (server: Server, node: EngineNode, credentia
  * Promotes a replica: applies its relay log, then resets replication. The role file is written before the server accepts writes,
  * so that it is still the primary after a restart.
  */
-export const promote = async (server: Server, node: EngineNode, credentials: EngineCredentials): Promise<void> => {
+export const promote = async (server: Server, node: EngineNode, credentials: EngineCredentials): Promise<Told> => {
   const role = await roleOf(node);
   if (role === undefined || role.seed !== undefined) throw new WrongNodeState(node.name, 'it holds no data that was ever up to date.');
-  await withSession(server.dialect, node, credentials.superuser, async (session) => {
+  return withSession(server.dialect, node, credentials.superuser, async (session) => {
     await applyReceived(session, node, credentials);
     await session.query('STOP REPLICA');
     await session.query('RESET REPLICA ALL');
-    await takeOverEvents(session, node);
+    const told = await takeOverEvents(session, node);
     const primary: Role = { role: 'primary', ...lasting(role), ...(role.role === 'replica' ? await nextTimeline(session, role) : {}) };
     if (role.role !== 'primary') await server.saveRole(node, primary);
     await applyRole(session, primary);
+    return told;
   });
 };
 
@@ -85,22 +89,27 @@ const eventName = ({ db, name }: Row): string => [db, name].map((part) => escape
  * Enables scheduled events, which servers disable when they arrive by replication or a copy (https://dev.mysql.com/doc/refman/9.7/en/replication-features-invoked.html).
  * Not logged, because there may be no replica yet to confirm it. The definer is given, or the event would run as the driver's superuser.
  */
-const takeOverEvents = async (session: Session, { machine }: EngineNode): Promise<void> => {
+const takeOverEvents = async (session: Session, { machine, name }: EngineNode): Promise<Told> => {
   const others = await session.query("SELECT EVENT_SCHEMA AS db, EVENT_NAME AS name, DEFINER AS owner FROM information_schema.EVENTS WHERE STATUS NOT IN ('ENABLED', 'DISABLED')");
-  if (others.length === 0) return;
+  if (others.length === 0) return undefined;
   const disabled = JSON.parse((await readIfThere(machine, LAYOUT.events)) ?? '[]') as readonly string[];
+  const refused: string[] = [];
   await session.dialect.editAccounts(session, async () => {
     for (const row of others) {
       const statement = `${alterEvent(row)} ${disabled.includes(eventName(row)) ? 'DISABLE' : 'ENABLE'}`;
-      // May fail, for example for a one-time event in the past. That must not block the promotion; SHOW EVENTS shows the event unchanged.
+      // May fail, for example in a read-only database. That must not block the promotion.
       try {
         await session.query(statement);
       } catch (error) {
         if (!errorCode(error).startsWith('ER_')) throw error;
+        if (!disabled.includes(eventName(row))) refused.push(`${eventName(row)} (${messageOf(error)})`);
       }
     }
   });
   await machine.removePath(LAYOUT.events);
+  if (refused.length === 0) return undefined;
+  const named = [...refused.slice(0, EVENTS_NAMED_MAX), ...(refused.length > EVENTS_NAMED_MAX ? [`and ${refused.length - EVENTS_NAMED_MAX} more`] : [])];
+  return { notice: `These scheduled events do not run on ${name}: ${named.join(', ')}. As the owner of each, run ALTER EVENT … ENABLE.` };
 };
 
 /** Throws ReplicaNotReady if the relay log cannot be applied: it may contain acknowledged commits. */

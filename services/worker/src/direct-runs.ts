@@ -4,7 +4,7 @@ import { outsideTemporal, toApplicationFailure, type AllActivities } from '@hold
 import { SUCCESSOR_GONE, type EventStore, type OperationEvent, type OperationJournal, type StepProblem } from '@holdfast/domain';
 import { checkTemporal, type TemporalClient } from '@holdfast/infra/temporal';
 import { PRIMARY_LOST, type FailureDetail, type OperationWorkflowInput, type StepContext } from '@holdfast/workflows/contracts';
-import { activityTools, endOf, fencingTokenOf, formerStep, givenOf, interruptedReason, isUndoing, operationNamed, readRunbook, type ListedStep, type StepTools } from '@holdfast/workflows/operations';
+import { activityTools, endOf, fencingTokenOf, formerStep, givenOf, interruptedReason, isUndoing, operationNamed, readRunbook, undoneWith, type ListedStep, type StepTools } from '@holdfast/workflows/operations';
 import { ApplicationFailure, CancelledFailure, msToNumber, type Duration } from '@temporalio/common';
 import type { Logger } from 'pino';
 import { changeRunner, readJournal, readOperation } from './dispatch-table.js';
@@ -230,14 +230,15 @@ class Run {
   private async undoStep(name: string, undo: NonNullable<ListedStep['undo']>): Promise<boolean> {
     for (let failures = 0; ; failures += 1) {
       const end = await this.attempt(name, undo.do, async () => false);
-      if ('result' in end || end.problem.code === PRIMARY_LOST) break;
+      if ('result' in end || end.problem.code === PRIMARY_LOST) {
+        await this.append(name, [`${name}/undone`, 'StepUndone', undoneWith(end)]);
+        return true;
+      }
       if (undo.skippable === true && (await this.parts.readJournal()).answers.some(({ verb, step }) => verb === 'skip' && step === name)) return false;
       const stuck = { undoing: true, problem: end.problem, answers: undo.skippable === true ? ['retry', 'skip'] : ['retry'] };
       if (failures + 1 === UNDO_FAILURES_MAX) await this.append(name, [`${name}/undo/${this.begunAt}/stuck`, 'OperationStuck', stuck]);
       await this.pauseAfter(failures);
     }
-    await this.append(name, [`${name}/undone`, 'StepUndone']);
-    return true;
   }
 
   /** One attempt, with a fencing token of its own. Once `mustStop` says so, its activities are cancelled and waited for. */

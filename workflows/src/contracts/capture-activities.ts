@@ -8,7 +8,7 @@ export interface CaptureCalls {
   /** Creates the login and the objects. Returns the reference of the login's password, which is this operation's own unless capture is on already. */
   enableCapture(context: StepContext, wanted: CaptureObjects): Promise<{ reference: string; notice?: string }>;
   /** Undoes `enableCapture`: drops the objects, and the login unless capture is on. Skips a primary that is lost. */
-  withdrawCapture(context: StepContext, created: CaptureObjects): Promise<void>;
+  withdrawCapture(context: StepContext, created: CaptureObjects): Promise<{ readonly notice: string } | undefined>;
   /** Removes the login, the recorded publications and all consumers' slots. */
   disableCapture(context: StepContext): Promise<void>;
   /** Throws `unknown-slot`, or `slot-active` if a consumer is connected and `force` is false. */

@@ -58,7 +58,7 @@ export interface EngineActivities extends CredentialCalls, CaptureCalls, Extensi
   unfencePrimary(context: StepContext, nodeId: string): Promise<void>;
   waitForLogPosition(context: StepContext, nodeId: string, logPosition: string): Promise<void>;
   /** Returns when the node accepts writes. */
-  promote(context: StepContext, nodeId: string): Promise<void>;
+  promote(context: StepContext, nodeId: string): Promise<{ readonly notice: string } | undefined>;
   /** Stops a candidate that left recovery, so that no second primary serves; no client has reached it. One still in recovery stays as it is. */
   retreatFromPromotion(context: StepContext, candidateId: string): Promise<void>;
   /**
@@ -87,7 +87,7 @@ export interface EngineActivities extends CredentialCalls, CaptureCalls, Extensi
   /** Undoes haltPrimary if the machine is reachable. */
   unhaltPrimary(context: StepContext, nodeId: string): Promise<void>;
   /** Makes this replica the primary. Its commits wait for one of the others. Fails with `successor-gone` if its machine was destroyed. */
-  promoteSuccessor(context: StepContext, successorId: string, otherIds: readonly string[]): Promise<{ nodeId: string }>;
+  promoteSuccessor(context: StepContext, successorId: string, otherIds: readonly string[]): Promise<{ nodeId: string; notice?: string }>;
   /** Lets the replicas follow the primary. Those that do not answer are left out. */
   attachFollowers(context: StepContext, primaryId: string, replicaIds: readonly string[]): Promise<{ leftOut: readonly string[] }>;
   /**
@@ -167,7 +167,7 @@ export interface CredentialCalls {
   /** Returns when every server accepts the new password beside the present one. */
   addPassword(context: StepContext, rotation: Rotation): Promise<void>;
   /** Removes the new password from the reachable servers, and destroys it. */
-  withdrawPassword(context: StepContext, login: ShownLogin): Promise<void>;
+  withdrawPassword(context: StepContext, login: ShownLogin): Promise<{ readonly notice: string } | undefined>;
   /** Makes the new password the one that Holdfast shows, and begins the grace period. Fact CredentialsRotated. */
   publishPassword(context: StepContext, rotation: Rotation): Promise<{ formerValidUntil: string }>;
   /** Removes old passwords from all reachable servers and ends inspections (fact InspectionEnded). Then throws `password-not-retired` if any server was missed. */
@@ -282,7 +282,7 @@ export interface MigrationActivities {
   settleMigration(context: StepContext): Promise<{ notice?: string }>;
   fenceSource(context: StepContext): Promise<void>;
   /** Throws unless the facts say that this side takes the writes. */
-  openSide(context: StepContext, side: Side): Promise<void>;
+  openSide(context: StepContext, side: Side): Promise<{ readonly notice: string } | undefined>;
   /** Records the facts, opens the side and routes the endpoint. It is one call, since clients wait during each round trip to Temporal. */
   switchWrites(context: StepContext, to: Side, facts: readonly ClusterEvent[]): Promise<{ readonly notice: string } | undefined>;
   cleanUpSide(context: StepContext, side: Side): Promise<void>;
@@ -290,5 +290,5 @@ export interface MigrationActivities {
   requireSourceData(context: StepContext): Promise<void>;
   eraseCopy(context: StepContext): Promise<void>;
   /** Records the end, and destroys the migration's secrets. */
-  endMigration(context: StepContext, phase: 'finished' | 'cancelled'): Promise<void>;
+  endMigration(context: StepContext, phase: 'finished' | 'cancelled'): Promise<{ readonly notice: string } | undefined>;
 }

@@ -9,7 +9,7 @@ import { now, type JournalEntry } from './journal.js';
 import { OperationRun, type AttemptEnd } from './operation-run.js';
 import type { Operation, StepUndo } from './operation.js';
 import { givenOf, readRunbook } from './plan-operation.js';
-import { endOf, interruptedReason, isUndoing, type StopReason } from './run-rules.js';
+import { endOf, interruptedReason, isUndoing, undoneWith, type StopReason } from './run-rules.js';
 
 /**
  * Runs the steps of an operation's plan to one of four outcomes: succeeded, failed, cancelled, undone. The outcome is recorded in the
@@ -163,7 +163,7 @@ class Undoing {
       if (end.ended === 'done' || (end.ended === 'failed' && end.problem.code === PRIMARY_LOST)) {
         if (this.asked) operation.notices.answered(step);
         operation.answers.withdraw();
-        await operation.append(step, operation.entry(`${step}/undone`, 'StepUndone', { step }));
+        await operation.append(step, operation.entry(`${step}/undone`, 'StepUndone', { step, ...undoneWith(end) }));
         return true;
       }
       if (end.ended !== 'stopped') await this.tell(end.ended === 'failed' ? end.problem : { code: 'deadline-exceeded', message: 'The undo took longer than an hour.' });

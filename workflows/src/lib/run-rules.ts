@@ -9,6 +9,13 @@ const FENCING_EPOCH = Date.UTC(2026, 0, 1);
 /** @param highestSeen the highest token that a machine was found to have seen */
 export const fencingTokenOf = (runStartMs: number, highestSeen: number, attempt: number): number => Math.max((runStartMs - FENCING_EPOCH) * ATTEMPTS_MAX, highestSeen) + Math.min(attempt, ATTEMPTS_MAX - 1);
 
+/** What the event of an undo records: the undo's notice, or the problem for which it was left unfinished. */
+export const undoneWith = (end: { readonly result: unknown } | { readonly problem: StepProblem }): { readonly result?: { readonly notice: string } } => {
+  if ('problem' in end) return { result: { notice: `The undo was not completed. ${end.problem.message}` } };
+  const notice = (end.result as { readonly notice?: unknown } | null | undefined)?.notice;
+  return typeof notice === 'string' ? { result: { notice } } : {};
+};
+
 /** Why no further step begins. */
 export type StopReason =
   | { readonly outcome: 'failed'; readonly step: string; readonly problem: StepProblem }

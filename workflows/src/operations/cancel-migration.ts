@@ -57,8 +57,9 @@ export const cancelMigration = operation({
       title: 'Record the end, destroy the password of the source, and lead the read-write address to the primary.',
       deadline: '1m',
       do: async ({ migration, endpoint }) => {
-        await migration.endMigration('cancelled');
-        return endpoint.routeEndpoint();
+        const ended = await migration.endMigration('cancelled');
+        const routed = await endpoint.routeEndpoint();
+        return ended?.notice === undefined ? routed : { notice: `${ended.notice} ${routed?.notice ?? ''}`.trim() };
       },
     });
     return {

@@ -25,7 +25,7 @@ export const finishMigration = operation({
       do: async ({ migration }) => {
         await migration.cleanUpSide('target');
         // The cut-over may have been left without this, when the primary died.
-        await migration.openSide('target');
+        return migration.openSide('target');
       },
       skippable: 'by-watcher',
     });

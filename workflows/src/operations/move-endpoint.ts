@@ -208,7 +208,7 @@ const prepare = (given: RunbookGiven<Input>): void => {
       do: async ({ record, endpoint, machines }) => {
         await record({ type: 'EndpointChosen', ...(before && { onNodes: before }) });
         if (restricted === true) await machines.enforceAllowlist();
-        await endpoint.routeEndpoint();
+        return endpoint.routeEndpoint();
       },
     },
   });

@@ -107,7 +107,7 @@ export const switchOver = ({ cluster, input, node: candidate, step, forwardStep 
       title: `Let ${old.name} serve again as the primary.`,
       do: async ({ endpoint, engine }) => {
         await engine.unfencePrimary(old.id);
-        await endpoint.routeEndpoint();
+        return endpoint.routeEndpoint();
       },
     },
   });

@@ -125,7 +125,7 @@ const alignReplica = ({ cluster, input, step }: RunbookGiven<Input>, replicas: r
     title: 'Let replicas serve whose data is complete. One that is half aligned stays out of service until a repair has finished it.',
     do: async ({ engine, endpoint }: StepTools) => {
       await engine.settleReplicas(differences().map(({ nodeId }) => nodeId));
-      await endpoint.routeEndpoint();
+      return endpoint.routeEndpoint();
     },
   };
   const covered = { noUndo: 'What is aligned stays so; the undo of withdraw-replica-1 covers every replica.' };

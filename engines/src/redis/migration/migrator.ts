@@ -109,8 +109,10 @@ export class RedisMigrator implements Migrator {
     throw new MigrationRefused(refusal?.level === 'error' ? refusal.text : unconnected(job, reader));
   }
 
-  async open(job: MigrationJob, side: Side): Promise<void> {
-    await (side === 'source' ? openSource(job) : this.openTarget(job));
+  async open(job: MigrationJob, side: Side): Promise<{ readonly notice: string } | void> {
+    if (side === 'source') return openSource(job);
+    const notice = await this.openTarget(job);
+    return notice === undefined ? undefined : { notice };
   }
 
   async cleanUp(job: MigrationJob, side: Side): Promise<void> {
@@ -132,7 +134,7 @@ export class RedisMigrator implements Migrator {
 
   async erase(job: MigrationJob): Promise<void> {
     const { target, credentials } = job;
-    if ((await readIfThere(target.machine, LAYOUT.migrated)) !== job.id) return this.openTarget(job);
+    if ((await readIfThere(target.machine, LAYOUT.migrated)) !== job.id) return void (await this.openTarget(job));
     await admitPeople(target, credentials, false);
     await this.openTarget(job);
     await ask(job, 'target', [['FLUSHALL', 'ASYNC'], ['FUNCTION', 'FLUSH']]);
@@ -145,7 +147,8 @@ export class RedisMigrator implements Migrator {
     await target.machine.removePath(LAYOUT.migrated);
   }
 
-  private async openTarget(job: Job): Promise<void> {
+  /** Returns, and logs, why it refuses writes all the same. That is no error: clients must be routed to it, and a repair needs the cluster's lock. */
+  private async openTarget(job: Job): Promise<string | undefined> {
     const { target, replicas, credentials, signal } = job;
     const [before, mayLackWrites] = await onTarget(job, async (session) => [sideStateIn(await session.text(...INFO)), await isClosed(session)] as const);
     if (before.loading) throw new Error(`${target.name} is loading its data, and cannot be opened before that has ended.`);
@@ -157,9 +160,19 @@ export class RedisMigrator implements Migrator {
       await session.ask('CONFIG', 'SET', 'replica-announced', 'yes');
       await restoreSettings(job, session);
     });
-    if (before.role === 'primary' || !before.minReplicasToWrite) return;
+    if (!before.minReplicasToWrite) return undefined;
+    const [setting] = await ask(job, 'target', [['CONFIG', 'GET', 'min-replicas-to-write']]);
+    const required = Number((setting as string[])[1]);
+    const connected = (state: SideState): number => state.number('min_slaves_good_slaves');
     // The promotion has disconnected the replicas, without which a synchronous cluster refuses writes.
-    await readUntil(job, () => stateOf(job, 'target'), (state) => state.replicas.filter(({ online }) => online).length >= before.replicas.length);
+    const awaited = Math.max(required, before.role === 'primary' ? 0 : before.replicas.length);
+    const found = connected(await readUntil(job, () => stateOf(job, 'target'), (state) => connected(state) >= awaited));
+    if (found >= required) return undefined;
+    const text =
+      `${target.name} refuses writes for now: the cluster is synchronous, and ${found} of the ${required} replicas that it needs are connected. ` +
+      'If that lasts, repair the cluster.';
+    job.log({ side: 'target', level: 'warning', text });
+    return text;
   }
 }
 

@@ -1,0 +1,66 @@
+// Steps that go on without a part of their work say so, and a wait does not begin again with a new attempt.
+import { createPublicKey, generateKeyPairSync } from 'node:crypto';
+import { afterAll, beforeAll, describe, expect, it, jest } from '@jest/globals';
+import { PostgresEventStore } from '@holdfast/infra/event-store-postgres';
+import { AnswerSigner } from '@holdfast/infra/temporal';
+import { startEventStoreServer, type EventStoreServer } from '../support/event-store-server.js';
+import { slotsNamed } from './activities.capture-fakes.js';
+import { Scene, THIRD } from './activities.harness.js';
+
+const { privateKey } = generateKeyPairSync('ed25519');
+const keys = { signer: new AnswerSigner(privateKey), publicKey: createPublicKey(privateKey) };
+
+let server: EventStoreServer;
+let store: PostgresEventStore;
+beforeAll(async () => {
+  server = await startEventStoreServer();
+  store = PostgresEventStore.connect(server.url);
+  await store.migrate();
+}, 120_000);
+afterAll(async () => {
+  await store.close();
+  await server.stop();
+});
+
+const serving = async (): Promise<Scene> => {
+  const scene = new Scene(store, keys);
+  await scene.serving();
+  return scene;
+};
+
+describe('an undo says what stays', () => {
+  it('of change data capture, when the primary is lost', async () => {
+    const scene = await serving();
+    scene.world.lost.set(scene.id(1), 'machine');
+    const told = await scene.run((a, c) => a.withdrawCapture(c, slotsNamed('orders')));
+    expect(told).toEqual({ notice: expect.stringMatching(/primary is lost.*slot orders/) });
+  });
+
+  it('of a password, when a server does not take it back', async () => {
+    const scene = await serving();
+    scene.world.lost.set(scene.id(3), 'machine');
+    expect(await scene.run((a, c) => a.withdrawPassword(c, 'application'))).toEqual({ notice: expect.stringContaining(THIRD.name) });
+  });
+});
+
+it('passes on what a new primary could not take over', async () => {
+  const scene = await serving();
+  const told = { notice: 'An event does not run.' };
+  Object.assign(scene.driver().server, { promote: async () => told, startAsPrimary: async () => told });
+  expect(await scene.run((a, c, id) => a.promote(c, id(2)))).toEqual(told);
+  expect(await scene.run((a, c, id) => a.promoteSuccessor(c, id(2), [id(3)]))).toEqual({ nodeId: scene.id(2), ...told });
+  expect(await scene.run((a, c, id) => a.startPrimary(c, id(1)))).toEqual(told);
+});
+
+it('does not wait again for the lost host of an endpoint when an earlier attempt has waited', async () => {
+  const scene = await serving();
+  const { operationId, clusterId, step } = scene.context();
+  await scene.run((a, c) => a.appendJournal(c, [{ key: 'first', event: { type: 'StepStarted', data: { operationId, clusterId, step, attempt: 1 } } }]));
+  const provider = scene.ports.drivers.providers['local']!;
+  Object.assign(provider, { supply: {} });
+  scene.world.lost.set(`${clusterId}-endpoint`, 'machine');
+  const destroy = jest.spyOn(provider, 'destroy').mockRejectedValue(new Error('It is given up.'));
+  const clock = jest.spyOn(store, 'now').mockResolvedValue(new Date(Date.now() + 6 * 60_000));
+  await scene.failureOf((a, c) => a.replaceEndpoint(c)).finally(() => clock.mockRestore());
+  expect(destroy).toHaveBeenCalledWith(`${clusterId}-endpoint`, { isLost: true });
+}, 60_000);
