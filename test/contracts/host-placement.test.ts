@@ -211,7 +211,7 @@ describe('the hosts of a plan', () => {
   });
 
   it('differ for deployments that are accepted at once, and are free again when those end', async () => {
-    const body = { engine: 'postgresql', version: '18', provider: 'ssh', hostLabels: { env: 'prod' } };
+    const body = { engine: 'postgresql', version: '18', provider: 'ssh', hostLabels: { env: 'prod' }, zones: 1 };
     const answers = await Promise.all(['one', 'two'].map((name) => api.post('/clusters', { ...body, name })));
     expect(answers.map(({ status }) => status)).toEqual([202, 202]);
     const operation = answers[0]?.body.operation;
@@ -244,10 +244,21 @@ describe('the hosts of a plan', () => {
     const parts = [{ objects: [], isIncremental: false, consistentAt: at, dataBytes: 200 * 1024 ** 3, details: {} }] as const;
     const shape = { version: '18', mode: 'single', nodes: 1, supportLevel: 1 } as const;
     await recordBackups(api.store, { clusterId, meta: META, newId: randomUUID }, () => [
-      { type: 'RepositoryConfigured', data: { repository: { id: 'r-1', location: { kind: 'local' } as never } } },
+      { type: 'RepositoryConfigured', data: { repository: { id: 'r-1', location: { kind: 'local', url: '/backups' } as never } } },
       { type: 'BackupTaken', data: { backup: { id: 'b-1', repositoryId: 'r-1', origin: 'last', startedAt: at, durationMs: 1, shape, parts } } },
     ]);
     expect(await holdfast('backups', 'restore', 'two', '--name', 'copy', '--backup', 'b-1', '--plan-only')).toEqual(tooSmall(210));
     expect(await holdfast('backups', 'in-place', 'two', '--backup', 'b-1', '--plan-only')).toEqual(tooSmall(210));
+  });
+
+  it('are shown with the cluster, beside what it asks of them', async () => {
+    const [node] = (await api.get('/clusters/two/nodes')).body.items;
+    const hostId = (await registry.list()).find(({ assignment }) => assignment?.machineId === node.id)?.id ?? '';
+    await holdfast('hosts', 'set', hostId, '--zone', 'd');
+    expect((await api.get('/clusters/two')).body).toMatchObject({ hostLabels: { env: 'prod' }, zones: 1, nodes: [{ host: hostId, zone: 'd' }] });
+    expect((await api.get(`/nodes/${node.name}`)).body).toMatchObject({ host: hostId, zone: 'd' });
+    const { said } = await holdfast('clusters', 'show', 'two');
+    expect(said).toContain('Host labels   env=prod\nZones         at least 1\n');
+    expect(said).toMatch(new RegExp(`${node.name}\\s.*\\s${hostId}\\s+d\\n`));
   });
 });
