@@ -84,6 +84,8 @@ export const reserveReplica = (dialect: Dialect, upstream: EngineNode, replicaNa
     dialect.editAccounts(session, async () => {
       const login = { user: replicaAccount(replicaName), password: toolPassword(credentials) };
       for (const statement of account(dialect, login, credentials, ['GRANT REPLICATION SLAVE ON *.* TO $'])) await session.query(statement);
+      // A replica stops for good if one of the queries with which it connects is interrupted.
+      if (dialect.withoutTimeLimit !== undefined) await session.query(`ALTER USER ${escape(login.user)}@'%' ${dialect.withoutTimeLimit}`);
     }),
   );
 

@@ -109,6 +109,8 @@ export interface Dialect {
   administration(credentials: EngineCredentials, name: string): readonly string[];
   /** Right that keeps an administrator from changing the accounts that have it; undefined where there is none. */
   readonly protection: string | undefined;
+  /** End of an ALTER USER that exempts an account from the users' limit on the time of statements; undefined where there is none. */
+  readonly withoutTimeLimit: string | undefined;
   /** Rights of the account that copies are made with. */
   readonly copyRights: string;
   /** Lets `work` change accounts on this server only, even if it is read-only. Safe during a concurrent role change. */

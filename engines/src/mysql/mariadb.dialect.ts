@@ -140,6 +140,8 @@ export const MARIADB: Dialect = {
   checkAccount: renderCheckAccount(MARIADB_REPLICA_CHECK, NO_PASSWORD, ['SLAVE MONITOR ON *.*']),
   administration: mariadbAdministration,
   protection: undefined,
+  // A year, since 0 stands for the server's limit.
+  withoutTimeLimit: 'WITH MAX_STATEMENT_TIME 31536000',
   removeOpenAccounts: ["DELETE FROM mysql.global_priv WHERE User IN ('', 'root')", 'FLUSH PRIVILEGES'],
   // https://mariadb.com/kb/en/mariadb-backup-overview/
   copyRights: 'RELOAD, PROCESS, LOCK TABLES, BINLOG MONITOR',

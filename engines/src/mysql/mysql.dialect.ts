@@ -140,6 +140,7 @@ export const MYSQL: Dialect = {
   checkAccount: renderCheckAccount(MYSQL_REPLICA_CHECK, NO_PASSWORD, ['REPLICATION CLIENT, SYSTEM_USER ON *.*']),
   administration: mysqlAdministration,
   protection: 'SYSTEM_USER',
+  withoutTimeLimit: undefined,
   removeOpenAccounts: ["DROP USER IF EXISTS 'root'@'localhost'"],
   // https://dev.mysql.com/doc/refman/9.7/en/clone-plugin-remote.html
   // The last two let the archiver close binary logs and read their headers.
