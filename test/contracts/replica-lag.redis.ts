@@ -28,7 +28,7 @@ export const redisCases = (sceneOf: () => LagScene): void => {
     expect([one?.length, other]).toEqual([40, one]);
     const id = String(await first.ask('CLIENT', 'ID'));
     await expect(second.ask('CLIENT', 'KILL', 'ID', id)).rejects.toThrow('NOPERM');
-    await expect(second.ask('CLIENT', 'UNBLOCK', id)).rejects.toThrow('NOPERM');
+    expect(await second.ask('CLIENT', 'UNBLOCK', id)).toBe(0);
     for (const connection of [first, second]) connection.close();
   });
 
