@@ -3,6 +3,7 @@ import { afterAll, beforeAll, describe, expect, it, jest } from '@jest/globals';
 import { hostStream, MARKER_PATH } from '@holdfast/domain';
 import { PACKAGE_RECIPES } from '@holdfast/engines/packages';
 import { SshHosts, SshProvider } from '@holdfast/infra/providers/ssh';
+import { REPLACE_MARKER } from '../../infra/src/providers/ssh/host-marker.js';
 import { startRegistry, type TestRegistry } from '../support/host-registry.js';
 import { startSshd, type Sshd } from '../support/sshd.js';
 
@@ -70,6 +71,16 @@ describe('finding the host of a machine among many', () => {
   });
 
   it('asks only that host whether the machine exists', async () => {
+    expect(await provider.list({ machineId: 'n1' })).toMatchObject([{ machineId: 'n1', state: 'present' }]);
+  });
+
+  it('keeps its marker when a new one does not arrive', async () => {
+    const hosts = new SshHosts(registry.registry);
+    const host = (await registry.registry.list()).find(({ id }) => id === hostId)!;
+    const command = { stdin: (async function* () {})(), onOutput: () => undefined, signal: new AbortController().signal };
+    const exitCode = await hosts.to(host).exec({ ...command, argv: ['sh', '-c', REPLACE_MARKER] });
+    await hosts.close();
+    expect(exitCode).toBe(1);
     expect(await provider.list({ machineId: 'n1' })).toMatchObject([{ machineId: 'n1', state: 'present' }]);
   });
 

@@ -46,6 +46,10 @@ export const parseMarker = (text: string): HostMarker | undefined => {
   };
 };
 
+/** A connection that breaks ends the input early. */
+const READ_DRAFT = `cat > "$draft"
+[ -s "$draft" ] || { echo 'The marker has not arrived.' >&2; exit 1; }`;
+
 /**
  * All scripts run as `sh -c SCRIPT sh ARGUMENTS`; no input is interpolated. The marker is created with a hard link, which fails if it
  * exists, so only one of two concurrent writers succeeds.
@@ -60,7 +64,7 @@ getent passwd | cut -d : -f 1 > /var/lib/holdfast/before/accounts
 getent group | cut -d : -f 1 > /var/lib/holdfast/before/groups
 draft=$(mktemp /var/lib/holdfast/.machine.XXXXXX)
 trap 'rm -f "$draft"' EXIT
-cat > "$draft"
+${READ_DRAFT}
 chmod 644 "$draft"
 sync -d "$draft"
 ln "$draft" ${MARKER_PATH} 2> /dev/null || exit 17`;
@@ -72,7 +76,7 @@ export const REPLACE_MARKER = `set -eu
 umask 022
 draft=$(mktemp /var/lib/holdfast/.machine.XXXXXX)
 trap 'rm -f "$draft"' EXIT
-cat > "$draft"
+${READ_DRAFT}
 chmod 644 "$draft"
 sync -d "$draft"
 mv "$draft" ${MARKER_PATH}`;
