@@ -22,8 +22,10 @@ const chosenFor = (paths: string[], turn = 0) => run(paths, turn).flatMap(({ nam
 const suite = (name: string, changes: object) => ({ name, part: 'e2e', tier: 'usual', files: [], env: {}, lanes: 1, uses: [], ...changes });
 
 describe('CI', () => {
-  it('runs the first tier, then the guards of the change, then the rotation', () => {
-    expect([...new Set(run(['engines/src/redis/migration/links.ts']).map(({ reason }) => reason))]).toEqual(['first', 'changed', 'rotation']);
+  it('runs the first tier, the soak test, the guards of the change, and then the rotation', () => {
+    const chosen = run(['engines/src/redis/migration/links.ts']);
+    expect([...new Set(chosen.map(({ reason }) => reason))]).toEqual(['first', 'always', 'changed', 'rotation']);
+    expect(chosen.filter(({ reason }) => reason === 'always')).toMatchObject([{ name: 'machines/soak.ssh postgresql' }]);
   });
 
   it.each([0, 1, 17, 400])('tests a change to the migration of MySQL on real MySQL and MariaDB, in turn %i', (turn) => {

@@ -192,5 +192,6 @@ export const GUARDS = {
   holdfast: ['contract/cli', 'contract/stack'],
   'package-lock.json': ['workflow/*', 'contract/dispatcher', 'browser/screens', 'contract/repositories s3', 'contract/ssh-*', 'e2e/every-engine', ...UPGRADES],
   'test/support/ssh-': ['machines/ssh-faults'],
+  'test/soak/': ['machines/soak.ssh'],
   'test/model/': ['model/leases'],
 };

@@ -1,4 +1,4 @@
-// The order of suites in `./holdfast test --all` and so in CI: the first tier, the suites that guard the change, the rest in rotation.
+// The order of suites in `./holdfast test --all` and so in CI: the first tier, the soak test, the suites that guard the change, the rest in rotation.
 import { createHash } from 'node:crypto';
 import { existsSync, readFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
@@ -8,6 +8,9 @@ import { TIERS } from './suites.mjs';
 
 /** How far the rotation moves with each turn, in expected time of suites. It is less than one run of CI covers. */
 export const TURN_MS = 30 * 60_000;
+
+/** Too long for `./holdfast test`, and any change may break them. */
+const ALWAYS = ['machines/soak.ssh postgresql'];
 
 /** Reports whether a name of the table stands for the suite. */
 export const standsFor = (name, suite) => {
@@ -26,21 +29,22 @@ export const rowsOf = (path, guards = GUARDS) => {
 };
 
 /**
- * Orders suites that have `expectedMs`, and gives each its `reason`: `first`, `changed` or `rotation`.
+ * Orders suites that have `expectedMs`, and gives each its `reason`: `first`, `always`, `changed` or `rotation`.
  * @param {{ paths?: string[], turn?: number }} change `turn` grows by one with each commit
  */
 export const inOrder = (suites, { paths = [], turn = 0 } = {}) => {
   // The whole tier always runs, so start with the suites that need the most lanes, then the longest.
   const first = suites.filter(({ tier }) => tier === 'first').sort((one, other) => other.lanes - one.lanes || other.expectedMs - one.expectedMs);
+  const always = suites.filter(({ name }) => ALWAYS.includes(name));
   const rest = inRotation(
-    suites.filter(({ tier }) => tier !== 'first'),
+    suites.filter((suite) => suite.tier !== 'first' && !always.includes(suite)),
     turn,
   );
   const changed = guarding(
     rest.filter(({ isCells }) => !isCells),
     paths,
   );
-  const reasons = { first, changed, rotation: rest.filter((suite) => !changed.includes(suite)) };
+  const reasons = { first, always, changed, rotation: rest.filter((suite) => !changed.includes(suite)) };
   return Object.entries(reasons).flatMap(([reason, own]) => own.map((suite) => ({ ...suite, reason })));
 };
 

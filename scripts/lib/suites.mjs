@@ -22,6 +22,7 @@ const CHOICES = {
   'workflow/runbooks.replicated': { setting: 'HOLDFAST_TEST_RUNBOOKS', usual: ['short'], further: ['all'] },
   'workflow/runbooks.sharded': { setting: 'HOLDFAST_TEST_RUNBOOKS', usual: ['short'], further: ['all'] },
   'machines/lost-servers.ssh': { setting: 'HOLDFAST_TEST_ENDPOINT', usual: ['address'], further: ['nodes'] },
+  'machines/soak.ssh': { setting: 'HOLDFAST_TEST_ENGINES', usual: ['postgresql'], further: ['mariadb', 'valkey'] },
   'chaos/failover-faults': { setting: 'HOLDFAST_TEST_FAULTS', usual: ['servers'], further: ['machines', 'worker'] },
   'contract/backups-postgresql': { setting: 'HOLDFAST_TEST_BACKUPS', usual: ['postgresql-18'], further: ['postgresql-15', 'timescaledb-17'] },
   'contract/backup-inspection': { setting: 'HOLDFAST_TEST_INSPECTION', usual: ['postgresql-18-btrfs', 'mariadb-10.11-ext4'], further: ['postgresql-16-ext4', 'timescaledb-17-xfs', 'mysql-9.7-btrfs'] },
