@@ -34,7 +34,8 @@ describe('CI', () => {
   });
 
   it('gives each changed folder its first suite before any gets its second', () => {
-    const chosen = chosenFor(['services/dashboard/src/main.tsx', 'infra/src/audit/seal.ts', 'deploy/container.sh']);
+    const paths = ['services/dashboard/src/main.tsx', 'infra/src/audit/seal.ts', 'deploy/container.sh'];
+    const chosen = runner.inOrder(suites, { paths }).flatMap(({ name, reason }: Record<string, string>) => (reason === 'changed' ? [name] : []));
     expect(chosen.slice(0, 3).sort()).toEqual(['browser/screens', 'contract/audit', 'machines/compose']);
   });
 

@@ -4,7 +4,11 @@ import { inLocalZone, readTime, type Reading } from '../../../../domain/src/gram
 export { mayHoldPassword, readDuration, readSize, splitList, writeDuration, type Reading } from '../../../../domain/src/grammar/index.js';
 
 /** `disk=nvme, env=prod`. */
-export const showLabels = (labels: Readonly<Record<string, string>> = {}): string => Object.entries(labels).map((pair) => pair.join('=')).sort().join(', ');
+export const showLabels = (labels: Readonly<Record<string, string>> = {}): string =>
+  Object.entries(labels)
+    .map((pair) => pair.join('='))
+    .sort()
+    .join(', ');
 
 /** In the reader's time zone; `2h` is two hours ago. */
 export const readLocalTime = (text: string): Reading<string> => readTime(text, inLocalZone(Date.now(), 'past'));
