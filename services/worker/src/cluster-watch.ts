@@ -1,7 +1,7 @@
 import { factId, findDriver, presentable, type ProviderRegistry } from '@holdfast/activities';
 import {
   allowForMigration, authorityReference, certificateWarning, grantorOf, healthStream, HEALTHY, holderOf, identityIn, ignoringLag, isExpected, judgeDisk, judgeMember,
-  judgeReplicated, judgeShardNode, LEASE_QUIET_MS, LOGINS, MachineUnreachable, secretReference, statusWord, watchedNodes, type ClusterEvent, type ClusterNode,
+  judgeReplicated, judgeShardNode, LOGINS, MachineUnreachable, secretReference, statusWord, watchedNodes, type ClusterEvent, type ClusterNode,
   type EngineCredentials, type EngineRegistry, type ExistingCluster, type HealthEvent, type LogPosition, type NodeCondition, type NodeFinding, type NodeProbe,
   type ReaderGate, type RecordedFact, type RunningOperation, type Secrets, type ServerAddress,
 } from '@holdfast/domain';
@@ -11,6 +11,7 @@ import type { Admission } from './admission.js';
 import { LagWatch, type ClusterGauge } from './lag-watch.js';
 import { MachineWatch } from './machine-watch.js';
 import { Remedies, type RemedyParts } from './remedies.js';
+import { RenewalWatch } from './renewal-watch.js';
 import { pause } from './repeat.js';
 import { SlotWatch } from './slot-watch.js';
 import { Withholding } from './withholding.js';
@@ -61,6 +62,7 @@ interface FirstFinding {
 export class ClusterWatch {
   private readonly servers = new Map<string, Watched>();
   private readonly machines: MachineWatch;
+  private readonly renewals: RenewalWatch;
   private readonly firsts = new Map<string, FirstFinding>();
   /** Last reported log position, by node. Not stored for a healthy node, since it changes every second. */
   private readonly logBytes = new Map<string, number>();
@@ -89,25 +91,27 @@ export class ClusterWatch {
   ) {
     this.remedies = new Remedies(parts);
     this.machines = new MachineWatch(parts.providers);
+    this.renewals = new RenewalWatch(this.machines, (nodeId) => this.readings.get(nodeId));
     this.slots = new SlotWatch((cluster, node) => serverAndLogin(parts.secrets, cluster, node), parts.logger);
     this.withholding = parts.readerGate && new Withholding(parts, parts.readerGate);
   }
 
   /** Runs until the signal is aborted. */
   async run(signal: AbortSignal): Promise<void> {
+    const renewals = this.renewals.run(this.clusterNow, () => this.hurry(), signal);
     while (!signal.aborted) {
       const begun = performance.now();
       this.waiting = new AbortController();
       await this.oneRound();
       await pause(Math.max(0, this.intervalMs() - (performance.now() - begun)), AbortSignal.any([signal, this.waiting.signal]));
     }
-    await Promise.all([this.remedies.settled(), this.withholding?.settled(), this.slots.settled()]);
+    await Promise.all([renewals, this.remedies.settled(), this.withholding?.settled(), this.slots.settled()]);
     await this.parts.direct.stop(this.clusterId);
     for (const server of this.servers.values()) server.close();
     this.machines.keepOnly([]);
   }
 
-  /** Checks immediately after a broken connection, since the server may have died. At most once per second, in case a server drops every connection. */
+  /** Checks immediately after a broken connection or a missed renewal, since the server may have died. At most once per second, in case a server drops every connection. */
   private hurry(): void {
     if (performance.now() - this.hurriedAt < INTERVAL_MS) return;
     this.hurriedAt = performance.now();
@@ -271,7 +275,7 @@ export class ClusterWatch {
       const wasSilent = isSilent();
       const finding = allowForMigration(cluster, node, await server.look(node));
       if (finding.condition !== 'unreachable') return finding;
-      const isQuiet = (): Promise<boolean> => this.isQuiet(cluster, node);
+      const isQuiet = (): Promise<boolean> => this.renewals.isQuiet(cluster, node.id);
       // Asked twice, since a move breaks every client's connection.
       const isLost = finding.isDown !== true && (await wasSilent) && ((await isQuiet()) || (await isSilent()));
       if (!isLost) await this.parts.admission.ask(cluster, node);
@@ -286,15 +290,6 @@ export class ClusterWatch {
       this.servers.delete(node.id);
       return { condition: 'unknown', evidence: `${node.name}: it cannot be asked: ${error instanceof Error ? error.message : String(error)}` };
     }
-  }
-
-  /** Reports whether the node is a primary that has stopped renewing its lease. */
-  private async isQuiet(cluster: ExistingCluster, node: ClusterNode): Promise<boolean> {
-    const { endpoint } = cluster;
-    if (node.id !== endpoint?.leasedNodeId) return false;
-    const grantor = grantorOf(cluster) ?? { id: endpoint.machineId, address: endpoint.address };
-    // Asking a lost grantor would only delay its replacement.
-    return this.readings.get(grantor.id)?.isSilent !== true && ((await this.machines.look(grantor)) ?? 0) >= LEASE_QUIET_MS;
   }
 
   /** Returns undefined unless the endpoint has a machine that grants leases. A lease server that has never responded is no fault: it is older, or blocked from here. */

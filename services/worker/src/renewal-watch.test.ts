@@ -1,0 +1,47 @@
+import { setTimeout as delay } from 'node:timers/promises';
+import { expect, it } from '@jest/globals';
+import { RenewalWatch } from './renewal-watch.js';
+
+const cluster = { nodes: [], endpoint: { machineId: 'endpoint', address: '127.0.0.1', leasedNodeId: 'n1' } } as never;
+
+/** A grantor that answers with these ages, and then with the last one. */
+const watchOf = (ages: (number | undefined)[], readings: Record<string, object> = {}) =>
+  new RenewalWatch({ look: async () => (ages.length > 1 ? ages.shift() : ages[0]) }, (id) => readings[id] as never);
+
+it.each([
+  ['a fresh lease', [100, 9_000], false],
+  ['a grantor that does not answer', [undefined], false],
+  ['an old lease', [1_500, 0], true],
+  ['an overdue renewal that arrives', [1_400, 20], false],
+  ['an overdue renewal that does not arrive', [1_400, 1_510], true],
+])('judges whether the primary is quiet by %s', async (_, ages, isQuiet) => {
+  expect(await watchOf(ages).isQuiet(cluster, 'n1')).toBe(isQuiet);
+});
+
+it('takes neither another node for quiet, nor the primary of a lost grantor', async () => {
+  expect(await watchOf([9_000]).isQuiet(cluster, 'n2')).toBe(false);
+  expect(await watchOf([9_000], { endpoint: { isSilent: true } }).isQuiet(cluster, 'n1')).toBe(false);
+});
+
+it('reports the first overdue renewal', async () => {
+  const [ages, ending] = [[600, 640, 700, 0], new AbortController()];
+  await watchOf(ages).run(
+    () => cluster,
+    () => ending.abort(),
+    ending.signal,
+  );
+  expect(ages).toEqual([0]);
+});
+
+it('reports none for a primary that is known to be unreachable', async () => {
+  const [ending, reported] = [new AbortController(), [] as boolean[]];
+  const running = watchOf([9_000], { n1: { condition: 'unreachable' } }).run(
+    () => cluster,
+    () => reported.push(true),
+    ending.signal,
+  );
+  await delay(50);
+  ending.abort();
+  await running;
+  expect(reported).toEqual([]);
+});
