@@ -5,6 +5,7 @@ import { Context } from '@temporalio/activity';
 import { answeringOf, isAnswering, lookAt, type Answering } from './lib/answering.js';
 import { interruptBackup } from './lib/backup-access.js';
 import { replicated } from './lib/engine-drivers.js';
+import { attachAnswering, withEarlyFollowers } from './lib/followers.js';
 import { expectSilent, grantAgain, isLeased, outlastLease, primaryServes } from './lib/leases.js';
 import { expectNoRival, expectRoutedByFacts, isLost, whileEndpointLives, whilePrimaryLives } from './lib/lost-node.js';
 import { cancellationSignal, onEach, showProgress } from './lib/poll.js';
@@ -43,8 +44,10 @@ export class RecoveryActivities implements Recovery {
     const credentials = await this.clusters.credentials(context);
     const readings = await this.watches.kept(open.cluster.id);
     return recordingRefusal(this.clusters, context, { readings }, async () => {
-      await expectSilent(open, primaryId, allowed.primaryIsOff, (primary) => serves(open, primary, allowed, credentials));
-      const { candidates } = await successorsOf(open, readings, { primaryId, replicaIds, allowed, enough: 'one' }, credentials);
+      const silent = expectSilent(open, primaryId, allowed.primaryIsOff, (primary) => serves(open, primary, allowed, credentials));
+      const found = successorsOf(open, readings, { primaryId, replicaIds, allowed, enough: 'one' }, credentials);
+      // Side by side, since clients wait. That the primary serves matters more than what is wrong with the replicas.
+      const [, { candidates }] = await Promise.all([silent, found.finally(() => silent)]);
       return { findings: { readings, candidates } };
     });
   }
@@ -85,11 +88,13 @@ export class RecoveryActivities implements Recovery {
     const credentials = await this.clusters.credentials(context);
     const { name, returning } = memberOf(open.cluster, successorId);
     // Keep retrying on a machine that is only unreachable: the promotion may have succeeded and its response been lost.
-    if ((await nodesInReach(open, [successorId])).length === 0 && (await isGone(open.provider, successorId))) {
+    const [inReach] = await nodesInReach(open, [successorId]);
+    if (inReach === undefined && (await isGone(open.provider, successorId))) {
       const sentence = `The machine of ${name}, the chosen replica, is gone, and the others may lack acknowledged writes. A new failover checks that, and says whether a loss must be accepted: ./holdfast clusters fail-over ${open.cluster.name}`;
       throw new ConditionNotMet(SUCCESSOR_GONE, sentence, name, true);
     }
-    const successor = await claimedNode(open, successorId);
+    const successor = inReach ?? (await engineNode(open, successorId));
+    await successor.machine.assertFencingToken();
     await interruptBackup(open, [successorId, ...otherIds], BACKUP_END_MS);
     // Commits wait until one of the others follows.
     const policy = syncPolicyOf(open.cluster, [successorId, ...otherIds].map((id) => memberOf(open.cluster, id).name));
@@ -102,25 +107,15 @@ export class RecoveryActivities implements Recovery {
     // Consumers of the new primary wait for the nodes that it has reserved, so that they are not ahead of those in another failover.
     const awaitedIds = open.cluster.changeCapture !== undefined && open.engine.slots !== undefined ? otherIds : [];
     for (const id of awaitedIds) await replicated(open).reserveReplica(successor, memberOf(open.cluster, id).name, credentials);
-    const told = await replicated(open).promote(successor, credentials);
-    await replicated(open).setSyncPolicy(successor, policy, credentials);
-    return { nodeId: successorId, ...told };
+    return withEarlyFollowers(open, { primary: successor, ids: otherIds, credentials }, async () => {
+      const told = await replicated(open).promote(successor, credentials);
+      await replicated(open).setSyncPolicy(successor, policy, credentials);
+      return { nodeId: successorId, ...told };
+    });
   }
 
   async attachFollowers(context: StepContext, primaryId: string, replicaIds: readonly string[]): Promise<{ leftOut: readonly string[] }> {
-    const open = await this.clusters.open(context);
-    const credentials = await this.clusters.credentials(context);
-    // A replica that differs may be unable to follow. A repair or a resync attaches it.
-    const answering = await answeringOf(open, replicaIds.filter((id) => memberOf(open.cluster, id).differs === undefined), credentials);
-    await whilePrimaryLives(open, primaryId, credentials, async () => {
-      const primary = await engineNode(open, primaryId);
-      await onEach(answering.map(({ node }) => node), async (node) => {
-        await replicated(open).reserveReplica(primary, node.name, credentials);
-        await node.machine.assertFencingToken();
-        await replicated(open).followUpstream(node, primary, credentials);
-      });
-    });
-    return { leftOut: replicaIds.map((id) => memberOf(open.cluster, id).name).filter((name) => !answering.some(({ node }) => node.name === name)) };
+    return { leftOut: await attachAnswering(await this.clusters.open(context), primaryId, replicaIds, await this.clusters.credentials(context)) };
   }
 
   async confirmByFollowers(context: StepContext, primaryId: string): Promise<{ confirming: readonly string[] }> {

@@ -304,6 +304,18 @@ describe('a failover', () => {
     scene.world.machines.delete(scene.id(2));
     expect(await scene.failureOf((a, c, id) => a.attachFollowers(c, id(2), [id(3)]))).toMatchObject({ type: 'primary-lost' });
   });
+  it('lets a synchronous replica follow at the promotion, and does not wait for one that hangs or fails', async () => {
+    const scene = new Scene(store, keys);
+    await scene.serving('sync');
+    scene.world.server(FIRST.name).state = 'stopped';
+    const promote: Call = (a, c, id) => a.promoteSuccessor(c, id(2), [id(3)]);
+    await scene.run(promote);
+    expect(scene.world.server(THIRD.name).upstream).toBe(SECOND.name);
+    for (const followUpstream of [() => new Promise(() => undefined), () => Promise.reject(new Error('It cannot.'))]) {
+      Object.assign(scene.driver().server, { followUpstream });
+      expect(await scene.run(promote)).toEqual({ nodeId: scene.id(2) });
+    }
+  });
   it('hears a replica that answers late: it may have the most', async () => {
     const scene = await lost();
     scene.world.lost.set(scene.id(2), 'machine');

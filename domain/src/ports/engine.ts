@@ -270,7 +270,7 @@ export interface ReplicatedEngine extends ServerDriver<OwnHealth> {
    * the partial copy. `onProgress` is called every few seconds, but not while the copy is stalled.
    */
   cloneFrom(node: EngineNode, upstream: EngineNode, credentials: EngineCredentials, signal: AbortSignal, onProgress?: (progress: CopyProgress) => void): Promise<void>;
-  /** Starts a node that holds a copy as a replica of `upstream`, or points a running replica to it. */
+  /** Starts a node that holds a copy as a replica of `upstream`, or points a running replica to it. Reserves its place there if need be. */
   followUpstream(node: EngineNode, upstream: EngineNode, credentials: EngineCredentials): Promise<void>;
   /** Returns when the replica is streaming and has replayed all that the upstream had at the time of the call. */
   waitUntilCaughtUp(node: EngineNode, upstream: EngineNode, credentials: EngineCredentials, signal: AbortSignal): Promise<void>;

@@ -11,7 +11,7 @@ import { isInRecovery, TOOL_TIMEOUT_MS, type Server } from './server.js';
 import { raiseToUpstream } from './settings-limits.js';
 import { prepareForUsers, reloadConfiguration, waitUntilInForce } from './settings.js';
 import { isConnectionProblem, oneRow, withSession, type Session } from './sql.js';
-import { reserveReplica } from './streaming.js';
+import { reserveIn } from './streaming.js';
 import { scramVerifier } from './users.js';
 
 const INITDB_TIMEOUT_MS = 5 * 60_000;
@@ -83,24 +83,32 @@ export const upstreamSettings = (node: EngineNode, upstream: EngineNode, credent
  */
 export const followUpstream = async (server: Server, node: EngineNode, upstream: EngineNode, credentials: EngineCredentials): Promise<void> => {
   const settings = upstreamSettings(node, upstream, credentials);
-  await withSession(upstream, credentials.superuser, async (session) => {
+  const prepared = withSession(upstream, credentials.superuser, async (session) => {
     await endFirstLogFile(session);
-    // A slot that was reserved on a replica begins at its last restartpoint. After many writes, the next one invalidates it.
-    const lost = await session.query(`select from pg_replication_slots where slot_name = $1 and wal_status = 'lost'`, [settings.slotName]);
-    if (lost.length > 0) await reserveReplica(upstream, node.name, credentials);
+    // Also renews a slot that was reserved on a replica: it begins at its last restartpoint, and after many writes the next one invalidates it.
+    await reserveIn(upstream, session, node.name);
   });
-  const running = await server.isRunning(node);
-  if (running) await refuseIfPrimary(node, credentials);
-  else await server.writeConfiguration(node, credentials, upstream);
-  await node.machine.writeFile(LAYOUT.upstreamConfig, renderUpstreamConfig(settings), { mode: 0o600 });
-  await node.machine.writeFile(`${LAYOUT.data}/standby.signal`, '', { mode: 0o600 });
-  // A running server has just answered, and after a failover commits wait for it.
-  if (!running) await server.start(node, credentials);
-  await withSession(node, credentials.superuser, async (session) => {
-    await awaitSlots(session, []);
-    if (running) await reloadConfiguration(session);
-    await waitUntilInForce(node, session, 'primary_conninfo', primaryConninfoOf(settings));
-  });
+  const writeUpstream = (): Promise<void> => node.machine.writeFile(LAYOUT.upstreamConfig, renderUpstreamConfig(settings), { mode: 0o600 });
+  const markAsStandby = (): Promise<void> => node.machine.writeFile(`${LAYOUT.data}/standby.signal`, '', { mode: 0o600 });
+  const follow = async (running: boolean): Promise<void> => {
+    if (!running) {
+      await prepared;
+      await server.writeConfiguration(node, credentials, upstream);
+      await writeUpstream();
+      await markAsStandby();
+      await server.start(node, credentials);
+    }
+    await withSession(node, credentials.superuser, async (session) => {
+      if (!(await isInRecovery(session))) throw new WrongNodeState(node.name, 'it is a running primary and cannot follow another node.');
+      await prepared;
+      if (running) await writeUpstream();
+      await awaitSlots(session, []);
+      if (running) await reloadConfiguration(session).then(markAsStandby);
+      await waitUntilInForce(node, session, 'primary_conninfo', primaryConninfoOf(settings));
+    });
+  };
+  // Side by side: after a failover, commits wait for the reload.
+  await Promise.all([prepared, server.isRunning(node).then(follow)]);
   await raiseToUpstream(server, node, upstream, credentials);
 };
 
@@ -115,12 +123,6 @@ const endFirstLogFile = async (session: Session): Promise<void> => {
     `select pg_switch_wal() from (select pg_walfile_name(pg_current_wal_lsn()) as current) as log
      where current > '00000002' and not exists (select from pg_ls_waldir() where name ~ '^[0-9A-F]{24}$' and left(name, 8) = left(current, 8) and name < current)`,
   );
-};
-
-const refuseIfPrimary = async (node: EngineNode, credentials: EngineCredentials): Promise<void> => {
-  await withSession(node, credentials.superuser, async (session) => {
-    if (!(await isInRecovery(session))) throw new WrongNodeState(node.name, 'it is a running primary and cannot follow another node.');
-  });
 };
 
 interface ReplicaProgress {

@@ -74,18 +74,19 @@ const findSlot = async (session: Session, slot: string): Promise<SlotRow | undef
   (await session.query<SlotRow>('select active_pid, wal_status from pg_replication_slots where slot_name = $1', [slot]))[0];
 
 /** Creates a physical slot that reserves WAL immediately. Recreates a slot whose WAL is lost, which would reject the replica forever. */
-export const reserveReplica = async (upstream: EngineNode, replicaName: string, credentials: EngineCredentials): Promise<void> => {
+export const reserveReplica = (upstream: EngineNode, replicaName: string, credentials: EngineCredentials): Promise<void> =>
+  withSession(upstream, credentials.superuser, (session) => reserveIn(upstream, session, replicaName));
+
+export const reserveIn = async (upstream: EngineNode, session: Session, replicaName: string): Promise<void> => {
   const slot = slotNameOf(replicaName);
-  await withSession(upstream, credentials.superuser, async (session) => {
-    const found = await findSlot(session, slot);
-    if (found && found.wal_status !== 'lost') return;
-    if (found) await dropSlot(upstream, session, slot);
-    try {
-      await session.query('select pg_create_physical_replication_slot($1, true)', [slot]);
-    } catch (error) {
-      if (errorCode(error) !== SQLSTATE.duplicateObject) throw error;
-    }
-  });
+  const found = await findSlot(session, slot);
+  if (found && found.wal_status !== 'lost') return;
+  if (found) await dropSlot(upstream, session, slot);
+  try {
+    await session.query('select pg_create_physical_replication_slot($1, true)', [slot]);
+  } catch (error) {
+    if (errorCode(error) !== SQLSTATE.duplicateObject) throw error;
+  }
 };
 
 /** Returns the slot once it is inactive. Terminates any connection left by an interrupted copy. */
