@@ -6,7 +6,7 @@ export const SHARED_SUITES = { allowlist: 'e2e/restrict-access' };
 
 const HOST_SYSTEMS = [
   ['Debian 12', '`machines/machine.ssh`', 'the contract of machines, and every other suite'],
-  ['Debian 13', '`machines/machine.ssh debian-13`', 'part of the contract of machines, and a power cut of PostgreSQL'],
+  ['Debian 13', '`machines/machine.ssh debian-13`', 'the contract of machines, and a power cut of PostgreSQL'],
   [
     'Ubuntu 24.04, 26.04',
     '`machines/machine.ssh like-ubuntu`',
