@@ -20,9 +20,9 @@ const run = async (options: SoakOptions): Promise<number> => {
     return 0;
   } catch (error) {
     console.error(error);
-    console.log(
-      `Evidence: ${evidence.folder}\nThe same faults again: ./holdfast test soak ${process.argv.slice(2).join(' ')} --seed ${seed}\n0 passed, 1 failed`,
-    );
+    const given = process.argv.slice(2);
+    const again = given.includes('--seed') ? given : [...given, '--seed', seed];
+    console.log(`Evidence: ${evidence.folder}\nThe same faults again: ./holdfast test soak ${again.join(' ')}\n0 passed, 1 failed`);
     return 1;
   }
 };

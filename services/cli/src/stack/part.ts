@@ -2,7 +2,7 @@ import { spawn } from 'node:child_process';
 import { appendFileSync, closeSync, copyFileSync, existsSync, fstatSync, mkdirSync, openSync, readSync, statSync, truncateSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
-import { describeHolder, findLastingHolder, findProcesses, identifyProcess, isAlive, isCrashLoop, PartRecord, runAlone, signalProcess, type ProcessIdentity, type Restarts } from './processes.js';
+import { describeHolder, findLastingHolder, findProcesses, identifyProcess, isAlive, isCrashLoop, PartRecord, runAlone, signalProcess, starvedMs, type ProcessIdentity, type Restarts } from './processes.js';
 
 /** The parts that `./holdfast up` starts, in the order of their start. */
 export const PART_NAMES = ['event-store', 'temporal', 'api', 'worker', 'projector'] as const;
@@ -171,11 +171,13 @@ export class ProcessPart extends Part {
   }
 
   protected async waitUntilReady(identity: ProcessIdentity): Promise<void> {
-    const deadline = Date.now() + this.spec.readyTimeoutMs;
+    // On a busy computer a start is slow, not stuck, so the time in which the part waits for a core does not count.
+    const clock = (): number => Date.now() - starvedMs(identity);
+    const deadline = clock() + this.spec.readyTimeoutMs;
     for (;;) {
       if (!isAlive(identity)) throw this.notReady('ended while it was starting');
       if (await this.spec.isReady(identity)) return;
-      if (Date.now() > deadline) throw this.notReady(`was not ready after ${this.spec.readyTimeoutMs / 1000} s`);
+      if (clock() > deadline) throw this.notReady(`was not ready after ${this.spec.readyTimeoutMs / 1000} s`);
       await delay(POLL_MS);
     }
   }

@@ -14,6 +14,9 @@ export const ageMs = ({ startTicks }: ProcessIdentity): number => {
   return upSeconds * 1000 - (Number(startTicks) * 1000) / TICKS_PER_SECOND;
 };
 
+/** How long the process's main thread has waited for a core; 0 on a kernel that does not say. */
+export const starvedMs = ({ pid }: ProcessIdentity): number => Number(readProc(pid, 'schedstat').split(' ')[1] ?? 0) / 1e6;
+
 /** USER_HZ, in which Linux reports times to programs: 100 on every platform that Node runs on; see proc(5), sysconf(3). */
 const TICKS_PER_SECOND = 100;
 
