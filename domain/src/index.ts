@@ -64,6 +64,7 @@ export * from './node/access.js';
 export * from './node/samples.js';
 export * from './people/people.js';
 export * from './ports/secrets.js';
+export * from './ports/archive-listing.js';
 export * from './ports/backups.js';
 export * from './ports/change-capture.js';
 export * from './ports/sql-administration.js';

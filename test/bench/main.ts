@@ -7,6 +7,7 @@ import { REPOSITORY_ROOT } from '../support/repository-root.js';
 import { accept } from './accept.js';
 import { addNode } from './add-node.js';
 import { append } from './append.js';
+import { archiveCheck } from './archive-check.js';
 import { audit } from './audit.js';
 import { backupLatency, backups } from './backups.js';
 import { removeAll, type Benchmark } from './benchmark.js';
@@ -33,7 +34,7 @@ import { watch } from './watch.js';
 
 const BENCHMARKS: readonly Benchmark[] = [
   ...[append, replay, longHistory, stepOverhead, accept, clustersList, audit, dashboard, deploy, addNode, resync, backups, backupLatency, migration, promote],
-  ...[failover, failoverOverSsh, detection, watch, pauses, resharding, docker, leases, installedPackage],
+  ...[failover, failoverOverSsh, detection, watch, pauses, resharding, docker, leases, installedPackage, archiveCheck],
 ];
 
 interface Outcome {

@@ -1,5 +1,6 @@
 import type { ActivityPorts } from '@holdfast/activities';
 import { RepositoryFailed, type AttachedRepository, type BackupReading, type BackupRepository, type EngineBackups, type EngineNode } from '@holdfast/domain';
+import { pageOf } from '../support/generated-archive.js';
 import type { FakeWorld } from './activities.fakes.js';
 
 /** Repositories and an engine's backups, in memory. The real ones have their own contracts. An object of the log is named by the time up to which it reaches. */
@@ -47,6 +48,7 @@ export class FakeBackups {
       flush: async () => undefined,
       findProblem: async () => this.archiverProblem,
       restorableUntil: ({ consistentAt }, archived) => String([consistentAt, ...archived.map((name) => name.slice('log/'.length))].sort().at(-1)),
+      condense: () => [],
       obsolete: ([oldest], archived) => archived.filter((name) => name < `log/${oldest.consistentAt}`),
     },
   };
@@ -71,9 +73,11 @@ export class FakeBackups {
     const remove = async (names: readonly string[]): Promise<undefined> => {
       for (const name of names) (await reached()).delete(root + name);
     };
-    const attached: AttachedRepository = { program: '', put: (name) => writeText(name, '').then(() => ({ name, bytes: 1, storedBytes: 1, checksum: '' })), get: async () => undefined };
+    const listPage: BackupRepository['listPage'] = async (prefix, request) => pageOf(await list(prefix), prefix, request);
+    const put: AttachedRepository['put'] = (name) => writeText(name, '').then(() => ({ name, bytes: 1, storedBytes: 1, checksum: '' }));
+    const attached: AttachedRepository = { program: '', listPage, put, get: async () => undefined };
     return {
-      ...{ list, writeText, remove },
+      ...{ list, listPage, writeText, remove },
       check: async () => void (await reached()),
       readText: async (name) => String((await reached()).get(root + name)),
       purge: async (prefix) => this.lockedUntil ?? remove(await list(prefix)),

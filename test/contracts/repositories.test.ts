@@ -8,6 +8,7 @@ import { jest } from '@jest/globals';
 import type { AttachedRepository, BackupRepositories, BackupRepository, CommandResult, Machine, PipedCommand, RepositoryAccess, StoredObject } from '@holdfast/domain';
 import { argumentsOf, processIds, readProc, sendSignal } from '@holdfast/infra/processes';
 import { createBackupRepositories } from '@holdfast/infra/repositories';
+import { pageOf } from '../support/generated-archive.js';
 import { holdsSoon } from '../support/holds-soon.js';
 import { request } from './machine.harness.js';
 import { localHarness, toolsDirectory, type LocalHarness } from './machine.local-harness.js';
@@ -98,6 +99,24 @@ it('pushes, pulls and lists for scripts, and never replaces a file', async () =>
   await machine.run({ argv: ['cmp', 'one', 'pulled'], timeoutMs });
   expect([(await program('list', 'log/')).stdout, (await program('list', 'log/b')).stdout]).toEqual(['log/a\nlog/b\n', 'log/b\n']);
   await expectExit(0, 'list', 'nothing/');
+});
+
+it('lists a page at a time, without the skipped ranges', async () => {
+  // More than a bucket's first request between two ranges returns. Borg takes a second for each.
+  const names = Array.from({ length: isBorg ? 6 : 60 }, (_, at) => `paged/${String(at).padStart(3, '0')}`);
+  await machine.writeFile('small', 'x');
+  for (let at = 0; at < names.length; at += 6) await Promise.all(names.slice(at, at + 6).map((name) => expectExit(0, 'push', name, 'small')));
+  const requests = [
+    { skip: [], limit: 2 },
+    { skip: [], limit: 1000, after: names[1] },
+    { skip: [{ from: 'paged/001', to: 'paged/003' }, { from: 'paged/002', to: 'paged/004' }], limit: 3 },
+    { skip: [{ from: 'paged/002', to: 'paged/058' }], limit: 1000 },
+    { skip: [{ from: 'paged/057', to: 'paged/059' }], limit: 1000, after: names[0] },
+    { skip: [{ from: 'paged/', to: 'paged/~' }], limit: 1 },
+  ];
+  for (const request of requests) expect(await attached.listPage('paged/', request)).toEqual(pageOf(names, 'paged/', request));
+  expect(await repository.listPage('nothing/', { skip: [], limit: 5 })).toEqual([]);
+  await repository.remove(names);
 });
 
 it('reports a failed producer or consumer, and keeps the earlier object', async () => {

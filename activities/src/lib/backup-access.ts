@@ -221,6 +221,8 @@ export const afterPromotion = async (read: () => Promise<Pick<OpenCluster, 'clus
 /** Each era of a cluster (see `eraOf`) has its own folder in the archived log. Drivers see one of them at a time, always as `log/`. */
 const ERA_FOLDER = /^log\/era-(\d+)\//;
 const folderOf = (era: number): string => (era === 0 ? 'log/' : `log/era-${era}/`);
+/** Turns a name as drivers see it into the stored one. */
+export const inEra = (name: string, era: number): string => name.replace('log/', folderOf(era));
 
 const programOf = (era: number): string => `#!/bin/bash
 # Written by Holdfast. Runs the repository's program with ${folderOf(era)} in place of log/.
@@ -236,7 +238,11 @@ export const attachEra = async (repository: BackupRepository, machine: Machine, 
   if (era === 0) return attached;
   const program = `${attached.program}-era-${era}`;
   if (!(await machine.fileExists(program))) await machine.writeFile(program, programOf(era), { mode: 0o700 });
-  return { program, put: attached.put.bind(attached), get: attached.get.bind(attached) };
+  const listPage: AttachedRepository['listPage'] = async (prefix, { after, skip, limit }) => {
+    const stored = { after: after && inEra(after, era), skip: skip.map(({ from, to }) => ({ from: inEra(from, era), to: inEra(to, era) })), limit };
+    return (await attached.listPage(inEra(prefix, era), stored)).map((name) => name.replace(folderOf(era), 'log/'));
+  };
+  return { program, listPage, put: attached.put.bind(attached), get: attached.get.bind(attached) };
 };
 
 /** A listing of `log/`, divided by era. */
@@ -255,6 +261,10 @@ export class ArchivedLog {
     }
   }
 
+  get eraNumbers(): number[] {
+    return [...this.eras.keys()];
+  }
+
   namesOf(era = 0): readonly string[] {
     return this.eras.get(era) ?? [];
   }
@@ -270,7 +280,7 @@ export class ArchivedLog {
     return [...this.eras].flatMap(([era, names]) => {
       const [oldest, ...others] = backups.filter((backup) => (backup.era ?? 0) === era).map(({ parts }) => parts[0]);
       const isOver = backups.length > 0 && backups.every((backup) => (backup.era ?? 0) > era);
-      return (oldest ? this.log.obsolete([oldest, ...others], names) : isOver ? names : []).map((name) => name.replace('log/', folderOf(era)));
+      return (oldest ? this.log.obsolete([oldest, ...others], names) : isOver ? names : []).map((name) => inEra(name, era));
     });
   }
 }

@@ -1,5 +1,6 @@
 import type { RepositoryKind } from '../backup/backup-choice.js';
 import type { ExtensionVersions } from '../catalogue/extensions.js';
+import type { ListPage, LogRun } from './archive-listing.js';
 import type { CopyProgress, EngineCredentials, EngineNode } from './engine.js';
 import type { Command, Machine } from './machine.js';
 
@@ -48,6 +49,8 @@ export interface BackupRepository {
   check(options?: { readonly mustExist?: boolean }): Promise<void>;
   /** Names that begin with the prefix, sorted. Throws, and never returns an empty list, when the repository cannot be reached. */
   list(prefix: string): Promise<readonly string[]>;
+  /** For any number of objects. A bucket does not read what is skipped. */
+  readonly listPage: ListPage;
   /** For small texts. Replaces an earlier one. */
   writeText(name: string, text: string): Promise<void>;
   readText(name: string): Promise<string>;
@@ -114,6 +117,8 @@ export interface AttachedRepository {
   put(name: string, producer: PipedCommand, options: TransferOptions): Promise<StoredObject>;
   /** Pipes an object into the consumer. Throws when it was changed, cut or swapped; the consumer's output must then be discarded. */
   get(object: StoredObject, consumer: PipedCommand, options: TransferOptions): Promise<void>;
+  /** Lists from the control plane. */
+  readonly listPage: ListPage;
   /**
    * Absolute path of a program for scripts on the machine, which work while Holdfast is away:
    * - `push NAME FILE` stores a file. An existing object is never replaced: the same content exits with 0, another with 3.
@@ -238,4 +243,9 @@ export interface LogArchiving {
   restorableUntil(backup: ServerBackup, archived: readonly string[]): string;
   /** Returns the archived names that neither these backups nor later ones need. */
   obsolete(backups: readonly [ServerBackup, ...ServerBackup[]], archived: readonly string[]): readonly string[];
+  /**
+   * Extends the runs by names from outside their ranges. `restorableUntil` gives no later time for the runs' summaries and the names outside
+   * their ranges than for all names. A run that the names make useless is left out, and its range must be listed again.
+   */
+  condense(runs: readonly LogRun[], archived: readonly string[]): LogRun[];
 }

@@ -5,6 +5,8 @@
  * - `FILE-START-NODE-TIME.mark` has only its name, and lets time advance while nothing is written.
  * - `TIMELINE-START-PARENT-PARENTSTART-NODE-TIME.history` is a timeline's history file; TIME is that of the promotion.
  *
+ * `log/run/SYSTEM/FILE-START-NODE-TIME.COUNT` is never stored. It stands for COUNT segments from FILE on, with the last one's NODE and TIME.
+ *
  * Every commit that was acknowledged before TIME lies in FILE or before it. TIME is in milliseconds since 1970, and 0 where NODE has shipped
  * what an earlier primary wrote. START is the LSN at which the timeline began: replicas that are promoted independently choose the same number.
  */
@@ -13,7 +15,9 @@ import { parseLsn } from './log-position.js';
 
 /** initdb's default, which Holdfast never changes. */
 export const SEGMENT_BYTES = 16 * 1024 ** 2;
+const SEGMENTS_PER_LOG_ID = 2 ** 32 / SEGMENT_BYTES;
 const SEGMENT_NAME = /^log\/(\d+)\/([0-9A-F]{8})([0-9A-F]{8})(000000[0-9A-F]{2})-([0-9A-F]{16})-(\w+)-(\d{1,13})\.(wal|mark)$/;
+const RUN_NAME = /^log\/run\/(\d+)\/([0-9A-F]{8})([0-9A-F]{8})(000000[0-9A-F]{2})-([0-9A-F]{16})-(\w+)-(\d{1,13})\.([1-9]\d{0,3})$/;
 const HISTORY_NAME = /^log\/(\d+)\/([0-9A-F]{8})-([0-9A-F]{16})-([0-9A-F]{8})-([0-9A-F]{16})-(\w+)-(\d{1,13})\.history$/;
 
 /** `timeline`, which began at `timelineStart`, is that of the backup's end. */
@@ -37,18 +41,20 @@ export interface Replay {
   readonly witnesses: readonly Pick<Entry, 'name' | 'timeMs'>[];
 }
 
-interface Entry extends ArchivedFile {
+export interface Entry extends ArchivedFile {
   readonly node: string;
   readonly timeMs: number;
 }
 
-interface Branch {
+export interface Branch {
   readonly system: string;
   readonly timeline: number;
   readonly start: bigint;
   /** By segment number. */
   readonly segments: Map<number, Entry[]>;
   readonly marks: Map<number, Entry[]>;
+  /** By the number of the first segment. `end` is the number after the last. */
+  readonly runs: Map<number, Entry & { readonly end: number }>;
   /** Newest first. */
   readonly histories: Entry[];
   readonly children: Set<Branch>;
@@ -107,8 +113,10 @@ const findReplay = (backup: ServerBackup, archived: readonly string[], promotedB
     const own = (entries: Entry[] = []): Entry[] => (isShared ? entries.filter(({ node }) => primaries.has(node)) : entries);
     const note = (entries: Entry[]): void => entries.forEach((entry) => witnesses.push(entry.timeMs > limitMs ? { ...entry, timeMs: limitMs } : entry));
     for (; next < limit; next++) {
-      const entries = own(branch.segments.get(next));
-      if (entries[0] === undefined) break;
+      const run = branch.segments.has(next) ? undefined : runWith(branch, next);
+      const entries = own(run ? [run] : branch.segments.get(next));
+      if (entries[0] === undefined || (run && run.end > limit)) break;
+      if (run) next = run.end - 1;
       segments.push(entries[0]);
       note(entries);
       timeline = branch.timeline;
@@ -123,6 +131,9 @@ const findReplay = (backup: ServerBackup, archived: readonly string[], promotedB
   }
   return { untilMs: Math.max(consistentMs, segmentMs, markMs), timeline, segments, witnesses, histories: path.slice(1).flatMap(({ histories }) => histories.slice(0, 1)) };
 };
+
+const runWith = ({ runs }: Branch, segment: number): (Entry & { readonly end: number }) | undefined =>
+  runs.get(segment) ?? [...runs].find(([first, { end }]) => first < segment && segment < end)?.[1];
 
 /** From a branch to its most recently promoted descendant, among those that contain the log up to `from`. Visits each branch once. */
 const newestPath = (root: Branch, from: bigint, promotedBeforeMs: number): Branch[] => {
@@ -144,32 +155,38 @@ const newestPath = (root: Branch, from: bigint, promotedBeforeMs: number): Branc
   return path;
 };
 
-const promotedMs = ({ histories }: Branch): number => histories[0]?.timeMs ?? 0;
+export const promotedMs = ({ histories }: Branch): number => histories[0]?.timeMs ?? 0;
 /** Whether two nodes were promoted at the very same position. Only the later one is followed. */
-const hasTwins = ({ histories }: Branch): boolean => histories.some(({ node, timeMs }) => timeMs > 0 && node !== histories[0]?.node);
+export const hasTwins = ({ histories }: Branch): boolean => histories.some(({ node, timeMs }) => timeMs > 0 && node !== histories[0]?.node);
 const isOfFormerTwin = (branch: Branch, timeMs: number): boolean => hasTwins(branch) && timeMs < promotedMs(branch);
-const latest = (entries: readonly Entry[]): number => entries.reduce((most, { timeMs }) => Math.max(most, timeMs), 0);
-const segmentOf = (lsn: bigint): number => Number(lsn / BigInt(SEGMENT_BYTES));
+export const latest = (entries: readonly Entry[]): number => entries.reduce((most, { timeMs }) => Math.max(most, timeMs), 0);
+export const segmentOf = (lsn: bigint): number => Number(lsn / BigInt(SEGMENT_BYTES));
+export const hex = (value: number): string => value.toString(16).toUpperCase().padStart(8, '0');
+export const segmentFile = (timeline: number, segment: number): string =>
+  hex(timeline) + hex(Math.floor(segment / SEGMENTS_PER_LOG_ID)) + hex(segment % SEGMENTS_PER_LOG_ID);
 const keyOf = (system: string, timeline: number, start: bigint): string => `${system} ${timeline} ${start}`;
 
 /** Callers pass the same listing once for each backup. */
 const parsed = new WeakMap<readonly string[], Map<string, Branch>>();
 
-const parse = (archived: readonly string[]): Map<string, Branch> => {
+export const parse = (archived: readonly string[]): Map<string, Branch> => {
   const known = parsed.get(archived);
   if (known) return known;
   const branches = new Map<string, Branch>();
   const branchOf = (system: string, timelineHex: string, startHex: string): Branch => {
     const [timeline, start] = [Number.parseInt(timelineHex, 16), BigInt(`0x${startHex}`)];
-    return ensureIn(branches, keyOf(system, timeline, start), () => ({ system, timeline, start, segments: new Map(), marks: new Map(), histories: [], children: new Set() }));
+    const create = (): Branch => ({ system, timeline, start, segments: new Map(), marks: new Map(), runs: new Map(), histories: [], children: new Set() });
+    return ensureIn(branches, keyOf(system, timeline, start), create);
   };
   for (const name of archived) {
-    const segment = SEGMENT_NAME.exec(name);
+    const segment = SEGMENT_NAME.exec(name) ?? RUN_NAME.exec(name);
     const history = segment ? null : HISTORY_NAME.exec(name);
     if (segment) {
       const [, system = '', timeline = '', high = '', low = '', start = '', node = '', time, kind] = segment;
-      const number = Number.parseInt(high, 16) * (2 ** 32 / SEGMENT_BYTES) + Number.parseInt(low, 16);
-      ensureIn(branchOf(system, timeline, start)[kind === 'wal' ? 'segments' : 'marks'], number, () => []).push({ name, file: timeline + high + low, node, timeMs: Number(time) });
+      const number = Number.parseInt(high, 16) * SEGMENTS_PER_LOG_ID + Number.parseInt(low, 16);
+      const [branch, entry] = [branchOf(system, timeline, start), { name, file: timeline + high + low, node, timeMs: Number(time) }];
+      if (kind === 'wal' || kind === 'mark') ensureIn(kind === 'wal' ? branch.segments : branch.marks, number, () => []).push(entry);
+      else branch.runs.set(number, { ...entry, end: number + Number(kind) });
     } else if (history) {
       const [, system = '', timeline = '', start = '', parent = '', parentStart = '', node = '', time] = history;
       const branch = branchOf(system, timeline, start);

@@ -6,6 +6,7 @@ import { EngineNodeError, WrongNodeState } from '../kit/node-errors.js';
 import { readIfThere } from '@holdfast/infra/machine-files';
 import { waitFor } from '@holdfast/infra/waiting';
 import { newestArchivedMs, obsolete, restorableUntil, SEGMENT_BYTES } from './archived-log.js';
+import { condense } from './archived-runs.js';
 import { LAYOUT, pathOn, slotNameOf } from './layout.js';
 import { removeWorkFolder } from './sandbox.js';
 import { isInRecovery, type Server, TOOL_TIMEOUT_MS } from './server.js';
@@ -161,7 +162,7 @@ class LogNotArchived extends EngineNodeError {
 
 export const logArchiving = (server: Server): LogArchiving => ({
   start: (node, credentials, repository) => start(server, node, credentials, repository),
-  ...{ stop, flush, findProblem, restorableUntil, obsolete },
+  ...{ stop, flush, findProblem, restorableUntil, obsolete, condense },
 });
 
 const shortHash = (text: string): string => createHash('sha256').update(text).digest('hex').slice(0, 8);

@@ -1,9 +1,9 @@
 import { CLIENT_LOGINS, CommandFailed, type EngineCredentials, POOL_LOOKUP, type RestoreJob, type ServerBackup, type StoredObject } from '@holdfast/domain';
 import { POSTGRESQL_CHECK } from './spec/check.js';
-import { BackupDamaged, BackupRefused, listArchived, requireWitness, withinRoom } from '../kit/backup-workspace.js';
+import { BackupDamaged, BackupRefused, requireWitness, withinRoom } from '../kit/backup-workspace.js';
 import { NotEnoughDisk, WrongNodeState } from '../kit/node-errors.js';
 import { readIfThere } from '@holdfast/infra/machine-files';
-import { detailsOf, planReplay, type Replay } from './archived-log.js';
+import { detailsOf, type Replay } from './archived-log.js';
 import { CAPTURE_ROLES } from './change-capture/consumers.js';
 import { renderSharedConfig, sharedSettingsFor } from './configuration.js';
 import { WRITE_BEHIND } from './copy.js';
@@ -13,6 +13,7 @@ import { forgetMigrations } from './migration/target.js';
 import { setLogins } from './passwords.js';
 import { renameDirectory } from './start.js';
 import { readAllTables } from './read-tables.js';
+import { findReplayTo } from './replay-listing.js';
 import { inWorkFolder, Sandbox } from './sandbox.js';
 import type { Server } from './server.js';
 import type { Session } from './sql.js';
@@ -107,7 +108,7 @@ export const refuseIfImpossible = (job: RestoreJob): void => {
 export const prepareReplay = async (sandbox: Sandbox, job: RestoreJob, at: string): Promise<Replay> => {
   const { machine, name } = job.node;
   const [backup, atMs] = [lastOf(job), Date.parse(at)];
-  const replay = planReplay(backup, await listArchived(job, sandbox.folder), atMs);
+  const replay = await findReplayTo(job.repository.listPage, backup, atMs);
   if (!(atMs >= Date.parse(backup.consistentAt) && atMs <= replay.untilMs)) {
     throw new BackupRefused(name, `the backup and the archived WAL cover ${backup.consistentAt} to ${new Date(replay.untilMs).toISOString()}, not ${at}. Choose another time or backup.`);
   }

@@ -1,12 +1,15 @@
 import { addAbortSignal, type Readable } from 'node:stream';
 import { AbortMultipartUploadCommand, DeleteObjectCommand, GetObjectCommand, ListMultipartUploadsCommand, ListObjectsV2Command, ListObjectVersionsCommand, S3Client } from '@aws-sdk/client-s3';
 import { getSignedUrl } from '@aws-sdk/s3-request-presigner';
-import type { ObjectLock, Protection, RepositoryFailed } from '@holdfast/domain';
+import type { ObjectLock, PageRequest, Protection, RepositoryFailed } from '@holdfast/domain';
 import { ANSWER_BYTES_MAX, inBatches, LISTING_BYTES_MAX, ListingTooLong, NAMES_MAX, readAtMost, STREAMED_BYTES_MAX } from './limits.js';
+import { rangeOf, skippedBy } from './name-ranges.js';
 import { ignoringStatus, ObjectLocks, OBJECTS_PER_CALL, statusOf, type KnownLocks, type Version } from './object-lock.js';
 import { DEFAULT_REGION, failure, usesPathStyle, type Place } from './place.js';
 
 const SIGNED_SECONDS = 3600;
+/** Few names lie between two skipped ranges. */
+const KEYS_BEFORE_RANGE = 50;
 
 /** Calls `use` with the cluster's part of a bucket, and converts its errors to RepositoryFailed. */
 export const withBucket = async <T>(place: Place, known: KnownLocks, doing: string, limitMs: number, use: (bucket: Bucket) => Promise<T>): Promise<T> => {
@@ -65,6 +68,31 @@ export class Bucket {
       return { items: Contents.map(({ Key = '' }) => Key.slice(this.root.length)), next: Boolean(NextContinuationToken) && { ContinuationToken: NextContinuationToken } };
     });
     return names.sort();
+  }
+
+  async listPage(prefix: string, request: PageRequest): Promise<string[]> {
+    const skipped = skippedBy(request);
+    /** Where a new listing begins, if that lies beyond this name. */
+    const jumpFrom = (name: string): object | undefined => {
+      const start = rangeOf(name, skipped)?.to.slice(0, -1) ?? name;
+      return start > name ? { StartAfter: this.root + start, ...sizeAfter(start) } : undefined;
+    };
+    const sizeAfter = (name: string): object => (skipped.some(({ from }) => from > name) ? { MaxKeys: KEYS_BEFORE_RANGE } : {});
+    const read: ReadPage<string> = async (after) => {
+      const place = Object.keys(after).length > 0 ? after : (jumpFrom(prefix) ?? sizeAfter(prefix));
+      const page = await this.client.send(new ListObjectsV2Command({ Bucket: this.name, Prefix: this.root + prefix, ...place }));
+      const names = (page.Contents ?? []).map(({ Key = '' }) => Key.slice(this.root.length));
+      const last = names.at(-1);
+      const jump = last === undefined ? undefined : jumpFrom(last);
+      const next = Boolean(page.NextContinuationToken) && (jump ?? { ContinuationToken: page.NextContinuationToken });
+      return { items: names.filter((name) => rangeOf(name, skipped) === undefined), next };
+    };
+    const names: string[] = [];
+    for await (const page of pagesOf(read, LISTING_BYTES_MAX)) {
+      for (const name of page) names.push(name);
+      if (names.length >= request.limit) break;
+    }
+    return names.sort().slice(0, request.limit);
   }
 
   /** The backups have a listing of their own and come first, so that they are locked however long the log is. */

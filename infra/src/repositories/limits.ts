@@ -3,6 +3,8 @@ export const NAMES_MAX = 1_000_000;
 export const LISTING_BYTES_MAX = 100 * 2 ** 20;
 /** For a listing of versions that is processed page by page: room for NAMES_MAX versions of the log, of about 320 bytes each. */
 export const STREAMED_BYTES_MAX = 350 * 2 ** 20;
+/** For the names of a folder or Borg repository from which one page is selected: about 40 million. */
+export const SCANNED_BYTES_MAX = 4 * 2 ** 30;
 /** For a text, and for one response of S3. */
 export const ANSWER_BYTES_MAX = 4 * 2 ** 20;
 

@@ -1,4 +1,5 @@
-import { LISTING_BYTES_MAX } from './limits.js';
+import { LISTING_BYTES_MAX, SCANNED_BYTES_MAX } from './limits.js';
+import { PAGE_SCRIPT } from './name-ranges.js';
 
 /** Exit code of `put` and `get` when the caller's command has failed. Standard error then holds its exit code, and its output from the next line on. */
 export const COMMAND_FAILED = 5;
@@ -114,7 +115,7 @@ require_same() {
 
 part='[A-Za-z0-9_][A-Za-z0-9._-]*'
 case $action in
-  list | purge | abort | create | remove) pattern="^($part/)*($part)?$" ;;
+  list | page | purge | abort | create | remove) pattern="^($part/)*($part)?$" ;;
   *) pattern="^($part/)*$part$" ;;
 esac
 [[ $name =~ $pattern && \${#name} -le 200 ]] || fail repository-refused 'That is not the name of an object.'
@@ -138,6 +139,9 @@ case $action in
     [ -n "\${3:-}" ] || { echo 'Usage: pull NAME FILE' >&2; exit 1; }
     store_read file | stage file save "$3.$unique" && stage file mv -fT -- "$3.$unique" "$3" || { rm -f -- "$3.$unique"; explain_read; } ;;
   list) stage store store_list | stage limit at_most ${LISTING_BYTES_MAX} | { grep "^\${name//./\\\\.}" || [ $? = 1 ]; } | sort -u || explain ;;
+  page)
+    cat > "$tmp/request"
+    stage store store_list | stage limit at_most ${SCANNED_BYTES_MAX} | cut -b -201 | stage page perl -e '${PAGE_SCRIPT}' "$name" "$tmp/request" || explain ;;
   write) store_write text cat || explain ;;
   read) store_read text || explain_read ;;
   find) exists || fail object-missing "There is no object $name." 4; cat "$tmp/found" ;;

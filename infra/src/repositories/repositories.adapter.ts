@@ -4,12 +4,16 @@ import { once } from 'node:events';
 import { constants, lchown, mkdir, mkdtemp, open, readdir, realpath, rmdir, writeFile, type FileHandle } from 'node:fs/promises';
 import { basename, dirname, join, resolve } from 'node:path';
 import { promisify } from 'node:util';
-import { CommandFailed, type AttachedRepository, type BackupRepositories, type BackupRepository, type Machine, type ObjectLock, type PipedCommand, type Protection, type StoredObject, type TransferOptions } from '@holdfast/domain';
+import {
+  CommandFailed, type AttachedRepository, type BackupRepositories, type BackupRepository, type ListPage, type Machine, type ObjectLock, type PipedCommand,
+  type Protection, type StoredObject, type TransferOptions,
+} from '@holdfast/domain';
 import { digestOf } from '../digest/index.js';
 import { sendSignal } from '../processes/index.js';
 import { findSoftware, unprivilegedUser } from '../toolchain/index.js';
 import type { Bucket } from './bucket.js';
 import { ANSWER_BYTES_MAX, LISTING_BYTES_MAX, NAMES_MAX, readAtMost } from './limits.js';
+import { pageInput } from './name-ranges.js';
 import type { KnownLocks } from './object-lock.js';
 import { checkedName, checkedPrefix, failure, modeOf, PROGRAM, programFailure, programFiles, quoted, readPlace, refuseLinkLocal, type Place } from './place.js';
 import { COMMAND_FAILED } from './program-script.js';
@@ -86,6 +90,12 @@ class Repository implements BackupRepository {
     return names;
   }
 
+  readonly listPage: ListPage = async (prefix, request) => {
+    checkedPrefix(prefix);
+    if (this.isBucket) return this.inBucket('Listing', (bucket) => bucket.listPage(prefix, request));
+    return (await this.run('Listing', 'page', prefix, pageInput(request))).split('\n').slice(0, -1);
+  };
+
   async writeText(name: string, text: string): Promise<void> {
     await this.run(`Storing ${name}`, 'write', checkedName(name), text);
   }
@@ -147,7 +157,7 @@ class Repository implements BackupRepository {
 
   async attach(machine: Machine): Promise<AttachedRepository> {
     await refuseLinkLocal(this.place);
-    return attach(this.place, machine);
+    return attach(this.place, machine, this.listPage);
   }
 
   detach(machine: Machine): Promise<void> {
@@ -197,7 +207,7 @@ class Repository implements BackupRepository {
   }
 }
 
-const attach = async (place: Place, machine: Machine): Promise<AttachedRepository> => {
+const attach = async (place: Place, machine: Machine, listPage: ListPage): Promise<AttachedRepository> => {
   const folder = folderOn(machine, place);
   const files = await programFiles(place, (software) => machine.ensureSoftware(software, 'any'), machine.id);
   const digest = digestOf(files);
@@ -206,7 +216,7 @@ const attach = async (place: Place, machine: Machine): Promise<AttachedRepositor
     await machine.removePath(`${folder}/digest`);
     for (const [file, text] of Object.entries({ ...files, digest })) await machine.writeFile(`${folder}/${file}`, text, { mode: modeOf(file) });
   }
-  return new Transfers(place, machine, `${folder}/${PROGRAM}`);
+  return new Transfers(place, machine, `${folder}/${PROGRAM}`, listPage);
 };
 
 const detach = async (place: Place, machine: Machine): Promise<void> => {
@@ -225,6 +235,7 @@ class Transfers implements AttachedRepository {
     private readonly place: Place,
     private readonly machine: Machine,
     readonly program: string,
+    readonly listPage: ListPage,
   ) {}
 
   async put(name: string, producer: PipedCommand, options: TransferOptions): Promise<StoredObject> {
@@ -286,7 +297,8 @@ const runIn = async (folder: string, args: readonly string[], limitMs: number): 
   };
   const read = (stream: AsyncIterable<Buffer>, bytesMax: number): Promise<string> => readAtMost(stream, bytesMax).then(String, (problem: unknown) => kill(String(problem)));
   const timer = setTimeout(() => kill(`No response within ${limitMs / 60_000} minutes.`), limitMs);
-  const ended = Promise.all([read(child.stdout, args[0] === 'list' ? LISTING_BYTES_MAX : ANSWER_BYTES_MAX), read(child.stderr, ANSWER_BYTES_MAX), once(child, 'close')]);
+  const bytesMax = args[0] === 'list' || args[0] === 'page' ? LISTING_BYTES_MAX : ANSWER_BYTES_MAX;
+  const ended = Promise.all([read(child.stdout, bytesMax), read(child.stderr, ANSWER_BYTES_MAX), once(child, 'close')]);
   const [stdout, stderr] = await ended.finally(() => clearTimeout(timer));
   return { isDone: child.exitCode === 0 && cutOff === undefined, stdout, stderr: cutOff ?? stderr };
 };

@@ -1,5 +1,5 @@
 import { randomUUID } from 'node:crypto';
-import { ArchivedLog, attachEra, BackupAccess, deterministicUuid, toApplicationFailure, type BackupPorts } from '@holdfast/activities';
+import { attachEra, BackupAccess, deterministicUuid, toApplicationFailure, type BackupPorts } from '@holdfast/activities';
 import {
   acceptanceFacts,
   backupToVerify,
@@ -22,8 +22,10 @@ import {
   primaryOf,
   setUpPendingDefault,
   writerOf,
+  type Backup,
   type ClusterBackups,
   type ExistingCluster,
+  type ListPage,
   type OperationRequest,
   type Repository,
 } from '@holdfast/domain';
@@ -33,6 +35,7 @@ import { whileLocked, type Storage } from '@holdfast/infra/storage';
 import { presentEpoch } from '@holdfast/infra/providers';
 import { backUpCluster, endBackupInspection, planOperation, verifyBackup } from '@holdfast/workflows/operations';
 import type { Logger } from 'pino';
+import { ArchiveWatch } from './archive-watch.js';
 import { KeptClusters } from './kept-clusters.js';
 import { LastWork } from './last-backup-work.js';
 import { repeat } from './repeat.js';
@@ -96,6 +99,8 @@ export class BackupKeeper {
   private readonly listingSince = new Map<string, number>();
   /** Archived log that no backup needs, by repository. */
   private readonly obsolete = new Map<string, ReadonlySet<string>>();
+  /** By repository. */
+  private readonly archives = new Map<string, ArchiveWatch>();
 
   constructor(
     private readonly ports: BackupPorts,
@@ -156,7 +161,9 @@ export class BackupKeeper {
     const until = restorableUntil[state.backups.findLast(({ repositoryId, era = 0 }) => repositoryId === archive?.id && era === eraOf(cluster))?.id ?? ''];
     // Not compared with this computer's time: the nodes' clocks may differ from it.
     if (!archive || until !== this.reached.until || cluster.status !== 'running' || problems.has(subjectOf(archive))) this.reached = { until, atMs: performance.now() };
-    if (until !== undefined && performance.now() - this.reached.atMs > STANDSTILL_MS_MAX) {
+    const standstillMs = performance.now() - this.reached.atMs;
+    if (until !== undefined && standstillMs > STANDSTILL_MS_MAX - LOOK_INTERVAL_MS) this.archives.get(archive?.id ?? '')?.doubt(until);
+    if (until !== undefined && standstillMs > STANDSTILL_MS_MAX) {
       problems.set(GAP, `The archived log has a gap after ${until}. A new backup will be taken; point-in-time recovery resumes from there.`);
     }
     const inFacts = cluster.status === 'running' ? problemsInFacts(cluster, state, this.ports.clock.now(), this.lastWork.wasInterrupted) : [];
@@ -227,26 +234,36 @@ export class BackupKeeper {
   private async lookAtRepository(cluster: ExistingCluster, state: ClusterBackups, repository: Repository, restorableUntil: Record<string, string>): Promise<string | undefined> {
     const opened = await this.access.open(repository);
     const listedAt = this.ports.clock.now().toISOString();
-    this.listingSince.set(subjectOf(repository), performance.now());
-    // Also for engines without a log: it shows that the repository is there.
-    const archived = await opened.list('log/').finally(() => this.listingSince.delete(subjectOf(repository)));
+    const listPage: ListPage = (prefix, request) => {
+      this.listingSince.set(subjectOf(repository), performance.now());
+      return opened.listPage(prefix, request).finally(() => this.listingSince.delete(subjectOf(repository)));
+    };
     const { log } = this.access.driver(cluster);
-    if (log === undefined) return undefined;
+    // Without a log, a listing still shows that the repository is there.
+    if (log === undefined) return void (await listPage('log/', { skip: [], limit: 1 }));
     const backups = state.backups.filter(({ repositoryId }) => repositoryId === repository.id);
-    const eras = new ArchivedLog(log, archived);
+    const watch = this.archives.get(repository.id) ?? new ArchiveWatch(log);
+    this.archives.set(repository.id, watch);
+    // Locks are extended for every object that is not known to be obsolete.
+    const isWhole = (await this.ports.backups.readings.read(cluster.id)).lockedIds?.includes(repository.id) === true;
+    const { log: eras, isEmpty, obsolete } = await watch.check({ listPage, isWhole, kept: () => this.needingLog(cluster, backups, repository) });
     for (const backup of backups) restorableUntil[backup.id] = eras.restorableUntil(backup, cluster);
-    await this.ports.backups.readings.write(cluster.id, { restorableUntil, ...((repository.id === state.archiveId || (state.isImported && (archived.length > 0 || repository === currentRepository(state)))) && { listedAt }) });
+    const isArchive = repository.id === state.archiveId || (state.isImported && (!isEmpty || repository === currentRepository(state)));
+    await this.ports.backups.readings.write(cluster.id, { restorableUntil, ...(isArchive && { listedAt }) });
 
-    // Manual backups never expire and are self-contained, so no log is retained for them.
-    const scheduled = backups.filter(({ origin }) => origin === 'scheduled');
-    const claimed = (await this.access.claimed(await this.access.read())).filter(({ repositoryId }) => repositoryId === repository.id);
-    const obsolete = scheduled.length === 0 || cluster.status === 'deleted' ? [] : eras.obsolete([...scheduled, ...claimed]);
     this.obsolete.set(repository.id, new Set(obsolete));
     if (obsolete.length > 0) await opened.remove(obsolete);
 
     const primary = primaryOf(cluster);
     if (repository.id !== state.archiveId || cluster.status !== 'running' || primary === undefined) return undefined;
     return log.findProblem(await this.access.node(cluster, primary.id), await this.access.credentials(cluster), eras.namesOf(eraOf(cluster)));
+  }
+
+  /** Manual backups never expire and are self-contained, so no log is retained for them. Returns none if no log may expire. */
+  private async needingLog(cluster: ExistingCluster, backups: readonly Backup[], { id }: Repository): Promise<Backup[]> {
+    const scheduled = backups.filter(({ origin }) => origin === 'scheduled');
+    if (scheduled.length === 0 || cluster.status === 'deleted') return [];
+    return [...scheduled, ...(await this.access.claimed(await this.access.read())).filter(({ repositoryId }) => repositoryId === id)];
   }
 
   /** A problem becomes a fact when it has lasted, so that a switchover raises no alert. Its text may change without another fact. */

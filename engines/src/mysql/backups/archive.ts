@@ -37,8 +37,17 @@ export const countTransactions = (gtids: string): number =>
 /** How many ranges are missing inside a MySQL GTID set, or at its beginning. */
 export const countHoles = (gtids: string): number => [...gtids.matchAll(/:(\d+)/g)].filter(([, first]) => first !== '1').length;
 
-/** Names with a time of more than 13 digits are ignored: it may be no valid date. */
+/** Callers pass the same listing once for each backup. */
+const parsed = new WeakMap<readonly string[], Archive>();
+
 export const parseArchive = (names: readonly string[]): Archive => {
+  const archive = parsed.get(names) ?? parse(names);
+  parsed.set(names, archive);
+  return archive;
+};
+
+/** Names with a time of more than 13 digits are ignored: it may be no valid date. */
+const parse = (names: readonly string[]): Archive => {
   const matching = (pattern: RegExp): (readonly [string, ...number[]])[] => names.filter((name) => pattern.test(name)).map((name) => [name, ...name.split('-').slice(1).map(Number)]);
   return {
     segments: matching(/^log\/binlog(-\d{1,13}){2}(-\d+){2}$/)

@@ -10,6 +10,7 @@ import type { Dialect } from '../dialect.js';
 import { LAYOUT, pathOn, roleOf } from '../layout.js';
 import type { Server } from '../server.js';
 import { withSession } from '../session.js';
+import { condense } from './archive-runs.js';
 import { obsolete, parseArchive, restorableUntil } from './archive.js';
 
 /** Name of the service, and of its folder in the machine's data directory. */
@@ -159,6 +160,7 @@ export const renderClientOptions = ({ socketOptions }: Dialect, credentials: Eng
 export class BinlogArchiving implements LogArchiving {
   readonly restorableUntil = restorableUntil;
   readonly obsolete = obsolete;
+  readonly condense = condense;
 
   constructor(private readonly server: Server) {}
 

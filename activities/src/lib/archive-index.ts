@@ -1,0 +1,173 @@
+import { RepositoryFailed, type Backup, type ListPage, type LogArchiving, type LogRun, type NameRange } from '@holdfast/domain';
+import { ArchivedLog, inEra } from './backup-access.js';
+
+export type ArchiveDriver = Pick<LogArchiving, 'restorableUntil' | 'obsolete' | 'condense'>;
+
+export interface ArchiveLimits {
+  /** An archive that fits the first page is always listed whole. */
+  readonly firstPage: number;
+  readonly page: number;
+  /** For names that are in no run. A repository's answers are not trusted. */
+  readonly charactersMax: number;
+}
+
+const LIMITS: ArchiveLimits = { firstPage: 1000, page: 50_000, charactersMax: 100 * 2 ** 20 };
+const RUNS_MAX = 100_000;
+/** How many expiring runs are listed again at one check. */
+const REOPENED_MAX = 2;
+
+export interface ArchiveCheck {
+  readonly listPage: ListPage;
+  /** Returns the backups whose log must stay; none if nothing may expire. */
+  readonly kept: () => Promise<readonly Backup[]>;
+  /** Runs the rest of a listing that exceeds its first page. */
+  readonly inTurn: <T>(work: () => Promise<T>) => Promise<T>;
+  /** Keeps every name, so that `obsolete` is complete. */
+  readonly isWhole?: boolean;
+}
+
+export interface CheckedArchive {
+  readonly log: ArchivedLog;
+  readonly isEmpty: boolean;
+  /** To be removed. After a large expiry, later checks return the rest. */
+  readonly obsolete: readonly string[];
+}
+
+/** By era. The names are as drivers see them. */
+type Runs = ReadonlyMap<number, readonly LogRun[]>;
+
+/**
+ * Follows the archived log of one repository. It remembers runs instead of names and lists only what lies outside them,
+ * so a check costs what is new or expiring. It does not notice that an object inside a run was deleted: see `forget`.
+ */
+export class ArchiveIndex {
+  private runs: Runs = new Map();
+  /** Whether the present listing has skipped or absorbed a run that was dropped since. */
+  private isIncomplete = false;
+
+  constructor(
+    private readonly driver: ArchiveDriver,
+    private readonly limits: ArchiveLimits = LIMITS,
+  ) {}
+
+  /** Makes the next check list everything. */
+  forget(): void {
+    this.runs = new Map();
+  }
+
+  /** Throws RepositoryFailed. */
+  async check(check: ArchiveCheck): Promise<CheckedArchive> {
+    if (check.isWhole === true) this.forget();
+    this.isIncomplete = false;
+    let listed = await this.list(check, []);
+    // A new timeline can make runs useless: see `LogArchiving.condense`.
+    if (this.runs.size > 0) this.dropUseless(this.condensed(listed));
+    if (this.isIncomplete) listed = await this.list(check, listed);
+    const backups = await check.kept();
+    const obsolete = new ArchivedLog(this.driver, listed).obsolete(backups);
+    const isSmall = this.runs.size === 0 && listed.length < this.limits.firstPage;
+    if (!isSmall) listed = this.absorb(listed, new Set(obsolete));
+    const log = new ArchivedLog(this.driver, [...this.namesOfRuns(({ summary }) => summary), ...listed]);
+    const isEmpty = this.runs.size === 0 && listed.length === 0;
+    this.reopenExpiring(backups, listed);
+    return { log, isEmpty, obsolete };
+  }
+
+  /** Returns the names that are in no run, with those that an earlier listing has found. */
+  private async list({ listPage, inTurn, kept, isWhole }: ArchiveCheck, earlier: readonly string[]): Promise<string[]> {
+    const { firstPage, page: limit } = this.limits;
+    const skip = this.ranges();
+    const first = await listPage('log/', { skip, limit: firstPage });
+    const found = new Set([...earlier, ...first]);
+    if (first.length < firstPage) return [...found];
+    return inTurn(async () => {
+      // Doubles, so that names that fit no run are not parsed again with each page.
+      let absorbAt = limit;
+      let loose = found;
+      for (let page = first, wanted = firstPage; page.length >= wanted; wanted = limit) {
+        if (isWhole !== true && loose.size >= absorbAt) {
+          const names = [...loose];
+          // One page of obsolete names stays outside the runs, so that expiry always advances.
+          const obsolete = new ArchivedLog(this.driver, names).obsolete(await kept()).slice(0, limit);
+          loose = new Set(this.absorb(names, new Set(obsolete)));
+          absorbAt = Math.max(limit, 2 * loose.size);
+        }
+        page = await listPage('log/', { after: page.at(-1), skip, limit });
+        for (const name of page) loose.add(name);
+        this.refuseTooMuch(loose);
+      }
+      return [...loose];
+    });
+  }
+
+  private refuseTooMuch(names: ReadonlySet<string>): void {
+    let characters = 0;
+    for (const name of names) characters += name.length;
+    if (characters <= this.limits.charactersMax && this.ranges().length <= RUNS_MAX) return;
+    this.forget();
+    throw new RepositoryFailed('repository-refused', 'The folder log/ has too many objects to be checked. Remove those that Holdfast did not write.');
+  }
+
+  /** Adds names to the runs, and returns those that stay outside. */
+  private absorb(listed: readonly string[], obsolete: ReadonlySet<string>): string[] {
+    const extended = this.condensed(listed.filter((name) => !obsolete.has(name)));
+    this.dropUseless(extended);
+    this.runs = extended;
+    const ranges = this.ranges();
+    // Copied, since a substring keeps its whole page in memory.
+    return structuredClone(listed.filter((name) => rangeWith(name, ranges) === undefined));
+  }
+
+  private condensed(listed: readonly string[]): Runs {
+    const log = new ArchivedLog(this.driver, listed);
+    const eras = [...new Set([...this.runs.keys(), ...log.eraNumbers])];
+    const all = eras.map((era) => [era, structuredClone(this.driver.condense(this.runs.get(era) ?? [], log.namesOf(era)))] as const);
+    return new Map(all.filter(([, runs]) => runs.length > 0));
+  }
+
+  /** Drops the runs that the extended ones do not contain. */
+  private dropUseless(extended: Runs): void {
+    const [before, useful] = [this.ranges().length, rangesOf(extended)];
+    this.keepOnly((run, era) => (rangeWith(inEra(run.from, era), useful)?.to ?? '') >= inEra(run.to, era));
+    this.isIncomplete ||= this.ranges().length < before;
+  }
+
+  /** The next check lists their objects, and puts those that are still needed into new runs. */
+  private reopenExpiring(backups: readonly Backup[], listed: readonly string[]): void {
+    if (this.runs.size === 0) return;
+    const oldest = this.namesOfRuns((run) => [run.oldest]);
+    const obsolete = new Set(new ArchivedLog(this.driver, [...oldest, ...listed]).obsolete(backups));
+    const reopened = oldest.filter((name) => obsolete.has(name)).slice(0, REOPENED_MAX);
+    this.keepOnly((run, era) => !reopened.includes(inEra(run.oldest, era)));
+  }
+
+  private keepOnly(isKept: (run: LogRun, era: number) => boolean): void {
+    const all = [...this.runs].map(([era, runs]) => [era, runs.filter((run) => isKept(run, era))] as const);
+    this.runs = new Map(all.filter(([, runs]) => runs.length > 0));
+  }
+
+  private namesOfRuns(namesOf: (run: LogRun) => readonly string[]): string[] {
+    return [...this.runs].flatMap(([era, runs]) => runs.flatMap(namesOf).map((name) => inEra(name, era)));
+  }
+
+  private ranges(): NameRange[] {
+    return rangesOf(this.runs);
+  }
+}
+
+/** Sorted. */
+const rangesOf = (all: Runs): NameRange[] =>
+  [...all]
+    .flatMap(([era, runs]) => runs.map(({ from, to }) => ({ from: inEra(from, era), to: inEra(to, era) })))
+    .sort((one, other) => (one.from < other.from ? -1 : 1));
+
+const rangeWith = (name: string, sorted: readonly NameRange[]): NameRange | undefined => {
+  let [low, high] = [0, sorted.length];
+  while (low < high) {
+    const middle = (low + high) >> 1;
+    if ((sorted[middle]?.from ?? '') <= name) low = middle + 1;
+    else high = middle;
+  }
+  const range = sorted[low - 1];
+  return range !== undefined && name < range.to ? range : undefined;
+};
