@@ -7,7 +7,7 @@ const OUTSIDE = '^(?!(domain|workflows|activities|infra|engines|services|test)/)
 /** An adapter is a folder of infra/src, or of a family: providers/local. Used with $1 on the other side. */
 const ADAPTER = '^infra/src/((?:providers|endpoints|backups)/[^/]+|[^/]+)/';
 /** What adapters share. */
-const SHARED_INFRA = ['waiting', 'machine-files', 'event-store-support', 'toolchain', 'configuration', 'digest', 'migrations', 'networks', 'processes', 'read-models', 'providers/debian'];
+const SHARED_INFRA = ['waiting', 'machine-files', 'node-jobs', 'event-store-support', 'toolchain', 'configuration', 'digest', 'migrations', 'networks', 'processes', 'read-models', 'providers/debian'];
 /** Generated from the API's description; the command line and the dashboard share it. */
 const API_TYPES = '^services/cli/src/api/schema\\.generated\\.ts$';
 
@@ -52,7 +52,7 @@ module.exports = {
       comment: 'An engine implements ports of domain, with a few helpers of infra, and knows nobody who uses it.',
       severity: 'error',
       from: { path: '^engines/' },
-      to: { path: '^(workflows|activities|infra|services|test)/', pathNot: '^infra/src/(toolchain|networks|waiting|machine-files)/' },
+      to: { path: '^(workflows|activities|infra|services|test)/', pathNot: '^infra/src/(toolchain|networks|waiting|machine-files|node-jobs)/' },
     },
     {
       name: 'engines-apart',

@@ -3,6 +3,7 @@ import type { Machine } from '@holdfast/domain';
 import { cancelling, commands } from './machine.contract-commands.js';
 import { fencing } from './machine.contract-fencing.js';
 import { files, largeFiles, sockets, software } from './machine.contract-files.js';
+import { jobs } from './machine.contract-jobs.js';
 import { services, stoppingServices } from './machine.contract-services.js';
 import { takingOver } from './machine.contract-takeover.js';
 import { request, type ProviderHarness } from './machine.harness.js';
@@ -32,6 +33,7 @@ export const machineContract = <H extends ProviderHarness>(
     sockets(() => machine);
     services(() => harness, () => machine);
     stoppingServices(() => harness, () => machine);
+    jobs(() => harness, () => machine);
     takingOver(() => harness, () => machine);
     fencing(() => harness, () => machine);
     further?.(() => harness, () => machine);
