@@ -4,3 +4,4 @@ export { codeOf, createPool, DATABASE, NO_ANSWER_MS, sqlOn, toPortError, whileLo
 export { PrimaryClient } from './primary-client.js';
 export { forLibpq } from './server-urls.js';
 export type { Upcasters } from './read.js';
+export { whileSharing, type SharedWork } from './shared-work.js';

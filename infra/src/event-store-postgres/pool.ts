@@ -113,26 +113,39 @@ const SILENCE_MS_MAX = 5_000;
 const PULSE_INTERVAL_MS = 1_000;
 const PULSE_TIMEOUT_MS = 2_000;
 
+/** Runs a statement in the session that holds a lock. */
+export type SessionQuery = <Row extends QueryResultRow>(text: string, values?: unknown[]) => Promise<Row[]>;
+
+export interface LockOptions {
+  /** Others may hold it too, if theirs is also shared. */
+  readonly isShared?: boolean;
+  /** Runs before the work, and then every second. It must use the session, to keep it alive. */
+  readonly pulse?: (query: SessionQuery) => Promise<unknown>;
+}
+
 /**
  * Runs `work` while this process holds an advisory lock. Returns false immediately if another process holds it.
  * `work` must end when its signal is aborted: the connection was lost, and another process may have the lock soon.
  */
-export const whileLocked = async (pool: Pool, lock: number, work: (lost: AbortSignal) => Promise<void>): Promise<boolean> => {
+export const whileLocked = async (pool: Pool, lock: number, work: (lost: AbortSignal) => Promise<void>, options: LockOptions = {}): Promise<boolean> => {
+  const { isShared = false, pulse = (ask) => ask('select 1') } = options;
   const session = await pool.connect();
   const lost = new AbortController();
   const onError = (error: Error): void => lost.abort(error);
   session.on('error', onError);
   let isHeld = true;
   try {
-    isHeld = await tryLock(session, lock);
+    isHeld = await tryLock(session, lock, isShared);
     if (!isHeld) return false;
+    const ask: SessionQuery = async (text, values = []) => (await session.query({ text, values, query_timeout: PULSE_TIMEOUT_MS } as QueryConfig)).rows;
+    await pulse(ask);
     const done = new AbortController();
-    const pulse = keepAlive(session, AbortSignal.any([done.signal, lost.signal]), onError);
+    const pulsing = keepAlive(() => pulse(ask), AbortSignal.any([done.signal, lost.signal]), onError);
     try {
       await work(lost.signal);
     } finally {
       done.abort();
-      await pulse;
+      await pulsing;
     }
     return true;
   } finally {
@@ -142,22 +155,23 @@ export const whileLocked = async (pool: Pool, lock: number, work: (lost: AbortSi
   }
 };
 
-const tryLock = async (session: PoolClient, lock: number): Promise<boolean> => {
+const tryLock = async (session: PoolClient, lock: number, isShared: boolean): Promise<boolean> => {
   const { rows } = await session.query<{ held: boolean }>(
-    `with attempt as materialized (select pg_try_advisory_lock($1) as held)
+    `with attempt as materialized (select pg_try_advisory_lock${isShared ? '_shared' : ''}($1) as held)
      select held, case when held then set_config('idle_session_timeout', $2, false) end from attempt`,
     [lock, String(SILENCE_MS_MAX)],
   );
   return rows[0]?.held === true;
 };
 
-const keepAlive = async (session: PoolClient, ended: AbortSignal, onError: (error: Error) => void): Promise<void> => {
-  while (!ended.aborted) {
+const keepAlive = async (pulse: () => Promise<unknown>, ended: AbortSignal, onError: (error: Error) => void): Promise<void> => {
+  for (;;) {
+    await delay(PULSE_INTERVAL_MS, undefined, { signal: ended }).catch(() => undefined); // Only the signal ends it early.
+    if (ended.aborted) return;
     try {
-      await session.query({ text: 'select 1', query_timeout: PULSE_TIMEOUT_MS } as { text: string });
+      await pulse();
     } catch (error) {
       onError(error instanceof Error ? error : new Error(String(error)));
     }
-    await delay(PULSE_INTERVAL_MS, undefined, { signal: ended }).catch(() => undefined); // Only the signal ends it early.
   }
 };

@@ -11,7 +11,7 @@ import type { EventStoreAdapter } from '../event-store-support/index.js';
 import { BoundStore, CONFIRMED_MS, WrongEventStore } from './bound-store.js';
 import { copyFacts, sourceOf, type CopyOptions, type CopyReport, type FactSource } from './copy.js';
 
-export { forLibpq, PrimaryClient, whileLocked } from '../event-store-postgres/index.js';
+export { forLibpq, PrimaryClient, whileLocked, whileSharing, type SharedWork } from '../event-store-postgres/index.js';
 export type { CopyReport };
 
 /** Where an installation keeps its data. */
