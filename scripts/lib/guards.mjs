@@ -189,7 +189,9 @@ export const GUARDS = {
   'services/worker/src/sql-reader': ['e2e/databases'],
   'services/worker/src/withholding': ['contract/replica-lag'],
   'services/worker/src/notifications': ALERTS,
-  'services/worker/src/backup-': ['contract/backup-keeper', ...BACKUPS],
+  'services/worker/src/background-': ['e2e/background-process'],
+  'services/worker/src/backup-': ['contract/backup-keeper', 'contract/shared-work', ...BACKUPS],
+  'infra/src/event-store-postgres/shared-work': ['contract/shared-work'],
 
   'scripts/': ['unit/tooling'],
   'eslint.config.mjs': ['unit/tooling'],

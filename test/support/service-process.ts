@@ -41,6 +41,10 @@ export class ServiceProcess {
     await Promise.all(ServiceProcess.started.splice(0).map((service) => service.end('SIGKILL')));
   }
 
+  get pid(): number | undefined {
+    return this.child.pid;
+  }
+
   async readiness(): Promise<Readiness> {
     const response = await fetch(`${this.url}/readyz`);
     return { ...((await response.json()) as object), status: response.status };

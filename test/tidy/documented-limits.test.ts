@@ -67,7 +67,7 @@ const pool = renderConfig('127.0.0.1', { port: domain.POOL_PORT, readWritePort: 
 const compose = textOf('docker-compose.yml');
 const configuration = readConfiguration({}, join(tmpdir(), 'holdfast-documented-checkout'));
 const workerConnections =
-  worker.DATABASE_CONNECTIONS + OWN_CONNECTIONS + worker.REPORTING_CONNECTIONS.maxConnections + worker.REPORTING_CONNECTIONS.ownConnections;
+  worker.DATABASE_CONNECTIONS + OWN_CONNECTIONS + worker.BACKGROUND_CONNECTIONS.maxConnections + worker.BACKGROUND_CONNECTIONS.ownConnections;
 
 /** Each row's title, and the phrases that the row must contain. */
 const ROWS: Readonly<Record<string, readonly string[]>> = {

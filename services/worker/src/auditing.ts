@@ -6,12 +6,12 @@ import type { Logger } from 'pino';
 import { pause, repeat } from './repeat.js';
 
 const SEAL_INTERVAL_MS = 1_000;
-/** Between the pages of a backlog, so that sealing leaves most of the time to the watcher. */
+/** Between the pages of a backlog, so that sealing leaves most of the time to other work. */
 const SEAL_PAUSE_MS = 100;
 const VERIFY_INTERVAL_MS = 60_000;
 /** Only a verification of everything finds a change of an old fact. */
 const WHOLE_INTERVAL_MS = 86_400_000;
-/** A page blocks the process for some tens of milliseconds. The watcher distrusts its probes after a block of 300 ms. */
+/** A page blocks the process for some tens of milliseconds, during which terminals and live samples wait. */
 const VERIFY_PAGE = 200;
 const VERIFY_PAUSE_MS = 50;
 

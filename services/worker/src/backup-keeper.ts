@@ -31,19 +31,13 @@ import {
 } from '@holdfast/domain';
 import { specOf } from '@holdfast/engines/specs';
 import { digestOf } from '@holdfast/infra/digest';
-import { whileLocked, type Storage } from '@holdfast/infra/storage';
 import { presentEpoch } from '@holdfast/infra/providers';
 import { backUpCluster, endBackupInspection, planOperation, verifyBackup } from '@holdfast/workflows/operations';
 import type { Logger } from 'pino';
 import { ArchiveWatch } from './archive-watch.js';
-import { KeptClusters } from './kept-clusters.js';
 import { LastWork } from './last-backup-work.js';
-import { repeat } from './repeat.js';
 
-/** Advisory lock of the keeper of clusters that belong to no computer: "bkup" in ASCII. */
-const KEEPER_LOCK = 0x626b7570;
-/** A cluster is checked at the next tick after a change, and otherwise at the longer interval. */
-const TICK_MS = 3_000;
+/** A cluster is checked at the next tick after a change, and otherwise at this interval. */
 const LOOK_INTERVAL_MS = 30_000;
 /** Delay before a backup or verification that is still due is started again. */
 const RETRY_MS = 15 * 60_000;
@@ -56,34 +50,12 @@ const LATE_MS = 2 * 60 * 60_000;
 
 type Log = Pick<Logger, 'warn'>;
 
-/** Maintains backups until `stopping` is aborted. One worker at a time handles this computer's clusters, and one handles the clusters tied to no computer. */
-export const keepBackups = async (ports: BackupPorts & Pick<Storage, 'pool'>, workerHost: string, logger: Log, stopping: AbortSignal): Promise<void> => {
-  const rhythm = { name: 'Maintaining backups', intervalMs: TICK_MS, logger };
-  const keep = async (host: string | undefined, signal: AbortSignal): Promise<void> => {
-    const keepers = new Map<string, BackupKeeper>();
-    const clusters = new KeptClusters(ports.store);
-    await repeat({ ...rhythm, signal }, async () => {
-      for (const clusterId of await clusters.list()) {
-        const keeper = keepers.get(clusterId) ?? new BackupKeeper(ports, clusterId, logger);
-        keepers.set(clusterId, keeper);
-        await keeper.tick(host);
-      }
-    });
-  };
-  await Promise.all(
-    [workerHost, undefined].map((host) =>
-      repeat({ ...rhythm, signal: stopping }, async () => {
-        await whileLocked(ports.pool, host === undefined ? KEEPER_LOCK : Number.parseInt(host.slice(0, 7), 16), (lost) => keep(host, AbortSignal.any([stopping, lost])));
-      }),
-    ),
-  );
-};
-
 /** Maintains one cluster's backups: archives the log, starts scheduled backups and verifications, expires, purges, and reports problems. */
 export class BackupKeeper {
+  /** The check that is under way. Never rejects. */
+  looking: Promise<unknown> | undefined;
   private readonly access: BackupAccess;
   private readonly lastWork: LastWork;
-  private isLooking = false;
   private isFinished = false;
   private hasTriedDefault = false;
   private last = { atMs: -Infinity, digest: '' };
@@ -123,10 +95,9 @@ export class BackupKeeper {
     await this.beginWhatIsDue(known.state, known.last.version).catch(warn);
     await this.reportSilence().catch(warn);
     const digest = digestOf([known.last.version, state.backups.length, state.repositories]);
-    if (this.isLooking || (digest === this.last.digest && performance.now() - this.last.atMs < LOOK_INTERVAL_MS)) return;
+    if (this.looking !== undefined || (digest === this.last.digest && performance.now() - this.last.atMs < LOOK_INTERVAL_MS)) return;
     this.last = { atMs: performance.now(), digest };
-    this.isLooking = true;
-    void this.look(known.state).catch(warn).finally(() => (this.isLooking = false));
+    this.looking = this.look(known.state).catch(warn).finally(() => (this.looking = undefined));
   }
 
   async look(cluster: ExistingCluster): Promise<void> {

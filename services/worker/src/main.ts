@@ -2,26 +2,20 @@ import { once } from 'node:events';
 import { createServer, type AddressInfo } from 'node:net';
 import { dirname, join } from 'node:path';
 import { fileURLToPath } from 'node:url';
-import { loadOrCreateKeyFile, readConfiguration, refuseWhileRecovering } from '@holdfast/infra/configuration';
+import { readConfiguration, refuseWhileRecovering } from '@holdfast/infra/configuration';
 import { checkTables, DatabaseTooNew } from '@holdfast/infra/migrations';
 import { createRegistry, serveMonitoring, stopOnSignals } from '@holdfast/infra/monitoring';
-import { notifiersFor, ProjectChannels } from '@holdfast/infra/notifiers';
-import { NodeReadings, NodeSamples } from '@holdfast/infra/read-models';
+import { NodeReadings } from '@holdfast/infra/read-models';
 import { checkPayloadKeys, checkTemporal, PayloadKeyMissing } from '@holdfast/infra/temporal';
 import { pino } from 'pino';
 import { Gauge, Histogram } from 'prom-client';
-import { Alerting } from './alerting.js';
-import { Auditing } from './auditing.js';
-import { keepBackups } from './backup-keeper.js';
+import { BackgroundProcess } from './background-process.js';
 import { DirectRuns } from './direct-runs.js';
 import { Dispatching } from './dispatching.js';
 import { DnsKeeper } from './dns-keeper.js';
-import { NodeAccess } from './node-access.js';
-import { observeMigrations } from './migration-observer.js';
-import { Notifications } from './notifications.js';
+import { keepConnectionsOpen } from './open-connections.js';
 import { OperationStarter } from './workflow-run.js';
 import { repeat } from './repeat.js';
-import { Sampler } from './sampler.js';
 import { installRuntime, readWorkflowBundle, runTemporalWorker } from './temporal-worker.js';
 import { buildIdOf, WorkerVersions } from './versions.js';
 import { wire } from './wiring.js';
@@ -38,7 +32,7 @@ const stopping = stopOnSignals(configuration.shutdownGraceMs, logger);
 // The SDK's exporter can only listen by itself, so /metrics fetches from it.
 const exporterAddress = configuration.monitoring && (await freeLoopbackAddress());
 installRuntime(logger, exporterAddress);
-const { storage, secrets, reporting, client, dataConverter, ports, activities, providers, readerGate, dnsNames, workerHost, close } =
+const { storage, secrets, client, dataConverter, ports, activities, providers, readerGate, dnsNames, workerHost, close } =
   wire(configuration, logger);
 const { store, pool } = storage;
 void storage.whenWrong().then(({ message }) => {
@@ -61,6 +55,7 @@ const dispatching = new Dispatching({ store, pool, client, providers, versions, 
 const operations = new OperationStarter(client);
 const direct = new DirectRuns({ store, activities, operations, logger });
 const { engines } = ports.drivers;
+const background = new BackgroundProcess(new URL('background-main.js', import.meta.url), logger);
 const watcher = new Watcher({
   readerGate,
   store,
@@ -73,12 +68,10 @@ const watcher = new Watcher({
   clock: ports.clock,
   logger,
   workerHost,
+  onWatched: (clusterId, cluster) => background.setWatched(clusterId, cluster),
   onProbe: (condition, seconds) => probes.observe({ condition }, seconds),
 });
-const observing = { clusters: () => watcher.watchedClusters(), secrets: reporting.secrets, engines, providers: ports.drivers.providers, logger };
-const sampler = new Sampler({ ...observing, samples: new NodeSamples(reporting.storage.pool) });
-const alerting = new Alerting(reporting.storage, ports.clock, logger, configuration.backsUpByDefault);
-const auditing = new Auditing(reporting.storage, configuration, logger);
+const observing = { clusters: () => watcher.watchedClusters(), providers: ports.drivers.providers, logger };
 
 const checks = {
   'event-store': async () => void (await store.head()),
@@ -89,7 +82,7 @@ const checks = {
     versions.check();
   },
 };
-const reported = { alerts: async () => alerting.check(), audit: async () => auditing.check() };
+const reported = { alerts: async () => background.check('alerts'), audit: async () => background.check('audit') };
 const registry = createRegistry({ ...checks, ...reported });
 const registers = [registry];
 const probes = new Histogram({ name: 'holdfast_watcher_probe_duration_seconds', help: 'Node probes, by result.', labelNames: ['condition'], buckets: [0.005, 0.025, 0.1, 0.5, 1, 2.5, 10], registers });
@@ -108,21 +101,15 @@ await repeat({ name: 'Creating the tables', intervalMs: SCHEMA_RETRY_MS, signal:
 await Promise.all([
   runTemporalWorker({ client, activities, bundle, dataConverter, logger, workerHost, buildId, shutdownGraceMs: configuration.shutdownGraceMs, onState }, stopping).then(() => versions.leave()),
   versions.run(stopping),
-  new Notifications(reporting.storage, notifiersFor(configuration.notifications), ports.clock, logger, new ProjectChannels(reporting.secrets, configuration.notifications.channelNetworks)).run(stopping),
-  alerting.run(stopping),
-  auditing.run(stopping),
   dispatching.run(stopping),
   direct.watchTemporal(client, stopping),
   watcher.run(stopping),
-  sampler.run(stopping),
   new DnsKeeper({ ...observing, names: dnsNames, store }).run(stopping),
-  new NodeAccess({ ...observing, store: reporting.storage.store, pool: reporting.storage.pool, sampler }).run(loadOrCreateKeyFile(configuration.keys.secrets), stopping),
-  observeMigrations(ports, workerHost, logger, stopping),
-  keepBackups({ ...ports, pool }, workerHost, logger, stopping),
+  keepConnectionsOpen(observing, stopping),
+  background.run(stopping),
 ]);
 logger.info('The worker is stopping.');
 await close();
-// A check of backups may still be waiting for a repository.
 process.exit(0);
 
 async function freeLoopbackAddress(): Promise<string> {

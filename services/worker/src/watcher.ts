@@ -18,6 +18,8 @@ export interface WatcherParts extends RemedyParts, Pick<WatchParts, 'onProbe' | 
   readonly providers: ProviderRegistry;
   /** This computer. Machines that are part of another one cannot be reached from here; see `Provider.workerHost`. */
   readonly workerHost?: string;
+  /** Called with each new state of a watched cluster, and without one when it is no longer watched. */
+  readonly onWatched?: (clusterId: string, cluster: ExistingCluster | undefined) => void;
 }
 
 interface Watch {
@@ -35,9 +37,11 @@ export class Watcher {
   private readonly watches = new Map<string, Watch>();
   private readonly parts: WatchParts;
   private readonly workerHost: string | undefined;
+  private readonly onWatched: WatcherParts['onWatched'];
 
   constructor(parts: WatcherParts) {
     this.workerHost = parts.workerHost;
+    this.onWatched = parts.onWatched;
     this.parts = { ...parts, admission: new Admission(parts.providers), worker: randomUUID(), stoodStillSince: noticeStandstills() };
   }
 
@@ -76,7 +80,9 @@ export class Watcher {
     const cluster = (await this.parts.store.readState(stream, CLUSTER_FOLD))?.state;
     if (cluster !== undefined && cluster.status !== 'absent' && cluster.status !== 'deleted') {
       this.clusters.set(clusterId, cluster);
+      if (this.watches.has(clusterId)) this.onWatched?.(clusterId, cluster);
     } else if (this.clusters.delete(clusterId)) {
+      this.onWatched?.(clusterId, undefined);
       await this.parts.readings.forget(clusterId);
     }
   }
@@ -105,12 +111,14 @@ export class Watcher {
     for (const [clusterId, { ending }] of others) {
       ending.abort();
       this.watches.delete(clusterId);
+      this.onWatched?.(clusterId, undefined);
     }
     for (const clusterId of clusterIds) {
       if (this.watches.has(clusterId)) continue;
       const ending = new AbortController();
       const watch = new ClusterWatch(this.parts, clusterId, () => this.clusters.get(clusterId));
       this.watches.set(clusterId, { ending, done: watch.run(ending.signal) });
+      this.onWatched?.(clusterId, this.clusters.get(clusterId));
     }
     await Promise.all(others.map(([, { done }]) => done));
   }

@@ -18,17 +18,17 @@ import { SshProvider } from '@holdfast/infra/providers/ssh';
 import { NodeReadings, PostgresBackupReadings, PostgresMigrationReadings } from '@holdfast/infra/read-models';
 import { createBackupRepositories } from '@holdfast/infra/repositories';
 import { loadOrCreateKeyFile, PostgresSecrets } from '@holdfast/infra/secrets';
-import { openStorage, type Storage } from '@holdfast/infra/storage';
+import { openStorage, type Storage, type StorageOptions } from '@holdfast/infra/storage';
 import { AnswerVerifier, connectTemporal, createDataConverter, type TemporalClient } from '@holdfast/infra/temporal';
 import { LOCAL_SOFTWARE } from '@holdfast/engines/programs';
 import { unprivilegedUser } from '@holdfast/infra/toolchain';
 import type { DataConverter } from '@temporalio/common';
 import type { Logger } from 'pino';
 
-/** Connections of the watcher, operations and backups to the database. Up to five are held for locks and subscriptions; activities hold one for milliseconds. */
-export const DATABASE_CONNECTIONS = 16;
-/** Those of everything that only reports. Up to four are held for locks and subscriptions. */
-export const REPORTING_CONNECTIONS = { maxConnections: 8, ownConnections: 2 };
+/** Connections of the watcher and operations to the database. Up to three are held for locks and subscriptions; activities hold one for milliseconds. */
+export const DATABASE_CONNECTIONS = 13;
+/** Those of the background process. Up to six are held for locks and subscriptions. */
+export const BACKGROUND_CONNECTIONS = { maxConnections: 11, ownConnections: 2 };
 
 /** Metadata for host facts. The facts themselves name the machine. */
 const SSH_PROVIDER = { actor: 'system:provider', correlationId: 'ssh' };
@@ -38,8 +38,6 @@ export interface Wiring {
   readonly storage: Storage;
   readonly store: EventStore;
   readonly secrets: PostgresSecrets;
-  /** For samples, logs, terminals, alerts and the audit. It has its own connections, so that they cannot take those that a failover needs. */
-  readonly reporting: { readonly storage: Storage; readonly secrets: PostgresSecrets };
   readonly client: TemporalClient;
   readonly dataConverter: DataConverter;
   /** What the activities act through. */
@@ -55,12 +53,11 @@ export interface Wiring {
 }
 
 /** Connects activities to adapters; a new provider is one line here. Opens no connection yet. */
-export const wire = (configuration: Configuration, logger?: Pick<Logger, 'warn'>): Wiring => {
+export const wire = (configuration: Configuration, logger?: Pick<Logger, 'warn'>, connections?: StorageOptions): Wiring => {
   const { keys, temporal } = configuration;
-  const storage = openStorage(configuration, { maxConnections: DATABASE_CONNECTIONS });
+  const storage = openStorage(configuration, connections ?? { maxConnections: DATABASE_CONNECTIONS });
   const { store, pool } = storage;
   const secrets = new PostgresSecrets(pool, loadOrCreateKeyFile(keys.secrets));
-  const reporting = openStorage(configuration, REPORTING_CONNECTIONS);
   const dataConverter = createDataConverter(keys.codec, temporal.encrypt);
   const workerHost = workerHostOf(configuration);
   const packages = { recipes: PACKAGE_RECIPES, makerSources: configuration.makerSources };
@@ -84,7 +81,6 @@ export const wire = (configuration: Configuration, logger?: Pick<Logger, 'warn'>
     storage,
     store,
     secrets,
-    reporting: { storage: reporting, secrets: new PostgresSecrets(reporting.pool, loadOrCreateKeyFile(keys.secrets)) },
     client,
     dataConverter,
     ports,
@@ -93,7 +89,7 @@ export const wire = (configuration: Configuration, logger?: Pick<Logger, 'warn'>
     providers: Object.values(drivers.providers),
     readerGate: drivers.endpoint,
     dnsNames: drivers.dnsNames,
-    close: () => Promise.all([ssh.close(), client.connection.close(), storage.close(), reporting.close()]),
+    close: () => Promise.all([ssh.close(), client.connection.close(), storage.close()]),
   };
 };
 

@@ -1,0 +1,44 @@
+// The worker's second process. It runs what may take long and what no failover needs, so that none of it can delay one.
+import { dirname, join } from 'node:path';
+import { fileURLToPath } from 'node:url';
+import { loadOrCreateKeyFile, readConfiguration } from '@holdfast/infra/configuration';
+import { stopOnSignals } from '@holdfast/infra/monitoring';
+import { notifiersFor, ProjectChannels } from '@holdfast/infra/notifiers';
+import { NodeSamples } from '@holdfast/infra/read-models';
+import { pino } from 'pino';
+import { Alerting } from './alerting.js';
+import { Auditing } from './auditing.js';
+import { linkToWorker } from './background-link.js';
+import { keepBackups } from './backup-keepers.js';
+import { observeMigrations } from './migration-observer.js';
+import { NodeAccess } from './node-access.js';
+import { Notifications } from './notifications.js';
+import { Sampler } from './sampler.js';
+import { BACKGROUND_CONNECTIONS, wire } from './wiring.js';
+
+const repository = join(dirname(fileURLToPath(import.meta.url)), '..', '..', '..');
+const logger = pino({ name: 'worker' }).child({ process: 'background' });
+const configuration = readConfiguration(process.env, repository);
+const stopping = stopOnSignals(configuration.shutdownGraceMs, logger);
+const { storage, secrets, ports, workerHost, close } = wire(configuration, logger, BACKGROUND_CONNECTIONS);
+const { store, pool } = storage;
+
+const alerting = new Alerting(storage, ports.clock, logger, configuration.backsUpByDefault);
+const auditing = new Auditing(storage, configuration, logger);
+const clusters = linkToWorker({ alerts: async () => alerting.check(), audit: async () => auditing.check() });
+const observing = { clusters, secrets, engines: ports.drivers.engines, providers: ports.drivers.providers, logger };
+const sampler = new Sampler({ ...observing, samples: new NodeSamples(pool) });
+const channels = new ProjectChannels(secrets, configuration.notifications.channelNetworks);
+
+await Promise.all([
+  new Notifications(storage, notifiersFor(configuration.notifications), ports.clock, logger, channels).run(stopping),
+  alerting.run(stopping),
+  auditing.run(stopping),
+  sampler.run(stopping),
+  new NodeAccess({ ...observing, store, pool, sampler }).run(loadOrCreateKeyFile(configuration.keys.secrets), stopping),
+  observeMigrations(ports, workerHost, logger, stopping),
+  keepBackups({ ...ports, pool }, workerHost, logger, stopping),
+]);
+await close();
+// A check of backups may still be waiting for a repository.
+process.exit(0);
