@@ -39,6 +39,7 @@ export { DnsNames, pointName } from './lib/dns-name.js';
 export { findDriver } from './lib/engine-drivers.js';
 export { presentable, toApplicationFailure } from './lib/failures.js';
 export * from './lib/archive-index.js';
+export * from './lib/forwarding.js';
 export * from './lib/backup-access.js';
 export { observeMigration } from './migration.activities.js';
 

@@ -20,12 +20,12 @@ const repository = join(dirname(fileURLToPath(import.meta.url)), '..', '..', '..
 const logger = pino({ name: 'worker' }).child({ process: 'background' });
 const configuration = readConfiguration(process.env, repository);
 const stopping = stopOnSignals(configuration.shutdownGraceMs, logger);
-const { storage, secrets, ports, workerHost, close } = wire(configuration, logger, BACKGROUND_CONNECTIONS);
+const { storage, secrets, ports, activities, workerHost, close } = wire(configuration, logger, BACKGROUND_CONNECTIONS);
 const { store, pool } = storage;
 
 const alerting = new Alerting(storage, ports.clock, logger, configuration.backsUpByDefault);
 const auditing = new Auditing(storage, configuration, logger);
-const clusters = linkToWorker({ alerts: async () => alerting.check(), audit: async () => auditing.check() });
+const { clusters, idle } = linkToWorker({ alerts: async () => alerting.check(), audit: async () => auditing.check() }, activities, logger);
 const observing = { clusters, secrets, engines: ports.drivers.engines, providers: ports.drivers.providers, logger };
 const sampler = new Sampler({ ...observing, samples: new NodeSamples(pool) });
 const channels = new ProjectChannels(secrets, configuration.notifications.channelNetworks);
@@ -39,6 +39,7 @@ await Promise.all([
   observeMigrations(ports, workerHost, logger, stopping),
   keepBackups({ ...ports, pool }, workerHost, logger, stopping),
 ]);
+await idle();
 await close();
 // A check of backups may still be waiting for a repository.
 process.exit(0);

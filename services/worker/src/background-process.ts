@@ -1,18 +1,24 @@
 import { fork, type ChildProcess } from 'node:child_process';
 import { once } from 'node:events';
 import { setInterval } from 'node:timers';
+import { ActivityForwarder, type ActivityOrder, type ActivityReport, type AllActivities } from '@holdfast/activities';
 import type { ExistingCluster } from '@holdfast/domain';
 import type { PartHealth } from '@holdfast/infra/monitoring';
 import type { Logger } from 'pino';
 import { pause } from './repeat.js';
 
-/** To the background process: the state of a watched cluster, or that it is no longer watched. */
-export interface WatchedChange {
-  readonly clusterId: string;
-  readonly cluster: ExistingCluster | undefined;
-}
+/** A cluster without a state is no longer watched. */
+export type ToBackground = ActivityOrder | { readonly kind: 'watched'; readonly clusterId: string; readonly cluster: ExistingCluster | undefined };
+export type FromBackground = ActivityReport | { readonly kind: 'checks'; readonly parts: readonly PartHealth[] };
 
-export interface BackgroundTimes {
+/** The activities that list or transfer what a repository holds. */
+const FORWARDED: readonly (keyof AllActivities)[] = [
+  ...(['checkRepository', 'takeBackup', 'publishBackup', 'cleanUpBackup', 'verifyBackup'] as const),
+  ...(['deleteBackup', 'retainBackups', 'purgeBackups', 'restoreNode', 'inspectBackup'] as const),
+];
+const EXITED = "The worker's background process has exited";
+
+interface BackgroundTimes {
   /** The background process sends its checks this often. */
   readonly reportMs: number;
   /** After so many missing reports its checks fail. They are counted, not timed, so that a pause of both processes is no silence. */
@@ -29,6 +35,9 @@ export const BACKGROUND_TIMES: BackgroundTimes = { reportMs: 1_000, missedUntilF
  */
 export class BackgroundProcess {
   private readonly watched = new Map<string, ExistingCluster>();
+  private readonly forwarder = new ActivityForwarder((order) => this.order(order));
+  /** Orders wait here for the next process. Undefined when none will come. */
+  private waiting: ActivityOrder[] | undefined = [];
   private child: ChildProcess | undefined;
   private reported: readonly PartHealth[] = [];
   private missed = 0;
@@ -37,19 +46,27 @@ export class BackgroundProcess {
   constructor(
     private readonly program: URL,
     private readonly logger: Pick<Logger, 'error'>,
-    private readonly times: BackgroundTimes = BACKGROUND_TIMES,
   ) {}
+
+  /** Returns the activities, with those replaced that run in the process. */
+  forwarding(activities: AllActivities): AllActivities {
+    return { ...activities, ...this.forwarder.forwarding(FORWARDED) };
+  }
 
   /** Never waits for the process. */
   setWatched(clusterId: string, cluster: ExistingCluster | undefined): void {
     if (cluster === undefined) this.watched.delete(clusterId);
     else this.watched.set(clusterId, cluster);
-    this.send({ clusterId, cluster });
+    this.send({ kind: 'watched', clusterId, cluster });
   }
 
   /** Returns or throws what this check of the process said last. */
   check(name: string): string {
-    const problem = this.hasExited ? 'has exited, and is being restarted' : this.missed >= this.times.missedUntilFailing ? 'is not responding' : undefined;
+    const problem = this.hasExited
+      ? 'has exited, and is being restarted'
+      : this.missed >= BACKGROUND_TIMES.missedUntilFailing
+        ? 'is not responding'
+        : undefined;
     if (problem !== undefined) throw new Error(`The worker's background process ${problem}. See the worker log.`);
     const { ok, detail } = this.reported.find((part) => part.name === name) ?? { ok: true, detail: 'It is starting.' };
     if (!ok) throw new Error(detail);
@@ -60,25 +77,35 @@ export class BackgroundProcess {
   async run(signal: AbortSignal): Promise<void> {
     while (!signal.aborted) {
       const end = await this.runOnce(signal).catch((error: unknown) => ({ err: error }));
-      if (signal.aborted) return;
+      this.forwarder.failAll(`${EXITED}. See the worker log.`);
+      if (signal.aborted) break;
       this.hasExited = true;
-      this.logger.error(end, "The worker's background process has exited; restarting it. Until then, backups are not scheduled and alerts not sent here.");
-      await pause(this.times.restartMs, signal);
+      this.logger.error(end, `${EXITED}; restarting it. Until then, this worker runs no backups and sends no alerts.`);
+      await pause(BACKGROUND_TIMES.restartMs, signal);
     }
+    this.waiting = undefined;
+    this.forwarder.failAll(`${EXITED}, since the worker is stopping.`);
   }
 
   private async runOnce(signal: AbortSignal): Promise<{ code: unknown; signal: unknown }> {
-    const child = fork(this.program, { execArgv: process.execArgv.filter((option) => !option.startsWith('--inspect')) });
+    // JSON would turn an undefined argument of an activity into null.
+    const child = fork(this.program, { serialization: 'advanced', execArgv: process.execArgv.filter((option) => !option.startsWith('--inspect')) });
     [this.child, this.missed] = [child, 0];
-    child.on('message', (reported: readonly PartHealth[]) => ([this.reported, this.missed, this.hasExited] = [reported, 0, false]));
-    const timer = setInterval(() => this.countMissed(child), this.times.reportMs);
+    child.on('message', (message: FromBackground) => {
+      if (message.kind === 'checks') [this.reported, this.missed, this.hasExited] = [message.parts, 0, false];
+      else this.forwarder.receive(message);
+    });
+    const timer = setInterval(() => this.countMissed(child), BACKGROUND_TIMES.reportMs);
     const stop = (): void => void child.kill('SIGTERM');
     signal.addEventListener('abort', stop, { once: true });
     try {
-      for (const [clusterId, cluster] of this.watched) this.send({ clusterId, cluster });
-      const [code, endedBy] = (await once(child, 'exit')) as unknown[];
+      for (const [clusterId, cluster] of this.watched) this.send({ kind: 'watched', clusterId, cluster });
+      for (const order of this.waiting?.splice(0) ?? []) this.send(order);
+      // Unlike `exit`, this comes after its last message.
+      const [code, endedBy] = (await once(child, 'close')) as unknown[];
       return { code, signal: endedBy };
     } finally {
+      this.child = undefined;
       clearInterval(timer);
       signal.removeEventListener('abort', stop);
     }
@@ -86,13 +113,19 @@ export class BackgroundProcess {
 
   private countMissed(child: ChildProcess): void {
     this.missed += 1;
-    if (this.missed !== this.times.missedUntilKilled) return;
+    if (this.missed !== BACKGROUND_TIMES.missedUntilKilled) return;
     this.logger.error({ pid: child.pid }, "The worker's background process is not responding; killing it.");
     child.kill('SIGKILL');
   }
 
-  private send(change: WatchedChange): void {
-    // Sending fails only if the process is exiting. The next one gets all clusters.
-    if (this.child?.connected === true) this.child.send(change, () => undefined);
+  private order(order: ActivityOrder): void {
+    if (this.waiting === undefined) this.forwarder.failAll(`${EXITED}, since the worker is stopping.`);
+    else if (this.child === undefined) this.waiting.push(order);
+    else this.send(order);
+  }
+
+  private send(message: ToBackground): void {
+    // Sending fails only if the process is exiting. Its activities then fail, and the next one gets all clusters.
+    if (this.child?.connected === true) this.child.send(message, () => undefined);
   }
 }

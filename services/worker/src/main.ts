@@ -98,8 +98,9 @@ await repeat({ name: 'Creating the tables', intervalMs: SCHEMA_RETRY_MS, signal:
   ready.abort();
 });
 
+const polling = { client, bundle, dataConverter, logger, workerHost, buildId, shutdownGraceMs: configuration.shutdownGraceMs, onState };
 await Promise.all([
-  runTemporalWorker({ client, activities, bundle, dataConverter, logger, workerHost, buildId, shutdownGraceMs: configuration.shutdownGraceMs, onState }, stopping).then(() => versions.leave()),
+  runTemporalWorker({ ...polling, activities: background.forwarding(activities) }, stopping).then(() => versions.leave()),
   versions.run(stopping),
   dispatching.run(stopping),
   direct.watchTemporal(client, stopping),
