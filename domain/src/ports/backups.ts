@@ -103,7 +103,17 @@ export interface StoredObject {
   readonly checksum: string;
 }
 
+/** Where a long command runs as a service on its machine. A later call with the same place waits for it, or takes its result. */
+export interface JobPlace {
+  readonly name: string;
+  readonly key: string;
+  /** A script that the machine runs every few seconds. When it succeeds, the command is ended. */
+  readonly guard?: string;
+}
+
 export interface TransferOptions {
+  /** Without it, the transfer ends with the call. */
+  readonly place?: JobPlace | undefined;
   readonly signal: AbortSignal;
   /** Called every few seconds during progress. A transfer has no time limit, but fails if it stalls. */
   readonly onProgress?: (progress: CopyProgress) => void;
@@ -156,6 +166,11 @@ export interface ServerBackup {
 }
 
 export interface BackupJob extends TransferOptions {
+  /**
+   * With a key, `take`, `restore` and `verify` go on after WorkerStopping or a lost connection, and the next call with that key continues them.
+   * A backup keeps the prefix of the call that began it.
+   */
+  readonly key?: string;
   readonly node: EngineNode;
   readonly credentials: EngineCredentials;
   readonly repository: AttachedRepository;
