@@ -2,7 +2,7 @@
 import { createApi } from '@holdfast/api';
 import { readConfiguration } from '@holdfast/infra/configuration';
 import { afterAll, afterEach, beforeAll, describe, expect, it } from '@jest/globals';
-import { OpenIdProvider, type Lie } from '../support/openid-provider.js';
+import { OpenIdProvider, type Lie, type Strictness } from '../support/openid-provider.js';
 import { ApiHarness, expectProblem, type Reply } from './api.harness.js';
 import { browserAfter, inProject, OWN_PAGE, secretInLink, tokenOf, type Headers } from './api.people-support.js';
 
@@ -142,6 +142,40 @@ describe('a provider', () => {
     for (const wrong of [{ HOLDFAST_OIDC_ISSUER: 'http://id.example.org' }, { HOLDFAST_PUBLIC_URL: '' }, { HOLDFAST_PUBLIC_URL: `${ORIGIN}/path` }]) {
       expect(() => readConfiguration({ ...env, ...wrong }, '.')).toThrow(Object.keys(wrong)[0]);
     }
+  });
+});
+
+describe('the client’s secret', () => {
+  const [BASIC, POST] = ['client_secret_basic', 'client_secret_post'] as const;
+  const [REFUSED, KNOWN] = ['/sign-in#failure=refused', '/sign-in#failure=not-a-member'];
+
+  // Only somebody whom the provider has identified is told that they are no member.
+  it.each<[string, Strictness, string, string[]]>([
+    ['in the body if the provider lists both methods and refuses the header', { lists: [BASIC, POST], accepts: POST }, KNOWN, [BASIC, POST, POST]],
+    ['in the body from then on if that refusal has spent the code', { lists: [BASIC, POST], accepts: POST, spendsCode: true }, REFUSED, [BASIC, POST, POST]],
+    ['in the body at once if the provider lists nothing else', { lists: [POST], accepts: POST, spendsCode: true }, KNOWN, [POST, POST]],
+    ['in the header at once if the client is registered for that', { lists: [POST, BASIC], accepts: BASIC, spendsCode: true }, KNOWN, [BASIC, BASIC]],
+    ['in the header if the provider takes it there without listing that', { lists: [POST], accepts: BASIC }, KNOWN, [POST, BASIC, BASIC]],
+  ])('is sent %s', async (_, strictness, first, methods) => {
+    const strict = await OpenIdProvider.start(ORIGIN, strictness);
+    const [app, own] = [await createApi({ ...api.dependencies, oidc: strict.settings }), { app: api.app, provider }];
+    Object.assign(api, { app });
+    provider = strict;
+    try {
+      expect([await signIn('stranger'), await signIn('stranger')].map(({ headers }) => headers['location'])).toEqual([first, KNOWN]);
+      expect(strict.methodsSeen).toEqual(methods);
+    } finally {
+      Object.assign(api, { app: own.app });
+      provider = own.provider;
+      await Promise.all([app.close(), strict.stop()]);
+    }
+  });
+
+  it('is not sent another way because a code is invalid', async () => {
+    const begun = await visit('sub-of-alice');
+    begun.answer.searchParams.set('code', 'mistyped');
+    expectFailure(await comeBack(begun), 'refused');
+    expect(provider.methodsSeen).not.toContain(POST);
   });
 });
 

@@ -3,6 +3,7 @@ import { once } from 'node:events';
 import { createServer, type Server } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import type { OidcSettings } from '@holdfast/infra/configuration';
+import { text } from 'node:stream/consumers';
 import Provider from 'oidc-provider';
 
 const CLIENT = { clientId: 'holdfast', clientSecret: 'the-secret-of-the-client' };
@@ -13,16 +14,32 @@ export interface Lie {
   readonly signature?: 'other-key' | 'none' | 'client-secret' | 'left-out';
 }
 
+export type SecretMethod = 'client_secret_basic' | 'client_secret_post';
+
+/** oidc-provider itself takes the secret in either place. Other providers do not. */
+export interface Strictness {
+  /** What the discovery document lists. */
+  readonly lists: readonly SecretMethod[];
+  readonly accepts: SecretMethod;
+  /** Whether a request with the wrong method uses up the authorization code. */
+  readonly spendsCode?: boolean;
+}
+
 /** oidc-provider on a free port. It requires PKCE, and signs in whoever `account` names without asking. */
 export class OpenIdProvider {
   account = 'nobody';
   lie: Lie | undefined;
+  /** How each request for tokens carried the secret. */
+  readonly methodsSeen: SecretMethod[] = [];
   private readonly key = generateKeyPairSync('rsa', { modulusLength: 2048 }).privateKey;
 
-  private constructor(private readonly server: Server) {}
+  private constructor(
+    private readonly server: Server,
+    private readonly strictness: Strictness | undefined,
+  ) {}
 
-  static async start(holdfastOrigin: string): Promise<OpenIdProvider> {
-    const started = new OpenIdProvider(createServer().listen(0, '127.0.0.1'));
+  static async start(holdfastOrigin: string, strictness?: Strictness): Promise<OpenIdProvider> {
+    const started = new OpenIdProvider(createServer().listen(0, '127.0.0.1'), strictness);
     await once(started.server, 'listening');
     started.serve(holdfastOrigin);
     return started;
@@ -47,13 +64,24 @@ export class OpenIdProvider {
       findAccount: (_, accountId) => ({ accountId, claims: () => ({ sub: accountId }) }),
       ttl: { AccessToken: 600, Grant: 600, IdToken: 600, Interaction: 600, Session: 600 },
     });
+    const { strictness } = this;
     provider.use(async (context, next) => {
       if (context.path.startsWith('/interaction/')) {
         const grant = new provider.Grant({ accountId: this.account, clientId: CLIENT.clientId });
         grant.addOIDCScope('openid');
         return context.redirect(await provider.interactionResult(context.req, context.res, { login: { accountId: this.account }, consent: { grantId: await grant.save() } }));
       }
+      const method = context.get('authorization') === '' ? 'client_secret_post' : 'client_secret_basic';
+      if (context.path === '/token') this.methodsSeen.push(method);
+      if (context.path === '/token' && strictness !== undefined && method !== strictness.accepts) {
+        const code = new URLSearchParams(await text(context.req)).get('code') ?? '';
+        if (strictness.spendsCode === true) await (await provider.AuthorizationCode.find(code))?.destroy();
+        // RFC 6749, section 5.2, asks for a challenge if the client has used the header.
+        if (method === 'client_secret_basic') context.set('www-authenticate', 'Basic realm="tokens"');
+        return void Object.assign(context, { status: 401, body: { error: 'invalid_client' } });
+      }
       await next();
+      if (strictness !== undefined && context.path.startsWith('/.well-known/')) Object.assign(context.body as object, { token_endpoint_auth_methods_supported: strictness.lists });
       const body = context.body as { id_token?: string | undefined } | undefined;
       if (this.lie !== undefined && body?.id_token !== undefined) body.id_token = this.falsify(body.id_token, this.lie);
     });

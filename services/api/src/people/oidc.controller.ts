@@ -1,7 +1,6 @@
 // Sign-in through an OpenID provider, by the authorization code flow with PKCE.
 import { messageOf } from '@holdfast/domain';
 import { personOf, type Browser, type Identity, type SessionHolder } from '@holdfast/infra/access';
-import type { OidcSettings } from '@holdfast/infra/configuration';
 import { Body, Controller, Get, Inject, Post, Req, Res } from '@nestjs/common';
 import { ApiTags } from '@nestjs/swagger';
 import type { FastifyReply, FastifyRequest } from 'fastify';
@@ -11,6 +10,7 @@ import { cookieOf, fromOtherPage, isFromOtherPage, originOf } from '../access/ac
 import { API_DEPENDENCIES, type ApiDependencies } from '../api-dependencies.js';
 import { Answers } from '../http/requests.js';
 import { notFound, unavailable } from '../problems/problem.js';
+import { OidcClient } from './oidc-client.js';
 import { browserOf, invalidInvitation, setSessionCookie } from './sessions.controller.js';
 
 const startBody = z
@@ -31,12 +31,11 @@ type Failure = 'expired' | 'refused' | 'not-a-member' | 'invitation-invalid' | '
 
 const CALLBACK = '/v1/oidc/callback';
 const ATTEMPT_SECONDS = 600;
-const PROVIDER_TIMEOUT_SECONDS = 10;
 
 @ApiTags('sessions')
 @Controller('v1/oidc')
 export class OidcController {
-  private provider: client.Configuration | undefined;
+  private provider: OidcClient | undefined;
 
   constructor(@Inject(API_DEPENDENCIES) private readonly ports: ApiDependencies) {}
 
@@ -51,7 +50,7 @@ export class OidcController {
     // Lax: the browser comes back from another site.
     void reply.setCookie(name, JSON.stringify({ ...body, state, nonce, verifier } satisfies Attempt), { ...options, sameSite: 'lax', maxAge: ATTEMPT_SECONDS });
     const challenge = { code_challenge: await client.calculatePKCECodeChallenge(verifier), code_challenge_method: 'S256' };
-    return { url: client.buildAuthorizationUrl(provider, { redirect_uri: originOf(request, this.ports) + CALLBACK, scope: 'openid', state, nonce, ...challenge }).href };
+    return { url: client.buildAuthorizationUrl(provider.configuration, { redirect_uri: originOf(request, this.ports) + CALLBACK, scope: 'openid', state, nonce, ...challenge }).href };
   }
 
   @Get('callback')
@@ -77,7 +76,8 @@ export class OidcController {
   private async identify(request: FastifyRequest, { state, nonce, verifier }: Attempt): Promise<Identity> {
     const answer = new URL(CALLBACK, originOf(request, this.ports));
     answer.search = new URL(request.url, answer).search;
-    const tokens = await client.authorizationCodeGrant(await this.discovered(), answer, { expectedState: state, expectedNonce: nonce, pkceCodeVerifier: verifier, idTokenExpected: true });
+    const provider = await this.discovered();
+    const tokens = await provider.redeem(answer, { expectedState: state, expectedNonce: nonce, pkceCodeVerifier: verifier, idTokenExpected: true });
     const { iss = '', sub = '' } = tokens.claims() ?? {};
     if (sub === '') throw new Error('The ID token has no subject');
     return { issuer: iss, subject: sub };
@@ -97,23 +97,15 @@ export class OidcController {
   }
 
   /** Asks the provider at the first sign-in, so that the API starts, and tokens work, while the provider is down. */
-  private async discovered(): Promise<client.Configuration> {
+  private async discovered(): Promise<OidcClient> {
     const { oidc } = this.ports;
     if (oidc === undefined) throw notFound('no-openid-provider', 'This installation has no OpenID provider. Sign in with a token.');
-    this.provider ??= await discover(oidc).catch((error: unknown) => {
+    this.provider ??= await OidcClient.discover(oidc).catch((error: unknown) => {
       throw unavailable('openid-provider-unavailable', `The OpenID provider at ${oidc.issuer} cannot be used: ${messageOf(error)}. Try again, or sign in with a token.`);
     });
     return this.provider;
   }
 }
-
-/** By default the library trusts an ID token because of the TLS connection that delivered it. Here its signature is verified, too. */
-const discover = ({ issuer, clientId, clientSecret }: OidcSettings): Promise<client.Configuration> =>
-  client.discovery(new URL(issuer), clientId, undefined, clientSecret === undefined ? client.None() : client.ClientSecretBasic(clientSecret), {
-    timeout: PROVIDER_TIMEOUT_SECONDS,
-    // The configuration allows plain HTTP only on this computer.
-    execute: [client.enableNonRepudiationChecks, ...(issuer.startsWith('http:') ? [client.allowInsecureRequests] : [])],
-  });
 
 const attemptIn = (cookie: string | undefined): Attempt | undefined => {
   try {
