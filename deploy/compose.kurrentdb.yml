@@ -15,7 +15,7 @@ services:
   admin: *facts
 
   kurrentdb:
-    image: kurrentplatform/kurrentdb:25.1.0
+    image: kurrentplatform/kurrentdb:25.1.3
     restart: unless-stopped
     security_opt: [no-new-privileges:true]
     logging:
@@ -26,6 +26,7 @@ services:
       KURRENTDB_RUN_PROJECTIONS: None
       KURRENTDB_INSECURE: "true"
       KURRENTDB_DISABLE_LOG_FILE: "true"
+      KURRENTDB_TELEMETRY_OPTOUT: "true"
       KURRENTDB_ADVERTISE_HOST_TO_CLIENT_AS: 172.29.113.13
     healthcheck:
       test: [CMD, curl, --fail, --silent, "http://127.0.0.1:2113/health/live"]

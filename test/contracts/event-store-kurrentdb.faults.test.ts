@@ -4,7 +4,7 @@ import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, it, jest } from '@jest/globals';
-import { EventStoreUnavailable, POSITION_START, PositionLost, type EventStore } from '@holdfast/domain';
+import { EventStoreUnavailable, POSITION_START, PositionLost, VersionConflict, type EventStore } from '@holdfast/domain';
 import { X509Issuer } from '@holdfast/infra/certificates';
 import { ConfigurationError } from '@holdfast/infra/configuration';
 import { within } from '@holdfast/infra/networks';
@@ -131,7 +131,8 @@ describe('a node that is behind', () => {
 });
 
 describe('the index', () => {
-  it('follows a restore of the server, after which other events have the same offsets', async () => {
+  it.each([false, true])('follows a restore of the server, after which other events have the same offsets (before version 24: %s)', async (isBeforeVersion24) => {
+    Object.assign(leader(), { isBeforeVersion24 });
     const kept = await store.append(STREAM, 'no-stream', [fact('A')]);
     const [backup, lost] = [cluster.log.end, fact('B')];
     const { position } = await store.append(STREAM, 0, [lost]);
@@ -140,6 +141,31 @@ describe('the index', () => {
     await expect(store.readAll({ after: position, limit: 1 })).rejects.toThrow(PositionLost);
     expect(await store.head()).toBe(kept.position);
     expect(await store.append(STREAM, 0, [lost])).toMatchObject({ version: 1, deduplicated: false });
+  });
+
+  it('follows a restore of an old server that has lost only events of others', async () => {
+    leader().isBeforeVersion24 = true;
+    const { position } = await store.append(STREAM, 'no-stream', [fact('A')]);
+    const backup = cluster.log.end;
+    for (const type of ['One', 'Two']) cluster.log.note('other', type, '{}');
+    await store.head();
+    cluster.log.restore(backup);
+    cluster.log.note('other', 'Large', JSON.stringify({ text: 'x'.repeat(2_000) }));
+    expect(await store.head()).toBe(position);
+  });
+
+  it.each([['of-all', false], ['every', false], ['of-all', true]] as const)('is kept, and nothing is written, while reads fail (%s, before version 24: %s)', async (failingReads, isBeforeVersion24) => {
+    const { position } = await store.append(STREAM, 'no-stream', [fact('A')]);
+    const indexes = async (): Promise<unknown[]> => (await open(cluster.url).pool.query('select id from kurrentdb.indexes order by id')).rows;
+    const [before, { end }] = [await indexes(), cluster.log];
+    Object.assign(leader(), { failingReads, isBeforeVersion24 });
+    for (const failure of [await failureOf(store.head()), await failureOf(store.head())]) {
+      expect(failure).toBeInstanceOf(EventStoreUnavailable);
+      expect(String(failure)).toContain('Check its log and its disk');
+    }
+    expect([await indexes(), cluster.log.end]).toEqual([before, end]);
+    leader().failingReads = 'none';
+    expect(await store.head()).toBe(position);
   });
 
   it('survives a scavenge and its own loss, and leaves out the events of others', async () => {
@@ -182,6 +208,58 @@ describe('the index', () => {
     } finally {
       process.kill(rows[0].pid, 'SIGCONT');
     }
+  });
+});
+
+describe('an append behind one that is not committed yet', () => {
+  beforeEach(async () => {
+    await store.append(STREAM, 'no-stream', [fact('A')]);
+    leader().replicatedUpTo = cluster.log.end;
+    cluster.log.note(`holdfast.${STREAM}`, 'B', '{}');
+  });
+
+  it('waits for it, with pauses, and conflicts only if it expects a version', async () => {
+    const [node, before] = [leader(), leader().appends];
+    setTimeout(() => (node.replicatedUpTo = Infinity), 2_000);
+    const [any, exact] = await Promise.all([store.append(STREAM, 'any', [fact('C')]), failureOf(store.append(STREAM, 0, [fact('D')]))]);
+    expect(exact).toBeInstanceOf(VersionConflict);
+    expect([any.version, typesOnServer()]).toEqual([2, ['A', 'B', 'C']]);
+    expect(node.appends - before).toBeLessThan(60);
+  });
+
+  it('reports an unavailable store if it is never committed', async () => {
+    const failure = await failureOf(open(cluster.url, 2_000).store.append(STREAM, 'any', [fact('C')]));
+    expect(failure).toBeInstanceOf(EventStoreUnavailable);
+    expect(String(failure)).toContain('has not committed an earlier append');
+  });
+});
+
+describe('a stream that somebody has', () => {
+  const FATES = [['deleted', Infinity], ['let expire', 1]] as const;
+
+  it.each(FATES)('%s is not taken for an empty one', async (_, truncatedBefore) => {
+    await store.append(STREAM, 'no-stream', [fact('A')]);
+    cluster.log.truncatedBefore.set(`holdfast.${STREAM}`, truncatedBefore);
+    await expect(store.readStream(STREAM)).rejects.toThrow(`event 0 of stream holdfast.${STREAM}`);
+    expect([await store.readStream(STREAM, { fromVersion: 1 }), await store.readStream('cluster-2')]).toEqual([[], []]);
+  });
+
+  it('deleted permanently is named', async () => {
+    await store.append(STREAM, 'no-stream', [fact('A')]);
+    cluster.log.tombstoned.add(`holdfast.${STREAM}`);
+    for (const failure of [await failureOf(store.readStream(STREAM)), await failureOf(store.append(STREAM, 0, [fact('B')]))]) {
+      expect(failure).toBeInstanceOf(EventStoreUnavailable);
+      expect(String(failure)).toContain(`permanently deleted stream holdfast.${STREAM}`);
+    }
+  });
+
+  it.each(FATES)('%s is named if it holds the identity, which returns with its event', async (_, truncatedBefore) => {
+    await store.append(STREAM, 'no-stream', [fact('A')]);
+    cluster.log.truncatedBefore.set('holdfast:identity', truncatedBefore);
+    const { store: fresh } = open(cluster.url, 2_000);
+    await expect(within(WAIT_MS / 2, fresh.head())).rejects.toThrow('event 0 of stream holdfast:identity');
+    cluster.log.truncatedBefore.clear();
+    expect(await typesIn(fresh)).toEqual(['A']);
   });
 });
 

@@ -35,6 +35,10 @@ export class KurrentDbLog extends EventEmitter<{ event: [LoggedEvent] }> {
   /** Appends without an exact revision are recognised as repeats only from this cache. */
   private readonly recent = new Map<string, LoggedEvent>();
   private scavenged: number[] = [];
+  /** `$tb` of each stream: reads of the stream leave out earlier revisions, and `$all` keeps them. Infinity after a soft delete. */
+  readonly truncatedBefore = new Map<string, number>();
+  /** Streams after a hard delete. */
+  readonly tombstoned = new Set<string>();
 
   /** A new server is not empty. */
   constructor() {
@@ -58,7 +62,10 @@ export class KurrentDbLog extends EventEmitter<{ event: [LoggedEvent] }> {
     const before = events.map(({ id }, index) => (isExact ? stored[expected + 1 + index] : this.recent.get(id))).map((found, index) => (found?.id === events[index]?.id && found?.stream === stream ? found : undefined));
     // Only the first id decides whether it is a repeat. Ids in other streams, or at other revisions, are not looked at.
     if (before[0] !== undefined) return before.includes(undefined) ? { current } : { last: before.at(-1) };
-    if (isExact && expected !== current) return { current };
+    const isSoftDeleted = this.truncatedBefore.get(stream) === Infinity;
+    if (isExact && expected !== current && !(isSoftDeleted && expected === -1)) return { current };
+    // An append reopens a soft-deleted stream, without its earlier events.
+    if (isSoftDeleted) this.truncatedBefore.set(stream, current + 1);
     const written = events.map((event) => this.write(stream, event));
     // The system projection $by_category links each event into the stream of its name's part before the first hyphen.
     if (!stream.startsWith('$') && stream.includes('-')) for (const { revision } of written) this.note(`$ce-${stream.split('-')[0]}`, '$>', `${revision}@${stream}`);

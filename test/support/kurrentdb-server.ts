@@ -79,8 +79,11 @@ export class Refusal extends Error {
 /** What a leader answers when no majority has confirmed an append. The append may still be committed. */
 export const commitTimeout = (): Refusal => new Refusal(status.ABORTED, 'Operation timed out: Commit phase timeout.');
 
+const streamDeleted = (stream: string): Refusal =>
+  new Refusal(status.FAILED_PRECONDITION, `Event stream '${stream}' is deleted.`, { exception: 'stream-deleted', 'stream-name': stream });
+
 export class KurrentDbNode {
-  /** The node has only the events before this offset. */
+  /** Reads return only the events before this offset. A leader checks appends against later ones too, which it has written and not yet committed. */
   replicatedUpTo = Infinity;
   /** It was cut off while it led, and has not noticed yet. */
   believesItLeads = false;
@@ -88,6 +91,11 @@ export class KurrentDbNode {
   hangs = false;
   /** How long each event of a read takes to send, as large ones do. */
   eventMs = 0;
+  /** These reads meet an exception, such as an error of the disk. */
+  failingReads: 'none' | 'of-all' | 'every' = 'none';
+  /** Before version 24 there is no result `InvalidPosition`, and no result comes with a reason. */
+  isBeforeVersion24 = false;
+  appends = 0;
   subscriptions = 0;
   private port = 0;
   private running: { listener: Listener; server: Server } | undefined;
@@ -159,6 +167,8 @@ export class KurrentDbNode {
     }
     await this.admit(call.metadata);
     const { cluster } = this;
+    this.appends += 1;
+    if (cluster.log.tombstoned.has(stream)) throw streamDeleted(stream);
     if (this.believesItLeads) {
       this.believesItLeads = false;
       throw commitTimeout();
@@ -181,15 +191,21 @@ export class KurrentDbNode {
     if (options.hasSubscription()) return this.subscribe(call, options.getFilter());
     const isHere = ({ offset }: LoggedEvent): boolean => offset < this.replicatedUpTo;
     let events: readonly LoggedEvent[] | undefined;
+    if (this.failingReads === 'every' || (this.failingReads === 'of-all' && one === undefined)) {
+      throw new Refusal(status.UNKNOWN, `Unexpected Read${one === undefined ? 'All' : 'Stream'}Result: Error${this.isBeforeVersion24 ? '' : ' >> Input/output error'}`);
+    }
     if (one !== undefined) {
-      const stored = log.stream(Buffer.from(one.getStreamIdentifier()!.getStreamName_asU8()).toString()).filter(isHere);
+      const name = Buffer.from(one.getStreamIdentifier()!.getStreamName_asU8()).toString();
+      if (log.tombstoned.has(name)) throw streamDeleted(name);
+      const first = log.truncatedBefore.get(name) ?? 0;
+      const stored = first === Infinity ? [] : log.stream(name).filter(isHere);
       if (stored.length === 0) call.write(new streams.ReadResp().setStreamNotFound(new streams.ReadResp.StreamNotFound().setStreamIdentifier(one.getStreamIdentifier())));
-      events = stored.slice(Number(one.getRevision()));
+      events = stored.slice(Math.max(first, Number(one.getRevision())));
     } else {
       // A read includes the event at its position.
       events = all?.hasStart() === true ? log.events : log.from(all?.hasEnd() === true ? log.end : Number(all?.getPosition()?.getCommitPosition()));
     }
-    if (events === undefined) throw new Refusal(status.UNKNOWN, 'Unexpected ReadAllResult: InvalidPosition');
+    if (events === undefined) throw new Refusal(status.UNKNOWN, `Unexpected ReadAllResult: ${this.isBeforeVersion24 ? 'Error' : 'InvalidPosition'}`);
     // With a filter, the count is of the events that match.
     for (const event of events.filter((each) => isHere(each) && matches(options.getFilter(), each)).slice(0, Number(options.getCount()))) {
       if (this.eventMs > 0) await delay(this.eventMs);

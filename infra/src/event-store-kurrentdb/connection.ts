@@ -1,13 +1,14 @@
 import { setTimeout as delay } from 'node:timers/promises';
 import {
-  AccessDeniedError, CancelledError, DeadlineExceededError, EventStoreDBClient, NotLeaderError, StreamNotFoundError, TimeoutError, UnavailableError, UnknownError,
-  type AllStreamRecordedEvent, type ResolvedEvent, type StreamingRead,
+  AccessDeniedError, CancelledError, DeadlineExceededError, EventStoreDBClient, NotLeaderError, StreamDeletedError, StreamNotFoundError, TimeoutError,
+  UnavailableError, UnknownError, type AllStreamRecordedEvent, type ResolvedEvent, type StreamingRead,
 } from '@eventstore/db-client';
 import { EventStoreUnavailable, messageOf } from '@holdfast/domain';
 import { ConfigurationError } from '../configuration/index.js';
 import { NoAnswer, within } from '../networks/index.js';
 
 const RETRY_DELAY_MS = 100;
+const COMMIT_PAUSE_MS_MIN = 5;
 const KEEP_ALIVE_TIMEOUT_MS = 10_000;
 const URL_PARTS = /^(?<scheme>esdb(?:\+discover)?):\/\/(?<login>[^:@/]+:[^:@]+@)?(?<hosts>[\w.-]+(?::\d+)?(?:,[\w.-]+(?::\d+)?)*)\/?(?:\?(?<query>[^@]*))?$/;
 /** The client prints the whole URL, with its password, when it meets any other option. */
@@ -17,6 +18,15 @@ const EXAMPLE = 'esdb://user:password@host:2113?tlsCAFile=ca.crt';
 /** An event as the server returns it. */
 export type StoredEvent = AllStreamRecordedEvent;
 type BeginRead = (client: EventStoreDBClient, options: { requiresLeader: true }) => StreamingRead<ResolvedEvent>;
+
+/** The server met an error while it read, such as one of its disk. Servers before version 24 say the same of an offset inside an event. */
+export class ReadFailed extends EventStoreUnavailable {}
+
+export const missingEvent = (stream: string, version: number): EventStoreUnavailable =>
+  new EventStoreUnavailable(
+    `KurrentDB does not return event ${version} of stream ${stream}. ` +
+      'If this persists, the stream was deleted or truncated: remove $tb, $maxAge and $maxCount from its metadata.',
+  );
 
 /**
  * Calls to the leader of a KurrentDB cluster. Reads go there too, because a follower may lack a fact whose append was acknowledged.
@@ -65,7 +75,7 @@ export class Connection {
       } catch (error) {
         if (error instanceof NoAnswer) late.abort();
         if (error instanceof AccessDeniedError) throw this.unavailable(`refuses the user (${error.message}). Check the user and password in its URL, and that the user may read $all.`);
-        if (!isTransient(error)) throw error;
+        if (!isTransient(error)) throw this.explained(error);
         this.reconnect(client, error, attempt);
         if (/certificate|altnames/i.test(error.message)) throw this.unavailable(`has a certificate that is not accepted (${error.message}). Check tlsCAFile and the host name in its URL.`);
         if (attempt > 2 && performance.now() - start > this.timeoutMs / 4) throw this.unavailable(`cannot be reached (${error.message}). Check that it runs and has a leader.`);
@@ -115,8 +125,27 @@ export class Connection {
     closeChannel(failed);
   }
 
-  private unavailable(problem: string): EventStoreUnavailable {
-    return new EventStoreUnavailable(`The event store, KurrentDB at ${this.seeds.join(',')}, ${problem}`);
+  private explained(error: unknown): unknown {
+    if (error instanceof StreamDeletedError) return this.unavailable(`has permanently deleted stream ${error.streamName}. See docs/how-to/recover-from-a-disaster.md.`);
+    const isReadError = error instanceof UnknownError && /Read(?:All|Stream)Result: Error/.test(error.message);
+    return isReadError ? this.unavailable(`failed to read its events (${error.message}). Check its log and its disk.`, ReadFailed) : error;
+  }
+
+  /**
+   * Returns a function to await each time the server has refused a version for an event that cannot be read yet: it checks versions against events
+   * that are still being replicated. The function pauses, and returns false once the time limit has passed.
+   */
+  awaitingCommit(): () => Promise<boolean> {
+    const start = performance.now();
+    return async () => {
+      const waitedMs = performance.now() - start;
+      await delay(Math.min(Math.max(waitedMs, COMMIT_PAUSE_MS_MIN), RETRY_DELAY_MS));
+      return waitedMs < this.timeoutMs;
+    };
+  }
+
+  unavailable(problem: string, Kind = EventStoreUnavailable): EventStoreUnavailable {
+    return new Kind(`The event store, KurrentDB at ${this.seeds.join(',')}, ${problem}`);
   }
 }
 

@@ -6,7 +6,7 @@ import {
   type RecordedFact, type StateFold, type StreamState, type SubscribeOptions,
 } from '@holdfast/domain';
 import { StreamStates, toJsonb, type EventStoreAdapter, type Sql } from '../event-store-support/index.js';
-import { Connection, type StoredEvent } from './connection.js';
+import { Connection, missingEvent, type StoredEvent } from './connection.js';
 import { FactIndex, PAGE, positionOf, type Entry } from './fact-index.js';
 
 const TIMEOUT_MS = 10_000;
@@ -55,12 +55,19 @@ export class KurrentDbEventStore implements EventStoreAdapter {
     const ids = facts.map(({ id }) => id);
     if (new Set(ids).size < ids.length) throw new DuplicateFact(stream);
     const writer = randomUUID();
-    for (let attempt = 1; ; attempt += 1) {
+    let tried: { version: number; pause: () => Promise<boolean> } | undefined;
+    for (let attempt = 0; ; ) {
       const { version, now, found } = await this.index.basisOf(stream, ids);
       const here = found.filter((entry) => entry.stream === stream);
       const last = here.at(-1);
       if (last !== undefined && here.length === ids.length) return { version: last.version, position: last.position, deduplicated: last.writer !== writer };
       if (found.length > 0) throw new DuplicateFact(stream);
+      if (tried?.version !== version) {
+        attempt += 1;
+        tried = { version, pause: this.connection.awaitingCommit() };
+      } else if (!(await tried.pause())) {
+        throw this.connection.unavailable(`has not committed an earlier append to stream ${this.nameOf(stream)}. Check that a majority of its nodes runs.`);
+      }
       if (attempt > ATTEMPTS_MAX || (expected !== 'any' && version !== (expected === 'no-stream' ? -1 : expected))) throw new VersionConflict(stream, expected);
       // The next round finds out whether these facts or others got the version.
       await this.write(stream, version, facts.map((fact) => ({ ...fact, at: now.toISOString(), writer })));
@@ -74,15 +81,13 @@ export class KurrentDbEventStore implements EventStoreAdapter {
   }
 
   async readStream(stream: string, { fromVersion = 0, limit = Infinity }: { fromVersion?: number; limit?: number } = {}): Promise<RecordedFact[]> {
-    const facts: RecordedFact[] = [];
-    while (facts.length < limit) {
-      const [from, maxCount] = [fromVersion + facts.length, Math.min(PAGE, limit - facts.length)];
-      const events = await this.connection.read((client, options) => client.readStream(this.nameOf(stream), { ...options, fromRevision: BigInt(from), maxCount }));
-      if (events[0] !== undefined && Number(events[0].revision) !== from) throw this.missing(stream, from);
-      facts.push(...events.map((event) => factOf(stream, event)));
-      if (events.length < maxCount) break;
-    }
-    return facts;
+    const facts = await this.readPages(stream, fromVersion, limit);
+    // The server answers for a deleted or expired stream as for one that never existed.
+    if (facts.length > 0 || limit <= 0 || (await this.index.basisOf(stream, [])).version < fromVersion) return facts;
+    // The index may know of an append that came after the read.
+    const again = await this.readPages(stream, fromVersion, limit);
+    if (again.length === 0) throw this.missing(stream, fromVersion);
+    return again;
   }
 
   readState<S>(stream: string, fold: StateFold<S>, options: { at?: Date } = {}): Promise<StreamState<S> | undefined> {
@@ -143,6 +148,18 @@ export class KurrentDbEventStore implements EventStoreAdapter {
     this.connection.close();
   }
 
+  private async readPages(stream: string, fromVersion: number, limit: number): Promise<RecordedFact[]> {
+    const facts: RecordedFact[] = [];
+    while (facts.length < limit) {
+      const [from, maxCount] = [fromVersion + facts.length, Math.min(PAGE, limit - facts.length)];
+      const events = await this.connection.read((client, options) => client.readStream(this.nameOf(stream), { ...options, fromRevision: BigInt(from), maxCount }));
+      if (events[0] !== undefined && Number(events[0].revision) !== from) throw this.missing(stream, from);
+      facts.push(...events.map((event) => factOf(stream, event)));
+      if (events.length < maxCount) break;
+    }
+    return facts;
+  }
+
   /** Returns false if the stream is at another version. */
   private async write(stream: string, version: number, facts: readonly (NewFact & Envelope)[]): Promise<boolean> {
     // Sanitised as for PostgreSQL, so that every fact can be moved there unchanged.
@@ -191,10 +208,7 @@ export class KurrentDbEventStore implements EventStoreAdapter {
   }
 
   private missing(stream: string, version: number): EventStoreUnavailable {
-    return new EventStoreUnavailable(
-      `KurrentDB does not return event ${version} of stream ${this.nameOf(stream)}. ` +
-        'If this persists, the stream was deleted or truncated: remove $tb, $maxAge and $maxCount from its metadata.',
-    );
+    return missingEvent(this.nameOf(stream), version);
   }
 }
 

@@ -2,7 +2,7 @@ import { randomUUID } from 'node:crypto';
 import { jsonEvent, NO_STREAM, UnknownError, WrongExpectedVersionError } from '@eventstore/db-client';
 import { EventStoreUnavailable, POSITION_START, PositionLost, type Position, type ReadAllOptions } from '@holdfast/domain';
 import { toJsonb, type Sql } from '../event-store-support/index.js';
-import type { Connection, StoredEvent } from './connection.js';
+import { missingEvent, ReadFailed, type Connection, type StoredEvent } from './connection.js';
 
 /** Events of one read. */
 export const PAGE = 500;
@@ -101,14 +101,18 @@ export class FactIndex {
 
   private async follow(): Promise<string> {
     const origin = await this.readOrigin();
-    for (;;) {
+    for (let hasFailed = false; ; ) {
       const [index] = await this.sql<{ id: string; position: Position }>('select id, position from kurrentdb.indexes where store_id = $1', [origin.id]);
       if (index === undefined) {
         await this.sql('insert into kurrentdb.indexes (store_id, position) values ($1, $2) on conflict do nothing', [origin.id, positionOf(origin)]);
         continue;
       }
-      const page = await this.readAfter(index.position, PAGE);
-      if (page === undefined) await this.repair(index, origin);
+      const page = await this.readAfter(index.position, PAGE).catch(returnReadFailed);
+      if (page instanceof ReadFailed) {
+        if (hasFailed) throw page;
+        hasFailed = true;
+        await this.afterFailedRead(index, origin, page);
+      } else if (page === undefined) await this.repair(index, origin);
       else if ((await this.add(index, page.events)) && page.isLast) return index.id;
     }
   }
@@ -122,8 +126,8 @@ export class FactIndex {
         client.readAll({ ...options, fromPosition: { commit: offset, prepare: offset }, maxCount: count + 1 }));
       return first !== undefined && positionOf(first) === position ? { events, isLast: isComplete && events.length < count } : undefined;
     } catch (error) {
-      // The offset lies inside an event. Older servers call that Error.
-      if (error instanceof UnknownError && /ReadAllResult: (?:InvalidPosition|Error)/.test(error.message)) return undefined;
+      // The offset lies inside an event.
+      if (error instanceof UnknownError && error.message.includes('ReadAllResult: InvalidPosition')) return undefined;
       throw error;
     }
   }
@@ -149,16 +153,41 @@ export class FactIndex {
     return moved.length > 0;
   }
 
+  /** Tells a lost position from a fault of the server: a read by stream and version needs no offset. Throws `failure` for a fault. */
+  private async afterFailedRead(index: { id: string; position: Position }, origin: StoredEvent, failure: ReadFailed): Promise<void> {
+    const last = await this.lastEntry(index.id, origin);
+    if (!(await this.isStored(last))) return this.repair(index, origin);
+    if (last.position === index.position) throw failure;
+    // Only events of others lie in between, and those may be lost.
+    await this.setBack(index, last.position);
+  }
+
+  /** Returns the newest fact in the index, or else the origin, with the server's name of its stream. */
+  private async lastEntry(indexId: string, origin: StoredEvent): Promise<Entry> {
+    const [last] = await this.sql<Entry>(`select ${ENTRY} from kurrentdb.facts where index_id = $1 order by position desc limit 1`, [indexId]);
+    return last === undefined ? originEntry(origin) : { ...last, stream: `${this.connection.streamPrefix}.${last.stream}` };
+  }
+
+  private async isStored({ stream, version, position }: Entry): Promise<boolean> {
+    const [event] = await this.connection.read((client, options) => client.readStream(stream, { ...options, fromRevision: BigInt(version), maxCount: 1 }));
+    return event !== undefined && positionOf(event) === position;
+  }
+
+  private async setBack(index: { id: string; position: Position }, position: Position): Promise<void> {
+    await this.sql('update kurrentdb.indexes set position = $3 where id = $1 and position = $2', [index.id, index.position, position]);
+  }
+
   /** The event of the checkpoint is gone: it was scavenged, the server was restored, or a former leader has answered. */
   private async repair(index: { id: string; position: Position }, origin: StoredEvent): Promise<void> {
     // Only a node that a majority follows can append, and it then has every acknowledged event.
     const check = jsonEvent({ type: 'LeaderChecked', data: {} });
     await this.connection.call((client, options) => client.appendToStream(`${this.connection.streamPrefix}:checks`, check, options));
-    if ((await this.readAfter(index.position, 0)) !== undefined) return;
-    const [{ head } = { head: POSITION_START }] = await this.sql<{ head: Position }>(`select ${HEAD}`, [index.id]);
-    if (head !== POSITION_START && (await this.readAfter(head, 0)) !== undefined) {
-      await this.sql('update kurrentdb.indexes set position = $3 where id = $1 and position = $2', [index.id, index.position, head]);
-    } else if ((await this.readAfter(positionOf(origin), 0)) !== undefined) {
+    const checkpoint = await this.readAfter(index.position, 0).catch(returnReadFailed);
+    if (checkpoint !== undefined && !(checkpoint instanceof ReadFailed)) return;
+    const last = await this.lastEntry(index.id, origin);
+    if (last.position !== index.position && (await this.isStored(last))) {
+      await this.setBack(index, last.position);
+    } else if (await this.isStored(originEntry(origin))) {
       await this.sql('delete from kurrentdb.indexes where id = $1', [index.id]);
     } else {
       throw new EventStoreUnavailable('The event store has lost all events of this installation. See docs/how-to/recover-from-a-disaster.md.');
@@ -168,9 +197,16 @@ export class FactIndex {
   /** Returns the event that precedes all facts, and whose id is the store's identity. Writes it into a new store. */
   private async readOrigin(): Promise<StoredEvent> {
     const stream = `${this.connection.streamPrefix}:identity`;
+    let pause: (() => Promise<boolean>) | undefined;
     while (this.origin === undefined) {
-      [this.origin] = await this.connection.read((client, options) => client.readStream(stream, { ...options, maxCount: 1 }));
+      const [first] = await this.connection.read((client, options) => client.readStream(stream, { ...options, maxCount: 1 }));
+      // A later event was written after the stream was deleted. As the origin, it would hide all facts before it.
+      if (first !== undefined && Number(first.revision) !== 0) throw missingEvent(stream, 0);
+      this.origin ??= first;
       if (this.origin !== undefined) break;
+      // The stream has an event that cannot be read: it is not committed yet, or has expired.
+      if (pause !== undefined && !(await pause())) throw missingEvent(stream, 0);
+      pause ??= this.connection.awaitingCommit();
       const created = jsonEvent({ id: randomUUID(), type: 'EventStoreCreated', data: {} });
       await this.connection.call((client, options) => client.appendToStream(stream, created, { ...options, expectedRevision: NO_STREAM })).catch((error: unknown) => {
         // Another process was faster.
@@ -180,6 +216,13 @@ export class FactIndex {
     return this.origin;
   }
 }
+
+const originEntry = (origin: StoredEvent): Entry => ({ position: positionOf(origin), stream: origin.streamId, version: 0 });
+
+const returnReadFailed = (error: unknown): ReadFailed => {
+  if (!(error instanceof ReadFailed)) throw error;
+  return error;
+};
 
 const HEAD = `(select coalesce(max(position), '') from kurrentdb.facts where index_id = $1) as head`;
 
