@@ -29,8 +29,8 @@ export const temporalProgram = (): string => {
  */
 export const TEMPORAL_SPEED = ['--dynamic-config-value', 'history.transferProcessorMaxPollRPS=1000'] as const;
 
-/** A Temporal dev server of its own on a free port, in memory; up in about half a second. `teardown()` ends it. */
-export const startTemporal = async (dataConverter?: DataConverter): Promise<TestWorkflowEnvironment> => {
+/** A Temporal dev server of its own on a free port, in memory; up in about half a second. `teardown()` ends it. @param settings dynamic configuration, as `key=value` */
+export const startTemporal = async (dataConverter?: DataConverter, settings: readonly string[] = []): Promise<TestWorkflowEnvironment> => {
   if (Runtime._instance === undefined) Runtime.install({ logger: new DefaultLogger('ERROR') });
   return TestWorkflowEnvironment.createLocal({
     server: {
@@ -39,7 +39,7 @@ export const startTemporal = async (dataConverter?: DataConverter): Promise<Test
       executable: { type: 'existing-path', path: temporalProgram() },
       searchAttributes: searchAttributeKeys(),
       log: { format: 'pretty', level: 'never' },
-      extraArgs: [...TEMPORAL_SPEED],
+      extraArgs: [...TEMPORAL_SPEED, ...settings.flatMap((setting) => ['--dynamic-config-value', setting])],
     },
     client: { identity: 'tests', ...(dataConverter === undefined ? {} : { dataConverter }) },
   });

@@ -101,13 +101,16 @@ export class Harness {
   private started = 0;
   private dataConverter: DataConverter = {};
 
-  /** @param edit changes the bundle, to shorten a time that no plan sets */
-  constructor(entry?: string, edit = (code: string): string => code) {
+  /**
+   * @param edit changes the bundle, to shorten a time that no plan sets
+   * @param settings the server's dynamic configuration, as `key=value`
+   */
+  constructor(entry?: string, edit = (code: string): string => code, settings: readonly string[] = []) {
     beforeAll(async () => {
       const keys = mkdtempSync(join(tmpdir(), 'holdfast-keys-'));
       this.dataConverter = createDataConverter(join(keys, 'codec.key'), false);
       rmSync(keys, { recursive: true });
-      this.env = await startTemporal(this.dataConverter);
+      this.env = await startTemporal(this.dataConverter, settings);
       await this.startWorker(TASK_QUEUE, { workflowBundle: { code: edit(readFileSync(workflowBundle(entry), 'utf8')) } });
     }, 120_000);
     afterAll(async () => {

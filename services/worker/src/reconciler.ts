@@ -137,12 +137,12 @@ export class Reconciler {
 
   private async startClosed(operation: OpenOperation, input: OperationWorkflowInput, run: ClosedRun): Promise<void> {
     const before = await readJournal(this.store, operation.operationId);
-    await this.recordInterruption(operation, run);
+    await this.recordInterruption(operation, run, run.exceededLimit ? 'forward' : undefined);
     if (!isDue(before, Date.now())) return;
     const { journal, interruptions } = before;
     const decided = interruptions.find(({ id }) => id === interruptionId(operation.operationId, run))?.data as { direction?: 'forward' } | undefined;
     // Never undo a completed operation: clients may have written since.
-    const direction = journal.pointOfNoReturnPassed || run.completed ? 'forward' : (decided?.direction ?? 'undo');
+    const direction = journal.pointOfNoReturnPassed || run.completed || run.exceededLimit ? 'forward' : (decided?.direction ?? 'undo');
     await this.startAgain({ ...input, resume: { direction, journal, cause: run.sentence } }, run.sentence);
   }
 

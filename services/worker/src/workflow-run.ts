@@ -62,6 +62,8 @@ export interface ClosedRun {
   readonly runId: string;
   /** The workflow succeeded. It records its outcome first, so a missing outcome means that the event store was restored to an earlier state. */
   readonly completed: boolean;
+  /** Temporal itself terminated it, for a history or state above its limits. Nobody wanted the operation to end. */
+  readonly exceededLimit: boolean;
   /** Describes how the run ended and who ended it. */
   readonly sentence: string;
 }
@@ -88,6 +90,9 @@ export type RunState = ({ readonly state: 'open' } | { readonly state: 'lost' } 
 /** How many recent events are searched for a task failure. Temporal records only the first failed attempt as an event. */
 const LAST_EVENTS = 50;
 
+/** Matches what `whoAndWhy` returns for such a termination. */
+const EXCEEDED_LIMIT = /^ by history-service: Workflow .* exceeds limit$/;
+
 const HOW: Readonly<Record<number, string>> = {
   [WorkflowExecutionStatus.WORKFLOW_EXECUTION_STATUS_TERMINATED]: 'was terminated in Temporal',
   [WorkflowExecutionStatus.WORKFLOW_EXECUTION_STATUS_CANCELED]: 'was cancelled in Temporal',
@@ -106,7 +111,8 @@ export const lookAtRun = async (client: Client, workflowId: string): Promise<Run
     const how = HOW[status];
     if (how !== undefined) {
       const completed = Number(status) === Number(WorkflowExecutionStatus.WORKFLOW_EXECUTION_STATUS_COMPLETED);
-      return { state: 'closed', runId, completed, sentence: `The operation's workflow ${how}${await whoAndWhy(client, workflowId, runId)}.` };
+      const cause = await whoAndWhy(client, workflowId, runId);
+      return { state: 'closed', runId, completed, exceededLimit: EXCEEDED_LIMIT.test(cause), sentence: `The operation's workflow ${how}${cause}.` };
     }
     const { versioningOverride, deploymentVersion } = workflowExecutionInfo?.versioningInfo ?? {};
     const pinnedTo = (versioningOverride == null ? deploymentVersion : versioningOverride.pinned?.version)?.buildId ?? undefined;

@@ -1,5 +1,6 @@
 import type { ClusterEvent, ClusterShape, OperationEvent, OperationJournal, OperationPlan, OperatorVerb } from '@holdfast/domain';
 import type { StepContext } from './activity-context.js';
+import type { Continuation } from './continuation.js';
 
 /** Input of every operation's workflow. It holds no secret: passwords are looked up inside activities. */
 export interface OperationWorkflowInput {
@@ -21,6 +22,8 @@ export interface OperationWorkflowInput {
   readonly answersNameRun?: true;
   /** Present when an earlier run of this operation was lost or terminated: what its journal says. */
   readonly resume?: ResumeOrder;
+  /** Present when the run before this one continued as new. It is newer than `resume`. */
+  readonly continuation?: Continuation;
   /** Present when the operation has ended without Temporal: the workflow only shows how. */
   readonly ended?: OperationEnd;
 }
@@ -101,7 +104,7 @@ export interface JournalActivities {
   placeCluster(context: StepContext): Promise<{ readonly workerHost?: string }>;
   /**
    * Records that this run continues with fencing tokens higher than `above`. Throws `lock-not-held` unless the operation holds
-   * the cluster's lock and `runId` is its newest run, so that a stale run stays fenced.
+   * the cluster's lock and `runId` is its newest run, not counting those that continued as new, so that a stale run stays fenced.
    */
   raiseFencingToken(context: StepContext, above: number, runId: string): Promise<void>;
   /** Returns the milliseconds since a worker last watched the cluster; no `msAgo` if none ever has. Only workers that can reach the machines watch them. */

@@ -6,6 +6,7 @@ import {
 } from '@temporalio/workflow';
 import { FINAL_FAILURES } from '../contracts/activity-context.js';
 import type { AnswerInRun, JournalActivities, StepContext } from '../contracts/index.js';
+import type { HistoryLimit } from './history-limit.js';
 import type { StepTools } from './operation.js';
 import { activityTools, CLUSTER_TIMEOUTS } from './timeouts.js';
 
@@ -16,6 +17,7 @@ export interface StepWatch {
   /** Called after each failed round of attempts. Throwing prevents further rounds. */
   readonly roundFailed: (problem: StepProblem) => Promise<void>;
   readonly patched: (change: string) => boolean;
+  readonly history: HistoryLimit;
   /** Absent: any worker will do. */
   readonly taskQueue?: string;
 }
@@ -72,6 +74,8 @@ const callInRounds = async (name: string, startToCloseTimeout: string, context: 
   for (let round = 0; ; round += 1) {
     const { attempts, firstPauseMs } = ROUNDS[Math.min(round, ROUNDS.length - 1)] ?? ROUNDS[0];
     if (round > 0) await sleep(firstPauseMs, { summary: `Pause before ${name} is retried` });
+    if (round > 0 && watch.history.isNear) await watch.history.leave();
+    watch.history.callsRunning += 1;
     try {
       const answer = await unbound[name]?.executeWithOptions(
         {
@@ -98,6 +102,8 @@ const callInRounds = async (name: string, startToCloseTimeout: string, context: 
       if (CancellationScope.current().consideredCancelled) throw new CancelledFailure('The step was told to stop.');
       await watch.roundFailed(problemOf(error));
       if (isUnheard(error) && patched('unheard-calls-end-attempts')) throw error;
+    } finally {
+      watch.history.callsRunning -= 1;
     }
   }
 };
@@ -149,7 +155,7 @@ export const problemOf = (error: unknown): StepProblem => {
 };
 
 /** Whether trying again cannot help. */
-const isFinal = (error: unknown): boolean => {
+export const isFinal = (error: unknown): boolean => {
   const cause = causeOf(error);
   if (cause instanceof ApplicationFailure) return cause.nonRetryable === true || FINAL_FAILURES.includes(cause.type ?? '');
   return !(cause instanceof TimeoutFailure);

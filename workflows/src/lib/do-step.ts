@@ -1,6 +1,7 @@
 import { SUCCESSOR_GONE, type OperatorVerb, type PlannedStep, type StepProblem } from '@holdfast/domain';
 import { patched } from '@temporalio/workflow';
 import { PRIMARY_LOST } from '../contracts/activity-context.js';
+import type { OpenQuestion, Progress, StepProgress } from '../contracts/continuation.js';
 import { HOST_AWAY } from './activities.js';
 import { now, spokenDuration, type JournalEntry } from './journal.js';
 import { HOST_ANSWERS, type AttemptEnd, type OperationRun } from './operation-run.js';
@@ -28,8 +29,8 @@ class StepRun {
   private roundsFailed = 0;
   /** Number of the latest attempt, counted across workflow runs. */
   private attempt: number;
-  /** Why a person is asked; undefined while nothing is asked. */
-  private asked: StepProblem | undefined;
+  /** Undefined while nothing is asked. */
+  private asked: OpenQuestion | undefined;
   private questions = 0;
   private awaitsHost = false;
 
@@ -45,12 +46,15 @@ class StepRun {
   async run(entries: readonly JournalEntry[]): Promise<StepEnd> {
     const { operation, step } = this;
     let before = entries;
-    for (let pauseMs = PAUSE_MS_MIN; ; pauseMs = Math.min(pauseMs * 2, PAUSE_MS_MAX)) {
+    let continued = this.takeUp();
+    for (let pauseMs = continued?.pauseMs ?? PAUSE_MS_MIN; ; pauseMs = Math.min(pauseMs * 2, PAUSE_MS_MAX)) {
       if (operation.answers.cancelledBy !== undefined) return this.cancelled();
-      if (this.asked === undefined) await this.begin(before);
+      if (this.asked === undefined && continued === undefined) await this.begin(before);
       before = [];
-      const startedAt = now();
-      const end: AttemptEnd<unknown> = this.isAnsweredEarly() ? { ended: 'stopped' } : await operation.try(step.name, this.listed.do, this.limit(), { summary: step.title, roundFailed: (problem) => this.roundFailed(problem) });
+      const startedAt = continued?.startedAtMs ?? now();
+      continued = undefined;
+      const watch = { summary: step.title, roundFailed: (problem: StepProblem) => this.roundFailed(problem), progress: () => this.progress(startedAt, pauseMs) };
+      const end: AttemptEnd<unknown> = this.isAnsweredEarly() ? { ended: 'stopped' } : await operation.try(step.name, this.listed.do, this.limit(), watch);
       const result = end.ended === 'done' ? end.result : this.withoutPrimary(end);
       if (end.ended === 'done' || result !== undefined) {
         if (this.asked !== undefined) operation.notices.answered(step.name);
@@ -75,9 +79,30 @@ class StepRun {
         await this.ask(problem);
       }
       // Once the host has responded, do not retry automatically: only an operator may give it up.
-      const answered = await this.answer(this.asked?.code === HOST_ANSWERS ? undefined : pauseMs);
+      const answered = await this.answer(this.asked?.problem.code === HOST_ANSWERS ? undefined : pauseMs);
       if (answered !== undefined) return answered;
     }
+  }
+
+  private progress(startedAtMs: number, pauseMs: number): Progress {
+    const { roundsFailed, questions, lastProblem, asked: question } = this;
+    return { step: { name: this.step.name, startedAtMs, pauseMs, roundsFailed, questions, lastProblem, question } };
+  }
+
+  /** Restores the step, without a fact, if the run before this one continued as new in it. */
+  private takeUp(): StepProgress | undefined {
+    const progress = this.operation.input.continuation?.step;
+    if (progress?.name !== this.step.name) return undefined;
+    this.roundsFailed = progress.roundsFailed;
+    this.questions = progress.questions;
+    this.lastProblem = progress.lastProblem;
+    if (progress.question === undefined) {
+      this.offerSkip();
+      this.operation.notices.stepStarted(this.step, this.attempt);
+    } else {
+      this.open(progress.question);
+    }
+    return progress;
   }
 
   /** Returns a notice if the step is skipped because the new primary is lost, so that a failover can start. Otherwise returns undefined. */
@@ -138,8 +163,7 @@ class StepRun {
   /** Asks a person, once for each sort of problem until it is answered. */
   private async ask(problem: StepProblem): Promise<void> {
     const { operation, step } = this;
-    if (this.asked?.code === problem.code || this.isAnsweredEarly()) return;
-    this.asked = problem;
+    if (this.asked?.problem.code === problem.code || this.isAnsweredEarly()) return;
     this.questions += 1;
     const leaves: OperatorVerb[] = operation.committed ? [] : ['abort', 'cancel'];
     const isAway = operation.committed && [problem, this.lastProblem].some((known) => known?.code === HOST_AWAY);
@@ -147,10 +171,17 @@ class StepRun {
     if (isAway || (operation.committed && problem.code === HOST_ANSWERS)) leaves.push('abort');
     const answers: OperatorVerb[] = ['retry', ...(this.listed.skippable || !operation.isNew ? ['skip' as const] : []), ...leaves];
     // Accept answers before the fact is written, since a reader of the fact may answer immediately.
+    this.open({ problem, answers, isAway });
+    await operation.append(step.name, this.failed(problem), operation.entry(this.key(this.questions === 1 ? 'stuck' : `stuck/${this.questions}`), 'OperationStuck', { step: step.name, undoing: false, problem, answers }));
+  }
+
+  private open(question: OpenQuestion): void {
+    const { operation, step } = this;
+    const { problem, answers, isAway = false } = question;
+    this.asked = question;
     operation.answers.ask(step.name, answers, isAway ? () => operation.whyHostIsThere() : undefined);
     operation.notices.stuck(step.name, false, problem, answers);
     if (isAway && !this.awaitsHost && patched('host-awaited')) void this.withdrawWhenHostAnswers();
-    await operation.append(step.name, this.failed(problem), operation.entry(this.key(this.questions === 1 ? 'stuck' : `stuck/${this.questions}`), 'OperationStuck', { step: step.name, undoing: false, problem, answers }));
   }
 
   /** Withdraws the option to abort once the host picks up calls again, so that the step is not left half done. */
@@ -160,7 +191,7 @@ class StepRun {
     await operation.untilHostAnswers();
     this.awaitsHost = false;
     this.lastProblem = undefined;
-    const { asked } = this;
+    const asked = this.asked?.problem;
     if (asked === undefined || !operation.answers.isOpen(step.name)) return;
     this.asked = undefined;
     // Any other problem still needs an answer.

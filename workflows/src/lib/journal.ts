@@ -1,8 +1,10 @@
-import type { OperationEvent, OperationPlan, OperatorVerb, PlannedStep, StepProblem } from '@holdfast/domain';
+import { evolveJournal, type OperationEvent, type OperationJournal, type OperationPlan, type OperatorVerb, type PlannedStep, type StepProblem } from '@holdfast/domain';
 import { defineSearchAttributeKey, SearchAttributeType } from '@temporalio/common';
-import { ApplicationFailure, patched, proxyLocalActivities, setCurrentDetails, sleep, upsertSearchAttributes, type CancellationScope } from '@temporalio/workflow';
+import {
+  ApplicationFailure, patched, proxyActivities, proxyLocalActivities, setCurrentDetails, sleep, upsertSearchAttributes, type CancellationScope,
+} from '@temporalio/workflow';
 import { asPlainText, SEARCH_ATTRIBUTES, type JournalActivities, type StepContext } from '../contracts/index.js';
-import { contextFor, expectAnswer, problemOf } from './activities.js';
+import { contextFor, expectAnswer, isFinal, problemOf } from './activities.js';
 
 export interface JournalEntry {
   /** Unique within the operation, over all its runs, and the same when the workflow is replayed. */
@@ -12,18 +14,30 @@ export interface JournalEntry {
 
 type EndEvent = Parameters<JournalActivities['endOperation']>[1];
 
-/**
- * Local activities: one costs milliseconds and a single event of history. Past the threshold a pause becomes a timer on the
- * server, so that an event store that is away for hours does not keep a workflow task busy.
- */
+/** Local activities: one costs milliseconds and a single event of history. Their retries end after six seconds, before each would add a timer. */
 const local = proxyLocalActivities<JournalActivities>({
   startToCloseTimeout: '10s',
   localRetryThreshold: '5s',
-  retry: { initialInterval: '100ms', backoffCoefficient: 2, maximumInterval: '15s' },
+  retry: { initialInterval: '100ms', backoffCoefficient: 2, maximumInterval: '15s', maximumAttempts: 7 },
 });
+
+/** Temporal's server retries these without adding events, however long the event store is away. */
+const onServer = proxyActivities<JournalActivities>({
+  startToCloseTimeout: '10s',
+  summary: 'Wait for the event store',
+  retry: { initialInterval: '2s', backoffCoefficient: 2, maximumInterval: '15s' },
+});
+
+/** Goes on with a call whose local retries have failed with `error`. Callers await the local call themselves: a wrapper would reorder the commands of a replay. */
+const retryOnServer = <R>(error: unknown, call: (activities: JournalActivities) => Promise<R>): Promise<R> => {
+  if (isFinal(error) || !patched('journal-retries-on-server')) throw error;
+  return call(onServer);
+};
 
 /** Delay before retrying a write that failed with a non-retryable error, which needs a manual fix. */
 const REFUSED_PAUSE_MS = 15_000;
+/** The delay is at least this share of the time waited so far. Ten years then add about 1,300 retries to the history. */
+const REFUSED_PAUSE_SHARE = 0.01;
 
 /**
  * Writes the operation's facts in order, one call at a time. A write is retried until it succeeds and cannot be cancelled:
@@ -32,11 +46,24 @@ const REFUSED_PAUSE_MS = 15_000;
 export class Journal {
   private tail: Promise<void> = Promise.resolve();
   private held: JournalEntry[] = [];
+  private writing = 0;
 
+  /** @param folded what earlier runs wrote */
   constructor(
     private readonly shield: CancellationScope,
-    private readonly onRefusal: (sentence: string) => void,
+    private readonly onRefusal: (sentence: string, pauseMs: number) => void,
+    private folded: OperationJournal,
   ) {}
+
+  /** The journal with every entry passed to `append`. */
+  get state(): OperationJournal {
+    return this.folded;
+  }
+
+  /** Whether every entry is stored. */
+  get isStored(): boolean {
+    return this.writing === 0 && this.held.length === 0;
+  }
 
   /** Keeps an entry back until the next call, so that the end of one step and the beginning of the next cost one write. */
   hold(entry: JournalEntry): void {
@@ -47,46 +74,69 @@ export class Journal {
   append(context: StepContext, entries: readonly JournalEntry[]): Promise<void> {
     const all = [...this.held, ...entries];
     this.held = [];
-    return this.inTurn(context, () => local.appendJournal(contextFor('appendJournal', context), all));
+    this.folded = all.reduce((journal, { event }) => evolveJournal(journal, event), this.folded);
+    return this.inTurn(context, (activities) => activities.appendJournal(contextFor('appendJournal', context), all));
   }
 
   placeCluster(context: StepContext): Promise<{ readonly workerHost?: string }> {
-    return this.shield.run(async () => expectAnswer('placeCluster', context, await local.placeCluster(contextFor('placeCluster', context))) as { workerHost?: string });
+    return this.ask('placeCluster', context, (activities, own) => activities.placeCluster(own));
   }
 
   /** Throws if the activity refuses. */
   raiseFencingToken(context: StepContext, above: number, runId: string): Promise<void> {
-    return this.shield.run(async () => void expectAnswer('raiseFencingToken', context, await local.raiseFencingToken(contextFor('raiseFencingToken', context), above, runId)));
+    return this.ask('raiseFencingToken', context, (activities, own) => activities.raiseFencingToken(own, above, runId));
   }
 
   lastWatched(context: StepContext): Promise<{ readonly msAgo?: number }> {
-    return this.shield.run(async () => expectAnswer('lastWatched', context, await local.lastWatched(contextFor('lastWatched', context))) as { msAgo?: number });
+    return this.ask('lastWatched', context, (activities, own) => activities.lastWatched(own));
   }
 
   /** Writes the end of the operation, after everything else. */
   async end(context: StepContext, event: EndEvent): Promise<void> {
     if (this.held.length > 0) await this.append(context, []);
-    await this.inTurn(context, () => local.endOperation(contextFor('endOperation', context), event));
+    await this.inTurn(context, (activities) => activities.endOperation(contextFor('endOperation', context), event));
   }
 
-  private inTurn(context: StepContext, write: () => Promise<void>): Promise<void> {
+  private ask<R>(name: keyof JournalActivities, context: StepContext, call: (activities: JournalActivities, own: StepContext) => Promise<R>): Promise<R> {
+    const callWith = (activities: JournalActivities): Promise<R> => call(activities, contextFor(name, context));
+    return this.shield.run(async () => {
+      let answer: R;
+      try {
+        answer = await callWith(local);
+      } catch (error) {
+        answer = await retryOnServer(error, callWith);
+      }
+      return expectAnswer(name, context, answer) as R;
+    });
+  }
+
+  private inTurn(context: StepContext, write: (activities: JournalActivities) => Promise<void>): Promise<void> {
+    this.writing += 1;
     const turn = this.tail.then(() => this.shield.run(() => this.untilDone(context, write)));
     this.tail = turn;
     return turn;
   }
 
-  private async untilDone(context: StepContext, write: () => Promise<void>): Promise<void> {
-    for (;;) {
+  private async untilDone(context: StepContext, write: (activities: JournalActivities) => Promise<void>): Promise<void> {
+    for (let waitedMs = 0; ; ) {
       try {
-        const answer: unknown = await write();
+        let answer: unknown;
+        try {
+          answer = await write(local);
+        } catch (error) {
+          answer = await retryOnServer(error, write);
+        }
         expectAnswer('A write to the journal', context, answer);
+        this.writing -= 1;
         return;
       } catch (error) {
         const { code, message } = problemOf(error);
         // If no other run has taken over the operation, the reconciler starts one.
         if (code === 'lock-not-held' && patched('superseded-runs-end')) throw ApplicationFailure.nonRetryable(message, code);
-        this.onRefusal(`The event store rejected an event: ${message}`);
-        await sleep(REFUSED_PAUSE_MS, { summary: 'Pause before the write to the event store is retried' });
+        const pauseMs = Math.max(REFUSED_PAUSE_MS, Math.round(waitedMs * REFUSED_PAUSE_SHARE));
+        waitedMs += pauseMs;
+        this.onRefusal(`The event store rejected an event: ${message}`, pauseMs);
+        await sleep(pauseMs, { summary: 'Pause before the write to the event store is retried' });
       }
     }
   }
@@ -151,8 +201,8 @@ export class Notices {
     this.show(asPlainText(sentence));
   }
 
-  journalRefused(sentence: string): void {
-    this.show(sentence, 'The operation waits and retries every 15 s.');
+  journalRefused(sentence: string, pauseMs: number): void {
+    this.show(sentence, `The operation waits, and retries at ${timestamp(now() + pauseMs)}.`);
   }
 
   private index(step: string, stuck: boolean): void {

@@ -1,10 +1,15 @@
-import type { OperationEvent, OperationJournal, StepProblem } from '@holdfast/domain';
-import { ActivityFailure, ApplicationFailure, CancellationScope, isCancellation, log, patched, proxyActivities, sleep, TemporalFailure, workflowInfo } from '@temporalio/workflow';
+import { EMPTY_JOURNAL, type OperationEvent, type OperationJournal, type StepProblem } from '@holdfast/domain';
+import {
+  ActivityFailure, allHandlersFinished, ApplicationFailure, CancellationScope, isCancellation, log, patched, proxyActivities, sleep, TemporalFailure,
+  workflowInfo,
+} from '@temporalio/workflow';
 import type { JournalActivities, OperationWorkflowInput, OperatorAnswer, StepContext } from '../contracts/index.js';
 import type { FailureDetail } from '../contracts/activity-context.js';
+import type { AttemptTimes, Continuation, Progress } from '../contracts/continuation.js';
 import { answerKey, taskQueueOf } from '../contracts/operation-workflow.js';
 import { CHANGES_OF_VERSION, clusterOf } from './before-version-0.2.js';
 import { contextFor, isUnheard, problemOf, toolsFor, type StepWatch } from './activities.js';
+import { HistoryLimit } from './history-limit.js';
 import { Journal, Notices, now, spokenDuration, type JournalEntry } from './journal.js';
 import { withNodeNames } from './node-names.js';
 import type { StepTools } from './operation.js';
@@ -24,6 +29,9 @@ const GONE_MS_MIN = 5 * 60_000;
 /** No schedule-to-start timeout: the call waits until a worker is available. */
 const whenever = proxyActivities<Pick<JournalActivities, 'placeCluster'>>({ startToCloseTimeout: '10s' });
 
+/** What a step or an undo tells its attempts. */
+type AttemptWatch = Pick<StepWatch, 'summary' | 'roundFailed'> & { readonly progress: () => Progress };
+
 /** State shared by steps and undos: the journal, notices in Temporal's UI, operator answers and the current attempt. */
 export class OperationRun {
   /** False where the operation began before version 0.2: its history has to be replayed with the commands of that version. */
@@ -33,6 +41,7 @@ export class OperationRun {
   readonly notices: Notices;
   readonly journal: Journal;
   readonly answers: OperatorAnswers;
+  readonly history: HistoryLimit;
   /** Name of the step that is being done or undone; before the first, the first. */
   currentStep: string;
   /** Past the point of no return. */
@@ -42,8 +51,11 @@ export class OperationRun {
   private queue: Promise<Pick<StepWatch, 'taskQueue'>> | undefined;
   private attempt: Attempt | undefined;
   private attempts = 0;
-  /** The highest fencing token that a machine was found to have seen. */
-  private highestToken = 0;
+  /** The highest fencing token that a machine was found to have seen, or that the run before this one used. */
+  private highestToken: number;
+  /** The attempt that the run before this one was in, until this one takes it up. */
+  private continuedAttempt: AttemptTimes | undefined;
+  private current: { readonly times: () => AttemptTimes; readonly progress: () => Progress } | undefined;
   private readonly raises = new TokenRaises();
 
   constructor(readonly input: OperationWorkflowInput) {
@@ -52,19 +64,30 @@ export class OperationRun {
     this.committed = this.before?.pointOfNoReturnPassed ?? false;
     this.currentStep = input.plan.steps[0]?.name ?? '';
     this.notices = new Notices(input.operationId, input.plan);
-    this.journal = new Journal(this.shield, (sentence) => this.notices.journalRefused(sentence));
+    this.journal = new Journal(this.shield, (sentence, pauseMs) => this.notices.journalRefused(sentence, pauseMs), this.before ?? EMPTY_JOURNAL);
     this.answers = new OperatorAnswers(this.shield, {
       context: () => this.contextOf(this.currentStep),
       whyNotCancel: () => this.whyNotCancel(),
       record: (answer) => this.recordAnswer(answer),
       // Before version 0.2 no other answer reached a running attempt.
       stop: ({ verb }) => (this.isNew || verb === 'cancel' || verb === 'skip' ? this.attempt?.stop() : undefined),
+    }, input.continuation?.answers);
+    this.highestToken = input.continuation?.fencingToken ?? 0;
+    this.continuedAttempt = input.continuation?.attempt;
+    this.history = new HistoryLimit({
+      isSettled: () => this.journal.isStored && allHandlersFinished() && !this.answers.isPending,
+      continuation: () => this.continuation(),
     });
   }
 
   /** What the journal said when this run began; undefined for a first run. */
   get before(): OperationJournal | undefined {
-    return this.input.resume?.journal;
+    return (this.input.continuation ?? this.input.resume)?.journal;
+  }
+
+  /** Not changed by continuing as new. */
+  get startedAtMs(): number {
+    return this.input.continuation?.startedAtMs ?? workflowInfo().startTime.getTime();
   }
 
   contextOf(step: string): StepContext {
@@ -93,10 +116,21 @@ export class OperationRun {
    * higher one although the operation holds the lock (the clock was set back), as far as `TokenRaises` allows. Also retries, within the same
    * deadline, if a call's outcome is unknown: its worker may only be cut off from Temporal, and the new token fences that worker.
    */
-  async try<R>(step: string, work: (tools: StepTools) => Promise<R>, limit: AttemptLimit, watch: Omit<StepWatch, 'patched' | 'taskQueue'>): Promise<AttemptEnd<R>> {
-    const begunAt = now();
+  async try<R>(step: string, work: (tools: StepTools) => Promise<R>, given: AttemptLimit, watch: AttemptWatch): Promise<AttemptEnd<R>> {
+    const continued = this.continuedAttempt;
+    this.continuedAttempt = undefined;
+    const begunAt = continued?.begunAtMs ?? now();
+    let isLate = continued?.isLate ?? false;
+    const { onLate } = given;
+    const reportLate = (): Promise<void> => {
+      isLate = true;
+      return onLate === undefined || continued?.isLate === true ? Promise.resolve() : onLate();
+    };
+    const limit = onLate === undefined ? given : { ...given, onLate: reportLate };
+    this.current = { times: () => ({ begunAtMs: begunAt, isLate }), progress: watch.progress };
     for (let unheard = 0, raises = 0; ; ) {
-      const end = await this.attemptOnce(step, work, unheard === 0 ? limit : { ...limit, deadlineMs: Math.max(limit.deadlineMs - (now() - begunAt), 1) }, watch, pauseAfter(unheard));
+      const deadlineMs = unheard === 0 && continued === undefined ? limit.deadlineMs : Math.max(limit.deadlineMs - (now() - begunAt), 1);
+      const end = await this.attemptOnce(step, work, { ...limit, deadlineMs }, watch, pauseAfter(unheard));
       if (end.ended === 'failed' && end.isUnheard === true) {
         unheard += 1;
         continue;
@@ -106,7 +140,7 @@ export class OperationRun {
       if (refusal !== undefined && patched('fencing-token-checked')) return { ended: 'failed', problem: refusal };
       raises += 1;
       try {
-        await this.journal.raiseFencingToken(this.contextOf(step), end.highestToken, this.runKey);
+        await this.journal.raiseFencingToken(this.contextOf(step), end.highestToken, workflowInfo().firstExecutionRunId);
       } catch (error) {
         const { code, message } = problemOf(error);
         throw ApplicationFailure.nonRetryable(message, code);
@@ -115,12 +149,13 @@ export class OperationRun {
     }
   }
 
-  private async attemptOnce<R>(step: string, work: (tools: StepTools) => Promise<R>, limit: AttemptLimit, watch: Omit<StepWatch, 'patched' | 'taskQueue'>, pauseMs: number): Promise<AttemptEnd<R>> {
+  private async attemptOnce<R>(step: string, work: (tools: StepTools) => Promise<R>, limit: AttemptLimit, watch: AttemptWatch, pauseMs: number): Promise<AttemptEnd<R>> {
     this.attempts += 1;
     const context = { ...this.contextOf(step), ...this.fencing() };
     const roundFailed = (problem: StepProblem): Promise<void> => watch.roundFailed(this.withNames(problem));
     const toolsOn = (queue: Pick<StepWatch, 'taskQueue'>): StepTools => {
-      const tools = toolsFor(context, { ...watch, ...queue, roundFailed, patched: (change) => (this.isNew && CHANGES_OF_VERSION.includes(change)) || patched(change) });
+      const hasChange = (change: string): boolean => (this.isNew && CHANGES_OF_VERSION.includes(change)) || patched(change);
+      const tools = toolsFor(context, { ...watch, ...queue, roundFailed, history: this.history, patched: hasChange });
       const expectHostGone = async (): Promise<void> => {
         await tools.expectHostGone();
         const why = await this.whyHostIsThere(GONE_MS_MIN);
@@ -132,6 +167,7 @@ export class OperationRun {
     try {
       const end = await this.attempt.run(async () => {
         if (pauseMs > 0) await sleep(pauseMs, { summary: `Pause before ${step} is retried: its workers keep dying` });
+        if (this.history.isNear) await this.history.leave();
         return work(toolsOn(this.isNew ? await (this.queue ??= this.findTaskQueue()) : {}));
       });
       // Another run has brought the operation to its end: nothing is left to do or to undo here.
@@ -142,6 +178,14 @@ export class OperationRun {
     }
   }
 
+  private continuation(): Continuation {
+    if (this.current === undefined) throw new Error('A run can continue as new only inside an attempt.');
+    return {
+      ...{ fromRunId: this.runKey, startedAtMs: this.startedAtMs, journal: this.journal.state, fencingToken: this.fencing().fencingToken ?? 0 },
+      ...{ attempt: this.current.times(), answers: this.answers.taken, ...this.current.progress() },
+    };
+  }
+
   private withNames({ node, message, ...rest }: StepProblem): StepProblem {
     const named = (text: string): string => withNodeNames(clusterOf(this.input), text);
     return { ...rest, message: named(message), ...(node === undefined ? {} : { node: named(node) }) };
@@ -149,7 +193,7 @@ export class OperationRun {
 
   /** Returns when a worker on the machines' computer picks up a call. */
   async untilHostAnswers(): Promise<void> {
-    const options = { ...(await this.queue), summary: 'Wait for the cluster’s host' };
+    const options = { ...(await (this.queue ??= this.findTaskQueue())), summary: 'Wait for the cluster’s host' };
     // Not part of the attempt, which may be stopped meanwhile.
     await this.shield.run(() => whenever.placeCluster.executeWithOptions(options, [contextFor('placeCluster', this.contextOf(this.currentStep))]));
   }

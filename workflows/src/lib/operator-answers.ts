@@ -1,5 +1,6 @@
 import type { OperatorVerb } from '@holdfast/domain';
 import { ActivityFailure, ApplicationFailure, condition, defineUpdate, proxyLocalActivities, setHandler, type CancellationScope } from '@temporalio/workflow';
+import type { TakenAnswers } from '../contracts/continuation.js';
 import { ANSWER_UPDATE, type JournalActivities, type OperatorAnswer, type SignedAnswer, type StepContext } from '../contracts/index.js';
 import { now } from './journal.js';
 import { contextFor, expectAnswer } from './activities.js';
@@ -39,14 +40,30 @@ interface Question {
  */
 export class OperatorAnswers {
   /** Set once somebody cancelled the operation. */
-  cancelledBy: OperatorAnswer | undefined;
+  cancelledBy: Pick<OperatorAnswer, 'actor'> | undefined;
   private question: Question | undefined;
-  private readonly noncesTaken = new Set<string>();
+  /** The expiry of each answer that was taken, by its nonce. */
+  private readonly noncesTaken: Map<string, string>;
 
   constructor(
     private readonly shield: CancellationScope,
     private readonly operation: Answerable,
-  ) {}
+    before: TakenAnswers | undefined,
+  ) {
+    this.noncesTaken = new Map(before?.nonces);
+    this.cancelledBy = before?.cancelledBy;
+  }
+
+  /** What a run that continues this one must know. */
+  get taken(): TakenAnswers {
+    return { nonces: [...this.noncesTaken].filter(([, expiresAt]) => Date.parse(expiresAt) > now()), cancelledBy: this.cancelledBy };
+  }
+
+  /** Whether an answer was taken and has not been carried out. A cancel is carried out through `cancelledBy`. */
+  get isPending(): boolean {
+    const verb = this.question?.taken?.verb;
+    return verb !== undefined && verb !== 'cancel';
+  }
 
   listen(): void {
     setHandler(answerUpdate, (signed) => this.shield.run(() => this.take(signed)), {
@@ -94,7 +111,7 @@ export class OperatorAnswers {
     if (whyNotAbort !== undefined) throw refusal('answer-not-allowed', whyNotAbort);
     const question = this.fittingQuestion(answer);
     // No await between the check and these writes, so that a concurrent answer is refused.
-    this.noncesTaken.add(answer.nonce);
+    this.noncesTaken.set(answer.nonce, answer.expiresAt);
     if (answer.verb === 'cancel') this.cancelledBy = answer;
     if (question !== undefined) question.taken = answer;
     await this.operation.record(answer);

@@ -1,6 +1,7 @@
 import type { OperatorVerb, PlannedStep, StepProblem } from '@holdfast/domain';
-import { allHandlersFinished, ApplicationFailure, CancellationScope, condition, patched, workflowInfo } from '@temporalio/workflow';
+import { allHandlersFinished, ApplicationFailure, CancellationScope, condition, patched } from '@temporalio/workflow';
 import { PRIMARY_LOST } from '../contracts/activity-context.js';
+import type { OpenQuestion, UndoProgress } from '../contracts/continuation.js';
 import { resumedKey, type OperationEnd, type OperationWorkflowInput } from '../contracts/operation-workflow.js';
 import { HOST_AWAY } from './activities.js';
 import { clusterOf, formerStep, NEW_NAMES } from './before-version-0.2.js';
@@ -25,22 +26,24 @@ export const runOperation = async (operation: Operation, input: OperationWorkflo
   const run = new OperationRun(input);
   run.answers.listen();
   void workflowScope.cancelRequested.catch(() => void noteInterruption(run));
-  return run.shield.run(async () => {
-    if (run.isNew && input.resume !== undefined) {
+  const ending = run.shield.run(async () => {
+    if (run.isNew && input.resume !== undefined && input.continuation === undefined) {
       const { direction, cause } = input.resume;
       await run.append(run.currentStep, run.entry(resumedKey(run.runKey), 'OperationResumed', { direction, cause }));
     }
-    const { reason, registered } = await goForward(run, operation);
+    const { reason: found, registered } = await goForward(run, operation);
+    const reason = input.continuation?.undo?.reason ?? found;
     run.left = true;
     // An operator who aborted the operation need not be asked again.
     if (reason !== undefined && run.committed && reason.outcome !== 'undone') await askBeforeGivingUp(run, reason);
-    const undone = reason === undefined || run.committed ? [] : await undoSteps(run, registered);
-    const end = endOf(input, reason, undone, now() - workflowInfo().startTime.getTime());
+    const undone = reason === undefined || run.committed ? [] : await undoSteps(run, registered, reason);
+    const end = endOf(input, reason, undone, now() - run.startedAtMs);
     await run.journal.end(run.contextOf(run.currentStep), end);
     run.notices.ended(endSentence(end));
     await condition(allHandlersFinished);
     return run.isNew ? resultOf(end) : endSentence(end);
   });
+  return Promise.race([ending, run.history.continued(input)]);
 };
 
 /** Throws unless the operation succeeded, so that Temporal's UI shows it as failed. The outcome is already recorded. */
@@ -66,7 +69,7 @@ const goForward = async (run: OperationRun, operation: Operation): Promise<{ rea
   const results = new Map<string, unknown>();
   const registered: RegisteredUndo[] = [];
   const { steps } = readRunbook(operation, givenOf(operation, clusterOf(input), input.input, input.plan), results);
-  const undoes = isUndoing(input);
+  const undoes = isUndoing(input) || input.continuation?.undo !== undefined;
   for (const planned of input.plan.steps) {
     const name = NEW_NAMES[planned.name] ?? planned.name;
     const listed = steps.find((step) => step.planned.name === name) ?? formerStep(planned, clusterOf(input), results);
@@ -132,12 +135,16 @@ export interface RegisteredUndo {
 }
 
 /** Undoes the steps, last one first, and returns the names of those that were undone. */
-const undoSteps = async (run: OperationRun, registered: readonly RegisteredUndo[]): Promise<string[]> => {
-  if (run.isNew && registered.length > 0) await run.append(run.currentStep, run.entry('undo-started', 'UndoStarted', { step: run.currentStep }));
-  const undone: string[] = [];
-  for (const each of [...registered].reverse()) {
+const undoSteps = async (run: OperationRun, registered: readonly RegisteredUndo[], reason: StopReason): Promise<string[]> => {
+  const continued = run.input.continuation?.undo;
+  if (run.isNew && registered.length > 0 && continued === undefined) await run.append(run.currentStep, run.entry('undo-started', 'UndoStarted', { step: run.currentStep }));
+  const undone = [...(continued?.undone ?? [])];
+  // The journal does not tell which undos an operator has skipped.
+  const wanted = registered.filter(({ step }) => continued?.left.includes(step) ?? true).reverse();
+  for (const [index, each] of wanted.entries()) {
     run.currentStep = each.step;
-    if (await new Undoing(run, each).run()) undone.push(each.step);
+    const others = { reason, undone, left: wanted.slice(index).map(({ step }) => step) };
+    if (await new Undoing(run, each, others).run(index === 0 ? continued : undefined)) undone.push(each.step);
   }
   return undone;
 };
@@ -145,23 +152,29 @@ const undoSteps = async (run: OperationRun, registered: readonly RegisteredUndo[
 /** Undoes one step. It never gives up: it is done, or a person says to skip it. */
 class Undoing {
   private timesStuck = 0;
-  private asked = false;
+  private asked: OpenQuestion | undefined;
 
   constructor(
     private readonly operation: OperationRun,
     private readonly registered: RegisteredUndo,
+    private readonly others: Pick<UndoProgress, 'reason' | 'undone' | 'left'>,
   ) {}
 
-  /** Returns true when it is undone, false when a person skipped it. */
-  async run(): Promise<boolean> {
+  /** Returns true when it is undone, false when a person skipped it. @param continued where the run before this one was in this undo */
+  async run(continued: UndoProgress | undefined): Promise<boolean> {
     const { operation } = this;
     const { step, undo } = this.registered;
-    for (let pauseMs = PAUSE_MS_MIN; ; pauseMs = Math.min(pauseMs * 2, PAUSE_MS_MAX)) {
-      if (!this.asked) operation.notices.undoing(step, undo.title);
-      const end = await this.attempt();
+    if (continued?.question !== undefined) {
+      this.asked = continued.question;
+      operation.answers.ask(step, this.asked.answers);
+      operation.notices.stuck(step, true, this.asked.problem, this.asked.answers);
+    }
+    for (let pauseMs = continued?.pauseMs ?? PAUSE_MS_MIN; ; pauseMs = Math.min(pauseMs * 2, PAUSE_MS_MAX)) {
+      if (this.asked === undefined) operation.notices.undoing(step, undo.title);
+      const end = await this.attempt(pauseMs);
       // An undo on a lost primary counts as done: it would not affect the successor.
       if (end.ended === 'done' || (end.ended === 'failed' && end.problem.code === PRIMARY_LOST)) {
-        if (this.asked) operation.notices.answered(step);
+        if (this.asked !== undefined) operation.notices.answered(step);
         operation.answers.withdraw();
         await operation.append(step, operation.entry(`${step}/undone`, 'StepUndone', { step, ...undoneWith(end) }));
         return true;
@@ -169,14 +182,14 @@ class Undoing {
       if (end.ended !== 'stopped') await this.tell(end.ended === 'failed' ? end.problem : { code: 'deadline-exceeded', message: 'The undo took longer than an hour.' });
       const answer = await operation.answers.answer(pauseMs);
       if (answer === undefined) continue;
-      this.asked = false;
+      this.asked = undefined;
       operation.notices.answered(step);
       if (answer.verb === 'skip') return false;
       pauseMs = PAUSE_MS_MIN / 2;
     }
   }
 
-  private attempt(): Promise<AttemptEnd<unknown>> {
+  private attempt(pauseMs: number): Promise<AttemptEnd<unknown>> {
     const { step, undo } = this.registered;
     let rounds = 0;
     const roundFailed = async (problem: StepProblem): Promise<void> => {
@@ -186,7 +199,8 @@ class Undoing {
     };
     const onLate = (): Promise<void> => this.tell({ code: 'deadline-exceeded', message: 'The undo is taking longer than an hour, and is still running.' });
     const limit = { deadlineMs: UNDO_DEADLINE_MS, timerSummary: `Deadline of undoing ${step}`, ...(patched('late-undos-go-on') && { onLate }) };
-    return this.operation.try(step, undo.do, limit, { summary: `Undo of ${step}: ${undo.title}`, roundFailed });
+    const progress = (): { undo: UndoProgress } => ({ undo: { ...this.others, pauseMs, question: this.asked } });
+    return this.operation.try(step, undo.do, limit, { summary: `Undo of ${step}: ${undo.title}`, roundFailed, progress });
   }
 
   /** Marks the undo as stuck. Records that only once until it is answered. */
@@ -195,8 +209,8 @@ class Undoing {
     const { step, undo } = this.registered;
     const answers: OperatorVerb[] = ['retry', ...(undo.skippable === true || problem.code === HOST_AWAY || !operation.isNew ? ['skip' as const] : [])];
     operation.notices.stuck(step, true, problem, answers);
-    if (this.asked) return;
-    this.asked = true;
+    if (this.asked !== undefined) return;
+    this.asked = { problem, answers };
     this.timesStuck += 1;
     operation.answers.ask(step, answers);
     const key = `${step}/undo/${operation.runKey}/${this.timesStuck}/stuck`;

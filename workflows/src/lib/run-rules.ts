@@ -1,5 +1,6 @@
 // Rules shared by workflows and direct runs. Imports nothing from Temporal.
 import { NODES_MAX, type OperationJournal, type StepProblem } from '@holdfast/domain';
+import type { StopReason } from '../contracts/continuation.js';
 import type { OperationEnd, OperationWorkflowInput } from '../contracts/operation-workflow.js';
 
 /** Fencing tokens per millisecond, for the attempts of one run. Tokens stay safe integers for about 28 years. */
@@ -45,11 +46,7 @@ export const undoneWith = (end: { readonly result: unknown } | { readonly proble
   return typeof notice === 'string' ? { result: { notice } } : {};
 };
 
-/** Why no further step begins. */
-export type StopReason =
-  | { readonly outcome: 'failed'; readonly step: string; readonly problem: StepProblem }
-  | { readonly outcome: 'cancelled'; readonly step: string }
-  | { readonly outcome: 'undone'; readonly step: string; readonly cause: string };
+export type { StopReason };
 
 /** Reports whether this run must undo. A step that failed before the point of no return and is not stuck means that an undo was under way. */
 export const isUndoing = ({ resume }: OperationWorkflowInput): boolean => {
