@@ -17,10 +17,14 @@ const message = (type: string, ...parts: readonly (Buffer | string)[]): Buffer =
 
 const READY = message('Z', 'I');
 const AUTHENTICATED = Buffer.concat([message('R', integer(0, 4)), READY]);
+const NO_ROWS = Buffer.concat([message('C', 'SELECT 0\0'), READY]);
 
 const answerOf = (isReplica: boolean): Buffer => {
   const flag = isReplica ? 't' : 'f';
-  const columns = [['replica', BOOLEAN, flag], ['position', TEXT, '0/3000000'], ['received', TEXT, '0/3000000'], ['streaming', BOOLEAN, flag], ['version', TEXT, '18.0']] as const;
+  const columns = [
+    ['replica', BOOLEAN, flag], ['position', TEXT, '0/3000000'], ['received', TEXT, '0/3000000'], ['streaming', BOOLEAN, flag], ['version', TEXT, '18.0'],
+    ['loaded', TEXT, '2027-01-01'],
+  ] as const;
   return Buffer.concat([
     message('T', integer(columns.length, 2), ...columns.flatMap(([name, type]) => [`${name}\0`, Buffer.alloc(6), integer(type, 4), Buffer.alloc(8)])),
     message('D', integer(columns.length, 2), ...columns.flatMap(([, , value]) => [integer(value.length, 4), value])),
@@ -34,7 +38,8 @@ for (const [index, port] of process.argv.slice(2).map(Number).entries()) {
   const server = createServer((socket) => {
     socket.on('error', () => socket.destroy());
     // The client waits for each answer, so a piece is one message. Only the first has no letter for its type.
-    socket.on('data', (piece: Buffer) => (piece[0] === 'X'.charCodeAt(0) ? socket.end() : socket.write(piece[0] === 0 ? AUTHENTICATED : answer)));
+    const answerTo = (piece: Buffer): Buffer => (piece[0] === 0 ? AUTHENTICATED : piece.includes('pg_file_settings') ? NO_ROWS : answer);
+    socket.on('data', (piece: Buffer) => (piece[0] === 'X'.charCodeAt(0) ? socket.end() : socket.write(answerTo(piece))));
   });
   await once(server.listen({ host: '127.0.0.1', port, backlog: 4096 }), 'listening');
 }
