@@ -93,7 +93,11 @@ it('gives up all keys when its session is lost', async () => {
 
 it('never runs beside a worker of an older release, which takes the whole lock', async () => {
   await whileLocked(store.pool, LOCK, async () => expect(await new Member().done).toBe(false));
-  await eventually('the older one is gone', PATIENCE_MS, async () => (await store.pool.query("select from pg_locks where locktype = 'advisory'")).rowCount === 0 || undefined);
+  await eventually(
+    'the older one is gone',
+    PATIENCE_MS,
+    async () => (await store.pool.query("select from pg_locks where locktype = 'advisory'")).rowCount === 0 || undefined,
+  );
   new Member();
   await settled('the newer one has all', () => true);
   expect(await whileLocked(store.pool, LOCK, async () => undefined)).toBe(false);
