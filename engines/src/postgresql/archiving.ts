@@ -7,17 +7,19 @@ import { readIfThere } from '@holdfast/infra/machine-files';
 import { waitFor } from '@holdfast/infra/waiting';
 import { newestArchivedMs, obsolete, restorableUntil, SEGMENT_BYTES } from './archived-log.js';
 import { condense } from './archived-runs.js';
-import { LAYOUT, pathOn, slotNameOf } from './layout.js';
+import { LAYOUT, pathOn } from './layout.js';
 import { removeWorkFolder } from './sandbox.js';
 import { isInRecovery, type Server, TOOL_TIMEOUT_MS } from './server.js';
-import { oneRow, OWN_APPLICATION_NAME, ownOptions, quoteIdentifier, withSession } from './sql.js';
-import { releaseReplica, reserveReplica } from './streaming.js';
+import { errorCode, oneRow, OWN_APPLICATION_NAME, ownOptions, quoteIdentifier, type Session, SQLSTATE, withSession } from './sql.js';
+import { dropSlot } from './streaming.js';
 
 const SHIPPER = 'postgresql-archive';
-/** The replica name from which the archiver's replication slot is named. */
-const SLOT_OWNER = 'holdfast-archive';
-const SLOT = slotNameOf(SLOT_OWNER);
+const SLOT = 'holdfast_archive';
+/** Its name in some releases. */
+const FORMER_SLOT = '_holdfast_archive';
 const FOLDER = 'archiving';
+/** For one call of the repository's program, and one advance of the slot. */
+const BATCH_SEGMENTS = 128;
 const LAG_MS_MAX = 120_000;
 const FLUSH_TIMEOUT_MS = 60 * 60_000;
 const FLUSH_POLL_MS = 100;
@@ -33,6 +35,7 @@ const SHIPPER_SCRIPT = String.raw`# Written by Holdfast. Archives WAL: see docs/
 cd ${FOLDER} || exit
 wal=../${LAYOUT.data}/pg_wal size=${SEGMENT_BYTES}
 slot="from pg_replication_slots where slot_name = '${SLOT}'"
+former_slot="from pg_replication_slots where slot_name = '${FORMER_SLOT}'"
 slot_segment="select div(restart_lsn - '0/0', $size) $slot"
 
 # When clients hold all connections, one for replication is still free.
@@ -91,20 +94,28 @@ locate() {
   printf -v name %s-%016X-%s "$file" "@{starts[at]}" "$NODE"
 }
 
+# Segments may arrive in any order. The slot moves only past those that have no unstored one before them.
 ship_before() {
-  for (( ; next < $1; next++)); do
-    locate "$next"
-    if [[ ! -e $wal/$file ]]; then
+  local batch number stored status item
+  while ((next < $1)); do
+    batch=() status=0
+    for ((number = next; number < $1 && number < next + ${BATCH_SEGMENTS}; number++)); do
+      locate "$number"
+      [[ -e $wal/$file ]] || break
+      time=$(time_of)
+      batch+=("$name-$time.wal" "$wal/$file")
+    done
+    if ((number == next)); then
       echo "The server removed $file before it was archived: the archive has a gap."
+      next=$((next + 1))
       continue
     fi
-    cp "$wal/$file" segment
-    time=$(time_of)
-    # The server renames a segment before it reuses it, so the copy is intact if the name is still there.
-    [[ -e $wal/$file ]]
-    push "$name-$time.wal" segment
-    rm -f segment problem
-    advance $((next + 1))
+    stored=$(timeout -v $((300 + 30 * (number - next))) "$REPOSITORY" push-all "log/$system/" "@{batch[@]}") || status=$?
+    for ((item = 0; item < @{#batch[@]}; item += 2)); do [[ $stored == *"@{batch[item]}"* ]] || break; done
+    next=$((next + item / 2))
+    ((item == 0)) || advance "$next"
+    ((status == 0 && next == number)) || return 1
+    rm -f problem
   done
 }
 
@@ -126,8 +137,14 @@ mark() {
 }
 
 round() {
-  state=$(sql "select pg_is_in_recovery(), ($slot_segment and wal_status <> 'lost')")
-  read -r is_replica kept <<< "$state"
+  state=$(sql "select pg_is_in_recovery(), exists(select $former_slot), ($slot_segment and wal_status <> 'lost')")
+  read -r is_replica has_former kept <<< "$state"
+  if [[ $has_former == t ]]; then
+    sql "select pg_drop_replication_slot(slot_name) $slot;
+         select pg_copy_physical_replication_slot(slot_name, '${SLOT}') $former_slot and wal_status <> 'lost';
+         select pg_drop_replication_slot(slot_name) $former_slot" > /dev/null
+    kept=$(sql "$slot_segment")
+  fi
   if [[ -z $kept ]]; then
     sql "select pg_drop_replication_slot(slot_name) $slot; select pg_create_physical_replication_slot('${SLOT}', true)" > /dev/null
     kept=$(sql "$slot_segment")
@@ -146,7 +163,7 @@ round() {
   mark
 }
 
-rm -f announced
+rm -f announced segment
 while :; do
   [[ ! -e flush ]] || mv flush flushing
   (set -e; round) 2> errors
@@ -167,6 +184,27 @@ export const logArchiving = (server: Server): LogArchiving => ({
 
 const shortHash = (text: string): string => createHash('sha256').update(text).digest('hex').slice(0, 8);
 
+/** For a psql that a script on the node runs against the node's own server, as the replication user. */
+export const ownClientEnvironment = (node: EngineNode, { replication: { user } }: EngineCredentials): Record<string, string> => {
+  const { machine } = node;
+  // The psql that local machines have for 14 and 15 cannot encrypt.
+  const checksServer = node.authority !== undefined && !machine.address.startsWith('127.');
+  return {
+    ...{ PGHOST: machine.address, PGPORT: String(node.port), PGUSER: user, PGDATABASE: 'postgres', PGPASSFILE: pathOn(node, LAYOUT.passfile) },
+    ...{ PGAPPNAME: OWN_APPLICATION_NAME, PGCONNECT_TIMEOUT: '5', PGOPTIONS: ownOptions({ isUnprivileged: true }) },
+    ...(checksServer ? { PGSSLMODE: 'verify-full', PGSSLROOTCERT: pathOn(node, CERTIFICATE_FILES.authority) } : {}),
+  };
+};
+
+/** The script replaces a slot that is lost. */
+const createSlot = async (session: Session): Promise<void> => {
+  try {
+    await session.query(`select pg_create_physical_replication_slot('${SLOT}', true) where '${SLOT}' not in (select slot_name from pg_replication_slots)`);
+  } catch (error) {
+    if (errorCode(error) !== SQLSTATE.duplicateObject) throw error;
+  }
+};
+
 const start = async (server: Server, node: EngineNode, credentials: EngineCredentials, repository: AttachedRepository): Promise<void> => {
   const { machine } = node;
   const { user } = credentials.replication;
@@ -178,21 +216,17 @@ const start = async (server: Server, node: EngineNode, credentials: EngineCreden
   // A new version has another name, which restarts the service.
   const script = `${FOLDER}/ship-${shortHash(SHIPPER_SCRIPT)}.sh`;
   if (!(await machine.fileExists(script))) {
-    await reserveReplica(node, SLOT_OWNER, credentials);
+    await withSession(node, credentials.superuser, createSlot);
     await machine.run({ argv: ['mkdir', '-p', '-m', '700', FOLDER], timeoutMs: TOOL_TIMEOUT_MS });
     await machine.writeFile(`${FOLDER}/started`, String(nowMs));
     await machine.writeFile(script, SHIPPER_SCRIPT);
   }
-  // The psql that local machines have for 14 and 15 cannot encrypt.
-  const checksServer = node.authority !== undefined && !machine.address.startsWith('127.');
   await machine.ensureService({
     name: SHIPPER,
     argv: ['/bin/bash', pathOn(node, script)],
     env: {
       ...{ REPOSITORY: repository.program, PSQL: await server.program(node, 'psql'), NODE: shortHash(`${machine.id} ${node.name}`) },
-      ...{ PGHOST: machine.address, PGPORT: String(node.port), PGUSER: user, PGDATABASE: 'postgres', PGPASSFILE: pathOn(node, LAYOUT.passfile) },
-      ...{ PGAPPNAME: OWN_APPLICATION_NAME, PGCONNECT_TIMEOUT: '5', PGOPTIONS: ownOptions({ isUnprivileged: true }) },
-      ...(checksServer ? { PGSSLMODE: 'verify-full', PGSSLROOTCERT: pathOn(node, CERTIFICATE_FILES.authority) } : {}),
+      ...ownClientEnvironment(node, credentials),
     },
     stopSignal: 'SIGTERM',
   });
@@ -201,7 +235,9 @@ const start = async (server: Server, node: EngineNode, credentials: EngineCreden
 const stop: LogArchiving['stop'] = async (node, credentials) => {
   await node.machine.removeService(SHIPPER);
   await removeWorkFolder(node, FOLDER);
-  await releaseReplica(node, SLOT_OWNER, credentials);
+  await withSession(node, credentials.superuser, async (session) => {
+    for (const slot of [SLOT, FORMER_SLOT]) await dropSlot(node, session, slot);
+  });
 };
 
 const NOW_MS = 'floor(extract(epoch from now()) * 1000)::float8';

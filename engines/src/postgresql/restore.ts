@@ -14,6 +14,7 @@ import { setLogins } from './passwords.js';
 import { renameDirectory } from './start.js';
 import { readAllTables } from './read-tables.js';
 import { findReplayTo } from './replay-listing.js';
+import { batchSegments, fetchScript, listOf } from './restore-fetch.js';
 import { inWorkFolder, Sandbox } from './sandbox.js';
 import type { Server } from './server.js';
 import type { Session } from './sql.js';
@@ -24,16 +25,6 @@ const SANDBOX_MEMORY_BYTES = 256 * MIB;
 const REPLAYED_LOG_BYTES = 512 * MIB;
 /** The source's limit may have been raised after the backup. */
 export const PREPARED_TRANSACTIONS_MIN = 200;
-
-/** The restore_command. To the server, 1 means that the log ends here, so a file that cannot be fetched must give more than 125. */
-const FETCH_SCRIPT = `
-name=$(grep -m 1 "^$1 " ../files) || exit 1
-for pause in 1 5 0; do
-  if timeout -v 300 "$(cat ../repository)" pull "\${name#* }" "$PWD/$2"; then echo "$1" >> ../fetched; exit 0; fi
-  sleep $pause
-done
-exit 255
-`;
 
 const UNPACK_SCRIPT = `${WRITE_BEHIND}\nwrite_behind "$1" tar -b 2048 -xif - -C "$1"`;
 
@@ -114,8 +105,9 @@ export const prepareReplay = async (sandbox: Sandbox, job: RestoreJob, at: strin
   }
   if (atMs > Date.parse(backup.consistentAt)) await requireWitness(job, sandbox.folder, replay.witnesses.flatMap((each) => (each.timeMs >= atMs ? each.name : [])));
   await machine.writeFile(`${sandbox.folder}/repository`, job.repository.program);
-  await machine.writeFile(`${sandbox.folder}/files`, [...replay.histories, ...replay.segments].map((each) => `${each.file} ${each.name}\n`).join(''));
-  await machine.writeFile(`${sandbox.folder}/fetch.sh`, FETCH_SCRIPT);
+  await machine.writeFile(`${sandbox.folder}/histories`, listOf(replay.histories));
+  await machine.writeFile(`${sandbox.folder}/segments`, listOf(replay.segments));
+  await machine.writeFile(`${sandbox.folder}/fetch.sh`, fetchScript(batchSegments(await machine.metrics(), archivedBytes(job))));
   return replay;
 };
 

@@ -1,3 +1,4 @@
+import { BATCH_SCRIPT } from './batch-script.js';
 import { LISTING_BYTES_MAX, SCANNED_BYTES_MAX } from './limits.js';
 import { PAGE_SCRIPT } from './name-ranges.js';
 
@@ -107,15 +108,17 @@ produce() { stage command callers "$@" < /dev/null | stage count count; }
 # Reads on after the consumer has ended: only the last byte proves that the object is whole.
 consume() { callers "$@" >&2 && cat > /dev/null; }
 save() { cat > "$1"; }
+# PostgreSQL renames a WAL segment before it reuses it, so what was read is intact if the name is still there.
+read_file() { cat -- "$1" && ls -- "$1" > /dev/null; }
 compare() { cmp -s - "$1"; case $? in 0) ;; 1) : > "$tmp/differs"; cat > /dev/null ;; *) return 1 ;; esac; }
 require_same() {
   store_read file | stage file compare "$1" || explain
   [ ! -e "$tmp/differs" ] || fail object-exists "The repository holds $name with other content." 3
 }
-
+${BATCH_SCRIPT}
 part='[A-Za-z0-9_][A-Za-z0-9._-]*'
 case $action in
-  list | page | purge | abort | create | remove) pattern="^($part/)*($part)?$" ;;
+  push-all | pull-all | list | page | purge | abort | create | remove) pattern="^($part/)*($part)?$" ;;
   *) pattern="^($part/)*$part$" ;;
 esac
 [[ $name =~ $pattern && \${#name} -le 200 ]] || fail repository-refused 'That is not the name of an object.'
@@ -129,7 +132,7 @@ case $action in
   push)
     [ -f "\${3:-}" ] && [ -r "$3" ] || { echo "The file \${3:-} cannot be read." >&2; exit 1; }
     if exists; then require_same "$3"
-    elif ! store_write file stage file cat -- "$3"; then
+    elif ! store_write file stage file read_file "$3"; then
       # Another machine may have been faster.
       grep -qsE 'File exists|already exists' "$tmp/store.log" || explain
       rm "$tmp/failed" "$tmp/store.log"
@@ -138,6 +141,7 @@ case $action in
   pull)
     [ -n "\${3:-}" ] || { echo 'Usage: pull NAME FILE' >&2; exit 1; }
     store_read file | stage file save "$3.$unique" && stage file mv -fT -- "$3.$unique" "$3" || { rm -f -- "$3.$unique"; explain_read; } ;;
+  push-all | pull-all) move_batch "\${@:3}" ;;
   list) stage store store_list | stage limit at_most ${LISTING_BYTES_MAX} | { grep "^\${name//./\\\\.}" || [ $? = 1 ]; } | sort -u || explain ;;
   page)
     cat > "$tmp/request"
@@ -146,6 +150,6 @@ case $action in
   read) store_read text || explain_read ;;
   find) exists || fail object-missing "There is no object $name." 4; cat "$tmp/found" ;;
   create | remove | purge | abort | release) must "store_$action" ;;
-  *) echo 'Usage: push NAME FILE | pull NAME FILE | list PREFIX' >&2; exit 1 ;;
+  *) echo 'Usage: push NAME FILE | pull NAME FILE | push-all FOLDER/ [NAME FILE]... | pull-all FOLDER/ [NAME FILE]... | list PREFIX' >&2; exit 1 ;;
 esac
 `;
