@@ -92,8 +92,9 @@ const whileDamaged = async (name: string, work: () => Promise<void>): Promise<vo
 /** Begins a backup of the primary that never ends by itself. */
 const stalledBackup = async (): Promise<{ ended: Promise<unknown> }> => {
   const job = await jobOn(primary);
+  const stalling = '"$@" > >(exec &> /dev/null; head -c 100000; touch begun; sleep 600)';
   const put: BackupJob['repository']['put'] = (name, producer, options) =>
-    job.repository.put(name, { ...producer, argv: ['bash', '-c', '"$@" | { head -c 100000; touch begun; sleep 600; }', 'bash', ...producer.argv] }, options);
+    job.repository.put(name, { ...producer, argv: ['bash', '-c', stalling, 'bash', ...producer.argv] }, options);
   const ended = Promise.allSettled([backups.take({ ...job, repository: { ...job.repository, put }, prefix: 'killed/' })]);
   await holdsSoon(async () => expect(await primary.machine.fileExists('pgbackup/begun')).toBe(true), PATIENCE_MS);
   return { ended };
