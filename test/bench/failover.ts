@@ -6,7 +6,7 @@ import { installPeers, PEERS } from './failover-peers.js';
 import { median, type Figure } from './figures.js';
 import { withStack } from './real-cluster.js';
 
-const GAP_MS_MAX = 2_000;
+const GAP_MS_MAX = 1_000;
 /** A failover of a peer takes up to a minute. */
 const RUNS = 3;
 const KINDS = ['process', 'machine'] as const;

@@ -1,9 +1,14 @@
 import { spawn } from 'node:child_process';
 import { chmod, chown, mkdir, mkdtemp, rm, writeFile } from 'node:fs/promises';
+import { connect } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { locateHaproxy, locatePostgres, unprivilegedUser } from '@holdfast/infra/toolchain';
+import { text } from 'node:stream/consumers';
+import { DEFAULT_PLAN, findPlan, type Identity } from '@holdfast/domain';
+import { X509Issuer } from '@holdfast/infra/certificates';
+import { findSoftware, locateHaproxy, unprivilegedUser } from '@holdfast/infra/toolchain';
 import { Client } from 'pg';
+import { renderMainConfig, renderSharedConfig } from '../../engines/src/postgresql/configuration.js';
 import { toolsDirectory } from '../support/event-store-server.js';
 
 interface RawNode {
@@ -14,14 +19,31 @@ interface RawNode {
 
 const PORT = 5432;
 const PASSWORD = 'benchmark';
+const LOCALE = ['-E', 'UTF8', '--locale=C', '--lc-ctype=C.UTF-8', '--locale-provider=builtin', '--builtin-locale=C.UTF-8'];
+const DISK_BYTES = 50 * 1024 ** 3;
+/** HAProxy's places for replicas. */
+const READERS_MAX = 8;
+
+const validity = (): { issuedAt: Date; expiresAt: Date } => ({ issuedAt: new Date(), expiresAt: new Date(Date.now() + 24 * 60 * 60_000) });
+
+/** The accounts of a Holdfast cluster, and its one extension. */
+const USERS = `
+  create role replicator replication login password '${PASSWORD}';
+  create role app login password '${PASSWORD}';
+  create role checker login connection limit 10 password '${PASSWORD}';
+  create role admin login createdb createrole bypassrls password '${PASSWORD}';
+  grant app, pg_monitor, pg_signal_backend, pg_checkpoint, pg_maintain to admin with admin option;
+  create extension pg_stat_statements`;
 
 /**
- * What a script of raw commands does for the same cluster: initdb, postgres, pg_basebackup (replicas at once), HAProxy. It is the
- * yardstick of the benchmarks: no facts, no retries, no checks.
+ * What a script of raw commands does for the same cluster: certificates, initdb, postgres with Holdfast's settings (TLS and archive_mode among them), users,
+ * pg_basebackup (replicas at once), HAProxy. It is the yardstick of the benchmarks: no facts, no retries, no checks, no guarded copies of extensions.
  */
 export class RawPostgresql {
   private readonly nodes: RawNode[] = [];
   private readonly haproxies: number[] = [];
+  private readonly issuer = new X509Issuer();
+  private authority: Identity = { key: '', certificate: '' };
 
   private constructor(
     private readonly root: string,
@@ -32,8 +54,8 @@ export class RawPostgresql {
 
   /** Nothing runs yet. The programs are those that Holdfast uses. */
   static async make(): Promise<RawPostgresql> {
-    const [programs, haproxy] = [locatePostgres(toolsDirectory()), locateHaproxy(toolsDirectory())];
-    if (programs === undefined || haproxy === undefined) throw new Error('PostgreSQL or HAProxy is not installed. Run ./holdfast doctor.');
+    const [{ binDirectory: programs }, haproxy] = [await findSoftware('postgresql', '18', toolsDirectory()), locateHaproxy(toolsDirectory())];
+    if (haproxy === undefined) throw new Error('HAProxy is not installed. Run ./holdfast doctor.');
     const root = await mkdtemp(join(tmpdir(), 'holdfast-raw-'));
     await chmod(root, 0o755);
     return new RawPostgresql(root, programs, haproxy, unprivilegedUser());
@@ -44,26 +66,31 @@ export class RawPostgresql {
   }
 
   async deploy(count: number): Promise<void> {
+    this.authority = await this.issuer.makeAuthority({ name: 'raw', ...validity() });
+    await this.write(this.authorityFile, this.authority.certificate);
     const primary = await this.addDirectory();
     const passwordFile = join(this.root, 'password');
     await writeFile(passwordFile, PASSWORD, { mode: 0o644 });
-    await this.run('initdb', ['-D', primary.directory, '-U', 'postgres', '-A', 'scram-sha-256', '-E', 'UTF8', '--locale=C', '-k', `--pwfile=${passwordFile}`]);
+    await this.run('initdb', ['-D', primary.directory, '-U', 'postgres', '-A', 'scram-sha-256', ...LOCALE, '-k', `--pwfile=${passwordFile}`]);
     await this.start(primary);
-    await this.sql(primary, "create role replicator replication login password 'benchmark'; create role app login password 'benchmark'");
-    await this.sql(primary, 'create database app owner app');
+    await this.sql(primary, USERS, 'create database app owner app');
     const replicas = await Promise.all(Array.from({ length: count - 1 }, () => this.addDirectory()));
     await Promise.all(replicas.map((replica) => this.join(replica)));
     await this.openEndpoint();
   }
 
   async addNode(): Promise<void> {
-    await this.join(await this.addDirectory());
+    const replica = await this.addDirectory();
+    await this.join(replica);
+    await writeFile(this.haproxyConfig, this.renderEndpoint());
+    await this.tellEndpoint(`set server ro/${replica.name} state ready`);
   }
 
   /** Takes the youngest replica away, with all that is its own. */
   async removeNode(): Promise<void> {
     const last = this.nodes.pop();
     if (last === undefined || this.nodes.length === 0) throw new Error('There is no replica to remove.');
+    await this.tellEndpoint(`set server ro/${last.name} state maint`);
     await this.run('pg_ctl', ['-s', '-w', '-D', last.directory, '-m', 'fast', 'stop']);
     await this.sql(this.node(0), `select pg_drop_replication_slot('${last.name}')`);
     await rm(last.directory, { recursive: true, force: true });
@@ -78,7 +105,7 @@ export class RawPostgresql {
   }
 
   url(index: number): string {
-    return `postgresql://postgres:${PASSWORD}@${this.node(index).host}:${PORT}/app`;
+    return `postgresql://app:${PASSWORD}@${this.node(index).host}:${PORT}/app?sslmode=verify-full&sslrootcert=${this.authorityFile}`;
   }
 
   async remove(): Promise<void> {
@@ -90,28 +117,45 @@ export class RawPostgresql {
   private async join(replica: RawNode): Promise<void> {
     const primary = this.node(0);
     const slot = replica.name;
-    const conninfo = `host=${primary.host} port=${PORT} user=replicator password=${PASSWORD} application_name=${slot}`;
+    const tls = `sslmode=verify-full sslrootcert=${this.authorityFile}`;
+    const conninfo = `host=${primary.host} port=${PORT} user=replicator password=${PASSWORD} application_name=${slot} ${tls}`;
     await this.run('pg_basebackup', ['-d', conninfo, '-D', replica.directory, '-X', 'stream', '-c', 'fast', '-C', '-S', slot]);
     const lines = `primary_conninfo='${conninfo}'\nprimary_slot_name='${slot}'\n`;
     await this.write(join(replica.directory, 'postgresql.auto.conf'), lines);
     await this.write(join(replica.directory, 'standby.signal'), '');
     await this.start(replica);
-    for (;;) {
-      const rows = await this.sql(primary, `select 1 from pg_stat_replication where application_name = '${slot}' and state = 'streaming' and replay_lsn = sent_lsn`);
-      if (rows > 0) return;
-      await new Promise((resolve) => setTimeout(resolve, 10));
-    }
+    const caughtUp = `select 1 from pg_stat_replication where application_name = '${slot}' and state = 'streaming' and replay_lsn = sent_lsn`;
+    await this.withClient(primary.host, async (client) => {
+      while ((await client.query(caughtUp)).rowCount === 0) await new Promise((resolve) => setTimeout(resolve, 10));
+    });
+  }
+
+  private get authorityFile(): string {
+    return join(this.root, 'authority.pem');
+  }
+
+  private get haproxyConfig(): string {
+    return join(this.root, 'haproxy.cfg');
+  }
+
+  private renderEndpoint(): string {
+    const reader = (number: number): string => `  server raw${number} ${this.network}.${number}:${PORT} check${number > this.nodes.length ? ' disabled' : ''}`;
+    return [
+      'global', `  stats socket ${join(this.root, 'haproxy.sock')} level admin`,
+      'defaults', '  mode tcp', '  timeout connect 5s', '  timeout client 1h', '  timeout server 1h',
+      'listen rw', `  bind ${this.endpointHost}:${PORT}`, `  server primary ${this.primaryHost}:${PORT}`,
+      'listen ro', `  bind ${this.endpointHost}:${PORT + 1}`, ...Array.from({ length: READERS_MAX }, (_, index) => reader(index + 2)), '',
+    ].join('\n');
+  }
+
+  private async tellEndpoint(command: string): Promise<void> {
+    const answer = (await text(connect(join(this.root, 'haproxy.sock')).end(`${command}\n`))).trim();
+    if (answer !== '') throw new Error(`HAProxy refused ${command}: ${answer}`);
   }
 
   private async openEndpoint(): Promise<void> {
-    const config = join(this.root, 'haproxy.cfg');
-    const servers = this.nodes.map((node) => `  server ${node.name} ${node.host}:${PORT} check`).join('\n');
-    const lines = [
-      'defaults', '  mode tcp', '  timeout connect 5s', '  timeout client 1h', '  timeout server 1h',
-      'listen rw', `  bind ${this.endpointHost}:${PORT}`, `  server primary ${this.primaryHost}:${PORT}`,
-      'listen ro', `  bind ${this.endpointHost}:${PORT + 1}`, servers, '',
-    ];
-    await writeFile(config, lines.join('\n'));
+    const config = this.haproxyConfig;
+    await writeFile(config, this.renderEndpoint());
     const child = spawn(this.haproxy, ['-f', config], { detached: true, stdio: 'ignore' });
     if (child.pid !== undefined) this.haproxies.push(child.pid);
     child.unref();
@@ -126,10 +170,8 @@ export class RawPostgresql {
   private readonly endpointHost = `${this.network}.254`;
 
   private async answers(host: string): Promise<boolean> {
-    const client = new Client({ host, port: PORT, user: 'app', password: PASSWORD, database: 'app' });
     try {
-      await client.connect();
-      await client.end();
+      await this.withClient(host, async () => undefined);
       return true;
     } catch {
       return false; // Not up yet: the caller asks again.
@@ -146,21 +188,33 @@ export class RawPostgresql {
   }
 
   private async start(node: RawNode): Promise<void> {
-    const options = `-p ${PORT} -c listen_addresses=${node.host} -c unix_socket_directories='' -c wal_log_hints=on -c wal_keep_size=256MB -c max_connections=100 -c shared_buffers=64MB`;
-    await this.write(join(node.directory, 'pg_hba.conf'), 'host all all 127.0.0.0/8 scram-sha-256\nhost replication all 127.0.0.0/8 scram-sha-256\n');
+    const inData = (name: string): string => join(node.directory, name);
+    const { key, certificate } = await this.issuer.issue(this.authority, { name: node.name, addresses: [node.host, this.endpointHost], ...validity() });
+    const paths = { hbaPath: inData('pg_hba.conf'), identPath: inData('pg_ident.conf'), identityPath: inData('server.pem'), includes: [] };
+    const size = { memoryBytes: Number(findPlan(DEFAULT_PLAN)?.memoryBytes), diskTotalBytes: DISK_BYTES, diskFreeBytes: DISK_BYTES };
+    await this.write(paths.identityPath, key + certificate);
+    await this.write(inData('postgresql.conf'), renderMainConfig({ ...paths, ...size, preloaded: ['pg_stat_statements'] }) + renderSharedConfig());
+    await this.write(paths.hbaPath, 'hostssl all all 127.0.0.0/8 scram-sha-256\nhostssl replication all 127.0.0.0/8 scram-sha-256\n');
+    const options = `-p ${PORT} -c listen_addresses=${node.host}`;
     await this.run('pg_ctl', ['-s', '-w', '-D', node.directory, '-l', join(node.directory, 'log'), '-o', options, 'start']);
   }
 
-  private async write(path: string, text: string): Promise<void> {
-    await writeFile(path, text, { mode: 0o600 });
+  private async write(path: string, content: string): Promise<void> {
+    await writeFile(path, content, { mode: 0o600 });
     if (this.user !== undefined) await chown(path, this.user.uid, this.user.gid);
   }
 
-  private async sql(node: RawNode, text: string): Promise<number> {
-    const client = new Client({ host: node.host, port: PORT, user: 'postgres', password: PASSWORD, database: 'postgres' });
+  private sql(node: RawNode, ...statements: readonly string[]): Promise<void> {
+    return this.withClient(node.host, async (client) => {
+      for (const statement of statements) await client.query(statement);
+    });
+  }
+
+  private async withClient(host: string, work: (client: Client) => Promise<void>): Promise<void> {
+    const client = new Client({ host, port: PORT, user: 'postgres', password: PASSWORD, database: 'postgres', ssl: { ca: this.authority.certificate, host } });
     await client.connect();
     try {
-      return (await client.query(text)).rowCount ?? 0;
+      await work(client);
     } finally {
       await client.end();
     }
