@@ -15,6 +15,26 @@ describe('local machines', () => {
   });
   afterAll(async () => harness.destroy());
 
+  it('have crashed only if no process is left, and none was stopped in order', async () => {
+    const machine = await harness.provider.create(request());
+    const kill = async (): Promise<unknown> => process.kill(-Number((await machine.serviceStatus('on')).pid), 'SIGKILL');
+    expect(await machine.hasCrashed?.()).toBe(false);
+    await machine.ensureService(talker('on'));
+    await harness.provider.stopAll();
+    expect(await machine.hasCrashed?.()).toBe(false);
+    await machine.ensureService(talker('on'));
+    await kill();
+    expect(await machine.hasCrashed?.()).toBe(false);
+    await machine.ensureService(talker('on'));
+    await harness.killSupervisor(machine, 'on');
+    expect(await machine.hasCrashed?.()).toBe(false);
+    await kill();
+    await eventually('it has crashed', async () => (await machine.hasCrashed?.()) === true);
+    await harness.provider.reboot(machine.id);
+    expect(await machine.hasCrashed?.()).toBe(false);
+    await harness.provider.destroy(machine.id);
+  });
+
   it('run again after the computer was started, those stopped on purpose excepted', async () => {
     const machine = await harness.provider.create(request());
     await machine.ensureService(talker('on'));

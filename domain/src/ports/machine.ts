@@ -157,6 +157,8 @@ export interface Machine {
   metrics(): Promise<MachineMetrics>;
   /** Only finds out whether the machine takes commands. Absent where `metrics` is as quick. */
   ping?(): Promise<void>;
+  /** True only on proof that no process of its services is left, and that nothing will restart them. Absent where only silence shows that. */
+  hasCrashed?(): Promise<boolean>;
   /** A machine that shares its computer with others reports the processor time and memory of this service, and the computer's disk and network. */
   usage(service: string): Promise<MachineUsage>;
 

@@ -1,5 +1,6 @@
 import { setTimeout as delay } from 'node:timers/promises';
 import type { ProviderRegistry } from '@holdfast/activities';
+import { MachineUnreachable } from '@holdfast/domain';
 import { LeaseProbe } from '@holdfast/infra/providers/debian';
 
 /** If the lease server does not respond, its machine is checked through the provider, which is slower. */
@@ -48,6 +49,17 @@ export class MachineWatch {
     const answers = await Promise.race([asked?.then(Boolean, () => false) ?? false, delay(ASK_MACHINE_MS_MAX, false)]);
     known.asked = { at: performance.now(), answers };
     return answers;
+  }
+
+  /** See `Machine.hasCrashed`. Only `local` can tell, and other providers would be asked over the network. */
+  async hasCrashed(provider: string, { id }: LeaseServer): Promise<boolean> {
+    if (provider !== 'local') return false;
+    try {
+      return (await (await this.providers[provider]?.get(id))?.hasCrashed?.()) === true;
+    } catch (error) {
+      if (error instanceof MachineUnreachable) return false;
+      throw error;
+    }
   }
 
   /** Closes the probes of all other machines. */

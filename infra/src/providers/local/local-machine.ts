@@ -110,6 +110,10 @@ export class LocalMachine implements Machine {
     return this.services.status(name);
   }
 
+  hasCrashed(): Promise<boolean> {
+    return this.services.haveCrashed();
+  }
+
   async serviceLog(name: string, lines: number): Promise<string[]> {
     return this.services.log(name, lines);
   }

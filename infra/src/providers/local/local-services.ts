@@ -6,7 +6,7 @@ import { CommandFailed, MachineUnreachable, type LogPlace, type Machine, type Se
 import { exclusively } from '../debian/exclusively.js';
 import { Fence, killHolders } from './fencing.js';
 import { isAlive, killGroup, LABELS_FILE, signalProcess, waitUntilGone, type MachinePlace, type ProcessIdentity } from './machine-directory.js';
-import { endSupervisor, isSupervised, newestLines, ServiceFiles, startSupervisor } from './supervisor.js';
+import { endSupervisor, hasLostSupervisor, hasNoProcess, isSupervised, newestLines, ServiceFiles, startSupervisor } from './supervisor.js';
 
 type StopOptions = Parameters<Machine['stopService']>[1];
 
@@ -15,6 +15,8 @@ const LOCK_WAIT_MS = 180_000;
 /** Time for a clean stop when the caller gives none; systemd's default. */
 const STOP_TIMEOUT_MS = 90_000;
 const KILL_TIMEOUT_MS = 10_000;
+/** Time for the processes of a killed program to exit. */
+const DYING_MS = 100;
 const FAILURE_LOG_LINES = 20;
 
 /** The supervised programs of one machine. Changes are serialized over all processes. */
@@ -61,9 +63,12 @@ export class LocalServices {
   remove(name: string): Promise<void> {
     return this.exclusively(async () => {
       const files = this.files(name);
-      const known = files.definition();
+      if (!existsSync(files.directory)) return;
+      const [known, wasSupervised] = [files.definition(), isSupervised(files)];
       if (known) await this.end(files, known.spec, { timeoutMs: STOP_TIMEOUT_MS, killAfterTimeout: true });
-      await killHolders((path) => path.startsWith(`${files.directory}/`) && path.endsWith('.lock'));
+      // Searching all processes is slow. A supervisor's own children have ended with it.
+      const isNothingLeft = wasSupervised && (await hasNoProcess(files, 0));
+      if (!isNothingLeft) await killHolders((path) => path.startsWith(`${files.directory}/`) && path.endsWith('.lock'));
       await rm(files.directory, { recursive: true, force: true, maxRetries: 3 });
     });
   }
@@ -73,6 +78,14 @@ export class LocalServices {
     if (!files.definition()) return { state: 'absent' };
     const child = files.child();
     return child && isAlive(child) ? { state: 'running', pid: child.pid } : { state: 'stopped' };
+  }
+
+  /** See `Machine.hasCrashed`. */
+  async haveCrashed(): Promise<boolean> {
+    const enabled = ServiceFiles.namesOn(this.place).map((name) => this.files(name)).filter((files) => files.definition()?.enabled === true);
+    if (enabled.length === 0 || !enabled.every(hasLostSupervisor)) return false;
+    const ended = await Promise.all(enabled.map((files) => hasNoProcess(files, DYING_MS)));
+    return ended.every(Boolean) && enabled.every(hasLostSupervisor);
   }
 
   /** The folders of the programs that the services run, also of those that are stopped. A program may be an argument of a script. */

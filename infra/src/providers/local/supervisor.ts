@@ -6,7 +6,10 @@ import { setTimeout as delay } from 'node:timers/promises';
 import { CommandFailed, type ServiceSpec } from '@holdfast/domain';
 import { REMOVE_STALE_PID_FILES } from '../../machine-files/index.js';
 import { argumentsOf } from '../../processes/index.js';
-import { baseEnvironment, isAlive, killGroup, parseIdentity, programName, replaceFile, SERVICES_FOLDER, waitUntilGone, type MachinePlace, type ProcessIdentity } from './machine-directory.js';
+import {
+  baseEnvironment, identifyProcess, isAlive, killGroup, parseIdentity, programName, replaceFile, SERVICES_FOLDER, waitUntilGone, type MachinePlace,
+  type ProcessIdentity,
+} from './machine-directory.js';
 
 /** Generous, for an overloaded computer. */
 const START_TIMEOUT_MS = 20_000;
@@ -60,6 +63,23 @@ export const isSupervised = (files: ServiceFiles): boolean => {
   const [child, supervisor] = [files.child(), files.supervisor()];
   return child !== undefined && isAlive(child) && supervisor !== undefined && isAlive(supervisor) && files.token() !== undefined && files.supervisorToken() === files.token();
 };
+
+/**
+ * Reports whether the supervisor was killed, so that nothing will restart the program. An orderly stop removes the token first,
+ * and after a boot of the computer Holdfast starts new supervisors.
+ */
+export const hasLostSupervisor = (files: ServiceFiles): boolean => {
+  const [supervisor, token] = [files.supervisor(), files.token()];
+  if (supervisor === undefined || token === undefined || files.supervisorToken() !== token) return false;
+  return supervisor.bootId === identifyProcess(process.pid)?.bootId && !isAlive(supervisor);
+};
+
+/** Reports whether the program and all its children have exited within this time: each of them holds the lock. False if that cannot be found out. */
+export const hasNoProcess = (files: ServiceFiles, waitMs: number): Promise<boolean> =>
+  new Promise((resolve) => {
+    const argv = ['--shared', '--timeout', String(waitMs / 1000), files.path('run.lock'), 'true'];
+    spawn('flock', argv, { stdio: 'ignore' }).once('error', () => resolve(false)).once('exit', (code) => resolve(code === 0));
+  });
 
 /** Ends the supervisor without touching its program, which is in a group of its own. */
 export const endSupervisor = async (files: ServiceFiles): Promise<void> => {
