@@ -4,7 +4,7 @@ import { Context } from '@temporalio/activity';
 import { ApplicationFailure } from '@temporalio/common';
 import { interruptBackup } from './lib/backup-access.js';
 import { replicated } from './lib/engine-drivers.js';
-import { cancellationSignal, showProgress, untilContent } from './lib/poll.js';
+import { cancellationSignal, forAll, showProgress, untilContent } from './lib/poll.js';
 import { ConditionNotMet, toApplicationFailure } from './lib/failures.js';
 import { isLost, whilePrimaryLives } from './lib/lost-node.js';
 import { claimedNode, engineNode, isGone, memberOf, nodesInReach, type OpenCluster, type ClusterAccess } from './lib/cluster-access.js';
@@ -71,12 +71,13 @@ export class SwitchoverActivities implements Switchover {
     const credentials = await this.clusters.credentials(context);
     const fence = async (): Promise<string> => replicated(open).fence(await engineNode(open, nodeId), credentials, FENCE_TIMEOUT_MS);
     const logPosition = await onlyOnce(nodeId, fence, 'stop-timed-out');
-    await this.clusters.ledger.record(context, [{ type: 'NodeFenced', data: { clusterId: context.clusterId, nodeId, logPosition } }]);
-    // In the same call, because clients wait for each round trip to Temporal.
-    if (candidateId !== undefined)
-      await onlyOnce(candidateId, async () =>
-        replicated(open).waitForPosition(await engineNode(open, candidateId), logPosition, credentials, CATCH_UP_TIMEOUT_MS),
-      );
+    const catchUp = async (id: string): Promise<void> => replicated(open).waitForPosition(await engineNode(open, id), logPosition, credentials, CATCH_UP_TIMEOUT_MS);
+    // Side by side, since clients wait.
+    const parts = [
+      () => this.clusters.ledger.record(context, [{ type: 'NodeFenced', data: { clusterId: context.clusterId, nodeId, logPosition } }]),
+      async () => candidateId && onlyOnce(candidateId, () => catchUp(candidateId)),
+    ];
+    await forAll(parts, (part): Promise<unknown> => part());
     return { logPosition };
   }
 

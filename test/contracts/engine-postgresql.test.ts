@@ -10,6 +10,7 @@ import { ask } from './engine-postgresql.context.js';
 import { copies } from './engine-postgresql.copies.js';
 import { divergedPrimaries } from './engine-postgresql.diverged.js';
 import { postgresqlHarness } from './engine-postgresql.harness.js';
+import { keptSessions } from './engine-postgresql.sessions.js';
 import { postgresqlSpecifics } from './engine-postgresql.specifics.js';
 import { replicatedEngineContract } from './engine.contract.js';
 import { successors } from './engine.contract-successors.js';
@@ -59,6 +60,7 @@ for (const version of versions) {
   replicatedEngineContract(`PostgreSQL ${version}`, () => onLocalMachines(version));
   postgresqlSpecifics(`PostgreSQL ${version}`, () => onLocalMachines(version));
   copies(`PostgreSQL ${version}`, () => onLocalMachines(version));
+  keptSessions(`PostgreSQL ${version}`, () => onLocalMachines(version));
   divergedPrimaries(`PostgreSQL ${version}`, () => onLocalMachines(version));
   successors(`PostgreSQL ${version}`, () => onLocalMachines(version), (node) => ask(node, 'select pg_switch_wal()'));
 }

@@ -4,6 +4,7 @@ import { LOG_TAIL_LINES, NodeNotAnswering, NotEnoughDisk, ReplicaNotReady } from
 import { readIfThere } from '@holdfast/infra/machine-files';
 import { STALL_MS, waitFor } from '@holdfast/infra/waiting';
 import { conninfoOf } from './configuration.js';
+import { withKeptSession } from './kept-session.js';
 import { COPY_SERVICE, LAYOUT, pathOn, slotNameOf } from './layout.js';
 import { renameDirectory, upstreamSettings } from './start.js';
 import type { Server } from './server.js';
@@ -12,7 +13,8 @@ import { claimSlot } from './streaming.js';
 
 /** A copy fails only when it stalls; one that makes progress may take days. */
 export const COPY_STALL_TIMEOUT_MS = 10 * 60_000;
-const LOOK_INTERVAL_MS = 100;
+/** The end of a copy is noticed after at most a fiftieth of its time, within these bounds. */
+const LOOK_INTERVAL_MS = { min: 15, max: 100 };
 const PROGRESS_INTERVAL_MS = 2_000;
 /** The log that is written during a copy comes on top of the data. */
 const LOG_BYTES_DURING_COPY = 256 * 1024 ** 2;
@@ -117,12 +119,11 @@ const isBeingMade = async ({ machine }: EngineNode, argv: Argv): Promise<boolean
 const begin = async ({ server, node, upstream, credentials }: Copy, argv: Argv): Promise<void> => {
   const { machine } = node;
   await discard(node);
-  const [neededBytes, { diskFreeBytes }] = await Promise.all([withSession(upstream, credentials.superuser, copyBytesOf), machine.metrics()]);
+  const [neededBytes, { diskFreeBytes }] = await Promise.all([withKeptSession(upstream, credentials.superuser, copyBytesOf), machine.metrics()]);
   if (neededBytes > diskFreeBytes) throw new NotEnoughDisk(node.name, upstream.name, neededBytes, diskFreeBytes);
   await server.writeConfiguration(node, credentials, upstream);
   await claimSlot(upstream, node.name, credentials);
-  await machine.writeFile(LAYOUT.copyScript, COPY_SCRIPT);
-  await machine.writeFile(LAYOUT.copyOrder, JSON.stringify(argv));
+  await Promise.all([machine.writeFile(LAYOUT.copyScript, COPY_SCRIPT), machine.writeFile(LAYOUT.copyOrder, JSON.stringify(argv))]);
   await machine.ensureService({
     name: COPY_SERVICE,
     argv: ['/bin/sh', pathOn(node, LAYOUT.copyScript), pathOn(node, LAYOUT.copyResult), pathOn(node, LAYOUT.unfinished), ...argv],
@@ -133,13 +134,16 @@ const begin = async ({ server, node, upstream, credentials }: Copy, argv: Argv):
 /** Stops a running copy and removes its files. */
 const discard = async ({ machine }: EngineNode): Promise<void> => {
   await machine.removeService(COPY_SERVICE);
-  for (const path of [LAYOUT.copyOrder, LAYOUT.copyResult, LAYOUT.unfinished]) await machine.removePath(path);
+  // First, so that a later call takes nothing that is left for a finished copy.
+  await machine.removePath(LAYOUT.copyOrder);
+  await Promise.all([machine.removePath(LAYOUT.copyResult), machine.removePath(LAYOUT.unfinished)]);
 };
 
 const waitForEnd = async (copy: Copy, argv: Argv): Promise<void> => {
   const { server, node, upstream, signal } = copy;
   const { machine } = node;
   const progress = new Progress(copy);
+  const begunAt = performance.now();
   const stalled = (): Error =>
     new ReplicaNotReady(node.name, `its copy of ${upstream.name} made no progress for ${server.copyStallTimeoutMs / 1000} s, at ${progress.doneBytes} bytes.`);
   const code = await waitFor(
@@ -149,7 +153,12 @@ const waitForEnd = async (copy: Copy, argv: Argv): Promise<void> => {
       if ((await progress.look()) > server.copyStallTimeoutMs) throw stalled();
       return undefined;
     },
-    { timeoutMs: Infinity, intervalMs: LOOK_INTERVAL_MS, signal, onTimeout: stalled },
+    {
+      ...{ timeoutMs: Infinity, signal, onTimeout: stalled },
+      get intervalMs() {
+        return Math.min(Math.max((performance.now() - begunAt) / 50, LOOK_INTERVAL_MS.min), LOOK_INTERVAL_MS.max);
+      },
+    },
   );
   if (code !== 0) throw new CommandFailed(machine.id, argv, code, (await machine.serviceLog(COPY_SERVICE, LOG_TAIL_LINES)).join('\n'));
 };

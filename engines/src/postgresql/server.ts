@@ -7,18 +7,20 @@ import { LOG_TAIL_LINES, ServerDidNotStart, WrongNodeState } from '../kit/node-e
 import { OVERLAY } from './extensions/overlay-script.js';
 import { ensureOverlay } from './extensions/overlay.js';
 import { preloadedFor, settingsFor } from './extensions/settings.js';
+import { withKeptSession } from './kept-session.js';
 import { type Flavour, LAYOUT, majorOf, pathOn, SERVICE } from './layout.js';
 import { type ControlData, parseControlData } from './log-position.js';
 import { STARTER, STARTER_SCRIPT } from './settings-starter.js';
-import { CANNOT_CONNECT_NOW, errorCode, isConnectionProblem, oneRow, type Session, withSession } from './sql.js';
+import { CANNOT_CONNECT_NOW, errorCode, isConnectionProblem, oneRow, type Session } from './sql.js';
 import { readIfThere } from '@holdfast/infra/machine-files';
 import { waitFor, whileWriting } from '@holdfast/infra/waiting';
 
 /** How long a starting server may take to listen. */
 const LISTEN_TIMEOUT_MS = 60_000;
-const START_POLL_MS = 10;
+/** Each look makes the starting server fork, and shake hands for TLS. */
+const START_POLL_MS = 25;
 /** Reading the log costs more than a connection: about twice a second is enough. */
-const LOOKS_PER_LOG_CHECK = 50;
+const LOOKS_PER_LOG_CHECK = 20;
 /** Connections for members of pg_use_reserved_connections, the administrator among them. */
 export const RESERVES_CONNECTIONS_SINCE = 16;
 export const TOOL_TIMEOUT_MS = 60_000;
@@ -140,7 +142,7 @@ export class Server {
     }
     await this.ensureRunning(node);
     await this.waitUntilAccepting(node, async () => {
-      await withSession(node, credentials.superuser, (session) => session.query('select 1'));
+      await withKeptSession(node, credentials.superuser, (session) => session.query('select 1'));
     });
   }
 
@@ -210,7 +212,7 @@ export class Server {
 }
 
 const sharedSettingsOf = (node: EngineNode, credentials: EngineCredentials): Promise<Record<string, string>> =>
-  withSession(node, credentials.superuser, async (session) => {
+  withKeptSession(node, credentials.superuser, async (session) => {
     const rows = await session.query<{ name: string; setting: string }>('select name, setting from pg_settings where name = any($1)', [SHARED_SETTINGS]);
     return Object.fromEntries(rows.map(({ name, setting }) => [name, setting]));
   });

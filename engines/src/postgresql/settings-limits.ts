@@ -1,6 +1,7 @@
 // The parameters in which a replica must not be lower than its primary. See engines/src/postgresql/README.md.
 import type { Configured, EngineCredentials, EngineNode, ServerParameters } from '@holdfast/domain';
 import { renderSharedConfig, SHARED_SETTINGS, sharedSettingsFor } from './configuration.js';
+import { withKeptSession } from './kept-session.js';
 import { LAYOUT, pathOn } from './layout.js';
 import { isInRecovery, TOOL_TIMEOUT_MS, type Server } from './server.js';
 import { pendingRestartOf } from './settings-pending.js';
@@ -59,7 +60,7 @@ export const restartsOf = async (server: Server, node: EngineNode, session: Sess
  * replay, and could not be promoted.
  */
 export const raiseToUpstream = async (server: Server, node: EngineNode, upstream: EngineNode, credentials: EngineCredentials): Promise<void> => {
-  const limitsOf = (of: EngineNode): Promise<Limits> => withSession(of, credentials.superuser, runningLimits);
+  const limitsOf = (of: EngineNode): Promise<Limits> => withKeptSession(of, credentials.superuser, runningLimits);
   const [own, needed] = await Promise.all([limitsOf(node), limitsOf(upstream)]);
   if (lowerIn(own, needed).length === 0) return;
   await server.stopInAnyCase(node, STOP_TIMEOUT_MS);

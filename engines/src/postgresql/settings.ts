@@ -8,6 +8,7 @@ import { ParameterRefused, SettingNotInForce } from '../kit/node-errors.js';
 import { waitFor } from '@holdfast/infra/waiting';
 import { renderSyncConfig, synchronousStandbyNames } from './configuration.js';
 import { loadLibrariesOf, protectSuperuser } from './extensions/settings.js';
+import { withKeptSession } from './kept-session.js';
 import { LAYOUT, majorOf, pathOn, SERVICE } from './layout.js';
 import { resetLogin, usersWithOtherPassword } from './passwords.js';
 import { isInRecovery, TOOL_TIMEOUT_MS, type Server } from './server.js';
@@ -181,7 +182,7 @@ export const reloadAndWait = async (node: EngineNode, session: Session): Promise
 export const setSyncPolicy = async (node: EngineNode, policy: SyncPolicy, credentials: EngineCredentials): Promise<void> => {
   const names = synchronousStandbyNames(policy);
   await node.machine.writeFile(LAYOUT.syncConfig, renderSyncConfig(policy), { mode: 0o600 });
-  await withSession(node, credentials.superuser, async (session) => {
+  await withKeptSession(node, credentials.superuser, async (session) => {
     await reloadConfiguration(session);
     await waitUntilInForce(node, session, 'synchronous_standby_names', names);
     if (await isInRecovery(session)) return;

@@ -46,6 +46,8 @@ export interface ConnectOptions {
   readonly queryTimeoutMs?: number;
   /** Called when the connection breaks; else the next statement reports it. */
   readonly onBroken?: () => void;
+  /** Replaces `queryTimeoutMs` on a connection that serves several callers. */
+  readonly currentQueryTimeoutMs?: () => number | undefined;
 }
 
 /** SQLSTATE of a server's error, else the system's code (`ECONNREFUSED`), else empty. */
@@ -156,7 +158,8 @@ const withConnection = async <T>(
       query: async <R extends Row>(sql: string, values: readonly Value[] = []) => {
         // Replication connections take statements without parameters only.
         const statement = kind.replication ? { text: withValues(sql, values) } : { text: sql, ...(values.length === 0 ? {} : { values: [...values] }) };
-        return (await withAnswerLimit(node.name, socket, () => client.query(statement))).rows as R[];
+        const limit = options.currentQueryTimeoutMs && { query_timeout: options.currentQueryTimeoutMs() ?? QUERY_TIMEOUT_MS };
+        return (await withAnswerLimit(node.name, socket, () => client.query({ ...statement, ...limit }))).rows as R[];
       },
     });
   } catch (error) {

@@ -4,13 +4,14 @@ import { ReplicaNotReady, WrongNodeState } from '../kit/node-errors.js';
 import { waitFor } from '@holdfast/infra/waiting';
 import { awaitSlots, synchronizesSlots } from './change-capture/awaited-replicas.js';
 import { primaryConninfoOf, renderUpstreamConfig, type UpstreamSettings } from './configuration.js';
+import { withKeptSession } from './kept-session.js';
 import { LAYOUT, pathOn, slotNameOf } from './layout.js';
 import { completeLocale, localeOptions } from './locale.js';
 import { compareLsn } from './log-position.js';
 import { isInRecovery, TOOL_TIMEOUT_MS, type Server } from './server.js';
 import { raiseToUpstream } from './settings-limits.js';
 import { prepareForUsers, reloadConfiguration, waitUntilInForce } from './settings.js';
-import { isConnectionProblem, oneRow, withSession, type Session } from './sql.js';
+import { isConnectionProblem, oneRow, type Session } from './sql.js';
 import { reserveIn } from './streaming.js';
 import { scramVerifier } from './users.js';
 
@@ -21,7 +22,7 @@ export const startAsPrimary = async (server: Server, node: EngineNode, credentia
   await initialise(server, node, credentials);
   await server.writeConfiguration(node, credentials);
   await server.start(node, credentials);
-  await withSession(node, credentials.superuser, async (session) => {
+  await withKeptSession(node, credentials.superuser, async (session) => {
     if (await isInRecovery(session)) throw new WrongNodeState(node.name, 'it is a replica; it becomes a primary only by promotion.');
   });
   await prepareForUsers(server, node, credentials);
@@ -90,7 +91,7 @@ export const followUpstream = async (
   { isProvisional } = { isProvisional: false },
 ): Promise<void> => {
   const settings = upstreamSettings(node, upstream, credentials);
-  const prepared = withSession(upstream, credentials.superuser, async (session) => {
+  const prepared = withKeptSession(upstream, credentials.superuser, async (session) => {
     if (!isProvisional) await endFirstLogFile(session);
     // Also renews a slot that was reserved on a replica: it begins at its last restartpoint, and after many writes the next one invalidates it.
     await reserveIn(upstream, session, node.name);
@@ -101,11 +102,10 @@ export const followUpstream = async (
     if (!running) {
       await prepared;
       await server.writeConfiguration(node, credentials, upstream);
-      await writeUpstream();
-      await markAsStandby();
+      await Promise.all([writeUpstream(), markAsStandby()]);
       await server.start(node, credentials);
     }
-    await withSession(node, credentials.superuser, async (session) => {
+    await withKeptSession(node, credentials.superuser, async (session) => {
       if (!(await isInRecovery(session))) throw new WrongNodeState(node.name, 'it is a running primary and cannot replicate from another node.');
       await prepared;
       if (running) await writeUpstream();
@@ -164,7 +164,7 @@ export const waitUntilCaughtUp = async (
   credentials: EngineCredentials,
   signal: AbortSignal,
 ): Promise<void> => {
-  const target = await withSession(upstream, credentials.superuser, positionOf);
+  const target = await withKeptSession(upstream, credentials.superuser, positionOf);
   let best = '';
   let progressAt = performance.now();
   const stalled = async (): Promise<Error> =>
@@ -181,8 +181,8 @@ export const waitUntilCaughtUp = async (
   await waitFor(
     async () => {
       try {
-        return await withSession(upstream, credentials.superuser, (upstreamSession) =>
-          withSession(node, credentials.superuser, (session) => waitFor(() => look(session, upstreamSession), limits)),
+        return await withKeptSession(upstream, credentials.superuser, (upstreamSession) =>
+          withKeptSession(node, credentials.superuser, (session) => waitFor(() => look(session, upstreamSession), limits)),
         );
       } catch (error) {
         // Either server may restart meanwhile; what counts is progress.

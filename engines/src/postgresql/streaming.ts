@@ -7,6 +7,7 @@ import { NodeNotAnswering, WrongNodeState } from '../kit/node-errors.js';
 import { waitFor } from '@holdfast/infra/waiting';
 import { stopAwaiting, synchronizesSlots } from './change-capture/awaited-replicas.js';
 import { CAPTURE_ROLES } from './change-capture/consumers.js';
+import { withKeptSession } from './kept-session.js';
 import { slotNameOf, SERVICE } from './layout.js';
 import { readLocales } from './locale.js';
 import { lagBytes, parseLsn } from './log-position.js';
@@ -75,7 +76,7 @@ const findSlot = async (session: Session, slot: string): Promise<SlotRow | undef
 
 /** Creates a physical slot that reserves WAL immediately. Recreates a slot whose WAL is lost, which would reject the replica forever. */
 export const reserveReplica = (upstream: EngineNode, replicaName: string, credentials: EngineCredentials): Promise<void> =>
-  withSession(upstream, credentials.superuser, (session) => reserveIn(upstream, session, replicaName));
+  withKeptSession(upstream, credentials.superuser, (session) => reserveIn(upstream, session, replicaName));
 
 export const reserveIn = async (upstream: EngineNode, session: Session, replicaName: string): Promise<void> => {
   const slot = slotNameOf(replicaName);
@@ -97,7 +98,7 @@ export const reserveIn = async (upstream: EngineNode, session: Session, replicaN
 export const claimSlot = async (upstream: EngineNode, replicaName: string, credentials: EngineCredentials): Promise<string> => {
   const slot = slotNameOf(replicaName);
   await reserveReplica(upstream, replicaName, credentials);
-  await withSession(upstream, credentials.superuser, (session) =>
+  await withKeptSession(upstream, credentials.superuser, (session) =>
     waitFor(
       async () => {
         const found = await findSlot(session, slot);
@@ -169,7 +170,7 @@ const REFUSALS = { [CANNOT_CONNECT_NOW]: 'starting', [TOO_MANY_CONNECTIONS]: 'fu
 export const health = async (node: EngineNode, credentials: EngineCredentials, patienceMs?: number): Promise<NodeHealth> => {
   try {
     const limits = patienceMs === undefined ? PROBE : { connectTimeoutMs: patienceMs, queryTimeoutMs: patienceMs };
-    return await withSession(node, credentials.superuser, lookAt, limits);
+    return await withKeptSession(node, credentials.superuser, lookAt, limits);
   } catch (error) {
     if (!(error instanceof NodeNotAnswering)) throw error;
     return unreachable(error, REFUSALS);

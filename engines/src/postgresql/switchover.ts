@@ -5,6 +5,7 @@ import { PromotionTimedOut, ReplicaNotReady, StopTimedOut, WrongNodeState } from
 import { awaitReservedReplicas, synchronizesSlots } from './change-capture/awaited-replicas.js';
 import { CAPTURE_ROLES } from './change-capture/consumers.js';
 import { hasRecord, updateRecord } from './change-capture/slot-record.js';
+import { withKeptSession } from './kept-session.js';
 import { compareLsn, historyFileOf, isAhead, isCleanlyStopped, parseLsn, parseTimelineHistory, type ReceivedLog, restPosition, segmentSuffix } from './log-position.js';
 import { isInRecovery, type Server } from './server.js';
 import { errorCode, isConnectionProblem, oneRow, type Session, withSession } from './sql.js';
@@ -35,8 +36,8 @@ export const prepareSwitchover = async (primary: EngineNode, candidate: EngineNo
     credentials.superuser,
     async (session) => {
       await requireCandidate(session, primary, candidate);
-      await withSession(candidate, credentials.superuser, (other) => stopSummarizer(candidate, other));
-      const restartpoint = (): Promise<unknown> => withSession(candidate, credentials.superuser, (other) => other.query('checkpoint'), patient);
+      await withKeptSession(candidate, credentials.superuser, (other) => stopSummarizer(candidate, other));
+      const restartpoint = (): Promise<unknown> => withKeptSession(candidate, credentials.superuser, (other) => other.query('checkpoint'), patient);
       const before = await logFileOf(session);
       await Promise.all([session.query('checkpoint'), restartpoint()]);
       const isFilled = await fillLogFile(session, before);
@@ -177,8 +178,8 @@ const serveAgain = async (server: Server, node: EngineNode): Promise<void> => {
  * @throws WrongNodeState while the server runs, and after a crash: then the files do not say how far its log goes.
  */
 export const positionAtRest = async (server: Server, node: EngineNode): Promise<LogPosition> => {
-  if (await server.isRunning(node)) throw new WrongNodeState(node.name, 'it is still running, so it has no final WAL position.');
-  const control = await server.controlData(node);
+  const [isRunning, control] = await Promise.all([server.isRunning(node), server.controlData(node)]);
+  if (isRunning) throw new WrongNodeState(node.name, 'it is still running, so it has no final WAL position.');
   if (!isCleanlyStopped(control)) {
     throw new WrongNodeState(node.name, `it was not shut down cleanly: "${control.state}".`, await server.logTail(node));
   }
@@ -200,7 +201,8 @@ interface ReplayGoal {
 
 const waitForReplay = async (node: EngineNode, credentials: EngineCredentials, { goal, isReached, timeoutMs }: ReplayGoal): Promise<void> => {
   let replayed = 'nothing';
-  await withSession(node, credentials.superuser, async (session) => {
+  await withKeptSession(node, credentials.superuser, async (session) => {
+    const endReaders = readersEnder(session);
     await waitFor(
       async () => {
         const row = await oneRow<{ at: string | null }>(
@@ -209,7 +211,7 @@ const waitForReplay = async (node: EngineNode, credentials: EngineCredentials, {
         );
         replayed = row.at ?? replayed;
         if (row.at !== null && isReached(row.at)) return true;
-        await endReadersInTheWay(session);
+        await endReaders();
         return undefined;
       },
       {
@@ -233,8 +235,21 @@ const endReadersInTheWay = async (session: Session): Promise<void> => {
   );
 };
 
+/** Most waits are over sooner, and the statement takes processor time from the server that is waited for. */
+const END_READERS_INTERVAL_MS = 100;
+
+/** Returns a function for a polling loop, which calls `endReadersInTheWay` at intervals. */
+const readersEnder = (session: Session): (() => Promise<void>) => {
+  let lastAt = performance.now();
+  return async () => {
+    if (performance.now() - lastAt < END_READERS_INTERVAL_MS) return;
+    await endReadersInTheWay(session);
+    lastAt = performance.now();
+  };
+};
+
 export const hasMore = async (replica: EngineNode, other: EngineNode, credentials: EngineCredentials): Promise<boolean> => {
-  const read = (node: EngineNode): Promise<ReceivedLog> => withSession(node, credentials.superuser, (session) => readReceivedLog(node, session));
+  const read = (node: EngineNode): Promise<ReceivedLog> => withKeptSession(node, credentials.superuser, (session) => readReceivedLog(node, session));
   const [own, theirs] = await Promise.all([read(replica), read(other)]);
   return isAhead(own, theirs);
 };
@@ -242,7 +257,7 @@ export const hasMore = async (replica: EngineNode, other: EngineNode, credential
 /** Once streaming has stopped, no function returns the timeline of the received WAL. It is taken from the name of the last segment. */
 const readReceivedLog = async (node: EngineNode, session: Session): Promise<ReceivedLog> => {
   const position = await endOfLog(node, session);
-  const { segment_bytes: segmentBytes } = await oneRow<{ segment_bytes: string }>(session, `select setting as segment_bytes from pg_settings where name = 'wal_segment_size'`);
+  const { bytes: segmentBytes } = await oneRow<{ bytes: string }>(session, `select pg_size_bytes(current_setting('wal_segment_size'))::text as bytes`);
   const { file } = await oneRow<{ file: string }>(session, 'select name as file from pg_ls_waldir() where length(name) = 24 and substr(name, 9) = $1 order by name desc limit 1', [
     segmentSuffix(parseLsn(position) - 1n, BigInt(segmentBytes)),
   ]);
@@ -281,7 +296,7 @@ export const promote = async (server: Server, node: EngineNode, credentials: Eng
   await waitFor(
     async () => {
       try {
-        return await withSession(node, credentials.superuser, (session) => promoteBySession(node, session, tooLate));
+        return await withKeptSession(node, credentials.superuser, (session) => promoteBySession(node, session, tooLate));
       } catch (error) {
         if (!isConnectionProblem(error) || !(await server.isRunning(node))) throw error;
         return undefined;
@@ -294,13 +309,14 @@ export const promote = async (server: Server, node: EngineNode, credentials: Eng
 const promoteBySession = async (node: EngineNode, session: Session, onTimeout: () => Promise<Error>): Promise<true> => {
   await stopSummarizer(node, session);
   if (synchronizesSlots(node)) await awaitReservedReplicas(session);
-  if (await isInRecovery(session)) await session.query('select pg_promote(false)');
+  await session.query('select pg_promote(false) where pg_is_in_recovery()');
+  const endReaders = readersEnder(session);
   await waitFor(
     async () => {
       if (!(await isInRecovery(session))) return true;
       // The promotion waits for this worker, which may be waiting for a frozen primary.
       if (synchronizesSlots(node)) await session.query(`select pg_terminate_backend(pid) from pg_stat_activity where backend_type = 'slotsync worker'`);
-      await endReadersInTheWay(session);
+      await endReaders();
       return undefined;
     },
     { timeoutMs: PROMOTE_TIMEOUT_MS, onTimeout },

@@ -65,9 +65,8 @@ export const ensureUsers = async (session: Session, credentials: EngineCredentia
   await ensureUser(session, replication, 'nosuperuser replication', 'always');
   await ensureUser(session, application, 'nosuperuser nocreaterole nocreatedb', 'when-created');
   await ensureCheckRole(session, credentials.checkPassword);
-  for (const signature of REWIND_FUNCTIONS) {
-    await session.query(`grant execute on function pg_catalog.${signature} to ${quoteIdentifier(replication.user)}`);
-  }
+  const rewindFunctions = REWIND_FUNCTIONS.map((signature) => `pg_catalog.${signature}`).join(', ');
+  await session.query(`grant execute on function ${rewindFunctions} to ${quoteIdentifier(replication.user)}`);
   if (administrator) await ensureAdministrator(session, administratorOf(administrator), application.user, major);
   // For clusters that an earlier release has rotated.
   for (const account of [application.user, ...(administrator ? [administrator.username] : [])]) await shareAlternateSessions(session, account);
@@ -94,9 +93,10 @@ const CHECK_SETTINGS = ['temp_file_limit = 0', `statement_timeout = '5s'`, `idle
  */
 const ensureCheckRole = async (session: Session, password: string | undefined): Promise<void> => {
   const role = quoteIdentifier(POSTGRESQL_CHECK.account);
-  await session.query(`revoke temporary on database ${quoteIdentifier(POSTGRESQL_CHECK.database)} from public`);
-  await session.query('revoke create on schema public from public');
-  for (const { signature } of await session.query<{ signature: string }>(FILLING_FUNCTIONS)) await session.query(`revoke execute on function ${signature} from public`);
+  const filling = await session.query<{ signature: string }>(FILLING_FUNCTIONS);
+  const privileges = [`temporary on database ${quoteIdentifier(POSTGRESQL_CHECK.database)}`, 'create on schema public'];
+  privileges.push(...filling.map(({ signature }) => `execute on function ${signature}`));
+  await session.query(privileges.map((privilege) => `revoke ${privilege} from public`).join(';'));
   await ensureUser(session, { user: POSTGRESQL_CHECK.account, password: password ?? randomUUID() }, `connection limit ${CHECK_CONNECTIONS_MAX}`, password === undefined ? 'when-created' : 'always');
   // One transaction, so that no session starts without these settings.
   const settings = ['reset all', `in database ${quoteIdentifier(POSTGRESQL_CHECK.database)} reset all`, ...CHECK_SETTINGS.map((setting) => `set ${setting}`)];
@@ -149,7 +149,7 @@ const ensureAdministrator = async (session: Session, administrator: User, applic
   // BYPASSRLS lets it dump tables with forced row security. An existing administrator does not get it: clients may rely on its policies.
   await ensureUser(session, administrator, `nosuperuser createdb bypassrls ${major >= SAFE_CREATEROLE_SINCE ? 'createrole' : 'nocreaterole'}`, 'when-created');
   const roles = await session.query<{ rolname: string }>('select rolname from pg_roles where rolname = any($1)', [[...ADMINISTRATOR_ROLES, application]]);
-  for (const { rolname } of roles) await session.query(`grant ${quoteIdentifier(rolname)} to ${name} with admin option`);
+  await session.query(`grant ${roles.map(({ rolname }) => quoteIdentifier(rolname)).join(', ')} to ${name} with admin option`);
   // Otherwise the administrator could not act as the roles that it creates.
   if (major >= SAFE_CREATEROLE_SINCE) await session.query(`alter role ${name} set createrole_self_grant = 'set, inherit'`);
   if (major >= GRANTS_PARAMETERS_SINCE) await session.query(`grant set on parameter ${ADMINISTRATOR_PARAMETERS.join(', ')} to ${name}`);

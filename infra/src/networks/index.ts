@@ -140,3 +140,5 @@ export const sourceTowards = async (address: string): Promise<string | undefined
     socket.close();
   }
 };
+
+export { keepingConnections, keptConnections, type Closable } from './kept-connections.js';

@@ -2,9 +2,10 @@ import { existsSync, readFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { activityInterceptors, ownCallsOnly, type AllActivities } from '@holdfast/activities';
+import { keepingConnections } from '@holdfast/infra/networks';
 import { CALL_TIMEOUT_MS, checkTemporal, ensureSearchAttributes, TemporalProblem, type TemporalClient } from '@holdfast/infra/temporal';
 import { TASK_QUEUE, taskQueueOf } from '@holdfast/workflows/contracts';
-import { DefaultLogger, NativeConnection, Runtime, Worker, type WorkerOptions } from '@temporalio/worker';
+import { DefaultLogger, NativeConnection, Runtime, Worker, type ActivityInterceptorsFactory, type WorkerOptions } from '@temporalio/worker';
 import type { Logger } from 'pino';
 import { WANTED_ATTRIBUTES } from './workflow-run.js';
 import { repeat } from './repeat.js';
@@ -91,7 +92,8 @@ const workOnce = async (parts: TemporalWorkerParts, signal: AbortSignal, onPolli
   try {
     // Activities may finish during the first half of the grace period. Then they are cancelled, and retried by another worker.
     const shutdown = { shutdownGraceTime: shutdownGraceMs / 2, shutdownForceTime: shutdownGraceMs };
-    const common = { ...SLOTS, ...TIMES, ...shutdown, connection, namespace: client.options.namespace, activities, dataConverter, interceptors: { activity: [ownCallsOnly, activityInterceptors] } };
+    const interceptors = { activity: [ownCallsOnly, activityInterceptors, reusingConnections] };
+    const common = { ...SLOTS, ...TIMES, ...shutdown, connection, namespace: client.options.namespace, activities, dataConverter, interceptors };
     const version = buildId === undefined ? {} : ({ workerDeploymentOptions: { useWorkerVersioning: true, version: { deploymentName: DEPLOYMENT, buildId }, defaultVersioningBehavior: 'PINNED' } } as const);
     const workers = [await Worker.create({ ...common, ...version, taskQueue: TASK_QUEUE, workflowBundle: bundle })];
     // This queue has no version: its computer may not run the operation's build, and no other computer can do the work.
@@ -103,6 +105,8 @@ const workOnce = async (parts: TemporalWorkerParts, signal: AbortSignal, onPolli
     await connection.close();
   }
 };
+
+const reusingConnections: ActivityInterceptorsFactory = () => ({ inbound: { execute: (input, next) => keepingConnections(() => next(input)) } });
 
 /** If one worker fails, shuts the others down cleanly, so that all are restarted together. */
 const runTogether = async (workers: readonly Worker[], signal: AbortSignal): Promise<void> => {

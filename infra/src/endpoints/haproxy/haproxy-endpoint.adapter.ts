@@ -49,12 +49,12 @@ export class HaproxyEndpoint implements EndpointDriver, ReaderGate {
   }
 
   async route(machine: Machine, routing: Routing, options?: RouteOptions): Promise<void> {
-    const before = await this.stateOn(machine);
+    const [before, running] = await Promise.all([this.stateOn(machine), this.runningServers(machine)]);
     if (!before) throw new EndpointNotServing(`The endpoint on ${machine.id} was not opened.`);
     const wanted = askedAs(before, routing);
     const state: RoutingState = { ...planSlots(before.ports, wanted, before), ...(before.checksClients === true ? { checksClients: true } : {}) };
     if (!hasSameRules(before, state)) return this.open(machine, before.ports, wanted);
-    await this.settle(machine, state, (await this.runningServers(machine)) ?? (await this.start(machine)), options);
+    await this.settle(machine, state, running ?? (await this.start(machine)), options);
     await this.save(machine, state);
     await this.settle(machine, state, (await this.runningServers(machine)) ?? (await this.start(machine)), options);
   }
