@@ -1,8 +1,11 @@
 import {
   CLUSTER_FOLD, clusterStream, EMPTY_JOURNAL, evolveJournal, operationStream, secretPrefix, VersionConflict, type Clock, type ClusterEvent, type EventStore,
-  type NewFact, type OperationEvent, type RecordedFact, type Secrets,
+  type NewFact, type OperationEvent, type OperationJournal, type RecordedFact, type Secrets,
 } from '@holdfast/domain';
-import { answerKey, resumedKey, type ClusterActivities, type JournalActivities, type OperatorAnswer, type SignedAnswer, type StepContext } from '@holdfast/workflows/contracts';
+import {
+  answerKey, resumedKey, type ChainJournalActivities, type ClusterActivities, type JournalActivities, type OperatorAnswer, type SignedAnswer,
+  type StepContext,
+} from '@holdfast/workflows/contracts';
 import { ApplicationFailure } from '@temporalio/common';
 import { ClusterLedger, factId } from './lib/cluster-ledger.js';
 import { Refused } from './lib/failures.js';
@@ -19,7 +22,7 @@ type JournalEntries = Parameters<JournalActivities['appendJournal']>[1];
 type EndEvent = Parameters<JournalActivities['endOperation']>[1];
 
 /** Writes an operation's journal and verifies operator answers. */
-export class JournalActivitiesOnStore implements JournalActivities {
+export class JournalActivitiesOnStore implements JournalActivities, ChainJournalActivities {
   private readonly ledger: ClusterLedger;
 
   constructor(
@@ -45,6 +48,27 @@ export class JournalActivitiesOnStore implements JournalActivities {
       if (!(error instanceof VersionConflict)) throw error;
       await this.appendJournal(context, entries);
     }
+  }
+
+  async continueJournal(context: StepContext, afterKey: string, entries: JournalEntries): Promise<boolean> {
+    const stored = await this.ledger.journalOf(context);
+    const facts = entries.map(({ key, event }) => journalFact(context, key, event));
+    const afterId = factId(context.operationId, 'journal', afterKey);
+    const at = stored.findIndex(({ id }) => id === afterId);
+    const [after, next] = [stored[at], stored[at + 1]];
+    if (after === undefined) return false;
+    if (next !== undefined) return facts.every(({ id }, index) => stored[at + 1 + index]?.id === id);
+    try {
+      await this.store.append(operationStream(context.operationId), after.version, facts);
+      return true;
+    } catch (error) {
+      if (!(error instanceof VersionConflict)) throw error;
+      return this.continueJournal(context, afterKey, entries);
+    }
+  }
+
+  async readJournal(context: StepContext): Promise<OperationJournal> {
+    return ((await this.ledger.journalOf(context)) as unknown as OperationEvent[]).reduce(evolveJournal, EMPTY_JOURNAL);
   }
 
   async placeCluster(context: StepContext): Promise<{ workerHost?: string }> {

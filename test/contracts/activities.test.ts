@@ -104,7 +104,8 @@ const ACTIVITIES: readonly (readonly [keyof AllActivities, (scene: Scene) => Pro
 describe('every activity', () => {
   it('is in this table', () => {
     // Those of migrations only pass calls on to a driver, whose contract repeats them on real servers; test/e2e/migration.e2e.test.ts kills them.
-    const others = [...Object.keys(MIGRATION_TIMEOUTS), 'appendJournal', 'lastWatched', 'placeCluster', 'raiseFencingToken', 'verifyAnswer'];
+    const journal = ['appendJournal', 'continueJournal', 'readJournal', 'lastWatched', 'placeCluster', 'raiseFencingToken', 'verifyAnswer'];
+    const others = [...Object.keys(MIGRATION_TIMEOUTS), ...journal];
     expect([...new Set(ACTIVITIES.map(([name]) => name)), ...others].sort()).toEqual(Object.keys(activitiesOf()).sort());
   });
 

@@ -1,6 +1,7 @@
 export * from './activity-context.js';
 export type * from './backup-activities.js';
 export type * from './capture-activities.js';
+export type * from './chain-activities.js';
 export type * from './sql-activities.js';
 export type * from './conversion-activities.js';
 export * from './operation-workflow.js';

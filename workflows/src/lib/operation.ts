@@ -152,6 +152,8 @@ export interface ForwardStep<R> {
    * `by-watcher`: a cleanup past the point of no return. It can be skipped while it runs, which the watcher does for a failover or a new endpoint.
    */
   readonly skippable?: true | 'by-watcher';
+  /** Clients wait for it: consecutive steps with this flag run in one activity. Not with `by-watcher`. See docs/explanation/chained-steps.md. */
+  readonly isChained?: boolean;
 }
 
 /** A step before the point of no return says how it is undone, or why it need not be. */

@@ -65,6 +65,7 @@ export interface ListedStep {
   readonly planned: PlannedStep;
   readonly do: ForwardStep<unknown>['do'];
   readonly skippable: boolean;
+  readonly isChained?: boolean;
   readonly undo?: StepUndo;
 }
 
@@ -102,6 +103,7 @@ export const readRunbook = (operation: Operation, given: Given, results: Readonl
     return {
       do: step.do,
       skippable: step.skippable !== undefined,
+      isChained: step.isChained === true,
       ...(undo === undefined ? {} : { undo }),
       planned: {
         name,
