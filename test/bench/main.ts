@@ -9,6 +9,7 @@ import { addNode } from './add-node.js';
 import { append } from './append.js';
 import { archiveCheck } from './archive-check.js';
 import { audit } from './audit.js';
+import { archivePeers, backupPeers } from './backup-peers.js';
 import { backupLatency, backups } from './backups.js';
 import { removeAll, type Benchmark } from './benchmark.js';
 import { clustersList } from './clusters-list.js';
@@ -17,6 +18,7 @@ import { deploy } from './deploy.js';
 import { detection } from './detection.js';
 import { renderTable, type Figure } from './figures.js';
 import { docker } from './docker.js';
+import { fleet } from './fleet.js';
 import { leases } from './leases.js';
 import { longHistory } from './long-history.js';
 import { describeMachine, machineFacts, type MachineFacts } from './machine-facts.js';
@@ -34,7 +36,7 @@ import { watch } from './watch.js';
 
 const BENCHMARKS: readonly Benchmark[] = [
   ...[append, replay, longHistory, stepOverhead, accept, clustersList, audit, dashboard, deploy, addNode, resync, backups, backupLatency, migration, promote],
-  ...[failover, failoverOverSsh, detection, watch, pauses, resharding, docker, leases, installedPackage, archiveCheck],
+  ...[failover, failoverOverSsh, detection, watch, pauses, resharding, docker, leases, installedPackage, backupPeers, archivePeers, archiveCheck, fleet],
 ];
 
 interface Outcome {
