@@ -25,14 +25,15 @@ COPY workflows/package.json workflows/
 # Not `npm ci`: see docs/contributing/testing.md.
 RUN npm install --no-save --ignore-scripts --fetch-retries=5 --loglevel=error && npm cache clean --force
 
-# PostgreSQL 18, for the backup of the control plane and for `holdfast psql`. The programs of backups are Debian's.
+# PostgreSQL 18, for the backup of the control plane and for `holdfast psql`. The programs of backups are Debian's, and on x86-64 the pinned rclone.
 FROM packages AS tools
 COPY domain/src domain/src
 COPY infra/src/configuration/unlinked-file.ts infra/src/configuration/
 COPY infra/src/processes infra/src/processes
 COPY infra/src/toolchain infra/src/toolchain
 RUN node --import=tsx --conditions=holdfast-source --input-type=module --eval " \
-      import { ensureNewestPostgresql, ensureTools } from '@holdfast/infra/toolchain'; \
+      import { ensureNewestPostgresql, ensureTools, fetchRclone } from '@holdfast/infra/toolchain'; \
+      console.log('rclone:', (await fetchRclone('/opt/holdfast/tools', async () => 'zstd'))?.binDirectory ?? 'from Debian'); \
       for (const ensure of [ensureTools, ensureNewestPostgresql]) await ensure('/opt/holdfast/tools', console.log);" \
  && rm tools/python/bin/temporal \
  && for name in age borg rclone ssh; do mkdir -p tools/backup/$name && ln -s /usr/bin tools/backup/$name/bin; done

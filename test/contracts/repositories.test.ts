@@ -235,7 +235,7 @@ it('fails while the repository is away, and works when it is back', async () => 
 
 it('reports a full repository, and works when there is room again', async () => {
   // MinIO may reset the connection of a large upload before its answer is read; that is reported as unreachable.
-  await storage.whileFull(() => expectFailure(put('full', 'head -c 8M /dev/urandom'), '(repository-full|repository-unreachable .* failed to upload part: RequestError:)'));
+  await storage.whileFull(() => expectFailure(put('full', 'head -c 8M /dev/urandom'), '(repository-full|repository-unreachable .* failed to upload chunk .*(reset by peer|broken pipe|closed network connection))'));
   expect(await repository.list('full')).toEqual([]);
   await holdsSoon(async () => expectContent(await put('full', 'cat one'), 'one'));
 });

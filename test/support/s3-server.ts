@@ -2,13 +2,12 @@ import { spawn } from 'node:child_process';
 import { randomUUID } from 'node:crypto';
 import { once } from 'node:events';
 import { mkdtempSync, rmSync } from 'node:fs';
-import { copyFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { CreateBucketCommand, DeleteObjectCommand, ListObjectVersionsCommand, S3Client, type ObjectVersion } from '@aws-sdk/client-s3';
 import type { RepositoryLocation, RepositoryLogin } from '@holdfast/domain';
-import { findProgram, installFolder, runWithRetries } from '@holdfast/infra/toolchain';
-import { toolsDirectory } from '../contracts/machine.local-harness.js';
+import { findProgram } from '@holdfast/infra/toolchain';
+import { condaProgram } from './conda-programs.js';
 import { freePort } from './free-ports.js';
 import { holdsSoon } from './holds-soon.js';
 
@@ -25,7 +24,7 @@ export interface S3Server {
 
 /** MinIO on loopback, or in the network of a container, with an empty bucket. */
 export const startS3 = async (parent = tmpdir(), container?: { readonly pid: number; readonly address: string }): Promise<S3Server> => {
-  const program = findProgram('minio') ?? (await installMinio());
+  const program = findProgram('minio') ?? (await condaProgram('minio', 'minio-server'));
   const directory = mkdtempSync(join(parent, 'holdfast-s3-'));
   const address = `${container?.address ?? '127.0.0.1'}:${await freePort()}`;
   const endpoint = `http://${address}`;
@@ -86,15 +85,4 @@ export const destroyVersions = async (server: S3Server, prefix: string): Promise
       if (!String(problem).includes('WORM protected')) throw problem;
     });
   }
-};
-
-const installMinio = async (): Promise<string> => {
-  const folder = join(toolsDirectory, 'minio');
-  await installFolder(folder, 'minio', async (made, scratch) => {
-    if (findProgram('micromamba') === undefined) throw new Error('This test needs MinIO. Put minio on the PATH, or micromamba, which fetches it.');
-    // micromamba refuses a folder that a failed attempt has left.
-    await runWithRetries(['sh', '-c', 'rm -rf "$0" && exec micromamba create -y -q -p "$0" -c conda-forge minio-server', join(scratch, 'env')], { timeoutMs: 300_000 }, () => undefined);
-    await copyFile(join(scratch, 'env', 'bin', 'minio'), join(made, 'minio'));
-  });
-  return join(folder, 'minio');
 };

@@ -133,6 +133,7 @@ LogLevel ERROR
 
 export const usesPathStyle = ({ pathStyle, endpoint }: RepositoryLocation): boolean => pathStyle ?? endpoint !== undefined;
 
+/** The last three settings leave out additions of Amazon's newer SDK that other services refuse. Content-MD5 still protects each upload. */
 const rcloneConfiguration = ({ location, login }: Place): string => `[repository]
 type = s3
 provider = ${usesPathStyle(location) ? 'Other' : 'AWS'}
@@ -143,6 +144,10 @@ access_key_id = ${login.accessKeyId ?? ''}
 secret_access_key = ${login.secretAccessKey ?? ''}
 no_check_bucket = true
 use_multipart_etag = false
+no_head = true
+use_data_integrity_protections = false
+sign_accept_encoding = false
+use_x_id = false
 `;
 
 /** Turns the program's report into an error. */

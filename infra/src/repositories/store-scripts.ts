@@ -57,25 +57,65 @@ store_purge() {
 }
 `;
 
+/** How long a download that has begun waits for the bucket to come back. */
+const RESUME_SECONDS = 900;
+const OUTDATED_RCLONE = 'The rclone of this machine is older than 1.68; see docs/how-to/set-up-a-repository.md.';
+
 /** The control plane lists and removes through the SDK: see bucket.ts. */
 const S3 = `${SEALED}
 # Without the caller's environment, whose AWS_… and RCLONE_… variables would override the configuration.
-rclone=(env -i "PATH=$PATH" "HOME=$here" "HOLDFAST_TRANSFER=$transfer" "$rclone_bin/rclone" --config "$here/rclone.conf" --quiet --retries 1 --contimeout 10s --timeout 60s --use-server-modtime)
+# Not with --quiet: newer versions report the reason of a failure as a notice.
+rclone=(env -i "PATH=$PATH" "HOME=$here" "HOLDFAST_TRANSFER=$transfer" "$rclone_bin/rclone" --config "$here/rclone.conf" --retries 1 --contimeout 10s --timeout 60s --use-server-modtime)
 case $action in put | get) rclone+=(--low-level-retries 6) ;; *) rclone+=(--low-level-retries 2) ;; esac
 place=repository:$base/$cluster
 
+is_outdated() { [[ $("\${rclone[@]}" version) =~ ^rclone\\ v1\\.([0-9]+) ]] && [ "\${BASH_REMATCH[1]}" -lt 68 ]; }
+
 # rclone completes the object when its input ends. After a failure it is therefore stopped while the input is still open.
 upload() {
-  exec 7> >(exec setpriv --pdeathsig KILL "\${rclone[@]}" rcat --size-only --ignore-checksum --s3-chunk-size "\${HOLDFAST_PART_MIB:-16}M" --s3-upload-concurrency 3 "$place/$name")
+  # A log segment takes one request. A stream always goes in parts, which have their own checksums.
+  local said=$tmp/upload.$BASHPID way=(--streaming-upload-cutoff 17M) status
+  [[ $1 != stream-* ]] || way=(--streaming-upload-cutoff 0 --ignore-checksum)
+  exec 7> >(exec setpriv --pdeathsig KILL "\${rclone[@]}" rcat --size-only "\${way[@]}" --s3-chunk-size "\${HOLDFAST_PART_MIB:-16}M" \\
+    --s3-upload-concurrency 3 "$place/$name" 2> "$said")
   local pid=$!
-  cat >&7 && [ -e "$tmp/complete" ] || { kill $pid 2> /dev/null; wait $pid; return 1; }
-  exec 7>&-
-  wait $pid
+  if cat >&7 && [ -e "$tmp/complete" ]; then exec 7>&-; wait $pid; status=$?; else kill $pid 2> /dev/null; wait $pid; status=1; fi
+  if [ $status != 0 ] && [ -s "$said" ] && is_outdated; then
+    if is_stored_despite "$said" "$1"; then status=0; else echo '${OUTDATED_RCLONE}' >> "$said"; fi
+  fi
+  [ $status = 0 ] || grep -v 'Streaming uploads using chunk size' "$said" >&2
+  rm -f "$said"
+  return $status
+}
+# After an upload in parts, rclone 1.60 asks for the object by its version id, which a policy or the service may refuse.
+is_stored_despite() {
+  local bytes=$(tail -n 1 "$tmp/stored")
+  [ -e "$tmp/complete" ] && [[ $2 = stream-* || $bytes -gt $((17 << 20)) ]] && grep -qE 'Failed to rcat.*: (Forbidden|NotImplemented)' "$1" &&
+    ! grep -q multipart "$1" && [ "$(on_object lsf -R --files-only --format s)" = "$bytes" ]
 }
 # Given a path, rclone takes an object that it fails to look up for an empty folder. Given a list of names, it reports the failure.
 on_object() { "\${rclone[@]}" "$@" --no-traverse --files-from-raw - "$place/" <<< "$name"; }
 require_bucket() { "\${rclone[@]}" lsf "$place/.none/"; }
-download() { on_object cat | { dd bs=1 count=1 status=none | tee "$tmp/first" && cat; } && { [ -s "$tmp/first" ] || require_bucket; }; }
+# Once bytes have arrived, it continues behind them however often the connection breaks; rclone alone gives up after a few times.
+download() {
+  local said=$tmp/download.$BASHPID offset=0 since=$SECONDS pause=0 statuses bytes
+  while :; do
+    on_object cat --offset $offset 2> "$said" | dd bs=1M 2> "$said.copied"
+    statuses=("\${PIPESTATUS[@]}")
+    [ "\${statuses[1]}" = 0 ] && { read -r _ && read -r _ && read -r bytes _; } < "$said.copied" || return 1
+    offset=$((offset + bytes))
+    # InvalidRange: the connection broke after the last byte.
+    if [ "\${statuses[0]}" = 0 ] || grep -q InvalidRange "$said"; then break; fi
+    if [ "$bytes" -gt 0 ]; then since=$SECONDS pause=0; else pause=$((pause < 15 ? pause + 1 : 15)); fi
+    if [ $offset = 0 ] || [ $((SECONDS - since)) -ge ${RESUME_SECONDS} ] || grep -qE 'Forbidden|AccessDenied|InvalidAccessKeyId' "$said"; then
+      cat "$said" >&2
+      return 1
+    fi
+    sleep $pause
+  done
+  rm -f "$said" "$said.copied"
+  [ $offset -gt 0 ] || require_bucket
+}
 store_find() { local found; found=$(on_object lsf -R --files-only) && if [ -n "$found" ]; then echo "$found"; else require_bucket; fi; }
 store_list() { local folder=\${name%"\${name##*/}"}; "\${rclone[@]}" lsf -R --files-only "$place/$folder" | sed "s|^|$folder|"; }
 `;

@@ -8,4 +8,5 @@ export * from './postgres-server.js';
 export * from './postgresql-builds.js';
 export * from './postgresql-programs.js';
 export * from './python-wheels.js';
+export * from './rclone.js';
 export * from './software.js';

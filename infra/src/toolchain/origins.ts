@@ -54,7 +54,7 @@ const IN_TOOLS: FolderOrigins = {
   [CONDA_FOLDER]: (folder, path) => (isCompletePrefix(path) ? [named(folder), CONDA] : undefined),
   [PACKAGES_FOLDER]: (major) => [`postgresql ${major}`, PACKAGE],
   postgresql: ofNpm,
-  backup: (name) => [name, PACKAGE],
+  backup: (name) => (name.startsWith('rclone-') ? [named(name), CONDA] : [name, PACKAGE]),
   '.': (folder) => (folder.startsWith('pgbouncer-') ? [named(folder), PACKAGE] : undefined),
 };
 

@@ -9,6 +9,7 @@ import { offeredPgbouncer } from './pgbouncer-programs.js';
 import { ensureStoreBuild, locatePostgres } from './postgresql-builds.js';
 import { newestPostgresqlIsThere, offeredPostgresql } from './postgresql-programs.js';
 import { ensureWheels, wheelsAreInstalled } from './python-wheels.js';
+import { fetchRclone, installedRclone } from './rclone.js';
 
 const NAME = 'pgbouncer';
 
@@ -34,11 +35,24 @@ const unpacked = (name: string, packages: readonly string[], programs: readonly 
   return hasApt() ? [{ version: 'any', binDirectory: join(folder, 'bin'), fetch }] : [];
 };
 
+const offeredAge = unpacked('age', ['age', 'zstd', 'pv'], ['age', 'age-keygen', 'zstd', 'pv']);
+
+/** The pinned build, or where that cannot be had the distribution's. */
+const offeredRclone: ListOffered = async (tools) => {
+  const installed = installedRclone(tools);
+  if (installed !== undefined) return [installed];
+  const findZstd = async (): Promise<string> => {
+    for (const age of await offeredAge(tools)) await age.fetch?.(() => undefined);
+    return join(tools, 'backup', 'age', 'bin', 'zstd');
+  };
+  return (await unpacked('rclone', ['rclone'], ['rclone'])(tools)).map((packaged) => ({ ...packaged, findBetter: () => fetchRclone(tools, findZstd) }));
+};
+
 /** What Holdfast itself needs, and what every engine shares, by the name that machines ask for. */
 const SOFTWARE: Readonly<Record<string, ListOffered>> = {
-  age: unpacked('age', ['age', 'zstd', 'pv'], ['age', 'age-keygen', 'zstd', 'pv']),
+  age: offeredAge,
   borg: unpacked('borg', ['borgbackup'], ['python3']),
-  rclone: unpacked('rclone', ['rclone'], ['rclone']),
+  rclone: offeredRclone,
   ssh: unpacked('ssh', ['openssh-client'], ['ssh'], '-V'),
   haproxy: offeredHaproxy,
   pgbouncer: offeredPgbouncer,

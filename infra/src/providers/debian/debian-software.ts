@@ -1,8 +1,10 @@
 import { CommandFailed, SoftwareNotAvailable, type AptSource, type PackageRecipe, type Packaging } from '@holdfast/domain';
+import { ensureCurrentRclone } from './current-rclone.js';
 import { ROOT_DIRECTORY } from './transport.js';
 import { capture, type MachineRunner } from './machine-runner.js';
 import { ADD_SOURCE, argumentsOf, ASK_PLATFORM, isKeyRefusal, makerOffers, PackageKeyRefused, platformIn, sourceFor, type Platform } from './maker-sources.js';
 import { askOwnersAmong, askOwnersPackages, ownersVersionIn } from './owners-packages.js';
+import { PackageOffers } from './package-offers.js';
 import { policyScript, recipeOf, type PackageSettings } from './package-recipes.js';
 
 /** Converts a package version to the form used in requests; undefined if the package is not this packaging's leading package. */
@@ -40,8 +42,11 @@ export class DebianSoftware {
   /** Installs the software if necessary and returns the folder of its programs. The result is cached in this process. */
   async ensure(software: string, version: string): Promise<string> {
     const key = `${software} ${version}`;
-    const known = this.present.get(key);
-    if (known !== undefined) return known;
+    const known = this.present.get(key) ?? (software === 'rclone' ? await this.currentRclone() : undefined);
+    if (known !== undefined) {
+      this.present.set(key, known);
+      return known;
+    }
     const entry = recipeOf(this.settings.recipes, software);
     if (!entry) throw new SoftwareNotAvailable(software, version, []);
     if (version === 'newest') return this.ensure(software, await this.newestOf(entry));
@@ -51,6 +56,11 @@ export class DebianSoftware {
     const directory = await this.binDirectory(entry, offered.version);
     this.present.set(key, directory);
     return directory;
+  }
+
+  private currentRclone(): Promise<string | undefined> {
+    const ask = (script: string): Promise<string> => this.ask(script, ['dpkg', '--print-architecture']);
+    return ensureCurrentRclone({ ask, asRoot: this.asRoot.bind(this), ensure: (name) => this.ensure(name, 'any') }, LINKS_DIRECTORY, this.settings.makerSources);
   }
 
   /** Adds the maker's source if the machine's own have only an outdated version. */
@@ -349,18 +359,7 @@ const compare = (one: string, other: string): number => {
 
 export const newestFirst = (versions: readonly string[]): string[] => [...new Set(versions)].sort((one, other) => compare(other, one));
 
-/** Caches apt's package versions for identical machines, such as those from one image. */
-export class PackageOffers {
-  private known: Promise<string> | undefined;
-
-  /** @param ask runs `apt-cache policy`; called if nothing is cached or another caller's attempt failed */
-  async read(ask: () => Promise<string>): Promise<string> {
-    const told = this.known === undefined ? undefined : await this.known.catch(() => undefined);
-    if (told !== undefined) return told;
-    this.known = ask();
-    return this.known;
-  }
-}
+export { PackageOffers };
 
 /** A version of a package, as apt ranks it. */
 interface PackageVersion {

@@ -20,13 +20,15 @@ export const makerOffers = (recipe: PackageRecipe, platform: Platform, policy: M
     ({ releases, architectures }) => releases.includes(platform.release) && architectures.some((one) => one === platform.architecture),
   );
 
+export const mirrored = (url: string, policy: MakerSourcePolicy | undefined): string =>
+  policy?.mirror === undefined ? url : `${policy.mirror}/${url.replace(/^https?:\/\//, '')}`;
+
 /** Fills in the platform and the mirror. */
 export const sourceFor = (source: AptSource, { system, release }: Platform, policy: MakerSourcePolicy | undefined): AptSource => {
   const { mirror, mirrorKey } = policy ?? {};
   const filled = (text: string): string => text.replace('{system}', system).replace('{release}', release);
-  const mirrored = (url: string): string => (mirror === undefined ? url : `${mirror}/${url.replace(/^https?:\/\//, '')}`);
-  const key = mirrorKey === undefined ? { keyUrl: mirrored(source.keyUrl) } : { keyUrl: `${mirror}/key.asc`, fingerprint: mirrorKey };
-  return { ...source, ...key, url: mirrored(filled(source.url)), suite: filled(source.suite) };
+  const key = mirrorKey === undefined ? { keyUrl: mirrored(source.keyUrl, policy) } : { keyUrl: `${mirror}/key.asc`, fingerprint: mirrorKey };
+  return { ...source, ...key, url: mirrored(filled(source.url), policy), suite: filled(source.suite) };
 };
 
 /** Defines `lists_of [APT OPTIONS]`, which prints how the names of each source's package lists begin. Needs no network. */

@@ -4,7 +4,7 @@ import type { MakerSourcePolicy, PackageRecipe } from '@holdfast/domain';
 export interface PackageSettings {
   /** The engines' recipes. */
   readonly recipes: readonly PackageRecipe[];
-  /** Default: no maker's source is added. */
+  /** Default: no maker's source is added, but the pinned rclone is downloaded. */
   readonly makerSources?: MakerSourcePolicy;
 }
 
@@ -25,6 +25,7 @@ const TOOL_RECIPES: readonly PackageRecipe[] = [
   tool('age', ['age', 'zstd', 'pv']),
   tool('borg', ['borgbackup']),
   tool('rclone', ['rclone', 'ca-certificates']),
+  tool('certificates', ['ca-certificates']),
   tool('ssh', ['openssh-client']),
   tool('gpg', ['gpg', 'ca-certificates']),
   // Its unit is not masked: the machine's owner may use it to load rules.
