@@ -291,7 +291,8 @@ export class BackupKeeper {
       const input = { to: location.kind, scheduled: true, ...(!keepsSnapshots(repository) && !followsManual && { incremental: true }) };
       return [
         {
-          key: `${id} ${era} ${lastRunOf(schedule, now)}`,
+          // A gap must not wait as if its backup were a repeat of the scheduled one.
+          key: `${id} ${era} ${lastRunOf(schedule, now)}${hasGap ? ' gap' : ''}`,
           request: { kind: backUpCluster.name, input },
           reason: hasGap ? 'The archived log has a gap.' : 'A scheduled backup is due.',
         },
