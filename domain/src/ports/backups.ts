@@ -133,6 +133,7 @@ export interface AttachedRepository {
    * Absolute path of a program for scripts on the machine, which work while Holdfast is away:
    * - `push NAME FILE` stores a file. An existing object is never replaced: the same content exits with 0, another with 3.
    * - `pull NAME FILE` fetches what `push` has stored under that name, or exits with 4 if there is none.
+   * - `push-all` and `pull-all`, with `FOLDER/ [NAME FILE]...`, move many files in any order, print each name that is done, and exit as the first failure.
    * - `list PREFIX` prints names, sorted.
    * Every other failure exits with 1 and explains itself on standard error.
    */
