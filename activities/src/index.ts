@@ -1,7 +1,7 @@
 import type { CertificateIssuer } from '@holdfast/domain';
 import type {
   BackupActivities, BackupInspectionActivities, ClusterActivities, EndpointActivities, EngineActivities, GroupActivities, JournalActivities, MachineActivities,
-  ConversionActivities, MigrationActivities, PoolActivities, ShardActivities,
+  ChainJournalActivities, ConversionActivities, MigrationActivities, PoolActivities, ShardActivities,
 } from '@holdfast/workflows/contracts';
 import { BackupInspectionActivitiesOnDriver } from './backup-inspection.activities.js';
 import { BackupActivitiesOnRepositories } from './backup.activities.js';
@@ -37,6 +37,7 @@ export { deterministicUuid, factId } from './lib/cluster-ledger.js';
 export type { Drivers, ProviderRegistry } from './lib/cluster-access.js';
 export { DnsNames, pointName } from './lib/dns-name.js';
 export { findDriver } from './lib/engine-drivers.js';
+export * from './lib/inner-calls.js';
 export { presentable, toApplicationFailure } from './lib/failures.js';
 export * from './lib/archive-index.js';
 export * from './lib/forwarding.js';
@@ -44,7 +45,8 @@ export * from './lib/backup-access.js';
 export { observeMigration } from './migration.activities.js';
 
 /** Every activity that workflows may call. */
-export type AllActivities = JournalActivities & BackupActivities & ClusterActivities & MachineActivities & EngineActivities & GroupActivities & ShardActivities & EndpointActivities & MigrationActivities;
+export type AllActivities = JournalActivities & ChainJournalActivities & BackupActivities & ClusterActivities & MachineActivities & EngineActivities &
+  GroupActivities & ShardActivities & EndpointActivities & MigrationActivities;
 
 export interface ActivityPorts extends BackupPorts, Pick<MigrationPorts, 'migrations' | 'whyNotSource'> {
   readonly certificates: CertificateIssuer;
@@ -60,7 +62,7 @@ export const createActivities = (ports: ActivityPorts): AllActivities => {
   const certifier = new Certifier(clusters, certificates, clock);
   const endpoint = new EndpointActivitiesOnDriver(clusters, certifier);
   return {
-    ...methodsOf<JournalActivities>(new JournalActivitiesOnStore(store, signatures, clock, drivers, watches)),
+    ...methodsOf<JournalActivities & ChainJournalActivities>(new JournalActivitiesOnStore(store, signatures, clock, drivers, watches)),
     ...methodsOf<ClusterActivities>(new ClusterActivitiesOnLedger(ledger, secrets)),
     ...methodsOf<Omit<MachineActivities, keyof AccessActivities>>(new MachineActivitiesOnProviders(clusters)),
     ...methodsOf<Pick<MachineActivities, keyof AccessActivities>>(new AccessActivities(clusters)),

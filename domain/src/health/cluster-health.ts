@@ -280,7 +280,8 @@ export const neededFailover = (
   return silent !== undefined && lasted(silent) >= patienceMs(cluster, silent) && whyNoFailover(spec, cluster, readings, now) === undefined ? {} : undefined;
 };
 
-const patienceMs = ({ provider }: ExistingCluster, { isDown, isQuiet }: NodeReading): number => {
+const patienceMs = ({ provider }: ExistingCluster, { isDown, isQuiet, hasCrashed }: NodeReading): number => {
+  if (hasCrashed === true) return 0;
   if (isDown === true) return provider === 'local' ? RESTART_MS : RESTART_BY_SYSTEMD_MS;
   // A primary that stopped renewing its lease cannot serve clients, so there is no reason to wait.
   return isQuiet === true ? 0 : HANGING_MS;
@@ -302,7 +303,7 @@ export const whyNoFailover = (spec: EngineSpec, cluster: ExistingCluster, found:
   const replicas = cluster.nodes.filter(({ role, status }) => role === 'replica' && status === 'active').map(({ id }) => readings.find(({ nodeId }) => nodeId === id));
   const conditions = replicas.map((reading) => reading?.condition);
   if (statusWord(cluster) === 'failing-over') return 'A replica is taking over.';
-  if (conditions.includes('healthy') && silent.isQuiet !== true) {
+  if (conditions.includes('healthy') && silent.isQuiet !== true && silent.hasCrashed !== true) {
     return 'A replica is still connected to it. Either it is hung and a replica takes over within seconds, or only this worker cannot reach it.';
   }
   // Replicas notice a silent machine later than the endpoint does.

@@ -28,6 +28,8 @@ export interface NodeFinding {
   readonly evidence: string;
   /** Unreachable nodes only: the machine responds, but no server is listening. */
   readonly isDown?: boolean;
+  /** A primary that is down: its provider has proved that none of its processes is left, and that nothing will restart it. */
+  readonly hasCrashed?: boolean;
   /** Last known log position. Absent for a healthy node, and if the engine does not count bytes (MySQL, MariaDB). */
   readonly logBytes?: number;
   /** The unreachable primary has stopped renewing its lease, so the endpoint's machine has lost contact with it too. */

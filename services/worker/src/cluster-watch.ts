@@ -233,7 +233,7 @@ export class ClusterWatch {
     this.firsts.set(nodeId, first);
     // A flag of a healthy node holds only as long as it is found.
     const hasFlags = condition === 'healthy' || condition === 'lagging';
-    if (before?.condition === condition) return hasFlags ? { nodeId, ...found, condition, since: before.since, announced: before.announced } : { ...before, ...found };
+    if (before?.condition === condition) return hasFlags ? { nodeId, ...found, condition, since: before.since, announced: before.announced } : { ...before, ...(before.hasCrashed && { hasCrashed: false }), ...found };
     // A replica connects again by itself after a moment; a server that does not answer was asked twice.
     const isCertain = first === known || condition === 'healthy' || condition === 'unreachable';
     const isFault = condition !== 'healthy' && condition !== 'unknown';
@@ -286,7 +286,8 @@ export class ClusterWatch {
       const again = isLost || (await isQuiet()) ? finding : allowForMigration(cluster, node, await server.look(node));
       if (again.condition !== 'unreachable') return again;
       const seen = { isQuiet: await isQuiet(), ...(cluster.endpointOnNodes && { isSilent: isLost || (again.isDown !== true && (await isSilent())) }) };
-      return this.parts.stoodStillSince(begun) ? undefined : { ...again, ...seen };
+      const hasCrashed = node.role === 'primary' && again.isDown === true && (await this.machines.hasCrashed(cluster.provider, node));
+      return this.parts.stoodStillSince(begun) ? undefined : { ...again, ...seen, ...(hasCrashed && { hasCrashed }) };
     } catch (error) {
       this.servers.get(node.id)?.close();
       // The next check reads the password again.

@@ -3,9 +3,9 @@ import { patched } from '@temporalio/workflow';
 import { PRIMARY_LOST } from '../contracts/activity-context.js';
 import type { OpenQuestion, Progress, StepProgress } from '../contracts/continuation.js';
 import { HOST_AWAY } from './activities.js';
+import type { StepWork } from './chain.js';
 import { now, spokenDuration, type JournalEntry } from './journal.js';
 import { HOST_ANSWERS, type AttemptEnd, type OperationRun } from './operation-run.js';
-import type { ListedStep } from './plan-operation.js';
 import type { StopReason } from './run-rules.js';
 
 /** How many failed rounds are always journalled. Later rounds are journalled only if the problem changes. */
@@ -22,7 +22,7 @@ export type StepEnd = { readonly result: unknown } | { readonly stop: StopReason
  * Runs one step until it completes, is skipped, or the operation stops. Before the point of no return, a permanent failure stops the operation; after it,
  * the step is retried while an operator is asked. An overdue step continues and an operator is notified, unless the plan says to undo.
  */
-export const doStep = (run: OperationRun, planned: PlannedStep, listed: ListedStep, entries: readonly JournalEntry[]): Promise<StepEnd> => new StepRun(run, planned, listed).run(entries);
+export const doStep = (run: OperationRun, planned: PlannedStep, listed: StepWork, entries: readonly JournalEntry[]): Promise<StepEnd> => new StepRun(run, planned, listed).run(entries);
 
 class StepRun {
   private lastProblem: StepProblem | undefined;
@@ -37,7 +37,7 @@ class StepRun {
   constructor(
     private readonly operation: OperationRun,
     private readonly step: PlannedStep,
-    private readonly listed: ListedStep,
+    private readonly listed: StepWork,
   ) {
     this.attempt = operation.before?.steps.find(({ name }) => name === step.name)?.attempt ?? 0;
   }
@@ -54,7 +54,8 @@ class StepRun {
       const startedAt = continued?.startedAtMs ?? now();
       continued = undefined;
       const watch = { summary: step.title, roundFailed: (problem: StepProblem) => this.roundFailed(problem), progress: () => this.progress(startedAt, pauseMs) };
-      const end: AttemptEnd<unknown> = this.isAnsweredEarly() ? { ended: 'stopped' } : await operation.try(step.name, this.listed.do, this.limit(), watch);
+      const work = (tools: Parameters<StepWork['do']>[0]): Promise<unknown> => this.listed.do(tools, watch.roundFailed);
+      const end: AttemptEnd<unknown> = this.isAnsweredEarly() ? { ended: 'stopped' } : await operation.try(step.name, work, this.limit(), watch);
       const result = end.ended === 'done' ? end.result : this.withoutPrimary(end);
       if (end.ended === 'done' || result !== undefined) {
         if (this.asked !== undefined) operation.notices.answered(step.name);

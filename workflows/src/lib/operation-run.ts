@@ -9,6 +9,7 @@ import type { AttemptTimes, Continuation, Progress } from '../contracts/continua
 import { answerKey, taskQueueOf } from '../contracts/operation-workflow.js';
 import { CHANGES_OF_VERSION, clusterOf } from './before-version-0.2.js';
 import { contextFor, isUnheard, problemOf, toolsFor, type StepWatch } from './activities.js';
+import type { Chain } from './chain.js';
 import { HistoryLimit } from './history-limit.js';
 import { Journal, Notices, now, spokenDuration, type JournalEntry } from './journal.js';
 import { withNodeNames } from './node-names.js';
@@ -48,6 +49,8 @@ export class OperationRun {
   committed: boolean;
   /** Set when no further step begins: from then on nothing can be cancelled. */
   left = false;
+  /** The latest steps that one activity has run. */
+  chain: Chain | undefined;
   private queue: Promise<Pick<StepWatch, 'taskQueue'>> | undefined;
   private attempt: Attempt | undefined;
   private attempts = 0;
@@ -68,6 +71,7 @@ export class OperationRun {
     this.answers = new OperatorAnswers(this.shield, {
       context: () => this.contextOf(this.currentStep),
       whyNotCancel: () => this.whyNotCancel(),
+      catchUp: () => (this.chain?.isFollowed === false ? this.chain.close() : undefined),
       record: (answer) => this.recordAnswer(answer),
       // Before version 0.2 no other answer reached a running attempt.
       stop: ({ verb }) => (this.isNew || verb === 'cancel' || verb === 'skip' ? this.attempt?.stop() : undefined),
@@ -167,7 +171,7 @@ export class OperationRun {
     try {
       const end = await this.attempt.run(async () => {
         if (pauseMs > 0) await sleep(pauseMs, { summary: `Pause before ${step} is retried: its workers keep dying` });
-        if (this.history.isNear) await this.history.leave();
+        if (this.chain?.isOver !== false && this.history.isNear) await this.history.leave();
         return work(toolsOn(this.isNew ? await (this.queue ??= this.findTaskQueue()) : {}));
       });
       // Another run has brought the operation to its end: nothing is left to do or to undo here.
@@ -176,6 +180,14 @@ export class OperationRun {
     } finally {
       this.attempt = undefined;
     }
+  }
+
+  /** Sets aside the fencing tokens of `count` attempts that a worker makes by itself. The context has the first. */
+  async reserveAttempts(step: string, count: number): Promise<{ readonly context: StepContext; readonly taskQueue?: string }> {
+    this.attempts += 1;
+    const context = { ...this.contextOf(step), ...this.fencing() };
+    this.attempts += count - 1;
+    return { context, ...(await (this.queue ??= this.findTaskQueue())) };
   }
 
   private continuation(): Continuation {

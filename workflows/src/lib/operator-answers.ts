@@ -19,6 +19,8 @@ export interface Answerable {
   readonly context: () => StepContext;
   /** Why it cannot be cancelled now, as a sentence; undefined when it can. */
   readonly whyNotCancel: () => string | undefined;
+  /** Undefined if the workflow knows which step runs. Otherwise it finds that out. */
+  readonly catchUp: () => Promise<void> | undefined;
   /** Journals the answer. */
   readonly record: (answer: OperatorAnswer) => Promise<void>;
   /** Stops the attempt that runs now: the answer decides how it goes on. */
@@ -109,6 +111,7 @@ export class OperatorAnswers {
     await verify(this.operation.context(), signed);
     const whyNotAbort = answer.verb === 'abort' ? await this.question?.whyNotAbort?.() : undefined;
     if (whyNotAbort !== undefined) throw refusal('answer-not-allowed', whyNotAbort);
+    for (let behind = this.operation.catchUp(); behind !== undefined; behind = this.operation.catchUp()) await behind;
     const question = this.fittingQuestion(answer);
     // No await between the check and these writes, so that a concurrent answer is refused.
     this.noncesTaken.set(answer.nonce, answer.expiresAt);

@@ -5,6 +5,7 @@ import type { OpenQuestion, UndoProgress } from '../contracts/continuation.js';
 import { resumedKey, type OperationEnd, type OperationWorkflowInput } from '../contracts/operation-workflow.js';
 import { HOST_AWAY } from './activities.js';
 import { clusterOf, formerStep, NEW_NAMES } from './before-version-0.2.js';
+import { startChain } from './chain.js';
 import { doStep } from './do-step.js';
 import { now, type JournalEntry } from './journal.js';
 import { OperationRun, type AttemptEnd } from './operation-run.js';
@@ -88,7 +89,9 @@ const goForward = async (run: OperationRun, operation: Operation): Promise<{ rea
     if (undoes) continue;
     const commits = planned.afterPointOfNoReturn && !run.committed;
     if (commits && answers.cancelledBy !== undefined) return { reason: { outcome: 'cancelled', step: planned.name }, registered };
-    const end = await doStep(run, planned, listed, commits ? commit(run, planned) : []);
+    const entries = commits ? commit(run, planned) : [];
+    if (run.chain?.isFollowed !== false) await startChain(run, planned, { steps, results, entries });
+    const end = await doStep(run, planned, run.chain?.isFollowed === false ? run.chain.follow(listed) : listed, entries);
     if ('stop' in end) return { reason: end.stop, registered };
     results.set(name, end.result);
   }

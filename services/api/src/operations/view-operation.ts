@@ -194,7 +194,7 @@ const lastPosition = ({ accepted, journalFacts, end }: OperationHistory): string
   [accepted.position, journalFacts.at(-1)?.position ?? '', end?.position ?? ''].reduce((one, other) => (one > other ? one : other));
 
 const RULES: Readonly<Record<FailoverTrigger['rule'], (afterMs: number) => string>> = {
-  'server-down': (ms) => `The primary’s server was down for ${ms} ms.`,
+  'server-down': (ms) => (ms === 0 ? 'The primary’s machine had crashed.' : `The primary’s server was down for ${ms} ms.`),
   'machine-silent': () => 'The primary stopped responding to probes and requesting leases.',
   'no-answer': (ms) => `The primary did not respond to probes for ${ms} ms.`,
   'shard-primary-demoted': () => 'The servers had demoted the shard’s primary to a replica.',
