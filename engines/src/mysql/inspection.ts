@@ -2,10 +2,11 @@
 import type { BackupInspector, Inspection } from '@holdfast/domain';
 import { escape } from 'mysql2';
 import { backupInspector, LARGE_ROWS } from '../kit/backup-inspection.js';
-import { backupFor, inWorkspace, listArchived, runFor, stopSandbox, WORKSPACE, WORKSPACE_DATA } from '../kit/backup-workspace.js';
+import { backupFor, inWorkspace, runFor, stopSandbox, WORKSPACE, WORKSPACE_DATA } from '../kit/backup-workspace.js';
 import { AnswerTooLarge } from '../kit/connection-checks.js';
 import { copyForInspection, inspectorsOf, type SecondServer, serveInspection } from '../kit/kept-data.js';
 import { timelineAt } from './backups/archive.js';
+import { listForReplay } from './backups/replay-listing.js';
 import { REMOVE_NOTES, Sandbox } from './backups/sandbox.js';
 import { cleanUp } from './backups/take.js';
 import type { Dialect } from './dialect.js';
@@ -184,7 +185,7 @@ export const inspectorOfBackups = (server: Server): BackupInspector =>
     killSignal: 'KILL',
     inSandbox: (job, work) => inWorkspace(job, work, (node) => cleanUp(server, node)),
     plan: async (job) => {
-      const [backup, names] = [backupFor(job, server.dialect.software), await listArchived(job, WORKSPACE)];
+      const [backup, names] = [backupFor(job, server.dialect.software), await listForReplay(job)];
       const { timeline, segments } = timelineAt(backup, names, Date.parse(job.at));
       return { branch: String(timeline), segments, steps: await new Sandbox(server, job).plan(names) };
     },

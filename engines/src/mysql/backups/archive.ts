@@ -117,6 +117,14 @@ export const timelineAt = (backup: ServerBackup, names: readonly string[], atMs:
   return { timeline, segments: follow(parseArchive(names), backup, timeline, Infinity).steps.map(({ segment }) => segment) };
 };
 
+/** `log/reached/timeline-TIMELINE-POSITION` says that the timeline's history was stored up to there. Only the furthest of each is needed. */
+const outdatedNotes = (names: readonly string[]): string[] => {
+  const notes = names.filter((name) => /^log\/reached\/timeline(-\d+){2}$/.test(name)).map((name) => name.split('-'));
+  const furthest = new Map<string | undefined, number>();
+  for (const [, timeline, position] of notes) furthest.set(timeline, Math.max(furthest.get(timeline) ?? 0, Number(position)));
+  return notes.filter(([, timeline, position]) => Number(position) !== furthest.get(timeline)).map((parts) => parts.join('-'));
+};
+
 /** Promotions are kept, and so is the last segment, where an archiver resumes. */
 export const obsolete = (backups: readonly ServerBackup[], names: readonly string[]): string[] => {
   const archive = parseArchive(names);
@@ -127,5 +135,5 @@ export const obsolete = (backups: readonly ServerBackup[], names: readonly strin
     const next = archive.segments[at + 1];
     if (next === undefined) return false;
     return precedesAll(segment) || (segment.from === segment.to && next.timeline === segment.timeline && next.from === segment.to);
-  }).map(({ name }) => name);
+  }).map(({ name }) => name).concat(outdatedNotes(names));
 };

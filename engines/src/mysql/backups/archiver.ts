@@ -28,6 +28,9 @@ const FILES = {
   request: `${ARCHIVER}/flush-`,
 } as const;
 export const ROUND_SECONDS = 45;
+/** After a failover, the successor may store so much of the log a second time. */
+const NOTE_SECONDS = 300;
+const BATCH_FILES = 32;
 const LAG_MS_MAX = 110_000;
 const TOOL_TIMEOUT_MS = 60_000;
 const POLL_MS = 200;
@@ -53,22 +56,35 @@ position_before() {
   case $event in *Previous_gtids*) gtids=$(ask "SELECT GTID_SUBTRACT(CONCAT('$gtids,', @@global.gtid_purged), '')") || return ;; esac
   echo "$gtids" | count
 }
-push() { "$repository" push "$(printf 'log/binlog-%013d-%013d-%d-%d' "$timeline" "$1" "$2" "$3")" "$PWD/$4"; }
+name_of() { printf 'binlog-%013d-%013d-%d-%d' "$timeline" "$1" "$2" "$3"; }
+push_empty() { "$repository" push "log/$1" "$PWD/${ARCHIVER}/empty"; }
 
-# Finds the position up to which the repository has this server's history.
-resume() {
-  names=$("$repository" list log/) || return
-  for promotion in $promotions; do
-    echo "$names" | grep -qxF "log/promotion-$promotion" || "$repository" push "log/promotion-$promotion" "$PWD/${ARCHIVER}/empty" || return
-  done
-  archived=$(echo "$names" | awk -F- -v timeline="$timeline" -v promotions="$promotions" '
+# Reads names, and prints the position up to which they have this server's history; nothing if they say nothing about it.
+furthest() {
+  awk -F- -v timeline="$timeline" -v promotions="$promotions" '
     function key(number) { return sprintf("%.0f", number) }
     BEGIN {
+      most = -1
       limit[key(timeline)] = least = 2 ^ 53
       for (i = split(promotions, all, " "); i > 0; i--) { split(all[i], step, "-"); if (step[3] + 0 < least) least = step[3] + 0; limit[key(step[2])] = least }
     }
-    $1 == "log/binlog" && key($2) in limit { to = $5 + 0; if (to > limit[key($2)]) to = limit[key($2)]; if (to > most) most = to }
-    END { print key(most) }')
+    ($1 == "log/binlog" || $1 == "log/reached/timeline") && key($2) in limit {
+      to = $NF + 0; if (to > limit[key($2)]) to = limit[key($2)]; if (to > most) most = to
+    }
+    END { if (most >= 0) print key(most) }'
+}
+
+# Files arrive in any order, and a node can list only whole folders. So notes in a small folder say up to where nothing is missing.
+note() { push_empty "reached/timeline-$timeline-$1" && noted=$1 noted_at=$(date +%s); }
+resume() {
+  names=$("$repository" list log/reached/) || return
+  for promotion in $promotions; do
+    case $names in *"timeline-\${promotion%%-*}-"*) ;; *) push_empty "promotion-$promotion" || return ;; esac
+  done
+  # Earlier releases wrote no notes, and stored files in order.
+  [ -n "$(echo "$names" | furthest)" ] || names=$("$repository" list log/) || return
+  found=$(echo "$names" | furthest)
+  note "\${found:-0}" && archived=$noted
 }
 
 # Stores the closed files that the repository lacks, oldest first.
@@ -84,9 +100,14 @@ push_closed() {
   [ -n "$open" ] || return
   set -- $missing
   while [ $# -gt 0 ]; do
-    closed=$(milliseconds -r "${LAYOUT.data}/$1") && push "$closed" "$2" "$3" "${LAYOUT.data}/$1" || return
-    archived=$3
-    shift 3
+    batch= files=0
+    while [ $# -gt 0 ] && [ $((files += 1)) -le ${BATCH_FILES} ]; do
+      closed=$(milliseconds -r "${LAYOUT.data}/$1") || return
+      batch="$batch $(name_of "$closed" "$2" "$3") ${LAYOUT.data}/$1" last=$3
+      shift 3
+    done
+    "$repository" push-all log/ $batch > /dev/null || return
+    archived=$last
   done
 }
 
@@ -106,12 +127,16 @@ round() {
   gtids=$(ask "SELECT $logged") || return
   position=$(echo "$gtids" | count)
   if [ "$position" -le "$open_from" ] || [ "$position" -le "$archived" ]; then
-    push "$now" "$position" "$position" ${ARCHIVER}/empty || return
+    push_empty "$(name_of "$now" "$position" "$position")" || return
   else
     commits_move && ask 'FLUSH LOCAL BINARY LOGS' && push_closed || return
     [ "$archived" -ge "$position" ] || { echo "The server has $position transactions, and its log ends with $archived." >&2; return 1; }
   fi
   echo "$open" > ${FILES.pending}
+  [ "$noted" != "$archived" ] || return 0
+  # A flush and a former primary's last round leave a note at once.
+  case $role$requests in *'"role":"primary"'*'${FILES.request}*') [ $(($(date +%s) - noted_at)) -ge ${NOTE_SECONDS} ] || return 0 ;; esac
+  note "$archived"
 }
 
 try_round() {
