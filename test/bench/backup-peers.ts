@@ -168,14 +168,18 @@ const compareBackups = async (scene: Scene, bucket: TlsBucket, what: string, { r
   return [
     ...times,
     { bench, what: `stored size of ${what}`, unit: '%', ours: median(all('share')), runs },
-    { bench, what: `peak memory of the control plane's driver for ${what}`, unit: 'MB', ours: median(all('memoryMb')), runs },
+    { bench, what: `peak heap and buffers of the control plane's driver for ${what}`, unit: 'MB', ours: median(all('memoryMb')), runs },
   ];
 };
 
-/** Returns a function that ends the watch, and gives this process's highest resident size. */
+/** Returns a function that ends the watch, and gives the most that this process has held. Its resident size would be that of loading the sources. */
 const watchMemory = (): (() => number) => {
-  let peak = process.memoryUsage.rss();
-  const timer = setInterval(() => (peak = Math.max(peak, process.memoryUsage.rss())), 50).unref();
+  globalThis.gc?.();
+  let peak = 0;
+  const timer = setInterval(() => {
+    const { heapUsed, external } = process.memoryUsage();
+    peak = Math.max(peak, heapUsed + external);
+  }, 50).unref();
   return () => (clearInterval(timer), peak / 2 ** 20);
 };
 
