@@ -39,13 +39,13 @@ import {
 } from '@holdfast/domain';
 import { specOf } from '@holdfast/engines/specs';
 import type { BackupActivities, BackupInspectionActivities, BackupOrder, StepContext } from '@holdfast/workflows/contracts';
-import { Context } from '@temporalio/activity';
 import { afterPromotion, attachEra, type BackupAccess } from './lib/backup-access.js';
 import {
   ATTEMPTS_MAX, CATCH_UP_MS_MAX, chooseNodes, ensureManifestKey, expectSameSlots, findCompleted, givingUp, objectNamesOf,
-  outcomeOf, removeOtherAttempts, settleAbandoned, tolerating, verifyOrReadBack, whileCaughtUp, writeManifest,
+  outcomeOf, removeOtherAttempts, settleAbandoned, slotsBasisOf, tolerating, verifyOrReadBack, whileCaughtUp, writeManifest,
 } from './lib/backup-checks.js';
 import { accessFor, backupOf, cleanUpNodes, onNodesInReach, progressOf, restoreJob, type Ports } from './lib/backup-jobs.js';
+import { BACKUPS, BackupWork } from './lib/backup-work.js';
 import { engineNode, hasServed, type ClusterAccess } from './lib/cluster-access.js';
 import { driverFor, replicated } from './lib/engine-drivers.js';
 import { cancellationSignal, forAll } from './lib/poll.js';
@@ -90,7 +90,8 @@ export class BackupActivitiesOnRepositories implements Omit<BackupActivities, ke
   async takeBackup(context: StepContext, order: BackupOrder): Promise<Backup> {
     // With the complete log archived, the previous backup can restore the same data as the last one.
     if (order.origin === 'last') await this.flushLog(context);
-    return givingUp(() => take(this.clusters, this.ports, context, order));
+    const access = accessFor(this.ports, context);
+    return BackupWork.attempt(access, context, BACKUPS, (work) => take(this.clusters, { ports: this.ports, context, access, work }, order));
   }
 
   async publishBackup(context: StepContext, { proof, ...taken }: Backup): Promise<{ notice: string }> {
@@ -110,6 +111,7 @@ export class BackupActivitiesOnRepositories implements Omit<BackupActivities, ke
     const { cluster } = await this.clusters.openProvider(context);
     const access = accessFor(this.ports, context);
     await access.beginAttempt(context);
+    await access.note({ [`work ${BACKUPS}`]: null });
     await cleanUpNodes(access, cluster);
     await access.record(({ started }) => (started?.backupId === backupIdOf(context) ? [{ type: 'BackupDeleted', data: { ...started, cause: 'unfinished' } }] : []));
     await tolerating(() => access.purge());
@@ -120,21 +122,31 @@ export class BackupActivitiesOnRepositories implements Omit<BackupActivities, ke
     const access = accessFor(this.ports, context);
     const state = await access.read();
     const backup = backupOf(state, backupId);
-    const began = performance.now();
+    let began = performance.now();
     const proofOf = (outcome: Proof['outcome'], detail: string): Proof => ({ outcome, detail, at: this.ports.clock.now().toISOString(), durationMs: Math.round(performance.now() - began) });
     // The log is proven too, up to the next backup.
     const [until, next] = [(await this.ports.backups.readings.read(cluster.id)).restorableUntil?.[backupId], successorOf(state, backup)];
     const untilMs = Math.min(Date.parse(until ?? timeOf(backup)), next ? Date.parse(timeOf(next)) : Infinity);
-    const at = untilMs > Date.parse(timeOf(backup)) ? { at: new Date(untilMs).toISOString() } : {};
+    const latest = untilMs > Date.parse(timeOf(backup)) ? { at: new Date(untilMs).toISOString() } : {};
     await access.beginAttempt(context);
-    return givingUp(
-      async () => {
-        await cleanUpNodes(access, cluster);
-        const nodes = await chooseNodes(this.ports, cluster, 'sandbox');
+    return BackupWork.attempt(
+      access,
+      context,
+      BACKUPS,
+      async (work) => {
+        const { key } = await work.begin(backupId);
+        began = performance.now() - work.elapsedMs;
+        const { at, nodes } = await keptChoice(work, cluster, async () => {
+          await cleanUpNodes(access, cluster);
+          return { at: latest, nodes: await chooseNodes(this.ports, cluster, 'sandbox') };
+        });
         const sentences: string[] = [];
         for (const part of backup.parts.keys()) {
-          const node = await access.node(cluster, (nodes[part % nodes.length] as ClusterNode).id);
-          sentences.push(await access.driver(cluster).verify({ ...(await restoreJob(access, context, node, backupId, part)), credentials: await access.credentials(cluster), ...at }));
+          sentences.push(await work.once(`proof ${part}`, async () => {
+            const node = await access.node(cluster, (nodes[part % nodes.length] as ClusterNode).id);
+            const job = { ...(await restoreJob(access, context, node, backupId, part, work.elapsedMs)), credentials: await access.credentials(cluster), key, ...at };
+            return work.onNode(() => access.driver(cluster).verify(job));
+          }));
         }
         return proofOf('proven', sentences.join(' '));
       },
@@ -199,7 +211,13 @@ export class BackupActivitiesOnRepositories implements Omit<BackupActivities, ke
     const part = Math.max(0, shardPrimariesOf(open.cluster).findIndex(({ id }) => id === nodeId));
     const credentials = await this.clusters.credentials(context);
     const told = await checkExtensions(open, node, backupOf(await source.read(), backupId).parts[part]);
-    await givingUp(async () => source.driver(open.cluster).restore({ ...(await restoreJob(source, context, node, backupId, part)), credentials, ...(at !== undefined && { at }) }));
+    await BackupWork.attempt(accessFor(this.ports, context), context, nodeId, async (work) => {
+      await work.begin();
+      // The same after a failure: the driver knows whether its work is spoilt.
+      const key = `${context.operationId} ${context.step}`;
+      const job = { ...(await restoreJob(source, context, node, backupId, part, work.elapsedMs)), credentials, key, ...(at !== undefined && { at }) };
+      await work.onNode(() => source.driver(open.cluster).restore(job));
+    });
     // The new cluster must not keep the key and login of the source.
     const state = await source.read();
     await (await source.open(repositoryOf(state, backupOf(state, backupId)))).detach(node.machine);
@@ -225,9 +243,23 @@ export class BackupActivitiesOnRepositories implements Omit<BackupActivities, ke
 
 const backupIdOf = ({ operationId }: StepContext): string => `b-${operationId.slice(-12)}`;
 
-const take = async (clusters: ClusterAccess, ports: Ports, context: StepContext, order: BackupOrder): Promise<Backup> => {
+/** The nodes on which an earlier attempt has begun, in their present roles, or else new ones. */
+const keptChoice = async <T extends { nodes: ClusterNode[] }>(work: BackupWork, cluster: ExistingCluster, choose: () => Promise<T>): Promise<T> => {
+  const { ids, ...rest } = await work.once('choice', () => choose().then(({ nodes, ...other }) => ({ ...other, ids: nodes.map(({ id }) => id) })));
+  const nodes = ids.flatMap((id) => cluster.nodes.filter((node) => node.id === id));
+  if (nodes.length < ids.length) throw new ConditionNotMet('replica-not-ready', `A node of ${cluster.name} was removed while it worked on a backup.`, undefined, false);
+  return { ...rest, nodes } as unknown as T;
+};
+
+interface Attempt {
+  readonly ports: Ports;
+  readonly context: StepContext;
+  readonly access: BackupAccess;
+  readonly work: BackupWork;
+}
+
+const take = async (clusters: ClusterAccess, { ports, context, access, work }: Attempt, order: BackupOrder): Promise<Backup> => {
   const cluster = await afterPromotion(() => clusters.openProvider(context));
-  const access = accessFor(ports, context);
   const id = backupIdOf(context);
   await access.beginAttempt(context);
   const { state, target } = await begin(access, cluster, id, order);
@@ -236,28 +268,34 @@ const take = async (clusters: ClusterAccess, ports: Ports, context: StepContext,
   if (completed !== undefined) return completed;
   const driver = access.driver(cluster);
   const credentials = await access.credentials(cluster);
-  const [startedAt, began, signal] = [ports.clock.now().toISOString(), performance.now(), cancellationSignal()];
+  const signal = cancellationSignal();
   const era = eraOf(cluster);
   const parent = order.incremental && parentFor(state, target.id, era);
   const isLast = order.origin === 'last';
 
   expectSameSlots(cluster, cluster);
-  await cleanUpNodes(access, cluster);
-  // The log must be archived from the start of the backup. The backup keeper reports unreachable nodes.
-  if (state.archiveId === target.id) await onNodesInReach(access, cluster, async (node) => driver.log?.start(node, credentials, await attachEra(repository, node.machine, era)));
-  const sources = await chooseNodes(ports, cluster, isLast || Context.current().info.attempt >= ATTEMPTS_MAX ? 'primary' : 'replica');
-  const progress = progressOf(access, context, state.backups.at(-1)?.parts.reduce((sum, { dataBytes }) => sum + dataBytes, 0));
-  // Each attempt writes its own objects, so that a stale attempt cannot overwrite the recorded ones.
+  const { key, startedAt } = await work.begin(JSON.stringify([target.id, parent ? parent.id : null, slotsBasisOf(cluster)]));
+  const began = performance.now() - work.elapsedMs;
+  const { nodes: sources } = await keptChoice(work, cluster, async () => {
+    await cleanUpNodes(access, cluster);
+    // The log must be archived from the start of the backup. The backup keeper reports unreachable nodes.
+    if (state.archiveId === target.id) await onNodesInReach(access, cluster, async (node) => driver.log?.start(node, credentials, await attachEra(repository, node.machine, era)));
+    return { nodes: await chooseNodes(ports, cluster, isLast || work.failures >= ATTEMPTS_MAX - 1 ? 'primary' : 'replica') };
+  });
+  const progress = progressOf(access, context, state.backups.at(-1)?.parts.reduce((sum, { dataBytes }) => sum + dataBytes, 0), work.elapsedMs);
+  // Each start writes its own objects, so that a stale attempt cannot overwrite the recorded ones.
   const attempt = randomUUID().slice(0, 8);
   const jobs = await forAll([...sources.entries()], async ([index, { id: nodeId, role }]): Promise<RestoreJob> => {
     const node = await access.node(cluster, nodeId);
     const primary = role === 'replica' ? cluster.nodes.find((other) => other.role === 'primary') : undefined;
-    const job = { node, credentials, repository: await repository.attach(node.machine), signal, onProgress: progress(index) };
+    const job = { node, credentials, repository: await repository.attach(node.machine), signal, key, onProgress: progress(index) };
     const before = parent?.parts[index];
-    const takePart = (): Promise<ServerBackup> => driver.take({ ...job, prefix: `${objectPrefix(id)}${attempt}-${index + 1}/`, ...(before && { parent: before }) });
+    const part = { ...job, prefix: `${objectPrefix(id)}${attempt}-${index + 1}/`, ...(before && { parent: before }) };
+    const takePart = (): Promise<ServerBackup> => work.once(`part ${index}`, () => work.onNode(() => driver.take(part)));
     if (primary === undefined) return { ...job, chain: [await takePart()] };
     const engine = replicated({ cluster, engine: driverFor(ports.drivers.engines, cluster) });
-    return { ...job, chain: [await whileCaughtUp(engine, job, await access.node(cluster, primary.id), takePart)] };
+    const first = (check: () => Promise<void>): Promise<void> => work.once('caught up', check);
+    return { ...job, chain: [await whileCaughtUp(engine, job, await access.node(cluster, primary.id), takePart, CATCH_UP_MS_MAX, first)] };
   });
   const parts = jobs.map(({ chain }) => chain[0]) as [ServerBackup, ...ServerBackup[]];
 
@@ -274,7 +312,7 @@ const take = async (clusters: ClusterAccess, ports: Ports, context: StepContext,
     ...(order.origin === 'scheduled' && target.schedule && { schedule: target.schedule }),
     ...(parent && parts[0].isIncremental && { parentId: parent.id }),
   };
-  const proof = isLast ? await proveLast(ports, driver, jobs) : undefined;
+  const proof = isLast ? await proveLast(ports, driver, jobs, work) : undefined;
   const proven = { ...backup, ...(proof && { proof }) };
   await access.expectNewestAttempt();
   await writeManifest(access, repository, cluster, proven);
@@ -282,10 +320,10 @@ const take = async (clusters: ClusterAccess, ports: Ports, context: StepContext,
 };
 
 /** One part after the other, since machines may share their disk and memory. */
-const proveLast = async ({ clock }: Ports, driver: EngineBackups, jobs: readonly RestoreJob[]): Promise<Proof | undefined> => {
+const proveLast = async ({ clock }: Ports, driver: EngineBackups, jobs: readonly RestoreJob[], work: BackupWork): Promise<Proof | undefined> => {
   const began = performance.now();
   const sentences: (string | undefined)[] = [];
-  for (const job of jobs) sentences.push(await verifyOrReadBack(driver, job));
+  for (const [part, job] of jobs.entries()) sentences.push(await work.once(`proof ${part}`, () => work.onNode(() => verifyOrReadBack(driver, job))));
   return sentences.includes(undefined) ? undefined : { outcome: 'proven', detail: sentences.join(' '), at: clock.now().toISOString(), durationMs: Math.round(performance.now() - began) };
 };
 

@@ -86,8 +86,10 @@ export const dyingAtSandbox = (node: EngineNode): EngineNode => {
       const value: unknown = Reflect.get(target, key);
       if (typeof value !== 'function') return value;
       if (isDead) throw new Error('The worker is dead.');
-      isDead = key === 'ensureService';
-      return value.bind(target);
+      return (...args: unknown[]): unknown => {
+        isDead = key === 'ensureService' && (args[0] as { name: string }).name === WORKSPACE;
+        return value.apply(target, args);
+      };
     },
   });
   return { ...node, machine };

@@ -62,7 +62,7 @@ const dumpAs = (login: { user: string; password: string }, ...more: string[]): R
 };
 
 /** The node, with something done before each call of one method of its machine. */
-const before = (node: EngineNode, method: 'upload' | 'ensureService', act: () => Promise<unknown>): EngineNode => {
+const before = (node: EngineNode, method: 'ensureService', act: () => Promise<unknown>): EngineNode => {
   const call = (...args: unknown[]): Promise<unknown> => act().then(() => Reflect.apply(node.machine[method], node.machine, args));
   return { ...node, machine: new Proxy<Machine>(node.machine, { get: (target, name) => (name === method ? call : Reflect.get(target, name, target)) }) };
 };
@@ -144,7 +144,9 @@ it(
     })();
     try {
       const worker = new AbortController();
-      const stopping = before(node, 'upload', async () => worker.abort(new WorkerStopping()));
+      // MySQL fetches these tables after its clone.
+      let servicesLeft = isMariadb ? 1 : 2;
+      const stopping = before(node, 'ensureService', async () => (servicesLeft -= 1) === 0 && worker.abort(new WorkerStopping()));
       await expect(engine.cloneFrom(stopping, primary, CREDENTIALS, worker.signal)).rejects.toThrow();
       await join(harness, node, primary);
     } finally {

@@ -1,7 +1,12 @@
+import { once } from 'node:events';
 import { readdirSync, statSync } from 'node:fs';
+import { connect, type Socket } from 'node:net';
 import { join } from 'node:path';
 import { expect, it } from '@jest/globals';
-import { type MachineMetrics, WorkerStopping } from '@holdfast/domain';
+import { type Machine, type MachineMetrics, WorkerStopping } from '@holdfast/domain';
+import type { Copying } from '../../engines/src/mysql/dialect.js';
+import { streamToNode } from '../../engines/src/mysql/node-stream.js';
+import { holdsSoon } from '../support/holds-soon.js';
 import { ask, files, unlessGone } from './engine-mysql.harness.js';
 import type { MysqlContext } from './engine-mysql.specifics.js';
 import { TEST_TIMEOUT_MS } from './engine.contract-context.js';
@@ -21,7 +26,7 @@ export const outliving = (context: MysqlContext): void => {
     await eventually('a copy runs', async () => (await node.machine.serviceStatus('copy')).state === 'running');
     worker.abort(new WorkerStopping());
     await expect(first).rejects.toThrow();
-    await eventually('it is complete', () => node.machine.fileExists('copy-scratch/result'), TEST_TIMEOUT_MS);
+    await eventually('it is complete', () => node.machine.fileExists('copy.job/result'), TEST_TIMEOUT_MS);
     const thaw = await harness.freeze(cluster.primary);
     try {
       await engine.cloneFrom(node, cluster.primary, credentials, never());
@@ -33,6 +38,35 @@ export const outliving = (context: MysqlContext): void => {
     expect(await node.machine.serviceStatus('copy')).toEqual({ state: 'absent' });
     await engine.stop(node, credentials, PATIENCE_MS);
     await engine.releaseReplica(cluster.primary, node.name, credentials);
+  }, TEST_TIMEOUT_MS);
+
+  it('takes a stream only from its upstream, and only if that has ended well', async () => {
+    const { harness: { credentials }, cluster: { primary: upstream } } = context;
+    const node = await context.harness.createNode('only-8');
+    const copying = { node, upstream, credentials, signal: never() } as Copying;
+    const stream = (script: string, to = copying): Promise<void> =>
+      streamToNode(to, { pack: async () => ['sh', '-c', script], unpack: ['sh', '-c', 'cat > received'], finish: ['touch', 'finished'] });
+    await expect(stream('echo half; echo broken >&2; exit 3')).rejects.toThrow(/send a copy to only-8 ended with 1\. broken/);
+    expect(await node.machine.fileExists('finished')).toBe(false);
+    // The sender waits until a probe that says nothing and one that says something else have connected.
+    const probes: Socket[] = [];
+    const probe = async (text: string): Promise<void> => {
+      const socket = connect(node.port, node.machine.address);
+      await once(socket, 'connect');
+      probes.push(socket.on('error', () => socket.destroy()));
+      socket.write(text);
+    };
+    const ensureService: Machine['ensureService'] = async (spec) => {
+      const { pid = NaN } = await upstream.machine.serviceStatus(readdirSync(upstream.machine.dataDirectory).find((name) => /^copy-for-\w+$/.test(name)) ?? '');
+      process.kill(-pid, 'SIGSTOP');
+      await node.machine.ensureService(spec);
+      for (const text of ['', 'x'.repeat(64)]) await holdsSoon(() => probe(text));
+      process.kill(-pid, 'SIGCONT');
+    };
+    const machine = new Proxy(node.machine, { get: (target, name) => (name === 'ensureService' ? ensureService : (Reflect.get(target, name, target) as unknown)) });
+    await stream('echo whole', { ...copying, node: { ...node, machine } }).finally(() => probes.forEach((socket) => socket.destroy()));
+    expect([await node.machine.readFile('received'), await node.machine.fileExists('finished')]).toEqual(['whole\n', true]);
+    expect(readdirSync(upstream.machine.dataDirectory).filter((name) => name.startsWith('copy-for'))).toEqual([]);
   }, TEST_TIMEOUT_MS);
 };
 

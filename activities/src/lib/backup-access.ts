@@ -6,6 +6,7 @@ import {
   chainOf,
   CLUSTER_FOLD,
   clusterStream,
+  EventStoreUnavailable,
   expiredBackups,
   objectLocksOf,
   findBackup,
@@ -97,8 +98,18 @@ export class BackupAccess {
     if (busyWith?.operationId !== operationId && backupWork?.operationId !== operationId) throw new ConditionNotMet('lock-not-held', `Operation ${operationId} has ended.`, undefined, true);
   }
 
+  reading(): Promise<BackupReading> {
+    return this.ports.backups.readings.read(this.clusterId).catch(asUnavailable);
+  }
+
+  /** Writes to the readings, unless another attempt has taken over. */
+  async note(reading: BackupReading): Promise<void> {
+    if (this.attempt) await this.expectNewestAttempt();
+    await this.ports.backups.readings.write(this.clusterId, reading).catch(asUnavailable);
+  }
+
   async expectNewestAttempt(): Promise<void> {
-    const { attempt = this.attempt } = await this.ports.backups.readings.read(this.clusterId);
+    const { attempt = this.attempt } = await this.reading();
     if (attempt?.run !== this.attempt?.run || attempt?.order !== this.attempt?.order) throw new ConditionNotMet('backup-superseded', 'Another attempt has taken over the work on these backups.', undefined, false);
   }
 
@@ -184,6 +195,11 @@ export class BackupAccess {
     if (until > (lockedUntil?.[id] ?? '')) await readings.write(this.clusterId, { lockedUntil: { ...lockedUntil, [id]: until } });
   }
 }
+
+/** An outage of Holdfast's own database is no failure of a backup. */
+const asUnavailable = (cause: unknown): never => {
+  throw new EventStoreUnavailable(`Holdfast's database does not answer: ${(cause as Error).message}`, { cause });
+};
 
 const CHANGES: readonly PropertyKey[] = ['exec', 'run', 'writeFile', 'upload', 'removePath', 'ensureService', 'stopService', 'removeService'] satisfies (keyof Machine)[];
 

@@ -30,6 +30,12 @@ export const chooseNodes = async ({ watches }: { readonly watches: WatchRecord }
   return primaries.map((primary) => (wanted !== 'primary' && cluster.nodes.findLast((node) => node !== primary && node.shard === primary.shard && isFit(node))) || primary);
 };
 
+/** What `expectSameSlots` compares, for attempts that do not see each other's state. */
+export const slotsBasisOf = (cluster: ExistingCluster): unknown => [
+  eraOf(cluster),
+  topologyOf(cluster).hasShards ? Object.values(cluster.operations).flatMap(({ id, kind }) => (kind === REPAIR || kind === DELETION ? [] : id)).sort() : [],
+];
+
 /** Shards are copied one beside the other, so a key that moves meanwhile could be in none of the copies. After a swap, the copy is of nodes that no longer serve. */
 export const expectSameSlots = (before: ExistingCluster, after: ExistingCluster): void => {
   if (eraOf(before) !== eraOf(after)) throw new ConditionNotMet('nodes-swapped', `The data of ${after.name} was replaced during the backup. Back it up again.`, undefined, false);
@@ -43,15 +49,26 @@ export const expectSameSlots = (before: ExistingCluster, after: ExistingCluster)
     );
 };
 
-/** A backup is dated by its end, so a replica must keep up with its primary both before and after it. */
-export const whileCaughtUp = async <T>(engine: Pick<ReplicatedEngine, 'waitUntilCaughtUp'>, { node, credentials, signal }: BackupJob, primary: EngineNode, take: () => Promise<T>, limitMs = CATCH_UP_MS_MAX): Promise<T> => {
+/**
+ * A backup is dated by its end, so a replica must keep up with its primary both before and after it.
+ *
+ * @param first runs the check before it, unless an earlier attempt has
+ */
+export const whileCaughtUp = async <T>(
+  engine: Pick<ReplicatedEngine, 'waitUntilCaughtUp'>,
+  { node, credentials, signal }: BackupJob,
+  primary: EngineNode,
+  take: () => Promise<T>,
+  limitMs = CATCH_UP_MS_MAX,
+  first = (check: () => Promise<void>): Promise<void> => check(),
+): Promise<T> => {
   const catchUp = async (): Promise<void> => {
     const limit = AbortSignal.timeout(limitMs);
     await engine.waitUntilCaughtUp(node, primary, credentials, AbortSignal.any([signal, limit])).catch((error: unknown) => {
       throw limit.aborted ? new ConditionNotMet('replica-not-ready', `${node.name} has not caught up with ${primary.name} in ${limitMs / 1000} s, so its backup would lack recent commits.`, undefined, false) : error;
     });
   };
-  await catchUp();
+  await first(catchUp);
   const taken = await take();
   await catchUp();
   return taken;

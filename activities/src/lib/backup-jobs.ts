@@ -36,6 +36,7 @@ export const restoreJob = async (
   node: EngineNode,
   backupId: string,
   part: number,
+  earlierMs = 0,
 ): Promise<Omit<RestoreJob, 'credentials'>> => {
   const state = await access.read();
   const backup = backupOf(state, backupId);
@@ -43,17 +44,18 @@ export const restoreJob = async (
   await tolerating(() => access.protect(repositoryOf(state, backup)));
   const chain = chainOf(state, backup).map(({ parts }) => parts[part]) as [ServerBackup, ...ServerBackup[]];
   const repository = await attachEra(await access.open(repositoryOf(state, backup)), node.machine, backup.era);
-  return { node, chain, repository, signal: cancellationSignal(), onProgress: progressOf(access, context, chain[0].dataBytes)(0) };
+  return { node, chain, repository, signal: cancellationSignal(), onProgress: progressOf(access, context, chain[0].dataBytes, earlierMs)(0) };
 };
 
-/** Adds up the progress of the parts, and shows it in Temporal and in the API. */
+/** Adds up the progress of the parts, and shows it in Temporal and in the API. @param earlierMs how long earlier attempts have worked on it */
 export const progressOf = (
   { ports }: BackupAccess,
   { clusterId, operationId, step }: StepContext,
   expectedBytes: number | undefined,
+  earlierMs: number,
 ): ((part: number) => (progress: CopyProgress) => void) => {
   const { heartbeat, log } = Context.current();
-  const began = performance.now();
+  const began = performance.now() - earlierMs;
   const parts: CopyProgress[] = [];
   const sum = (field: keyof CopyProgress): number => parts.reduce((total, part) => total + (part[field] ?? 0), 0);
   return (part) => (told) => {

@@ -307,6 +307,24 @@ export interface BackupReading {
   /** The attempt that may use the nodes' work folders. `order` grows within a run. */
   readonly attempt?: { readonly run: string; readonly order: number };
   readonly progress?: { readonly operationId: string; readonly step: string; readonly doneBytes: number; readonly totalBytes?: number; readonly elapsedMs: number };
+  readonly [work: `work ${string}`]: BackupProgressNote | null;
+}
+
+/** How far the attempts at one step have come. Without it, the step starts again. */
+export interface BackupProgressNote {
+  /** Of the operation and the step. */
+  readonly id: string;
+  readonly failures: number;
+  /** The work since the last failure. */
+  readonly run?: {
+    readonly key: string;
+    /** What must stay the same for the work to be continued. */
+    readonly basis: string;
+    readonly startedAt: string;
+    /** How long it had run when contact with its nodes was lost. */
+    readonly cutOffAfterMs?: number;
+    readonly results: Readonly<Record<string, { readonly value?: unknown }>>;
+  };
 }
 
 export interface BackupReadings {

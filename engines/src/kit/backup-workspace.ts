@@ -1,10 +1,14 @@
 import { text } from 'node:stream/consumers';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { type BackupJob, type Command, type EngineNode, MachineUnreachable, type PipedCommand, type RestoreJob, type ServerBackup, type TransferOptions } from '@holdfast/domain';
-import { COPY_TIMEOUT_MS, freeBytesBesideKept } from './kept-data.js';
+import {
+  type BackupJob, type Command, type EngineNode, MachineUnreachable, type PipedCommand, type RestoreJob, type ServerBackup, type TransferOptions, WorkerStopping,
+} from '@holdfast/domain';
+import { COPY_TIMEOUT_MS, freeBytesBesideKept, nearlyFull } from './kept-data.js';
 import { readIfThere } from '@holdfast/infra/machine-files';
 import { EngineNodeError, LOG_TAIL_LINES, ServerDidNotStart, WrongNodeState } from './node-errors.js';
+import { EndedByGuard, type JobCommand } from '@holdfast/infra/node-jobs';
 import { waitFor } from '@holdfast/infra/waiting';
+import { guarded, isInterruption, once, removeJobsOf, resumably, runLong } from './resumable.js';
 
 /** Folder in the machine's data directory where a backup is made or unpacked, and the name of its sandbox's service. */
 export const WORKSPACE = 'backup-workspace';
@@ -53,8 +57,14 @@ const END_MARKED = `for file in $(grep -lsxzF -- "$1" /proc/[0-9]*/environ); do
 done
 exit 0`;
 
-export const clearWorkspace = async ({ machine }: EngineNode): Promise<void> => {
+export const endMarked = async ({ machine }: EngineNode): Promise<void> => {
   await machine.run({ argv: ['sh', '-c', END_MARKED, 'sh', `${MARK}=${machine.dataDirectory}`], timeoutMs: TOOL_TIMEOUT_MS });
+};
+
+export const clearWorkspace = async (node: EngineNode): Promise<void> => {
+  const { machine } = node;
+  await endMarked(node);
+  await removeJobsOf(node, WORKSPACE);
   if ((await machine.serviceStatus(WORKSPACE)).state !== 'absent') await machine.stopService(WORKSPACE, { timeoutMs: 1_000, killAfterTimeout: true });
   await machine.removeService(WORKSPACE);
   await machine.removePath(WORKSPACE);
@@ -71,15 +81,23 @@ export const inWorkspace = async <T>(job: BackupJob, work: () => Promise<T>, cle
   }
 };
 
+/** As `inWorkspace`, for work that a later attempt continues. */
+export const inResumedWorkspace = <Job extends BackupJob, T>(job: Job, work: (job: Job) => Promise<T>, clear = clearWorkspace): Promise<T> =>
+  resumably(job, { name: WORKSPACE, clear }, work);
+
 /** A command that `clearWorkspace` ends. */
 export const marked = ({ machine }: EngineNode, argv: Command['argv']): PipedCommand => ({ argv, env: { [MARK]: machine.dataDirectory } });
 
 /** Adds the expected size of a transfer to the job's progress, from which the remaining time is estimated. */
 export const expecting = ({ signal, onProgress }: TransferOptions, bytes: number): TransferOptions => ({ signal, onProgress: ({ doneBytes }) => onProgress?.({ doneBytes, totalBytes: Math.max(bytes, doneBytes) }) });
 
-/** Runs a command whose time grows with the data, and returns its output. */
+/** Runs a command without a time limit, and returns its output. It ends with the call. */
 export const runFor = async ({ node, signal }: BackupJob, argv: Command['argv'], { env, ...input }: Pick<Command, 'env' | 'stdin'> = {}): Promise<string> =>
   (await node.machine.run({ argv, env: { ...env, ...marked(node, argv).env }, ...input, signal, timeoutMs: COPY_TIMEOUT_MS })).stdout;
+
+/** As `runFor`, for a command that a later attempt waits for instead of repeating it. */
+export const runJobFor = async (job: BackupJob, label: string, argv: Command['argv'], { env, ...input }: Pick<JobCommand, 'env' | 'stdin'> = {}): Promise<string> =>
+  (await runLong(job, label, { argv, env: { ...env, ...marked(job.node, argv).env }, ...input })).stdout;
 
 const mib = (bytes: number): string => `${Math.ceil(bytes / 1024 ** 2)} MiB`;
 
@@ -106,6 +124,9 @@ export const whileChecking = async <Job extends BackupJob, T>(job: Job, check: (
   const working = work({ ...job, signal: AbortSignal.any([job.signal, over.signal]) });
   try {
     return await Promise.race([working, watch()]);
+  } catch (error) {
+    if (isInterruption(error)) over.abort(new WorkerStopping());
+    throw error;
   } finally {
     over.abort();
     await Promise.allSettled([working]);
@@ -114,8 +135,13 @@ export const whileChecking = async <Job extends BackupJob, T>(job: Job, check: (
 
 /** For work beside the node's own server. It may write more than expected, so it is cancelled when the disk's reserve is reached. */
 export const withinRoom = async <Job extends BackupJob, T>(job: Job, expected: { readonly diskBytes: number; readonly memoryBytes?: number }, work: (job: Job) => Promise<T>): Promise<T> => {
-  await requireResources(job.node, expected.diskBytes, expected.memoryBytes);
-  return whileChecking(job, () => requireResources(job.node, 0), work);
+  await once('room', () => requireResources(job.node, expected.diskBytes, expected.memoryBytes));
+  try {
+    return await guarded(() => `${nearlyFull('.')}\nnearly_full`, () => whileChecking(job, () => requireResources(job.node, 0), work));
+  } catch (error) {
+    if (!(error instanceof EndedByGuard)) throw error;
+    throw new NoRoomForBackup(job.node.name, 'the backup was stopped because too little free disk space was left. Free disk space, or use a larger machine.');
+  }
 };
 
 /** The names under `log/`. They pass through a file in the folder, since the output of a command is cut at 1 MiB. */
@@ -152,23 +178,25 @@ export const backupFor = ({ chain: [backup], node }: RestoreJob, engine: string)
 
 /** Pipes the backup into a command that fills WORKSPACE_DATA. */
 export const unpack = async (job: RestoreJob, consumer: Command['argv']): Promise<void> => {
-  await runFor(job, ['mkdir', '-m', '700', WORKSPACE_DATA]);
+  await runFor(job, ['mkdir', '-p', '-m', '700', WORKSPACE_DATA]);
   for (const object of job.chain[0].objects) await job.repository.get(object, marked(job.node, consumer), job);
 };
 
 /** Lets `fill` prepare WORKSPACE_DATA, which then becomes the node's data directory. Never touches a node whose server has run. */
-export const restoreOnce = async (job: RestoreJob, own: { readonly service: string; readonly data: string }, fill: () => Promise<void>): Promise<void> => {
+export const restoreOnce = async (job: RestoreJob, own: { readonly service: string; readonly data: string }, fill: (job: RestoreJob) => Promise<void>): Promise<void> => {
   const { machine, name } = job.node;
   const order = JSON.stringify([job.chain[0].objects, job.at]);
-  if ((await readIfThere(machine, RESTORED)) === order) return;
+  if ((await readIfThere(machine, RESTORED)) === order) return (await machine.fileExists(WORKSPACE)) ? clearWorkspace(job.node) : undefined;
   if ((await machine.serviceStatus(own.service)).state !== 'absent') throw new BackupRefused(name, 'its server has already run. Restore the backup to a new node.');
   await machine.writeFile(RESTORED, '');
-  await machine.removePath(own.data);
-  await inWorkspace(job, async () => {
-    await fill();
-    await runFor(job, ['sh', '-c', 'chmod 700 "$1" && mv -T "$1" "$2" && find "$2" -exec sync -d . {} +', 'sh', WORKSPACE_DATA, own.data]);
+  await inResumedWorkspace(job, async (resumed) => {
+    await once('fill', async () => {
+      await machine.removePath(own.data);
+      await fill(resumed);
+    });
+    await runJobFor(job, 'move', ['sh', '-c', 'chmod 700 "$1" && mv -T "$1" "$2" && find "$2" -exec sync -d . {} +', 'sh', WORKSPACE_DATA, own.data]);
+    await machine.writeFile(RESTORED, order);
   });
-  await machine.writeFile(RESTORED, order);
 };
 
 /** Reports whether the node was filled from a backup. Throws after an incomplete restore: its server would start empty. */

@@ -6,7 +6,7 @@ import { backupLogin } from './accounts.js';
 import { type CloneServer, withCloneServer } from './clone-server.js';
 import type { Copying, Dialect, Gap, Session } from './dialect.js';
 import { LAYOUT, pathOn } from './layout.js';
-import { streamToNode } from './mariadb-copy.js';
+import { streamToNode } from './node-stream.js';
 import { listOtherTables, PACK, whileFlushed } from './other-engines.js';
 import { withSession } from './session.js';
 
@@ -62,7 +62,10 @@ const fetchFiles = async (dialect: Dialect, copying: Copying): Promise<Fetched> 
     const tables = await listOtherTables(session);
     const position = await whileFlushed(session, tables, async () => {
       const [row] = await session.query(`SELECT ${dialect.position} AS position`);
-      await streamToNode({ ...copying, onProgress: undefined }, async () => ['bash', '-c', PACK, 'bash', '-'], ['tar', '-xf', '-', '-C', FETCHED]);
+      await streamToNode(
+        { ...copying, onProgress: undefined },
+        { pack: async () => ['bash', '-c', PACK, 'bash', '-'], unpack: ['tar', '-xf', '-', '-C', FETCHED] },
+      );
       return row?.['position'] ?? '';
     });
     return { tables, position };

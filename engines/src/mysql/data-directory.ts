@@ -1,6 +1,7 @@
 import type { EngineNode, KeptData, Machine } from '@holdfast/domain';
 import { hasRoomBesideKept, moveToKept, planToKeep } from '../kit/kept-data.js';
 import { readIfThere } from '@holdfast/infra/machine-files';
+import { lookAtJob, removeJob } from '@holdfast/infra/node-jobs';
 import { NotEnoughDisk } from '../kit/node-errors.js';
 import { addressOf, LAYOUT } from './layout.js';
 import type { Server } from './server.js';
@@ -48,7 +49,7 @@ export const clearForCopy = async ({ server, node, upstream }: { readonly server
   await mark(node, state);
   await server.stopInAnyCase(node);
   // An interrupted copy may still write to the data directory.
-  await machine.removeService(COPY_SERVICE);
+  await removeJob(machine, COPY_SERVICE);
   const { kept, isMoved } = state;
   if (kept && isMoved !== true) {
     await moveToKept(machine, kept, await existing(machine, kept.contents === 'data' ? LAYOUT.data : `${LAYOUT.data}/binlog.*`));
@@ -65,7 +66,7 @@ export const discardData = async (server: Server, node: EngineNode, upstream: En
   return (await clearForCopy({ server, node, upstream })).kept;
 };
 
-/** The service that runs a copy on the node's machine. */
+/** The job that runs a copy on the node's machine. */
 export const COPY_SERVICE = 'copy';
 
 /** Identifies a copy by its upstream. */
@@ -73,7 +74,7 @@ export const orderOf = (upstream: EngineNode): string => JSON.stringify(addressO
 
 /** Reports whether an earlier call started a copy of this upstream that is still running, or whose result has not been read yet. */
 export const isCopying = async ({ machine }: EngineNode, upstream: EngineNode): Promise<boolean> =>
-  (await readIfThere(machine, LAYOUT.copyOrder)) === orderOf(upstream) && (await machine.serviceStatus(COPY_SERVICE)).state === 'running';
+  ['running', 'ended'].includes((await lookAtJob(machine, { name: COPY_SERVICE, key: orderOf(upstream) }, 1)).state);
 
 /** Returns the paths that match a shell pattern. */
 const existing = async (machine: Machine, pattern: string): Promise<string[]> => {

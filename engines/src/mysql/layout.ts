@@ -18,12 +18,8 @@ export const LAYOUT = {
   accounts: 'accounts.sql',
   /** Exists while the data directory is being made or copied. */
   unfinished: 'data-unfinished',
-  /** Parts of a copy in transit. */
-  copy: 'copy.mbstream',
   /** Events that the primary had switched off when a switchover to this node began. */
   events: 'disabled-events.json',
-  /** Identifies the source of the running copy. */
-  copyOrder: 'copy-order.json',
   /** Temporary files of a copy. */
   scratch: 'copy-scratch',
 } as const;

@@ -1,9 +1,9 @@
-import { CommandFailed, type EngineCredentials, type EngineNode, WorkerStopping } from '@holdfast/domain';
+import type { EngineCredentials, EngineNode } from '@holdfast/domain';
 import { escape } from 'mysql2';
 import { CERTIFICATE_FILES } from '../kit/connection-checks.js';
-import { LOG_TAIL_LINES, ReplicaNotReady } from '../kit/node-errors.js';
-import { readIfThere } from '@holdfast/infra/machine-files';
-import { waitFor } from '@holdfast/infra/waiting';
+import { ReplicaNotReady } from '../kit/node-errors.js';
+import { isInterruption } from '../kit/resumable.js';
+import { removeJob, requireSuccess, startJob, waitForJob } from '@holdfast/infra/node-jobs';
 import { backupLogin } from './accounts.js';
 import { completeClone, hasOtherTables } from './complete-clone.js';
 import { COPY_SERVICE, dataBytes, isCopying, orderOf } from './data-directory.js';
@@ -14,17 +14,14 @@ import { withSession } from './session.js';
 const TOOL_TIMEOUT_MS = 120_000;
 /** A copy fails only when it stalls. */
 const STALL_TIMEOUT_MS = 10 * 60_000;
-const LOOK_MS = 100;
-const PROGRESS_MS = 2_000;
 /** Options of the temporary receiving server, which holds no data itself. */
 const OPTIONS = ['skip_networking', 'skip_log_bin', 'mysqlx=0', 'performance_schema=OFF', 'secure_file_priv=NULL', 'innodb_buffer_pool_size=16M', 'plugin_load_add=mysql_clone.so'];
-const FILES = { order: LAYOUT.copyOrder, result: `${LAYOUT.scratch}/result`, waiting: `${LAYOUT.scratch}/waiting`, options: `${LAYOUT.scratch}/receiver.cnf`, statements: `${LAYOUT.scratch}/statements.sql` } as const;
+const FILES = { waiting: `${LAYOUT.scratch}/waiting`, options: `${LAYOUT.scratch}/receiver.cnf`, statements: `${LAYOUT.scratch}/statements.sql` } as const;
 /** Exists if the clone must be completed. */
 const INCOMPLETE = `${LAYOUT.scratch}/incomplete`;
 
 /**
- * Starts the temporary server, runs CLONE, kills the server, and writes the exit code to a file. An upstream serves one clone at a time, so
- * others wait. A finished copy is not repeated if the service restarts.
+ * Starts the temporary server, runs CLONE, and kills the server. An upstream serves one clone at a time, so others wait.
  * Arguments: server, client, options file, statements file, data directory, folder.
  */
 const RECEIVE = `server=$1 client=$2 options=$3 statements=$4 data=$5 folder=$6
@@ -48,16 +45,12 @@ receive() {
   kill -KILL $pid
   return $result
 }
-if [ ! -e "$folder/result" ]; then
-  receive
-  echo $? > "$folder/result.new" && mv "$folder/result.new" "$folder/result"
-fi
-exec sleep infinity`;
+receive`;
 
 /**
  * Copies with the CLONE plugin (https://dev.mysql.com/doc/refman/9.7/en/clone-plugin-remote.html). A temporary server without networking clones
  * the upstream into the node's data directory, so the node's own server needs no restart. The copy includes its GTID state.
- * It runs as a service on the machine: it survives a worker crash, and the next call waits for it.
+ * It runs as a job on the machine: it survives a worker crash, and the next call waits for it.
  *
  * @param engines `all` if the upstream may have rows outside InnoDB, which are then copied too
  */
@@ -69,11 +62,11 @@ export const copyByClone = async (copying: Copying, dialect: Dialect, engines: '
     await waitForEnd(copying);
     if (await node.machine.fileExists(INCOMPLETE)) {
       // From here on the clone changes, so the call after an interruption makes a new one.
-      await node.machine.removePath(FILES.order);
+      await removeJob(node.machine, COPY_SERVICE);
       seed = await completeClone(dialect, copying);
     }
   } catch (error) {
-    if (!(signal.reason instanceof WorkerStopping)) await discard(node);
+    if (!isInterruption(signal.aborted ? signal.reason : error)) await discard(node);
     throw error;
   }
   await discard(node);
@@ -81,8 +74,8 @@ export const copyByClone = async (copying: Copying, dialect: Dialect, engines: '
 };
 
 const discard = async ({ machine }: EngineNode): Promise<void> => {
-  await machine.removeService(COPY_SERVICE);
-  for (const path of [FILES.order, LAYOUT.scratch]) await machine.removePath(path);
+  await removeJob(machine, COPY_SERVICE);
+  await machine.removePath(LAYOUT.scratch);
 };
 
 /** CLONE refuses a receiver with another character set or collation than the upstream's, which users can change. A collation sets both. */
@@ -108,36 +101,29 @@ const begin = async ({ server, node, upstream, credentials, signal }: Copying, d
   const clone = statements(addressOf(upstream), backupLogin(credentials), data, authority);
   await machine.writeFile(FILES.statements, (await adoptCollation(dialect, upstream, credentials)) + clone, { mode: 0o600 });
   if (isIncomplete) await machine.writeFile(INCOMPLETE, '');
-  await machine.writeFile(FILES.order, orderOf(upstream));
   signal.throwIfAborted();
   const argv = ['sh', '-c', RECEIVE, 'sh', mysqld, await server.program(node, 'mysql'), pathOn(node, FILES.options), FILES.statements, data, scratch] as const;
-  await machine.ensureService({ name: COPY_SERVICE, argv: [...argv], stopSignal: 'SIGTERM' });
+  await startJob(machine, { name: COPY_SERVICE, key: orderOf(upstream), begin: () => ({ argv }) });
 };
 
 const waitForEnd = async ({ node, upstream, signal, onProgress }: Copying): Promise<void> => {
   const { machine } = node;
-  let [doneBytes, lookedAt, movedAt] = [0, performance.now(), performance.now()];
+  let [doneBytes, movedAt] = [0, performance.now()];
   const stalled = (): Error => new ReplicaNotReady(node.name, `its copy of ${upstream.name} made no progress for ${STALL_TIMEOUT_MS / 1000} s, at ${doneBytes} bytes.`);
   const look = async (): Promise<void> => {
-    lookedAt = performance.now();
     const bytes = await dataBytes(machine);
     // A copy that is waiting for another clone has not stalled.
     const hasTurn = bytes > 0 || !(await machine.fileExists(FILES.waiting));
     if (hasTurn && bytes === doneBytes) return;
-    [doneBytes, movedAt] = [bytes, lookedAt];
+    [doneBytes, movedAt] = [bytes, performance.now()];
     onProgress?.({ doneBytes });
   };
-  const code = await waitFor(
-    async () => {
-      const result = await readIfThere(machine, FILES.result);
-      if (result !== undefined) return Number(result);
-      if (performance.now() - lookedAt > PROGRESS_MS) await look();
-      if (performance.now() - movedAt > STALL_TIMEOUT_MS) throw stalled();
-      return undefined;
-    },
-    { timeoutMs: Infinity, intervalMs: LOOK_MS, signal, onTimeout: stalled },
-  );
-  if (code !== 0) throw new CommandFailed(machine.id, ['CLONE INSTANCE', `from ${upstream.name}`], code, (await machine.serviceLog(COPY_SERVICE, LOG_TAIL_LINES)).join('\n'));
+  const onLook = async (): Promise<void> => {
+    await look();
+    if (performance.now() - movedAt > STALL_TIMEOUT_MS) throw stalled();
+  };
+  const result = await waitForJob(machine, { name: COPY_SERVICE, key: orderOf(upstream) }, { signal, onLook });
+  requireSuccess(machine, ['CLONE INSTANCE', `from ${upstream.name}`], result);
   // A copy can end before its progress was first looked at.
   await look();
 };

@@ -1,10 +1,11 @@
 import type { BackupJob, EngineBackups, EngineCredentials, EngineNode, RestoreJob, ServerBackup } from '@holdfast/domain';
 import {
-  backupFor, BackupRefused, clearWorkspace, expecting, inWorkspace, marked, requireResources, restoreOnce, runFor, startSandbox, timeOn, unpack, withinRoom,
-  WORKSPACE, WORKSPACE_DATA,
+  backupFor, BackupRefused, clearWorkspace, expecting, inResumedWorkspace, marked, requireResources, restoreOnce, runFor, runJobFor, startSandbox, timeOn,
+  unpack, withinRoom, WORKSPACE, WORKSPACE_DATA,
 } from '../kit/backup-workspace.js';
 import { sizeOnDisk } from '../kit/kept-data.js';
 import { fieldOf, ReplicaNotReady, WrongNodeState } from '../kit/node-errors.js';
+import { once } from '../kit/resumable.js';
 import { waitFor } from '@holdfast/infra/waiting';
 import { SOCKET_UNREACHABLE_CODES } from '@holdfast/infra/networks';
 import { rangesOf, slotsIn, viewOf, whyNotAllSlots, withMembers } from './cluster-view.js';
@@ -45,27 +46,28 @@ export class RedisBackups implements EngineBackups {
   }
 
   take(job: BackupJob & { readonly prefix: string }): Promise<ServerBackup> {
-    const { node, credentials, repository } = job;
-    const work = async (): Promise<ServerBackup> => {
-      const { consistentAt, ...details } = await withSession(node, credentials.superuser, async (session) => {
-        const slots = await this.settledSlots(job, session);
-        const saved = await this.save(job, session);
-        if (slots !== (await this.settledSlots(job, session))) throw slotsMove(node);
-        return { ...saved, ...(slots === undefined ? {} : { slots }) };
-      }, { commandTimeoutMs: ANSWER_TIMEOUT_MS });
+    const { node, credentials } = job;
+    const snapshot = async (session: Session): Promise<{ consistentAt: string; memoryBytes: string; slots?: string }> => {
+      const slots = await once('slots', () => this.settledSlots(job, session));
+      const saved = await once('save', () => this.save(job, session));
+      if (slots !== (await this.settledSlots(job, session))) throw slotsMove(node);
       await node.machine.writeFile(`${WORKSPACE}/${LAYOUT.users}`, furtherUsers(await node.machine.readFile(LAYOUT.users), credentials), { mode: 0o600 });
+      return { ...saved, ...(slots === undefined ? {} : { slots }) };
+    };
+    const work = async ({ repository, prefix }: typeof job): Promise<ServerBackup> => {
+      const { consistentAt, ...details } = await once('snapshot', () => withSession(node, credentials.superuser, snapshot, { commandTimeoutMs: ANSWER_TIMEOUT_MS }));
       const dataBytes = await sizeOnDisk(node.machine, `${WORKSPACE}/${SNAPSHOT}`);
-      const object = await repository.put(`${job.prefix}snapshot.tar`, marked(node, ['tar', '-cf', '-', '-C', WORKSPACE, SNAPSHOT, LAYOUT.users]), expecting(job, dataBytes));
+      const object = await repository.put(`${prefix}snapshot.tar`, marked(node, ['tar', '-cf', '-', '-C', WORKSPACE, SNAPSHOT, LAYOUT.users]), expecting(job, dataBytes));
       return { objects: [object], isIncremental: false, consistentAt, dataBytes, details: { engine: `${this.engine} ${node.engineVersion}`, ...details } };
     };
-    return inWorkspace(job, work, this.cleanUp);
+    return inResumedWorkspace(job, work, this.cleanUp);
   }
 
   async restore(job: RestoreJob): Promise<void> {
     const { machine } = job.node;
     const { slots } = this.backupOf(job).details;
-    await restoreOnce(job, { service: SERVICE, data: LAYOUT.data }, async () => {
-      await machine.writeFile(LAYOUT.users, furtherUsers(await unpackSnapshot(job), job.credentials), { mode: 0o600 });
+    await restoreOnce(job, { service: SERVICE, data: LAYOUT.data }, async (resumed) => {
+      await machine.writeFile(LAYOUT.users, furtherUsers(await unpackSnapshot(resumed), job.credentials), { mode: 0o600 });
       if (slots !== undefined) await machine.writeFile(LAYOUT.restoredSlots, slots);
     });
   }
@@ -87,7 +89,7 @@ export class RedisBackups implements EngineBackups {
       const keys = [...info.matchAll(/^db\d+:keys=(\d+)/gm)].reduce((sum, [, count]) => sum + Number(count), 0);
       return `${this.flavour.title} loaded the snapshot and checked its checksum. Keys: ${keys}.`;
     };
-    return inWorkspace(job, () => withinRoom(job, room, work), this.cleanUp);
+    return inResumedWorkspace(job, (resumed) => withinRoom(resumed, room, work), this.cleanUp);
   }
 
   readonly cleanUp = async (node: EngineNode): Promise<void> => {
@@ -120,17 +122,19 @@ export class RedisBackups implements EngineBackups {
       if (loading || (role === 'replica' && !linkUp && !isFenced)) throw new ReplicaNotReady(node.name, 'its data is not up to date. Back up another node.');
       return info;
     };
-    const memoryBytes = (await look()).get('used_memory') ?? '0';
-    await requireResources(node, Number(memoryBytes));
-    await node.machine.writeFile(SAVING, '');
-    // A save that is cancelled reports no error, and must not leave an older snapshot to be taken.
-    await node.machine.removePath(SAVED);
-    await waitFor(() => beginSave(session), limits);
-    const consistentAt = new Date(await timeOn(node)).toISOString();
+    const begun = await once('begin', async () => {
+      const memoryBytes = (await look()).get('used_memory') ?? '0';
+      await requireResources(node, Number(memoryBytes));
+      await node.machine.writeFile(SAVING, '');
+      // A save that is cancelled reports no error, and must not leave an older snapshot to be taken.
+      await node.machine.removePath(SAVED);
+      await waitFor(() => beginSave(session), limits);
+      return { memoryBytes, consistentAt: new Date(await timeOn(node)).toISOString() };
+    });
     const ended = await waitFor(() => look().then((info) => (info.get('rdb_bgsave_in_progress') === '0' ? info : undefined)), limits);
     if (ended.get('rdb_last_bgsave_status') !== 'ok') throw new WrongNodeState(node.name, 'it could not write its snapshot.', await this.server.logTail(node));
-    await runFor(job, ['sh', '-c', `mv ${SAVED} ${WORKSPACE} && rm ${SAVING}`]);
-    return { consistentAt, memoryBytes };
+    await runFor(job, ['sh', '-c', `{ [ -e ${WORKSPACE}/${SNAPSHOT} ] || mv ${SAVED} ${WORKSPACE}; } && rm -f ${SAVING}`]);
+    return begun;
   }
 
   /** The shard's slots as ranges, once the node has all their keys. Only the shard's primary knows whether slots are moving. */
@@ -169,8 +173,8 @@ const beginSave = async (session: Session): Promise<true | undefined> => {
 /** Makes a data directory in the workspace, and returns the backup's users. */
 const unpackSnapshot = async (job: RestoreJob): Promise<string> => {
   await unpack(job, ['tar', '-xf', '-', '-C', WORKSPACE_DATA]);
-  const users = await job.node.machine.readFile(`${WORKSPACE_DATA}/${LAYOUT.users}`);
-  await runFor(job, ['sh', '-c', dialectOf(job.node).hasLogFolder ? AS_APPEND_ONLY : AS_SINGLE_LOG]);
+  const users = await once('users', () => job.node.machine.readFile(`${WORKSPACE_DATA}/${LAYOUT.users}`));
+  await runJobFor(job, 'rename', ['sh', '-c', dialectOf(job.node).hasLogFolder ? AS_APPEND_ONLY : AS_SINGLE_LOG]);
   return users;
 };
 

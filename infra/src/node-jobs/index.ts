@@ -1,8 +1,9 @@
 // Long commands that run as services on a machine, and so outlive the connection, the activity and the worker that started them.
-import { CommandFailed, type Command, type CommandResult, type Machine, WorkerStopping } from '@holdfast/domain';
+import { CommandFailed, type Command, type CommandResult, type JobPlace, type Machine, WorkerStopping } from '@holdfast/domain';
 import { digestOf } from '../digest/index.js';
 import { outputTail } from '../providers/debian/machine-runner.js';
-import { LOOK_SCRIPT, ORDER_SCRIPT, RUN_SCRIPT } from './job-scripts.js';
+import { LONGEST_MS } from '../waiting/index.js';
+import { ENDED_BY_GUARD, LOOK_SCRIPT, ORDER_SCRIPT, RUN_SCRIPT } from './job-scripts.js';
 
 export { ENDED_BY_GUARD } from './job-scripts.js';
 
@@ -10,6 +11,7 @@ const COMMAND_MS = 120_000;
 const LOOK_SECONDS = 2;
 const START_MS = 60_000;
 const LOG_LINES = 20;
+const TAIL_LENGTH = 4096;
 
 /** Secrets belong in `env` or `stdin`. They pass through a file that only the machine's account can read, and that is emptied at the start. */
 export interface JobCommand extends Pick<Command, 'argv' | 'env' | 'cwd'> {
@@ -51,6 +53,10 @@ export class JobLost extends Error {
   constructor(machineId: string, job: string) {
     super(`On ${machineId}: ${job} ended without a result, because the machine restarted or the job was killed. It must start again.`);
   }
+}
+
+export class EndedByGuard extends Error {
+  override readonly name = 'EndedByGuard';
 }
 
 const folderOf = (name: string): string => `${name}.job`;
@@ -124,6 +130,23 @@ export const execJob = async (machine: Machine, job: NodeJob, watch: JobWatch): 
   watch.signal.throwIfAborted();
   await startJob(machine, job);
   return waitForJob(machine, job, watch);
+};
+
+/** As `Machine.exec` without a time limit. With a place the command is a job that runs only once, and may throw JobLost or EndedByGuard. */
+export const execIn = async (machine: Machine, place: JobPlace | undefined, command: JobCommand, watch: JobWatch): Promise<CommandResult> => {
+  const { signal, onLook } = watch;
+  if (place === undefined) {
+    const output = { stdout: '', stderr: '' };
+    const onOutput: Command['onOutput'] = ({ stream, text }) => onLook?.(Object.assign(output, { [stream]: (output[stream] + text).slice(-TAIL_LENGTH) }));
+    return machine.exec({ ...command, signal, timeoutMs: LONGEST_MS, onOutput });
+  }
+  const { guard, ...id } = place;
+  const begin = (): JobCommand => ({ ...command, ...(guard !== undefined && { guard }) });
+  const result = await execJob(machine, { ...id, isOnlyOnce: true, begin }, watch).catch((error: unknown) => {
+    throw signal.aborted && error === signal.reason ? new CommandFailed(machine.id, command.argv, 'cancelled', '') : error;
+  });
+  if (guard !== undefined && result.exitCode === ENDED_BY_GUARD) throw new EndedByGuard(`On ${machine.id}: ${id.name} was ended by its guard.`);
+  return result;
 };
 
 /** Throws CommandFailed unless the exit code is 0. @param argv what the error calls the command */

@@ -9,6 +9,7 @@ import {
   type Protection, type StoredObject, type TransferOptions,
 } from '@holdfast/domain';
 import { digestOf } from '../digest/index.js';
+import { execIn } from '../node-jobs/index.js';
 import { sendSignal } from '../processes/index.js';
 import { findSoftware, unprivilegedUser } from '../toolchain/index.js';
 import type { Bucket } from './bucket.js';
@@ -34,8 +35,6 @@ const REMOVAL_MS = 60 * 60_000;
 /** For each tool that runs on the control plane. */
 const MEMORY_KIB_MAX = 2 * 2 ** 20;
 const COMMAND_MS = 60_000;
-/** Commands must have a limit; this is near the longest that a timer allows. */
-const TRANSFER_MS = 20 * 24 * 3_600_000;
 /** Longer than a spread checkpoint, and than the wait for Borg's lock. */
 const STANDSTILL_MINUTES = 30;
 
@@ -247,34 +246,27 @@ class Transfers implements AttachedRepository {
     return { name, bytes: Number(bytes), storedBytes: Number(storedBytes), checksum };
   }
 
-  async get({ name, checksum, bytes }: StoredObject, consumer: PipedCommand, { signal, onProgress }: TransferOptions): Promise<void> {
+  async get({ name, checksum, bytes }: StoredObject, consumer: PipedCommand, { onProgress, ...options }: TransferOptions): Promise<void> {
     if (!/^[\w-]+$/.test(checksum)) throw failure(this.place.location, 'object-damaged', `Reading ${name}`, 'Its recorded checksum is malformed');
-    await this.transfer(`Reading ${name}`, ['get', checkedName(name), checksum], consumer, { signal, onProgress: (progress) => onProgress?.({ ...progress, totalBytes: bytes }) });
+    await this.transfer(`Reading ${name}`, ['get', checkedName(name), checksum], consumer, { ...options, onProgress: (progress) => onProgress?.({ ...progress, totalBytes: bytes }) });
   }
 
   /** Throws CommandFailed when the caller's command has failed or the signal has ended it, and RepositoryFailed otherwise. */
-  private async transfer(doing: string, args: readonly string[], command: PipedCommand, { signal, onProgress }: TransferOptions): Promise<string> {
+  private async transfer(doing: string, args: readonly string[], command: PipedCommand, { signal, onProgress, place }: TransferOptions): Promise<string> {
     const where = `${doing} on ${this.machine.id}`;
     const standstill = new AbortController();
     const timer = setTimeout(() => standstill.abort(), STANDSTILL_MINUTES * 60_000);
-    let [rest, doneBytes] = ['', 0];
-    const readProgress = (text: string): void => {
-      const lines = (rest + text).split('\n');
-      rest = lines.pop() ?? '';
-      for (const line of lines.filter((each) => /^\d+$/.test(each))) {
-        if (Number(line) > doneBytes) timer.refresh();
-        doneBytes = Number(line);
-        onProgress?.({ doneBytes });
-      }
+    let doneBytes = -1;
+    const onLook = ({ stdout }: { readonly stdout: string }): void => {
+      const bytes = Number(stdout.split('\n').slice(0, -1).findLast((line) => /^\d+$/.test(line)) ?? -1);
+      if (bytes > doneBytes) timer.refresh();
+      doneBytes = bytes;
+      if (bytes >= 0) onProgress?.({ doneBytes });
     };
     try {
-      const { exitCode, stdout, stderr } = await this.machine.exec({
-        ...command,
-        argv: [this.program, ...args, ...command.argv],
-        timeoutMs: TRANSFER_MS,
-        signal: AbortSignal.any([signal, standstill.signal]),
-        onOutput: ({ stream, text }) => readProgress(stream === 'stdout' ? text : ''),
-      });
+      const watch = { signal: AbortSignal.any([signal, standstill.signal]), onLook };
+      const { exitCode, stdout, stderr } = await execIn(this.machine, place, { ...command, argv: [this.program, ...args, ...command.argv] }, watch);
+      if (place !== undefined) onLook({ stdout });
       if (exitCode === 0) return stdout;
       if (exitCode !== COMMAND_FAILED) throw programFailure(this.place, where, stderr);
       const [, code, output = ''] = /^(\d+)\n(.*)/ms.exec(stderr) ?? [];

@@ -1,7 +1,8 @@
 import type { BackupInspector, BackupJob, EngineBackups, EngineNode, LogArchiving, RestoreJob, ServerBackup } from '@holdfast/domain';
 import { escape } from 'mysql2';
-import { backupFor, BackupRefused, inWorkspace, restoreOnce, runFor, stopSandbox, timeOn, withinRoom } from '../../kit/backup-workspace.js';
+import { backupFor, BackupRefused, inResumedWorkspace, restoreOnce, runFor, stopSandbox, timeOn, withinRoom } from '../../kit/backup-workspace.js';
 import { isOnLoopback } from '../../kit/connection-checks.js';
+import { once } from '../../kit/resumable.js';
 import { releaseAllReplicas } from '../accounts.js';
 import { forgetCaptureLogin } from '../change-capture.js';
 import { bufferPoolBytes, loginsOf, type Server } from '../server.js';
@@ -36,20 +37,22 @@ export class MysqlBackups implements EngineBackups {
   }
 
   take(job: BackupJob & { readonly prefix: string }): Promise<ServerBackup> {
-    return inWorkspace(job, () => takeBackup(this.server, job, this.engine), this.cleanUp);
+    return inResumedWorkspace(job, (resumed) => takeBackup(this.server, resumed, this.engine), this.cleanUp);
   }
 
   async restore(job: RestoreJob): Promise<void> {
     const { node } = job;
     const backup = this.backupOf(job);
-    await restoreOnce(job, { service: SERVICE, data: LAYOUT.data }, async () => {
-      const sandbox = new Sandbox(this.server, job);
-      await sandbox.recover(bufferPoolBytes(node.memoryBytes));
-      await forgetReplication(sandbox);
-      await forgetMigrations(sandbox);
-      await forgetCaptureLogin(sandbox);
-      await setPasswords(sandbox, job);
-      await (this.mode === 'multi-primary' ? disableEvents(sandbox) : noteDisabledEvents(sandbox, node, backup));
+    await restoreOnce(job, { service: SERVICE, data: LAYOUT.data }, async (resumed) => {
+      const sandbox = new Sandbox(this.server, resumed);
+      await once('recover', () => sandbox.recover(bufferPoolBytes(node.memoryBytes)));
+      await once('detach', async () => {
+        await forgetReplication(sandbox);
+        await forgetMigrations(sandbox);
+        await forgetCaptureLogin(sandbox);
+        await setPasswords(sandbox, job);
+        await (this.mode === 'multi-primary' ? disableEvents(sandbox) : noteDisabledEvents(sandbox, node, backup));
+      });
       await stopSandbox(node);
       await runFor(job, ['sh', '-c', REMOVE_NOTES]);
       // A timeline without a parent: the new cluster's log never continues the source's, also in the same repository.
@@ -61,10 +64,10 @@ export class MysqlBackups implements EngineBackups {
     const { dataBytes } = this.backupOf(job);
     const work = async (watched: RestoreJob): Promise<string> => {
       const sandbox = new Sandbox(this.server, watched);
-      const replayed = await sandbox.recover(VERIFY_BUFFER_BYTES);
+      const replayed = await once('recover', () => sandbox.recover(VERIFY_BUFFER_BYTES));
       return `A server started on the backup. Tables that passed CHECK TABLE: ${await sandbox.checkTables()}.${job.at === undefined ? '' : ` Transactions replayed: ${replayed}.`}`;
     };
-    return inWorkspace(job, () => withinRoom(job, { diskBytes: dataBytes, memoryBytes: VERIFY_MEMORY_BYTES }, work), this.cleanUp);
+    return inResumedWorkspace(job, (resumed) => withinRoom(resumed, { diskBytes: dataBytes, memoryBytes: VERIFY_MEMORY_BYTES }, work), this.cleanUp);
   }
 
   readonly cleanUp = (node: EngineNode): Promise<void> => cleanUp(this.server, node);

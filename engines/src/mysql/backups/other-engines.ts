@@ -21,10 +21,14 @@ export const cloneWithOtherEngines = async (session: Session, job: BackupJob, cl
     return isCloned;
   };
   if (!(await whileFlushed(session, tables, copy))) return undefined;
-  if (String(await listOtherTables(session)) !== String(tables)) {
-    throw new Error(`A table outside InnoDB was created on ${job.node.name} during the backup. Take it again.`);
-  }
+  await requireSameTables(session, tables);
   return true;
+};
+
+export const requireSameTables = async (session: Session, tables: readonly string[]): Promise<void> => {
+  if (String(await listOtherTables(session)) !== String(tables)) {
+    throw new Error(`A table outside InnoDB was created on ${session.nodeName} during the backup. Take it again.`);
+  }
 };
 
 /** Puts the files in place of the empty ones, in a sandbox that has just started. Does nothing if the backup has none. */

@@ -1,9 +1,12 @@
 import { randomBytes } from 'node:crypto';
 import { CommandFailed, type RestoreJob } from '@holdfast/domain';
+import { execIn } from '@holdfast/infra/node-jobs';
 import { format } from 'mysql2';
 import {
-  BackupDamaged, BackupRefused, listArchived, requireWitness, runFor, sandboxLog, startSandbox, throwIfDamaged, unpack, WORKSPACE, WORKSPACE_DATA,
+  BackupDamaged, BackupRefused, listArchived, marked, requireWitness, runFor, runJobFor, sandboxLog, startSandbox, throwIfDamaged, unpack, WORKSPACE,
+  WORKSPACE_DATA,
 } from '../../kit/backup-workspace.js';
+import { nextJob, once } from '../../kit/resumable.js';
 import { renderAccounts } from '../accounts.js';
 import { lines, type Server } from '../server.js';
 import { installComponents } from '../components.js';
@@ -71,12 +74,49 @@ open(my $decoded, '-|', @ARGV) or die "$ARGV[0]: $!";
 while (<$decoded>) { s{(/[*]![*]/;)}{$1$suffix}g; s{$mask}{/*!*/;}g; print }
 close($decoded) or exit 1;`;
 
-/** Prints only the error number: the message may quote rows. */
-const REPLAY = `{ "$@" || : > ${WORKSPACE}/failed; } | sql > /dev/null 2> ${WORKSPACE}/errors || {
-  grep -ao '^ERROR [0-9]* ([0-9A-Z]*)' ${WORKSPACE}/errors >&2
-  exit 1
+const REPLAY_EXIT_CODES = { notReplayed: 1, notFetched: 11, mismatch: 12 } as const;
+/** So many segments are fetched while one is replayed. */
+const SEGMENTS_AHEAD = 3;
+
+/**
+ * Replays segments from a position, and prints the name of each and then the position reached. Its input has a line for each: name, first position,
+ * last position, and the time at which to stop or 0. Of an error it prints only the number: the message may quote rows.
+ */
+const REPLAY = `position=$1 program=$2 decoder=$3 mask=$4 suffix=$5
+fetch() {
+  for pause in 1 5; do "$program" pull "$@" 2> /dev/null && return; sleep $pause; done
+  "$program" pull "$@" 2> "$2.errors"
 }
-[ ! -e ${WORKSPACE}/failed ]`;
+mapfile -t steps
+next=0
+for at in "\${!steps[@]}"; do
+  for (( ; next < \${#steps[@]} && next <= at + ${SEGMENTS_AHEAD}; next++)); do
+    fetch "\${steps[next]%% *}" "$PWD/${SEGMENT}-$next" &> /dev/null &
+    pids[next]=$!
+  done
+  read -r name from until at_ms <<< "\${steps[at]}"
+  file=${SEGMENT}-$at
+  echo "$name"
+  wait "\${pids[at]}" || { cat "$file.errors" >&2; exit ${REPLAY_EXIT_CODES.notFetched}; }
+  range=$(perl -e "$find_range" "$file" "$from" "$position" "$until" "$at_ms" "$mask") || exit
+  read -r start stop reached is_late masked <<< "$range"
+  ((from <= position && (is_late || reached == until))) || exit ${REPLAY_EXIT_CODES.mismatch}
+  if ((reached > position)); then
+    decode=("$decoder" --no-defaults --verify-binlog-checksum)
+    # A masked event no longer has its checksum.
+    ((masked == 0)) || decode=(perl -e "$unmask" "$mask" "$suffix" "$decoder" --no-defaults)
+    if ! (set -o pipefail; "\${decode[@]}" --start-position="$start" --stop-position="$stop" "$file" | sql > /dev/null 2> ${WORKSPACE}/errors); then
+      grep -ao '^ERROR [0-9]* ([0-9A-Z]*)' ${WORKSPACE}/errors >&2
+      exit ${REPLAY_EXIT_CODES.notReplayed}
+    fi
+  fi
+  rm -f "$file" "$file.errors"
+  position=$reached
+  ((position == until)) || break
+done
+wait
+rm -f ${SEGMENT}-*
+echo "$position"`;
 
 /** A row with the table's name precedes each check. A MERGE table has no rows of its own, and fails its check while one of its parts is dropped. */
 const LIST_CHECKS = `SELECT CONCAT('SELECT CONVERT(0x', HEX(CONCAT(TABLE_SCHEMA, '.', TABLE_NAME)), ' USING utf8mb4); ',
@@ -95,6 +135,10 @@ awk -F '\\t' 'tolower($3) == "error" { print $1 }' ${WORKSPACE}/results | uniq |
 
 const ESCAPES: Readonly<Record<string, string>> = { n: '\n', t: '\t', 0: '\0' };
 
+/** A script in which `sql` is a client of the sandbox. In binary mode a client runs no commands of its own. */
+const withClient = (script: string, shell = 'sh'): [string, ...string[]] =>
+  [shell, '-c', `sql() { "$client" --defaults-file=${CONFIG} --batch --binary-mode --comments "$@"; }\n${script}`, shell];
+
 /** A server on the data of a backup, without network, binary log, replication and scheduled events. Each query has a connection of its own. */
 export class Sandbox implements Session {
   readonly dialect: Dialect;
@@ -111,22 +155,18 @@ export class Sandbox implements Session {
 
   /** Unpacks the backup, starts the server and replays the log up to the job's time. Returns the number of replayed transactions. */
   async recover(bufferBytes: number): Promise<number> {
-    const steps = await this.plan();
-    await this.unpack();
-    await this.start(bufferBytes);
+    const steps = await once('plan', () => this.plan());
+    await once('unpack', () => this.unpack());
+    await once('start', () => this.start(bufferBytes));
     if (steps.length === 0) return 0;
-    const first = await this.position();
+    const first = await once('position', () => this.position());
     return (await this.rollForward(steps, first)) - first;
   }
 
   /** Replays the log after a position up to the job's time, and returns the position reached. */
   async rollForward(steps: readonly ReplayStep[], first: number): Promise<number> {
-    const holes = countHoles(await this.gtids());
-    let position = first;
-    for (const step of steps.filter(({ until }) => until > first)) {
-      position = await this.replay(step, position);
-      if (position < step.until) break;
-    }
+    const holes = await once('holes', async () => countHoles(await this.gtids()));
+    const position = await this.replay(steps.filter(({ until }) => until > first), first);
     // A new hole is a transaction that was skipped because the backup has one that is not in the log.
     if (this.dialect.software === 'mysql' && ((await this.position()) !== position || countHoles(await this.gtids()) > holes)) throw this.mismatch('the archived log');
     return position;
@@ -134,7 +174,7 @@ export class Sandbox implements Session {
 
   /** Reads every table and index, and returns the number of tables. */
   async checkTables(): Promise<number> {
-    const output = await this.shell(CHECK_TABLES, LIST_CHECKS).catch(async (error: unknown) => {
+    const output = await runJobFor(this.job, 'check', withClient(CHECK_TABLES), { env: await this.clientEnvironment(), stdin: LIST_CHECKS }).catch(async (error: unknown) => {
       // InnoDB may end the server when it reads a corrupt page.
       const evidence = (await sandboxLog(this.job.node)).split('\n').filter((line) => DAMAGE.test(line));
       const table = error instanceof CommandFailed ? error.outputTail.split('\n').filter((line) => line.startsWith(STOPPED_AT)) : [];
@@ -147,17 +187,15 @@ export class Sandbox implements Session {
   }
 
   async query(sql: string, values: readonly unknown[] = []): Promise<readonly Row[]> {
-    const output = await this.shell('sql', format(sql, [...values] as string[]));
+    const output = await runFor(this.job, withClient('sql'), { env: await this.clientEnvironment(), stdin: format(sql, [...values] as string[]) });
     const unescape = (text: string): string => text.replaceAll(/\\(.)/g, (_, letter: string) => ESCAPES[letter] ?? letter);
     const [names = [], ...rows] = output.split('\n').slice(0, -1).map((line) => line.split('\t').map(unescape));
     return rows.map((row) => Object.fromEntries(names.map((name, at) => [name, row[at] ?? null])));
   }
 
-  /** Runs a script in which `sql` is a client of the sandbox. In binary mode a client runs no commands of its own. */
-  private async shell(script: string, stdin = '', args: readonly string[] = []): Promise<string> {
+  private async clientEnvironment(): Promise<Record<string, string>> {
     const { node, credentials } = this.job;
-    const env = { MYSQL_PWD: credentials.superuser.password, client: await this.server.program(node, this.dialect.clientProgram) };
-    return runFor(this.job, ['sh', '-c', `sql() { "$client" --defaults-file=${CONFIG} --batch --binary-mode --comments "$@"; }\n${script}`, 'sh', ...args], { env, stdin });
+    return { MYSQL_PWD: credentials.superuser.password, client: await this.server.program(node, this.dialect.clientProgram) };
   }
 
   async plan(listed?: readonly string[]): Promise<readonly ReplayStep[]> {
@@ -175,7 +213,7 @@ export class Sandbox implements Session {
     const data = pathOn(job.node, WORKSPACE_DATA);
     if (this.dialect.software === 'mysql') return unpack(job, ['tar', '-xf', '-', '-C', data]);
     await unpack(job, [await server.program(job.node, 'mbstream'), '-x', '-C', data]);
-    await runFor(job, [await server.program(job.node, 'mariadb-backup'), '--no-defaults', '--prepare', `--target-dir=${data}`]).catch((error: unknown) => {
+    await runJobFor(job, 'prepare', [await server.program(job.node, 'mariadb-backup'), '--no-defaults', '--prepare', `--target-dir=${data}`]).catch((error: unknown) => {
       if (error instanceof CommandFailed) throwIfDamaged(job.node, error.outputTail, DAMAGE);
       throw error;
     });
@@ -204,7 +242,7 @@ export class Sandbox implements Session {
     const client = lines([['protocol', 'socket'], ['socket', `${WORKSPACE_DATA}/sandbox.sock`], ['user', credentials.superuser.user], ['max_allowed_packet', '1G'], ['default_character_set', 'utf8mb4']]);
     await node.machine.writeFile(CONFIG, `[${dialect.serverProgram}]\nskip_log_bin\n${server}[client]\n${client}`, { mode: 0o600 });
     await node.machine.writeFile(ACCOUNTS, renderAccounts(dialect, credentials), { mode: 0o600 });
-    await runFor(job, ['mkdir', '-m', '700', FILES]);
+    await runFor(job, ['mkdir', '-p', '-m', '700', FILES]);
     await startSandbox(job, [await this.server.program(node, dialect.serverProgram), `--defaults-file=${pathOn(node, CONFIG)}`], DAMAGE, () => this.answers());
     await restoreOtherEngines(this, job);
     // The log after the backup may define a view that needs them.
@@ -235,24 +273,21 @@ export class Sandbox implements Session {
     return Math.max(countTransactions(await this.gtids()), countTransactions(noted));
   }
 
-  /** Returns the position reached, which is before the step's end only if the job's time is. */
-  private async replay({ segment, until }: ReplayStep, position: number): Promise<number> {
-    const { job, job: { node } } = this;
+  /** Returns the position reached, which is before the last step's end only if the job's time is. */
+  private async replay(steps: readonly ReplayStep[], position: number): Promise<number> {
+    const { job, job: { node, signal, repository } } = this;
     const atMs = Date.parse(job.at ?? '');
-    await runFor(job, [job.repository.program, 'pull', segment.name, pathOn(node, SEGMENT)]);
     // As long as the delimiter, and without ASCII, of which the decoder's own output consists.
     const mask = Buffer.from(randomBytes(6).map((byte) => byte | 0x80)).toString('hex');
-    const range = await runFor(job, ['perl', '-', SEGMENT, ...[segment.from, position, until, segment.timeMs > atMs ? atMs : 0].map(String), mask], { stdin: FIND_RANGE });
-    const [start, stop, reached = position, isLate, masked] = range.split(' ').map(Number);
-    if (segment.from > position || (isLate !== 1 && reached !== until)) throw this.mismatch(segment.name);
-    if (reached > position) {
-      const decoder = await this.decoder();
-      // A masked event no longer has its checksum.
-      const decode = masked === 0 ? [decoder, '--no-defaults', '--verify-binlog-checksum'] : ['perl', '-e', UNMASK, mask, randomBytes(4).toString('hex'), decoder, '--no-defaults'];
-      await this.shell(REPLAY, '', [...decode, `--start-position=${start}`, `--stop-position=${stop}`, SEGMENT]).catch(this.explain(`${segment.name} could not be replayed`));
-    }
-    await node.machine.removePath(SEGMENT);
-    return reached;
+    const { argv, env } = marked(node, [...withClient(REPLAY, 'bash'), String(position), repository.program, await this.decoder(), mask, randomBytes(4).toString('hex')]);
+    const stdin = steps.map(({ segment, until }) => `${segment.name} ${segment.from} ${until} ${segment.timeMs > atMs ? atMs : 0}\n`).join('');
+    const command = { argv, stdin, env: { ...env, ...(await this.clientEnvironment()), find_range: FIND_RANGE, unmask: UNMASK } };
+    const { exitCode, stdout, stderr } = await execIn(node.machine, nextJob('replay'), command, { signal });
+    const last = stdout.trim().split('\n').at(-1) ?? '';
+    if (exitCode === 0) return Number(last);
+    if (exitCode === REPLAY_EXIT_CODES.mismatch) throw this.mismatch(last);
+    const what = exitCode === REPLAY_EXIT_CODES.notFetched ? [repository.program, 'pull'] : ['replay'];
+    return this.explain(`${last} could not be replayed`)(new CommandFailed(node.machine.id, [...what, last], exitCode, stderr.trim()));
   }
 
   /** Replaces a script's text in an error by what has failed. */

@@ -1,44 +1,75 @@
-import type { BackupJob, EngineNode, ServerBackup, StoredObject } from '@holdfast/domain';
+import { type BackupJob, CommandFailed, type EngineNode, type ServerBackup, type StoredObject } from '@holdfast/domain';
 import { escape } from 'mysql2';
-import { BackupRefused, clearWorkspace, expecting, marked, runFor, timeOn, withinRoom, WORKSPACE, WORKSPACE_DATA } from '../../kit/backup-workspace.js';
+import { BackupRefused, clearWorkspace, endMarked, expecting, marked, runFor, runJobFor, withinRoom, WORKSPACE, WORKSPACE_DATA } from '../../kit/backup-workspace.js';
 import { COPY_TIMEOUT_MS, hasRoomBesideKept } from '../../kit/kept-data.js';
 import { ReplicaNotReady } from '../../kit/node-errors.js';
+import { guarded, once } from '../../kit/resumable.js';
 import { waitFor } from '@holdfast/infra/waiting';
 import { dataBytes } from '../data-directory.js';
-import { LAYOUT, pathOn, roleOf } from '../layout.js';
+import { LAYOUT, pathOn, type Role, roleOf } from '../layout.js';
 import { backupCommand } from '../mariadb-copy.js';
+import { listOtherTables } from '../other-engines.js';
 import { eventsWhere } from '../primary.js';
 import type { Server } from '../server.js';
-import { isConnectionProblem, messageOf, type Session, withSession, withSessionAt } from '../session.js';
+import { isConnectionProblem, type Session, withSession, withSessionAt } from '../session.js';
 import { readState } from '../state.js';
 import { countTransactions } from './archive.js';
 import { renderClientOptions } from './archiver.js';
-import { cloneWithOtherEngines } from './other-engines.js';
+import { cloneWithOtherEngines, requireSameTables } from './other-engines.js';
 
+/** Exists while a clone may be running. */
 const CLIENT_OPTIONS = `${WORKSPACE}/clone.cnf`;
+const END_OPTIONS = `${WORKSPACE}/end.cnf`;
+const END = `${WORKSPACE}/end`;
 const SPOOL = `${WORKSPACE}/data.mbstream`;
 const TOOL_TIMEOUT_MS = 60_000;
 const COMMIT_SECONDS_MAX = 3;
+const CLONE_IS_BUSY = 75;
+
+/**
+ * Runs a copy, and then notes the server's position, its role and the time, since Holdfast may come for the result much later.
+ * Arguments: client, the position's variable, command.
+ */
+const NOTING_END = `client=$1 position=$2
+shift 2
+"$@" || exit
+"$client" --defaults-file=${END_OPTIONS} --batch --raw --skip-column-names --execute="SELECT $position" > ${END}.position || exit
+if [ -e ${LAYOUT.role} ]; then cat ${LAYOUT.role}; else echo '{}'; fi > ${END}.role && date +%s%N > ${END}.time`;
+
+/** A server makes one clone at a time. Arguments: client, statement, and `wait` to wait for another clone. */
+const CLONE = `until rm -rf ${WORKSPACE_DATA} && answer=$("$1" --defaults-file=${CLIENT_OPTIONS} --execute="$2" 2>&1); do
+  case $answer in *'concurrent clone operations'*) ;; *) echo "$answer" >&2; exit 1 ;; esac
+  [ "$3" = wait ] || exit ${CLONE_IS_BUSY}
+  sleep 1
+done`;
 
 type TakeJob = BackupJob & { readonly prefix: string };
+type Argv = [string, ...string[]];
+
+const ask = <T>({ dialect }: Server, { node, credentials }: BackupJob, work: (session: Session) => Promise<T>): Promise<T> =>
+  withSession(dialect, node, credentials.superuser, work, { timeoutMs: TOOL_TIMEOUT_MS });
 
 export const takeBackup = async (server: Server, job: TakeJob, engine: string): Promise<ServerBackup> => {
-  const { node, credentials } = job;
+  const { node, node: { machine }, credentials } = job;
   const { dialect } = server;
-  const ask = <T>(work: (session: Session) => Promise<T>): Promise<T> => withSession(dialect, node, credentials.superuser, work, { timeoutMs: TOOL_TIMEOUT_MS });
-  const role = await roleOf(node);
-  if (role?.seed !== undefined || (await node.machine.fileExists(LAYOUT.unfinished))) throw new ReplicaNotReady(node.name, 'its copy of the data is incomplete. Back up another node.');
-  // On a replica all scheduled events look disabled.
-  const disabledEvents = JSON.stringify(await ask((session) => onPrimary(session, job, (primary) => eventsWhere(primary, "STATUS = 'DISABLED'"))));
-  const position = async (): Promise<string> => String(countTransactions((await ask(readState)).position));
-  const bytes = await dataBytes(node.machine);
-  const from = await position();
-  const store = await (dialect.software === 'mysql' ? copyMysql(server, job, bytes) : copyMariadb(server, job, bytes, role?.role === 'replica'));
-  const details = { engine: `${engine} ${node.engineVersion}`, disabledEvents, from, to: await position(), timeline: String((await roleOf(node))?.promotedAt ?? 0) };
-  const consistentAt = new Date(await timeOn(node)).toISOString();
-  if (dialect.software === 'mysql') await ask((session) => refuseErrant(session, job));
-  return { objects: [await store()], isIncremental: false, consistentAt, dataBytes: bytes, details };
+  const { bytes, isReplica, ...start } = await once('start', async () => {
+    const role = await roleOf(node);
+    if (role?.seed !== undefined || (await machine.fileExists(LAYOUT.unfinished))) throw new ReplicaNotReady(node.name, 'its copy of the data is incomplete. Back up another node.');
+    await machine.writeFile(END_OPTIONS, renderClientOptions(dialect, credentials), { mode: 0o600 });
+    // On a replica all scheduled events look disabled.
+    const disabledEvents = JSON.stringify(await ask(server, job, (session) => onPrimary(session, job, (primary) => eventsWhere(primary, "STATUS = 'DISABLED'"))));
+    return { disabledEvents, bytes: await dataBytes(machine), isReplica: role?.role === 'replica', from: String(countTransactions((await ask(server, job, readState)).position)) };
+  });
+  const store = await (dialect.software === 'mysql' ? copyMysql(server, job, bytes) : copyMariadb(server, job, bytes, isReplica));
+  const [position = '', role = '', nanoseconds = ''] = await Promise.all(['position', 'role', 'time'].map((part) => machine.readFile(`${END}.${part}`)));
+  const end = { to: String(countTransactions(position.replaceAll(/\s/g, ''))), timeline: String((JSON.parse(role) as Partial<Role>).promotedAt ?? 0) };
+  const consistentAt = new Date(Number(nanoseconds.trim().slice(0, -6))).toISOString();
+  if (dialect.software === 'mysql') await once('errant', () => ask(server, job, (session) => refuseErrant(session, job)));
+  return { objects: [await store()], isIncremental: false, consistentAt, dataBytes: bytes, details: { engine: `${engine} ${node.engineVersion}`, ...start, ...end } };
 };
+
+const notingEnd = async (server: Server, node: EngineNode, copy: readonly string[]): Promise<Argv> =>
+  ['sh', '-c', NOTING_END, 'sh', await server.program(node, server.dialect.clientProgram), server.dialect.position, ...copy];
 
 /** Brings a finished copy into the repository. */
 type Store = () => Promise<StoredObject>;
@@ -50,37 +81,44 @@ type Store = () => Promise<StoredObject>;
 const copyMariadb = async (server: Server, job: TakeJob, bytes: number, isReplica: boolean): Promise<Store> => {
   const { node, credentials, repository } = job;
   const name = `${job.prefix}data.mbstream`;
-  await runFor(job, ['mkdir', `${WORKSPACE}/scratch`]);
-  const backup = await backupCommand({ server, upstream: node, credentials }, WORKSPACE);
-  if (isReplica && !(await hasRoomBesideKept(node.machine, bytes))) {
+  await runFor(job, ['mkdir', '-p', `${WORKSPACE}/scratch`]);
+  const backup = await notingEnd(server, node, await backupCommand({ server, upstream: node, credentials }, WORKSPACE));
+  if (isReplica && !(await once('spools', () => hasRoomBesideKept(node.machine, bytes)))) {
     const object = await repository.put(name, marked(node, backup), expecting(job, bytes));
     return () => Promise.resolve(object);
   }
-  await withinRoom(job, { diskBytes: bytes }, (watched) => runFor(watched, ['sh', '-c', `exec "$@" > ${SPOOL}`, 'sh', ...backup]));
+  await once('spool', () => withinRoom(job, { diskBytes: bytes }, (watched) => runJobFor(watched, 'spool', ['sh', '-c', `exec "$@" > ${SPOOL}`, 'sh', ...backup])));
   return () => repository.put(name, marked(node, ['cat', SPOOL]), expecting(job, bytes));
 };
 
-/** A server makes one clone at a time, so this one waits while a new replica is copied. */
+/** The clone waits while a new replica is copied. */
 const copyMysql = async (server: Server, job: TakeJob, bytes: number): Promise<Store> => {
   const { node, credentials, repository } = job;
-  await node.machine.writeFile(CLIENT_OPTIONS, renderClientOptions(server.dialect, credentials), { mode: 0o600 });
-  const clone = async (watched: BackupJob): Promise<true | undefined> => {
-    try {
-      await runFor(watched, [await server.program(node, 'mysql'), `--defaults-file=${CLIENT_OPTIONS}`], { stdin: `CLONE LOCAL DATA DIRECTORY = ${escape(pathOn(node, WORKSPACE_DATA))}` });
-      return true;
-    } catch (error) {
-      if (!messageOf(error).includes('concurrent clone operations')) throw error;
-      await node.machine.removePath(WORKSPACE_DATA);
-      return undefined;
-    }
+  const client = await server.program(node, 'mysql');
+  const clone = (...how: string[]): Promise<Argv> =>
+    notingEnd(server, node, ['sh', '-c', CLONE, 'sh', client, `CLONE LOCAL DATA DIRECTORY = ${escape(pathOn(node, WORKSPACE_DATA))}`, ...how]);
+  const cloneAsJob = async (watched: BackupJob): Promise<void> => {
+    const endingClone = (isFull = 'false'): string => `${isFull} || exit\nset -- '${client.replaceAll("'", "'\\''")}'\n${END_CLONE}\ntrue`;
+    await guarded(endingClone, async () => runJobFor(watched, 'clone', await clone('wait')));
+    await ask(server, job, (session) => requireSameTables(session, []));
   };
-  const cloneAll = (watched: BackupJob): Promise<true | undefined> =>
-    withSession(server.dialect, node, credentials.superuser, (session) => cloneWithOtherEngines(session, watched, () => clone(watched)), {
-      timeoutMs: TOOL_TIMEOUT_MS,
+  const cloneUnlessBusy = async (watched: BackupJob): Promise<true | undefined> =>
+    runFor(watched, await clone()).then(() => true, (error: unknown) => {
+      if (!(error instanceof CommandFailed) || error.exitCode !== CLONE_IS_BUSY) throw error;
+      return undefined;
     });
-  const onTimeout = (): Error => new BackupRefused(node.name, 'another clone of its data is still running.');
-  await withinRoom(job, { diskBytes: bytes }, (watched) =>
-    waitFor(() => cloneAll(watched), { timeoutMs: COPY_TIMEOUT_MS, intervalMs: 1_000, signal: watched.signal, onTimeout }));
+  // Writes to tables outside InnoDB wait during the clone, so it must not go on without Holdfast.
+  const cloneWhileLocked = async (watched: BackupJob): Promise<unknown> => {
+    await endClone(server, node);
+    const onTimeout = (): Error => new BackupRefused(node.name, 'another clone of its data is still running.');
+    const cloneAll = (): Promise<true | undefined> => ask(server, job, (session) => cloneWithOtherEngines(session, watched, () => cloneUnlessBusy(watched)));
+    return waitFor(cloneAll, { timeoutMs: COPY_TIMEOUT_MS, intervalMs: 1_000, signal: watched.signal, onTimeout });
+  };
+  await once('clone', async () => {
+    await node.machine.writeFile(CLIENT_OPTIONS, renderClientOptions(server.dialect, credentials), { mode: 0o600 });
+    const others = await once('tables', () => ask(server, job, listOtherTables));
+    await withinRoom(job, { diskBytes: bytes }, (watched) => (others.length === 0 ? cloneAsJob(watched) : cloneWhileLocked(watched)));
+  });
   await node.machine.removePath(CLIENT_OPTIONS);
   return () => repository.put(`${job.prefix}data.tar`, marked(node, ['tar', '--sparse', '-cf', '-', '-C', WORKSPACE_DATA, '.']), expecting(job, bytes));
 };
@@ -116,7 +154,12 @@ while id=$(ask "SELECT ID FROM information_schema.PROCESSLIST WHERE INFO LIKE 'C
   sleep 0.1
 done`;
 
+const endClone = async (server: Server, node: EngineNode): Promise<void> => {
+  await endMarked(node);
+  await node.machine.run({ argv: ['sh', '-c', END_CLONE, 'sh', await server.program(node, 'mysql')], timeoutMs: TOOL_TIMEOUT_MS });
+};
+
 export const cleanUp = async (server: Server, node: EngineNode): Promise<void> => {
-  if (await node.machine.fileExists(CLIENT_OPTIONS)) await node.machine.run({ argv: ['sh', '-c', END_CLONE, 'sh', await server.program(node, 'mysql')], timeoutMs: TOOL_TIMEOUT_MS });
+  if (await node.machine.fileExists(CLIENT_OPTIONS)) await endClone(server, node);
   await clearWorkspace(node);
 };
