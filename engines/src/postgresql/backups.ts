@@ -1,6 +1,7 @@
 import { CommandFailed, type EngineBackups, type EngineNode, type ServerBackup, type StoredObject } from '@holdfast/domain';
 import { BackupRefused, NoRoomForBackup } from '../kit/backup-workspace.js';
 import { WrongNodeState } from '../kit/node-errors.js';
+import { once } from '../kit/resumable.js';
 import { readIfThere } from '@holdfast/infra/machine-files';
 import { unlessAborted } from '@holdfast/infra/waiting';
 import { type BackupDetails, detailsOf, SEGMENT_BYTES } from './archived-log.js';
@@ -13,7 +14,7 @@ import { LAYOUT, majorOf, pathOn } from './layout.js';
 import { historyFileOf, parseTimelineHistory } from './log-position.js';
 import { upstreamSettings } from './start.js';
 import { restore, verify } from './restore.js';
-import { inWorkFolder, removeWorkFolder } from './sandbox.js';
+import { inResumedFolder, removeWorkFolder } from './sandbox.js';
 import { isInRecovery, type Server, TOOL_TIMEOUT_MS } from './server.js';
 import { errorCode, oneRow, type Session, withSession } from './sql.js';
 import { startSummarizer, stopStuckSummarizer } from './settings.js';
@@ -30,8 +31,7 @@ const STREAM_SCRIPT = 'LC_ALL=C perl stream.pl "$@" 2> errors || { status=$?; ca
 const NOT_INCREMENTAL = /ERROR: .*(?:WAL summar|manifest)/;
 
 export const postgresqlBackups = (server: Server): EngineBackups => ({
-  take: (job) =>
-    inWorkFolder(job.node, LAYOUT.backup, (folder) => withSession(job.node, job.credentials.superuser, (session) => take(server, job, session, folder), { queryTimeoutMs: CHECKPOINT_TIMEOUT_MS })),
+  take: (job) => inResumedFolder(job, LAYOUT.backup, (resumed, folder) => take(server, resumed, folder)),
   restore: (job) => restore(server, job),
   verify: (job) => verify(server, job),
   cleanUp: async (node) => {
@@ -42,22 +42,36 @@ export const postgresqlBackups = (server: Server): EngineBackups => ({
   inspection: inspectorOfBackups(server),
 });
 
-/**
- * Stores two objects: the archive, and a copy of its manifest, so that an incremental backup need not download its whole parent.
- */
-const take = async (server: Server, job: Take, session: Session, folder: string): Promise<ServerBackup> => {
-  const { node, credentials, repository, prefix, parent, signal, onProgress } = job;
+interface Start extends Pick<BackupDetails, 'system' | 'preparedTransactions' | 'locksPerTransaction'> {
+  readonly bytes: number;
+  readonly isSummarized: boolean;
+  readonly used: Pick<ServerBackup, 'extensions'>;
+}
+
+const prepare = async (server: Server, { node, credentials, signal }: Take, session: Session): Promise<Start> => {
   if ((await node.machine.metrics()).diskFreeBytes < FREE_BYTES_MIN) throw new NoRoomForBackup(node.name, `a backup needs ${FREE_BYTES_MIN / 2 ** 20} MiB of free disk space for WAL. Free disk space, or use a larger machine.`);
   const isSummarized = (await canCombine(server, node)) && (await startSummarizer(node, session));
   // A replica's backup ends at its minimum recovery point. A restartpoint with nothing to do, as the backup's will be, moves that to the end of replay.
   if (await isInRecovery(session)) await unlessAborted(session.query('checkpoint'), signal);
-  const { bytes, ...source } = await oneRow<Pick<BackupDetails, 'system' | 'preparedTransactions' | 'locksPerTransaction'> & { bytes: number }>(
+  const source = await oneRow<Omit<Start, 'isSummarized' | 'used'>>(
     session,
     `select system_identifier::text as system, (select sum(pg_tablespace_size(oid))::float8 from pg_tablespace) as bytes,
             current_setting('max_prepared_transactions') as "preparedTransactions", current_setting('max_locks_per_transaction') as "locksPerTransaction"
      from pg_control_system()`,
   );
-  const used = await extensionsInUse(node, credentials);
+  return { ...source, isSummarized, used: await extensionsInUse(node, credentials) };
+};
+
+/** The manifest is the last that the server sends. Commits carry the primary's time, which may be ahead of this node's. */
+const END_OF_BACKUP = `select ceil(1000 * extract(epoch from
+  least(now(), modification + interval '5 s') + greatest(pg_last_xact_replay_timestamp() - now(), '0')))::float8 as ms from pg_stat_file($1)`;
+
+/** Stores two objects: the archive, and a copy of its manifest, so that an incremental backup need not download its whole parent. */
+const take = async (server: Server, job: Take, folder: string): Promise<ServerBackup> => {
+  const { node, credentials, repository, prefix, parent, signal, onProgress } = job;
+  const ask = <T>(label: string, work: (session: Session) => Promise<T>): Promise<T> =>
+    once(label, () => withSession(node, credentials.superuser, work, { queryTimeoutMs: CHECKPOINT_TIMEOUT_MS }));
+  const { bytes, isSummarized, used, ...source } = await ask('start', (session) => prepare(server, job, session));
   const conninfo = conninfoOf({ ...upstreamSettings(node, node, credentials), nodeName: 'pg_basebackup' }, {}, ['wal_sender_timeout=0']);
   const command = [await server.program(node, 'pg_basebackup'), '--dbname', conninfo, '--pgdata=-', '--format=tar', '--checkpoint=fast', '--no-password'];
   const argv = ['bash', '-c', STREAM_SCRIPT, 'bash', pathOn(node, LAYOUT.data), await server.program(node, 'psql'), ...command] as const;
@@ -68,10 +82,9 @@ const take = async (server: Server, job: Take, session: Session, folder: string)
       { argv: [...argv, ...options], env: ownClientEnvironment(node, credentials), cwd: folder },
       { signal, onProgress: ({ doneBytes }) => onProgress?.({ doneBytes, ...(options.length === 0 ? { totalBytes: Math.max(bytes, doneBytes) } : {}) }) },
     ).catch(explainLostSlot(node));
-  const increment = isSummarized && parent && detailsOf(parent).system === source.system ? await tryIncremental(job, parent, folder, stream) : undefined;
+  const increment = isSummarized && parent && detailsOf(parent).system === source.system ? await once('increment', () => tryIncremental(job, parent, folder, stream)) : undefined;
   const archive = increment ?? (await stream());
-  // Commits carry the primary's time, which may be ahead of this node's.
-  const { ms } = await oneRow<{ ms: number }>(session, 'select ceil(extract(epoch from greatest(now(), pg_last_xact_replay_timestamp())) * 1000)::float8 as ms');
+  const { ms } = await ask('end', (session) => oneRow<{ ms: number }>(session, END_OF_BACKUP, [`${folder}/backup_manifest`]));
   const details: BackupDetails = { ...source, major: String(majorOf(node.engineVersion)), ...(await logRange(node, folder)) };
   const manifest = await repository.put(`${prefix}backup_manifest`, { argv: ['cat', `${folder}/backup_manifest`] }, { signal });
   return { objects: [archive, manifest], isIncremental: increment !== undefined, consistentAt: new Date(ms).toISOString(), dataBytes: bytes, details, ...used };

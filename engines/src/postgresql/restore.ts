@@ -2,6 +2,7 @@ import { CLIENT_LOGINS, CommandFailed, type EngineCredentials, POOL_LOOKUP, type
 import { POSTGRESQL_CHECK } from './spec/check.js';
 import { BackupDamaged, BackupRefused, requireWitness, withinRoom } from '../kit/backup-workspace.js';
 import { NotEnoughDisk, WrongNodeState } from '../kit/node-errors.js';
+import { once } from '../kit/resumable.js';
 import { readIfThere } from '@holdfast/infra/machine-files';
 import { detailsOf, type Replay } from './archived-log.js';
 import { CAPTURE_ROLES } from './change-capture/consumers.js';
@@ -15,7 +16,7 @@ import { renameDirectory } from './start.js';
 import { readAllTables } from './read-tables.js';
 import { findReplayTo } from './replay-listing.js';
 import { batchSegments, fetchScript, listOf } from './restore-fetch.js';
-import { inWorkFolder, Sandbox } from './sandbox.js';
+import { inResumedFolder, removeWorkFolder, Sandbox, sizedForRestore } from './sandbox.js';
 import type { Server } from './server.js';
 import type { Session } from './sql.js';
 import { ensureUsers, resetPassword, userOf } from './users.js';
@@ -34,7 +35,7 @@ export const restore = async (server: Server, job: RestoreJob): Promise<void> =>
   const { machine } = node;
   const order = JSON.stringify({ objects: chain.map(archiveOf), at });
   if (await machine.fileExists(LAYOUT.data)) {
-    if ((await readIfThere(machine, LAYOUT.restored)) === order) return;
+    if ((await readIfThere(machine, LAYOUT.restored)) === order) return removeWorkFolder(node, LAYOUT.sandbox);
     throw new WrongNodeState(node.name, 'it already has data. A backup can only be restored to a new node.');
   }
   await withRestored(server, job, 'restore', async (sandbox) => {
@@ -70,21 +71,22 @@ export const roomForPrepared = (job: RestoreJob, count: number): Record<string, 
 };
 
 const withRestored = <T>(server: Server, job: RestoreJob, purpose: 'restore' | 'verify', work: (sandbox: Sandbox) => Promise<T>): Promise<T> =>
-  inWorkFolder(job.node, LAYOUT.sandbox, async (folder) => {
+  inResumedFolder(job, LAYOUT.sandbox, async (resumed, folder) => {
     const { node, chain, at } = job;
     refuseIfImpossible(job);
-    const run = async (watched: RestoreJob): Promise<T> => {
-      const sandbox = new Sandbox(server, watched, folder, { ...roomForPrepared(job, PREPARED_TRANSACTIONS_MIN), fsync: purpose === 'restore' ? 'on' : 'off' });
-      const replay = at === undefined ? undefined : await prepareReplay(sandbox, watched, at);
+    const run = async (watched: RestoreJob, sizes: Record<string, string> = {}): Promise<T> => {
+      const settings = { ...roomForPrepared(job, PREPARED_TRANSACTIONS_MIN), ...sizes, fsync: purpose === 'restore' ? 'on' : 'off' };
+      const sandbox = new Sandbox(server, watched, folder, settings);
+      const replay = at === undefined ? undefined : await once('plan', () => prepareReplay(sandbox, watched, at));
       await unpack(sandbox, watched);
       await recoverUnpacked(sandbox, watched, replay);
       return work(sandbox);
     };
     const diskBytes = archivedBytes(job) + (chain.length > 1 ? lastOf(job).dataBytes : 0) + (at === undefined ? 0 : REPLAYED_LOG_BYTES);
-    if (purpose === 'verify') return withinRoom(job, { diskBytes, memoryBytes: SANDBOX_MEMORY_BYTES }, run);
-    const { diskFreeBytes } = await node.machine.metrics();
+    if (purpose === 'verify') return withinRoom(resumed, { diskBytes, memoryBytes: SANDBOX_MEMORY_BYTES }, run);
+    const { diskFreeBytes } = await once('room', () => node.machine.metrics());
     if (diskFreeBytes < diskBytes) throw new NotEnoughDisk(node.name, 'the backup', diskBytes, diskFreeBytes);
-    return run(job);
+    return run(resumed, sizedForRestore(node, diskFreeBytes - diskBytes));
   });
 
 export const refuseIfImpossible = (job: RestoreJob): void => {
@@ -117,7 +119,7 @@ export const unpack = async (sandbox: Sandbox, job: RestoreJob): Promise<void> =
   let before = 0;
   for (const archive of chain.map(archiveOf)) {
     const part = chain.length === 1 ? sandbox.data : `${sandbox.folder}/part-${parts.length}`;
-    await sandbox.shell('mkdir -m 700 "$1"', part);
+    await sandbox.shell('mkdir -p -m 700 "$1"', part);
     await repository.get(archive, { argv: ['sh', '-c', UNPACK_SCRIPT, 'sh', part], cwd: sandbox.folder }, { signal, onProgress: ({ doneBytes }) => onProgress?.({ doneBytes: before + doneBytes, totalBytes: archivedBytes(job) }) });
     // The WAL is checked by its replay.
     await sandbox.run('pg_verifybackup', '--no-parse-wal', '--quiet', part).catch((error: unknown) => {
