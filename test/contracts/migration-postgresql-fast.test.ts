@@ -7,6 +7,7 @@ import { holdsSoon } from '../support/holds-soon.js';
 import { startShopper } from '../support/shopper.js';
 import { PATIENCE_MS } from './engine.harness.js';
 import { handOverSteps } from './migration.contract.js';
+import { expectResumed } from './migration.resumption.js';
 import { loginOn, Scene, TARGET_VERSION } from './migration-postgresql.harness.js';
 
 jest.setTimeout(300_000);
@@ -86,6 +87,11 @@ describe('a fast migration', () => {
     const empty = [{ databases: '{app,postgres,template0,template1}', roles: '0' }];
     const found = `select array(select datname from pg_database order by 1)::text as databases, (select count(*) from pg_roles where rolname in ('shop', 'postgres')) as roles`;
     expect([await onEachNode(found, 'postgres'), await ownLeftovers(), await failing()]).toEqual([[empty, empty], [], []]);
+  });
+
+  it('continues its base copy when the worker has stopped', async () => {
+    await expectResumed(scene.migrator, job);
+    await scene.cancel(job);
   });
 
   it('destroys no database that was created in the cluster meanwhile, and takes nothing in the source’s template for one', async () => {

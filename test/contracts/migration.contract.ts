@@ -5,6 +5,7 @@ import { acknowledges } from '../support/acknowledges.js';
 import type { ForeignServer, Login } from '../support/foreign-server.js';
 import { startShopper } from '../support/shopper.js';
 import { deployEmpty, never, PATIENCE_MS, pause, type EngineHarness } from './engine.harness.js';
+import { expectResumed, RESUMED_BYTES } from './migration.resumption.js';
 
 export interface MigrationHarness {
   readonly nodes: EngineHarness;
@@ -91,6 +92,13 @@ export const migrationContract = (name: string, makeHarness: () => Promise<Migra
       await cancel();
       expect(await migrator.filledTables(job, 'target')).toEqual([]);
       expect([await harness.foreign.leftovers(), await reds()]).toEqual([[], []]);
+    }, TEST_MS);
+
+    it.each(['live', 'offline'] as const)('continues its copy when the worker has stopped: %s', async (method) => {
+      await (method === 'live' ? harness.foreign.fill(RESUMED_BYTES) : migrator.fence({ ...job, method }, 'source'));
+      await expectResumed(migrator, { ...job, method });
+      await migrator.open({ ...job, method }, 'source');
+      await cancel();
     }, TEST_MS);
 
     it('copies while clients write, reaches the replicas, and keeps clients from writing to the target', async () => {

@@ -91,6 +91,9 @@ export interface Migrator {
    * Closes the target to clients' writes, and copies roles, definitions and rows. `live`: returns when replication has caught up; the source's clients notice nothing.
    * `offline`: the source is fenced; whatever an earlier call has copied is replaced. `fast`: as `live`, here and below, but all nodes get new data directories,
    * which lack the pool's account. The same holds for `erase`.
+   *
+   * The copy runs on the target's machine. If the call loses its connection or is aborted with WorkerStopping, the copy goes on, and the next call waits for it,
+   * also `offline`. `cleanUp` ends it.
    */
   copy(job: MigrationJob, onTables: OnTables): Promise<void>;
   /** Changes nothing, and is called every few seconds. A server that does not answer is a `problem`, not an error. */

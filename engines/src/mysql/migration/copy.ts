@@ -1,7 +1,9 @@
-import { type MigrationJob, MigrationRefused, type OnTables, type TableProgress } from '@holdfast/domain';
+import { type CommandResult, type Machine, type MigrationJob, MigrationRefused, type OnTables, type TableProgress } from '@holdfast/domain';
 import { readIfThere } from '@holdfast/infra/machine-files';
+import { startJob, waitForJob } from '@holdfast/infra/node-jobs';
+import { adoptCopyJob, copyJobOf, hexLine, removeCopyJob } from '../../kit/migration-copy.js';
 import { NodeNotAnswering } from '../../kit/node-errors.js';
-import { LONGEST_MS, STALL_MS, waitFor, whileChanging } from '@holdfast/infra/waiting';
+import { STALL_MS, waitFor, whileChanging } from '@holdfast/infra/waiting';
 import type { Session } from '../dialect.js';
 import { LAYOUT } from '../layout.js';
 import { killConnection, listConnections, readState } from '../state.js';
@@ -81,6 +83,23 @@ warn "mariadb-dump: The program crashed. This happens when the source's newest b
   if ($? & 127) == 11 && grep { $_ eq '--master-data=2' } @$dump;
 exit($is_dumped && $is_loaded ? 0 : 1);`;
 
+/** What LOAD has printed. A job keeps only the end of its output, and a later attempt needs all of it. */
+const LOAD_LOG = 'migration-load.log';
+const LOG_READ_BYTES = 512 * 1024;
+const COMMAND_MS = 60_000;
+
+/** Runs LOAD, its argument, once for each line of its input, which has the input and the arguments of that run. */
+const LOADS = String.raw`use strict;
+open(STDOUT, '>>', '${LOAD_LOG}') or die "ERROR: ${LOAD_LOG}: $!\n";
+while (<STDIN>) {
+  chomp;
+  my ($input, @words) = map { pack 'H*', $_ } split / /, $_, -1;
+  open(my $load, '|-', 'perl', '-e', $ARGV[0], '--', @words) or die "$!\n";
+  print $load $input;
+  close $load or exit 1;
+  syswrite STDOUT, "loaded\n";
+}`;
+
 /** What the target has besides that of a new cluster. */
 export const contentsOfTarget = async (servers: Servers): Promise<string[]> => {
   const [objects = [], users = []] = await servers.ask('target', [
@@ -97,23 +116,27 @@ export const contentsOfTarget = async (servers: Servers): Promise<string[]> => {
 /** Reports whether this migration has begun to copy, and so whether the target's contents are its own. */
 export const hasBegun = async (servers: Servers): Promise<boolean> => (await servers.rows('target', `SELECT 1 FROM mysql.user WHERE User = '${ownerOf(servers.job)}'`)).length > 0;
 
-/** A live copy whose load was complete only catches up. Any other starts from the beginning, since a snapshot ends with its session. */
+/** A live copy whose load was complete only catches up. A load that an earlier call has left running is waited for; one that has failed starts again. */
 export const copy = async (servers: Servers, job: MigrationJob, onTables: OnTables): Promise<void> => {
   const isLive = job.method === 'live';
   const foreign = job.source.databases.find((database) => !isUserDatabase(database));
   if (foreign !== undefined) throw new MigrationRefused(`The database ${foreign} belongs to the server or to Holdfast, and cannot be migrated.`);
   const contents = (await hasBegun(servers)) ? [] : await contentsOfTarget(servers);
   if (contents.length > 0) throw new MigrationRefused(`The cluster is no longer empty: it has ${contents.slice(0, 5).join(', ')}. Remove them, or migrate into a new cluster.`);
-  await setTargetClosed(servers, true);
+  const isLoading = await adoptCopyJob(servers.machine, copyJobOf(job));
+  // Closing ends all sessions, also that of the load.
+  if (!isLoading) await setTargetClosed(servers, true);
   const [source, tables] = await Promise.all([describeSource(servers), listTables(servers, 'source')]);
   const progress = new Progress(tables, onTables);
   if (!isLive || (await readApplied(servers, 'target')) === undefined) {
-    const position = await load(servers, source, isLive, progress);
+    if (!isLoading) await startLoad(servers, source, isLive, progress.tables);
+    const position = await completeLoad(servers, isLive, progress);
     if (isLive) await servers.ask('target', creatingState(job, checkedPosition(`${source.variables['server_id'] ?? ''}:${position}`)));
   } else {
     // An earlier version has created fewer tables.
     await servers.ask('target', creatingState(job));
   }
+  await removeLoad(servers.machine);
   progress.finish();
   if (!isLive) return;
   await servers.ask('target', creatingApplier(servers));
@@ -123,9 +146,8 @@ export const copy = async (servers: Servers, job: MigrationJob, onTables: OnTabl
   for (let round = 0; round < 2; round += 1) await progress.during(catchUp(servers, 'source', { timeoutMs: STALL_MS, whileMoving: true }));
 };
 
-/** Returns the file and the offset in the source's log that the dump corresponds to. */
-const load = async (servers: Servers, source: SourceServer, isLive: boolean, progress: Progress): Promise<string> => {
-  const { job, isMariadb } = servers;
+const startLoad = async (servers: Servers, source: SourceServer, isLive: boolean, tables: readonly Table[]): Promise<void> => {
+  const { job, machine, isMariadb } = servers;
   const { databases, excludedTables } = job.source;
   await servers.ask('target', openingOwner(servers));
   await removeCopied(servers);
@@ -135,55 +157,74 @@ const load = async (servers: Servers, source: SourceServer, isLive: boolean, pro
     ...(isMariadb ? [] : ['--set-gtid-purged=OFF', '--column-statistics=0']),
   ];
   const dump = [...(await servers.towardsSource('dump')), ...options];
-  const corrections = await correctingQueries(servers, source, progress.tables);
-  const hexOf = (text: string): string => Buffer.from(text).toString('hex');
-  const exact = (await exactColumnsOf(servers, 'source'))
-    .map((it) => `${[it.database, it.table, it.column, it.type, it.default].map(hexOf).join(' ')}\n`).join('');
+  const corrections = await correctingQueries(servers, source, tables);
+  const exact = (await exactColumnsOf(servers, 'source')).map((it) => hexLine([it.database, it.table, it.column, it.type, it.default])).join('');
+  const reader = [...(await servers.towardsSource('client')), '--skip-column-names'];
+  const writer = [...(await servers.targetClient(ownerOf(job))), '--comments'];
+  const load = (from: readonly string[], input = ''): string => hexLine([input, ...[from, writer, reader].flatMap((words) => [String(words.length), ...words])]);
   // Triggers must not fire for the corrections, so they come last.
   if (corrections.length > 0) dump.push('--skip-triggers');
-  if (excludedTables.length > 0) await runLoad(servers, [...dump, '--no-data', '--databases', '--', ...databases], `${exact}\n`);
   const everything = [...dump, '--routines', '--events', ...excludedTables.map((table) => `--ignore-table=${table}`), ...(isLive && isMariadb ? ['--master-data=2'] : []), '--databases', '--', ...databases];
-  const locked = progress.tables.map(({ database, table }) => `${quoted(database, table)} READ`);
+  const locked = tables.map(({ database, table }) => `${quoted(database, table)} READ`);
   const lock = isLive && !isMariadb ? `SET lock_wait_timeout = 1, wait_timeout = 10${locked.length === 0 ? '' : `; LOCK TABLES ${locked.join(', ')}`}` : '';
-  let position = '';
-  await runLoad(servers, everything, `${exact}\n${lock}`, ([kind, first = '', rows, bytes]) => {
-    if (kind === 'position') position = first;
-    else progress.note(Buffer.from(first, 'hex').toString(), Number(rows), Number(bytes));
-  });
-  for (const query of corrections) await progress.during(runLoad(servers, [...(await servers.towardsSource('client')), '--skip-column-names', '--raw', '--quick', `--execute=${query}`]));
-  if (corrections.length > 0) await runLoad(servers, [...dump, '--triggers', '--no-data', '--no-create-info', '--no-create-db', '--databases', '--', ...databases]);
+  const stdin = [
+    ...(excludedTables.length > 0 ? [load([...dump, '--no-data', '--databases', '--', ...databases], `${exact}\n`)] : []),
+    load(everything, `${exact}\n${lock}`),
+    ...corrections.map((query) => load([...reader, '--raw', '--quick', `--execute=${query}`])),
+    ...(corrections.length > 0 ? [load([...dump, '--triggers', '--no-data', '--no-create-info', '--no-create-db', '--databases', '--', ...databases])] : []),
+  ].join('');
+  await machine.writeFile(LOAD_LOG, '', { mode: 0o600 });
+  const env = { MYSQL_PWD: job.source.password, TARGET_PWD: job.reversePassword };
+  await startJob(machine, { ...copyJobOf(job), begin: () => ({ argv: ['perl', '-e', LOADS, '--', LOAD], env, stdin }) });
+};
+
+/** Ends the load, and removes its files. */
+export const removeLoad = async (machine: Machine): Promise<void> => {
+  await removeCopyJob(machine);
+  await machine.removePath(LOAD_LOG);
+};
+
+/** Returns the file and the offset in the source's log that the dump corresponds to. */
+const completeLoad = async (servers: Servers, isLive: boolean, progress: Progress): Promise<string> => {
+  const { job, machine } = servers;
+  let [position, offset, dumpsLeft] = ['', 0, job.source.excludedTables.length > 0 ? 2 : 1];
+  const onLook = async (): Promise<void> => {
+    const argv = ['sh', '-c', `tail -c +$1 ${LOAD_LOG} | head -c ${LOG_READ_BYTES}`, 'sh', String(offset + 1)] as const;
+    const { stdout } = await machine.run({ argv, timeoutMs: COMMAND_MS, signal: job.signal });
+    const lines = stdout.split('\n').slice(0, -1);
+    for (const line of lines) {
+      const [kind, first = '', rows, bytes] = line.split(' ');
+      offset += Buffer.byteLength(line) + 1;
+      if (kind === 'position') position = first;
+      else if (kind === 'loaded') dumpsLeft -= 1;
+      else progress.note(Buffer.from(first, 'hex').toString(), Number(rows), Number(bytes));
+    }
+    if (lines.length > 0 && stdout.length > LOG_READ_BYTES / 2) return onLook();
+    // The corrections print nothing.
+    if (lines.length > 0 || dumpsLeft <= 0) progress.show();
+  };
+  const failure = failureOfLoad(servers, await waitForJob(machine, copyJobOf(job), { signal: job.signal, onLook }));
+  if (failure !== undefined) return removeLoad(machine).then(() => Promise.reject(failure));
+  await onLook();
   await endLoad(servers);
   // In MariaDB, the privilege to write on a read-only server would have let the dump open it.
   await setTargetClosed(servers, true);
+  // An interrupted call may have created some of the accounts. A live migration notes which.
+  if (!isLive) await servers.ask('target', await droppingAccounts(servers));
   await carryAccounts(servers, isLive);
   const grants = clusterGrants(servers).map(({ on, to, isGrantable }) => `GRANT ALL PRIVILEGES ON ${on} TO ${to}${isGrantable ? ' WITH GRANT OPTION' : ''}`);
   await servers.ask('target', grants, { tolerated: NO_SUCH_GRANT });
   return position;
 };
 
-const runLoad = async (servers: Servers, dump: readonly string[], stdin = '', onLine?: (words: string[]) => void): Promise<void> => {
-  const { job, machine } = servers;
-  const commands = [dump, [...(await servers.targetClient(ownerOf(job))), '--comments'], [...(await servers.towardsSource('client')), '--skip-column-names']];
-  let rest = '';
-  const { exitCode, stderr } = await machine.exec({
-    argv: ['perl', '-e', LOAD, '--', ...commands.flatMap((command) => [String(command.length), ...command])],
-    env: { MYSQL_PWD: job.source.password, TARGET_PWD: job.reversePassword },
-    stdin,
-    timeoutMs: LONGEST_MS,
-    signal: job.signal,
-    onOutput: ({ stream, text }) => {
-      if (stream !== 'stdout') return;
-      const lines = (rest + text).split('\n');
-      rest = lines.pop() ?? '';
-      for (const line of lines) onLine?.(line.split(' '));
-    },
-  });
+/** Logs the load's messages. Returns its failure, if it has one. */
+const failureOfLoad = ({ job }: Servers, { exitCode, stderr }: CommandResult): Error | undefined => {
   // The client also prints the statement that has failed, which may hold rows.
   const messages = stderr.split('\n').filter((line) => /^(ERROR|WARNING|Warning|\S*(mariadb-dump|mysqldump):)/.test(line)).slice(0, 20).map((line) => line.slice(0, 1_000));
   for (const text of messages) job.log({ side: text.startsWith('ERROR') ? 'target' : 'source', level: exitCode === 0 ? 'warning' : 'error', text });
-  if (exitCode === 0) return;
+  if (exitCode === 0) return undefined;
   const reason = `The copy to ${job.target.name} failed: ${messages.join(' ') || `its programs exited with code ${exitCode}.`}`;
-  throw messages.length === 0 || PASSING.test(reason.replaceAll(/at (line|row):? \d+/g, '')) ? new Error(reason) : new MigrationRefused(`${reason} Fix the cause, cancel the migration and start it again.`);
+  return messages.length === 0 || PASSING.test(reason.replaceAll(/at (line|row):? \d+/g, '')) ? new Error(reason) : new MigrationRefused(`${reason} Fix the cause, cancel the migration and start it again.`);
 };
 
 /** Takes from the loading account what it needed only for the load. */
@@ -224,13 +265,16 @@ const trustFunctions = async (servers: Servers, isTrusted: boolean): Promise<voi
 };
 
 /** The target was empty when the copy began, so every account that is not Holdfast's came from the source. */
+const droppingAccounts = async (servers: Servers): Promise<string[]> =>
+  (await servers.rows('target', "SELECT User AS user FROM mysql.user WHERE Host = '%'"))
+    .flatMap((row) => (isReserved(cell(row, 'user'), servers.job) ? [] : `DROP USER ${anywhere(cell(row, 'user'))}`));
+
 const removeCopied = async (servers: Servers): Promise<void> => {
   const { job } = servers;
   await servers.onTarget((session) => endSessionsOf(session, ownerOf(job)));
-  const users = (await servers.rows('target', "SELECT User AS user FROM mysql.user WHERE Host = '%'")).map((row) => cell(row, 'user')).filter((user) => !isReserved(user, job));
   await servers.ask('target', [
     'SET foreign_key_checks = 0, lock_wait_timeout = 600',
-    ...users.map((user) => `DROP USER ${anywhere(user)}`),
+    ...(await droppingAccounts(servers)),
     ...[stateDatabaseOf(job), ...job.source.databases.filter(isUserDatabase)].map((database) => `DROP DATABASE IF EXISTS ${quoted(database)}`),
   ], { timeoutMs: STALL_MS });
 };
@@ -284,7 +328,7 @@ export class Progress {
     if (table !== undefined) this.states.set(name, { ...table, state: 'done', totalRows: table.rows, totalBytes: table.bytes });
   }
 
-  private show(): void {
+  show(): void {
     this.shownAt = performance.now();
     this.onTables([...this.states.values()]);
   }

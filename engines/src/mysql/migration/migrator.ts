@@ -7,7 +7,7 @@ import { anywhere, applierOf, stateDatabaseOf } from './accounts.js';
 import { APPLIER, readProblem, readWriter, removeApplier, setWriter } from './applier.js';
 import { among, compareDefinitions, describeSource } from './catalog.js';
 import { compare } from './compare.js';
-import { copy, endLoad, endSessionsOf, erase, hasBegun } from './copy.js';
+import { copy, endLoad, endSessionsOf, erase, hasBegun, removeLoad } from './copy.js';
 import { fenceCheck, fenceSource, onAllMachines, openSource, planFence, setTargetClosed } from './fence.js';
 import { validate } from './prechecks.js';
 import { ABSENT, catchUp, countPrepared, creatingState, endingReplication, LOG_END, observe, positionIn, turn, waitUntilApplied } from './replication.js';
@@ -93,6 +93,7 @@ export class MysqlMigrator implements Migrator {
     // After a failover, the former primary is among the replicas.
     await onAllMachines(servers, removeApplier);
     if (side === 'target') {
+      await onAllMachines(servers, removeLoad);
       await servers.ask('target', [`DROP USER IF EXISTS ${anywhere(applierOf(job))}`]);
       await servers.onTarget((session) => endSessionsOf(session, applierOf(job)));
       const [setting] = await servers.rows('target', 'SELECT @@global.log_bin_trust_function_creators + 0 AS is_loading');

@@ -5,10 +5,12 @@ import { z } from 'zod';
 import { CLIENT_LOGINS, CommandFailed, type EngineNode, MigrationRefused, type OnTables, type TableProgress } from '@holdfast/domain';
 import { COPY_TIMEOUT_MS } from '../../kit/kept-data.js';
 import { readIfThere } from '@holdfast/infra/machine-files';
+import { execJob, type JobCommand } from '@holdfast/infra/node-jobs';
+import { adoptCopyJob, copyJobOf, removeCopyJob } from '../../kit/migration-copy.js';
 import { ServerDidNotStart, WrongNodeState } from '../../kit/node-errors.js';
 import { logArchiving } from '../archiving.js';
 import { WRITE_BEHIND } from '../copy.js';
-import { COPY_SERVICE, LAYOUT, majorOf } from '../layout.js';
+import { COPY_SERVICE, LAYOUT, majorOf, pathOn } from '../layout.js';
 import { setLogins } from '../passwords.js';
 import { rejoinAsReplica } from '../rejoin.js';
 import { inWorkFolder, removeWorkFolder, Sandbox } from '../sandbox.js';
@@ -43,8 +45,8 @@ export const serveBaseCopy = async (server: Server, job: Job, onTables: OnTables
   };
   await endExchange(server, job);
   if ((await positionOfCopy(job)) === undefined) {
-    await prepare();
-    await replaceData(server, job, (folder) => takeCopy(server, job, folder, report));
+    const source = await fetchCopy(server, job, prepare, report);
+    await replaceData(server, job, (folder) => recoverCopy(server, job, folder, source));
   }
   report(BASE_COPY, { state: 'done' });
   await serve(server, job, report);
@@ -143,9 +145,16 @@ find data -mindepth 1 -maxdepth 1 ! '(' -type d '(' -name base -o -name global -
 /** Failures that another attempt would have too. */
 const FINAL = /No space left|checksum|pg_hba|permission denied/i;
 
-/** Leaves a cleanly stopped data directory, and returns the position at which its recovery has ended. */
-const takeCopy = async (server: Server, job: Job, folder: string, report: Report): Promise<string> => {
-  const { target: node, credentials, signal } = job;
+/** Apart from the work folder, which each attempt clears. */
+const FETCHED = `${LAYOUT.migration}/base`;
+
+type SourceFacts = Readonly<Record<'founder' | 'superuser' | 'prepared' | 'locks', string>>;
+
+/** Runs pg_basebackup as a job, or waits for the one that an earlier call has left. */
+const fetchCopy = async (server: Server, job: Job, prepare: () => Promise<void>, report: Report): Promise<SourceFacts> => {
+  const { target: node, signal } = job;
+  const [{ machine }, id] = [node, copyJobOf(job, BASE_COPY)];
+  if (!(await adoptCopyJob(machine, id))) await prepare();
   const source = await withServer(job, 'source', (link) =>
     link.row(
       `select pg_get_userbyid(10) as founder, (select rolname from pg_roles where rolsuper and rolcanlogin order by oid limit 1) as superuser,
@@ -157,13 +166,28 @@ const takeCopy = async (server: Server, job: Job, folder: string, report: Report
   const argv = ['sh', '-c', COPY_SCRIPT, 'sh', await server.program(node, 'pg_basebackup'), sourceConninfo(job, 'replication', {}, ['wal_sender_timeout=10min'])] as const;
   const copied = new AbortController();
   const watching = watch(job, copied.signal, report).catch((error: unknown) => job.log({ side: 'source', level: 'warning', text: `Could not read the base copy's progress. ${String(error)}` }));
-  const { exitCode, stderr } = await node.machine.exec({ argv, env: { LC_ALL: 'C' }, cwd: folder, timeoutMs: COPY_TIMEOUT_MS, signal }).finally(() => (copied.abort(), watching));
+  const begin = async (): Promise<JobCommand> => {
+    await removeWorkFolder(node, LAYOUT.baseCopy);
+    await machine.run({ argv: ['sh', '-ec', 'rm -rf "$1"; mkdir -m 700 "$1"', 'sh', FETCHED], timeoutMs: COPY_TIMEOUT_MS });
+    return { argv, env: { LC_ALL: 'C' }, cwd: pathOn(node, FETCHED) };
+  };
+  const { exitCode, stderr } = await execJob(machine, { ...id, begin }, { signal }).finally(() => (copied.abort(), watching));
   const text = withoutPasswords(job, stderr.trim()).slice(-2_000);
   if (text !== '') job.log({ side: 'source', level: exitCode === 0 ? 'warning' : 'error', text });
   if (exitCode !== 0) {
+    await removeCopyJob(machine);
+    await machine.removePath(FETCHED);
     const message = `The base copy to ${node.name} failed: ${text || `pg_basebackup exited with ${exitCode}.`}`;
     throw FINAL.test(text) ? new MigrationRefused(`${message}\nFix the cause and start the migration again.`) : new Error(message);
   }
+  return source;
+};
+
+/** Leaves a cleanly stopped data directory, and returns the position at which its recovery has ended. This cannot be repeated, so it uses up the fetched copy. */
+const recoverCopy = async (server: Server, job: Job, folder: string, source: SourceFacts): Promise<string> => {
+  const { target: node, credentials, signal } = job;
+  await removeCopyJob(node.machine);
+  await node.machine.run({ argv: ['mv', '-t', folder, `${FETCHED}/data`], timeoutMs: COPY_TIMEOUT_MS });
   const sandbox = new Sandbox(server, { node, credentials, signal }, folder, { max_prepared_transactions: source.prepared, max_locks_per_transaction: source.locks, synchronous_commit: 'off' });
   if (!(await sandbox.recover({ restore_command: 'false', recovery_target_timeline: 'current' }))) throw await sandbox.failure('its recovery failed.');
   const position = await adopt(job, sandbox, source).catch((error: unknown) => {

@@ -25,6 +25,9 @@ export const FILES = {
   authority: `${LAYOUT.migration}/authority.pem`,
   sourcePassword: `${LAYOUT.migration}/source.passfile`,
   targetPassword: `${LAYOUT.migration}/target.passfile`,
+  loadSettings: `${LAYOUT.migration}/load-settings`,
+  transfer: `${LAYOUT.migration}/transfer.json`,
+  copiedOffline: `${LAYOUT.migration}/copied-offline.json`,
 } as const;
 
 /** The name of the migration's publications, of the role that restores and applies, and of its sessions on the source. */

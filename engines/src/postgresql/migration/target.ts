@@ -1,6 +1,8 @@
 // What the superuser does on the target: roles, empty databases, and their removal. Of the source's answers it uses only names and values, and always quotes them.
 import { z } from 'zod';
 import { alternateUser, type EngineCredentials, messageOf, MigrationRefused, POOL_LOOKUP } from '@holdfast/domain';
+import { readIfThere } from '@holdfast/infra/machine-files';
+import { removeCopyJob } from '../../kit/migration-copy.js';
 import { MIGRATION_SETTINGS } from '../configuration.js';
 import { LAYOUT, majorOf } from '../layout.js';
 import { UNICODE } from '../locale.js';
@@ -11,7 +13,9 @@ import { isGarbled, quoteIdentifier, quoteLiteral, TAKES_CONNECTIONS } from '../
 import { ADMINISTRATOR_EXTENSIONS, scramVerifier } from '../users.js';
 import { FUNCTIONS, inWords, NAME, RELATIONS } from './catalog.js';
 import { closedDatabases, dismissReaders, setAccess } from './fence.js';
-import { databaseOn, ensureOwnRole, type Job, type Link, migrationLogin, nameOf, onTarget, plpgsql, reverseRoleOf, textArray, withLink } from './links.js';
+import {
+  databaseOn, ensureOwnRole, FILES, type Job, type Link, migrationLogin, nameOf, onTarget, plpgsql, reverseRoleOf, textArray, withLink, writePrivateFile,
+} from './links.js';
 import { dropSlots } from './replication.js';
 import { addSettings, differingServerSettings, settingsOfDatabase, settingsOfRoles } from './source-settings.js';
 
@@ -215,6 +219,24 @@ export const setSubscriberSettings = async (target: Link, isSubscriber: boolean)
   await target.run('select pg_reload_conf()');
 };
 
+/**
+ * A load spends much of its time on the log: it fills each new segment with zeros first, and flushes it itself while the WAL writer sleeps.
+ * Neither setting affects what survives a crash.
+ */
+const LOAD_SETTINGS = { wal_init_zero: 'off', wal_writer_delay: '5ms' };
+
+/** Leaves alone what users have set. A file notes the rest, so that only those are reset. */
+export const setLoadSettings = async (job: Job, target: Link, isLoading: boolean): Promise<void> => {
+  const noted = (await readIfThere(job.target.machine, FILES.loadSettings))?.split(' ');
+  if (noted === undefined && !isLoading) return;
+  const configured = await target.texts('select name from pg_file_settings');
+  const own = Object.entries(LOAD_SETTINGS).filter(([name]) => noted?.includes(name) ?? !configured.includes(name));
+  await writePrivateFile(job, FILES.loadSettings, own.map(([name]) => name).join(' '));
+  for (const [name, value] of own) await target.run(isLoading ? `alter system set ${name} = '${value}'` : `alter system reset ${name}`);
+  await target.run('select pg_reload_conf()');
+  if (!isLoading) await job.target.machine.removePath(FILES.loadSettings);
+};
+
 /** Removes the objects of migrations from the current database. Trusted extensions belong to the role that restored them, and pass to the database's owner. @param id a regular expression */
 const forgetInDatabase = (id: string): string =>
   plpgsql(`
@@ -239,6 +261,7 @@ const dropRoles = (id: string): string =>
 export const cleanUpTarget = (job: Job): Promise<void> =>
   withLink(onTarget(job), async (target) => {
     const roles = `pg_roles where rolname in ('${nameOf(job)}', '${reverseRoleOf(job)}')`;
+    await removeCopyJob(job.target.machine);
     await target.run('set synchronous_commit = local');
     for (const role of await target.texts(`select rolname from ${roles}`)) await target.run(`alter role ${quoteIdentifier(role)} nologin`);
     await target.run(`select pg_terminate_backend(pid, 5000) from pg_stat_activity where usename in (select rolname from ${roles}) and backend_type <> 'logical replication worker'`);
@@ -253,10 +276,11 @@ export const cleanUpTarget = (job: Job): Promise<void> =>
     }
     await target.run(dropRoles(job.id));
     await setSubscriberSettings(target, false);
+    await setLoadSettings(job, target, false);
     await job.target.machine.removePath(LAYOUT.migration);
     // After a failover, the password is on a former primary. If that is down, it loses the file when it rejoins.
     for (const { name, machine } of job.replicas) {
-      await machine.removePath(LAYOUT.migration).catch((error: unknown) => job.log({ side: 'target', level: 'warning', text: `Could not remove the migration's files on ${name}: ${messageOf(error)}` }));
+      await removeCopyJob(machine).then(() => machine.removePath(LAYOUT.migration)).catch((error: unknown) => job.log({ side: 'target', level: 'warning', text: `Could not remove the migration's files on ${name}: ${messageOf(error)}` }));
     }
   });
 

@@ -2,7 +2,9 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { type MigrationComparison, type MigrationJob, MigrationRefused, type OnTables, type Side, type TableDifference, type TableProgress } from '@holdfast/domain';
 import { EXPIRES_SOON_MS, FIELDS_EXPIRE, KEY_HASH } from '../key-hash.js';
 import { progressOf, waitUntilLevel } from './copy.js';
-import { ask, type Command, librariesOf, listIn, otherThan, type Reply, stateOf, textIn } from './sides.js';
+import { grant } from './links.js';
+import type { Setting, Word } from './node-program.js';
+import { ask, askProgram, type Command, librariesOf, listIn, nodeServer, otherThan, type Reply, sourceServer, stateOf, textIn } from './sides.js';
 
 const KEYS_PER_SCAN = 3_000;
 /** A script blocks its server, so it gets few keys, and stops when it has read so many bytes. Larger keys are compared by type, length and expiry. */
@@ -10,16 +12,10 @@ const [KEYS_PER_SCRIPT, BYTES_PER_SCRIPT] = [100, 4 * 1024 ** 2];
 /** A key that clients switch between two values looks unchanged by chance in one round of four. */
 const ROUNDS = 6;
 const CATCH_UP_MS = 60_000;
+const SIFT_MS = 10 * 60_000;
 const KEYS_NAMED = 10;
 /** More differences than these in one database are not counted. */
 const DIFFERENCES_MAX = 1_000;
-
-/** Returns the cursor and the keys in hexadecimal: keys are bytes, and replies are read as text. */
-const SCAN = `
-  local found, hex = redis.call('SCAN', ARGV[1], 'COUNT', ${KEYS_PER_SCAN}), {}
-  for byte = 0, 255 do hex[string.char(byte)] = string.format('%02x', byte) end
-  for i, key in ipairs(found[2]) do found[2][i] = key:gsub('.', hex) end
-  return found`;
 
 const TYPES = `local types = {} for i, key in ipairs(KEYS) do types[i] = redis.call('TYPE', key).ok end return types`;
 
@@ -62,6 +58,7 @@ type Verdict = Difference | 'same' | 'unread' | 'changing';
 export const compare = async (job: MigrationJob, writer: Side, onTables: OnTables): Promise<MigrationComparison> => {
   if (job.method === 'live') await waitUntilLevel(job, writer, CATCH_UP_MS);
   const [writing, reading] = await Promise.all([stateOf(job, writer), stateOf(job, otherThan(writer))]);
+  await grant(job, job.target, ['~*', '+@read', '+select', '+eval_ro']);
   const numbers = [...new Set([...writing.keys.keys(), ...reading.keys.keys()])];
   const progress = new Map<number, Pick<TableProgress, 'state' | 'rows'>>();
   const [differences, skipped] = [await compareFunctions(job, writer), [] as string[]];
@@ -101,15 +98,13 @@ const compareDatabase = async (database: Database, onRows: (rows: number) => voi
     let cursor = '0';
     do {
       const began = performance.now();
-      const scanned = await scan(database, side, cursor);
-      cursor = scanned.cursor;
-      const types = side === writer ? [] : await evaluate(database, writer, TYPES, scanned.keys);
-      const keys = scanned.keys.filter((_, at) => side === writer || types[at] === 'none');
-      for (const [key, verdict] of await judge(database, keys)) {
+      const sifted = await sift(database, side, cursor);
+      cursor = sifted.cursor;
+      for (const [key, verdict] of await judge(database, sifted.suspects)) {
         if (verdict === 'unread' || verdict === 'changing') found[verdict] += 1;
         else if (verdict !== 'same') found.different.set(key, verdict);
       }
-      if (side === writer) found.rows += keys.length;
+      if (side === writer) found.rows += sifted.rows;
       onRows(found.rows);
       // While clients use the source, it rests for at least half of the time.
       if (job.method === 'live' && cursor !== '0') await sleep(performance.now() - began, undefined, { signal: job.signal });
@@ -122,10 +117,19 @@ const compareDatabase = async (database: Database, onRows: (rows: number) => voi
 const askIn = async ({ job, number }: Database, side: Side, commands: readonly Command[]): Promise<Reply[]> =>
   number === 0 ? ask(job, side, commands) : (await ask(job, side, [['SELECT', number], ...commands])).slice(1);
 
-const scan = async (database: Database, side: Side, from: string): Promise<{ cursor: string; keys: string[] }> => {
-  const [cursor, keys] = listIn((await askIn(database, side, [['EVAL_RO', SCAN, 0, from]]))[0]);
-  if (!/^\d{1,20}$/.test(textIn(cursor))) throw new MigrationRefused('The source does not answer SCAN like a Redis server.');
-  return { cursor: textIn(cursor), keys: listIn(keys).map(textIn) };
+/** Scans a side for about a second, on the node. Of the side that replicates, only the keys that the other lacks are suspects. */
+const sift = async ({ job, writer, number }: Database, side: Side, from: string): Promise<{ cursor: string; rows: number; suspects: string[] }> => {
+  const serverOf = (each: Side): Word[] => (each === 'source' ? sourceServer(job) : nodeServer(job, job.target));
+  const settings: Setting[] = [
+    ['mode', 'sift'],
+    ['upstream', ...serverOf(side)],
+    ['downstream', ...serverOf(otherThan(side))],
+    ['database', number, from, KEYS_PER_SCAN],
+    ['script', side === writer ? DIGESTS : TYPES, KEYS_PER_SCRIPT],
+    side === writer ? ['unsure', `unread|${FIELDS_EXPIRE}`] : ['only-absent'],
+  ];
+  const [cursor, rows, suspects] = await askProgram(job, settings, SIFT_MS);
+  return { cursor: textIn(cursor), rows: Number(rows), suspects: listIn(suspects).map(textIn) };
 };
 
 /** Runs a script that returns a line for each of its keys. */

@@ -1,15 +1,18 @@
 import { type MigrationJob, MigrationRefused, type OnTables, type Side, type TableProgress } from '@holdfast/domain';
 import { readIfThere } from '@holdfast/infra/machine-files';
-import { LONGEST_MS, STALL_MS, waitFor, whileChanging } from '@holdfast/infra/waiting';
+import { type JobOutput, startJob, waitForJob } from '@holdfast/infra/node-jobs';
+import { STALL_MS, waitFor, whileChanging } from '@holdfast/infra/waiting';
+import { adoptCopyJob, copyJobOf, removeCopyJob } from '../../kit/migration-copy.js';
 import { LAYOUT } from '../layout.js';
 import { waitUntilCaughtUp } from '../replica.js';
 import type { Server } from '../server.js';
 import { waitUntilOnDisk } from '../unclean-stop.js';
 import { admitPeople } from '../users.js';
 import { closeTarget, grant, onReplicas, readLink, relayMessages, startRelay } from './links.js';
-import type { Setting } from './node-program.js';
+import { renderProgram, type Setting } from './node-program.js';
 import {
-  accountOf, ask, canLoad, COMMON_FORMAT, formatOf, type Job, keyCountOf, librariesOf, nodeServer, otherThan, runProgram, type SideState, sourceServer, stateOf, TITLES,
+  accountOf, ask, canLoad, COMMON_FORMAT, formatOf, type Job, keyCountOf, librariesOf, nodeServer, otherThan, requireEnded, type SideState, sourceServer, stateOf,
+  TITLES,
 } from './sides.js';
 
 const POLL_MS = 50;
@@ -35,6 +38,7 @@ export const copy = async (server: Server, job: MigrationJob, onTables: OnTables
   if (job.method === 'offline') {
     await closeTarget(job, 'nobody');
     await admitAgain(job);
+    await removeCopyJob(target.machine);
   }
   onTables(progressOf(source, () => ({ state: 'done' })));
 };
@@ -116,8 +120,29 @@ export const waitUntilLevel = (job: Job, writer: Side, timeoutMs: number, broken
   return waitFor(look, { timeoutMs, intervalMs: POLL_MS, signal: job.signal, onTimeout: () => new MigrationRefused(why) });
 };
 
-/** Copies key by key. The target must be a primary for that, so its users are switched off meanwhile. */
+/** Copies key by key. A copy that an earlier call has left running is waited for; one that has failed starts again. */
 const copyKeys = async (job: Job, source: SideState, onTables: OnTables): Promise<void> => {
+  const [{ machine }, id] = [job.target, copyJobOf(job)];
+  if (!(await adoptCopyJob(machine, id))) await startCopy(job, source);
+  let last: string | undefined;
+  const onLook = ({ stdout }: JobOutput): void => {
+    const [, database, rows, state] = /(?:^|\n)(\d+) (\d+) (\w+)\n$/.exec(stdout) ?? [];
+    if (database === undefined || stdout === last) return;
+    last = stdout;
+    // The databases are copied in ascending order.
+    const current = { rows: Number(rows), state: state as TableProgress['state'] };
+    onTables(progressOf(source, (each) => (each === Number(database) ? current : { state: each < Number(database) ? 'done' : 'waiting' })));
+  };
+  const result = await waitForJob(machine, id, { signal: job.signal, onLook });
+  const runId = (await stateOf(job, 'target')).info.get('run_id') ?? '';
+  const isRestarted = result.exitCode === 0 && !result.stdout.endsWith(`server ${runId}\n`);
+  if (result.exitCode !== 0 || isRestarted) await removeCopyJob(machine);
+  if (isRestarted) throw new Error(`${job.target.name} was restarted, and may have lost the last keys of the copy. The copy starts again.`);
+  requireEnded(job, result);
+};
+
+/** The target must be a primary for the copy, so its users are switched off meanwhile. */
+const startCopy = async (job: Job, source: SideState): Promise<void> => {
   const { target, credentials } = job;
   await admitPeople(target, credentials, false);
   // Deleting the account ends an earlier copy that may still run.
@@ -135,16 +160,8 @@ const copyKeys = async (job: Job, source: SideState, onTables: OnTables): Promis
     ['upstream', ...sourceServer(job)],
     ['downstream', ...nodeServer(job, target)],
     ['databases', ...[...source.keys.keys()].sort((one, other) => one - other)],
+    ['run-id', own.info.get('run_id') ?? ''],
     ['relabel', ...(canLoad(own, source) ? [] : [format, LAST_TYPES[format] ?? 0])],
   ];
-  const done = new Map<number, Pick<TableProgress, 'state' | 'rows'>>();
-  let [rest, toldAt] = ['', 0];
-  await runProgram(job, settings, LONGEST_MS, (text) => {
-    const lines = (rest + text).split('\n');
-    rest = lines.pop() ?? '';
-    for (const [database, rows, state] of lines.map((line) => line.split(' '))) done.set(Number(database), { rows: Number(rows), state: state as TableProgress['state'] });
-    if (performance.now() - toldAt < PROGRESS_MS) return;
-    toldAt = performance.now();
-    onTables(progressOf(source, (database) => done.get(database) ?? { state: 'waiting' }));
-  });
+  await startJob(target.machine, { ...copyJobOf(job), begin: () => ({ argv: ['perl', '-'], stdin: renderProgram(settings), env: { LC_ALL: 'C' } }) });
 };

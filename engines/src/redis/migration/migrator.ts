@@ -4,6 +4,7 @@ import {
 } from '@holdfast/domain';
 import { readIfThere } from '@holdfast/infra/machine-files';
 import { POLL_INTERVAL_MS, waitFor } from '@holdfast/infra/waiting';
+import { removeCopyJob } from '../../kit/migration-copy.js';
 import { isClosed, positionOf } from '../info.js';
 import { LAYOUT, NOBODY, replicaOf, roleOf, saveRole } from '../layout.js';
 import { endClients } from '../primary.js';
@@ -122,6 +123,7 @@ export class RedisMigrator implements Migrator {
       if (commands.length > 0) await changeSource(job, commands);
       return;
     }
+    await removeCopyJob(job.target.machine);
     if ((await roleOf(job.target))?.role === 'migrating') await closeTarget(job, 'nobody');
     await onTarget(job, (session) => restoreSettings(job, session));
     await removeRelays(job, job.target);

@@ -5,7 +5,8 @@ import { RELAY } from './relay-program.js';
  * perl-base, and `openssl` for TLS. Its settings follow its text, one a line: a name, then words in hexadecimal. The setting `mode` is one of:
  *
  * - `ask`: sends each `command` to the `upstream`, and prints the replies as JSON.
- * - `copy`: copies the functions, and the keys of each `database` from the `upstream` to the `downstream`.
+ * - `copy`: copies the functions, and the keys of each `database` from the `upstream` to the `downstream`. It ends by printing the latter's `run-id`.
+ * - `sift`: scans a `database` for a while, and prints the keys that may differ between the `upstream` and the `downstream`.
  * - `call-back`: has the `upstream` connect to the address `listen`, and prints whether it has.
  * - `relay`: serves the `downstream` as a replica, with the replication stream of the first `upstream` that has it.
  *
@@ -258,6 +259,52 @@ sub mode_copy {
       print "$database $rows ", $cursor eq '0' ? "done\n" : "running\n";
     } until $cursor eq '0';
   }
+  print 'server ', one('run-id'), "\n";
+}
+`;
+
+/**
+ * The first round of a comparison, so that only the keys that need another one reach the worker. The `script` returns a line for each key, which begins
+ * with `later` if it has not read the key. With `only-absent`, the keys that the `downstream` lacks are printed; otherwise also those whose first two words
+ * differ or match `unsure`. The output is JSON: the next cursor, the number of scanned keys, and the printed ones in hexadecimal.
+ */
+const SIFT = String.raw`
+sub evaluate {
+  my ($c, @keys) = @_;
+  my ($script, $at_once) = one('script');
+  my %lines;
+  while (@keys) {
+    my @chunks;
+    push @chunks, [splice @keys, 0, $at_once] while @keys;
+    put($c, 'EVAL_RO', $script, scalar @$_, @$_) for @chunks;
+    for my $chunk (@chunks) {
+      my $lines = accepted($c, 'EVAL_RO', reply($c));
+      ref $lines && @$lines == @$chunk && $lines->[0] ne 'later' or refuse("$c->{title} does not run scripts like a Redis server.");
+      @lines{@$chunk} = @$lines;
+      push @keys, grep { $lines{$_} eq 'later' } @$chunk;
+    }
+  }
+  s/^(\S+ \S+) .*/$1/s for values %lines;
+  \%lines;
+}
+
+sub mode_sift {
+  my ($from, $to) = (dial(one('upstream')), dial(one('downstream')));
+  $_->{patience} = 60 for $from, $to;
+  my ($database, $cursor, $count) = one('database');
+  my ($unsure) = one('unsure');
+  demand($_, 'SELECT', $database) for $database ? ($from, $to) : ();
+  my ($began, $rows, @suspects) = (time, 0);
+  do {
+    my $found = demand($from, 'SCAN', $cursor, 'COUNT', $count);
+    ($cursor, my $keys) = ref $found ? @$found : ();
+    $cursor =~ /^\d{1,20}\z/ && ref $keys eq 'ARRAY' or refuse("$from->{title} does not answer SCAN like a Redis server.");
+    my $own = all('only-absent') ? undef : evaluate($from, @$keys);
+    my $other = evaluate($to, @$keys);
+    push @suspects, grep { $own ? $own->{$_} ne $other->{$_} || $own->{$_} =~ / (?:$unsure)\z/ : $other->{$_} eq 'none' } @$keys;
+    $rows += @$keys;
+  } until $cursor eq '0' || @suspects >= $count || time != $began;
+  print json([$cursor, $rows, [map { unpack 'H*', $_ } @suspects]]);
 }
 `;
 
@@ -278,4 +325,4 @@ export type Setting = readonly [name: string, ...words: Word[]];
 
 /** Returns the program with its settings, which hold passwords. */
 export const renderProgram = (settings: readonly Setting[]): string =>
-  `${CONNECTIONS}${COPY}${RELAY}${MAIN}__END__\n${settings.map(([name, ...words]) => `${[name, ...words.map((word) => (typeof word === 'object' ? word : Buffer.from(String(word))).toString('hex'))].join(' ')}\n`).join('')}`;
+  `${CONNECTIONS}${COPY}${SIFT}${RELAY}${MAIN}__END__\n${settings.map(([name, ...words]) => `${[name, ...words.map((word) => (typeof word === 'object' ? word : Buffer.from(String(word))).toString('hex'))].join(' ')}\n`).join('')}`;

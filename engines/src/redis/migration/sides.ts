@@ -1,5 +1,5 @@
 import { createHmac } from 'node:crypto';
-import { type EngineNode, type MigrationJob, MigrationRefused, type Side } from '@holdfast/domain';
+import { type CommandResult, type EngineNode, type MigrationJob, MigrationRefused, type Side } from '@holdfast/domain';
 import { OWN_SOCKET } from '../configuration.js';
 import { parseInfo, type ReplicationState, stateIn } from '../info.js';
 import { LAYOUT, NOBODY } from '../layout.js';
@@ -40,17 +40,26 @@ export const nodeServer = (job: Job, node: EngineNode): Word[] => {
 };
 
 /** Runs the program on the target's machine. It is read from standard input, so that no file or argument holds a password. */
-export const runProgram = async ({ target, signal }: Job, settings: readonly Setting[], timeoutMs: number, onText: (text: string) => void): Promise<void> => {
+export const runProgram = async (job: Job, settings: readonly Setting[], timeoutMs: number, onText: (text: string) => void): Promise<void> => {
+  const { target, signal } = job;
   const onOutput = ({ stream, text }: { stream: string; text: string }): void => (stream === 'stdout' ? onText(text) : undefined);
-  const { exitCode, stderr } = await target.machine.exec({ argv: ['perl', '-'], stdin: renderProgram(settings), env: { LC_ALL: 'C' }, timeoutMs, signal, onOutput });
+  requireEnded(job, await target.machine.exec({ argv: ['perl', '-'], stdin: renderProgram(settings), env: { LC_ALL: 'C' }, timeoutMs, signal, onOutput }));
+};
+
+/** Throws unless the program has succeeded. */
+export const requireEnded = ({ target }: Job, { exitCode, stderr }: CommandResult): void => {
   if (exitCode === EXIT_REFUSED) throw new MigrationRefused(stderr);
   if (exitCode !== 0) throw new SourceFailed(stderr || `The program that connects to the source from ${target.name} exited with code ${exitCode}.`);
 };
 
 /** Sends commands to the source one after the other, on one connection. A command that the source refuses gives a reply with an `error`. */
-export const tryOnSource = async (job: Job, commands: readonly Command[]): Promise<Reply[]> => {
+export const tryOnSource = (job: Job, commands: readonly Command[]): Promise<Reply[]> =>
+  askProgram(job, [['mode', 'ask'], ['upstream', ...sourceServer(job)], ...commands.map((command): Setting => ['command', ...command])]);
+
+/** Runs the program in a mode that prints a list as JSON. */
+export const askProgram = async (job: Job, settings: readonly Setting[], timeoutMs = ASK_TIMEOUT_MS): Promise<Reply[]> => {
   let answer = '';
-  await runProgram(job, [['mode', 'ask'], ['upstream', ...sourceServer(job)], ...commands.map((command): Setting => ['command', ...command])], ASK_TIMEOUT_MS, (text) => {
+  await runProgram(job, settings, timeoutMs, (text) => {
     answer += text;
     if (answer.length > ANSWER_BYTES_MAX) throw new MigrationRefused('The source has sent a reply that is too large.');
   });
