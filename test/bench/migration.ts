@@ -13,9 +13,10 @@ import { MigrationScene, startSource } from '../support/migration-scene.js';
 import type { TestStack } from '../support/test-stack.js';
 import { benchedEngines, using, type BenchContext, type Benchmark } from './benchmark.js';
 import { median, paired, timed, type Figure } from './figures.js';
+import { pgcopydbMs } from './pgcopydb.js';
 import { operate, withStack } from './real-cluster.js';
 
-const GAP_MS_MAX: Readonly<Record<string, number>> = { postgresql: 1_000, mariadb: 500, valkey: 500 };
+const GAP_MS_MAX: Readonly<Record<string, number>> = { postgresql: 1_000, mariadb: 500, valkey: 400 };
 const SPEED_MIN = 0.3;
 const SPEED_GOAL = `ratio ≤ ${(1 / SPEED_MIN).toFixed(2)}`;
 const MEGABYTES = Number(process.env['HOLDFAST_BENCH_MB'] ?? 1024);
@@ -28,7 +29,7 @@ const bench = 'migration';
 
 export const migration: Benchmark = {
   name: bench,
-  measures: 'validating 1,000 tables, the copy of both methods against pg_basebackup (HOLDFAST_BENCH_MB, default 1024), and the write gap of 10 cut-overs and 10 roll-backs.',
+  measures: 'validating 1,000 tables, the copy of both methods against pg_basebackup and pgcopydb (HOLDFAST_BENCH_MB, default 1024), and the write gap of 10 cut-overs and 10 roll-backs.',
   run: (context) =>
     withStack(async (stack) => {
       const figures: Figure[] = [];
@@ -66,13 +67,28 @@ const validation: Part = async ({ stack, engine, scene, say }) => {
 const copy: Part = async ({ stack, engine, scene, say }) => {
   const megabytes = Math.ceil(MEGABYTES / (engine === 'postgresql' ? 1 : 8));
   await scene.foreign.fill(megabytes * 2 ** 20);
+  const peerMs = engine === 'postgresql' ? await copyByPeer(stack, scene.foreign as ForeignPostgresql, say) : undefined;
   await scene.configure();
   const ours = await operate(stack, scene.name, 'POST', `${scene.route}/start`, { ...(await scene.validate()), forward: true });
   const figure = { bench, what: `${engine}: start, ${megabytes} MB`, unit: 'ms' } as const;
-  const copied = engine === 'postgresql' ? paired({ ...figure, what: `${figure.what}; raw: pg_basebackup`, goal: SPEED_GOAL }, [ours], [await baseBackupMs(stack, scene.name)], (ratio) => ratio <= 1 / SPEED_MIN) : { ...figure, ours, runs: 1 };
+  const against = (what: string, raw: number, ratioMax: number): Figure =>
+    paired({ ...figure, what: `${figure.what}; raw: ${what}`, goal: `ratio ≤ ${ratioMax.toFixed(2)}` }, [ours], [raw], (ratio) => ratio <= ratioMax);
+  const copied =
+    peerMs === undefined ? [{ ...figure, ours, runs: 1 }] : [against('pg_basebackup', await baseBackupMs(stack, scene.name), 1 / SPEED_MIN), against('pgcopydb', peerMs, 1)];
   const compareMs = await operate(stack, scene.name, 'POST', `${scene.route}/compare`, {});
   say(`${engine}: start ${ours.toFixed(0)} ms, compare ${compareMs.toFixed(0)} ms`);
-  return [copied, { ...figure, what: `${engine}: compare, ${megabytes} MB`, ours: compareMs, runs: 1 }];
+  return [...copied, { ...figure, what: `${engine}: compare, ${megabytes} MB`, ours: compareMs, runs: 1 }];
+};
+
+/** Into a new cluster like the migration's, so that both have the same settings and no log segments to reuse. Neither copy pays for flushing the source. */
+const copyByPeer = async (stack: TestStack, foreign: ForeignPostgresql, say: BenchContext['say']): Promise<number> => {
+  const name = 'to-pgcopydb';
+  await stack.deploy(name, { engine: 'postgresql', version: undefined, mode: 'single', nodes: 1 });
+  await foreign.sql('checkpoint');
+  const { login: target, binDirectory } = await primaryOf(stack, name, 'superuser');
+  const ms = await pgcopydbMs({ source: foreign.root, target, binDirectory }, say);
+  await operate(stack, name, 'DELETE', `/clusters/${name}`, { confirm: name, noBackup: true });
+  return ms;
 };
 
 /** The source has the cluster's version. Each run is followed by a pg_basebackup of the same source. */
@@ -132,12 +148,16 @@ const pausedSteps = async (stack: TestStack, operationId: string): Promise<strin
 
 const clusterOf = async (stack: TestStack, name: string): Promise<ExistingCluster> => (await stack.store.readState(clusterStream(clusterIdFor(name, 1)), CLUSTER_FOLD))?.state as ExistingCluster;
 
-/** From the cluster, which then has the same rows: the source's account may not take a base backup. */
-const baseBackupMs = async (stack: TestStack, name: string): Promise<number> => {
+const primaryOf = async (stack: TestStack, name: string, kind: 'superuser' | 'replication'): Promise<{ login: Login; binDirectory: string }> => {
   const cluster = await clusterOf(stack, name);
   const { address, port } = servingPrimaryOf(cluster);
-  const login = { host: String(address), port: Number(port), user: LOGINS.replication.user, password: await stack.secrets.get(secretReference(cluster.id, 'replication')) };
-  const { binDirectory } = await findSoftware('postgresql', cluster.version, stack.configuration.tools);
+  const login = { host: String(address), port: Number(port), user: LOGINS[kind].user, password: await stack.secrets.get(secretReference(cluster.id, kind)) };
+  return { login, binDirectory: (await findSoftware('postgresql', cluster.version, stack.configuration.tools)).binDirectory };
+};
+
+/** From the cluster, which then has the same rows: the source's account may not take a base backup. */
+const baseBackupMs = async (stack: TestStack, name: string): Promise<number> => {
+  const { login, binDirectory } = await primaryOf(stack, name, 'replication');
   // The first run pays for the checkpoint of the copy.
   await timedBaseBackup(binDirectory, login);
   return timedBaseBackup(binDirectory, login);
