@@ -25,7 +25,7 @@ export class BackupWork {
   ) {}
 
   /**
-   * Runs an attempt, and gives up at the third failure. A stopped worker, a lost heartbeat and a short loss of contact are no failures: the next attempt continues.
+   * Runs an attempt, and gives up at the third failure. A stopped worker, a lost heartbeat and a short loss of contact are no failures.
    *
    * @param subject the node that is restored, or BACKUPS
    */

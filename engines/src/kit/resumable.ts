@@ -109,7 +109,7 @@ export interface WorkFolder {
 
 type AnyJob = BackupJob & Partial<Pick<RestoreJob, 'chain' | 'at'>> & { readonly prefix?: string };
 
-/** Gives `work` the folder as an interrupted attempt with the job's key has left it, or else empty. Removes it afterwards, unless the work is interrupted again. */
+/** Gives `work` the folder as an interrupted attempt with the job's key has left it, or else empty. Removes it afterwards, unless it is interrupted. */
 export const resumably = async <Job extends AnyJob, T>(job: Job, { name: folder, clear }: WorkFolder, work: (job: Job) => Promise<T>): Promise<T> => {
   const {
     node,

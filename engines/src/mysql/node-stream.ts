@@ -18,7 +18,7 @@ const RECEIVER_IDLE_SECONDS = 600;
 /** Short, because a sender may hold locks on the upstream. */
 const SENDER_IDLE_SECONDS = 120;
 
-/** Runs a command with the connection as its input. Probes and the proxy connect too, so it takes the first peer that sends the token. Arguments: host, port, command. */
+/** Runs a command with the connection as its input. Probes connect too, so it waits for the token. Arguments: host, port, command. */
 const ACCEPT = String.raw`use IO::Socket::IP; use IO::Select; use Socket qw(SO_RCVTIMEO);
 my ($host, $port, $token) = (shift, shift, delete $ENV{token});
 my $listener = IO::Socket::IP->new(LocalHost => $host, LocalPort => $port, Listen => 64, ReuseAddr => 1) or die "Cannot listen on $host:$port: $@\n";
