@@ -1,7 +1,7 @@
 import { AsyncLocalStorage } from 'node:async_hooks';
 import type { AllActivities, Drivers } from '@holdfast/activities';
 import type { Machine, Provider } from '@holdfast/domain';
-import type { JournalActivities, StepContext } from '@holdfast/workflows/contracts';
+import type { StepContext } from '@holdfast/workflows/contracts';
 import type { Moment } from './cells.js';
 
 /** What one step did when nothing went wrong: how many calls of machines and providers, and how many activities. */
@@ -13,7 +13,7 @@ export interface StepCounts {
 /** To look a machine up does nothing to it. */
 const LOOKS: ReadonlySet<string | symbol> = new Set<keyof Provider>(['get', 'list']);
 /** The journal is no step's work. */
-const JOURNAL: ReadonlySet<string> = new Set<keyof JournalActivities>(['appendJournal', 'endOperation', 'placeCluster', 'verifyAnswer']);
+const JOURNAL: ReadonlySet<string> = new Set<keyof AllActivities>(['appendJournal', 'continueJournal', 'readJournal', 'endOperation', 'placeCluster', 'verifyAnswer']);
 
 interface Running {
   readonly step: string;

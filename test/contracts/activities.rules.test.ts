@@ -318,6 +318,16 @@ describe('the journal', () => {
     await scene.run((activities, context) => activities.appendJournal(context, []));
     expect((await scene.journal()).map((fact) => [fact.type, fact.meta.step])).toEqual([['StepStarted', 'one'], ['StepStarted', 'two']]);
   });
+  it('lets a chain go on only directly after its own entry', async () => {
+    const scene = new Scene(store, keys);
+    const entry = (key: string): { key: string; event: ReturnType<typeof started> } => ({ key, event: started(scene, key) });
+    const goOn = (after: string, key: string): Promise<unknown> => scene.run((a, c) => a.continueJournal(c, after, [entry(key)]));
+    await scene.run((a, c) => a.appendJournal(c, [entry('one')]));
+    expect([await goOn('none', 'two'), await goOn('one', 'two'), await goOn('one', 'two')]).toEqual([false, true, true]);
+    await scene.run((a, c) => a.appendJournal(c, [entry('other'), entry('three')]));
+    expect([await goOn('two', 'three'), await goOn('two', 'four')]).toEqual([false, false]);
+    expect(await scene.run((a, c) => a.readJournal(c))).toMatchObject({ steps: ['one', 'two', 'other', 'three'].map((name) => ({ name })) });
+  });
   it('names the person who answered as the actor', async () => {
     const scene = new Scene(store, keys);
     const data = { operationId: scene.operationId, clusterId: scene.clusterId, step: 'one', verb: 'retry' as const, actor: 'token:ann' };

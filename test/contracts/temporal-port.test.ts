@@ -113,22 +113,35 @@ describe('whoever reaches the port of Temporal, and has no key of this installat
     });
   };
 
-  it('cannot repeat what another activity answered in an earlier run: no replica is promoted while the old primary serves', async () => {
+  it('cannot repeat what another activity answered in an earlier run: no replica is started without its copy', async () => {
+    const { clusterId } = await scene.deployed();
+    const copies = (): number => scene.world.calls.filter((call) => call.startsWith('clone')).length;
+    const copiesBefore = copies();
+    const held = scene.hold('clone');
+    const accepted = await scene.accept({ kind: 'add-node', input: {} }, clusterId);
+    await held.reached;
+    const earlier = callOf(await historyOf(accepted), 'provisionNode');
+    await stranger.workflow.getHandle(workflowIdOf(accepted.operationId)).signal('hello', { any: 'thing' });
+    await eventually('another run copies', 60_000, async () => (copies() === copiesBefore + 2 ? true : undefined));
+    const { activityId } = callOf(await historyOf(accepted), 'cloneReplica');
+    expect(activityId).toBe(earlier.activityId);
+    const isStarted = async (): Promise<boolean> => (await scene.journal(accepted)).some(({ meta }) => meta.step === 'catch-up');
+    expect(await answer(accepted, activityId ?? '', earlier.answer ?? {}, isStarted)).toBe('refused');
+    held.release();
+    await scene.ended(accepted, 'OperationSucceeded');
+  }, TEST_MS);
+
+  it('cannot say that chained steps are done: no replica is promoted while the old primary serves', async () => {
     const { clusterId, operationId } = await scene.deployed();
     const primary = (await scene.clusterFacts({ clusterId, operationId })).find(({ type, data }) => type === 'NodeReserved' && (data as { role: string }).role === 'primary');
     const { name } = primary?.data as { name: string };
-    const halts = () => scene.world.calls.filter((call) => call === `stop ${name}`).length;
     const isPromoted = async () => scene.world.calls.some((call) => call.startsWith('promote'));
     scene.world.server(name).state = 'stopped';
     const held = scene.hold(`stop ${name}`);
     const accepted = await scene.accept({ kind: 'fail-over-cluster', input: { confirm: 'orders' } }, clusterId);
     await held.reached;
-    const earlier = callOf(await historyOf(accepted), 'routeEndpoint');
-    await stranger.workflow.getHandle(workflowIdOf(accepted.operationId)).signal('hello', { any: 'thing' });
-    await eventually('another run halts the primary', 60_000, async () => (halts() === 2 ? true : undefined));
-    const { activityId } = callOf(await historyOf(accepted), 'haltPrimary');
-    expect(activityId).toBe(earlier.activityId);
-    expect(await answer(accepted, activityId ?? '', earlier.answer ?? {}, isPromoted)).toBe('refused');
+    const { activityId } = callOf(await historyOf(accepted), 'runSteps');
+    expect(await answer(accepted, activityId ?? '', undefined, isPromoted)).toBe('refused');
     held.release();
     await scene.ended(accepted, 'OperationSucceeded');
     expect(scene.world.server(name).state).toBe('stopped');

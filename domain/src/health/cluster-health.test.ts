@@ -135,6 +135,11 @@ describe('automatic failover', () => {
     // Its machine answers, and starts the server again.
     expect(neededFailover({ ...cluster, provider: 'ssh' }, [{ ...primary, isQuiet: true, isDown: true }, ...replicas], after(2_999))).toBeUndefined();
   });
+  it('begins at once for a primary that nothing will restart', () => {
+    const [primary, ...replicas] = seen('unreachable', 'healthy', 'healthy') as [NodeReading, ...NodeReading[]];
+    expect(neededFailover(cluster, [{ ...primary, isDown: true, hasCrashed: true }, ...replicas], after(0))).toEqual({});
+    expect(neededFailover(cluster, [{ ...primary, isDown: true, hasCrashed: false }, ...replicas], after(0))).toBeUndefined();
+  });
   it('needs a replica that answers', () => {
     const allSilent = seen('unreachable', 'unreachable', 'unknown');
     expect(neededFailover(cluster, allSilent, after(60_000))).toBeUndefined();

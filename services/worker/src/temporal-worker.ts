@@ -7,6 +7,7 @@ import { CALL_TIMEOUT_MS, checkTemporal, ensureSearchAttributes, TemporalProblem
 import { TASK_QUEUE, taskQueueOf } from '@holdfast/workflows/contracts';
 import { DefaultLogger, NativeConnection, Runtime, Worker, type ActivityInterceptorsFactory, type WorkerOptions } from '@temporalio/worker';
 import type { Logger } from 'pino';
+import { chainActivities } from './chained-steps.js';
 import { WANTED_ATTRIBUTES } from './workflow-run.js';
 import { repeat } from './repeat.js';
 import { DEPLOYMENT } from './versions.js';
@@ -85,7 +86,8 @@ export const runTemporalWorker = async (parts: TemporalWorkerParts, signal: Abor
 };
 
 const workOnce = async (parts: TemporalWorkerParts, signal: AbortSignal, onPolling: () => void): Promise<void> => {
-  const { client, activities, bundle, dataConverter, logger, workerHost, buildId, shutdownGraceMs = 40_000 } = parts;
+  const { client, bundle, dataConverter, logger, workerHost, buildId, shutdownGraceMs = 40_000 } = parts;
+  const activities = { ...parts.activities, ...chainActivities(parts.activities) };
   await checkTemporal(client, CALL_TIMEOUT_MS);
   await ensureSearchAttributes(client, WANTED_ATTRIBUTES);
   const connection = await NativeConnection.connect(client.access());

@@ -1,7 +1,8 @@
 import { aboutAside, type ClusterEvent, type OperationEvent } from '@holdfast/domain';
-import type { SignedAnswer, StepContext } from '@holdfast/workflows/contracts';
+import type { ChainJournalActivities, SignedAnswer, StepContext } from '@holdfast/workflows/contracts';
+import { chainActivities } from '../../../services/worker/src/chained-steps.js';
 import { BACKUP_TIMEOUTS, CLUSTER_TIMEOUTS, ENDPOINT_TIMEOUTS, ENGINE_TIMEOUTS, GROUP_TIMEOUTS, MACHINE_TIMEOUTS, MIGRATION_TIMEOUTS, SHARD_TIMEOUTS } from '../../../workflows/src/lib/timeouts.js';
-import { verifyFake, type FakeOperation } from './fake-world.js';
+import { journalOf, verifyFake, type FakeOperation } from './fake-world.js';
 
 type Activity = (context: StepContext, ...args: never[]) => Promise<unknown>;
 
@@ -51,7 +52,12 @@ export const fakeActivities = (worldOf: (operationId: string) => FakeOperation):
       if (name === 'switchWrites') worldOf(context.operationId).record(args[1] as unknown as ClusterEvent[]);
       return answer ?? ANSWERS[name]?.(args);
     };
-  return {
+  const journal: ChainJournalActivities = {
+    continueJournal: async (context, afterKey, entries) => worldOf(context.operationId).appendAfter(afterKey, entries),
+    readJournal: async (context) => journalOf(worldOf(context.operationId).log),
+  };
+  const activities = {
+    ...journal,
     ...Object.fromEntries(EFFECTS.map((name) => [name, effect(name)])),
     placeCluster: async () => ({}),
     raiseFencingToken: async (context: StepContext, above: number) => worldOf(context.operationId).raiseFencingToken(context, above),
@@ -60,4 +66,6 @@ export const fakeActivities = (worldOf: (operationId: string) => FakeOperation):
     endOperation: async (context: StepContext, event: ClusterEvent) => worldOf(context.operationId).record([event]),
     verifyAnswer: async (context: StepContext, answer: SignedAnswer) => verifyFake(context, answer),
   };
+  // The chain is the real one.
+  return { ...activities, ...chainActivities(activities) };
 };

@@ -92,6 +92,12 @@ export class FakeOperation {
     }
   }
 
+  appendAfter(afterKey: string, entries: readonly { key: string; event: OperationEvent }[]): boolean {
+    if ([...this.keys].at(-1) !== afterKey) return false;
+    this.append(entries);
+    return true;
+  }
+
   /** Whether the operation still has the cluster's lock. */
   holdsLock = true;
 

@@ -12,14 +12,9 @@ import {
 import type { ChainActivities, ChainEnd, ChainJournalActivities, ChainOrder, StepContext } from '../contracts/index.js';
 import { contextFor, expectAnswer, problemOf } from './activities.js';
 import type { JournalEntry } from './journal.js';
-import type { OperationRun as PlainRun } from './operation-run.js';
+import type { OperationRun } from './operation-run.js';
 import type { StepTools } from './operation.js';
 import type { ListedStep } from './plan-operation.js';
-
-type OperationRun = PlainRun & {
-  chain: Chain | undefined;
-  reserveAttempts(step: string, count: number): Promise<{ readonly context: StepContext; readonly taskQueue?: string }>;
-};
 
 /** No deadline is watched while a chain is open, so it is closed after this long. A failover waits up to 2.6 s for a lease. */
 const OPEN_MS_MAX = 5_000;

@@ -73,6 +73,7 @@ const replacePrimary = ({ cluster, input, step, forwardStep }: RunbookGiven<Inpu
     nodes: [old, ...replicas],
     deadline: '60s',
     writes: 'none',
+    isChained: true,
     do: ({ engine }) => engine.preflightFailover(old.id, replicaIds, allowed),
     noUndo: ONLY_READS,
   });
@@ -82,6 +83,7 @@ const replacePrimary = ({ cluster, input, step, forwardStep }: RunbookGiven<Inpu
     nodes: replicas,
     deadline: '60s',
     writes: 'none',
+    isChained: true,
     do: ({ engine }) => engine.findSuccessors(old.id, replicaIds, allowed),
     noUndo: ONLY_READS,
   });
@@ -92,6 +94,7 @@ const replacePrimary = ({ cluster, input, step, forwardStep }: RunbookGiven<Inpu
     nodes: replicas,
     deadline: '5m',
     writes: 'none',
+    isChained: true,
     do: ({ engine }) => {
       const { successorId } = found.result;
       return engine.promoteSuccessor(successorId, replicaIds.filter((id) => id !== successorId));
@@ -101,6 +104,7 @@ const replacePrimary = ({ cluster, input, step, forwardStep }: RunbookGiven<Inpu
     title: 'Route the read-write address to it.',
     deadline: '30s',
     writes: 'none',
+    isChained: true,
     do: async ({ endpoint, record }) => {
       const { nodeId } = promoted.result;
       await endpoint.routeEndpoint({ writesTo: nodeId });
@@ -158,6 +162,7 @@ const stopPrimary = ({ cluster, step }: Pick<RunbookGiven, 'cluster' | 'step'>, 
     nodes: [old],
     deadline: '2m',
     writes: 'none',
+    isChained: true,
     do: async ({ endpoint, engine, each }) => {
       if (holder === undefined) {
         await endpoint.routeEndpoint({ writesTo: NOBODY });

@@ -113,6 +113,7 @@ export const switchOver = ({ cluster, input, node: candidate, step, forwardStep 
     nodes: [old],
     deadline: '30s',
     writes: 'paused',
+    isChained: true,
     do: async ({ endpoint, engine }) => {
       // New connections wait for the new primary instead of getting errors from the old one.
       const told = await (isPooled ? endpoint.holdPooledWrites() : endpoint.routeEndpoint({ writesTo: NOBODY }));
@@ -131,6 +132,7 @@ export const switchOver = ({ cluster, input, node: candidate, step, forwardStep 
     nodes: [candidate],
     deadline: '30s',
     writes: 'paused',
+    isChained: true,
     do: ({ engine }) => engine.promote(candidate.id),
     undo: {
       // Undone before the old primary is started again, so that there are never two.
@@ -145,6 +147,7 @@ export const switchOver = ({ cluster, input, node: candidate, step, forwardStep 
     nodes: [candidate],
     deadline: '30s',
     writes: 'paused',
+    isChained: true,
     do: async ({ endpoint, record }) => {
       await endpoint.routeEndpoint({ writesTo: candidate.id });
       await record({ type: 'NodePromoted', nodeId: candidate.id, demotedId: old.id });
@@ -157,6 +160,8 @@ export const switchOver = ({ cluster, input, node: candidate, step, forwardStep 
           title: `Point ${others.map(({ name }) => name).join(', ')} at ${candidate.name}.`,
           nodes: [candidate, ...others],
           deadline: '5m',
+          // Synchronous commits wait for a replica.
+          isChained: cluster.replication === 'sync',
           do: ({ engine }) => engine.repointReplicas(candidate.id, otherIds),
           skippable: true,
         });
