@@ -225,7 +225,9 @@ export class RawPostgresql {
       let output = '';
       // pg_ctl's server would keep a pipe open for as long as it runs: only what ends itself is listened to.
       const stderr = program === 'pg_ctl' ? 'ignore' : 'pipe';
-      const child = spawn(join(this.programs, program), [...argv], { stdio: ['ignore', 'ignore', stderr], cwd: this.root, ...this.user });
+      // libpq looks for a client certificate in the home directory, and the caller's may be closed to this user.
+      const env = { ...process.env, HOME: this.root };
+      const child = spawn(join(this.programs, program), [...argv], { stdio: ['ignore', 'ignore', stderr], cwd: this.root, env, ...this.user });
       child.stderr?.on('data', (piece: Buffer) => (output += piece.toString()));
       child.once('error', reject);
       child.once('close', (code) => (code === 0 ? resolve() : reject(new Error(`${program} ${argv.join(' ')} ended with ${code}. ${output}`))));
