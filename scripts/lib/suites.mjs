@@ -59,7 +59,7 @@ const CHOICES = {
   'contract/postgresql-defaults': { setting: 'HOLDFAST_TEST_BACKUPS', usual: ['postgresql-18'], further: ['postgresql-14', 'timescaledb-17'] },
   'contract/migration-mysql': { setting: 'HOLDFAST_TEST_ENGINES', usual: ['mariadb'], further: ['mysql'] },
   'contract/migration-postgresql': { setting: 'HOLDFAST_TEST_MIGRATION', usual: ['14-postgresql-18'], further: ['16-timescaledb-17'] },
-  'contract/repositories': { setting: 'HOLDFAST_TEST_REPOSITORY', usual: ['local', 's3'], further: ['borg-ssh', 'local-ssh', 'borg'] },
+  'contract/repositories': { setting: 'HOLDFAST_TEST_REPOSITORY', usual: ['local', 's3'], further: ['borg-ssh', 'local-ssh', 'borg', 's3-garage'] },
   'contract/power-cut': { setting: 'HOLDFAST_TEST_ENGINES', usual: ['postgresql'], further: ['mysql'] },
   'machines/machine.ssh': { setting: 'HOLDFAST_TEST_SYSTEM', usual: [UNSET], further: ['debian-13'], last: ['like-ubuntu'] },
   'machines/cluster.docker': {

@@ -14,6 +14,12 @@ const HOST_SYSTEMS = [
   ],
 ];
 
+const REPOSITORIES = [
+  ['MinIO', '`contract/repositories s3`', 'the contract of repositories; in further suites versions, object lock, policies and roles'],
+  ['Garage 2.2', '`contract/repositories s3-garage`', 'the contract of repositories, except a full disk. Garage has no versions, object lock or roles'],
+  ['Borg 1.2', '`contract/repositories borg-ssh`', 'the contract of repositories; in a further suite relative paths and restricted servers'],
+];
+
 const CELLS = { works: 'works', preview: '**preview**', 'not-built': 'not built', 'not-in-engine': '–' };
 
 const table = (header, rows) => [header, header.map(() => '---'), ...rows].map((cells) => `| ${cells.join(' | ')} |`).join('\n');
@@ -78,6 +84,9 @@ export const supportMatrix = (engines, domain) => {
     '## Operating systems of hosts',
     'See [operating systems](../how-to/add-servers.md).',
     table(['system', 'suite', 'what ran'], HOST_SYSTEMS),
+    '## Servers of backup repositories',
+    '**Amazon S3 itself was not run.** See [set up a repository](../how-to/set-up-a-repository.md).',
+    table(['server', 'suite', 'what ran'], REPOSITORIES),
     '## Evidence',
     `Run a suite with \`./holdfast test 'SUITE'\`. The server has no part in the allowlist, so \`${SHARED_SUITES.allowlist}\` shows it for every engine.`,
     table(['engine', 'provider', 'suite', 'shows', 'runs'], evidenceRows(versions, domain)),

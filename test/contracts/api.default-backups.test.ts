@@ -308,3 +308,12 @@ describe('no member gets a shell beside the login of the installation’s defaul
     await expect(shell(id, 'admin')).resolves.toBeUndefined();
   }, 120_000);
 });
+
+it("only the installation's administrator may log in with the machines' own role", async () => {
+  const body = { kind: 's3', url: 's3://bucket/roles', login: { machineRole: true } };
+  await deploy('borrower', { noBackups: true }, blue);
+  for (const path of ['/clusters/borrower/backup-repository', '/default-repositories/project']) {
+    expectProblem(await api.request('PUT', path, body, blue), 403, 'forbidden');
+    expect((await api.request('PUT', path, body, inProject('blue'))).status).toBe(200);
+  }
+});

@@ -318,3 +318,23 @@ it('a list says how to get the rows that it leaves out, and --json stays as it i
   expect(first.out + next.out).toBe((await holdfast('audit --limit 2')).out);
   expect(await holdfast('audit --limit 1 --json')).toMatchObject({ err: '', out: expect.stringContaining(`"nextCursor": "${cursor}"`) });
 });
+
+describe('the login of a bucket', () => {
+  const roleArn = 'arn:aws:iam::123456789012:role/backups';
+
+  it('is refused if it is temporary', async () => {
+    const key = { AWS_ACCESS_KEY_ID: 'id', AWS_SECRET_ACCESS_KEY: 'key', AWS_SESSION_TOKEN: 'token' };
+    const env = { HOLDFAST_API_URL: await api.app.getUrl(), HOLDFAST_TOKEN_FILE: fileWith(api.token), ...key };
+    expect(await cli.holdfast('backups configure shop s3 s3://bucket'.split(' '), { env })).toMatchObject(refused('AWS_SESSION_TOKEN is set'));
+    for (const login of [{ accessKeyId: 'id', sessionToken: 'token' }, { accessKeyId: `ASIA${'A'.repeat(16)}` }]) {
+      const { status, body } = await api.request('PUT', '/clusters/shop/backup-repository', { kind: 's3', url: 's3://bucket', login });
+      expect([status, body.detail]).toEqual([400, expect.stringContaining('Temporary credentials expire')]);
+    }
+  });
+
+  it("holds no key from the environment if it is the machines' role", async () => {
+    await deploy('roled');
+    await json(`backups configure roled s3 s3://bucket --machine-role --role-arn ${roleArn} --external-id ours`);
+    expect([...stored.values()]).toContain(JSON.stringify({ machineRole: true, roleArn, externalId: 'ours' }));
+  });
+});

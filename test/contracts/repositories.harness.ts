@@ -6,7 +6,8 @@ import { GetObjectCommand, ListMultipartUploadsCommand, ListObjectsV2Command, Pu
 import type { RepositoryAccess, RepositoryFailed } from '@holdfast/domain';
 import { findSoftware } from '@holdfast/infra/toolchain';
 import { freePort } from '../support/free-ports.js';
-import { BUCKET, startS3 } from '../support/s3-server.js';
+import { startGarage } from '../support/garage-server.js';
+import { BUCKET, startS3, type S3Server } from '../support/s3-server.js';
 import { startSshd } from '../support/sshd.js';
 import { toolsDirectory } from './machine.local-harness.js';
 
@@ -28,13 +29,16 @@ export interface StorageOnDisk extends Storage {
   whileFull(work: () => Promise<void>): Promise<void>;
 }
 
-/** @param variant `local`, `local-ssh`, `borg`, `borg-ssh` or `s3`. Needs root, to mount a disk that can be made full. */
+/** @param variant `local`, `local-ssh`, `borg`, `borg-ssh`, `s3` (MinIO) or `s3-garage`. Needs root, to mount a disk that can be made full. */
 export const startStorage = async (variant: string): Promise<StorageOnDisk> => {
   const disk = mkdtempSync(join(tmpdir(), 'holdfast-storage-'));
   const resize = (size: number | string): unknown => execFileSync('mount', ['-o', `remount,size=${size}`, disk]);
   execFileSync('mount', ['-t', 'tmpfs', '-o', 'size=4g,mode=777', 'holdfast-test', disk]);
   const kind = variant.startsWith('borg') ? 'borg' : 'local';
-  const storage = variant === 's3' ? await bucket(disk) : variant.endsWith('-ssh') ? await overSsh(folder(kind, join(disk, 'backups'))) : folder(kind, join(disk, 'our backups'));
+  const server = variant === 's3' ? await startS3(disk) : variant === 's3-garage' ? await startGarage() : undefined;
+  const storage = server
+    ? bucket(server)
+    : variant.endsWith('-ssh') ? await overSsh(folder(kind, join(disk, 'backups'))) : folder(kind, join(disk, 'our backups'));
   return {
     ...storage,
     whileFull: async (work) => {
@@ -95,8 +99,7 @@ const overSsh = async (inner: Storage): Promise<Storage> => {
   };
 };
 
-const bucket = async (disk: string): Promise<Storage> => {
-  const server = await startS3(disk);
+const bucket = (server: S3Server): Storage => {
   const { location, login, client } = server;
   return {
     ...server,

@@ -1,4 +1,4 @@
-// HOLDFAST_TEST_REPOSITORY chooses one of local, local-ssh, borg, borg-ssh and s3.
+// HOLDFAST_TEST_REPOSITORY chooses one of local, local-ssh, borg, borg-ssh, s3 (MinIO) and s3-garage.
 import { execFileSync } from 'node:child_process';
 import { randomBytes, randomUUID } from 'node:crypto';
 import { readdirSync } from 'node:fs';
@@ -16,6 +16,7 @@ import { filesIn, startStorage, type StorageOnDisk } from './repositories.harnes
 
 const variant = process.env['HOLDFAST_TEST_REPOSITORY'] ?? 'local';
 const isBorg = variant.startsWith('borg');
+const isBucket = variant.startsWith('s3');
 const timeoutMs = 400_000;
 jest.setTimeout(timeoutMs);
 
@@ -145,7 +146,7 @@ it('stores nothing when a part of a transfer is killed, and purges the remains',
     return isBorg ? [...raw.values()].reduce((sum, bytes) => sum + bytes.length, 0) / FILES.large.length : raw.size;
   };
   const before = await weigh();
-  for (const victim of [/^sh$/, /^pv$/, /^bash$/, ...(isBorg ? [/^cat$/, /^python3$/] : [/^zstd$/, /^age$/, variant === 's3' ? /^rclone$/ : /^(cat|ssh)$/])]) {
+  for (const victim of [/^sh$/, /^pv$/, /^bash$/, ...(isBorg ? [/^cat$/, /^python3$/] : [/^zstd$/, /^age$/, isBucket ? /^rclone$/ : /^(cat|ssh)$/])]) {
     const transfer = await pausedPut('killed/data');
     expect(named(victim).map((pid) => sendSignal(pid, 'SIGKILL'))).toContain(true);
     await transfer.finish();
@@ -227,15 +228,19 @@ it('tells a wrong login or address from an empty repository', async () => {
 
 it('fails while the repository is away, and works when it is back', async () => {
   await storage.whileAway(async () => {
-    for (const call of [() => repository.list(''), () => repository.purge(''), () => repository.remove(['away'])]) await expectFailure(call(), variant === 's3' ? 'repository-unreachable' : 'repository-missing');
+    for (const call of [() => repository.list(''), () => repository.purge(''), () => repository.remove(['away'])]) {
+      await expectFailure(call(), isBucket ? 'repository-unreachable' : 'repository-missing');
+    }
     for (const action of ['push', 'pull', 'list']) await expectExit(1, action, 'away', 'one');
   });
   await expectExit(0, 'push', 'away', 'one');
 });
 
-it('reports a full repository, and works when there is room again', async () => {
+// Garage's folder is not on the disk that can be made full.
+if (variant !== 's3-garage') it('reports a full repository, and works when there is room again', async () => {
   // MinIO may reset the connection of a large upload before its answer is read; that is reported as unreachable.
-  await storage.whileFull(() => expectFailure(put('full', 'head -c 8M /dev/urandom'), '(repository-full|repository-unreachable .* failed to upload chunk .*(reset by peer|broken pipe|closed network connection))'));
+  const full = '(repository-full|repository-unreachable .* failed to upload chunk .*(reset by peer|broken pipe|closed network connection))';
+  await storage.whileFull(() => expectFailure(put('full', 'head -c 8M /dev/urandom'), full));
   expect(await repository.list('full')).toEqual([]);
   await holdsSoon(async () => expectContent(await put('full', 'cat one'), 'one'));
 });

@@ -11,6 +11,8 @@ export interface RepositoryLocation {
   readonly url: string;
   /** Over SSH: the server's public key, `ssh-ed25519 AAAA…`. */
   readonly hostKey?: string;
+  /** Borg over SSH: the name or path of the program on the server; `borg` when absent. */
+  readonly remotePath?: string;
   /** S3: the service's address; Amazon's when absent. */
   readonly endpoint?: string;
   readonly region?: string;
@@ -22,6 +24,15 @@ export interface RepositoryLocation {
 export interface RepositoryLogin {
   readonly accessKeyId?: string;
   readonly secretAccessKey?: string;
+  /** S3, instead of a key: the control plane and each node log in with their own role. Only an installation's administrator may choose it. */
+  readonly machineRole?: boolean;
+  /** Where the nodes' instance metadata service is, if not at the usual address. */
+  readonly metadataEndpoint?: string;
+  /** S3: a role to assume with the key or the machine's role. Its credentials are renewed. */
+  readonly roleArn?: string;
+  readonly externalId?: string;
+  /** Default: Amazon's for Amazon's buckets, and otherwise the location's endpoint. */
+  readonly stsEndpoint?: string;
   readonly sshPrivateKey?: string;
 }
 

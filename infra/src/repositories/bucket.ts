@@ -1,11 +1,13 @@
 import { addAbortSignal, type Readable } from 'node:stream';
 import { AbortMultipartUploadCommand, DeleteObjectCommand, GetObjectCommand, ListMultipartUploadsCommand, ListObjectsV2Command, ListObjectVersionsCommand, S3Client } from '@aws-sdk/client-s3';
 import { getSignedUrl } from '@aws-sdk/s3-request-presigner';
-import type { ObjectLock, PageRequest, Protection, RepositoryFailed } from '@holdfast/domain';
+import { RepositoryFailed, type ObjectLock, type PageRequest, type Protection } from '@holdfast/domain';
 import { ANSWER_BYTES_MAX, inBatches, LISTING_BYTES_MAX, ListingTooLong, NAMES_MAX, readAtMost, STREAMED_BYTES_MAX } from './limits.js';
 import { rangeOf, skippedBy } from './name-ranges.js';
 import { ignoringStatus, ObjectLocks, OBJECTS_PER_CALL, statusOf, type KnownLocks, type Version } from './object-lock.js';
-import { DEFAULT_REGION, failure, usesPathStyle, type Place } from './place.js';
+import { failure, type Place } from './place.js';
+import { credentialsOf } from './s3-credentials.js';
+import { DEFAULT_REGION, usesPathStyle } from './s3-login.js';
 
 const SIGNED_SECONDS = 3600;
 /** Few names lie between two skipped ranges. */
@@ -13,7 +15,7 @@ const KEYS_BEFORE_RANGE = 50;
 
 /** Calls `use` with the cluster's part of a bucket, and converts its errors to RepositoryFailed. */
 export const withBucket = async <T>(place: Place, known: KnownLocks, doing: string, limitMs: number, use: (bucket: Bucket) => Promise<T>): Promise<T> => {
-  const { location, login: { accessKeyId = '', secretAccessKey = '' } } = place;
+  const { location } = place;
   const checksums = location.checksums === false ? 'WHEN_REQUIRED' : 'WHEN_SUPPORTED';
   const deadline = AbortSignal.timeout(limitMs);
   const client = new S3Client({
@@ -21,7 +23,7 @@ export const withBucket = async <T>(place: Place, known: KnownLocks, doing: stri
     ignoreConfiguredEndpointUrls: true,
     region: location.region ?? DEFAULT_REGION,
     forcePathStyle: usesPathStyle(location),
-    credentials: { accessKeyId, secretAccessKey },
+    credentials: async () => ({ ...(await credentialsOf(place)) }),
     requestChecksumCalculation: checksums,
     responseChecksumValidation: checksums,
     streamCollector: (body: Readable) => readAtMost(addAbortSignal(deadline, body), ANSWER_BYTES_MAX),
@@ -30,6 +32,7 @@ export const withBucket = async <T>(place: Place, known: KnownLocks, doing: stri
   try {
     return await use(new Bucket(client, place, known));
   } catch (problem) {
+    if (problem instanceof RepositoryFailed) throw problem;
     throw failure(location, codeOf(problem), `${doing} from the control plane`, deadline.aborted ? `It timed out after ${limitMs / 60_000} minutes` : String(problem).slice(0, 2000));
   } finally {
     client.destroy();

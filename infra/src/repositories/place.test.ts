@@ -1,6 +1,7 @@
 import type { RepositoryAccess, RepositoryLocation } from '@holdfast/domain';
 import { partMebibytes } from './repositories.adapter.js';
-import { checkedName, checkedPrefix, programFailure, readPlace, refuseLinkLocal } from './place.js';
+import { checkedName, checkedPrefix, programFailure, readPlace, refuseLinkLocal, serversOf } from './place.js';
+import { stsEndpointOf } from './s3-login.js';
 
 const login = { accessKeyId: 'id', secretAccessKey: 'very/secret', sshPrivateKey: '-----BEGIN OPENSSH PRIVATE KEY-----' };
 const key = `AGE-SECRET-KEY-1${'Q'.repeat(58)}`;
@@ -31,6 +32,35 @@ it.each(['/a', '../a', 'a/../b', 'a//b', '-rf', 'a b', 'a\n', '*', 'a'.repeat(20
 
 it.each(['169.254.169.254', '2852039166', '[::ffff:a9fe:a9fe]', '[fe80::1]', '[fd00:ec2::254]'])('refuses the server %s', async (host) => {
   for (const location of [{ ...S3, endpoint: `http://${host}` }, { ...SSH, url: `ssh://me@${host}/a` }]) await expect(refuseLinkLocal(read(location))).rejects.toEqual(refused);
+});
+
+it("reads Borg's relative paths, and no other dots", () => {
+  expect(['/./a', '/~/a/b', '/./.a'].map((path) => read({ ...SSH, url: `ssh://me@h${path}` }).base)).toEqual(['/./a', '/~/a/b', '/./.a']);
+  for (const path of ['/./', '/./..', '/./../a', '/././a', '/a/./b', '/~root/a']) expect(() => read({ ...SSH, url: `ssh://me@h${path}` })).toThrow(refused);
+  const changes = [{ kind: 'local', url: 'ssh://me@h/./a' }, { remotePath: 'borg; id' }, { remotePath: '-x' }, { url: '/a', remotePath: 'borg1' }] as const;
+  for (const change of changes) {
+    expect(() => read({ ...SSH, ...change })).toThrow(refused);
+  }
+});
+
+const roleArn = 'arn:aws:iam::123456789012:role/backups';
+
+it.each([
+  { ...login, machineRole: true },
+  { roleArn },
+  { machineRole: false },
+  { ...login, roleArn: `${roleArn}\nregion=a` },
+  { ...login, roleArn, externalId: 'a\nb' },
+  { ...login, roleArn, stsEndpoint: 'http://127.0.0.1 A=b' },
+  { ...login, externalId: 'ours' },
+  { ...login, metadataEndpoint: 'http://127.0.0.1:1' },
+])('refuses the login %j', (wrong) => expect(() => read(S3, { login: wrong })).toThrow(refused));
+
+it('asks the STS of the service that has the bucket, and checks the address of another', () => {
+  const locations = [{ ...S3, region: 'eu-west-1' }, { ...S3, endpoint: 'https://s3.us-east-1.amazonaws.com' }, { ...S3, endpoint: 'https://minio.test' }];
+  expect(locations.map((location) => stsEndpointOf({ location, login })))
+    .toEqual(['https://sts.eu-west-1.amazonaws.com', 'https://sts.us-east-1.amazonaws.com', 'https://minio.test']);
+  expect(serversOf(read(S3, { login: { ...login, roleArn, stsEndpoint: 'http://[::1]:1' } }))).toEqual(['::1']);
 });
 
 it('keeps secrets that a tool prints out of errors', () => {

@@ -1,7 +1,8 @@
 import { lookup } from 'node:dns/promises';
-import { RepositoryFailed, type RepositoryAccess, type RepositoryLocation } from '@holdfast/domain';
+import { RepositoryFailed, type RepositoryAccess, type RepositoryLocation, type RepositoryLogin } from '@holdfast/domain';
 import { isLinkLocal } from '../networks/index.js';
 import { PROGRAM_SCRIPT } from './program-script.js';
+import { awsProfile, DEFAULT_REGION, rcloneConfiguration, roleEnvironment, S3_CREDENTIAL, usesRole } from './s3-login.js';
 import { STORE_SCRIPTS } from './store-scripts.js';
 
 /** An access whose every value is safe to write into scripts and configuration files. */
@@ -10,8 +11,6 @@ export interface Place extends RepositoryAccess {
   readonly base: string;
   readonly ssh?: { readonly user: string; readonly host: string; readonly port: string };
 }
-
-export const DEFAULT_REGION = 'us-east-1';
 
 const PART = String.raw`\w[\w.-]*`;
 const HOST = String.raw`[A-Za-z0-9][\w.-]*|\[[0-9A-Fa-f:.]+\]`;
@@ -22,28 +21,54 @@ const SSH_URL = new RegExp(String.raw`^ssh://(${PART})@(${HOST})(?::(\d{1,5}))?(
 const S3_URL = new RegExp(`^s3://([a-z0-9][a-z0-9.-]{2,62}(?:/${PART})*)/?$`);
 const ENDPOINT = new RegExp(String.raw`^https?://(${HOST})(:\d{1,5})?(/${PART})*/?$`);
 const HOST_KEY = /^(ssh-ed25519|ssh-rsa|ecdsa-sha2-nistp\d+) [A-Za-z0-9+/]+=*( [ -~]*)?$/;
-/** Printable characters, except those that quote or substitute in rclone's configuration. */
-const S3_CREDENTIAL = /^(?!.*(["`]|%\())[!-~]+$/;
+const ROLE_ARN = /^arn:[\w-]+:[\w+=,.@:/-]{1,2000}$/;
+/** Borg's forms of a path below the account's working or home folder. */
+const RELATIVE_START = /^(ssh:\/\/[^/]+)(\/[.~])(?=\/\w|\/\.[\w-])/;
 
 /** Throws RepositoryFailed, which never repeats the refused value: it may be a secret in the wrong field. */
 export const readPlace = (access: RepositoryAccess): Place => {
   const { location, login } = access;
   match(access.clusterId, /^\w[\w-]*$/, 'A cluster id consists of letters, digits and hyphens.');
   match(access.key, /^AGE-SECRET-KEY-1[0-9A-Z]{58}$/, 'The backup key is malformed. Copy it again from the recovery file.');
-  match(location.url, /^(?!.*\/\.\.?(\/|$))/, 'The address of a repository must not contain . or .. as a folder.');
+  const isBorgOverSsh = location.kind === 'borg' && location.url.startsWith('ssh:');
+  const relative = (isBorgOverSsh ? RELATIVE_START.exec(location.url)?.[2] : undefined) ?? '';
+  const url = relative === '' ? location.url : location.url.replace(RELATIVE_START, '$1');
+  if (location.remotePath !== undefined) {
+    match(isBorgOverSsh ? location.remotePath : '', /^[\w/.~][\w./-]*$/, "The remote path is for Borg over SSH: the name or path of the server's program.");
+  }
+  match(url, /^(?!.*\/\.\.?(\/|$))/, 'The address of a repository must not contain . or .. as a folder.');
   if (location.kind === 's3') {
     const [, base = ''] = match(location.url, S3_URL, 'Write the address of an S3 repository as s3://bucket/prefix.');
-    if (location.endpoint !== undefined) match(URL.canParse(location.endpoint) ? location.endpoint : '', ENDPOINT, 'Write the S3 endpoint as https://host or https://host:port.');
+    if (location.endpoint !== undefined) checkEndpoint(location.endpoint, 'S3');
     match(location.region ?? DEFAULT_REGION, /^[\w-]+$/, 'Write the region like eu-central-1.');
-    for (const value of [login.accessKeyId, login.secretAccessKey]) match(value, S3_CREDENTIAL, 'An S3 repository needs an access key id and a secret access key, without spaces or quotes.');
+    checkS3Login(login);
     return { ...access, base };
   }
+  if (usesRole(access)) throw new RepositoryFailed('repository-refused', 'Roles are for S3 repositories only.');
   const rule = 'Write the address of the repository as /path or ssh://user@host:port/path, with letters, digits, dots, underscores and hyphens.';
   if (!location.url.startsWith('ssh:')) return { ...access, base: match(location.url, FOLDER_URL, rule)[1] ?? '' };
-  const [, user = '', host = '', port = '22', base = ''] = match(location.url, SSH_URL, rule);
+  const [, user = '', host = '', port = '22', base = ''] = match(url, SSH_URL, rule);
   match(location.hostKey?.trim(), HOST_KEY, "A repository over SSH needs the server's public key. Copy it from /etc/ssh/ssh_host_ed25519_key.pub on the server.");
   match(login.sshPrivateKey, /^\s*-----BEGIN [A-Z ]*PRIVATE KEY-----/, 'A repository over SSH needs a private key without a passphrase.');
-  return { ...access, base, ssh: { user, host: withoutBrackets(host), port } };
+  return { ...access, base: relative + base, ssh: { user, host: withoutBrackets(host), port } };
+};
+
+const checkEndpoint = (endpoint: string, service: string): unknown =>
+  match(URL.canParse(endpoint) ? endpoint : '', ENDPOINT, `Write the ${service} endpoint as https://host or https://host:port.`);
+
+const checkS3Login = ({ accessKeyId, secretAccessKey, machineRole, metadataEndpoint, roleArn, externalId, stsEndpoint }: RepositoryLogin): void => {
+  const refuseIf = (isWrong: boolean, rule: string): void => {
+    if (isWrong) throw new RepositoryFailed('repository-refused', rule);
+  };
+  const keyRule = 'An S3 repository needs an access key id and a secret access key, without spaces or quotes.';
+  if (machineRole !== true) for (const value of [accessKeyId, secretAccessKey]) match(value, S3_CREDENTIAL, keyRule);
+  refuseIf(machineRole === true && (accessKeyId ?? secretAccessKey) !== undefined, "Log in either with an access key or with the machines' own role.");
+  refuseIf(machineRole !== true && metadataEndpoint !== undefined, "A metadata endpoint is used only with the machines' own role.");
+  refuseIf(roleArn === undefined && (externalId ?? stsEndpoint) !== undefined, 'An external id and an STS endpoint are used only with a role to assume.');
+  if (roleArn !== undefined) match(roleArn, ROLE_ARN, 'Write the role like arn:aws:iam::123456789012:role/backups.');
+  if (externalId !== undefined) match(externalId, /^[\w+=,.@:/-]{2,1224}$/, 'An external id has 2 to 1,224 letters, digits and characters of _+=,.@:/-.');
+  if (stsEndpoint !== undefined) checkEndpoint(stsEndpoint, 'STS');
+  if (metadataEndpoint !== undefined) checkEndpoint(metadataEndpoint, 'metadata');
 };
 
 const NAME_RULE = 'Object names are relative paths of at most 200 letters, digits, dots, underscores and hyphens. No part begins with a dot or a hyphen.';
@@ -58,9 +83,17 @@ const match = (value: string | undefined, pattern: RegExp, rule: string): RegExp
 
 const withoutBrackets = (host: string): string => host.replace(/^\[|\]$/g, '');
 
-export const refuseLinkLocal = async ({ ssh, location }: Place): Promise<void> => {
-  const host = location.kind === 's3' && location.endpoint !== undefined ? withoutBrackets(new URL(location.endpoint).hostname) : ssh?.host;
-  if (host === undefined) return;
+/** The hosts that a user has named, and that the control plane connects to. */
+export const serversOf = ({ ssh, location, login }: Place): string[] => {
+  if (location.kind !== 's3') return ssh === undefined ? [] : [ssh.host];
+  return [location.endpoint, login.stsEndpoint].flatMap((endpoint) => (endpoint === undefined ? [] : [withoutBrackets(new URL(endpoint).hostname)]));
+};
+
+export const refuseLinkLocal = async (place: Place): Promise<void> => {
+  for (const host of serversOf(place)) await refuseLinkLocalHost(place.location, host);
+};
+
+const refuseLinkLocalHost = async (location: RepositoryLocation, host: string): Promise<void> => {
   const addresses = await lookup(host, { all: true }).catch((cause: unknown) => {
     throw failure(location, 'repository-unreachable', 'Looking up the server', String(cause));
   });
@@ -92,13 +125,16 @@ export const PROGRAM = 'repository';
 export const programFiles = async (place: Place, ensure: (software: string) => Promise<{ binDirectory: string }>, machine: string, cache = ''): Promise<Readonly<Record<string, string>>> => {
   const { kind } = place.location;
   const settings: Record<string, string> = { cluster: place.clusterId, base: kind === 'borg' && place.ssh ? `ssh://repository${place.base}` : place.base, machine, cache };
+  const isRenewing = usesRole(place) && machine !== 'control-plane';
+  if (isRenewing) settings['role_environment'] = roleEnvironment(place);
+  if (place.location.remotePath !== undefined) settings['remote_path'] = place.location.remotePath;
   for (const [software, isNeeded] of Object.entries({ age: true, borg: kind === 'borg', rclone: kind === 's3', ssh: place.ssh !== undefined })) {
     settings[`${software}_bin`] = isNeeded ? (await ensure(software)).binDirectory : '';
   }
   return {
     key: `${place.key}\n`,
     ...sshFiles(place),
-    ...(kind === 's3' ? { 'rclone.conf': rcloneConfiguration(place) } : {}),
+    ...(kind === 's3' ? await s3Files(place, isRenewing) : {}),
     settings: Object.entries(settings).map(([name, value]) => `${name}=${quoted(value)}\n`).join(''),
     store: STORE_SCRIPTS[kind],
     [PROGRAM]: PROGRAM_SCRIPT,
@@ -131,24 +167,13 @@ LogLevel ERROR
 `,
       };
 
-export const usesPathStyle = ({ pathStyle, endpoint }: RepositoryLocation): boolean => pathStyle ?? endpoint !== undefined;
-
-/** The last three settings leave out additions of Amazon's newer SDK that other services refuse. Content-MD5 still protects each upload. */
-const rcloneConfiguration = ({ location, login }: Place): string => `[repository]
-type = s3
-provider = ${usesPathStyle(location) ? 'Other' : 'AWS'}
-endpoint = ${location.endpoint ?? ''}
-region = ${location.region ?? DEFAULT_REGION}
-force_path_style = ${usesPathStyle(location)}
-access_key_id = ${login.accessKeyId ?? ''}
-secret_access_key = ${login.secretAccessKey ?? ''}
-no_check_bucket = true
-use_multipart_etag = false
-no_head = true
-use_data_integrity_protections = false
-sign_accept_encoding = false
-use_x_id = false
-`;
+/** Nodes get and renew a role's credentials themselves. The control plane's may come from files and variables that its program cannot read. */
+const s3Files = async (place: Place, isRenewing: boolean): Promise<Record<string, string>> => {
+  const { accessKeyId = '', secretAccessKey = '' } = place.login;
+  if (isRenewing) return { 'aws.conf': awsProfile(place), 'rclone.conf': rcloneConfiguration(place, undefined) };
+  const credentials = usesRole(place) ? await (await import('./s3-credentials.js')).credentialsOf(place) : { accessKeyId, secretAccessKey };
+  return { 'aws.conf': '', 'rclone.conf': rcloneConfiguration(place, credentials) };
+};
 
 /** Turns the program's report into an error. */
 export const programFailure = ({ location, login, key }: Place, doing: string, stderr: string): RepositoryFailed => {

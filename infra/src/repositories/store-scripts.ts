@@ -65,11 +65,17 @@ const OUTDATED_RCLONE = 'The rclone of this machine is older than 1.68; see docs
 const S3 = `${SEALED}
 # Without the caller's environment, whose AWS_… and RCLONE_… variables would override the configuration.
 # Not with --quiet: newer versions report the reason of a failure as a notice.
-rclone=(env -i "PATH=$PATH" "HOME=$here" "HOLDFAST_TRANSFER=$transfer" "$rclone_bin/rclone" --config "$here/rclone.conf" --retries 1 --contimeout 10s --timeout 60s --use-server-modtime)
+read -r -a role <<< "\${role_environment:-AWS_EC2_METADATA_DISABLED=true}"
+rclone=(env -i "PATH=$PATH" "HOME=$here" "HOLDFAST_TRANSFER=$transfer" "AWS_CONFIG_FILE=$here/aws.conf" "\${role[@]}")
+rclone+=("$rclone_bin/rclone" --config "$here/rclone.conf" --retries 1 --contimeout 10s --timeout 60s --use-server-modtime)
 case $action in put | get) rclone+=(--low-level-retries 6) ;; *) rclone+=(--low-level-retries 2) ;; esac
 place=repository:$base/$cluster
 
 is_outdated() { [[ $("\${rclone[@]}" version) =~ ^rclone\\ v1\\.([0-9]+) ]] && [ "\${BASH_REMATCH[1]}" -lt 68 ]; }
+if [[ -n \${role_environment:-} && $rclone_bin != */rclone-*/bin ]] && is_outdated; then
+  echo 'repository-refused: This login needs a role. ${OUTDATED_RCLONE}' >&2
+  exit 1
+fi
 
 # rclone completes the object when its input ends. After a failure it is therefore stopped while the input is still open.
 upload() {
@@ -120,6 +126,10 @@ store_find() { local found; found=$(on_object lsf -R --files-only) && if [ -n "$
 store_list() { local folder=\${name%"\${name##*/}"}; "\${rclone[@]}" lsf -R --files-only "$place/$folder" | sed "s|^|$folder|"; }
 `;
 
+const BORG_NEEDS_PATH =
+  'Holdfast creates several repositories below this address. The server must allow that with --restrict-to-path, not --restrict-to-repository.';
+const BORG_NEEDS_PROGRAM = 'If Borg has another name on the server, give it as the remote path (--remote-path).';
+
 /**
  * A writer locks a whole Borg repository, so each cluster has two. `streams` holds what `put` stores. `files` is only locked for moments:
  * it holds logs, texts, and an empty archive for each finished stream. Archives are called NAME@VERSION, with `+` for `/`.
@@ -144,6 +154,7 @@ borg() (
   # ssh logs to a file, because Borg may notice the closed connection before it has read the reason.
   export BORG_PASSCOMMAND='cat key' BORG_BASE_DIR=\${cache:-$here/cache} BORG_RSH="\${ssh_bin@Q}/ssh -F ssh_config -E \${tmp@Q}/ssh.log" BORG_HOST_ID=$host_id
   export BORG_RELOCATED_REPO_ACCESS_IS_OK=no BORG_UNKNOWN_UNENCRYPTED_REPO_ACCESS_IS_OK=\${unencrypted:-no} BORG_DELETE_I_KNOW_WHAT_I_AM_DOING=YES
+  export BORG_REMOTE_PATH=\${remote_path:-borg}
   drop_stale_locks
   # Borg tries a lock only 20 times however long it waits, so many short waits get it sooner than a long one.
   SECONDS=0
@@ -193,7 +204,13 @@ store_read() { stage store extract "$1"; }
 store_find() { archives "$files" "$flat@*" | tail -n 1; }
 store_list() { archives "$files" "$flat*" | sed 's/@.*//; y|+|/|' || { grep -q 'does not exist' "$tmp/store.log" && is_purged; }; }
 init() { tolerate 'already exists' borg init --make-parent-dirs --encryption "$@"; }
-store_create() { on_marker init none "$base/${MARKER}" && init repokey "$streams" && init repokey "$files"; }
+store_create() {
+  { on_marker init none "$base/${MARKER}" && init repokey "$streams" && init repokey "$files"; } 2> "$tmp/created" && return
+  cat "$tmp/created" >&2
+  if grep -q 'path not allowed' "$tmp/created"; then echo '${BORG_NEEDS_PATH}' >&2
+  elif grep -qE 'not found|No such file' "$tmp/created" && grep -q 'Is borg working' "$tmp/created"; then echo '${BORG_NEEDS_PROGRAM}' >&2; fi
+  return 1
+}
 store_remove() {
   tr / + | sort -u > "$tmp/names"
   archives "$files" '*' | sort -t @ -k 1,1 | join -t @ - "$tmp/names" > "$tmp/removed" || { is_purged; return; }
@@ -227,8 +244,14 @@ store_purge() {
   [ -n "$name" ] || rm -rf "$hosts"
   ! is_purged || return 0
   for each in "$streams" "$files"; do
-    if [ -z "$name" ]; then tolerate 'does not exist' borg delete --force "$each"; else archives "$each" "$flat*" | delete "$each"; fi || return
+    if [ -z "$name" ]; then destroy "$each"; else archives "$each" "$flat*" | delete "$each"; fi || return
   done
+}
+# An append-only server keeps the repository. Its archives are deleted, and the server's owner frees their space.
+destroy() {
+  tolerate 'does not exist' borg delete --force "$1" 2> "$tmp/destroyed" && return
+  grep -q 'append-only mode' "$tmp/destroyed" || { cat "$tmp/destroyed" >&2; return 1; }
+  archives "$1" '*' | delete "$1"
 }
 `;
 

@@ -60,7 +60,8 @@ export class DebianSoftware {
 
   private currentRclone(): Promise<string | undefined> {
     const ask = (script: string): Promise<string> => this.ask(script, ['dpkg', '--print-architecture']);
-    return ensureCurrentRclone({ ask, asRoot: this.asRoot.bind(this), ensure: (name) => this.ensure(name, 'any') }, LINKS_DIRECTORY, this.settings.makerSources);
+    const ensure = (name: string): Promise<string> => this.ensure(name, 'any');
+    return ensureCurrentRclone({ ask, asRoot: this.asRoot.bind(this), ensure }, LINKS_DIRECTORY, this.settings.makerSources);
   }
 
   /** Adds the maker's source if the machine's own have only an outdated version. */

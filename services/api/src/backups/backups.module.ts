@@ -50,7 +50,7 @@ import { asDuration, readBy } from '../http/values.js';
 import { Problem, refused } from '../problems/problem.js';
 import { backupsView, repositoryKind, viewBackups, type BackupsView } from '../views/backups.view.js';
 import { DefaultRepositoriesController } from './default-repositories.controller.js';
-import { location, login, text } from './repository-input.js';
+import { location, login, refuseBorrowedRole, text } from './repository-input.js';
 
 const HOUR_MS = 3_600_000;
 const MANIFESTS_LENGTH_MAX = 32 * 2 ** 20;
@@ -123,6 +123,7 @@ export class BackupsController {
     backupsView,
   )
   async configure(@Context() context: RequestContext, @Param('cluster') name: string, @Body({ schema: repositoryBody }) { login: given = {}, reason: why, ...typed }: z.infer<typeof repositoryBody>): Promise<BackupsView> {
+    refuseBorrowedRole(context, given);
     const place = cleanLocation(typed);
     const { secrets, backups } = this.ports;
     const { cluster } = await this.locator.findBackups(context, name);
@@ -223,6 +224,7 @@ export class BackupsController {
   async import(@Context() context: RequestContext, @Body({ schema: recoveryFile.meta({ id: 'ImportBackupsBody' }) }) file: RecoveryFile): Promise<BackupsView> {
     const { store, secrets } = this.ports;
     if (context.token.permissions != null) throw new Problem(403, 'forbidden', 'An import needs an unrestricted token: a foreign backup can run programs on the machine that restores it.');
+    for (const { login: given = {} } of file.repositories) refuseBorrowedRole(context, given);
     const found = await this.readManifests(file);
     const newest = found.at(-1)?.cluster;
     if (newest === undefined) throw new Problem(404, 'unknown-backup', 'The repositories of this recovery file hold no complete backup.');

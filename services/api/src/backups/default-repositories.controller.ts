@@ -29,7 +29,7 @@ import { Answers, Context, factOf, metaOf, reason, type RequestContext } from '.
 import { notFound, Problem, refused } from '../problems/problem.js';
 import { backupsView, repositoryKind, viewBackups, type BackupsView } from '../views/backups.view.js';
 import { defaultBackupsOn } from './new-clusters.js';
-import { location, login } from './repository-input.js';
+import { location, login, refuseBorrowedRole } from './repository-input.js';
 import { refuseSharedLoginAfterShell } from './shared-login.js';
 
 const defaultBody = location.extend({ login: login.optional(), reason }).meta({ id: 'DefaultRepositoryBody' });
@@ -119,6 +119,7 @@ export class DefaultRepositoriesController {
   }
 
   private async set(context: RequestContext, project: string | undefined, { login: given = {}, reason: why, ...typed }: DefaultBody): Promise<DefaultsView> {
+    refuseBorrowedRole(context, given);
     const at = cleanLocation(typed);
     // A folder is opened on the control plane's computer, where the files of all projects are.
     if (context.token.role !== undefined && at.kind !== 's3' && !at.url.startsWith('ssh:')) {

@@ -1,6 +1,10 @@
+import type { RepositoryLogin } from '@holdfast/domain';
 import { cleanPem } from '@holdfast/domain/grammar';
 import { z } from 'zod';
+import { allows } from '../access/permissions.js';
+import type { RequestContext } from '../http/requests.js';
 import { cleanedBy, trimmed } from '../http/values.js';
+import { Problem } from '../problems/problem.js';
 import { repositoryKind } from '../views/backups.view.js';
 
 export const text = trimmed(
@@ -15,10 +19,36 @@ export const location = z.strictObject({
   kind: repositoryKind,
   url: text.meta({ description: '`s3://bucket/prefix`; for `local` and `borg`, `ssh://user@host:port/path` or a folder that the nodes and Holdfast share.' }),
   hostKey: text.optional().meta({ description: 'Over SSH: the server’s public key.' }),
+  remotePath: text.optional().meta({ description: 'Borg over SSH: the name or path of the program on the server. Default: `borg`.' }),
   endpoint: text.optional().meta({ description: 'The URL of an S3-compatible service.' }),
   region: text.optional(),
   pathStyle: z.boolean().optional(),
   checksums: z.boolean().optional().meta({ description: '`false` for services that refuse CRC32 headers.' }),
 });
 
-export const login = z.strictObject({ accessKeyId: text, secretAccessKey: text, sshPrivateKey: cleanedBy(cleanPem, z.string().max(20_000)) }).partial();
+const TEMPORARY = 'Temporary credentials expire, and backups would then stop. Use a permanent access key, a role to assume, or the machines’ own role.';
+
+export const login = z
+  .strictObject({
+    // Amazon's temporary keys begin with ASIA.
+    accessKeyId: text.refine((id) => !/^ASIA[A-Z0-9]{16,}$/.test(id), TEMPORARY),
+    secretAccessKey: text,
+    sessionToken: z
+      .string()
+      .refine(() => false, TEMPORARY)
+      .meta({ description: 'Always refused, since it would expire.' }),
+    machineRole: z.boolean().meta({ description: 'S3, instead of a key: the control plane and each node use their own role. Needs `project.manage`.' }),
+    metadataEndpoint: text.meta({ description: 'With `machineRole`: the URL of the nodes’ instance metadata service, if it is not the usual one.' }),
+    roleArn: text.meta({ description: 'S3: a role to assume with the key or the machine’s role. Its credentials are renewed.' }),
+    externalId: text,
+    stsEndpoint: text.meta({ description: 'Default: Amazon’s for Amazon’s buckets, and otherwise the repository’s endpoint.' }),
+    sshPrivateKey: cleanedBy(cleanPem, z.string().max(20_000)),
+  })
+  .partial();
+
+/** The control plane's role belongs to the installation. Whoever may use it can reach every bucket, and assume every role, that trusts it. */
+export const refuseBorrowedRole = ({ token }: RequestContext, { machineRole }: RepositoryLogin): void => {
+  if (machineRole !== true || allows(token, 'project.manage')) return;
+  const advice = 'Use an access key, or ask the installation’s administrator to set up this repository.';
+  throw new Problem(403, 'forbidden', `The machines’ own role needs an installation token with the permission project.manage. ${advice}`);
+};

@@ -2892,13 +2892,26 @@ export interface components {
             kind: "s3" | "borg" | "local";
             login?: {
                 accessKeyId?: string;
+                externalId?: string;
+                /** @description S3, instead of a key: the control plane and each node use their own role. Needs `project.manage`. */
+                machineRole?: boolean;
+                /** @description With `machineRole`: the URL of the nodes’ instance metadata service, if it is not the usual one. */
+                metadataEndpoint?: string;
+                /** @description S3: a role to assume with the key or the machine’s role. Its credentials are renewed. */
+                roleArn?: string;
                 secretAccessKey?: string;
+                /** @description Always refused, since it would expire. */
+                sessionToken?: string;
                 sshPrivateKey?: string;
+                /** @description Default: Amazon’s for Amazon’s buckets, and otherwise the repository’s endpoint. */
+                stsEndpoint?: string;
             };
             pathStyle?: boolean;
             /** @description The reason, recorded in the events. */
             reason?: string;
             region?: string;
+            /** @description Borg over SSH: the name or path of the program on the server. Default: `borg`. */
+            remotePath?: string;
             /** @description `s3://bucket/prefix`; for `local` and `borg`, `ssh://user@host:port/path` or a folder that the nodes and Holdfast share. */
             url?: string;
         };
@@ -4307,13 +4320,26 @@ export interface components {
             kind: "s3" | "borg" | "local";
             login?: {
                 accessKeyId?: string;
+                externalId?: string;
+                /** @description S3, instead of a key: the control plane and each node use their own role. Needs `project.manage`. */
+                machineRole?: boolean;
+                /** @description With `machineRole`: the URL of the nodes’ instance metadata service, if it is not the usual one. */
+                metadataEndpoint?: string;
+                /** @description S3: a role to assume with the key or the machine’s role. Its credentials are renewed. */
+                roleArn?: string;
                 secretAccessKey?: string;
+                /** @description Always refused, since it would expire. */
+                sessionToken?: string;
                 sshPrivateKey?: string;
+                /** @description Default: Amazon’s for Amazon’s buckets, and otherwise the repository’s endpoint. */
+                stsEndpoint?: string;
             };
             pathStyle?: boolean;
             /** @description The reason, recorded in the events. */
             reason?: string;
             region?: string;
+            /** @description Borg over SSH: the name or path of the program on the server. Default: `borg`. */
+            remotePath?: string;
             /** @description `s3://bucket/prefix`; for `local` and `borg`, `ssh://user@host:port/path` or a folder that the nodes and Holdfast share. */
             url: string;
         };
@@ -5067,13 +5093,26 @@ export interface components {
                     kind: "s3" | "borg" | "local";
                     pathStyle?: boolean;
                     region?: string;
+                    /** @description Borg over SSH: the name or path of the program on the server. Default: `borg`. */
+                    remotePath?: string;
                     /** @description `s3://bucket/prefix`; for `local` and `borg`, `ssh://user@host:port/path` or a folder that the nodes and Holdfast share. */
                     url: string;
                 };
                 login?: {
                     accessKeyId?: string;
+                    externalId?: string;
+                    /** @description S3, instead of a key: the control plane and each node use their own role. Needs `project.manage`. */
+                    machineRole?: boolean;
+                    /** @description With `machineRole`: the URL of the nodes’ instance metadata service, if it is not the usual one. */
+                    metadataEndpoint?: string;
+                    /** @description S3: a role to assume with the key or the machine’s role. Its credentials are renewed. */
+                    roleArn?: string;
                     secretAccessKey?: string;
+                    /** @description Always refused, since it would expire. */
+                    sessionToken?: string;
                     sshPrivateKey?: string;
+                    /** @description Default: Amazon’s for Amazon’s buckets, and otherwise the repository’s endpoint. */
+                    stsEndpoint?: string;
                 };
             }[];
         };
@@ -7006,13 +7045,26 @@ export interface components {
                     kind: "s3" | "borg" | "local";
                     pathStyle?: boolean;
                     region?: string;
+                    /** @description Borg over SSH: the name or path of the program on the server. Default: `borg`. */
+                    remotePath?: string;
                     /** @description `s3://bucket/prefix`; for `local` and `borg`, `ssh://user@host:port/path` or a folder that the nodes and Holdfast share. */
                     url: string;
                 };
                 login?: {
                     accessKeyId?: string;
+                    externalId?: string;
+                    /** @description S3, instead of a key: the control plane and each node use their own role. Needs `project.manage`. */
+                    machineRole?: boolean;
+                    /** @description With `machineRole`: the URL of the nodes’ instance metadata service, if it is not the usual one. */
+                    metadataEndpoint?: string;
+                    /** @description S3: a role to assume with the key or the machine’s role. Its credentials are renewed. */
+                    roleArn?: string;
                     secretAccessKey?: string;
+                    /** @description Always refused, since it would expire. */
+                    sessionToken?: string;
                     sshPrivateKey?: string;
+                    /** @description Default: Amazon’s for Amazon’s buckets, and otherwise the repository’s endpoint. */
+                    stsEndpoint?: string;
                 };
             }[];
         };

@@ -10,6 +10,7 @@ import { escapeLine, millisecondsOf, showBytes, showDuration, type Column } from
 import { CliFailure, EXIT } from '../problem.js';
 import { setDefault, showDefaults, unsetDefault } from './defaults.js';
 import { awaitFirstBackup } from './first-backup.js';
+import { ROLE_OPTIONS, roleOf, s3Login, type RoleOptions } from './s3-login.js';
 
 type Backups = components['schemas']['Backups'];
 
@@ -68,12 +69,15 @@ const show: Leaf<object> = {
   run: async (context, [cluster = '']) => print(context, await read(context, cluster)),
 };
 
-type RepositoryOptions = { endpoint?: string; region?: string; pathStyle?: boolean; checksums: boolean; sshKey?: string; hostKey?: string; reason?: string };
+type RepositoryOptions = RoleOptions & {
+  endpoint?: string; region?: string; pathStyle?: boolean; checksums: boolean; sshKey?: string; hostKey?: string; remotePath?: string; reason?: string;
+};
 
 const putRepository = <View>(context: CliContext, path: string, [kind, url]: readonly string[], options: RepositoryOptions): Promise<View> => {
-  const { endpoint, region, pathStyle, checksums, sshKey, hostKey, reason } = options;
-  const login = loginFor(context, kind, sshKey);
-  const body = { kind, url, endpoint, region, pathStyle, hostKey, login, reason, ...(!checksums && { checksums }) };
+  const { endpoint, region, pathStyle, checksums, sshKey, hostKey, remotePath, reason } = options;
+  // For another kind than s3, the API says why it takes no role.
+  const login = { ...roleOf(options), ...loginFor(context, kind, sshKey, options) };
+  const body = { kind, url, endpoint, region, pathStyle, hostKey, remotePath, login, reason, ...(!checksums && { checksums }) };
   return new HoldfastApi(context, REPOSITORY_TIMEOUT_MS, TESTING).send<View>('PUT', path, body);
 };
 
@@ -91,6 +95,7 @@ const configure: Leaf<RepositoryOptions & { wait?: boolean }> = {
   summary: "Set the cluster's backup repository and start daily backups, or update its credentials",
   examples: [
     'AWS_ACCESS_KEY_ID=… AWS_SECRET_ACCESS_KEY=… ./holdfast backups configure shop s3 s3://bucket/holdfast --endpoint https://s3.example.org',
+    './holdfast backups configure shop s3 s3://bucket/holdfast --region eu-central-1 --machine-role',
     './holdfast backups configure shop borg ssh://backup@vault.example.org/srv/borg --ssh-key id_backup --host-key "ssh-ed25519 AAAA…"',
     './holdfast backups configure shop borg /mnt/backups',
     './holdfast backups configure shop local /mnt/backups     # has a schedule if it replaces the default, or from support level 2',
@@ -101,8 +106,10 @@ const configure: Leaf<RepositoryOptions & { wait?: boolean }> = {
     new Option('--path-style', 's3: use path-style URLs (default with --endpoint)'),
     new Option('--no-path-style', 's3: use virtual-hosted-style URLs'),
     new Option('--no-checksums', 's3: for services that refuse CRC32 headers'),
+    ...ROLE_OPTIONS,
     SSH_KEY,
     new Option('--host-key <key>', 'ssh://: the server’s public key'),
+    new Option('--remote-path <program>', 'borg over ssh://: the name or path of Borg on the server (default: borg)'),
     reasonOption(),
   ],
   run: async (context, [cluster = '', ...place], options) => {
@@ -174,16 +181,18 @@ const download: Leaf<{ backup: string }> = {
   },
 };
 
-const importBackups: Leaf<{ sshKey?: string }> = {
+const importBackups: Leaf<RoleOptions & { sshKey?: string }> = {
   usage: 'import <file>',
   summary: "Import another installation's backups from its recovery file",
   examples: ['AWS_ACCESS_KEY_ID=… AWS_SECRET_ACCESS_KEY=… ./holdfast backups import shop.recovery.json', './holdfast backups import shop.recovery.json --ssh-key id_backup'],
-  options: [SSH_KEY],
-  run: async (context, [file = ''], { sshKey }) => {
+  options: [...ROLE_OPTIONS, SSH_KEY],
+  run: async (context, [file = ''], { sshKey, ...role }) => {
     const body = withFile(file, () => {
       const saved = JSON.parse(textIn(file)) as unknown;
       if (!isRecoveryFile(saved)) throw malformed(`${file} is not a recovery file. Give the file that ./holdfast backups recovery-file has saved.`);
-      return { ...saved, repositories: saved.repositories.map((each) => ({ ...each, login: each.login ?? loginFor(context, each.location.kind, each.location.hostKey && sshKey) })) };
+      const repositories = saved.repositories.map(({ location, ...each }) =>
+        ({ ...each, location, login: each.login ?? loginFor(context, location.kind, location.hostKey && sshKey, role) }));
+      return { ...saved, repositories };
     });
     const view = await new HoldfastApi(context, REPOSITORY_TIMEOUT_MS, TESTING).send<Backups>('POST', '/v1/backups/import', body);
     print(context, view);
@@ -197,11 +206,8 @@ const isRecoveryFile = (content: unknown): content is components['schemas']['Rec
   return Array.isArray(repositories) && repositories.every((each) => typeof each?.location?.kind === 'string');
 };
 
-const loginFor = (context: CliContext, kind: string | undefined, sshKey: string | undefined): object => {
-  const { AWS_ACCESS_KEY_ID: accessKeyId, AWS_SECRET_ACCESS_KEY: secretAccessKey } = context.env;
-  if (kind === 's3' && !(accessKeyId && secretAccessKey)) throw malformed('Set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY in the environment.');
-  return kind === 's3' ? { accessKeyId, secretAccessKey } : { sshPrivateKey: sshKey && withFile(sshKey, () => secretIn(sshKey)) };
-};
+const loginFor = (context: CliContext, kind: string | undefined, sshKey: string | undefined, role: RoleOptions): object =>
+  kind === 's3' ? s3Login(context, role) : { sshPrivateKey: sshKey && withFile(sshKey, () => secretIn(sshKey)) };
 
 const pathOf = (cluster: string): string => `/v1/clusters/${encodeURIComponent(cluster)}`;
 

@@ -69,6 +69,39 @@ const UseDefault = ({ cluster }: { cluster: Cluster }): ReactNode => {
 
 type FormProps = Pick<ComponentProps<typeof FormButton<Schemas['BackupRepositoryBody']>>, 'label' | 'title' | 'hint' | 'permission' | 'change'>;
 
+const LOGINS = [{ value: 'key', label: 'A permanent key' }, { value: 'role', label: 'The machines’ own role (for administrators)' }];
+
+const S3Login = (): ReactNode => {
+  const [login, setLogin] = useState('key');
+  const [roleArn, setRoleArn] = useState('');
+  return (
+    <>
+      <NativeSelect name="login" label="Log in with" data={LOGINS} value={login} onChange={(event) => setLogin(event.target.value)} />
+      {login === 'role' && <TextInput name="metadataEndpoint" label="Metadata service of the nodes" description="Leave it empty on Amazon EC2." />}
+      {login === 'key' && (
+        <>
+          <TextInput name="accessKeyId" label="Access key ID" required autoComplete="off" />
+          <PasswordInput name="secretAccessKey" label="Secret access key" required autoComplete="off" />
+        </>
+      )}
+      <TextInput
+        name="roleArn"
+        label="Role to assume"
+        description="Optional."
+        placeholder="arn:aws:iam::123456789012:role/backups"
+        value={roleArn}
+        onChange={(event) => setRoleArn(event.target.value)}
+      />
+      {roleArn.trim() !== '' && (
+        <>
+          <TextInput name="externalId" label="External ID" autoComplete="off" />
+          <TextInput name="stsEndpoint" label="STS endpoint" description="Leave it empty for Amazon S3 and MinIO." />
+        </>
+      )}
+    </>
+  );
+};
+
 /** @param hasFolder a folder without a location is that of provider `local` */
 export const RepositoryForm = ({ hasFolder = false, change, ...button }: FormProps & { hasFolder?: boolean }): ReactNode => {
   const [kind, setKind] = useState<Kind>('s3');
@@ -76,7 +109,10 @@ export const RepositoryForm = ({ hasFolder = false, change, ...button }: FormPro
   const submit = (form: (name: string) => string): Schemas['BackupRepositoryBody'] => {
     const given = (name: string): string | undefined => form(name) || undefined;
     const login = { accessKeyId: given('accessKeyId'), secretAccessKey: given('secretAccessKey'), sshPrivateKey: given('sshPrivateKey')?.concat('\n') };
-    return { kind, url: given('url'), endpoint: given('endpoint'), region: given('region'), hostKey: given('hostKey'), login };
+    const own = { machineRole: form('login') === 'role' || undefined, metadataEndpoint: given('metadataEndpoint') };
+    const role = { roleArn: given('roleArn'), externalId: given('externalId'), stsEndpoint: given('stsEndpoint') };
+    const place = { kind, url: given('url'), endpoint: given('endpoint'), region: given('region'), hostKey: given('hostKey'), remotePath: given('remotePath') };
+    return { ...place, login: { ...login, ...own, ...role } };
   };
   return (
     <FormButton errorsAt={['url']} {...button} verb="Test and save" change={change} submit={submit}>
@@ -86,14 +122,14 @@ export const RepositoryForm = ({ hasFolder = false, change, ...button }: FormPro
         <>
           <TextInput name="endpoint" label="Endpoint" description="Leave it empty for Amazon S3." placeholder="https://s3.example.org" />
           <TextInput name="region" label="Region" />
-          <TextInput name="accessKeyId" label="Access key ID" required autoComplete="off" />
-          <PasswordInput name="secretAccessKey" label="Secret access key" required autoComplete="off" />
+          <S3Login />
         </>
       )}
       {url.startsWith('ssh://') && (
         <>
           <TextInput name="hostKey" label="Server’s host key" placeholder="ssh-ed25519 AAAA…" required />
           <Textarea name="sshPrivateKey" label="SSH private key" required autoComplete="off" spellCheck={false} />
+          {kind === 'borg' && <TextInput name="remotePath" label="Remote path" description="The name of Borg on the server." placeholder="borg" />}
         </>
       )}
     </FormButton>

@@ -1,0 +1,74 @@
+// The control plane's credentials for a bucket. Nodes get their own: see s3-login.ts.
+import { Readable } from 'node:stream';
+import { S3Client } from '@aws-sdk/client-s3';
+import { RepositoryFailed } from '@holdfast/domain';
+import { SignatureV4 } from '@smithy/signature-v4';
+import { digestOf } from '../digest/index.js';
+import { readAtMost } from './limits.js';
+import { DEFAULT_REGION, S3_CREDENTIAL, SESSION_NAME, SESSION_SECONDS, stsEndpointOf, usesRole, type S3Access, type S3Credentials } from './s3-login.js';
+
+/** Longer than a call of the repository's program, which cannot renew what it was given. */
+const RENEW_BEFORE_MS = 10 * 60_000;
+const STS_MS = 30_000;
+const STS_ANSWER_BYTES_MAX = 64 * 1024;
+
+/** By a digest of the login and where it is used. */
+const sessions = new Map<string, S3Credentials>();
+
+/** Throws RepositoryFailed. */
+export const credentialsOf = async (access: S3Access): Promise<S3Credentials> => {
+  const {
+    login,
+    location: { region = DEFAULT_REGION },
+  } = access;
+  const key = { accessKeyId: login.accessKeyId ?? '', secretAccessKey: login.secretAccessKey ?? '' };
+  if (!usesRole(access)) return key;
+  for (const [each, { expiration }] of sessions) if (Number(expiration ?? 0) < Date.now() + RENEW_BEFORE_MS) sessions.delete(each);
+  const id = digestOf([login, region, stsEndpointOf(access)]);
+  const known = sessions.get(id);
+  if (known !== undefined) return known;
+  // Sends nothing itself: it has Amazon's chain of credential sources, and the hash for signatures.
+  const { config } = new S3Client({ region, defaultsMode: 'legacy', ...(login.machineRole !== true && { credentials: key }) });
+  const own = await config.credentials().catch((problem: unknown) => {
+    const advice = 'Give the API and the workers an instance profile, a task role or a web identity.';
+    throw new RepositoryFailed('repository-refused', `The control plane has no role of its own for ${access.location.url}: ${String(problem)}. ${advice}`);
+  });
+  const signer = new SignatureV4({ service: 'sts', region, credentials: own, sha256: config.sha256 });
+  const credentials = login.roleArn === undefined ? own : await assumeRole(access, login.roleArn, signer);
+  sessions.set(id, credentials);
+  return credentials;
+};
+
+const assumeRole = async (access: S3Access, RoleArn: string, signer: SignatureV4): Promise<S3Credentials> => {
+  const url = new URL(stsEndpointOf(access));
+  const { externalId: ExternalId } = access.login;
+  const failure = (code: RepositoryFailed['code'], reason: string): RepositoryFailed =>
+    new RepositoryFailed(code, `Assuming the role ${RoleArn} at ${url.origin} failed (repository ${access.location.url}): ${reason}`);
+  const session = { RoleArn, RoleSessionName: SESSION_NAME, DurationSeconds: String(SESSION_SECONDS), ...(ExternalId !== undefined && { ExternalId }) };
+  const body = String(new URLSearchParams({ Action: 'AssumeRole', Version: '2011-06-15', ...session }));
+  const unsigned = { host: url.host, 'content-type': 'application/x-www-form-urlencoded' };
+  const { headers } = await signer.sign({ method: 'POST', protocol: url.protocol, hostname: url.hostname, path: url.pathname, headers: unsigned, body });
+  const { status, text } = await post(url, headers, body).catch((problem: Error) => {
+    throw failure('repository-unreachable', `${(problem.cause as Error | undefined)?.message ?? problem.message}. Check the STS endpoint, then try again.`);
+  });
+  const field = (name: string): string => new RegExp(`<${name}>([^<]*)</${name}>`).exec(text)?.[1]?.trim() ?? '';
+  if (status !== 200) {
+    const reason = `${status} ${field('Code')} ${field('Message')}`
+      .replaceAll(/[^ -~]/g, ' ')
+      .trim()
+      .slice(0, 500);
+    if (status >= 500 || status === 429 || field('Code') === 'Throttling') throw failure('repository-unreachable', `${reason}. Try again.`);
+    throw failure('repository-refused', `${reason}. Check the role's trust policy, the external id and the login.`);
+  }
+  const secrets = { accessKeyId: field('AccessKeyId'), secretAccessKey: field('SecretAccessKey'), sessionToken: field('SessionToken') };
+  const expiration = new Date(field('Expiration'));
+  // They are written into rclone's configuration.
+  if (Object.values(secrets).every((value) => S3_CREDENTIAL.test(value)) && !Number.isNaN(Number(expiration))) return { ...secrets, expiration };
+  throw failure('repository-refused', 'The answer holds no credentials. Check the STS endpoint.');
+};
+
+const post = async (url: URL, headers: Record<string, string>, body: string): Promise<{ status: number; text: string }> => {
+  const response = await fetch(url, { method: 'POST', headers, body, redirect: 'error', signal: AbortSignal.timeout(STS_MS) });
+  const bytes = response.body === null ? '' : await readAtMost(Readable.fromWeb(response.body), STS_ANSWER_BYTES_MAX);
+  return { status: response.status, text: String(bytes) };
+};
