@@ -232,6 +232,25 @@ const pointInTime = (): void => {
     expect(await log.findProblem(second, CREDENTIALS, old)).toMatch(/seconds behind/);
   }, TEST_MS);
 
+  it('resumes without listing the log, and stores a file that an interrupted batch has left out', async () => {
+    await log.stop(second, CREDENTIALS);
+    for (const id of [40, 41]) await inOneSession(second, [`INSERT INTO app.note VALUES (${id}, '')`, 'FLUSH LOCAL BINARY LOGS']);
+    const [{ repository }, at] = [await scene.job(second), await moment()];
+    const program = `${second.machine.dataDirectory}/losing`;
+    const losing = `#!/bin/bash
+      [ "$*" != 'list log/' ] || exit 1
+      [[ $1 = push-all && ! -e mended ]] || exec '${repository.program}' "$@"
+      '${repository.program}' "$1" "$2" "\${@:5}"; echo 'One was lost.' >&2; exit 1`;
+    await second.machine.writeFile(program, losing, { mode: 0o700 });
+    await log.start(second, CREDENTIALS, { ...repository, program });
+    await expect(flush(second)).rejects.toThrow('One was lost.');
+    await log.stop(second, CREDENTIALS);
+    await second.machine.writeFile('mended', '');
+    await log.start(second, CREDENTIALS, { ...repository, program });
+    await flush(second);
+    expect(log.restorableUntil(backup, await archived()) >= at).toBe(true);
+  }, TEST_MS);
+
   it('keeps unarchived files from dropLog, and leaves out what a failover has lost', async () => {
     await writeRows(harness, second, [8]);
     await ask(second, 'FLUSH LOCAL BINARY LOGS');
@@ -263,7 +282,8 @@ const pointInTime = (): void => {
     });
     await writeRows(harness, first, [12]);
     await archive(first);
-    await holdsSoon(async () => expect((await archived()).length).toBeGreaterThan(before.length));
+    await flush(first);
+    expect((await archived()).filter((name) => name.startsWith('log/binlog-') && !before.includes(name))).not.toEqual([]);
     expect(log.restorableUntil(backup, await archived())).toBe(log.restorableUntil(backup, before));
   }, TEST_MS);
 };

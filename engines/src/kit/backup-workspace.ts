@@ -1,4 +1,3 @@
-import { text } from 'node:stream/consumers';
 import { setTimeout as sleep } from 'node:timers/promises';
 import {
   type BackupJob, type Command, type EngineNode, MachineUnreachable, type PipedCommand, type RestoreJob, type ServerBackup, type TransferOptions, WorkerStopping,
@@ -142,12 +141,6 @@ export const withinRoom = async <Job extends BackupJob, T>(job: Job, expected: {
     if (!(error instanceof EndedByGuard)) throw error;
     throw new NoRoomForBackup(job.node.name, 'the backup was stopped because too little free disk space was left. Free disk space, or use a larger machine.');
   }
-};
-
-/** The names under `log/`. They pass through a file in the folder, since the output of a command is cut at 1 MiB. */
-export const listArchived = async (job: BackupJob, folder: string): Promise<string[]> => {
-  await runFor(job, ['sh', '-c', '"$1" list log/ > "$2"', 'sh', job.repository.program, `${folder}/names`]);
-  return (await text(job.node.machine.download(`${folder}/names`))).split('\n');
 };
 
 /**

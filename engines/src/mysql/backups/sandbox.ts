@@ -3,7 +3,7 @@ import { CommandFailed, type RestoreJob } from '@holdfast/domain';
 import { execIn } from '@holdfast/infra/node-jobs';
 import { format } from 'mysql2';
 import {
-  BackupDamaged, BackupRefused, listArchived, marked, requireWitness, runFor, runJobFor, sandboxLog, startSandbox, throwIfDamaged, unpack, WORKSPACE,
+  BackupDamaged, BackupRefused, marked, requireWitness, runFor, runJobFor, sandboxLog, startSandbox, throwIfDamaged, unpack, WORKSPACE,
   WORKSPACE_DATA,
 } from '../../kit/backup-workspace.js';
 import { nextJob, once } from '../../kit/resumable.js';
@@ -15,6 +15,7 @@ import { pathOn } from '../layout.js';
 import { notedPosition } from '../mariadb-copy.js';
 import { countHoles, countTransactions, planReplay, type ReplayStep, restorableUntil, witnessesOf } from './archive.js';
 import { restoreOtherEngines } from './other-engines.js';
+import { listForReplay } from './replay-listing.js';
 
 const CONFIG = `${WORKSPACE}/sandbox.cnf`;
 const ACCOUNTS = `${WORKSPACE}/accounts.sql`;
@@ -201,7 +202,7 @@ export class Sandbox implements Session {
   async plan(listed?: readonly string[]): Promise<readonly ReplayStep[]> {
     const { node, at, chain: [backup] } = this.job;
     if (at === undefined) return [];
-    const names = listed ?? (await listArchived(this.job, WORKSPACE));
+    const names = listed ?? (await listForReplay(this.job));
     const steps = planReplay(backup, names, Date.parse(at));
     if (steps === undefined) throw new BackupRefused(node.name, `this backup cannot be restored to ${at}. Choose a time from ${backup.consistentAt} to ${restorableUntil(backup, names)}.`);
     if (Date.parse(at) > Date.parse(backup.consistentAt)) await requireWitness(this.job, pathOn(node, WORKSPACE), witnessesOf(backup, names, Date.parse(at)));
