@@ -35,6 +35,7 @@ const CHOICES = {
   'contract/engine-mysql.mysql': { setting: 'HOLDFAST_TEST_MYSQL', usual: [UNSET], further: ['8.4', '8.0'] },
   'contract/engine-mysql.mariadb': { setting: 'HOLDFAST_TEST_MARIADB', usual: [UNSET], further: ['11.8'] },
   'contract/engine-groups': { setting: 'HOLDFAST_TEST_GROUPS', usual: ['mariadb', 'mysql'] },
+  'contract/backups-resumed': { setting: 'HOLDFAST_TEST_RESUMED', usual: ['postgresql', 'mariadb', 'valkey'], further: ['mysql'] },
   'contract/backups-redis': { setting: 'HOLDFAST_TEST_REDIS', usual: ['valkey-9'], further: ['redis-7', 'valkey-8', 'redis-8'] },
   'contract/migration-redis': { setting: 'HOLDFAST_TEST_MIGRATE_REDIS', usual: ['redis-7 valkey-9'], further: ['redis-7 valkey-8', 'valkey-9 valkey-9', 'redis-7 redis-8', 'valkey-8 valkey-8'] },
   'contract/backups-mysql': {

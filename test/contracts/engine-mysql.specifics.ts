@@ -36,7 +36,7 @@ export const MARIADB_WORDS: Words = {
   ownPassword: (password) => `SET PASSWORD = PASSWORD(${escape(password)})`,
   listsPasswords: true,
   accounts: 'mysql.global_priv', listReplicas: 'SHOW REPLICA HOSTS', requiredMax: 1,
-  copiesAlone: false,
+  copiesAlone: true,
 };
 export const MYSQL_WORDS: Words = {
   database: 'CREATE DATABASE shop_1',
