@@ -42,6 +42,7 @@ it('stores below the home folder of an append-only server, and purges it', async
   expect(existsSync(join(home, 'backups/c/files/config'))).toBe(true);
   const same = open('/~/backups', 'borg-append');
   expect(await same.readText('base/text')).toBe('text');
+  expect(await same.downloadCommand('base/text')).toContain("--remote-path 'borg-append'");
   await repository.purge('');
   expect(await repository.list('')).toEqual([]);
 });

@@ -147,7 +147,8 @@ class Repository implements BackupRepository {
     const found = (await this.run(`Finding ${name}`, 'find', checkedName(name))).trim();
     if (location.kind === 'borg') {
       const archive = `${location.url.replace(/\/$/, '')}/${clusterId}/${found.includes('@stream-') ? 'streams' : 'files'}::${found}`;
-      return `BORG_PASSCOMMAND='cat backup.key' borg extract --stdout ${quoted(archive)}`;
+      const program = location.remotePath === undefined ? '' : ` --remote-path ${quoted(location.remotePath)}`;
+      return `BORG_PASSCOMMAND='cat backup.key' borg extract${program} --stdout ${quoted(archive)}`;
     }
     const decode = 'age -d -i backup.key | zstd -d';
     if (this.isBucket) return `curl -fsS ${quoted(await this.inBucket('Signing a URL', (bucket) => bucket.sign(name)))} | ${decode}`;
