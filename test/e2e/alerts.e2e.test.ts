@@ -29,7 +29,7 @@ const holdfast = async (...argv: string[]): Promise<string> => {
 };
 const addChannel = async (name: string, headers = {}): Promise<void> => expect((await stack.api.post('/alert-channels', { kind: 'webhook', name, url: `${hooks.url}/${name}` }, headers)).status).toBe(201);
 /** These measure the computer that runs the test. */
-const OF_THIS_COMPUTER = ['cpu', 'memory', 'disk'];
+const OF_THIS_COMPUTER = ['cpu', 'memory', 'disk', 'disk-filling'];
 const messages = () => hooks.accepted('/pager').filter(({ data }) => !OF_THIS_COMPUTER.includes(data.rule));
 let cluster: ExistingCluster;
 let primary: ClusterNode;

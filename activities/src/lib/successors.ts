@@ -1,6 +1,8 @@
 // Which replica takes over in a failover, or why none may.
 import {
   confirmsCommits,
+  hasFullDisk,
+  isStoppedByDisk,
   primaryOf,
   replicasBehind,
   SYNC_REPLICAS_REQUIRED,
@@ -108,7 +110,9 @@ export const successorsOf = async (
         primaryId,
         { answering: answering.length, fit: fit.length, silent: silentIds.map((id) => memberOf(open.cluster, id).name) },
         allowed,
-      ) ?? unconfirmedLoss(open, readings, fit, allowed);
+      ) ??
+      unconfirmedLoss(open, readings, fit, allowed) ??
+      lackOfRoom(readings, primaryId, fit);
     const isDown = (id: string): boolean => seen.some(({ node, health }) => node.machine.id === id && !health.reachable && health.because === 'down');
     const isOver =
       (problem === undefined && enough === 'one') ||
@@ -140,8 +144,14 @@ export const chooseSuccessor = async (
 ): Promise<{ successor: EngineNode; candidates: readonly FailoverCandidate[]; notice?: string }> => {
   const { fit, witnesses, candidates } = await successorsOf(open, readings, { ...search, enough: 'all' }, credentials);
   const differing = witnesses.filter(({ node }) => memberOf(open.cluster, node.name).differs !== undefined);
-  const successor = await mostAdvanced(open, [...fit, ...witnesses.filter((each) => !differing.includes(each))], credentials);
+  const successor = await mostAdvanced(open, readings, [...fit, ...witnesses.filter((each) => !differing.includes(each))], credentials);
   if (candidates.some(({ verdict }) => verdict === 'already-primary')) return { successor, candidates };
+  const noRoom = lackOfRoom(
+    readings,
+    search.primaryId,
+    [...fit, ...witnesses].filter(({ node }) => node === successor),
+  );
+  if (noRoom !== undefined) throw new NoSuccessor(noRoom, candidates);
   for (const { node } of search.allowed.dataLoss ? [] : differing) {
     if (!(await replicated(open).hasMore(node, successor, credentials))) continue;
     const sentence =
@@ -174,6 +184,22 @@ const unconfirmedLoss = (
   const writtenBytes = Number(readings.find(({ nodeId }) => nodeId === primary?.id)?.logBytes);
   const why = whyLossNeedsConsent(specOf(cluster.engine), cluster, writtenBytes - Math.max(...fit.map(({ health }) => Number(health.logBytes))));
   return why === undefined ? undefined : new ConditionNotMet('data-at-risk', why, primary?.name, true);
+};
+
+const readingOf = (readings: readonly NodeReading[], id: string): NodeReading | undefined => readings.find(({ nodeId }) => nodeId === id);
+
+/** A promotion on a full disk crashes the server, and cannot be undone. Uses the watcher's readings, since clients must not wait for new ones. */
+const lackOfRoom = (readings: readonly NodeReading[], primaryId: string, successors: readonly Answering[]): ConditionNotMet | undefined => {
+  const primary = readingOf(readings, primaryId);
+  const isFull = ({ node, health }: Answering): boolean => health.role === 'replica' && hasFullDisk(readingOf(readings, node.machine.id));
+  if (primary === undefined || !isStoppedByDisk(primary) || !successors.every(isFull)) return undefined;
+  const names = successors.map(({ node }) => node.name);
+  return new ConditionNotMet(
+    'disk-full',
+    `The disk is full on ${names.join(' and ')} too, so a failover would not help. Free disk space first.`,
+    names[0],
+    true,
+  );
 };
 
 const areGone = async ({ provider }: OpenCluster, nodeIds: readonly string[]): Promise<boolean> => {
@@ -213,12 +239,23 @@ const whyNoSuccessor = (
 };
 
 /** Returns the replica that is already promoted, else the one with the most log. */
-const mostAdvanced = async (open: OpenCluster, answering: readonly Answering[], credentials: EngineCredentials): Promise<EngineNode> => {
+const mostAdvanced = async (
+  open: OpenCluster,
+  readings: readonly NodeReading[],
+  answering: readonly Answering[],
+  credentials: EngineCredentials,
+): Promise<EngineNode> => {
   const promoted = answering.find(({ health }) => health.role === 'primary');
   if (promoted !== undefined) return promoted.node;
   // Of replicas with the same log, the one with the least left to apply takes over soonest.
   const costOf = ({ node, health }: Answering): number => health.replayLagBytes + (node.machine.id === open.cluster.endpoint?.machineId ? HOLDER_BYTES : 0);
-  const inOrder = [...answering].sort((one, other) => costOf(one) - costOf(other));
+  // But room comes first. A disk that is only nearly full counts if the primary's has just run full.
+  const primary = readingOf(readings, primaryOf(open.cluster)?.id ?? '');
+  const tightnessOf = ({ node }: Answering): number => {
+    const reading = readingOf(readings, node.machine.id);
+    return Number(hasFullDisk(reading)) + Number(hasFullDisk(primary) && reading?.isDiskShort === true);
+  };
+  const inOrder = [...answering].sort((one, other) => tightnessOf(one) - tightnessOf(other) || costOf(one) - costOf(other));
   let [best] = inOrder.map(({ node }) => node) as [EngineNode];
   for (const { node } of inOrder.slice(1)) if (await replicated(open).hasMore(node, best, credentials)) best = node;
   return best;

@@ -15,7 +15,7 @@ interface Rule extends Omit<RuleSetting, 'enabled'> {
   readonly unit?: keyof typeof LIMIT_MAX;
 }
 
-const LIMIT_MAX = { '%': 100, s: 86_400, days: 89 } as const;
+const LIMIT_MAX = { '%': 100, s: 86_400, h: 72, days: 89 } as const;
 
 /** The rules with their defaults. Of several rules that describe one cause, the first names the alert. */
 export const ALERT_RULES = {
@@ -31,6 +31,9 @@ export const ALERT_RULES = {
   'slot-lost': { summary: 'A replication slot was invalidated, or lost with its primary.', severity: 'critical', forSeconds: 0 },
   'slot-abandoned': { summary: 'A replication slot retains too much log, or was unread for a day.', severity: 'warning', forSeconds: 60, limit: 50, unit: '%' },
   'slot-unprotected': { summary: 'A replication slot would not survive a failover.', severity: 'warning', forSeconds: 900 },
+  'log-dropped': { summary: 'Log that the archive or a replica needed was dropped to protect a disk.', severity: 'critical', forSeconds: 0 },
+  'disk-full': { summary: 'A node’s disk is full.', severity: 'critical', forSeconds: 0 },
+  'disk-filling': { summary: 'A node’s disk will soon be full at its present growth.', severity: 'critical', forSeconds: 60, limit: 12, unit: 'h' },
   disk: { summary: 'A node’s disk is filling up.', severity: 'critical', forSeconds: 60, limit: 85, unit: '%' },
   memory: { summary: 'A node is low on memory.', severity: 'warning', forSeconds: 600, limit: 90, unit: '%' },
   cpu: { summary: 'A node’s CPU usage is high.', severity: 'warning', forSeconds: 900, limit: 90, unit: '%' },

@@ -8,9 +8,11 @@ import { primaryWithoutLeases } from '../health/endpoint-loss.js';
 import { watchedNodes, type ClusterReadings } from '../health/node-health.js';
 import { adviceForLag, ignoringLag } from '../health/replica-lag.js';
 import { isReplicating, writerOf } from '../migration/migration.state.js';
+import type { DiskHistory } from '../node/disk-growth.js';
 import type { MetricValues, NodeSample } from '../node/samples.js';
 import { ALERT_RULE_NAMES, ruleIn, type AlertRuleName, type AlertSettings } from './alert-settings.js';
 import { alertEvent, FAILURE, unmuted, type Alert, type AlertDescription, type AlertEvent, type ClusterAlerts } from './alerts.state.js';
+import { diskTroublesOf } from './disk-alerts.js';
 import { dnsFailuresOf } from './dns-name.js';
 import { missingBackupsOf } from './no-backups.js';
 import { slotTroublesOf } from './replication-slots.js';
@@ -34,6 +36,7 @@ export interface AlertSubject {
   readonly readings: ClusterReadings;
   /** Only recent ones. */
   readonly samples: readonly NodeSample[];
+  readonly disks?: readonly DiskHistory[];
   readonly signals: readonly AlertSignal[];
   /** Whether the replication of the cluster's migration was last seen to be broken. */
   readonly isMigrationBroken: boolean;
@@ -176,7 +179,7 @@ const findAlerts = (subject: AlertSubject, alerts: ClusterAlerts): AlertFinding[
   const failed = failures.flatMap(({ nodeId }) => nodeId ?? []);
   const lagging = isServing ? laggingOf(subject) : [];
   const all = [...failures, ...lagging, ...operationsOf(subject, alerts, failed.length > 0), ...(isServing ? [...backupsOf(subject, failed), ...migrationOf(subject, failed.length > 0), ...valuesOf(subject, failed), ...certificatesOf(subject)] : [])];
-  if (isServing) all.push(...missingBackupsOf(subject), ...slotTroublesOf(subject), ...dnsFailuresOf(subject));
+  if (isServing) all.push(...missingBackupsOf(subject), ...slotTroublesOf(subject), ...dnsFailuresOf(subject), ...diskTroublesOf(subject));
   const rests = (id = cluster.id): boolean => maintenanceOf(cluster, id, now) !== undefined;
   // An operation that fails beside a node in maintenance may have failed because of it.
   const isQuiet = ({ nodeId, cause }: AlertFinding): boolean => rests() || rests(nodeId) || (cause === FAILURE && nodeId === undefined && failed.length > 0 && failed.every((id) => rests(id)));

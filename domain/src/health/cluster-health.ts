@@ -4,6 +4,7 @@ import { FAILOVER, REPAIR, statusWord, type ExistingCluster } from '../cluster/c
 import { maintenanceOf, replaceAfterMsOf } from '../cluster/settings.decide.js';
 import { confirmsCommits } from '../cluster/sync-policy.js';
 import { nextStepOf, writerOf } from '../migration/migration.state.js';
+import { ADVICE_FOR_FULL_DISK, adviceForDisk, hasFullDisk, isStoppedByDisk, waitsForDisk, whyDiskHoldsFailover } from './disk-health.js';
 import { lostEndpoint } from './endpoint-health.js';
 import { adviceForEndpoint, canMoveEndpoint, endpointLosses } from './endpoint-loss.js';
 import type { FailoverTrigger } from './node-reading.js';
@@ -61,7 +62,8 @@ const judge = (cluster: ExistingCluster, readings: ClusterReadings, advise: (fau
     };
   }
   const warnings = [...found.flatMap(({ evidence }) => evidence ?? []), ...whyPending(cluster), ...whyUnconfirmed(cluster), ...whyDiffering(cluster)];
-  return warnings.length === 0 ? { state: 'healthy' } : { state: 'degraded', evidence: warnings.join(' ') };
+  if (warnings.length === 0) return { state: 'healthy' };
+  return { state: 'degraded', evidence: warnings.join(' '), ...(readings.nodes.some(hasFullDisk) && { advice: ADVICE_FOR_FULL_DISK }) };
 };
 
 const whyPending = ({ name, endpoint }: ExistingCluster): string[] =>
@@ -122,6 +124,7 @@ const adviceFor = (spec: EngineSpec, cluster: ExistingCluster, fault: Fault, rea
   if (running !== undefined && statusWord(cluster) === 'failing-over') return running;
   const why = whyNoFailover(spec, cluster, readings, now) ?? whatHoldsFailover(cluster, readings) ?? running;
   if (why !== undefined) return why;
+  if (isStoppedByDisk(fault)) return adviceForDisk(cluster, silentPrimary(cluster, readings) !== undefined);
   const resting = restOf(cluster, node.id, now);
   if (resting !== undefined) return `${resting}: to bring it back now, run ./holdfast clusters repair ${name}`;
   const last = Object.values(operations).at(-1);
@@ -168,7 +171,7 @@ const LEFT_FENCED_MS = 15_000;
 
 /**
  * Returns the automatic repair that is due, if any. Skips nodes in maintenance, and any group with such a member,
- * since a group is started as a whole.
+ * since a group is started as a whole. Likewise skips replicas whose disk is full, and a group in which half are.
  */
 export const neededRepair = (
   spec: EngineSpec,
@@ -177,7 +180,9 @@ export const neededRepair = (
   now: Date,
 ): { readonly leaveOut?: readonly string[] } | undefined => {
   if (writerOf(cluster) === 'source') return undefined;
-  const resting = cluster.nodes.filter(({ id }) => maintenanceOf(cluster, id, now) !== undefined).map(({ id }) => id);
+  const full = cluster.nodes.filter(({ id, role }) => role !== 'primary' && hasFullDisk(readings.find(({ nodeId }) => nodeId === id)));
+  const skipped = topologyOf(cluster).startsTogether && 2 * full.length < cluster.nodes.length ? [] : full;
+  const resting = cluster.nodes.filter((node) => skipped.includes(node) || maintenanceOf(cluster, node.id, now) !== undefined).map(({ id }) => id);
   if (resting.length === 0) return needsRepair(spec, cluster, readings, now) ? {} : undefined;
   if (topologyOf(cluster).startsTogether) return undefined;
   return needsRepair(spec, cluster, readings.filter(({ nodeId }) => !resting.includes(nodeId)), now) ? { leaveOut: resting } : undefined;
@@ -212,6 +217,7 @@ const replicationNeedsRepair: RepairRule = ({ nodes, unconfirmed, hasSoleCopy },
   if (seen === undefined) return false;
   if (seen.condition === 'closed') return true;
   if (seen.condition !== 'healthy') return primary?.status === 'fenced' && (seen.isDown === true || seen.condition === 'wrong-role') && isFaulty(seen, LEFT_FENCED_MS);
+  if (waitsForDisk(seen)) return false;
   if (spec.traits.keepsLogForDays === true && readings.some(({ isDiskShort }) => isDiskShort === true)) return true;
   // Replicas are repaired only while the primary is healthy. Otherwise the repair would wait and block a failover.
   return nodes.some((node) => {
@@ -234,7 +240,8 @@ export const isReplaceable = ({ role }: ClusterNode): boolean => role === 'membe
 export const neededReplacement = (cluster: ExistingCluster, readings: readonly NodeReading[], now: Date): { readonly replace: string } | undefined => {
   const { nodes } = cluster;
   const afterMs = replaceAfterMsOf(cluster) ?? 0;
-  if (afterMs === 0 || nodes.some(({ id }) => maintenanceOf(cluster, id, now) !== undefined)) return undefined;
+  // A new node would get the same data, and run out of room too.
+  if (afterMs === 0 || readings.some(waitsForDisk) || nodes.some(({ id }) => maintenanceOf(cluster, id, now) !== undefined)) return undefined;
   const seen = ignoringLag(readings);
   const seenAs = (is: (reading: NodeReading) => boolean): ClusterNode[] => nodes.filter(({ id }) => seen.some((reading) => reading.nodeId === id && is(reading)));
   const healthy = seenAs(({ condition, isDemoted }) => condition === 'healthy' && isDemoted !== true);
@@ -292,6 +299,7 @@ export const failoverTrigger = (cluster: ExistingCluster, readings: readonly Nod
   const silent = silentPrimary(cluster, readings);
   if (readings.some(({ isDemoted }) => isDemoted)) return { rule: 'shard-primary-demoted', afterMs: 0, readings };
   if (silent === undefined) return { rule: 'shard-primary-lost', afterMs: ELECTION_MS, readings };
+  if (isStoppedByDisk(silent)) return { rule: 'disk-full', afterMs: patienceMs(cluster, silent), readings };
   return { rule: silent.isDown === true ? 'server-down' : silent.isQuiet === true ? 'machine-silent' : 'no-answer', afterMs: patienceMs(cluster, silent), readings };
 };
 
@@ -303,6 +311,8 @@ export const whyNoFailover = (spec: EngineSpec, cluster: ExistingCluster, found:
   const replicas = cluster.nodes.filter(({ role, status }) => role === 'replica' && status === 'active').map(({ id }) => readings.find(({ nodeId }) => nodeId === id));
   const conditions = replicas.map((reading) => reading?.condition);
   if (statusWord(cluster) === 'failing-over') return 'A replica is taking over.';
+  const full = whyDiskHoldsFailover(spec, cluster, silent, replicas.filter((reading) => reading !== undefined));
+  if (full !== undefined) return full;
   if (conditions.includes('healthy') && silent.isQuiet !== true && silent.hasCrashed !== true) {
     return 'A replica is still connected to it. Either it is hung and a replica takes over within seconds, or only this worker cannot reach it.';
   }

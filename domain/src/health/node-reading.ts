@@ -22,6 +22,28 @@ export interface SlotReading {
   readonly unusedSince?: string;
 }
 
+/** What takes up a node's disk. */
+export interface DiskContents {
+  readonly dataBytes: number;
+  readonly logBytes: number;
+  /** The preserved data of a former primary. */
+  readonly keptBytes: number;
+  /** The rest of the node's folder, such as the work files of backups. */
+  readonly workBytes: number;
+  /** What is outside the node's folder. */
+  readonly otherBytes: number;
+}
+
+/** A node's disk as the watcher found it. */
+export interface DiskReading {
+  /** `freed`: it was full a moment ago, and the server has not answered since. */
+  readonly fullness?: 'full' | 'freed';
+  /** As last measured, which happens only while the disk fills. */
+  readonly contents?: DiskContents;
+  /** Sentences, if log that somebody needed was lately dropped to protect the disk. */
+  readonly dropped?: string;
+}
+
 export interface NodeFinding {
   readonly condition: NodeCondition;
   /** A sentence that begins with the node's name. For a healthy node: a warning, or empty. */
@@ -36,8 +58,9 @@ export interface NodeFinding {
   readonly isQuiet?: boolean;
   /** Unreachable nodes of a cluster whose endpoint is on nodes: the machine answers nothing at all. */
   readonly isSilent?: boolean;
-  /** Healthy and lagging nodes only: the disk is nearly full. */
+  /** The disk is nearly full, or full. */
   readonly isDiskShort?: boolean;
+  readonly disk?: DiskReading;
   /** Parameters whose configured values are not in force until the server restarts. */
   readonly pendingRestart?: readonly string[];
   /** Of a primary with change data capture. Absent if it has none. */
@@ -56,7 +79,7 @@ export interface NodeReading extends NodeFinding {
 
 /** Why the watcher began a failover. Part of `OperationAccepted`. */
 export interface FailoverTrigger {
-  readonly rule: 'server-down' | 'machine-silent' | 'no-answer' | 'shard-primary-lost' | 'shard-primary-demoted';
+  readonly rule: 'server-down' | 'disk-full' | 'machine-silent' | 'no-answer' | 'shard-primary-lost' | 'shard-primary-demoted';
   /** How long the rule waits for the primary. */
   readonly afterMs: number;
   readonly readings: readonly NodeReading[];

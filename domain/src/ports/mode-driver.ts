@@ -1,6 +1,7 @@
 import type { Topology } from '../cluster/topology.js';
 import type { EngineBackups } from './backups.js';
 import type { ChangeCapture } from './change-capture.js';
+import type { DiskKeeper } from './disk-keeper.js';
 import type { ClientPasswords, ReplicatedEngine } from './engine.js';
 import type { EngineExtensions } from './extensions.js';
 import type { MultiPrimaryEngine, ShardedEngine } from './group-engines.js';
@@ -23,6 +24,7 @@ export interface ServerPorts {
 export interface DriverParts {
   readonly passwords?: ClientPasswords;
   readonly monitor?: EngineMonitor;
+  readonly disk?: DiskKeeper;
   /** If absent, lag is not watched. */
   readonly lag?: LagGauge;
   readonly backups?: EngineBackups;

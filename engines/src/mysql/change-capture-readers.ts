@@ -1,4 +1,3 @@
-import type { EngineCredentials } from '@holdfast/domain';
 import { waitFor } from '@holdfast/infra/waiting';
 import { WrongNodeState } from '../kit/node-errors.js';
 import { replicaNameOf } from './layout.js';
@@ -11,12 +10,15 @@ const END_TIMEOUT_MS = 5_000;
 /** The commands of a connection that reads the binary log, or is about to. */
 const READS_LOG = /^(?:Binlog Dump|Register)/;
 
+/** The names of Holdfast's own accounts. */
+type OwnAccounts = Readonly<Record<'superuser' | 'replication', { readonly user: string }>>;
+
 /** Whether the account is a replica's or one that Holdfast itself connects with, as for backups and migrations. */
-const isOwn = (user: string, { superuser, replication }: EngineCredentials): boolean =>
+const isOwn = (user: string, { superuser, replication }: OwnAccounts): boolean =>
   [superuser.user, replication.user].includes(user) || replicaNameOf(user) !== undefined;
 
 /** Disconnects the clients that read the binary log, and returns the result of a run of `work` before and after which none was connected. */
-export const withoutReaders = <T extends object>(session: Session, credentials: EngineCredentials, work: () => Promise<T>): Promise<T> => {
+export const withoutReaders = <T extends object>(session: Session, credentials: OwnAccounts, work: () => Promise<T>): Promise<T> => {
   // A killed reader shows another command, but keeps its registration and its file until it has ended.
   const killed = new Set<number>();
   const foundReaders = async (): Promise<boolean> => {
@@ -40,7 +42,7 @@ export const withoutReaders = <T extends object>(session: Session, credentials: 
 };
 
 /** Removes the binary logs before `name`. The server keeps a file that somebody reads, and all later ones, so a stalled capture tool is disconnected. */
-export const purgeLogsTo = async (session: Session, name: string, credentials: EngineCredentials): Promise<void> => {
+export const purgeLogsTo = async (session: Session, name: string, credentials: OwnAccounts): Promise<void> => {
   const purge = (): Promise<object> => session.query('PURGE BINARY LOGS TO ?', [name]);
   await purge();
   const [oldest] = await session.query('SHOW BINARY LOGS');

@@ -2,6 +2,7 @@ import type { EngineDrivers, EngineRegistry } from '@holdfast/domain';
 import { mysqlSqlAdministration } from './administration/index.js';
 import { mysqlChangeCapture } from './change-capture.js';
 import type { Dialect } from './dialect.js';
+import { mysqlDisk } from './disk.js';
 import { GaleraEngine } from './galera/galera.adapter.js';
 import { GroupReplicationEngine } from './group-replication/group-replication.adapter.js';
 import { mysqlLag } from './lag.js';
@@ -17,6 +18,7 @@ const driversOf = (dialect: Dialect, group: GaleraEngine | GroupReplicationEngin
   const shared = {
     passwords: replicated.passwords,
     monitor: mysqlMonitor(dialect),
+    disk: mysqlDisk(dialect),
     lag: mysqlLag(dialect),
     sql: mysqlSqlAdministration(dialect),
     terminal: mysqlTerminal(dialect),

@@ -1,4 +1,4 @@
-import { type EngineCredentials, type ServerSize, type SyncPolicy } from '@holdfast/domain';
+import { LOG_BYTES_MIN, LOG_SHARE_OF_ROOM, type DiskSpace, type EngineCredentials, type ServerSize, type SyncPolicy } from '@holdfast/domain';
 import { POSTGRESQL_CHECK } from './spec/check.js';
 import { memoryOfPlan, settingsFor, workerProcessesFor } from './spec/tuning.js';
 import { NotASyncPolicy } from '../kit/node-errors.js';
@@ -97,8 +97,8 @@ export const OPERATION: Readonly<Record<string, string>> = {
  * How much WAL a disconnected replica or subscriber may retain without filling the disk; beyond that it needs a new copy. At most a tenth of
  * the disk, and a third of what is free.
  */
-const slotKeepBytes = ({ diskTotalBytes, diskFreeBytes, tunedFor }: MainSettings): number =>
-  clamp(Math.min(diskTotalBytes / 10, diskFreeBytes / 3), 256 * MIB, tunedFor === undefined ? 64 * GIB : Infinity);
+export const slotKeepBytes = ({ diskTotalBytes, diskFreeBytes, tunedFor }: DiskSpace & Pick<ServerSize, 'tunedFor'>): number =>
+  clamp(Math.min(diskTotalBytes / 10, diskFreeBytes * LOG_SHARE_OF_ROOM), LOG_BYTES_MIN, tunedFor === undefined ? 64 * GIB : Infinity);
 
 export interface MainSettings extends ServerSize {
   readonly diskTotalBytes: number;

@@ -1,5 +1,6 @@
 import type { EngineDrivers, EngineRegistry } from '@holdfast/domain';
 import { POSTGRESQL_ADMINISTRATION } from './administration/index.js';
+import { POSTGRESQL_DISK } from './disk.js';
 import { POSTGRESQL_LAG } from './lag.js';
 import { FLAVOURS, type PostgresqlFlavour } from './layout.js';
 import { PostgresqlEngine } from './postgresql.adapter.js';
@@ -10,7 +11,9 @@ const driversOf = (flavour: PostgresqlFlavour): EngineDrivers => {
   const server = new PostgresqlEngine({ flavour });
   const { passwords, backups, migrator, extensions, changeCapture, slots, tuning } = server;
   const parts = { passwords, backups, migrator, extensions, changeCapture, slots, tuning, terminal: postgresqlTerminal(FLAVOURS[flavour].software) };
-  return [{ topology: 'primary-replica', server, ...parts, monitor: POSTGRESQL_MONITOR, lag: POSTGRESQL_LAG, sql: POSTGRESQL_ADMINISTRATION }];
+  return [
+    { topology: 'primary-replica', server, ...parts, monitor: POSTGRESQL_MONITOR, disk: POSTGRESQL_DISK, lag: POSTGRESQL_LAG, sql: POSTGRESQL_ADMINISTRATION },
+  ];
 };
 
 export const POSTGRESQL_DRIVERS: EngineRegistry = { postgresql: driversOf('postgresql'), timescaledb: driversOf('timescaledb'), hydra: driversOf('hydra') };

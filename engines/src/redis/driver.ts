@@ -1,7 +1,8 @@
 import type { DriverParts, EngineDrivers, EngineRegistry } from '@holdfast/domain';
+import { surveyOf } from '../kit/disk-survey.js';
 import { REDIS_MONITOR } from './info.js';
 import { REDIS_LAG } from './lag.js';
-import { FLAVOURS, type RedisFlavour } from './layout.js';
+import { FLAVOURS, LAYOUT, SINGLE_LOG, type RedisFlavour } from './layout.js';
 import { RedisShardedEngine } from './redis-sharded.adapter.js';
 import { RedisEngine } from './redis.adapter.js';
 import { redisTerminal } from './terminal.js';
@@ -9,6 +10,8 @@ import { REDIS_TUNING as tuning } from './tuning.js';
 
 const partsOf = (flavour: RedisFlavour): DriverParts => ({
   monitor: REDIS_MONITOR,
+  // Replicas are served from memory, and the server rewrites its append-only file by itself.
+  disk: { survey: surveyOf(LAYOUT.data, 'appendonlydir/*.incr.aof', SINGLE_LOG) },
   lag: REDIS_LAG,
   tuning,
   terminal: redisTerminal(FLAVOURS[flavour].software),

@@ -290,4 +290,9 @@ export const MIGRATIONS: readonly Migration[] = [
       create table access.responses (id bytea primary key, sealed bytea, started_at timestamptz not null default now());
       create index responses_by_age on access.responses (started_at);`,
   },
+  // What the watcher knows of a node's disk.
+  {
+    breaksOlderPrograms: false,
+    sql: 'alter table node_health.readings add column if not exists is_disk_short boolean, add column if not exists disk jsonb',
+  },
 ];

@@ -1,10 +1,13 @@
 import { factId } from '@holdfast/activities';
 import {
-  ALERTS_FOLD, alertsStream, decideAlerts, evolveAlerts, messageOf, projectOfCluster, ruleIn, VersionConflict, type AlertRuleName, type AlertSubject, type AlertTimers, type Clock,
+  ALERTS_FOLD, alertsStream, decideAlerts, evolveAlerts, forecastDisk, messageOf, projectOfCluster, ruleIn, VersionConflict,
+  type AlertRuleName, type AlertSubject, type AlertTimers, type Clock,
   type ClusterAlerts,
 } from '@holdfast/domain';
 import { specOf } from '@holdfast/engines/specs';
-import { AlertFacts, AlertTables, NodeReadings, NodeSamples, PostgresMigrationReadings, READ_MODELS_VERSION, readModelsVersion, type AlertSource } from '@holdfast/infra/read-models';
+import {
+  AlertFacts, AlertTables, NodeReadings, NodeSamples, PostgresMigrationReadings, READ_MODELS_VERSION, readDiskHistories, readModelsVersion, type AlertSource,
+} from '@holdfast/infra/read-models';
 import { whileLocked, type Storage } from '@holdfast/infra/storage';
 import type { Logger } from 'pino';
 import { repeat } from './repeat.js';
@@ -96,6 +99,7 @@ export class Alerting {
       const some = ids.slice(at, at + CLUSTERS_AT_A_TIME);
       const now = this.clock.now();
       const [load, readings, samples] = [await source.load(some), await this.readings.of(some), await this.samples.latest(some, now)];
+      const disks = await readDiskHistories(this.storage.pool, now, some);
       for (const id of some) {
         try {
           const found = await load(id);
@@ -111,6 +115,7 @@ export class Alerting {
             cluster,
             spec: specOf(cluster.engine),
             signals,
+            disks: disks.filter(({ clusterId }) => clusterId === id),
             isMigrationBroken: isBroken,
             now,
             ...seen,
@@ -135,7 +140,9 @@ export class Alerting {
     const limitsOf = (rule: AlertRuleName): number[] => projects.map((settings) => Number(ruleIn(settings, rule).limit));
     this.scannedAtMs = now.getTime();
     const unscheduled = this.expectsBackups(source) ? await this.tables.unscheduled() : [];
-    return [...unscheduled, ...(await source.strained(now, (rule) => (rule === 'certificate' ? Math.max : Math.min)(...limitsOf(rule))))];
+    const filling = (await readDiskHistories(this.storage.pool, now)).filter((history) => forecastDisk(history) !== undefined);
+    const strained = await source.strained(now, (rule) => (rule === 'certificate' ? Math.max : Math.min)(...limitsOf(rule)));
+    return [...unscheduled, ...filling.map(({ clusterId }) => clusterId), ...strained];
   }
 
   /** Only the read models know which clusters have a schedule. */

@@ -1,13 +1,14 @@
 import { factId, findDriver, presentable, type ProviderRegistry } from '@holdfast/activities';
 import {
-  allowForMigration, authorityReference, certificateWarning, grantorOf, healthStream, HEALTHY, holderOf, identityIn, ignoringLag, isExpected, judgeDisk, judgeMember,
-  judgeReplicated, judgeShardNode, LOGINS, MachineUnreachable, secretReference, statusWord, watchedNodes, type ClusterEvent, type ClusterNode,
+  allowForMigration, authorityReference, certificateWarning, grantorOf, healthStream, HEALTHY, holderOf, identityIn, ignoringLag, isExpected, judgeMember,
+  judgeReplicated, judgeShardNode, LOGINS, secretReference, statusWord, watchedNodes, type ClusterEvent, type ClusterNode,
   type EngineCredentials, type EngineRegistry, type ExistingCluster, type HealthEvent, type LogPosition, type NodeCondition, type NodeFinding, type NodeProbe,
   type ReaderGate, type RecordedFact, type RunningOperation, type Secrets, type ServerAddress,
 } from '@holdfast/domain';
 import { presentEpoch } from '@holdfast/infra/providers';
 import type { KeptReading, NodeReadings } from '@holdfast/infra/read-models';
 import type { Admission } from './admission.js';
+import { DiskWatch } from './disk-watch.js';
 import { LagWatch, type ClusterGauge } from './lag-watch.js';
 import { MachineWatch } from './machine-watch.js';
 import { Remedies, type RemedyParts } from './remedies.js';
@@ -20,8 +21,8 @@ const INTERVAL_MS = 1_000;
 /** Faster checks just after a primary becomes unreachable, to shorten the outage. */
 const URGENT_INTERVAL_MS = 200;
 const URGENT_MS_MAX = 5_000;
-/** Disks fill slowly, and each check runs a command on the machine. */
-const DISK_INTERVAL_MS = 60_000;
+/** Presenting the epoch runs a command on each machine. */
+const EPOCH_INTERVAL_MS = 60_000;
 /** After a fault, a new condition must last this long to be recorded, so that a flapping node produces only two facts. */
 const HEALTHY_MS_MIN = 10_000;
 const ACTOR = 'system:watcher';
@@ -66,11 +67,10 @@ export class ClusterWatch {
   private readonly firsts = new Map<string, FirstFinding>();
   /** Last reported log position, by node. Not stored for a healthy node, since it changes every second. */
   private readonly logBytes = new Map<string, number>();
-  /** What is wrong with disks, by node. */
-  private readonly disks = new Map<string, NodeFinding>();
+  private readonly disks: DiskWatch;
   /** Why machines refuse this control plane, by id. */
   private refusals = new Map<string, string | undefined>();
-  private disksAskedAt = -Infinity;
+  private epochPresentedAt = -Infinity;
   private readings = new Map<string, KeptReading>();
   private stored = '';
   private operation: { readonly id: string; readonly running: RunningOperation } | undefined;
@@ -93,6 +93,12 @@ export class ClusterWatch {
     this.machines = new MachineWatch(parts.providers);
     this.renewals = new RenewalWatch(this.machines, (nodeId) => this.readings.get(nodeId));
     this.slots = new SlotWatch((cluster, node) => serverAndLogin(parts.secrets, cluster, node), parts.logger);
+    this.disks = new DiskWatch({
+      ...parts,
+      reach: (cluster, node) => serverAndLogin(parts.secrets, cluster, node),
+      keeperOf: (cluster) => findDriver(parts.engines, cluster)?.disk,
+      nowMs: () => performance.now(),
+    });
     this.withholding = parts.readerGate && new Withholding(parts, parts.readerGate);
   }
 
@@ -133,6 +139,7 @@ export class ClusterWatch {
     try {
       // Continue from the readings that the previous watcher stored and announced.
       if (this.stored === '') this.readings = new Map((await this.parts.readings.kept(this.clusterId)).map((reading) => [reading.nodeId, reading]));
+      if (this.stored === '') this.disks.resume([...this.readings.values()]);
       const cluster = this.clusterNow();
       if (cluster !== undefined) await this.lookAtAll(cluster);
       this.failure = '';
@@ -146,12 +153,13 @@ export class ClusterWatch {
   private async lookAtAll(cluster: ExistingCluster): Promise<void> {
     const nodes = watchedNodes(cluster);
     // Not awaited: a slow machine must not delay the checks of its server.
-    if (performance.now() - this.disksAskedAt > DISK_INTERVAL_MS) void Promise.all([this.lookAtDisks(cluster, nodes), this.presentEpoch(cluster)]);
+    if (performance.now() - this.epochPresentedAt > EPOCH_INTERVAL_MS) void this.presentEpoch(cluster);
     // Once the primary is lost, do not suppress faults that an operation would explain: the failover needs the replicas' real state.
     const primary = this.readings.get(nodes.find(({ role }) => role === 'primary')?.id ?? '');
     const operation = primary?.condition === 'unreachable' ? undefined : await this.runningOperation(cluster);
     const seen = await Promise.all([this.readingsOf(cluster, nodes, operation), this.readingOfEndpoint(cluster)]);
     const readings = seen.flat().filter((reading) => reading !== undefined);
+    this.disks.update({ cluster, readings }, nodes);
     this.forgetOthers(nodes);
     this.machines.keepOnly([...nodes.map(({ id }) => id), cluster.endpoint?.machineId ?? '']);
     let isHeld = true;
@@ -167,23 +175,9 @@ export class ClusterWatch {
     }
   }
 
-  private async lookAtDisks({ provider }: ExistingCluster, nodes: readonly ClusterNode[]): Promise<void> {
-    this.disksAskedAt = performance.now();
-    await Promise.all(nodes.map(async (node) => {
-      try {
-        const machine = await this.parts.providers[provider]?.get(node.id);
-        const finding = machine && judgeDisk(node, await machine.metrics());
-        if (finding === undefined) this.disks.delete(node.id);
-        else this.disks.set(node.id, finding);
-      } catch (error) {
-        // The server check already reports a lost machine.
-        if (!(error instanceof MachineUnreachable)) this.parts.logger.warn({ err: error, clusterId: this.clusterId, node: node.name }, 'The disk check of a node failed; retrying in a minute.');
-      }
-    }));
-  }
-
   /** Takes over machines that were away during a recovery, and finds out whether this control plane was replaced. */
   private async presentEpoch(cluster: ExistingCluster): Promise<void> {
+    this.epochPresentedAt = performance.now();
     const provider = this.parts.providers[cluster.provider];
     if (provider === undefined || cluster.status === 'deploying') return;
     const provisioned = [...cluster.nodes.flatMap(({ id, address }) => (address === undefined ? [] : [id])), ...(cluster.endpoint ? [cluster.endpoint.machineId] : [])];
@@ -206,7 +200,8 @@ export class ClusterWatch {
     const found = await Promise.all(nodes.map((node) => this.find(cluster, node)));
     const isInDoubt = nodes.some(({ role }, at) => (role === 'primary' || role === 'shard-primary') && found[at] === undefined);
     const dated = found.map((finding) => (isInDoubt && finding?.condition === 'replication-broken' ? undefined : finding));
-    return nodes.map((node, at) => this.readingOf(cluster, node, dated[at], operation));
+    const readings = nodes.map((node, at) => this.readingOf(cluster, node, dated[at], operation));
+    return readings.map((reading) => reading && this.disks.attach(reading, this.readings.get(reading.nodeId)));
   }
 
   /** The reading stays as it was until another finding is certain, and not explained by the operation. */
@@ -263,10 +258,10 @@ export class ClusterWatch {
   }
 
   private withWarnings(cluster: ExistingCluster, node: ClusterNode, finding: NodeFinding): NodeFinding {
-    if (finding.condition !== 'healthy' && finding.condition !== 'lagging') return finding;
-    const disk = this.disks.get(node.id);
-    const warnings = [this.refusals.get(node.id), finding.evidence, disk?.evidence, certificateWarning(cluster, node, this.parts.clock.now())];
-    return { ...disk, ...finding, ...this.slots.of(node.id), evidence: warnings.filter(Boolean).join(' ') };
+    const disk = this.disks.evidenceOf(node, finding);
+    if (finding.condition !== 'healthy' && finding.condition !== 'lagging') return { ...finding, evidence: `${disk} ${finding.evidence}`.trim() };
+    const warnings = [this.refusals.get(node.id), finding.evidence, disk, certificateWarning(cluster, node, this.parts.clock.now())];
+    return { ...finding, ...this.slots.of(node.id), evidence: warnings.filter(Boolean).join(' ') };
   }
 
   /** Returns undefined if this process stalled, which makes a timeout inconclusive. */

@@ -2,6 +2,7 @@ import { randomUUID } from 'node:crypto';
 import { deterministicUuid, factId } from '@holdfast/activities';
 import {
   acceptanceFacts, ADDITION, SHOWN_LOGINS, CLUSTER_FOLD, clusterStream, decideOperation, decideSettings, EMPTY_JOURNAL, evolveJournal, failoverTrigger,
+  DISK_FAILOVER_INTERVAL_MS,
   healthWithoutAdvice, healthStream, loginsToRetire, lostEndpoint, maintenanceOf, neededFailover, neededRepair, neededReplacement, needsCertificates,
   holderOf, needsEndpointMoved, needsEndpointTidied, operationIdOf,
   operationStream, statusWord, topologyOf, VersionConflict, type Clock, type ClusterEvent, type EventStore, type ExistingCluster, type FailoverTrigger,
@@ -48,6 +49,8 @@ export interface RemedyParts {
 export class Remedies {
   private readonly all: readonly Remedy[];
   private answeredAt = -Infinity;
+  /** Until then, a full disk causes no failover. Only a cache of the facts. */
+  private noDiskFailoverUntil = -Infinity;
   /** Background calls to Temporal. */
   private readonly calls = new Set<Promise<void>>();
 
@@ -58,7 +61,7 @@ export class Remedies {
       new Remedy(replaceEndpoint.name, neededMove, { min: 3_000, max: 5 * 60_000 }, (cluster, readings, now) =>
         cluster.busyWith?.kind === failOverCluster.name ? isEndpointLostLong(cluster, readings, now) : lostEndpoint(cluster, readings) !== undefined),
       // Retry soon, since clients cannot write.
-      new Remedy(failOverCluster.name, ofEngine(neededFailover), { min: 15_000, max: 10 * 60_000 }, (cluster) =>
+      new Remedy(failOverCluster.name, (...seen) => this.neededFailover(...seen), { min: 15_000, max: 10 * 60_000 }, (cluster) =>
         topologyOf(cluster).failoverBy === 'servers' ? cluster.busyWith?.kind === ADDITION : cluster.busyWith?.kind !== replaceEndpoint.name),
       new Remedy(replaceEndpoint.name, (cluster, readings) => (needsEndpointTidied(cluster, readings) ? {} : undefined), { min: 5_000, max: 12 * HOUR_MS }),
       new Remedy(repairCluster.name, ofEngine(neededRepair), { min: 5 * 60_000, max: 12 * HOUR_MS }, (cluster, readings) =>
@@ -92,10 +95,11 @@ export class Remedies {
       remedy.kind === retireCredentials.name
         ? { evidence: 'The grace period of an old password has ended.' }
         : (healthWithoutAdvice(cluster, { nodes: readings }) ?? {});
+    const trigger = remedy.kind === failOverCluster.name ? failoverTrigger(cluster, readings) : undefined;
+    if (trigger?.rule === 'disk-full' && (await this.hasFailedOverForDisk(cluster))) return;
     if (await this.isLeftToPeople(cluster, remedy.kind, evidence)) return;
     // Not awaited: Temporal may be down, and health checks must continue.
     if (cluster.busyWith !== undefined) return this.aside(this.takeOver(cluster, readings, cluster.busyWith, remedy.kind, evidence));
-    const trigger = remedy.kind === failOverCluster.name ? failoverTrigger(cluster, readings) : undefined;
     const offer = await offerForRemedy(this.parts.providers?.[cluster.provider], cluster, { kind: remedy.kind, input });
     if (!(await this.accept(clusterId, { kind: remedy.kind, input }, offer, evidence, trigger))) return;
     remedy.begun(now);
@@ -167,6 +171,23 @@ export class Remedies {
     const failovers = all.slice(1 + all.findIndex(({ id }) => id === autoFailoverSince)).filter(({ kind, outcome }) => kind === failOverCluster.name && outcome === 'succeeded');
     const accepted = await Promise.all(failovers.map(async ({ id }) => (await this.parts.store.readOperationBounds(id))[0]));
     return accepted.filter((fact) => fact?.meta.actor === ACTOR && now.getTime() - Date.parse(fact.at) < HOUR_MS).length;
+  }
+
+  private neededFailover(cluster: ExistingCluster, readings: readonly NodeReading[], now: Date): object | undefined {
+    const isHeld = now.getTime() < this.noDiskFailoverUntil && failoverTrigger(cluster, readings).rule === 'disk-full';
+    return isHeld ? undefined : ofEngine(neededFailover)(cluster, readings, now);
+  }
+
+  /** Counts attempts that failed too. What has filled one primary's disk will fill the next one's. */
+  private async hasFailedOverForDisk({ operations }: ExistingCluster): Promise<boolean> {
+    const { store, clock } = this.parts;
+    const failovers = Object.values(operations).filter(({ kind }) => kind === failOverCluster.name);
+    const bounds = await Promise.all(failovers.map(({ id }) => store.readOperationBounds(id)));
+    const accepted = bounds.flatMap((facts) => facts.slice(0, 1)) as RecordedFact<Extract<ClusterEvent, { type: 'OperationAccepted' }>>[];
+    const lastMs = Math.max(...accepted.filter(({ data }) => data.trigger?.rule === 'disk-full').map(({ at }) => Date.parse(at)));
+    const leftMs = lastMs + DISK_FAILOVER_INTERVAL_MS - (await store.now()).getTime();
+    this.noDiskFailoverUntil = clock.now().getTime() + leftMs;
+    return leftMs > 0;
   }
 
   /** Since the setting was last changed, if that is later. */

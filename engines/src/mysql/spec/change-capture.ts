@@ -3,7 +3,7 @@ import type { CaptureTrait } from '@holdfast/domain';
 const CAVEATS = [
   'The binary log has the password hashes of the application, the administrator and the users that it creates.',
   'Consumers must resume by GTID, and must not turn on semi-synchronous replication.',
-  'Each node keeps its log for 3 days, less when its disk is nearly full, and a new node has none from before its copy. ' +
+  'Each node keeps its log for 3 days, less when its disk is short of room, and a new node has none from before its copy. ' +
     'A consumer that is further behind gets an error, and needs a new snapshot.',
 ];
 

@@ -197,6 +197,7 @@ const RULES: Readonly<Record<FailoverTrigger['rule'], (afterMs: number) => strin
   'server-down': (ms) => (ms === 0 ? 'The primary’s machine had crashed.' : `The primary’s server was down for ${ms} ms.`),
   'machine-silent': () => 'The primary stopped responding to probes and requesting leases.',
   'no-answer': (ms) => `The primary did not respond to probes for ${ms} ms.`,
+  'disk-full': () => 'The primary’s server had stopped with a full disk, and a replica had room.',
   'shard-primary-demoted': () => 'The servers had demoted the shard’s primary to a replica.',
   'shard-primary-lost': (ms) => `The shard’s primary did not respond to probes for ${ms} ms.`,
 };

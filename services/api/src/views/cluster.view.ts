@@ -220,7 +220,10 @@ export const failoverReport = z
     acceptedAt: z.iso.datetime(),
     oldPrimary: z.string().optional(),
     newPrimary: z.string().optional(),
-    rule: z.object({ code: z.enum(['server-down', 'machine-silent', 'no-answer', 'shard-primary-lost', 'shard-primary-demoted', 'requested', 'not-recorded']), text: z.string() }),
+    rule: z.object({
+      code: z.enum(['server-down', 'disk-full', 'machine-silent', 'no-answer', 'shard-primary-lost', 'shard-primary-demoted', 'requested', 'not-recorded']),
+      text: z.string(),
+    }),
     readings: z.array(z.object({ node: z.string(), condition: z.enum(NODE_CONDITIONS), evidence: z.string(), since: z.iso.datetime(), logBytes })),
     candidates: z.array(z.object({ node: z.string(), chosen: z.boolean(), code: z.string(), text: z.string(), position: z.string().optional(), logBytes })),
     fencing: z.object({ code: z.enum(['server-stopped', 'lease-expired', 'machine-gone', 'declared-off']), text: z.string(), at: z.iso.datetime(), undone: z.boolean() }).optional(),

@@ -87,6 +87,7 @@ const writesOfPrimary = (cluster: ExistingCluster, primary: ClusterNode | undefi
   if (!isWorking(primary, seen)) return { state: 'unknown', detail: `${subject} has no current health check.` };
   const reading = seen.nodes.find(({ nodeId }) => nodeId === primary.id);
   if (reading?.isDemoted === true) return { state: 'unknown', detail: `${primary.name} is no longer the primary of its shard; the change is being recorded.` };
+  if (reading?.disk?.fullness === 'full') return { state: 'unknown', detail: `The disk of ${primary.name} is full, so writes may fail or wait.` };
   const replicas = replicasOf(cluster, primary);
   if (cluster.replication === 'sync' && cluster.unconfirmed !== true && replicas.length > 0 && !replicas.some((node) => isWorking(node, seen))) {
     const state = replicas.some((node) => isUndecided(node, seen)) ? 'unknown' : 'no';

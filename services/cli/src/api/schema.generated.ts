@@ -2648,7 +2648,7 @@ export interface components {
                 because: string;
             };
             /** @enum {string} */
-            rule: "node-down" | "failover" | "operation-stuck" | "degraded" | "operation-failed" | "backups" | "dns-name" | "no-backups" | "migration" | "slot-lost" | "slot-abandoned" | "slot-unprotected" | "disk" | "memory" | "cpu" | "connections" | "lag" | "certificate";
+            rule: "node-down" | "failover" | "operation-stuck" | "degraded" | "operation-failed" | "backups" | "dns-name" | "no-backups" | "migration" | "slot-lost" | "slot-abandoned" | "slot-unprotected" | "log-dropped" | "disk-full" | "disk-filling" | "disk" | "memory" | "cpu" | "connections" | "lag" | "certificate";
             /** @enum {string} */
             severity: "critical" | "warning";
             /**
@@ -2730,7 +2730,7 @@ export interface components {
             /** @description Only for rules that have a unit. */
             limit?: number;
             /** @enum {string} */
-            name: "node-down" | "failover" | "operation-stuck" | "degraded" | "operation-failed" | "backups" | "dns-name" | "no-backups" | "migration" | "slot-lost" | "slot-abandoned" | "slot-unprotected" | "disk" | "memory" | "cpu" | "connections" | "lag" | "certificate";
+            name: "node-down" | "failover" | "operation-stuck" | "degraded" | "operation-failed" | "backups" | "dns-name" | "no-backups" | "migration" | "slot-lost" | "slot-abandoned" | "slot-unprotected" | "log-dropped" | "disk-full" | "disk-filling" | "disk" | "memory" | "cpu" | "connections" | "lag" | "certificate";
             /** @enum {string} */
             severity: "critical" | "warning";
             summary: string;
@@ -4918,7 +4918,7 @@ export interface components {
             }[];
             rule: {
                 /** @enum {string} */
-                code: "server-down" | "machine-silent" | "no-answer" | "shard-primary-lost" | "shard-primary-demoted" | "requested" | "not-recorded";
+                code: "server-down" | "disk-full" | "machine-silent" | "no-answer" | "shard-primary-lost" | "shard-primary-demoted" | "requested" | "not-recorded";
                 text: string;
             };
             /** @enum {string} */
