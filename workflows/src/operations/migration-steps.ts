@@ -56,6 +56,7 @@ export const holdWrites = ({ step }: Given): void => {
     title: 'Close connections to the read-write address, and hold new ones.',
     deadline: '30s',
     writes: 'paused',
+    isChained: true,
     do: ({ endpoint }) => endpoint.routeEndpoint({ writesTo: NOBODY, disconnect: true }),
     undo: { title: 'Resume routing clients.', do: ({ endpoint }) => endpoint.routeEndpoint() },
   });
@@ -82,6 +83,7 @@ export const handOver = (given: Given, from: Side, { accept, ...options }: { rea
     nodes,
     deadline: '2m',
     writes: 'paused',
+    isChained: true,
     do: ({ migration }) => migration.handOver(from, options),
     // A lost primary cannot be opened, and the failover that replaces it needs the lock.
     undo: { title: `Allow writes on ${giver} again, and resume replicating from it.`, do: ({ migration }) => migration.takeBack(from), ...(from === 'target' && { skippable: true }) },
@@ -96,6 +98,7 @@ export const switchWrites = (given: Given, to: Side, fact?: () => ClusterFact): 
     nodes: [servingPrimaryOf(cluster)],
     deadline: '2m',
     writes: 'paused',
+    isChained: true,
     do: async ({ migration, record, patched }) => {
       if (fact === undefined) return migration.switchWrites(to, []);
       // Any worker can record it, so it is there before the step can be skipped because the machines' computer is away.
