@@ -16,6 +16,7 @@ import { clustersList } from './clusters-list.js';
 import { dashboard } from './dashboard.js';
 import { deploy } from './deploy.js';
 import { detection } from './detection.js';
+import { endpoint } from './endpoint.js';
 import { renderTable, type Figure } from './figures.js';
 import { docker } from './docker.js';
 import { fleet } from './fleet.js';
@@ -36,6 +37,7 @@ import { watch } from './watch.js';
 
 const BENCHMARKS: readonly Benchmark[] = [
   ...[append, replay, longHistory, stepOverhead, accept, clustersList, audit, dashboard, deploy, addNode, resync, backups, backupLatency, migration, promote],
+  endpoint,
   ...[failover, failoverOverSsh, detection, watch, pauses, resharding, docker, leases, installedPackage, backupPeers, archivePeers, archiveCheck, fleet],
 ];
 
