@@ -6,7 +6,6 @@ import {
 } from '@temporalio/workflow';
 import { FINAL_FAILURES } from '../contracts/activity-context.js';
 import type { AnswerInRun, JournalActivities, StepContext } from '../contracts/index.js';
-import type { HistoryLimit } from './history-limit.js';
 import type { StepTools } from './operation.js';
 import { activityTools, CLUSTER_TIMEOUTS } from './timeouts.js';
 
@@ -17,7 +16,8 @@ export interface StepWatch {
   /** Called after each failed round of attempts. Throwing prevents further rounds. */
   readonly roundFailed: (problem: StepProblem) => Promise<void>;
   readonly patched: (change: string) => boolean;
-  readonly history: HistoryLimit;
+  /** See HistoryLimit. */
+  readonly history: { callsRunning: number; readonly isNear: boolean; leave(): Promise<void> };
   /** Absent: any worker will do. */
   readonly taskQueue?: string;
 }

@@ -13,8 +13,8 @@ import type { ChainActivities, ChainEnd, ChainJournalActivities, ChainOrder, Ste
 import { contextFor, expectAnswer, problemOf } from './activities.js';
 import type { JournalEntry } from './journal.js';
 import type { OperationRun } from './operation-run.js';
-import type { StepTools } from './operation.js';
 import type { ListedStep } from './plan-operation.js';
+import type { ChainOfRun, StepWork } from './step-work.js';
 
 /** No deadline is watched while a chain is open, so it is closed after this long. A failover waits up to 2.6 s for a lease. */
 const OPEN_MS_MAX = 5_000;
@@ -33,11 +33,6 @@ const local = proxyLocalActivities<ChainJournalActivities>({
   localRetryThreshold: '5s',
   retry: { initialInterval: '100ms', backoffCoefficient: 2, maximumInterval: '15s' },
 });
-
-/** A step as `doStep` runs it. */
-export interface StepWork extends Pick<ListedStep, 'skippable'> {
-  readonly do: (tools: StepTools, roundFailed: (problem: StepProblem) => Promise<void>) => Promise<unknown>;
-}
 
 /** Returns the chained steps from this one on, or none if a chain would save nothing. Steps that an earlier run began are not chained. */
 const chainFrom = (run: OperationRun, first: PlannedStep, listed: readonly ListedStep[]): PlannedStep[] => {
@@ -62,15 +57,16 @@ interface Runbook {
 export const startChain = async (run: OperationRun, first: PlannedStep, { steps, results, entries }: Runbook): Promise<void> => {
   const chained = chainFrom(run, first, steps);
   if (chained.length === 0) return;
-  run.chain = new Chain(run, chained);
-  await run.chain.start(entries, results);
+  const chain = new Chain(run, chained);
+  run.chain = chain;
+  await chain.start(entries, results);
 };
 
 /**
  * Steps that one activity runs and journals, since clients wait for them. The workflow then goes through them as usual, and takes each outcome from here.
  * It decides nothing before it knows how far the chain got: from its answer, or by closing it and reading the journal. See docs/explanation/chained-steps.md.
  */
-export class Chain {
+export class Chain implements ChainOfRun {
   private readonly scope = new CancellationScope();
   private end: ChainEnd | { readonly error: unknown } | undefined;
   private done: ChainEnd['done'] = [];

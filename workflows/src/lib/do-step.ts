@@ -3,7 +3,7 @@ import { patched } from '@temporalio/workflow';
 import { PRIMARY_LOST } from '../contracts/activity-context.js';
 import type { OpenQuestion, Progress, StepProgress } from '../contracts/continuation.js';
 import { HOST_AWAY } from './activities.js';
-import type { StepWork } from './chain.js';
+import type { StepWork } from './step-work.js';
 import { now, spokenDuration, type JournalEntry } from './journal.js';
 import { HOST_ANSWERS, type AttemptEnd, type OperationRun } from './operation-run.js';
 import type { StopReason } from './run-rules.js';

@@ -9,7 +9,7 @@ import type { AttemptTimes, Continuation, Progress } from '../contracts/continua
 import { answerKey, taskQueueOf } from '../contracts/operation-workflow.js';
 import { CHANGES_OF_VERSION, clusterOf } from './before-version-0.2.js';
 import { contextFor, isUnheard, problemOf, toolsFor, type StepWatch } from './activities.js';
-import type { Chain } from './chain.js';
+import type { ChainOfRun } from './step-work.js';
 import { HistoryLimit } from './history-limit.js';
 import { Journal, Notices, now, spokenDuration, type JournalEntry } from './journal.js';
 import { withNodeNames } from './node-names.js';
@@ -50,7 +50,7 @@ export class OperationRun {
   /** Set when no further step begins: from then on nothing can be cancelled. */
   left = false;
   /** The latest steps that one activity has run. */
-  chain: Chain | undefined;
+  chain: ChainOfRun | undefined;
   private queue: Promise<Pick<StepWatch, 'taskQueue'>> | undefined;
   private attempt: Attempt | undefined;
   private attempts = 0;

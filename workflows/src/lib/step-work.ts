@@ -1,0 +1,16 @@
+import type { StepProblem } from '@holdfast/domain';
+import type { StepTools } from './operation.js';
+import type { ListedStep } from './plan-operation.js';
+
+/** A step as `doStep` runs it. */
+export interface StepWork extends Pick<ListedStep, 'skippable'> {
+  readonly do: (tools: StepTools, roundFailed: (problem: StepProblem) => Promise<void>) => Promise<unknown>;
+}
+
+/** What a run needs to know of its chain. See Chain. */
+export interface ChainOfRun {
+  readonly isFollowed: boolean;
+  readonly isOver: boolean;
+  close(): Promise<void>;
+  follow(listed: ListedStep): StepWork;
+}
