@@ -152,7 +152,8 @@ const letServe = async (open: OpenCluster, nodeId: string, credentials: EngineCr
 };
 
 const stopIfPromoted = async (open: OpenCluster, candidateId: string, credentials: EngineCredentials): Promise<void> => {
-  const candidate = await engineNode(open, candidateId);
+  // Claimed, so that a paused worker cannot promote it after this has looked.
+  const candidate = await claimedNode(open, candidateId);
   for (let look = 1; look <= PROMOTION_SHOWS_LOOKS; look += 1) {
     const health = await replicated(open).health(candidate, credentials);
     if (!health.reachable || health.role === 'primary') return replicated(open).stop(candidate, credentials, RETREAT_STOP_TIMEOUT_MS);

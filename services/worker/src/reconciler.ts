@@ -132,15 +132,17 @@ export class Reconciler {
     await this.recordInterruption(operation, run, 'forward');
     if (!isDue(before, Date.now())) return;
     await withinCallTimeout(this.client, () => this.client.workflow.getHandle(workflowIdOf(operation.operationId), run.runId).terminate(run.sentence));
-    await this.startAgain({ ...input, resume: { direction: 'forward', journal: before.journal, cause: run.sentence } }, run.sentence);
+    const { journal } = await readJournal(this.store, operation.operationId);
+    await this.startAgain({ ...input, resume: { direction: 'forward', journal, cause: run.sentence } }, run.sentence);
   }
 
   private async startClosed(operation: OpenOperation, input: OperationWorkflowInput, run: ClosedRun): Promise<void> {
     const before = await readJournal(this.store, operation.operationId);
     await this.recordInterruption(operation, run, run.exceededLimit ? 'forward' : undefined);
     if (!isDue(before, Date.now())) return;
-    const { journal, interruptions } = before;
-    const decided = interruptions.find(({ id }) => id === interruptionId(operation.operationId, run))?.data as { direction?: 'forward' } | undefined;
+    // Chained steps outlive their workflow, and go on until they find the interruption.
+    const { journal } = await readJournal(this.store, operation.operationId);
+    const decided = before.interruptions.find(({ id }) => id === interruptionId(operation.operationId, run))?.data as { direction?: 'forward' } | undefined;
     // Never undo a completed operation: clients may have written since.
     const direction = journal.pointOfNoReturnPassed || run.completed || run.exceededLimit ? 'forward' : (decided?.direction ?? 'undo');
     await this.startAgain({ ...input, resume: { direction, journal, cause: run.sentence } }, run.sentence);
