@@ -60,6 +60,10 @@ export const jobs = (harness: () => ProviderHarness, machine: () => Machine): vo
       await expect(waitForJob(machine(), job(WAITING), never)).rejects.toMatchObject({ name: 'JobLost' });
     });
 
+    it('refuses a value that would set a second variable', async () => {
+      await expect(execJob(machine(), job('true', { env: { WORD: 'one\0OTHER=two' } }), never)).rejects.toThrow('WORD contains a NUL');
+    });
+
     it('does not start again by itself after a reboot', async () => {
       await expect(interrupt(machine(), new WorkerStopping())).rejects.toThrow(WorkerStopping);
       await harness().provider.reboot(machine().id);

@@ -88,6 +88,9 @@ export const startJob = async (machine: Machine, job: NodeJob): Promise<void> =>
 };
 
 const orderOf = ({ argv, env = {}, cwd = '.', stdin = '', guard = '' }: JobCommand): Buffer => {
+  // Its remainder would become a variable of its own.
+  const split = Object.keys(env).find((name) => env[name]?.includes('\0'));
+  if (split !== undefined) throw new Error(`The job cannot be started: its variable ${split} contains a NUL character.`);
   const environment = Object.entries(env)
     .map(([name, value]) => `${name}=${value}`)
     .join('\0');

@@ -40,6 +40,8 @@ pipe($pipe{$_}, $end{$_}) or die "pipe: $!\n" for 'stdout', 'stderr';
 my $pid = fork // die "fork: $!\n";
 if (!$pid) {
   close $lock;
+  # systemd starts services with SIGPIPE ignored.
+  $SIG{PIPE} = 'DEFAULT';
   if ($input eq '') { open(STDIN, '<', '/dev/null') }
   else {
     pipe(my $read, my $write) or die "pipe: $!\n";
