@@ -61,7 +61,7 @@ const assumeRole = async (access: S3Access, RoleArn: string, signer: SignatureV4
     throw failure('repository-refused', `${reason}. Check the role's trust policy, the external id and the login.`);
   }
   const secrets = { accessKeyId: field('AccessKeyId'), secretAccessKey: field('SecretAccessKey'), sessionToken: field('SessionToken') };
-  const expiration = new Date(field('Expiration'));
+  const expiration = new Date(Math.min(Date.parse(field('Expiration')), Date.now() + SESSION_SECONDS * 1000));
   // They are written into rclone's configuration.
   if (Object.values(secrets).every((value) => S3_CREDENTIAL.test(value)) && !Number.isNaN(Number(expiration))) return { ...secrets, expiration };
   throw failure('repository-refused', 'The answer holds no credentials. Check the STS endpoint.');

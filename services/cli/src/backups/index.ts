@@ -190,6 +190,8 @@ const importBackups: Leaf<RoleOptions & { sshKey?: string }> = {
     const body = withFile(file, () => {
       const saved = JSON.parse(textIn(file)) as unknown;
       if (!isRecoveryFile(saved)) throw malformed(`${file} is not a recovery file. Give the file that ./holdfast backups recovery-file has saved.`);
+      if (role.machineRole !== true && saved.repositories.some(({ login }) => login?.machineRole === true))
+        throw malformed(`${file} asks for this installation's own cloud role. Check its endpoints, then add --machine-role.`);
       const repositories = saved.repositories.map(({ location, ...each }) =>
         ({ ...each, location, login: each.login ?? loginFor(context, location.kind, location.hostKey && sshKey, role) }));
       return { ...saved, repositories };
