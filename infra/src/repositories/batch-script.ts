@@ -77,6 +77,9 @@ push_together() {
   room=$(($(stat -f -c '%a * %S' "$tmp") / 3))
   size=$(($(sed -n 's/^MemAvailable: *\([0-9]*\).*/\1/p' /proc/meminfo) * 1024 / 8))
   room=$((room < size ? room : size))
+  # A container sees its host's memory, but /dev/shm counts against its own limit.
+  size=$(cat /sys/fs/cgroup/memory.max 2> /dev/null)
+  [[ ! $size =~ ^[0-9]+$ ]] || room=$((room < size / 16 ? room : size / 16))
   room=$((room < ${GROUP_BYTES_MAX} ? room : ${GROUP_BYTES_MAX}))
   sizes=($(stat -Lc %s -- "@{files[@]}" 2> /dev/null)) || return
   on_names lsf -R --files-only "$place/$prefix" > "$tmp/present" &
