@@ -58,6 +58,8 @@ export const completeClone = async (dialect: Dialect, copying: Copying): Promise
 const fetchFiles = async (dialect: Dialect, copying: Copying): Promise<Fetched> => {
   const { node, upstream, credentials } = copying;
   await node.machine.run({ argv: ['mkdir', FETCHED], timeoutMs: QUERY_TIMEOUT_MS });
+  // Not while the tables are locked.
+  await Promise.all([node, upstream].map(({ machine }) => machine.ensureSoftware('age', 'any')));
   const fetch = async (session: Session): Promise<Fetched> => {
     const tables = await listOtherTables(session);
     const position = await whileFlushed(session, tables, async () => {
