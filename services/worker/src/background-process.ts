@@ -77,6 +77,8 @@ export class BackgroundProcess {
   async run(signal: AbortSignal): Promise<void> {
     while (!signal.aborted) {
       const end = await this.runOnce(signal).catch((error: unknown) => ({ err: error }));
+      // Orders are left if the process could not be started. Temporal retries them.
+      this.waiting?.splice(0);
       this.forwarder.failAll(`${EXITED}. See the worker log.`);
       if (signal.aborted) break;
       this.hasExited = true;
