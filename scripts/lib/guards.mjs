@@ -188,6 +188,7 @@ export const GUARDS = {
   'domain/src/health/disk-': ['e2e/filling-disk', 'contract/disks'],
   'engines/src/postgresql/disk': ['contract/disks', 'e2e/filling-disk'],
   'engines/src/mysql/disk': ['contract/disks'],
+  'engines/src/kit/migration-copy': ['contract/migration-*'],
   'engines/src/kit/disk-survey': ['contract/disks'],
   'infra/src/read-models/disk-histories': ['contract/disks', 'contract/alerts'],
   'services/worker/src/lag-watch': ['contract/replica-lag'],

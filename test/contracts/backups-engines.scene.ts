@@ -87,7 +87,7 @@ export const dyingAtSandbox = (node: EngineNode): EngineNode => {
       if (typeof value !== 'function') return value;
       if (isDead) throw new Error('The worker is dead.');
       return (...args: unknown[]): unknown => {
-        isDead = key === 'ensureService' && (args[0] as { name: string }).name === WORKSPACE;
+        isDead = key === 'ensureService' && [WORKSPACE, 'backup-inspection'].includes((args[0] as { name: string }).name);
         return value.apply(target, args);
       };
     },
