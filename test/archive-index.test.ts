@@ -90,10 +90,10 @@ describe.each([POSTGRESQL, MYSQL])('the index of $name', (engine) => {
         await live(scene, engine, events, era, check);
         await check();
         scene.backups = scene.backups.slice(-1);
-        let count = 0;
-        for (let left = 3; left > 0; left = scene.names.length < count ? 3 : left - 1) {
-          count = scene.names.length;
+        for (let left = 3; left > 0;) {
+          const count = scene.names.length;
           await scene.check();
+          left = scene.names.length < count ? 3 : left - 1;
         }
         await check();
         // Marks and empty segments that newer ones have replaced may stay until their run expires.

@@ -23,7 +23,7 @@ export const pageOf = (sorted: readonly string[], prefix: string, { after, skip,
   const page: string[] = [];
   for (let at = Math.max(firstFrom(prefix), after === undefined ? 0 : firstFrom(`${after}\0`)); page.length < limit;) {
     const name = sorted[at];
-    if (name === undefined || !name.startsWith(prefix)) break;
+    if (!name?.startsWith(prefix)) break;
     const range = ranges.at(-1);
     if (range !== undefined && range.from <= name) at = Math.max(at, firstFrom(String(ranges.pop()?.to)));
     else at = page.push(name) && at + 1;

@@ -68,7 +68,7 @@ class KeptSession implements Closable {
     return new Promise((opened, failed) => {
       const options = { ...this.limits, onBroken: () => (this.isBroken = true), currentQueryTimeoutMs: () => this.limits.queryTimeoutMs };
       const hold = (session: Session): Promise<void> =>
-        new Promise((resolve, reject) => opened({ session, ended, end: (error) => (error === undefined ? resolve() : reject(error as Error)) }));
+        new Promise((resolve, reject) => opened({ session, ended, end: (error) => (error === undefined ? resolve() : reject(error)) }));
       const ended: Promise<unknown> = withSession(this.node, this.login, hold, options);
       ended.catch(failed);
     });

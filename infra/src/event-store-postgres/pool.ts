@@ -137,7 +137,8 @@ export const whileLocked = async (pool: Pool, lock: number, work: (lost: AbortSi
   try {
     isHeld = await tryLock(session, lock, isShared);
     if (!isHeld) return false;
-    const ask: SessionQuery = async (text, values = []) => (await session.query({ text, values, query_timeout: PULSE_TIMEOUT_MS } as QueryConfig)).rows;
+    const ask = async <Row extends QueryResultRow>(text: string, values: unknown[] = []): Promise<Row[]> =>
+      (await session.query<Row>({ text, values, query_timeout: PULSE_TIMEOUT_MS } as QueryConfig)).rows;
     await pulse(ask);
     const done = new AbortController();
     const pulsing = keepAlive(() => pulse(ask), AbortSignal.any([done.signal, lost.signal]), onError);
