@@ -1,4 +1,4 @@
-import type { ServerAddress } from '@holdfast/domain';
+import { messageOf, type ServerAddress } from '@holdfast/domain';
 import { keptConnections, type Closable } from '@holdfast/infra/networks';
 import { errorCode, isConnectionProblem, TOO_MANY_CONNECTIONS, withSession, type ConnectOptions, type Login, type Session } from './sql.js';
 
@@ -68,9 +68,11 @@ class KeptSession implements Closable {
     return new Promise((opened, failed) => {
       const options = { ...this.limits, onBroken: () => (this.isBroken = true), currentQueryTimeoutMs: () => this.limits.queryTimeoutMs };
       const hold = (session: Session): Promise<void> =>
-        new Promise((resolve, reject) => opened({ session, ended, end: (error) => (error === undefined ? resolve() : reject(error)) }));
+        new Promise((resolve, reject) => opened({ session, ended, end: (error) => (error === undefined ? resolve() : reject(asError(error))) }));
       const ended: Promise<unknown> = withSession(this.node, this.login, hold, options);
       ended.catch(failed);
     });
   }
 }
+
+const asError = (error: unknown): Error => (error instanceof Error ? error : new Error(messageOf(error)));
