@@ -1,4 +1,5 @@
 // The real keepers of backups on a real event store. Nodes and repositories are simulated: every cluster has the same generated archive.
+import { readFileSync } from 'node:fs';
 import type { BackupPorts } from '@holdfast/activities';
 import type { BackupEvent, ListPage } from '@holdfast/domain';
 import type { PostgresEventStore } from '@holdfast/infra/event-store-postgres';
@@ -31,6 +32,9 @@ export const monthOfBackups = (): BackupEvent[] => {
   ];
 };
 
+/** Not `maxRSS`, which a process inherits from its parent. */
+export const peakMemoryMb = (): number => Number(/VmHWM:\s*(\d+)/.exec(readFileSync('/proc/self/status', 'utf8'))?.[1]) / 1024;
+
 export interface KeeperProgress {
   /** Checks that have reached their end. */
   looks: number;
@@ -44,8 +48,12 @@ export const startKeepers = (store: PostgresEventStore, signal: AbortSignal): { 
   setInterval(() => names.push(...archiver.write()), SEGMENT_MS).unref();
   const [progress, seen] = [{ looks: 0, clusters: 0 }, new Set<string>()];
   const nothing = async (): Promise<undefined> => undefined;
-  // Through a buffer, so that the names take memory and time like those from a network.
-  const listPage: ListPage = async (prefix, request) => JSON.parse(Buffer.from(JSON.stringify(pageOf(names, prefix, request))).toString()) as string[];
+  const listPage: ListPage = async (prefix, request) => {
+    // Checks that are under way at the end must not outlast the store.
+    if (signal.aborted) await new Promise(() => undefined);
+    // Through a buffer, so that the names take memory and time like those from a network.
+    return JSON.parse(Buffer.from(JSON.stringify(pageOf(names, prefix, request))).toString()) as string[];
+  };
   const open = ({ key }: { key: string }): object => ({
     ...{ listPage, remove: nothing, releaseRemoved: nothing, attach: async () => ({}) },
     protect: async () => void Object.assign(progress, { looks: progress.looks + 1, clusters: seen.add(key).size }),

@@ -14,7 +14,7 @@ import { startEventStoreServer } from '../support/event-store-server.js';
 import { freePorts } from '../support/free-ports.js';
 import { using, type BenchContext, type Benchmark } from './benchmark.js';
 import type { Figure } from './figures.js';
-import { monthOfBackups, NAMES_PER_CLUSTER, startKeepers, type KeeperProgress } from './fleet-keepers.js';
+import { monthOfBackups, NAMES_PER_CLUSTER, peakMemoryMb, startKeepers, type KeeperProgress } from './fleet-keepers.js';
 
 const CLUSTERS = Number(process.env['HOLDFAST_BENCH_CLUSTERS'] ?? 1_000);
 const ROLES = ['primary', 'replica', 'replica'] as const;
@@ -82,11 +82,18 @@ const measure = async (store: PostgresEventStore, { say }: BenchContext): Promis
     say(`that took ${Math.round(readMs / 1000)} s; now the routine checks`);
     const steady = await delayP99(delay(STEADY_MS));
     const after = progressOf(background);
-    const memoryMb = after.peakMb + process.resourceUsage().maxRSS / 1024;
+    const memoryMb = after.peakMb + peakMemoryMb();
     figures.push(
       delayFigure("the watcher's delay, p99, while every archive is read", reading),
       delayFigure("the watcher's delay, p99, afterwards", steady),
-      { ...common, what: 'peak memory of both processes', unit: 'MB', ours: memoryMb, goal: `≤ ${MEMORY_MB_MAX}`, met: memoryMb <= MEMORY_MB_MAX },
+      {
+        ...common,
+        what: 'peak memory of both processes, with their TypeScript loaders',
+        unit: 'MB',
+        ours: memoryMb,
+        goal: `≤ ${MEMORY_MB_MAX}`,
+        met: memoryMb <= MEMORY_MB_MAX,
+      },
       { ...common, what: 'until every archive is read', unit: 'ms', ours: readMs },
       { ...common, what: 'afterwards, a cluster is checked every', unit: 'ms', ours: (CLUSTERS * STEADY_MS) / (after.looks - before.looks) },
       { ...common, what: "afterwards, the keepers' share of one core", unit: '%', ours: (100 * (after.processorMs - before.processorMs)) / STEADY_MS },
