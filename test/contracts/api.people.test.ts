@@ -263,7 +263,7 @@ it('no role may choose a fast migration, whose source can run programs on the no
   const clusterId = deployed.body.operation.cluster.id;
   await api.facts.deployed(clusterId);
   const configure = (method: string, caller: Headers) => api.post('/clusters/shop/migrations', { host: 'db.example.org', user: 'migrator', method }, caller);
-  expect(expectProblem(await configure('fast', olga), 403, 'forbidden').detail).toContain('backup.import. It needs a token of the installation');
+  expect(expectProblem(await configure('fast', olga), 403, 'forbidden').detail).toContain('backup.import. It needs an installation token');
   const limited = bearer((await api.newToken({ permissions: ['project.manage', 'migration.configure'] })).token);
   expectProblem(await configure('fast', { ...limited, ...inProject(project) }), 403, 'forbidden');
   expect((await configure('live', olga)).status).toBe(202);
