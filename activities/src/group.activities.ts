@@ -2,6 +2,7 @@ import type { MemberHealth } from '@holdfast/domain';
 import type { GroupActivities, StepContext } from '@holdfast/workflows/contracts';
 import { engineNode, engineNodes, hasServed, isGone, memberOf, nodesInReach, type ClusterAccess } from './lib/cluster-access.js';
 import { ConditionNotMet } from './lib/failures.js';
+import { updateFormerRules } from './lib/firewall.js';
 import { groupOf, joinAmong, lookAtMember, rememberAmong, type OpenGroup, type SeenMember } from './lib/group-access.js';
 import { expectMachineSilent, expectRoutedByFacts } from './lib/lost-node.js';
 import { cancellationSignal, forAll, untilContent } from './lib/poll.js';
@@ -24,6 +25,7 @@ export class GroupActivitiesOnDriver implements GroupActivities {
   async joinGroup(context: StepContext, nodeId: string, memberIds: readonly string[]): Promise<void> {
     const { driver, open, credentials } = await groupOf(this.clusters, context);
     const node = await engineNode(open, nodeId);
+    await updateFormerRules(open, context, [nodeId, ...memberIds]);
     await joinAmong({ driver, open, credentials }, node, memberIds);
     await adoptParameters(open, node, credentials);
     await this.clusters.ledger.record(context, [{ type: 'MemberJoined', data: { clusterId: context.clusterId, nodeId } }]);
@@ -98,6 +100,7 @@ export class GroupActivitiesOnDriver implements GroupActivities {
     const members = withoutSilent || isComplete ? await nodesInReach(open, served) : await engineNodes(open, served);
     const lost = served.map((id) => memberOf(open.cluster, id).name).filter((name) => !members.some((node) => node.name === name));
     const wrong = open.cluster.nodes.filter(({ differs }) => differs !== undefined).map(({ name }) => name);
+    await updateFormerRules(open, context, members.map(({ machine }) => machine.id));
     await driver.startGroup(members, credentials, cancellationSignal(), { lost, wrong });
   }
 }

@@ -7,6 +7,7 @@ import { Context } from '@temporalio/activity';
 import { answeringOf } from './lib/answering.js';
 import { interruptBackup } from './lib/backup-access.js';
 import { replicated } from './lib/engine-drivers.js';
+import { updateFormerRules } from './lib/firewall.js';
 import { attachAnswering, withEarlyFollowers } from './lib/followers.js';
 import { expectSilent, grantAgain, isLeased, outlastLease, primaryServes } from './lib/leases.js';
 import { expectRoutedByFacts, isLost, whileEndpointLives, whilePrimaryLives } from './lib/lost-node.js';
@@ -157,6 +158,7 @@ export class RecoveryActivities implements Recovery {
       await engine.unfence(node, credentials);
     } else {
       const replicas = withoutSilent ? await nodesInReach(open, replicaIds) : await Promise.all(replicaIds.map((id) => engineNode(open, id)));
+      await updateFormerRules(open, context, [node, ...replicas].map(({ machine }) => machine.id));
       await engine.reopenPrimary(node, replicas, credentials, { signal: cancellationSignal(), withoutSilent });
     }
     if (replicasOf(open.cluster).length === 0) await freeDisks(open, credentials);
@@ -178,6 +180,7 @@ export class RecoveryActivities implements Recovery {
         if (member.status === 'fenced') await replicated(open).halt(node);
         await node.machine.leases.waive();
       }
+      await updateFormerRules(open, context, [member.id, primaryId]);
       await announceReturn(this.clusters, context, open, member.id, primary);
       // Also for a streaming replica, which may follow the wrong upstream. The driver checks.
       const rejoined = await replicated(open).rejoinAsReplica(node, primary, credentials, cancellationSignal(), showProgress());

@@ -4,6 +4,7 @@ import { replicated } from './lib/engine-drivers.js';
 import { cancellationSignal, forAll, onEach, showProgress, untilContent } from './lib/poll.js';
 import { isLost, whilePrimaryLives } from './lib/lost-node.js';
 import { ConditionNotMet } from './lib/failures.js';
+import { updateFormerRules } from './lib/firewall.js';
 import { claimedNode, engineNode, engineNodes, memberOf, nodesInReach, type ClusterAccess } from './lib/cluster-access.js';
 import { announceReturn, releaseReplicas, setPrimaryPolicy } from './lib/replicas.js';
 import { adoptParameters } from './lib/restarts.js';
@@ -40,6 +41,7 @@ export class ReplicationActivities implements Replication {
     const credentials = await this.clusters.credentials(context);
     await whilePrimaryLives(open, upstreamId, credentials, async () => {
       const [node, upstream] = await Promise.all([engineNode(open, nodeId), engineNode(open, upstreamId)]);
+      await updateFormerRules(open, context, [nodeId, upstreamId]);
       await replicated(open).cloneFrom(node, upstream, credentials, cancellationSignal(), showProgress());
     });
   }
@@ -120,6 +122,7 @@ export class ReplicationActivities implements Replication {
         const [node, upstream] = await Promise.all([claimedNode(open, nodeId), engineNode(open, upstreamId)]);
         // The former primary was fenced cleanly, and needs no lease as a replica.
         await node.machine.leases?.waive();
+        await updateFormerRules(open, context, [nodeId, upstreamId]);
         await announceReturn(this.clusters, context, open, nodeId, upstream);
         const rejoined = await replicated(open).rejoinAsReplica(node, upstream, credentials, cancellationSignal(), showProgress());
         await adoptParameters(open, node, credentials);

@@ -4,6 +4,7 @@ import {
 import type { EngineActivities, StepContext } from '@holdfast/workflows/contracts';
 import { claimedNode, engineNode, memberOf, nodesInReach, type ClusterAccess, type OpenCluster } from './lib/cluster-access.js';
 import { ConditionNotMet, presentable } from './lib/failures.js';
+import { updateFormerRules } from './lib/firewall.js';
 import { groupOf, joinAmong, rememberAmong, type OpenGroup } from './lib/group-access.js';
 import { listed } from './lib/listed.js';
 import { isEndpointLost, whileEndpointLives } from './lib/lost-node.js';
@@ -76,6 +77,7 @@ export class NodeResyncActivities implements Resync {
     const join = async (signal: AbortSignal): Promise<void> => {
       await expectInReach(mode.open, [member]);
       const node = await claimedNode(mode.open, nodeId);
+      await updateFormerRules(mode.open, context, mode.open.cluster.nodes.map(({ id }) => id));
       await mode.join(node, await mode.sourceOf(member), signal);
       await adoptParameters(mode.open, node, mode.credentials);
     };

@@ -6,6 +6,7 @@ import { interruptBackup } from './lib/backup-access.js';
 import { replicated } from './lib/engine-drivers.js';
 import { cancellationSignal, forAll, showProgress, untilContent } from './lib/poll.js';
 import { ConditionNotMet, toApplicationFailure } from './lib/failures.js';
+import { updateFormerRules } from './lib/firewall.js';
 import { isLost, whilePrimaryLives } from './lib/lost-node.js';
 import { claimedNode, engineNode, isGone, memberOf, nodesInReach, type OpenCluster, type ClusterAccess } from './lib/cluster-access.js';
 import { releaseReplicas } from './lib/replicas.js';
@@ -128,6 +129,7 @@ export class SwitchoverActivities implements Switchover {
     const credentials = await this.clusters.credentials(context);
     try {
       const [candidate, primary] = await Promise.all([claimedNode(open, candidateId), engineNode(open, primaryId)]);
+      await updateFormerRules(open, context, [candidateId, primaryId]);
       const rejoined = await replicated(open).rejoinAsReplica(candidate, primary, credentials, cancellationSignal(), showProgress());
       // Record a fact only if the data was rewound or copied again.
       if (rejoined.way !== 'as-is') {

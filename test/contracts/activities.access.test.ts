@@ -55,6 +55,54 @@ describe('who may connect', () => {
     expect(await scene.run(asked)).toEqual({});
     expect((await scene.facts()).at(-1)).toMatchObject({ type: 'AllowlistEnforced', data: { missing: [] } });
   });
+  describe('on a node that missed an added peer', () => {
+    const withFormerRules = async (scene: Scene, allowlist: string[]): Promise<Scene> => {
+      const { clusterId } = scene;
+      await scene.write([
+        { type: 'AllowlistChanged', data: { clusterId, allowlist } },
+        { type: 'AllowlistEnforced', data: { clusterId, missing: [scene.id(3)] } },
+      ]);
+      scene.world.firewalls.set(scene.id(3), ['127.1.0.2']);
+      return scene;
+    };
+    const replicated = async (allowlist = listed): Promise<Scene> => withFormerRules(await sceneAt(serving), allowlist);
+    /** The rules of node 3 at the moment when the driver begins to move data. */
+    const rulesAt = async (scene: Scene, method: string, call: Call, topology?: 'group'): Promise<unknown> => {
+      const look = async (): Promise<never> => Promise.reject(new Error(JSON.stringify(scene.world.firewalls.get(scene.id(3)) ?? 'open')));
+      Object.assign(scene.driver(topology).server, { [method]: look });
+      return JSON.parse((await scene.failureOf(call)).message);
+    };
+    const mend: Call = (a, c, id) => a.mendReplicas(c, id(1), [id(3)]);
+
+    it.each<[string, string, Call]>([
+      ['a repair copies to it', 'rejoinAsReplica', mend],
+      ['a repair copies from it', 'rejoinAsReplica', (a, c, id) => a.mendReplicas(c, id(3), [id(2)])],
+      ['it rejoins after a switchover', 'rejoinAsReplica', (a, c, id) => a.rejoinAsReplica(c, id(3), id(1))],
+      ['its promotion is undone', 'rejoinAsReplica', (a, c, id) => a.restoreCandidate(c, id(3), id(1), [])],
+      ['a new replica copies from it', 'cloneFrom', (a, c, id) => a.cloneReplica(c, id(2), id(3))],
+      ['a primary fetches its data', 'reopenPrimary', (a, c, id) => a.startPrimaryAgain(c, id(1), [id(3)], false)],
+    ])('is brought up to date before %s', async (_, method, call) => {
+      const scene = await replicated();
+      expect(await rulesAt(scene, method, call)).toEqual(expect.arrayContaining([...listed, ...own]));
+      expect([scene.world.clients, [...scene.world.firewalls.keys()]]).toEqual([[], [scene.id(3)]]);
+    });
+    it.each<[string, Call]>([
+      ['startGroup', (a, c, id) => a.startGroup(c, [id(1), id(2), id(3)])],
+      ['joinGroup', (a, c, id) => a.joinGroup(c, id(3), [id(1), id(2), id(3)])],
+    ])('is brought up to date before %s', async (method, call) => {
+      const scene = new Scene(store, keys);
+      await scene.servingAs('multi-primary');
+      expect(await rulesAt(await withFormerRules(scene, listed), method, call, 'group')).toEqual(expect.arrayContaining([...listed, '127.1.0.1']));
+    });
+    it('is brought up to date although the endpoint is silent', async () => {
+      const scene = await replicated();
+      scene.world.silent.add(`${scene.clusterId}-endpoint`);
+      expect(await rulesAt(scene, 'rejoinAsReplica', mend)).toEqual(expect.arrayContaining(['127.1.0.1', '127.1.0.9']));
+    });
+    it('is everybody if the list was removed meanwhile', async () => {
+      expect(await rulesAt(await replicated([]), 'rejoinAsReplica', mend)).toBe('open');
+    });
+  });
   it('is not changed where the endpoint, or no node, answers', async () => {
     for (const gone of [(id: string) => id.endsWith('endpoint'), (id: string) => !id.endsWith('endpoint')]) {
       const scene = new Scene(store, keys);

@@ -9,10 +9,11 @@ import {
   type Machine,
   type MachineAddresses,
 } from '@holdfast/domain';
+import type { StepContext } from '@holdfast/workflows/contracts';
 import type { OpenCluster } from './cluster-access.js';
 import { isEndpointLost } from './lost-node.js';
 import { forAll } from './poll.js';
-import { unlessSilent } from './silence.js';
+import { ifAnswers, unlessSilent } from './silence.js';
 
 /** Lets the nodes whose machines answer admit only each other and Holdfast, on all their ports. */
 export const admitOnlyPeers = async (open: OpenCluster): Promise<void> => {
@@ -22,6 +23,27 @@ export const admitOnlyPeers = async (open: OpenCluster): Promise<void> => {
     placesOf(open.cluster).filter(({ isEndpoint }) => !isEndpoint),
   );
   await forAll(found, async ({ machine, ports }) => machine.firewall?.restrict(ports, addressesAmong([...found, ...silent])));
+};
+
+/**
+ * Gives the current rules to those of these nodes that missed a change, so that peers added since can connect. Call it before data moves between them.
+ * It waits for no silent machine and records nothing: `enforceAllowlist` completes the work. Nodes that are aside admit no clients.
+ */
+export const updateFormerRules = async (open: OpenCluster, { aside }: StepContext, nodeIds: readonly string[]): Promise<void> => {
+  const { withFormerRules = [], allowlist = [] } = open.cluster;
+  const outdatedIds = nodeIds.filter((id) => withFormerRules.includes(id));
+  if (outdatedIds.length === 0) return;
+  const places = placesOf(open.cluster);
+  const found: FoundPlace[] = [];
+  await forAll(places, (place) => ifAnswers(open, place.id, async () => found.push(await findMachine(open, place, places))));
+  const peers = addressesAmong([...places, ...found]);
+  await forAll(
+    found.filter(({ id }) => outdatedIds.includes(id)),
+    async ({ machine: { firewall }, ports }) => {
+      if (aside === true) return firewall?.restrict(ports, peers);
+      return allowlist.length === 0 ? firewall?.open() : firewall?.restrict(ports, [...allowlist, ...peers]);
+    },
+  );
 };
 
 export const addressesAmong = (places: readonly Place[]): string[] => [
@@ -38,6 +60,8 @@ interface Place {
   /** Source addresses of its connections to the other machines, if known. */
   readonly sources?: readonly string[];
 }
+
+type FoundPlace = Place & { readonly machine: Machine };
 
 const placesOf = ({ id, name, engine, mode, nodes, endpoint, endpointOnNodes, pool }: ExistingCluster): Place[] => {
   const addressesOf = ({ address, addresses }: { address: string; addresses?: MachineAddresses }): Place['addresses'] =>
@@ -87,14 +111,11 @@ export const findMachines = async (
   open: OpenCluster,
   isNewList: boolean,
   places = placesOf(open.cluster),
-): Promise<{ found: (Place & { readonly machine: Machine })[]; silent: Place[] }> => {
-  const { provider, fencing } = open;
-  const addresses = places.map((place) => place.addresses.peers);
+): Promise<{ found: FoundPlace[]; silent: Place[] }> => {
   const silent: Place[] = [];
   const found = await forAll(places, async (place) => {
     try {
-      const machine = await unlessSilent(open, place.id, () => provider.get(place.id, fencing));
-      return [{ ...place, machine, sources: (await machine.firewall?.sourcesTowards(addresses)) ?? [] }];
+      return [await findMachine(open, place, places)];
     } catch (error) {
       if (!(error instanceof MachineUnreachable) || (place.isEndpoint && (isNewList || !(await isEndpointLost(open))))) throw error;
       silent.push(place);
@@ -103,4 +124,9 @@ export const findMachines = async (
     }
   });
   return { found: found.flat(), silent };
+};
+
+const findMachine = async (open: OpenCluster, place: Place, places: readonly Place[]): Promise<FoundPlace> => {
+  const machine = await unlessSilent(open, place.id, () => open.provider.get(place.id, open.fencing));
+  return { ...place, machine, sources: (await machine.firewall?.sourcesTowards(places.map(({ addresses }) => addresses.peers))) ?? [] };
 };
