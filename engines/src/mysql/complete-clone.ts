@@ -6,7 +6,7 @@ import { backupLogin } from './accounts.js';
 import { type CloneServer, withCloneServer } from './clone-server.js';
 import type { Copying, Dialect, Gap, Session } from './dialect.js';
 import { LAYOUT, pathOn } from './layout.js';
-import { streamToNode } from './node-stream.js';
+import { installStreamTools, streamToNode } from './node-stream.js';
 import { listOtherTables, PACK, whileFlushed } from './other-engines.js';
 import { withSession } from './session.js';
 
@@ -30,6 +30,11 @@ interface Fetched {
 
 export const hasOtherTables = async (dialect: Dialect, { upstream, credentials }: Copying): Promise<boolean> =>
   (await withSession(dialect, upstream, credentials.superuser, listOtherTables, { timeoutMs: QUERY_TIMEOUT_MS })).length > 0;
+
+/** A clone of InnoDB tables alone needs no further program. */
+export const prepareCompletion = async (dialect: Dialect, copying: Copying): Promise<void> => {
+  if (await hasOtherTables(dialect, copying)) await installStreamTools(copying);
+};
 
 /**
  * Fetches the tables' files, brings the clone to the position that they are of, and puts them in place. So writes to those tables wait
@@ -59,7 +64,7 @@ const fetchFiles = async (dialect: Dialect, copying: Copying): Promise<Fetched> 
   const { node, upstream, credentials } = copying;
   await node.machine.run({ argv: ['mkdir', FETCHED], timeoutMs: QUERY_TIMEOUT_MS });
   // Not while the tables are locked.
-  await Promise.all([node, upstream].map(({ machine }) => machine.ensureSoftware('age', 'any')));
+  await installStreamTools(copying);
   const fetch = async (session: Session): Promise<Fetched> => {
     const tables = await listOtherTables(session);
     const position = await whileFlushed(session, tables, async () => {

@@ -118,6 +118,8 @@ export interface Dialect {
   /** Serializes changes to the accounts and the role of this server. */
   exclusively(session: Session, work: () => Promise<void>): Promise<void>;
 
+  /** Installs the programs that `copy` needs on both machines. Changes no data. */
+  prepareCopy(copying: Copying): Promise<void>;
   /** Copies the upstream into the node's data directory, which must not exist. Returns the role's `seed`. */
   copy(copying: Copying): Promise<string>;
   /** Prepares a new copy for replication. Idempotent, even if the server is already replicating. */

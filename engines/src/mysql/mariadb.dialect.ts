@@ -5,6 +5,7 @@ import { mariadbAdministration, renderCheckAccount } from './accounts.js';
 import { OWN_SQL_MODE, OWN_VARIABLES, type Dialect, type Gap, type Row } from './dialect.js';
 import { pathsOf } from './layout.js';
 import { copyByBackup } from './mariadb-copy.js';
+import { installStreamTools } from './node-stream.js';
 import { firstInLog } from './mariadb-log.js';
 import { unappliedBytes } from './state.js';
 
@@ -153,6 +154,7 @@ export const MARIADB: Dialect = {
   // No lock is needed: the superuser can change accounts on a read-only server.
   exclusively: (_session, work) => work(),
 
+  prepareCopy: async (copying) => void (await installStreamTools(copying)),
   copy: copyByBackup,
   plant: async (session, seed) => {
     const [own] = await session.query('SELECT @@global.gtid_binlog_state AS logged');

@@ -7,6 +7,7 @@ import { NotASyncPolicy, WrongNodeState } from '../kit/node-errors.js';
 import { mysqlAdministration, renderCheckAccount } from './accounts.js';
 import { OWN_SQL_MODE, OWN_VARIABLES, type Dialect, type Login, type Row, type Session, type Setting } from './dialect.js';
 import { pathsOf } from './layout.js';
+import { prepareCompletion } from './complete-clone.js';
 import { copyByClone } from './mysql-copy.js';
 import { unappliedBytes } from './state.js';
 
@@ -148,6 +149,7 @@ export const MYSQL: Dialect = {
   editAccounts,
   exclusively,
 
+  prepareCopy: (copying) => prepareCompletion(MYSQL, copying),
   copy: (copying) => copyByClone(copying, MYSQL, 'all'),
   // A clone includes its GTID state. Only the replication settings copied from the upstream must be reset.
   plant: async (session) => {

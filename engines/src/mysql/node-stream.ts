@@ -85,10 +85,15 @@ export interface NodeStream {
 /** Its name is also that of its folder. An upstream may serve several nodes at once. */
 const senderFor = ({ machine }: EngineNode): JobId => ({ name: `copy-for-${createHash('sha256').update(machine.id).digest('hex').slice(0, 12)}`, key: 'send' });
 
+/** Returns the folder of the tools on the node, and that on the upstream. */
+export const installStreamTools = ({ node, upstream }: Copying): Promise<[string, string]> => {
+  const toolsOn = async ({ machine }: EngineNode): Promise<string> => (await machine.ensureSoftware('age', 'any')).binDirectory;
+  return Promise.all([toolsOn(node), toolsOn(upstream)]);
+};
+
 export const startStream = async (copying: Copying, { key, pack, unpack, finish = ['true'] }: NodeStream): Promise<void> => {
   const { node, upstream, signal } = copying;
-  const toolsOn = async ({ machine }: EngineNode): Promise<string> => (await machine.ensureSoftware('age', 'any')).binDirectory;
-  const [own, theirs] = await Promise.all([toolsOn(node), toolsOn(upstream), endStream(copying)]);
+  const [[own, theirs]] = await Promise.all([installStreamTools(copying), endStream(copying)]);
   const { stdout } = await node.machine.run({ argv: [`${own}/age-keygen`], timeoutMs: TOOL_TIMEOUT_MS });
   const env = { key: stdout.replaceAll(/^#.*/gm, '').trim(), token: randomBytes(16).toString('hex') };
   const { host, port } = addressOf(node);

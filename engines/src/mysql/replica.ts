@@ -8,7 +8,7 @@ import { purgeLogsTo } from './change-capture-readers.js';
 import { gapInClone } from './complete-clone.js';
 import { tryToInstallComponents } from './components.js';
 import { firstUnarchived } from './backups/archiver.js';
-import { clearForCopy, condemnData } from './data-directory.js';
+import { clearForCopy, condemnData, isCopying } from './data-directory.js';
 import type { Copying, Dialect, Gap } from './dialect.js';
 import { addressOf, LAYOUT, pathOn, type Rejoined, replicaAccount, type Role, roleOf } from './layout.js';
 import { endClients, endOtherDrivers } from './primary.js';
@@ -38,7 +38,9 @@ export const cloneFrom = async (clone: Clone): Promise<void> => {
 };
 
 const copyAnew = async (clone: Clone, rejoined?: Rejoined): Promise<void> => {
-  const { server, node, signal } = clone;
+  const { server, node, upstream, signal } = clone;
+  // Before any data is removed, since a mirror may be unreachable. A copy that has begun may no longer need its upstream.
+  if (!(await isCopying(node, upstream))) await server.dialect.prepareCopy(clone);
   signal.throwIfAborted();
   const { kept } = await clearForCopy(clone);
   const seed = await server.dialect.copy(clone);
