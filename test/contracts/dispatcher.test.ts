@@ -1,9 +1,12 @@
 import { setTimeout as delay } from 'node:timers/promises';
 import { afterAll, beforeAll, describe, expect, it } from '@jest/globals';
 import { operationStream } from '@holdfast/domain';
-import { TASK_QUEUE } from '@holdfast/workflows/contracts';
+import { OperationStarter, Reconciler, type DispatchTable } from '@holdfast/worker';
+import { TASK_QUEUE, type OperationWorkflowInput } from '@holdfast/workflows/contracts';
 import { Connection } from '@temporalio/client';
 import { NativeConnection, Worker } from '@temporalio/worker';
+import { pino } from 'pino';
+import { deployInput } from '../../domain/src/cluster/cluster.test-support.js';
 import { eventually } from '../support/api-client.js';
 import { workflowBundle } from '../support/workflow-bundle.js';
 import { DispatcherScene, type Accepted, type Running } from './dispatcher.harness.js';
@@ -159,6 +162,41 @@ describe('dispatcher and reconciler', () => {
     const begun = (await scene.journal(accepted)).filter((fact) => fact.type === 'StepStarted').map((fact) => (fact.data as { step: string }).step);
     expect(begun.filter((step) => step === 'provision-machines')).toHaveLength(1);
     expect(begun.filter((step) => step === 'install-engine')).toHaveLength(2);
+  }, TEST_MS);
+
+  it('makes one primary if the database of Temporal is lost in the middle of a failover', async () => {
+    const { world, store, client } = scene;
+    const deployment = await scene.accept({ kind: 'deploy-cluster', input: deployInput({ nodes: 3 }) });
+    await scene.ended(deployment, 'OperationSucceeded');
+    const reserved = (await scene.clusterFacts(deployment)).filter(({ type }) => type === 'NodeReserved');
+    const [old, ...replicas] = reserved.map(({ data }) => (data as { name: string }).name) as [string, string, string];
+    world.server(old).state = 'stopped';
+    const stopping = scene.hold(`stop ${old}`);
+    const failover = await scene.accept({ kind: 'fail-over-cluster', input: { confirm: deployInput().name } }, deployment.clusterId);
+    await stopping.reached;
+    await scene.temporal.kill();
+    scene.temporal.loseDatabase();
+
+    // The reconciler acts while the chain of steps is running, and the new run is slow to begin.
+    const restarts: OperationWorkflowInput[] = [];
+    const start = async (input: OperationWorkflowInput): Promise<boolean> => restarts.push(input) > 0;
+    const notFound = Object.assign(new Error('5 NOT_FOUND'), { code: 5, details: '', metadata: {} });
+    const empty = { options: {}, withDeadline: () => Promise.reject(notFound) } as unknown as typeof client;
+    const [table, starter] = [{ started: async () => [failover] } as DispatchTable, { again: start, instead: start } as OperationStarter];
+    await new Reconciler(store, table, empty, starter, { watchedMsAgo: async () => undefined }, pino({ level: 'silent' })).reconcile();
+    stopping.release();
+    const promoting = scene.hold('promote');
+    await Promise.race([promoting.reached, delay(2_000)]);
+    world.gate = undefined;
+    await dispatcher.stop();
+
+    world.server(replicas[1]).isAhead = true;
+    await scene.temporal.start();
+    await eventually('it is restarted', 60_000, () => new OperationStarter(client).instead(restarts[0]!).catch(() => undefined));
+    await scene.ended(failover, 'OperationSucceeded').finally(() => promoting.release());
+    dispatcher = await scene.startDispatcher();
+    await delay(200);
+    expect(replicas.map((name) => world.server(name).role)).toEqual(['replica', 'primary']);
   }, TEST_MS);
 
   it('tells people of a workflow that no worker can go on with, and why; terminated, it is undone', async () => {

@@ -1,4 +1,6 @@
-import type { EventStore } from '@holdfast/domain';
+import { VersionConflict, type EventStore } from '@holdfast/domain';
+import { PayloadRefused } from '@holdfast/infra/temporal';
+import type { OperationWorkflowInput } from '@holdfast/workflows/contracts';
 import type { Client } from '@temporalio/client';
 import type { DispatchTable } from './dispatch-table.js';
 import type { OperationStarter } from './workflow-run.js';
@@ -33,5 +35,40 @@ describe('one operation that cannot be reconciled', () => {
       throw away;
     };
     expect(await lookWhile(isAway)).toEqual({ error: away, read: [], told: [] });
+  });
+});
+
+describe('a chain of steps that passes the point of no return while its run is replaced', () => {
+  const refusal = { workflowTaskFailedEventAttributes: { failure: { applicationFailureInfo: { type: PayloadRefused.name } } } };
+  const runs = {
+    terminated: async () => ({ workflowExecutionInfo: { status: 5 } }),
+    refused: async () => ({ workflowExecutionInfo: { status: 1 }, pendingWorkflowTask: { attempt: 2 } }),
+    lost: () => Promise.reject(Object.assign(new Error('5 NOT_FOUND'), { code: 5, details: '', metadata: {} })),
+  };
+
+  it.each(Object.entries(runs))('is known to the run that follows a %s one', async (_, describeWorkflowExecution) => {
+    const facts: object[] = [{ type: 'StepStarted', data: { step: 'promote', attempt: 1 }, version: 0 }];
+    const store = {
+      readOperationBounds: async () => [{ data: {}, meta: {} }],
+      readState: async () => ({ state: { status: 'running' } }),
+      readStream: async () => [...facts],
+      append: async (stream: string, expected: unknown, [fact]: object[]) => {
+        // The last moment at which the chain can write.
+        if (facts.length === 1) facts.push({ type: 'PointOfNoReturnPassed', data: {}, version: 1 });
+        if (expected === 0) throw new VersionConflict(stream, 0);
+        facts.push({ ...fact, version: facts.length });
+      },
+    } as unknown as EventStore;
+    const history = async (): Promise<object> => ({ history: { events: [refusal] } });
+    const client = {
+      ...{ options: {}, withDeadline: (_ms: number, calls: () => unknown) => calls(), workflow: { getHandle: () => ({ terminate: async () => undefined }) } },
+      workflowService: { describeWorkflowExecution, getWorkflowExecutionHistory: history, getWorkflowExecutionHistoryReverse: history },
+    } as unknown as Client;
+    const started: OperationWorkflowInput[] = [];
+    const start = async (input: OperationWorkflowInput): Promise<boolean> => started.push(input) > 0;
+    const [table, starter] = [{ started: async () => operations.slice(0, 1) } as DispatchTable, { again: start, instead: start } as OperationStarter];
+    const reconciler = new Reconciler(store, table, client, starter, { watchedMsAgo: async () => 0 }, { info: () => undefined, warn: () => undefined });
+    for (let look = 0; look < 2 && started.length === 0; look += 1) await reconciler.reconcile();
+    expect(started).toMatchObject([{ resume: { direction: 'forward', journal: { pointOfNoReturnPassed: true } } }]);
   });
 });

@@ -120,9 +120,16 @@ export class Reconciler {
 
   /** The workflow was not stopped on purpose, so the operation resumes forward from its journal. */
   private async startLost(input: OperationWorkflowInput): Promise<void> {
-    const { journal } = await readJournal(this.store, input.operationId);
+    const { operationId, clusterId } = input;
+    const before = await readJournal(this.store, operationId);
+    const { steps, runner } = before.journal;
     const cause = 'Temporal no longer knew the operation: its database was lost or replaced.';
-    await this.startAgain(journal.steps.length === 0 && journal.runner === undefined ? input : { ...input, resume: { direction: 'forward', journal, cause } }, cause);
+    if (steps.length === 0 && runner === undefined) return this.startAgain(input, cause);
+    // A watcher has taken over meanwhile.
+    if (runner?.isPending === true) return;
+    // Chained steps outlive their workflow. Unless they are fenced at the journal that the new run gets, each could promote another replica.
+    await this.starter.instead(await changeRunner(this.store, input, before, 'temporal', cause, ACTOR));
+    this.logger.warn({ operationId, clusterId, direction: 'forward', cause }, 'Operation restarted.');
   }
 
   /** Replaces a run whose Temporal history cannot be trusted. The operation resumes forward from its journal. */
