@@ -3,11 +3,12 @@ import { historyToJSON } from '@temporalio/common/lib/proto-utils.js';
 import { Worker } from '@temporalio/worker';
 import { existsSync, readdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
+import { setTimeout as sleep } from 'node:timers/promises';
 import { REPOSITORY_ROOT } from '../support/repository-root.js';
 import { workflowBundle } from '../support/workflow-bundle.js';
-import { failing, nthOf } from './fakes/behaviours.js';
-import { Harness } from './harness.js';
-import { scenesOf } from './scenes.js';
+import { failing, faltering, hanging, nthOf } from './fakes/behaviours.js';
+import { Harness, reached, type Started } from './harness.js';
+import { requestFor, scenesOf } from './scenes.js';
 
 interface RecordedHistory {
   events: { activityTaskScheduledEventAttributes?: { activityType: { name: string } } }[];
@@ -16,6 +17,8 @@ interface RecordedHistory {
 const FOLDER = join(REPOSITORY_ROOT, 'test/histories');
 const VERSION = '0.2';
 const TIMEOUT_MS = 120_000;
+/** Their first histories of this version are older than chains. */
+const CHAINED = ['promote-node', 'fail-over-cluster', 'cut-over-migration', 'roll-back-migration'];
 
 /** Replays all in one worker. Returns `replayed` or the error for each name. */
 const replay = async (histories: [string, RecordedHistory][]): Promise<Map<string, Error | 'replayed'>> => {
@@ -45,6 +48,11 @@ describe('a recorded history is replayed:', () => {
 
   it.each(files)('%s', (file) => expect(outcomes.get(file)).toBe('replayed'));
 
+  it.each(CHAINED)('and one of %s holds a chain of steps', (kind) => {
+    const events = files.filter((file) => file.startsWith(kind)).flatMap((file) => load(file).events);
+    expect(events.map((event) => event.activityTaskScheduledEventAttributes?.activityType.name)).toContain('runSteps');
+  });
+
   it(
     'and a runbook that differs from it is found out',
     async () => {
@@ -60,16 +68,38 @@ describe('a recorded history is replayed:', () => {
 
 function describeRecording(): void {
   const harness = new Harness();
+  const record = (name: string, start: () => Promise<Started>): void =>
+    it(
+      `records ${name}`,
+      async () => {
+        const file = join(FOLDER, `${name.replaceAll(' ', '-')}-v${VERSION}.json`);
+        if (existsSync(file)) return;
+        const started = await start();
+        await started.result();
+        // Stack traces would name the folder in which they were taken.
+        const json = historyToJSON(await started.handle.fetchHistory()).replaceAll(`${REPOSITORY_ROOT}/`, '');
+        const { events, ...rest } = JSON.parse(json) as { events: unknown[] };
+        writeFileSync(file, `{${JSON.stringify(rest).slice(1, -1)}"events":[\n${events.map((event) => JSON.stringify(event)).join(',\n')}\n]}\n`);
+      },
+      TIMEOUT_MS,
+    );
   for (const { name, request } of (['replicated', 'groups', 'sharded'] as const).flatMap(scenesOf).filter(({ brief }) => !brief)) {
     const lastUndoable = request.input.plan.steps.filter((step) => !step.afterPointOfNoReturn).at(-1)?.name ?? '';
-    it.each(['', '-undone'])(`records ${name}%s`, async (which) => {
-      const file = join(FOLDER, `${name.replaceAll(' ', '-')}${which}-v${VERSION}.json`);
-      if (existsSync(file)) return;
-      const started = await harness.start(request, which === '' ? {} : { behaviour: failing(nthOf(lastUndoable, 1)) });
-      await started.result();
-      const { events, ...rest } = JSON.parse(historyToJSON(await started.handle.fetchHistory()).replaceAll(`${REPOSITORY_ROOT}/`, '')) as { events: unknown[] };
-      // One line for each event. Stack traces would name the folder in which they were taken.
-      writeFileSync(file, `{${JSON.stringify(rest).slice(1, -1)}"events":[\n${events.map((event) => JSON.stringify(event)).join(',\n')}\n]}\n`);
-    });
+    const isChained = CHAINED.some((kind) => name === `${kind} of 3 synchronous nodes`);
+    for (const each of isChained ? [name, `${name} chained`] : [name]) {
+      record(each, () => harness.start(request));
+      record(`${each} undone`, () => harness.start(request, { behaviour: failing(nthOf(lastUndoable, 1)) }));
+    }
   }
+
+  // The ways in which a workflow takes over from a chain.
+  const [switchover, promotion] = [requestFor('promote-node', { nodes: 3 }), nthOf('promote', 1)];
+  record('promote-node chained retried', () => harness.start(switchover, { behaviour: faltering(promotion) }));
+  record('promote-node chained slow', () => harness.start(switchover, { behaviour: hanging(promotion, sleep(8_000)) }));
+  record('promote-node chained cancelled', async () => {
+    const started = await harness.start(switchover, { behaviour: hanging(promotion) });
+    await reached(started, 'promote', 1);
+    await started.answer('cancel', 'promote');
+    return started;
+  });
 }
