@@ -2,7 +2,16 @@
 import { randomBytes, randomUUID } from 'node:crypto';
 import { afterAll, beforeAll, describe, expect, it, jest } from '@jest/globals';
 import type { BackupPorts } from '@holdfast/activities';
-import { accessTo, backupKeyReference, CLUSTER_FOLD, clusterStream, credentialsStream, readBackups, recordBackups } from '@holdfast/domain';
+import {
+  accessTo,
+  backupKeyReference,
+  CLUSTER_FOLD,
+  clusterStream,
+  credentialsStream,
+  readBackups,
+  recordBackups,
+  repositoryLoginReference,
+} from '@holdfast/domain';
 import type { ExistingCluster, Secrets } from '@holdfast/domain';
 import { PostgresSecrets } from '@holdfast/infra/secrets';
 import { pino } from 'pino';
@@ -46,7 +55,8 @@ const recordBackup = async (id: string): Promise<void> => {
     return [{ type: 'BackupTaken', data: { backup } }];
   });
 };
-const shell = async (id: string, role?: string): Promise<void> => refuseShellWithSharedLogin(api.store, { token: { role } } as never, await clusterOf(id));
+const shell = async (id: string, role?: string): Promise<void> =>
+  refuseShellWithSharedLogin(api.dependencies, { token: { role } } as never, await clusterOf(id));
 
 /** A keeper that has just started, as after a crash. It has no machines, so it can only set up repositories and accept operations. */
 const keeperOf = (id: string): BackupKeeper => {
@@ -316,4 +326,53 @@ it("only the installation's administrator may log in with the machines' own role
     expectProblem(await api.request('PUT', path, body, blue), 403, 'forbidden');
     expect((await api.request('PUT', path, body, inProject('blue'))).status).toBe(200);
   }
+});
+
+describe('no member gets a shell beside the machines’ own role', () => {
+  const [role, key] = [{ machineRole: true }, { accessKeyId: 'own', secretAccessKey: 'own' }];
+  const put = async (path: string, login: object): Promise<void> =>
+    expect((await api.request('PUT', path, { kind: 's3', url: 's3://bucket/green', login }, inProject('green'))).status).toBe(200);
+  const expectNoShell = (id: string): Promise<void> => expect(shell(id, 'owner')).rejects.toThrow('needs an installation token');
+  let green: Headers;
+  beforeAll(async () => {
+    await api.post('/projects', { name: 'green' });
+    green = await join(api, 'green', 'gwen', 'admin');
+    await api.request('DELETE', '/default-repositories/installation', {});
+  });
+
+  it('also after a key has replaced it, and on a cluster that is restored from there', async () => {
+    const id = await deploy('roled', { noBackups: true }, green);
+    await put('/clusters/roled/backup-repository', key);
+    await shell(id, 'owner');
+    await put('/clusters/roled/backup-repository', role);
+    await expectNoShell(id);
+    await shell(id);
+    await put('/clusters/roled/backup-repository', key);
+    await expectNoShell(id);
+    await recordBackup(id);
+    const { cluster } = (await api.post('/clusters/roled/restores', { name: 'copy', backup: 'b-1', noBackups: true }, green)).body.operation;
+    await expectNoShell(cluster.id);
+  });
+
+  it('if an earlier release has stored it', async () => {
+    const id = await deploy('older', { noBackups: true }, green);
+    await put('/clusters/older/backup-repository', key);
+    for (const each of (await readBackups(api.store, id)).repositories) await secrets.put(repositoryLoginReference(id, each.id), JSON.stringify(role));
+    await expectNoShell(id);
+  });
+
+  it('if it comes from the project’s default', async () => {
+    await put('/default-repositories/project', key);
+    const [early, late, entered] = [await deploy('early', {}, green), await deploy('late', {}, green), await deploy('entered', { noBackups: true }, green)];
+    const useDefault = (name: string): Promise<Reply> => api.post(`/clusters/${name}/backup-repository/default`, {}, green);
+    await useDefault('early');
+    await put('/default-repositories/project', role);
+    await expect(shell(late, 'owner')).rejects.toThrow('once its backup repository is set up');
+    await useDefault('late');
+    const opened = { id: randomUUID(), type: 'TerminalOpened', schemaVersion: 1, data: { clusterId: entered }, meta: { actor: 'test', correlationId: 'test' } };
+    await api.store.append(credentialsStream(entered), 'any', [opened]);
+    expectProblem(await useDefault('entered'), 403, 'forbidden');
+    await put('/default-repositories/project', key);
+    for (const id of [early, late]) await expectNoShell(id);
+  });
 });

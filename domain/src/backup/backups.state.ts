@@ -22,7 +22,12 @@ export interface Repository {
   readonly defaultOf?: DefaultScope;
   /** Its scheduled backups are kept for the days of the support level, even if it is of kind `local`. */
   readonly keepsDays?: true;
+  /** It was given the machines' own role as its login. */
+  readonly hasMachineRole?: true;
 }
+
+/** What the facts say of a login, which is itself a secret. */
+export const loginTraitsOf = ({ machineRole }: RepositoryLogin): Pick<Repository, 'hasMachineRole'> => (machineRole === true ? { hasMachineRole: true } : {});
 
 export interface TakenBackup {
   readonly id: string;
@@ -84,8 +89,8 @@ export type BackupEvent =
   /** Retires another repository of the same kind, and a default one. */
   | { type: 'RepositoryConfigured'; data: { repository: Repository } }
   | { type: 'BackupScheduleChanged'; data: { repository: Repository } }
-  /** Of a deleted cluster, whose repositories cannot be configured any more. */
-  | { type: 'RepositoryLoginChanged'; data: { repositoryId: string } }
+  /** Of a deleted cluster, whose repositories cannot be configured any more; or of any whose default now uses the machines' own role. */
+  | { type: 'RepositoryLoginChanged'; data: { repositoryId: string; hasMachineRole?: true } }
   /** A listing has shown that nothing of Holdfast's is left there. */
   | { type: 'RepositoryPurged'; data: { repositoryId: string } }
   /** A user gave up the repository. Its objects were not touched. */
@@ -141,7 +146,7 @@ export interface ClusterBackups {
   readonly isImported?: true;
   /** A schedule was set or ended at some time, so none is set by default any more. */
   readonly wasScheduled?: true;
-  /** Its nodes may hold the login of the installation's default repository. */
+  /** Its nodes may hold a login that other projects use too: that of the installation's default repository, or the machines' own role. */
   readonly hasHadSharedLogin?: true;
   readonly retention?: { readonly since: string; readonly until: string; readonly isHostGone: boolean; readonly daysLeft: number; readonly countedAt?: string };
   readonly isDestroyed?: true;
@@ -162,18 +167,22 @@ export const evolveBackups = (state: ClusterBackups, { type, data }: BackupEvent
   switch (type) {
     case 'BackupScheduleChanged':
     case 'RepositoryConfigured': {
-      const { id, location, schedule, defaultOf } = data.repository;
+      const { id, location, schedule, defaultOf, hasMachineRole } = data.repository;
       const others = state.repositories
         .filter((other) => other.id !== id)
         .map((other) => (retires(type, data.repository, other) ? { ...other, isRetired: true as const } : other));
       const scheduled = (schedule !== undefined || type === 'BackupScheduleChanged') && { wasScheduled: true as const };
-      const shared = defaultOf === 'installation' && { hasHadSharedLogin: true as const };
+      const shared = (defaultOf === 'installation' || hasMachineRole === true) && { hasHadSharedLogin: true as const };
       const newLogin = type === 'RepositoryConfigured' && location.kind === 's3' && { attackedAt: undefined };
       const repositories = [...others, data.repository];
       return { ...state, ...newLogin, ...scheduled, ...shared, repositories, isRevealed: state.isRevealed === true && type === 'BackupScheduleChanged' };
     }
-    case 'RepositoryLoginChanged':
-      return { ...state, isRevealed: false, ...(repositoryOf(state, data).location.kind === 's3' && { attackedAt: undefined }) };
+    case 'RepositoryLoginChanged': {
+      const changed = { ...state, isRevealed: false, ...(repositoryOf(state, data).location.kind === 's3' && { attackedAt: undefined }) };
+      if (data.hasMachineRole !== true) return changed;
+      const repositories = state.repositories.map((each) => (each.id === data.repositoryId ? { ...each, hasMachineRole: true as const } : each));
+      return { ...changed, repositories, hasHadSharedLogin: true };
+    }
     case 'RepositoryForgotten':
     case 'RepositoryPurged': {
       const isElsewhere = ({ repositoryId }: Pick<Backup, 'repositoryId'>): boolean => repositoryId !== data.repositoryId;

@@ -211,3 +211,16 @@ it.each([
   expect(missingBackupsOf({ ...subject, expectsBackups: true })).toHaveLength(count);
   expect(missingBackupsOf(subject)).toEqual([]);
 });
+
+it('the machines’ own role counts as a shared login, however a repository gets it', () => {
+  const [role, key] = [domain.loginTraitsOf({ machineRole: true }), domain.loginTraitsOf({ accessKeyId: 'id' })];
+  const [bucket, other] = [
+    { id: 's3', location: { kind: 's3', url: 's3://own' } },
+    { id: 'borg', location: { kind: 'borg', url: '/borg' } },
+  ] as const;
+  const changed = (traits: object): ClusterBackups =>
+    after(configured(bucket, other), [{ type: 'RepositoryLoginChanged', data: { repositoryId: 's3', ...traits } }]);
+  const states = [configured({ ...bucket, ...key }), changed(key), configured({ ...bucket, ...role }, bucket), changed(role)];
+  expect(states.map(({ hasHadSharedLogin }) => hasHadSharedLogin)).toEqual([undefined, undefined, true, true]);
+  expect(changed(role).repositories).toEqual([{ ...bucket, hasMachineRole: true }, other]);
+});

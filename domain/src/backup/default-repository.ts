@@ -3,7 +3,7 @@ import type { EngineSpec } from '../catalogue/engine-traits.js';
 import type { ClusterShape } from '../cluster/cluster.shape.js';
 import type { FactMetadata } from '../kernel/fact.js';
 import { projectOfCluster } from '../people/people.js';
-import type { BackupRepositories, RepositoryLocation } from '../ports/backups.js';
+import type { BackupRepositories, RepositoryLocation, RepositoryLogin } from '../ports/backups.js';
 import type { DefaultScope } from './backup-choice.js';
 import type { EventStore, StateFold } from '../ports/event-store.js';
 import type { Secrets } from '../ports/secrets.js';
@@ -11,6 +11,7 @@ import { DEFAULT_SCHEDULE, isDefaultPending, repositoryEvents } from './backups.
 import {
   backupKeyReference,
   backupSecretPrefix,
+  loginTraitsOf,
   newRepositoryId,
   recordBackups,
   repositoryLoginReference,
@@ -82,7 +83,7 @@ export interface Recording {
   readonly meta: FactMetadata;
   readonly newId: () => string;
   /** Called after the repository's test, which takes seconds, and before the cluster gets the login. Throws to refuse. */
-  readonly confirm?: (chosen: DefaultRepository) => Promise<void>;
+  readonly confirm?: (repository: Repository) => Promise<void>;
 }
 
 /**
@@ -108,14 +109,15 @@ export const adoptDefault = (
     // Stored, so that repeated and concurrent attempts make the same folder.
     const suffix = await secrets.ensure(`${backupSecretPrefix(cluster.id)}folder/${JSON.stringify([kind, url, endpoint])}`, async () => recording.newId());
     const id = state.repositories.find((other) => isSamePlace(other.location, location))?.id ?? newRepositoryId(cluster.id, suffix);
-    const repository: Repository = { id, location, schedule: DEFAULT_SCHEDULE, defaultOf: scope, keepsDays: true };
     // A new key would make the existing backups unreadable.
     const keyReference = backupKeyReference(cluster.id);
     const key = await (state.repositories.length > 0 ? secrets.get(keyReference) : secrets.ensure(keyReference, () => backups.repositories.generateKey()));
     const login = loginReference === undefined ? '{}' : await secrets.get(loginReference);
+    const given = JSON.parse(login) as RepositoryLogin;
+    const repository: Repository = { id, location, schedule: DEFAULT_SCHEDULE, defaultOf: scope, keepsDays: true, ...loginTraitsOf(given) };
     const mustExist = state.backups.some(({ repositoryId }) => repositoryId === id);
-    await backups.repositories.open({ clusterId: id, location, key, login: JSON.parse(login) as object }).check({ mustExist });
-    await recording.confirm?.(chosen);
+    await backups.repositories.open({ clusterId: id, location, key, login: given }).check({ mustExist });
+    await recording.confirm?.(repository);
     await secrets.put(repositoryLoginReference(cluster.id, id), login);
     return repositoryEvents(spec, cluster, state, repository);
   });

@@ -18,6 +18,7 @@ import {
   DELETION,
   deploymentFaults,
   isDefaultPending,
+  loginTraitsOf,
   MANIFEST,
   newRepositoryId,
   recordBackups,
@@ -145,7 +146,7 @@ export class BackupsController {
       const keepsDays = hasNoSnapshots && (before?.keepsDays ?? hasDefault);
       const schedule = hasNoSnapshots && !keepsDays ? undefined : (before?.schedule ?? DEFAULT_SCHEDULE);
       const id = same !== undefined && (same === before || state.backups.some(({ repositoryId }) => repositoryId === same.id)) ? same.id : newId;
-      const repository: Repository = { id, location: { ...place, url }, ...(schedule && { schedule }), ...(keepsDays && { keepsDays }) };
+      const repository: Repository = { id, location: { ...place, url }, ...(schedule && { schedule }), ...(keepsDays && { keepsDays }), ...loginTraitsOf(given) };
       const events = eventsOf(decideRepository(specOf(cluster.engine), cluster, state, repository));
       // A new key would make the existing backups unreadable.
       const key = await (state.repositories.length > 0 ? secrets.get(backupKeyReference(cluster.id)) : secrets.ensure(backupKeyReference(cluster.id), () => backups.repositories.generateKey()));
@@ -238,7 +239,8 @@ export class BackupsController {
     for (const { id, login: given = {} } of file.repositories) await secrets.put(repositoryLoginReference(clusterId, id), JSON.stringify(given));
     await store.append(clusterStream(clusterId), 'no-stream', [factOf(clusterRequested(newest, { clusterId, generation: 1, project: context.project }), context), factOf({ type: 'ClusterDeleted', data: { clusterId } }, context)]);
     await this.record(context, clusterId, undefined, () => [
-      ...file.repositories.map(({ id, location: place }): BackupEvent => ({ type: 'RepositoryConfigured', data: { repository: { id, location: place } } })),
+      ...file.repositories.map(({ id, location: place, login: given = {} }): BackupEvent =>
+        ({ type: 'RepositoryConfigured', data: { repository: { id, location: place, ...loginTraitsOf(given) } } })),
       ...found.map(({ backup }): BackupEvent => ({ type: 'BackupTaken', data: { backup } })),
       { type: 'BackupsImported', data: {} },
     ]);
@@ -257,7 +259,7 @@ export class BackupsController {
     if ('refusal' in chosen) throw refused(chosen.refusal);
     await backups.repositories.open({ ...(await accessTo(secrets, cluster.id, chosen.repository)), login: given }).check({ mustExist: true });
     await secrets.put(repositoryLoginReference(cluster.id, chosen.repository.id), JSON.stringify(given));
-    return [{ type: 'RepositoryLoginChanged', data: { repositoryId: chosen.repository.id } }];
+    return [{ type: 'RepositoryLoginChanged', data: { repositoryId: chosen.repository.id, ...loginTraitsOf(given) } }];
   }
 
   /** Oldest first, and without incremental backups whose parent is gone. */

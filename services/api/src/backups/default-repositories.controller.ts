@@ -11,9 +11,11 @@ import {
   PROVIDERS,
   readBackups,
   readDefaultRepository,
+  recordBackups,
   repositoryLoginReference,
   type DefaultRepository,
   type DefaultRepositoryEvent,
+  type Repository,
   type RepositoryLocation,
   type RepositoryLogin,
 } from '@holdfast/domain';
@@ -104,8 +106,8 @@ export class DefaultRepositoriesController {
   async use(@Context() context: RequestContext, @Param('cluster') name: string, @Body({ schema: reasonBody }) body: ReasonBody): Promise<BackupsView> {
     const { cluster } = await this.locator.findOr404(context, name);
     if (cluster.status === 'deploying') throw new Problem(409, 'cluster-not-running', `Cluster ${cluster.name} is not deployed yet.`);
-    const confirm = async ({ scope }: DefaultRepository): Promise<void> => {
-      if (scope === 'installation') await refuseSharedLoginAfterShell(this.ports.store, context, cluster);
+    const confirm = async ({ defaultOf, hasMachineRole }: Repository): Promise<void> => {
+      if (defaultOf === 'installation' || hasMachineRole === true) await refuseSharedLoginAfterShell(this.ports.store, context, cluster);
     };
     await adoptDefault(specOf(cluster.engine), this.ports, cluster, { meta: metaOf(context, body?.reason), newId: v4, confirm }, async (state) => {
       if (areBackupsClosed(cluster, state) || cluster.busyWith?.kind === DELETION)
@@ -135,7 +137,7 @@ export class DefaultRepositoriesController {
       type: 'DefaultRepositorySet',
       data: { ...(project !== undefined && { project }), location: at, loginReference },
     }));
-    await this.handOutLogin(project, at, given);
+    await this.handOutLogin(context, project, at, given);
     return this.show(context);
   }
 
@@ -171,13 +173,21 @@ export class DefaultRepositoriesController {
   }
 
   /** Each cluster has a copy of the login, which outlasts the default. A new login for the same place replaces these copies. */
-  private async handOutLogin(project: string | undefined, at: RepositoryLocation, given: RepositoryLogin): Promise<void> {
+  private async handOutLogin(context: RequestContext, project: string | undefined, at: RepositoryLocation, given: RepositoryLogin): Promise<void> {
     const { store, secrets } = this.ports;
     const scope = project === undefined ? 'installation' : 'project';
     for (const stream of await store.listStreams(BACKUPS_STREAM_PREFIX)) {
       const clusterId = stream.slice(BACKUPS_STREAM_PREFIX.length);
       const using = (await readBackups(store, clusterId)).repositories.filter((each) => each.defaultOf === scope && isSamePlace(each.location, at));
       if (using.length === 0 || (project !== undefined && (await this.locator.load({ project }, clusterId)) === undefined)) continue;
+      // Recorded first, so that no terminal is opened beside the role.
+      if (given.machineRole === true) {
+        await recordBackups(store, { clusterId, meta: metaOf(context), newId: v4 }, ({ repositories }) =>
+          repositories
+            .filter(({ id, hasMachineRole }) => hasMachineRole !== true && using.some((each) => each.id === id))
+            .map(({ id }) => ({ type: 'RepositoryLoginChanged', data: { repositoryId: id, hasMachineRole: true } })),
+        );
+      }
       for (const { id } of using) await secrets.put(repositoryLoginReference(clusterId, id), JSON.stringify(given));
     }
   }

@@ -1,50 +1,85 @@
-// All projects in the installation's default repository share its login, with which backups can be deleted. No member gets a shell on a node that holds it.
+// All projects in the installation's default repository share its login, with which backups can be deleted. So do all that use the machines' own role.
+// No member gets a shell on a node that holds such a login.
 import {
   clusterStream,
   credentialsStream,
   isDefaultPending,
+  projectOfCluster,
   readBackups,
   readDefaultRepository,
+  repositoryLoginReference,
+  SecretNotFound,
   type DeployClusterInput,
   type EventStore,
   type ExistingCluster,
+  type RepositoryLogin,
+  type Secrets,
 } from '@holdfast/domain';
 import type { RequestContext } from '../http/requests.js';
 import { Problem } from '../problems/problem.js';
 
 type Store = Pick<EventStore, 'readState' | 'readStream'>;
 
+interface Ports {
+  readonly store: Store;
+  readonly secrets: Pick<Secrets, 'get'>;
+}
+
 const PAGE = 1_000;
 
-/** Throws if a member asks for a shell on nodes that hold the shared login, have held it, or may be about to get it. */
-export const refuseShellWithSharedLogin = async (store: Store, { token }: RequestContext, cluster: ExistingCluster): Promise<void> => {
+/** Throws if a member asks for a shell on nodes that hold a shared login, have held it, or may be about to get it. */
+export const refuseShellWithSharedLogin = async (ports: Ports, { token }: RequestContext, cluster: ExistingCluster): Promise<void> => {
   if (token.role === undefined) return;
   const { defaultBackups, name } = cluster;
-  const backups = await readBackups(store, cluster.id);
+  // Read first: the default may be set up between the two checks.
+  const isPending = isDefaultPending(cluster, await readBackups(ports.store, cluster.id));
   const wasDeployedThere = defaultBackups?.outcome === 'scheduled' && defaultBackups.scope === 'installation';
-  if (wasDeployedThere || backups.hasHadSharedLogin === true || (await wasRestoredWithSharedLogin(store, cluster))) {
+  if (wasDeployedThere || (await hasHadSharedLogin(ports, cluster.id)) || (await wasRestoredWithSharedLogin(ports, cluster))) {
     throw new Problem(
       403,
       'forbidden',
-      `The nodes of ${name} may hold the login of the installation’s default repository, which other projects use too, ` +
+      `The nodes of ${name} may hold the login of the installation’s default repository or the machines’ own role, which other projects use too, ` +
         'so a terminal needs an installation token. ' +
-        'Clusters that are deployed after the project has a default repository of its own are not affected.',
+        'Clusters that are deployed after the project has a default repository with a login of its own are not affected.',
     );
   }
-  // The installation's default takes the place of the project's if that is removed meanwhile.
-  if (isDefaultPending(cluster, backups) && (await readDefaultRepository(store, undefined)) !== undefined) {
+  if (isPending && (await mayDefaultBeShared(ports, cluster))) {
     throw new Problem(403, 'forbidden', `A terminal on ${name} is possible once its backup repository is set up. See ./holdfast backups show ${name}.`);
   }
 };
 
-/** A restore gives the new nodes the login of its source's repository. The operation that makes a cluster is its second event. */
-const wasRestoredWithSharedLogin = async (store: Store, { id }: ExistingCluster): Promise<boolean> => {
-  const [, accepted] = await store.readStream(clusterStream(id), { limit: 2 });
-  const { input } = (accepted?.data ?? {}) as { readonly input?: DeployClusterInput };
-  return input?.source !== undefined && (await readBackups(store, input.source.clusterId)).hasHadSharedLogin === true;
+const hasHadSharedLogin = async (ports: Ports, clusterId: string): Promise<boolean> => {
+  const backups = await readBackups(ports.store, clusterId);
+  if (backups.hasHadSharedLogin === true) return true;
+  // The facts of earlier releases do not mention a role.
+  return (await Promise.all(backups.repositories.map(({ id }) => isMachineRole(ports, repositoryLoginReference(clusterId, id))))).includes(true);
 };
 
-/** Throws if a member would bring the shared login to nodes on which there has been a shell. That may have left a program behind. */
+/** The installation's default takes the place of the project's if that is removed meanwhile. */
+const mayDefaultBeShared = async (ports: Ports, cluster: ExistingCluster): Promise<boolean> => {
+  if ((await readDefaultRepository(ports.store, undefined)) !== undefined) return true;
+  const reference = (await readDefaultRepository(ports.store, projectOfCluster(cluster)))?.loginReference;
+  return reference !== undefined && isMachineRole(ports, reference);
+};
+
+const isMachineRole = async ({ secrets }: Ports, reference: string): Promise<boolean> => {
+  try {
+    return (JSON.parse(await secrets.get(reference)) as RepositoryLogin).machineRole === true;
+  } catch (error) {
+    // The logins of a deleted cluster are destroyed with its backups.
+    if (error instanceof SecretNotFound) return false;
+    throw error;
+  }
+};
+
+/** A restore gives the new nodes the login of its source's repository. The operation that makes a cluster is its second event. */
+const wasRestoredWithSharedLogin = async (ports: Ports, { id }: ExistingCluster): Promise<boolean> => {
+  const [, accepted] = await ports.store.readStream(clusterStream(id), { limit: 2 });
+  const { input } = (accepted?.data ?? {}) as { readonly input?: DeployClusterInput };
+  return input?.source !== undefined && hasHadSharedLogin(ports, input.source.clusterId);
+};
+
+/** Throws if a member would bring a shared login to nodes on which there has been a shell. That may have left a program behind. */
 export const refuseSharedLoginAfterShell = async (store: Store, { token }: RequestContext, { id, name }: ExistingCluster): Promise<void> => {
   if (token.role === undefined) return;
   for (let fromVersion = 0; ; fromVersion += PAGE) {
@@ -53,8 +88,8 @@ export const refuseSharedLoginAfterShell = async (store: Store, { token }: Reque
       throw new Problem(
         403,
         'forbidden',
-        `A terminal has been opened on ${name}, and other projects use the login of the installation’s default repository too, ` +
-          'so this needs an installation token. Or give the project a default of its own: ./holdfast backups set-default.',
+        `A terminal has been opened on ${name}, and other projects use the login of its default repository too, ` +
+          'so this needs an installation token. Or give the project a default with a login of its own: ./holdfast backups set-default.',
       );
     }
     if (events.length < PAGE) return;

@@ -80,7 +80,7 @@ export class Terminals {
     if (lacking.length > 0) {
       throw new Problem(403, 'forbidden', `A shell can read the superuser’s password and the backups, so it also needs ${lacking.join(' and ')}. An installation can waive that with HOLDFAST_TERMINALS_FOR_OPERATORS=yes.`);
     }
-    await refuseShellWithSharedLogin(this.dependencies.store, context, found.cluster);
+    await refuseShellWithSharedLogin(this.dependencies, context, found.cluster);
     if (await this.hasFourEyes(context)) {
       throw new Problem(403, 'terminals-disabled', `Project ${context.project} requires four eyes, and a shell would bypass the second person. For a terminal, two owners must run ./holdfast proposals four-eyes off.`);
     }
