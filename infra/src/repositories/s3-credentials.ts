@@ -12,7 +12,10 @@ const RENEW_BEFORE_MS = 10 * 60_000;
 const STS_MS = 30_000;
 const STS_ANSWER_BYTES_MAX = 64 * 1024;
 
-/** By a digest of the login and where it is used. */
+/** Two roles for each of 1,000 clusters. Every login that somebody tries adds one. */
+export const SESSIONS_MAX = 2_000;
+
+/** By a digest of the login and where it is used; the least recently used first. */
 const sessions = new Map<string, S3Credentials>();
 
 /** Throws RepositoryFailed. */
@@ -23,10 +26,11 @@ export const credentialsOf = async (access: S3Access): Promise<S3Credentials> =>
   } = access;
   const key = { accessKeyId: login.accessKeyId ?? '', secretAccessKey: login.secretAccessKey ?? '' };
   if (!usesRole(access)) return key;
-  for (const [each, { expiration }] of sessions) if (Number(expiration ?? 0) < Date.now() + RENEW_BEFORE_MS) sessions.delete(each);
+  const neededUntil = Date.now() + RENEW_BEFORE_MS;
+  for (const [each, { expiration }] of sessions) if ((expiration?.getTime() ?? 0) < neededUntil) sessions.delete(each);
   const id = digestOf([login, region, stsEndpointOf(access)]);
   const known = sessions.get(id);
-  if (known !== undefined) return known;
+  if (known !== undefined) return keep(id, known);
   // Sends nothing itself: it has Amazon's chain of credential sources, and the hash for signatures.
   const { config } = new S3Client({ region, defaultsMode: 'legacy', ...(login.machineRole !== true && { credentials: key }) });
   const own = await config.credentials().catch((problem: unknown) => {
@@ -34,8 +38,14 @@ export const credentialsOf = async (access: S3Access): Promise<S3Credentials> =>
     throw new RepositoryFailed('repository-refused', `The control plane has no role of its own for ${access.location.url}: ${String(problem)}. ${advice}`);
   });
   const signer = new SignatureV4({ service: 'sts', region, credentials: own, sha256: config.sha256 });
-  const credentials = login.roleArn === undefined ? own : await assumeRole(access, login.roleArn, signer);
+  return keep(id, login.roleArn === undefined ? own : await assumeRole(access, login.roleArn, signer));
+};
+
+const keep = (id: string, credentials: S3Credentials): S3Credentials => {
+  sessions.delete(id);
   sessions.set(id, credentials);
+  const [oldest = id] = sessions.keys();
+  if (sessions.size > SESSIONS_MAX) sessions.delete(oldest);
   return credentials;
 };
 

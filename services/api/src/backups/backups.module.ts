@@ -146,7 +146,8 @@ export class BackupsController {
       const keepsDays = hasNoSnapshots && (before?.keepsDays ?? hasDefault);
       const schedule = hasNoSnapshots && !keepsDays ? undefined : (before?.schedule ?? DEFAULT_SCHEDULE);
       const id = same !== undefined && (same === before || state.backups.some(({ repositoryId }) => repositoryId === same.id)) ? same.id : newId;
-      const repository: Repository = { id, location: { ...place, url }, ...(schedule && { schedule }), ...(keepsDays && { keepsDays }), ...loginTraitsOf(given) };
+      const traits = { ...(schedule && { schedule }), ...(keepsDays && { keepsDays }), ...loginTraitsOf(given) };
+      const repository: Repository = { id, location: { ...place, url }, ...traits };
       const events = eventsOf(decideRepository(specOf(cluster.engine), cluster, state, repository));
       // A new key would make the existing backups unreadable.
       const key = await (state.repositories.length > 0 ? secrets.get(backupKeyReference(cluster.id)) : secrets.ensure(backupKeyReference(cluster.id), () => backups.repositories.generateKey()));
