@@ -9,8 +9,9 @@ import { startShopper } from '../support/shopper.js';
 import { startRelay } from '../support/tcp-relay.js';
 import { NEW_CREDENTIALS } from './backups-engines.scene.js';
 import { ask, connectTo, inOneSession, MYSQL_CREDENTIALS as CREDENTIALS } from './engine-mysql.harness.js';
-import { never, PATIENCE_MS, switchOver } from './engine.harness.js';
+import { never, PATIENCE_MS, pause, switchOver } from './engine.harness.js';
 import { handOverSteps, type MigrationHarness, newJob } from './migration.contract.js';
+import { whileCopyIsHeld } from './migration.resumption.js';
 import { edgesOfMigration } from './migration-mysql.edges.js';
 import { installWithCertificate } from './node-identity.js';
 
@@ -158,10 +159,15 @@ const ODD = 'shop.`odd ``?\n\\! touch hacked; é`';
 
 const copying = (): void => {
   it('is refused when a definition changes under it', async () => {
-    let altering: Promise<unknown> | undefined;
     await harness.foreign.fill(6_000_000);
-    const alter = (): void => void (altering ??= sql('ALTER TABLE shop.addresses ADD COLUMN floor INT'));
-    await expect(migrator.copy(job, alter).then(() => altering).then(() => migrator.prepare(job, 'source', { reverse: false }))).rejects.toThrow(MigrationRefused);
+    await whileCopyIsHeld(migrator, job, async ({ job: held, release }) => {
+      const altering = sql('ALTER TABLE shop.addresses ADD COLUMN floor INT');
+      // It may wait for the dump's lock.
+      await Promise.race([altering, pause(2_000)]);
+      release();
+      await altering;
+      await expect(migrator.copy(held, quiet).then(() => migrator.prepare(held, 'source', { reverse: false }))).rejects.toThrow(MigrationRefused);
+    });
     await cancel();
   }, TEST_MS);
 
@@ -179,8 +185,11 @@ const copying = (): void => {
     job = withSource({ excludedTables: ['shop.cache'] });
     const slow = await connectTo(job.source.host, job.source.port, harness.foreign.shop);
     for (const statement of isMariadb ? ['BEGIN', 'INSERT INTO shop.orders (number) VALUES (77)'] : []) await slow.query(statement);
-    const killing = new AbortController();
-    await expect(migrator.copy({ ...job, signal: killing.signal }, () => killing.abort())).rejects.toThrow();
+    await whileCopyIsHeld(migrator, job, async ({ job: held, faults }) => {
+      const killing = new AbortController();
+      await expect(migrator.copy({ ...held, signal: killing.signal }, () => killing.abort())).rejects.toThrow();
+      await soon(async () => expect(faults().closed).toBe(1));
+    });
     await migrator.copy(job, quiet);
     await slow.query(isMariadb ? 'COMMIT' : 'INSERT INTO shop.orders (number) VALUES (77)').finally(() => slow.close());
     await soon(async () => expect(values(await ask(job.target, 'SELECT number FROM shop.orders'))).toEqual([77]));
