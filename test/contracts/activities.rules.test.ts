@@ -232,6 +232,13 @@ describe('what activities refuse and tolerate', () => {
     await scene.run(retreat);
   });
 
+  it('a candidate that is still a replica is claimed, so that a paused worker cannot promote it after the undo', async () => {
+    const scene = new Scene(store, keys);
+    await fenced(scene);
+    scene.world.overtaken.add(scene.id(2));
+    expect(await scene.failureOf((a, c, id) => a.retreatFromPromotion(c, id(2)))).toMatchObject({ type: 'stale-fencing-token' });
+  });
+
   it('a candidate whose data was rewound is told', async () => {
     const scene = new Scene(store, keys);
     await serving(scene);

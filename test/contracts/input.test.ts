@@ -337,4 +337,14 @@ describe('the login of a bucket', () => {
     await json(`backups configure roled s3 s3://bucket --machine-role --role-arn ${roleArn} --external-id ours`);
     expect([...stored.values()]).toContain(JSON.stringify({ machineRole: true, roleArn, externalId: 'ours' }));
   });
+
+  it("is the machines' role in a recovery file only if the command says so too", async () => {
+    const repository = { id: 'theirs', location: { kind: 's3', url: 's3://bucket', endpoint: 'http://127.0.0.1:1' }, login: { machineRole: true } };
+    const file = fileWith(JSON.stringify({ cluster: 'shop', key: 'key', repositories: [repository] }));
+    const before = cli.seen.length;
+    expect(await cli.holdfast(['backups', 'import', file])).toMatchObject(refused('then add --machine-role'));
+    expect(cli.seen).toHaveLength(before);
+    await cli.holdfast(['backups', 'import', file, '--machine-role']);
+    expect(cli.seen.at(-1)?.body).toMatchObject({ repositories: [repository] });
+  });
 });

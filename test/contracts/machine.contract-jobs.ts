@@ -64,6 +64,13 @@ export const jobs = (harness: () => ProviderHarness, machine: () => Machine): vo
       await expect(execJob(machine(), job('true', { env: { WORD: 'one\0OTHER=two' } }), never)).rejects.toThrow('WORD contains a NUL');
     });
 
+    it('is ended by a broken pipe, also where its service ignores that signal', async () => {
+      const ensureService: Machine['ensureService'] = (spec) =>
+        machine().ensureService({ ...spec, argv: ['sh', '-c', 'trap "" PIPE; exec "$@"', 'sh', ...spec.argv] });
+      const ignoring = Object.create(machine(), { ensureService: { value: ensureService } }) as Machine;
+      expect(await execJob(ignoring, job('kill -PIPE $$; echo survived'), never)).toMatchObject({ exitCode: 141, stdout: '' });
+    });
+
     it('does not start again by itself after a reboot', async () => {
       await expect(interrupt(machine(), new WorkerStopping())).rejects.toThrow(WorkerStopping);
       await harness().provider.reboot(machine().id);
