@@ -61,6 +61,16 @@ describe('a disk that will be full', () => {
     ]);
   });
 
+  it('is blamed on the relay log if the replica lags, or has more of it than one that keeps up', () => {
+    const told = (relayGib: number, finding: Partial<NodeFinding> = {}, disk = {}): string[] =>
+      troubles(flooded(420), { ...finding, disk: { ...disk, contents: { ...contents, dataBytes: 50 * GIB, relayBytes: relayGib * GIB } } }).map(
+        ({ evidence, advice }) => `${evidence} ${advice}`,
+      );
+    const blamed = [told(90), told(1, { condition: 'lagging' }), told(90, {}, { fullness: 'full' })].map(([first]) => first);
+    expect(blamed).toEqual(Array(3).fill(expect.stringMatching(/GiB of relay log.* faster than it applies.*Enlarge the disk/)));
+    expect(told(1)).toEqual([expect.not.stringContaining('faster')]);
+  });
+
   it('is named before others that last longer', () => {
     const disks = [flooded(420), { ...flooded(60), nodeId: node(2).nodeId }];
     const found = troubles(undefined, {}, { cluster: provisioned(existing(...servingCluster({ nodes: 2 }))), disks });

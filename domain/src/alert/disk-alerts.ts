@@ -36,7 +36,8 @@ export const diskTroublesOf = (subject: Subject): Finding[] => {
 const fullOf = ({ cluster, readings }: Subject, { id, name }: ClusterNode, reading: NodeReading): Finding[] => {
   if (!hasFullDisk(reading)) return [];
   const evidence = `${name}: its disk is full. ${contentsInWords(reading.disk?.contents)}`.trim();
-  const described = { title: `the disk of ${name} is full`, evidence, advice: ADVICE_FOR_FULL_DISK, command: `./holdfast clusters show ${cluster.name}` };
+  const advice = `${adviceForRelayLog(reading)} ${ADVICE_FOR_FULL_DISK}`.trim();
+  const described = { title: `the disk of ${name} is full`, evidence, advice, command: `./holdfast clusters show ${cluster.name}` };
   return [{ ...described, cause: 'disk-full', rule: 'disk-full', nodeId: id, onlyHolds: readings.lostAt !== undefined }];
 };
 
@@ -69,7 +70,7 @@ const fillingOf = (subject: Subject, node: ClusterNode, reading: NodeReading | u
   const growth = `it has grown by ${bytesInWords(grownBytes)} in ${timeInWords(windowSeconds)}`;
   const evidence = `${node.name}: its disk will be full in about ${timeInWords(fullInSeconds)}: ${growth}. ${contentsInWords(reading?.disk?.contents)}`.trim();
   const measure = { value: Math.round((100 * fullInSeconds) / HOUR_SECONDS) / 100, limit, unit: 'h' };
-  return [{ ...about, command, evidence, advice: adviceForGrowth(subject), measure, onlyHolds: false }];
+  return [{ ...about, command, evidence, advice: adviceForGrowth(subject, reading), measure, onlyHolds: false }];
 };
 
 /** Copies and the work of backups have checked that they fit, and end by themselves. */
@@ -77,8 +78,21 @@ const isPassing = (cluster: ExistingCluster, { status }: ClusterNode, reading: N
   (cluster.busyWith !== undefined && (status === 'fenced' || writerOf(cluster) === 'source')) ||
   (cluster.backupWork !== undefined && Number(reading?.disk?.contents?.workBytes) >= grownBytes / 4);
 
-const adviceForGrowth = ({ signals, readings }: Subject): string =>
+/** A replica that keeps up has one partly applied file, of at most 1 GiB. */
+const RELAY_BYTES_USUAL = 1024 ** 3;
+
+/** The relay log has no bound: a replica that stops receiving also stops acknowledging, and commits would wait for its applier. */
+const adviceForRelayLog = (reading: NodeReading | undefined): string => {
+  const { relayBytes = 0, dataBytes = 0 } = reading?.disk?.contents ?? {};
+  const isBacklog = relayBytes > (reading?.condition === 'lagging' ? dataBytes / 100 : 2 * RELAY_BYTES_USUAL);
+  return isBacklog
+    ? 'It receives changes faster than it applies them, so its relay log grows: end the session that blocks it, write less, or remove the node.'
+    : '';
+};
+
+const adviceForGrowth = ({ signals, readings }: Subject, reading: NodeReading | undefined): string =>
   [
+    adviceForRelayLog(reading),
     signals.some(({ type }) => type === 'backups') && 'Backups are failing, so log may be retained for the archive: bring the repository back.',
     readings.nodes.some(({ condition }) => condition === 'unreachable' || condition === 'replication-broken') &&
       'Log may be retained for a node that is not replicating: repair or remove it.',

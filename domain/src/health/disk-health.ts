@@ -31,6 +31,7 @@ export const ADVICE_FOR_FULL_DISK =
 const PARTS: Readonly<Record<keyof DiskContents, string>> = {
   dataBytes: 'data',
   logBytes: 'log',
+  relayBytes: 'relay log',
   keptBytes: 'preserved data',
   workBytes: 'work files of backups and copies',
   otherBytes: 'other files',

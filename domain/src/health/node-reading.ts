@@ -26,6 +26,8 @@ export interface SlotReading {
 export interface DiskContents {
   readonly dataBytes: number;
   readonly logBytes: number;
+  /** Log that a replica has received and not yet applied, where the engine keeps that apart. It is not part of `logBytes`. */
+  readonly relayBytes?: number;
   /** The preserved data of a former primary. */
   readonly keptBytes: number;
   /** The rest of the node's folder, such as the work files of backups. */
