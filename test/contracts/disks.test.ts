@@ -4,11 +4,12 @@ import { forecastDisk, type DiskKeeper, type EngineNode, type LogBounding, type 
 import { ENGINE_DRIVERS } from '@holdfast/engines/drivers';
 import { NodeSamples, readDiskHistories } from '@holdfast/infra/read-models';
 import { holdsSoon } from '../support/holds-soon.js';
+import { SmallDisks } from '../support/small-disks.js';
 import { Scene, SECOND } from './activities.harness.js';
 import { primaryLost, type Call } from './activities.stages.js';
 import { keys, store } from './activities.store.js';
 import { credentialsOf, deploy, type EngineHarness } from './engine.harness.js';
-import { ask, mysqlHarness } from './engine-mysql.harness.js';
+import { ask, connectTo as connectToMysql, mysqlHarness } from './engine-mysql.harness.js';
 import { connectTo, postgresqlHarness } from './engine-postgresql.harness.js';
 import { clearRedisHarness } from './engine-redis.harness.js';
 import { request } from './machine.harness.js';
@@ -71,7 +72,11 @@ describe('a failover from a primary with a full disk', () => {
 
 describe('on a real server', () => {
   let harness: EngineHarness;
-  afterEach(() => harness.destroy());
+  const disks = new SmallDisks();
+  afterEach(() => {
+    disks.unmount();
+    return harness.destroy();
+  });
 
   const machinesOf = (local: LocalHarness) => [(name: string, port: number) => local.provider.create(request([port], name)), local.destroy] as const;
   const keeperOf = (engine: string): Required<DiskKeeper> => ENGINE_DRIVERS[engine]?.[0]?.disk as Required<DiskKeeper>;
@@ -130,6 +135,48 @@ describe('on a real server', () => {
     const losses = ['Binary log was removed before it was archived.', 'Binary log was removed that away-2 may not have received.'];
     expect(await boundLog(bounding(primary, 400 * GIB, 0))).toEqual(losses);
     expect(Math.floor((await survey(primary.machine)).logBytes / (10 * MIB))).toBe(26);
+  });
+
+  it.each([
+    ['mariadb', '10.11'],
+    ['mysql', '9.7'],
+  ] as const)('%s acknowledges commits from its relay log, and is watched without waiting while its disk is full', async (engine, version) => {
+    const [create, destroy] = machinesOf(await localHarness());
+    const onSmallDisk: typeof create = async (name, port) => {
+      const machine = await create(name, port);
+      disks.mount(machine.dataDirectory);
+      return machine;
+    };
+    harness = mysqlHarness(engine, version, onSmallDisk, destroy);
+    const { credentials } = harness;
+    const { primary, replicas } = await deploy(harness, 'waiting', 1);
+    const [replica] = replicas as [EngineNode];
+    const { boundLog, survey } = keeperOf(engine);
+    await harness.engine.setSyncPolicy(primary, { required: 1, among: [replica.name] }, credentials);
+    await ask(primary, 'CREATE TABLE app.bulk (filler LONGBLOB)');
+    const reader = await connectToMysql(replica.machine.address, replica.port);
+    await reader.query('LOCK TABLES row_written READ');
+    await ask(primary, 'INSERT INTO app.row_written VALUES (4)');
+    for (let row = 0; row < 3; row += 1) await ask(primary, `INSERT INTO app.bulk VALUES (REPEAT('x', ${10 * MIB}))`);
+    expect(Math.floor(Number((await survey(replica.machine)).relayBytes) / (10 * MIB))).toBe(3);
+    reader.close();
+
+    disks.leaveFree(primary.machine.dataDirectory, 64 * 1024);
+    await primary.machine.exec({ argv: ['sh', '-c', 'cat /dev/zero > other-files'], timeoutMs: 10_000 });
+    // Larger than the rest of the log's last block, and small enough to need no temporary file.
+    const commit = ask(primary, `INSERT INTO app.bulk VALUES (REPEAT('x', 6000))`).then(() => 'acknowledged', String);
+    try {
+      await holdsSoon(async () => expect((await primary.machine.serviceLog('mysql', 20)).join()).toContain('Disk is full writing'));
+      expect(await boundLog(bounding(primary, GIB, 0))).toEqual([]);
+      expect(await harness.engine.health(primary, credentials)).toMatchObject({ reachable: true, role: 'primary' });
+      const refusal = await harness.engine.prepareSwitchover(primary, replica, credentials).catch(String);
+      if (engine === 'mariadb') expect(refusal).toContain('a write is waiting for room on its disk');
+      // Otherwise a failed write would switch the binary log off, and replicas would miss all later commits.
+      else expect(await ask(primary, 'SELECT @@binlog_error_action AS action')).toEqual([{ action: 'ABORT_SERVER' }]);
+    } finally {
+      await harness.engine.halt(primary);
+    }
+    expect(await commit).not.toBe('acknowledged');
   });
 
   it('Valkey’s append-only file counts as log', async () => {

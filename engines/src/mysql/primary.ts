@@ -12,6 +12,7 @@ import type { Dialect } from './dialect.js';
 import { addressOf, lasting, LAYOUT, pathOn, roleOf, type Address, type Role } from './layout.js';
 import { applyRole, prepareForUsers, type Server } from './server.js';
 import { errorCode, isConnectionProblem, messageOf, withSession, withSessionAt, type Row, type Session } from './session.js';
+import { refuseWhileWaitingForRoom } from './full-disk.js';
 import { whyBlocked } from './lag.js';
 import { killConnection, listConnections, readState } from './state.js';
 
@@ -166,6 +167,7 @@ export const prepareSwitchover = async (dialect: Dialect, primary: EngineNode, c
   const position = await withSession(dialect, primary, credentials.superuser, async (session) => {
     const state = await readState(session);
     if (state.readOnly) throw new WrongNodeState(primary.name, 'it is not the primary.');
+    await refuseWhileWaitingForRoom(session);
     const { host, port } = addressOf(candidate);
     if (!(await connectedReplicas(session)).some((replica) => replica.host === host && replica.port === port)) {
       throw new ReplicaNotReady(candidate.name, `it is not replicating from ${primary.name}.`);

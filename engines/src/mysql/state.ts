@@ -129,8 +129,9 @@ const replicasOf = async (session: Session): Promise<ReplicaView[]> => {
   const names = ['Binlog_snapshot_position', 'Rpl_semi_sync_master_status', 'Rpl_semi_sync_source_status'];
   const rows = await session.query('SHOW GLOBAL STATUS WHERE Variable_name IN (?)', [names]);
   const [committedBytes, ...sync] = names.map((name) => rows.find((row) => row['Variable_name'] === name)?.['Value']);
-  // Only MariaDB has that position, and only there SHOW BINARY LOGS hangs while commits wait for a replica.
-  const logBytes = Number(committedBytes ?? (await session.query('SHOW BINARY LOGS')).at(-1)?.['File_size'] ?? 0);
+  // Only MariaDB has that position. SHOW BINARY LOGS hangs there while commits wait for a replica, and in both while they wait for room.
+  const isAllSent = senders.every(({ state }) => ALL_SENT.test(state));
+  const logBytes = isAllSent ? 0 : Number(committedBytes ?? (await session.query('SHOW BINARY LOGS')).at(-1)?.['File_size'] ?? 0);
   // The dump thread of a broken connection may linger beside the new one. A replica's newest thread is listed last.
   const newest = new Map(senders.map(({ user, state }) => [user, state]));
   return [...newest].map(([user, state]) => ({
