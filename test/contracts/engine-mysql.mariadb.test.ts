@@ -1,3 +1,4 @@
+import { busyCopy } from './engine-mariadb.busy-copy.js';
 import { mariadbDefaults } from './engine-mariadb.defaults.js';
 import { mysqlHarness } from './engine-mysql.harness.js';
 import { MARIADB_WORDS, mysqlSpecifics } from './engine-mysql.specifics.js';
@@ -19,5 +20,6 @@ const onLocalMachines = async (): Promise<EngineHarness> => {
 replicatedEngineContract(`MariaDB ${VERSION}`, onLocalMachines);
 mysqlSpecifics(`MariaDB ${VERSION}`, onLocalMachines, MARIADB_WORDS);
 mariadbDefaults(`MariaDB ${VERSION}`, onLocalMachines);
+busyCopy(`MariaDB ${VERSION}`, onLocalMachines);
 successors(`MariaDB ${VERSION}`, onLocalMachines);
 waitingCommits(`MariaDB ${VERSION}`, onLocalMachines);

@@ -1,7 +1,7 @@
-import type { EngineNode } from '@holdfast/domain';
+import { CommandFailed, type EngineNode } from '@holdfast/domain';
 import { readIfThere } from '@holdfast/infra/machine-files';
 import { CERTIFICATE_FILES } from '../kit/connection-checks.js';
-import { WrongNodeState } from '../kit/node-errors.js';
+import { EngineNodeError, LOG_TAIL_LINES, WrongNodeState } from '../kit/node-errors.js';
 import { isInterruption } from '../kit/resumable.js';
 import { backupLogin } from './accounts.js';
 import { isCopying, orderOf } from './data-directory.js';
@@ -31,8 +31,26 @@ export const copyByBackup = async (copying: Copying): Promise<string> => {
     return position;
   } catch (error) {
     if (!isInterruption(signal.aborted ? signal.reason : error)) await discardStream(copying);
-    throw error;
+    throw explainedRedo(error, upstream);
   }
+};
+
+/** Another attempt can succeed if the load or the pause of the copy has passed. */
+class RedoLogOverwritten extends EngineNodeError {
+  override readonly name = 'RedoLogOverwritten';
+}
+
+/** The wording differs between releases of mariadb-backup. */
+const OVERWRITTEN = /Was only able to copy log|try increasing innodb_log_file_size|redo log .*overwritten/i;
+
+/** Replaces the failure of a mariadb-backup that has fallen behind the server's redo log. Returns any other error as it is. */
+const explainedRedo = (error: unknown, { name }: EngineNode): unknown => {
+  const lines = error instanceof CommandFailed ? error.outputTail.split('\n').filter((line) => OVERWRITTEN.test(line)) : [];
+  if (lines.length === 0) return error;
+  const detail =
+    'it overwrote its redo log before mariadb-backup had copied it. Try again when it writes less, or enlarge the log, which needs no restart: ' +
+    './holdfast clusters configure CLUSTER --set innodb_log_file_size=SIZE. A minute of writes should fit.';
+  return new RedoLogOverwritten(name, detail, lines.slice(-LOG_TAIL_LINES));
 };
 
 const begin = async (copying: Copying): Promise<void> => {
