@@ -87,6 +87,7 @@ export const supportMatrix = (engines, domain) => {
     '## Servers of backup repositories',
     '**Amazon S3 itself was not run.** See [set up a repository](../how-to/set-up-a-repository.md).',
     table(['server', 'suite', 'what ran'], REPOSITORIES),
+    'Only x86-64 has a pinned rclone. **arm64 uses the distribution’s package, and was not run.**',
     '## Evidence',
     `Run a suite with \`./holdfast test 'SUITE'\`. The server has no part in the allowlist, so \`${SHARED_SUITES.allowlist}\` shows it for every engine.`,
     table(['engine', 'provider', 'suite', 'shows', 'runs'], evidenceRows(versions, domain)),
