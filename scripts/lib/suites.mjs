@@ -69,6 +69,8 @@ const CHOICES = {
     further: ['valkey', 'redis', 'mariadb', 'valkey-sharded', 'mariadb-group', 'redis-sharded', 'timescaledb', 'postgresql-17', 'mariadb-11.8'],
     last: ['mysql', 'mysql-group'],
   },
+  'contract/archive-million': { setting: 'HOLDFAST_TEST_ENGINES', further: ['postgresql'] },
+  'e2e/filling-disk-engines': { setting: 'HOLDFAST_TEST_ENGINES', further: ['mariadb valkey', 'mysql'] },
   'e2e/backup-faults': { setting: 'HOLDFAST_TEST_BACKUP_FAULTS', usual: ['mixed'], further: ['outage'] },
   'e2e/every-engine': { setting: 'HOLDFAST_TEST_ENGINES', first: ['postgresql'], usual: ['valkey', 'mysql', 'mariadb'], further: ['redis', 'timescaledb', 'postgresql 17', 'postgresql 16', 'postgresql 15', 'postgresql 14'] },
   'e2e/migration': { setting: 'HOLDFAST_TEST_ENGINES', usual: ['postgresql'], further: ['mariadb', 'valkey', 'mysql'] },
