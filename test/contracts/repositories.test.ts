@@ -12,6 +12,7 @@ import { pageOf } from '../support/generated-archive.js';
 import { holdsSoon } from '../support/holds-soon.js';
 import { request } from './machine.harness.js';
 import { localHarness, toolsDirectory, type LocalHarness } from './machine.local-harness.js';
+import { brokenDownloads } from './repositories.broken-downloads.js';
 import { filesIn, startStorage, type StorageOnDisk } from './repositories.harness.js';
 
 const variant = process.env['HOLDFAST_TEST_REPOSITORY'] ?? 'local';
@@ -235,6 +236,8 @@ it('fails while the repository is away, and works when it is back', async () => 
   });
   await expectExit(0, 'push', 'away', 'one');
 });
+
+if (isBucket || variant.endsWith('-ssh')) brokenDownloads(() => ({ repositories, access, machine, attached }), isBorg);
 
 // Garage's folder is not on the disk that can be made full.
 if (variant !== 's3-garage') it('reports a full repository, and works when there is room again', async () => {

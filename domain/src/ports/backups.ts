@@ -120,6 +120,8 @@ export interface JobPlace {
   readonly key: string;
   /** A script that the machine runs every few seconds. When it succeeds, the command is ended. */
   readonly guard?: string;
+  /** Added to the command's environment. */
+  readonly env?: Readonly<Record<string, string>>;
 }
 
 export interface TransferOptions {

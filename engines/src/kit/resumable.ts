@@ -73,7 +73,11 @@ export const once = async <T>(label: string, step: () => Promise<T>): Promise<T>
 /** Where the next long command with this label runs as a job. Undefined outside `resumably`. */
 export const nextJob = (label: string): JobPlace | undefined => {
   const scope = scopes.getStore();
-  return scope && { name: `${scope.folder}-${nextStep(scope, label)}`, key: scope.key, ...(scope.guard !== undefined && { guard: scope.guard }) };
+  if (scope === undefined) return undefined;
+  const { machine, folder, key, guard } = scope;
+  // By the age of this file, downloads know how long to wait for a repository that is away.
+  const env = { HOLDFAST_WORK_BEGAN: `${machine.dataDirectory}/${folder}/${IDENTITY}` };
+  return { name: `${folder}-${nextStep(scope, label)}`, key, env, ...(guard !== undefined && { guard }) };
 };
 
 /** Runs a command whose time grows with the data, and returns its output. Within `resumably` it is a job, and runs only once. */
@@ -107,7 +111,7 @@ export interface WorkFolder {
   readonly clear: (node: EngineNode) => Promise<void>;
 }
 
-type AnyJob = BackupJob & Partial<Pick<RestoreJob, 'chain' | 'at'>> & { readonly prefix?: string };
+export type AnyJob = Pick<BackupJob, 'node' | 'signal' | 'key'> & Partial<Pick<RestoreJob, 'repository' | 'chain' | 'at'>> & { readonly prefix?: string };
 
 /** Gives `work` the folder as an interrupted attempt with the job's key has left it, or else empty. Removes it afterwards, unless it is interrupted. */
 export const resumably = async <Job extends AnyJob, T>(job: Job, { name: folder, clear }: WorkFolder, work: (job: Job) => Promise<T>): Promise<T> => {
@@ -124,7 +128,8 @@ export const resumably = async <Job extends AnyJob, T>(job: Job, { name: folder,
     try {
       const { prefix, isResumed } = await enter(job, { name: folder, clear }, key);
       const scope = { machine, folder, key, isResumed, parent: '', counts: new Map<string, number>() };
-      ended = { key, result: await scopes.run(scope, () => work({ ...job, ...(prefix !== undefined && { prefix }), repository: withJobs(job.repository) })) };
+      const resumed = { ...job, ...(prefix !== undefined && { prefix }), ...(job.repository && { repository: withJobs(job.repository) }) };
+      ended = { key, result: await scopes.run(scope, () => work(resumed)) };
       if (ended.result !== undefined) await machine.writeFile(resultFile, JSON.stringify(ended), { mode: 0o600 });
     } catch (error) {
       if (job.key === undefined || !isInterruption(signal.aborted ? signal.reason : error)) await clear(node);

@@ -143,8 +143,8 @@ export const execIn = async (machine: Machine, place: JobPlace | undefined, comm
     const onOutput: Command['onOutput'] = ({ stream, text }) => onLook?.(Object.assign(output, { [stream]: (output[stream] + text).slice(-TAIL_LENGTH) }));
     return machine.exec({ ...command, signal, timeoutMs: LONGEST_MS, onOutput });
   }
-  const { guard, ...id } = place;
-  const begin = (): JobCommand => ({ ...command, ...(guard !== undefined && { guard }) });
+  const { guard, env, ...id } = place;
+  const begin = (): JobCommand => ({ ...command, env: { ...env, ...command.env }, ...(guard !== undefined && { guard }) });
   const result = await execJob(machine, { ...id, isOnlyOnce: true, begin }, watch).catch((error: unknown) => {
     throw signal.aborted && error === signal.reason ? new CommandFailed(machine.id, command.argv, 'cancelled', '') : error;
   });

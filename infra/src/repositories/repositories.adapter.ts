@@ -18,6 +18,7 @@ import { pageInput } from './name-ranges.js';
 import type { KnownLocks } from './object-lock.js';
 import { checkedName, checkedPrefix, failure, modeOf, PROGRAM, programFailure, programFiles, quoted, readPlace, refuseLinkLocal, type Place } from './place.js';
 import { COMMAND_FAILED } from './program-script.js';
+import { SKIPPED } from './resume-script.js';
 import { MARKER, OWN_PREFIXES } from './store-scripts.js';
 
 export interface BackupRepositoriesOptions {
@@ -258,10 +259,12 @@ class Transfers implements AttachedRepository {
     const standstill = new AbortController();
     const timer = setTimeout(() => standstill.abort(), STANDSTILL_MINUTES * 60_000);
     let doneBytes = -1;
+    let skippedBefore: string | undefined;
     const onLook = ({ stdout }: { readonly stdout: string }): void => {
-      const bytes = Number(stdout.split('\n').slice(0, -1).findLast((line) => /^\d+$/.test(line)) ?? -1);
-      if (bytes > doneBytes) timer.refresh();
-      doneBytes = bytes;
+      const lines = stdout.split('\n').slice(0, -1);
+      const [bytes, skipped] = [Number(lines.findLast((line) => /^\d+$/.test(line)) ?? -1), lines.findLast((line) => line.startsWith(SKIPPED))];
+      if (bytes > doneBytes || (skipped !== undefined && skipped !== skippedBefore)) timer.refresh();
+      [doneBytes, skippedBefore] = [bytes, skipped];
       if (bytes >= 0) onProgress?.({ doneBytes });
     };
     try {

@@ -1,4 +1,5 @@
 import type { RepositoryKind } from '@holdfast/domain';
+import { RESUME_SCRIPT } from './resume-script.js';
 
 /** A file beside the clusters' folders. Distinguishes a purged repository from an empty mount point. */
 export const MARKER = '.holdfast-repository';
@@ -28,7 +29,7 @@ store_write() {
 store_read() { stage store download | stage decode "$age_bin/age" -d -i "$here/key" | stage decode expand "$1"; }
 `;
 
-const FOLDER = `${SEALED}
+const FOLDER = `${SEALED}${RESUME_SCRIPT}
 # Runs a script of sh where the folder is.
 there() {
   local script="export LC_ALL=C; umask 077; base=\${base@Q} cluster=$cluster name=$name flat=\${name//\\//+} unique=$unique; $1"
@@ -45,7 +46,9 @@ upload() {
   [ -e "$tmp/complete" ] || { inside "rm -f $file"; return 1; }
   inside 'folder=$(dirname $name); mkdir -p $folder && '"$publish $file"' $name && sync -d $folder $(dirname $folder) .; status=$?; '"rm -f $file"'; exit $status'
 }
-download() { inside 'cat $name' < /dev/null; }
+download() { if [ -z "$ssh_bin" ]; then inside 'cat $name'; else resuming download_from; fi < /dev/null; }
+download_from() { inside "tail -c +$(($1 + 1)) "'$name'; }
+is_passing() { [ "$1" = 255 ] && ! is_refused_by_ssh; }
 store_find() { inside 'found=$(ls -d $name 2>&1) && echo $name || case $found in *"No such file"*) ;; *) echo "$found" >&2; exit 1 ;; esac' < /dev/null | at_most 1000; }
 store_list() { unless_purged 'find . -ignore_readdir_race -name ".?*" -prune -o -type f -path "./$name*" -printf "%P\\n"' < /dev/null; }
 store_create() { there 'mkdir -p "$base/${MARKER}" "$base/$cluster"'; }
@@ -57,12 +60,10 @@ store_purge() {
 }
 `;
 
-/** How long a download that has begun waits for the bucket to come back. */
-const RESUME_SECONDS = 900;
 const OUTDATED_RCLONE = 'The rclone of this machine is older than 1.68; see docs/how-to/set-up-a-repository.md.';
 
 /** The control plane lists and removes through the SDK: see bucket.ts. */
-const S3 = `${SEALED}
+const S3 = `${SEALED}${RESUME_SCRIPT}
 # Without the caller's environment, whose AWS_… and RCLONE_… variables would override the configuration.
 # Not with --quiet: newer versions report the reason of a failure as a notice.
 read -r -a role <<< "\${role_environment:-AWS_EC2_METADATA_DISABLED=true}"
@@ -102,26 +103,10 @@ is_stored_despite() {
 # Given a path, rclone takes an object that it fails to look up for an empty folder. Given a list of names, it reports the failure.
 on_object() { "\${rclone[@]}" "$@" --no-traverse --files-from-raw - "$place/" <<< "$name"; }
 require_bucket() { "\${rclone[@]}" lsf "$place/.none/"; }
-# Once bytes have arrived, it continues behind them however often the connection breaks; rclone alone gives up after a few times.
-download() {
-  local said=$tmp/download.$BASHPID offset=0 since=$SECONDS pause=0 statuses bytes
-  while :; do
-    on_object cat --offset $offset 2> "$said" | dd bs=1M 2> "$said.copied"
-    statuses=("\${PIPESTATUS[@]}")
-    [ "\${statuses[1]}" = 0 ] && { read -r _ && read -r _ && read -r bytes _; } < "$said.copied" || return 1
-    offset=$((offset + bytes))
-    # InvalidRange: the connection broke after the last byte.
-    if [ "\${statuses[0]}" = 0 ] || grep -q InvalidRange "$said"; then break; fi
-    if [ "$bytes" -gt 0 ]; then since=$SECONDS pause=0; else pause=$((pause < 15 ? pause + 1 : 15)); fi
-    if [ $offset = 0 ] || [ $((SECONDS - since)) -ge ${RESUME_SECONDS} ] || grep -qE 'Forbidden|AccessDenied|InvalidAccessKeyId' "$said"; then
-      cat "$said" >&2
-      return 1
-    fi
-    sleep $pause
-  done
-  rm -f "$said" "$said.copied"
-  [ $offset -gt 0 ] || require_bucket
-}
+download() { resuming download_from && { [ $resumed_bytes -gt 0 ] || require_bucket; }; }
+# rclone alone gives up after a few broken connections. InvalidRange: it broke after the last byte.
+download_from() { on_object cat --offset "$1" || grep -q InvalidRange "$said"; }
+is_passing() { ! grep -qE 'Forbidden|AccessDenied|InvalidAccessKeyId|SignatureDoesNotMatch|NoSuchBucket|directory not found' "$said"; }
 store_find() { local found; found=$(on_object lsf -R --files-only) && if [ -n "$found" ]; then echo "$found"; else require_bucket; fi; }
 store_list() { local folder=\${name%"\${name##*/}"}; "\${rclone[@]}" lsf -R --files-only "$place/$folder" | sed "s|^|$folder|"; }
 `;
@@ -134,7 +119,7 @@ const BORG_NEEDS_PROGRAM = 'If Borg has another name on the server, give it as t
  * A writer locks a whole Borg repository, so each cluster has two. `streams` holds what `put` stores. `files` is only locked for moments:
  * it holds logs, texts, and an empty archive for each finished stream. Archives are called NAME@VERSION, with `+` for `/`.
  */
-const BORG = `
+const BORG = `${RESUME_SCRIPT}
 flat=\${name//\\//+} files=$base/$cluster/files streams=$base/$cluster/streams hosts=$base/$cluster/hosts
 case $action in put | get) lock_wait=1500 ;; *) lock_wait=90 ;; esac
 # Borg removes the locks of dead processes that have its own host id. Only processes that can see each other may share one.
@@ -198,8 +183,12 @@ forget() {
 extract() {
   local archive=$files::$flat@$1
   case $1 in stream-*) archive=$streams::$flat@$1 ;; text) archive=$(store_find) || return; archive=$files::\${archive:-$flat} ;; esac
-  borg extract --stdout "$archive" < /dev/null
+  # Borg authenticates chunks, not what is put together from two calls. A text may be replaced between them.
+  if [ -z "$ssh_bin" ] || [ "$1" = text ]; then borg extract --stdout "$archive"; else resuming extract_from "$archive"; fi < /dev/null
 }
+# Borg cannot begin in the middle of a file, so it reads again what was passed on before.
+extract_from() { : > "$tmp/ssh.log"; borg extract --stdout "$1" | skip_bytes "$2"; }
+is_passing() { grep -qE 'Connection closed by remote host|BrokenPipeError' "$said" && ! is_refused_by_ssh; }
 store_read() { stage store extract "$1"; }
 store_find() { archives "$files" "$flat@*" | tail -n 1; }
 store_list() { archives "$files" "$flat*" | sed 's/@.*//; y|+|/|' || { grep -q 'does not exist' "$tmp/store.log" && is_purged; }; }
