@@ -1,6 +1,6 @@
 // The method `fast`. HOLDFAST_TEST_MIGRATION chooses the version of both sides: see migration-postgresql.harness.ts.
 import { afterAll, beforeAll, describe, expect, it, jest } from '@jest/globals';
-import type { MigrationJob, TableProgress } from '@holdfast/domain';
+import { type Machine, MachineUnreachable, type MigrationJob, type TableProgress } from '@holdfast/domain';
 import { acknowledges } from '../support/acknowledges.js';
 import { queryAs, startForeignPostgresql } from '../support/foreign-postgresql.js';
 import { holdsSoon } from '../support/holds-soon.js';
@@ -91,6 +91,35 @@ describe('a fast migration', () => {
 
   it('continues its base copy when the worker has stopped', async () => {
     await expectResumed(scene.migrator, job);
+    await scene.cancel(job);
+  });
+
+  it('keeps its base copy when the connection is lost after the start of each job, and before the exchange', async () => {
+    const { machine: real } = job.target;
+    const cuts: string[] = [];
+    const cutAt = (place: string): never => {
+      cuts.push(place);
+      throw new MachineUnreachable('The connection is lost.');
+    };
+    const own: Partial<Machine> = {
+      ensureService: (spec) => real.ensureService(spec).then((done) => (/^(?:migration-copy|pgbasecopy-)/.test(spec.name) ? cutAt(spec.name) : done)),
+      run: async (command) => (command.argv.join(' ').includes('mv -t pgdata.replaced') && !cuts.includes('exchange') ? cutAt('exchange') : real.run(command)),
+    };
+    const machine = new Proxy(real, {
+      get: (target, key): unknown => {
+        const member: unknown = Reflect.get(own, key) ?? Reflect.get(target, key);
+        return typeof member === 'function' ? member.bind(target) : member;
+      },
+    });
+    for (let isDone = false; !isDone; expect(cuts).toEqual([...new Set(cuts)])) {
+      isDone = await scene.migrator.copy({ ...job, target: { ...job.target, machine } }, () => undefined).then(
+        () => true,
+        (error: unknown) => (error instanceof MachineUnreachable ? false : Promise.reject(error as Error)),
+      );
+    }
+    expect([cuts.length > 5, cuts.at(-1)]).toEqual([true, 'exchange']);
+    expect(await scene.migrator.compare(job, 'source', () => undefined)).toMatchObject({ differences: [] });
+    expect((await real.run({ argv: ['ls'], timeoutMs: PATIENCE_MS })).stdout).not.toContain('pgbasecopy');
     await scene.cancel(job);
   });
 

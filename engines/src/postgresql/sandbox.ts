@@ -1,9 +1,9 @@
-import { type BackupJob, type EngineNode, type JobPlace, type RestoreJob, WorkerStopping } from '@holdfast/domain';
+import { type EngineNode, type JobPlace, type RestoreJob, WorkerStopping } from '@holdfast/domain';
 import { EXEC_AS_SANDBOX, throwIfDamaged } from '../kit/backup-workspace.js';
 import { COPY_TIMEOUT_MS } from '../kit/kept-data.js';
 import { readIfThere } from '@holdfast/infra/machine-files';
 import { EngineNodeError, LOG_TAIL_LINES } from '../kit/node-errors.js';
-import { IDENTITY, nextJob, once, removeJobsOf, resumably, runLong } from '../kit/resumable.js';
+import { type AnyJob, IDENTITY, nextJob, once, removeJobsOf, resumably, runLong } from '../kit/resumable.js';
 import { execIn, type JobCommand, waitForJob } from '@holdfast/infra/node-jobs';
 import { waitFor } from '@holdfast/infra/waiting';
 import { renderSharedConfig } from './configuration.js';
@@ -83,7 +83,7 @@ export const removeWorkFolder = async (node: EngineNode, folder: string): Promis
 };
 
 /** As `inWorkFolder`, for work that a later attempt continues. */
-export const inResumedFolder = <Job extends BackupJob, T>(job: Job, name: string, work: (job: Job, path: string) => Promise<T>): Promise<T> =>
+export const inResumedFolder = <Job extends AnyJob, T>(job: Job, name: string, work: (job: Job, path: string) => Promise<T>): Promise<T> =>
   resumably(job, { name, clear: (node) => removeWorkFolder(node, name) }, (resumed) => work(resumed, pathOn(job.node, name)));
 
 /** Lets `work` use an empty folder that only the machine's user can enter, given by its absolute path. */
@@ -140,6 +140,11 @@ export class Sandbox {
     // Literals may hold random salts.
     const label = `${database} ${script.replaceAll(/'[^']*'/g, '')}`;
     return once(label, async () => this.briefly(await this.psqlCommand(script, { PGUSER: user, PGDATABASE: database, PGCLIENTENCODING: 'UTF8' })));
+  }
+
+  /** For a script that must run only once, or may take long. */
+  async psqlAsJob(script: string, database = 'postgres', user = this.job.credentials.superuser.user): Promise<string> {
+    return (await runLong(this.job, 'script', await this.psqlCommand(script, { PGUSER: user, PGDATABASE: database, PGCLIENTENCODING: 'UTF8' }))).stdout;
   }
 
   /** For a script in ASCII, which may take hours. It works in every encoding, and on text that is not valid in its database's. */

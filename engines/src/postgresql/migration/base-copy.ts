@@ -7,13 +7,14 @@ import { COPY_TIMEOUT_MS } from '../../kit/kept-data.js';
 import { readIfThere } from '@holdfast/infra/machine-files';
 import { execJob, type JobCommand } from '@holdfast/infra/node-jobs';
 import { adoptCopyJob, copyJobOf, removeCopyJob } from '../../kit/migration-copy.js';
-import { ServerDidNotStart, WrongNodeState } from '../../kit/node-errors.js';
+import { NodeNotAnswering, ServerDidNotStart, WrongNodeState } from '../../kit/node-errors.js';
+import { once } from '../../kit/resumable.js';
 import { logArchiving } from '../archiving.js';
 import { WRITE_BEHIND } from '../copy.js';
 import { COPY_SERVICE, LAYOUT, majorOf, pathOn } from '../layout.js';
 import { setLogins } from '../passwords.js';
 import { rejoinAsReplica } from '../rejoin.js';
-import { inWorkFolder, removeWorkFolder, Sandbox } from '../sandbox.js';
+import { inResumedFolder, inWorkFolder, removeWorkFolder, Sandbox } from '../sandbox.js';
 import type { Server } from '../server.js';
 import { prepareForUsers } from '../settings.js';
 import { quoteIdentifier, quoteLiteral, withSession } from '../sql.js';
@@ -21,7 +22,7 @@ import { createDataDirectory, renameDirectory, waitUntilCaughtUp } from '../star
 import { ensureUsers, SAFE_CREATEROLE_SINCE, scramVerifier, userOf } from '../users.js';
 import { belongsToExtension, inWords, NAME } from './catalog.js';
 import { closedDatabases, setAccess, withServer } from './fence.js';
-import { allEnded, databaseOn, type Job, nameOf, plpgsql, sourceConninfo, textArray, withoutPasswords } from './links.js';
+import { allEnded, databaseOn, type Job, nameOf, plpgsql, SideFailed, sourceConninfo, textArray, withoutPasswords } from './links.js';
 import { databasesInUse, HARMLESS_ROLES, MARK, roleMark } from './target.js';
 
 const STOP_TIMEOUT_MS = 10_000;
@@ -45,9 +46,13 @@ export const serveBaseCopy = async (server: Server, job: Job, onTables: OnTables
   };
   await endExchange(server, job);
   if ((await positionOfCopy(job)) === undefined) {
-    const source = await fetchCopy(server, job, prepare, report);
-    await replaceData(server, job, (folder) => recoverCopy(server, job, folder, source));
-  }
+    await inResumedFolder({ node: job.target, signal: job.signal, key: job.id }, LAYOUT.baseCopy, async (_, folder) => {
+      const source = await once('fetch', () => fetchCopy(server, job, prepare, report));
+      report(BASE_COPY, { state: 'running', bytes: source.bytes, totalBytes: source.bytes });
+      await replaceData(server, job, folder, await once('recover', () => recoverCopy(server, job, folder, source)));
+    });
+    await endExchange(server, job);
+  } else await removeWorkFolder(job.target, LAYOUT.baseCopy);
   report(BASE_COPY, { state: 'done' });
   await serve(server, job, report);
 };
@@ -57,7 +62,11 @@ export const eraseBaseCopy = async (server: Server, job: Job): Promise<void> => 
   await endExchange(server, job);
   await removeWorkFolder(job.target, LAYOUT.baseCopy);
   if ((await positionOfCopy(job)) !== undefined) {
-    await replaceData(server, job, () => createDataDirectory(server, job.target, job.credentials, `${LAYOUT.baseCopy}/data`).then(() => 'erased'));
+    await inWorkFolder(job.target, LAYOUT.baseCopy, async (folder) => {
+      await createDataDirectory(server, job.target, job.credentials, `${LAYOUT.baseCopy}/data`);
+      await replaceData(server, job, folder, 'erased');
+    });
+    await endExchange(server, job);
   }
   if ((await originOf(job.target))?.startsWith(job.id) === true) await serve(server, job, () => undefined);
 };
@@ -70,22 +79,26 @@ const EXCHANGE = `for file in postgresql.auto.conf ${LAYOUT.initialConfig}; do
   done
   sync -d "$1"/${ORIGIN} "$1"; mv -t ${LAYOUT.replaced} ${LAYOUT.data}; mv -T "$1" ${LAYOUT.data}; sync -d .`;
 
-/** @param fill makes a data directory `data` in the folder, and returns what its origin is */
-const replaceData = async (server: Server, job: Job, fill: (folder: string) => Promise<string>): Promise<void> => {
+/** Stops the primary, and gives it the folder's `data`. `endExchange` must follow. */
+const replaceData = async (server: Server, job: Job, folder: string, origin: string): Promise<void> => {
   const { target } = job;
   const { machine } = target;
-  await inWorkFolder(target, LAYOUT.baseCopy, async (folder) => {
-    await machine.writeFile(`${folder}/data/${ORIGIN}`, `${job.id} ${await fill(folder)}`, { mode: 0o600 });
-    // The administrator can create databases at any time.
-    const used = await withServer(job, 'target', (link) => databasesInUse(job, link));
-    if (used.length > 0) throw new MigrationRefused(`The cluster already has data in ${inWords(used)}, which replacing its data directory would destroy. Save that data, drop these databases, and try again.`);
-    // A replica must not finish a copy of the data that is replaced.
-    for (const replica of job.replicas) await replica.machine.removeService(COPY_SERVICE);
-    await machine.run({ argv: ['mkdir', '-m', '700', LAYOUT.replaced], timeoutMs: COPY_TIMEOUT_MS });
-    await server.stopInAnyCase(target, STOP_TIMEOUT_MS);
-    await machine.run({ argv: ['sh', '-ec', EXCHANGE, 'sh', `${folder}/data`], timeoutMs: COPY_TIMEOUT_MS });
+  await machine.writeFile(`${folder}/data/${ORIGIN}`, `${job.id} ${origin}`, { mode: 0o600 });
+  // The administrator can create databases at any time.
+  const used = await withServer(job, 'target', (link) => databasesInUse(job, link)).catch((error: unknown) => {
+    // A lost connection must not cost the copy.
+    if (!(error instanceof SideFailed) || /^(?!08|57P)[0-9][0-9A-Z]{4}$/.test(error.sqlState)) throw error;
+    throw new NodeNotAnswering(target.name, `${machine.address}:${target.port}`, error.reason, error.sqlState);
   });
-  await endExchange(server, job);
+  if (used.length > 0) {
+    const advice = 'Save that data, drop these databases, and try again.';
+    throw new MigrationRefused(`The cluster already has data in ${inWords(used)}, which replacing its data directory would destroy. ${advice}`);
+  }
+  // A replica must not finish a copy of the data that is replaced.
+  for (const replica of job.replicas) await replica.machine.removeService(COPY_SERVICE);
+  await machine.run({ argv: ['mkdir', '-m', '700', LAYOUT.replaced], timeoutMs: COPY_TIMEOUT_MS });
+  await server.stopInAnyCase(target, STOP_TIMEOUT_MS);
+  await machine.run({ argv: ['sh', '-ec', EXCHANGE, 'sh', `${folder}/data`], timeoutMs: COPY_TIMEOUT_MS });
 };
 
 /** Starts the primary if it was stopped for an exchange of its data directory: on the new one if that is in place and starts, else on the former. */
@@ -145,10 +158,10 @@ find data -mindepth 1 -maxdepth 1 ! '(' -type d '(' -name base -o -name global -
 /** Failures that another attempt would have too. */
 const FINAL = /No space left|checksum|pg_hba|permission denied/i;
 
-/** Apart from the work folder, which each attempt clears. */
+/** Apart from the work folder, which each failure clears. */
 const FETCHED = `${LAYOUT.migration}/base`;
 
-type SourceFacts = Readonly<Record<'founder' | 'superuser' | 'prepared' | 'locks', string>>;
+type SourceFacts = Readonly<Record<'founder' | 'superuser' | 'prepared' | 'locks', string>> & { readonly bytes: number };
 
 /** Runs pg_basebackup as a job, or waits for the one that an earlier call has left. */
 const fetchCopy = async (server: Server, job: Job, prepare: () => Promise<void>, report: Report): Promise<SourceFacts> => {
@@ -167,7 +180,6 @@ const fetchCopy = async (server: Server, job: Job, prepare: () => Promise<void>,
   const copied = new AbortController();
   const watching = watch(job, copied.signal, report).catch((error: unknown) => job.log({ side: 'source', level: 'warning', text: `Could not read the base copy's progress. ${String(error)}` }));
   const begin = async (): Promise<JobCommand> => {
-    await removeWorkFolder(node, LAYOUT.baseCopy);
     await machine.run({ argv: ['sh', '-ec', 'rm -rf "$1"; mkdir -m 700 "$1"', 'sh', FETCHED], timeoutMs: COPY_TIMEOUT_MS });
     return { argv, env: { LC_ALL: 'C' }, cwd: pathOn(node, FETCHED) };
   };
@@ -183,11 +195,11 @@ const fetchCopy = async (server: Server, job: Job, prepare: () => Promise<void>,
   return source;
 };
 
-/** Leaves a cleanly stopped data directory, and returns the position at which its recovery has ended. This cannot be repeated, so it uses up the fetched copy. */
+/** Leaves a cleanly stopped data directory, and returns the position at which its recovery has ended. It uses up the fetched copy. */
 const recoverCopy = async (server: Server, job: Job, folder: string, source: SourceFacts): Promise<string> => {
   const { target: node, credentials, signal } = job;
   await removeCopyJob(node.machine);
-  await node.machine.run({ argv: ['mv', '-t', folder, `${FETCHED}/data`], timeoutMs: COPY_TIMEOUT_MS });
+  await node.machine.run({ argv: ['sh', '-c', '[ -e "$1/data" ] || mv -t "$1" "$2"', 'sh', folder, `${FETCHED}/data`], timeoutMs: COPY_TIMEOUT_MS });
   const sandbox = new Sandbox(server, { node, credentials, signal }, folder, { max_prepared_transactions: source.prepared, max_locks_per_transaction: source.locks, synchronous_commit: 'off' });
   if (!(await sandbox.recover({ restore_command: 'false', recovery_target_timeline: 'current' }))) throw await sandbox.failure('its recovery failed.');
   const position = await adopt(job, sandbox, source).catch((error: unknown) => {
@@ -213,7 +225,7 @@ const watch = (job: Job, copied: AbortSignal, report: Report): Promise<void> =>
 const adopt = async (job: Job, sandbox: Sandbox, { founder, superuser }: { readonly founder: string; readonly superuser: string }): Promise<string> => {
   const { application, administrator } = job.credentials;
   const { user: own, password } = job.credentials.superuser;
-  const position = await sandbox.psql(
+  const position = await sandbox.psqlAsJob(
     String.raw`\set QUIET on
     select pg_last_wal_replay_lsn();
     update pg_database set datallowconn = true, datistemplate = (datname = 'template1') where datname <> 'template0';
@@ -221,7 +233,7 @@ const adopt = async (job: Job, sandbox: Sandbox, { founder, superuser }: { reado
     'template1',
     superuser,
   );
-  const databases = await sandbox.psql(
+  const databases = await sandbox.psqlAsJob(
     String.raw`\set QUIET on
     select format('revoke %s from %s granted by %s cascade', roleid::regrole, member::regrole, grantor::regrole) from pg_auth_members where pg_get_userbyid(member) !~ '^pg_'
       and (roleid = 10 or pg_get_userbyid(roleid) ~ '^pg_' and pg_get_userbyid(roleid) <> all(${textArray(HARMLESS_ROLES)})) \gexec
@@ -235,9 +247,9 @@ const adopt = async (job: Job, sandbox: Sandbox, { founder, superuser }: { reado
     select json_agg(datname) from pg_database where datallowconn and datconnlimit <> -2`,
     'template1',
   );
-  for (const database of JSON.parse(databases) as string[]) await sandbox.psql(adoptDatabase(founder, job.source.databases.includes(database)), database);
+  for (const database of JSON.parse(databases) as string[]) await sandbox.psqlAsJob(adoptDatabase(founder, job.source.databases.includes(database)), database);
   const migrated = textArray(job.source.databases);
-  await sandbox.psql(
+  await sandbox.psqlAsJob(
     String.raw`select pg_replication_origin_drop(roname) from pg_replication_origin;
     select format('drop database %I', datname) from pg_database where datname !~ '^template[01]$' and datname <> all(${migrated}) \gexec
     select format('alter database %I owner to %I', datname, ${quoteLiteral(founder)}) from pg_database where datname = any(${migrated}) and datdba = 10 \gexec
@@ -248,7 +260,7 @@ const adopt = async (job: Job, sandbox: Sandbox, { founder, superuser }: { reado
     'template1',
   );
   // What the source keeps in its template would be in every new database, and would count as the cluster's own data.
-  await sandbox.psql('alter database template1 is_template false; drop database template1; create database template1 template template0 is_template true');
+  await sandbox.psqlAsJob('alter database template1 is_template false; drop database template1; create database template1 template template0 is_template true');
   return position.trim();
 };
 
