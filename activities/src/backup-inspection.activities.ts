@@ -1,13 +1,13 @@
 import {
-  backupInspectionPort, CLUSTER_FOLD, clusterStream, isBackupWork, justBefore, makesCluster, nearestMoments, restoreCommandFor, type ClusterNode,
-  type EngineNode, type ExistingCluster, type InspectionOrder, type Moment, type OperationAcceptedData, type ShownCopy,
+  backupInspectionPort, CLIENT_LOGINS, CLUSTER_FOLD, clusterStream, isBackupWork, justBefore, loginOf, makesCluster, nearestMoments, restoreCommandFor,
+  type ClusterNode, type EngineNode, type ExistingCluster, type InspectionOrder, type Moment, type OperationAcceptedData, type ShownCopy,
 } from '@holdfast/domain';
 import { specOf } from '@holdfast/engines/specs';
 import type { BackupInspectionActivities, StepContext } from '@holdfast/workflows/contracts';
-import { Context } from '@temporalio/activity';
 import { chooseNodes, givingUp, tolerating } from './lib/backup-checks.js';
 import { closeInspection, inspectorOf } from './lib/backup-inspection.js';
 import { accessFor, cleanUpNodes, onNodesInReach, restoreJob, type Ports } from './lib/backup-jobs.js';
+import { BACKUPS, BackupWork } from './lib/backup-work.js';
 import type { ClusterAccess } from './lib/cluster-access.js';
 import { ConditionNotMet, presentable } from './lib/failures.js';
 
@@ -35,13 +35,20 @@ export class BackupInspectionActivitiesOnDriver implements BackupInspectionActiv
     const { cluster } = await this.clusters.openProvider(context);
     const access = accessFor(this.ports, context);
     await access.beginAttempt(context);
-    await givingUp(async () => {
-      const { id: nodeId } = await chooseNode(this.ports, cluster, (await access.read()).inspection?.nodeId);
+    await BackupWork.attempt(access, context, BACKUPS, async (work) => {
+      // The copy gets the passwords of the attempt that serves it.
+      const { key } = await work.begin(JSON.stringify([backupId, at, ...CLIENT_LOGINS.map((login) => loginOf(cluster, login).reference)]));
+      const nodeId = await work.once('choice', async () => {
+        if (work.failures === 0) return (await chooseNode(this.ports, cluster, (await access.read()).inspection?.nodeId)).id;
+        await cleanUpNodes(access, cluster);
+        return (await chooseNode(this.ports, cluster, undefined)).id;
+      });
       const [node, port] = [await access.node(cluster, nodeId), backupInspectionPort(specOf(cluster.engine))];
       await expectGuarded(cluster, nodeId, node, port);
       const [inspector, credentials] = [inspectorOf(access, cluster), await access.credentials(cluster)];
       await onNodesInReach(access, cluster, async (other) => other.name !== node.name && inspector.end(other));
-      const shown = await inspector.show({ ...(await restoreJob(access, context, node, backupId, 0)), credentials, at, port, forMs });
+      const job = { ...(await restoreJob(access, context, node, backupId, 0, work.elapsedMs)), credentials, key, at, port, forMs };
+      const shown = await work.onNode(() => inspector.show(job));
       const until = new Date(this.ports.clock.now().getTime() + forMs).toISOString();
       const moments = nearestMoments([...shown.moments.map((moment) => ({ at: new Date(moment.at).toISOString(), what: forFact(moment.what) })), ...(await operationsAround(this.ports, cluster, at))], at, Infinity);
       await this.clusters.ledger.held(context);
@@ -83,6 +90,7 @@ export class BackupInspectionActivitiesOnDriver implements BackupInspectionActiv
     const { cluster } = await this.clusters.openProvider(context);
     const access = accessFor(this.ports, context);
     await access.beginAttempt(context);
+    await access.note({ [`work ${BACKUPS}`]: null });
     await cleanUpNodes(access, cluster);
     await onNodesInReach(access, cluster, (node) => inspectorOf(access, cluster).end(node));
     const close = (): Promise<void> => closeInspection(access, cluster);
@@ -92,12 +100,12 @@ export class BackupInspectionActivitiesOnDriver implements BackupInspectionActiv
 
 const forFact = (fromNode: string): string => presentable(fromNode).slice(0, TEXT_LENGTH_MAX);
 
-/** The first attempt stays on the replica that has the copy. Later ones choose again, since that node may be lost. */
+/** Stays on the replica that has the copy. After a failure none is given, since that node may be lost. */
 const chooseNode = async (ports: Ports, cluster: ExistingCluster, formerId: string | undefined): Promise<ClusterNode> => {
   const former = cluster.nodes.find(({ id, status, role }) => id === formerId && status === 'active' && role !== 'primary');
   // Backups and proofs take the last replica, and need its disk.
   const reversed = { ...cluster, nodes: cluster.nodes.toReversed() };
-  return former !== undefined && Context.current().info.attempt === 1 ? former : ((await chooseNodes(ports, reversed, 'sandbox'))[0] as ClusterNode);
+  return former ?? ((await chooseNodes(ports, reversed, 'sandbox'))[0] as ClusterNode);
 };
 
 /** Rules that an earlier version wrote do not cover the port. */

@@ -323,7 +323,10 @@ const take = async (clusters: ClusterAccess, { ports, context, access, work }: A
 const proveLast = async ({ clock }: Ports, driver: EngineBackups, jobs: readonly RestoreJob[], work: BackupWork): Promise<Proof | undefined> => {
   const began = performance.now();
   const sentences: (string | undefined)[] = [];
-  for (const [part, job] of jobs.entries()) sentences.push(await work.once(`proof ${part}`, () => work.onNode(() => verifyOrReadBack(driver, job))));
+  for (const [part, job] of jobs.entries()) {
+    const verify = (): Promise<string | undefined> => verifyOrReadBack(driver, job, (label, step) => work.once(`${label} of ${part}`, step));
+    sentences.push(await work.once(`proof ${part}`, () => work.onNode(verify)));
+  }
   return sentences.includes(undefined) ? undefined : { outcome: 'proven', detail: sentences.join(' '), at: clock.now().toISOString(), durationMs: Math.round(performance.now() - began) };
 };
 

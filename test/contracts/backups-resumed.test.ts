@@ -1,17 +1,33 @@
-// Backups, proofs and restores whose worker loses its connection after each new thing that it does. HOLDFAST_TEST_RESUMED chooses the server.
+// Work on backups whose worker loses its connection after each new thing that it does. HOLDFAST_TEST_RESUMED chooses the server.
 import { readdirSync } from 'node:fs';
+import { relative } from 'node:path';
+import { setTimeout as delay } from 'node:timers/promises';
+import { PutObjectCommand } from '@aws-sdk/client-s3';
 import { afterAll, beforeAll, expect, it, jest } from '@jest/globals';
-import { type BackupJob, type Command, type EngineNode, MachineUnreachable, type RestoreJob, type ServerBackup, WorkerStopping } from '@holdfast/domain';
+import {
+  type BackupJob,
+  type Command,
+  type EngineNode,
+  MachineUnreachable,
+  type RestoreJob,
+  type ServerBackup,
+  type StoredObject,
+  WorkerStopping,
+} from '@holdfast/domain';
 import { MARIADB, MYSQL, MysqlEngine } from '@holdfast/engines/mysql';
 import { PostgresqlEngine } from '@holdfast/engines/postgresql';
 import { RedisEngine } from '@holdfast/engines/redis';
+import { verifyOrReadBack } from '../../activities/src/lib/backup-checks.js';
 import { holdsSoon } from '../support/holds-soon.js';
+import { BUCKET, startS3 } from '../support/s3-server.js';
 import { BackupScene } from './backups-engines.scene.js';
 import { ask as askMysql, MYSQL_CREDENTIALS } from './engine-mysql.harness.js';
-import { ask as askPostgresql } from './engine-postgresql.context.js';
+import { ask as askPostgresql, withDisk } from './engine-postgresql.context.js';
 import { POSTGRESQL_CREDENTIALS } from './engine-postgresql.harness.js';
 import { ask as askRedis, REDIS_CREDENTIALS } from './engine-redis.harness.js';
 import { never } from './engine.harness.js';
+import { behindRelay } from './repositories.broken-downloads.js';
+import { filesIn } from './repositories.harness.js';
 
 const ofSql = (ask: (node: EngineNode, sql: string) => Promise<readonly unknown[]>, table: string) => ({
   write: async (node: EngineNode, id: number): Promise<void> => {
@@ -40,6 +56,9 @@ const { engine, version, port, credentials, write, count } = SERVERS[(process.en
 const { backups } = engine;
 const scene = new BackupScene(engine, version, [port], credentials);
 const CHANGES: readonly unknown[] = ['exec', 'run', 'writeFile', 'removePath', 'ensureService', 'stopService', 'removeService'];
+/** Longer than the few tries that a replay makes by itself. */
+const OUTAGE_MS = 50_000;
+const GENERAL_LOG_CLONES = "select count(*) as n from mysql.general_log where argument like 'CLONE LOCAL%'";
 let source: EngineNode, backup: ServerBackup, until: Pick<RestoreJob, 'at'>;
 
 jest.setTimeout(600_000);
@@ -88,7 +107,7 @@ const despiteInterruptions = async <T>(node: EngineNode, work: (job: BackupJob, 
 };
 
 const leftovers = ({ machine }: EngineNode): string[] =>
-  readdirSync(machine.dataDirectory).filter((name) => /^(?:backup-workspace|pgbackup|pgsandbox)/.test(name));
+  readdirSync(machine.dataDirectory).filter((name) => /^(?:backup-workspace|backup-read-back|pgbackup|pgsandbox)/.test(name));
 
 /** Begins a backup whose upload waits for the file `go`, and stops the worker. */
 const abandonedBackup = async (key: string): Promise<void> => {
@@ -135,6 +154,59 @@ it('restores it and replays the log once', async () => {
   await scene.remove(node);
 });
 
+if (backups.inspection) {
+  const { inspection } = backups;
+
+  it('makes the copy for an inspection once', async () => {
+    const order = { chain: [backup] as const, at: String(until.at), port: port + 1_000, forMs: 3_600_000 };
+    expect(await despiteInterruptions(source, (job) => inspection.show({ ...job, ...order }))).toMatchObject({ source: 'repository' });
+    expect(await count({ ...source, port: order.port })).toBe(3);
+    await inspection.end(source);
+  });
+
+  it('replays the log although the bucket is away when it is needed', async () => {
+    const { repositories, access, folder } = scene.store;
+    const s3 = await startS3();
+    const { relay, access: far } = await behindRelay({ ...access, location: s3.location, login: s3.login });
+    try {
+      for (const [path, Body] of filesIn(folder)) {
+        await s3.client.send(new PutObjectCommand({ Bucket: BUCKET, Key: `holdfast/${access.clusterId}/${relative(folder, path)}`, Body }));
+      }
+      const attached = await repositories.open(far).attach(source.machine);
+      let outage: Promise<unknown> | undefined;
+      const get: BackupJob['repository']['get'] = async (...args) => {
+        await attached.get(...args);
+        outage = relay.failWhen(() => true).then(() => delay(OUTAGE_MS).then(() => relay.recover()));
+      };
+      const job = { ...(await scene.job(source)), repository: { ...attached, put: attached.put.bind(attached), get } };
+      expect(await backups.verify({ ...job, chain: [backup], ...until })).toMatch(/recovered to|replayed: [1-9]/);
+      await outage;
+    } finally {
+      await Promise.all([relay.close(), s3.stop()]);
+    }
+  });
+
+  it('reads a last backup back once where no sandbox fits', async () => {
+    const [job, worker] = [await scene.job(withDisk(source, { memoryAvailableBytes: 1 })), new AbortController()];
+    const script = 'echo "$0" >> reads; until [ -e read-on ]; do sleep 0.1; done; exec "$@"';
+    const get: BackupJob['repository']['get'] = (object, { argv }, options) =>
+      job.repository.get(object, { argv: ['sh', '-c', script, object.name, ...argv] }, options);
+    const finished = new Map<string, unknown>();
+    const once = async <T>(label: string, step: () => Promise<T>): Promise<T> =>
+      (finished.has(label) ? finished : finished.set(label, await step())).get(label) as T;
+    const readBack = (signal: AbortSignal): Promise<unknown> =>
+      verifyOrReadBack(backups, { ...job, repository: { ...job.repository, get }, chain: [backup], key: 'last', signal }, once);
+    const first = Promise.allSettled([readBack(worker.signal)]);
+    await holdsSoon(async () => expect(await source.machine.fileExists('reads')).toBe(true), 120_000);
+    worker.abort(new WorkerStopping());
+    expect(await first).toMatchObject([{ status: 'rejected' }]);
+    await source.machine.writeFile('read-on', '');
+    expect(await readBack(never())).toBeUndefined();
+    expect(await source.machine.readFile('reads')).toBe(backup.objects.map(({ name }) => `${name}\n`).join(''));
+    expect(leftovers(source)).toEqual([]);
+  });
+}
+
 it('finishes a backup without a worker, and dates it by its own end', async () => {
   await abandonedBackup('alone');
   await source.machine.writeFile('go', '');
@@ -145,6 +217,25 @@ it('finishes a backup without a worker, and dates it by its own end', async () =
   expect(await scene.store.repository.list('later/')).toEqual([]);
   expect(Date.parse(taken.consistentAt)).toBeLessThan(storedAt + 5_500);
 });
+
+if (process.env['HOLDFAST_TEST_RESUMED'] === 'mysql')
+  it('clones once although a table outside InnoDB must be locked meanwhile', async () => {
+    for (const sql of ['create table app.plain (id int) engine = MyISAM', 'insert into app.plain values (1)']) await askMysql(source, sql);
+    const clones = async (): Promise<number> => Number((await askMysql(source, GENERAL_LOG_CLONES))[0]?.['n']);
+    await askMysql(source, "set global log_output = 'TABLE', global general_log = 1");
+    const [job, worker] = [await scene.job(source), new AbortController()];
+    const take = (signal: AbortSignal): Promise<ServerBackup> => backups.take({ ...job, prefix: 'plain/', key: 'plain', signal });
+    const first = Promise.allSettled([take(worker.signal)]);
+    await holdsSoon(async () => expect(await clones()).toBe(1), 120_000);
+    worker.abort(new WorkerStopping());
+    expect(await first).toMatchObject([{ status: 'rejected' }]);
+    // It waits for the lock, which ends without a worker.
+    await askMysql(source, 'insert into app.plain values (2)');
+    const taken = await take(never());
+    expect(await clones()).toBe(1);
+    const rows = 'tar -xOf - ./other-engines.tar | tar -xOf - ./app/plain.MYD | wc -c | grep -qx 7';
+    await job.repository.get(taken.objects[0] as StoredObject, { argv: ['sh', '-c', rows] }, job);
+  });
 
 it('ends an abandoned backup for an undo, and for another backup', async () => {
   await abandonedBackup('undone');

@@ -1,8 +1,8 @@
 import { createHmac } from 'node:crypto';
 import {
-  backupSecretPrefix, DELETION, deploymentLike, eraOf, findBackup, MANIFEST, objectPrefix, REPAIR, RepositoryFailed, repositoryOf, shardPrimariesOf,
-  topologyOf, type Backup, type BackupEvent, type BackupJob, type BackupRepository, type ClusterBackups, type ClusterNode, type EngineBackups, type EngineNode,
-  type ExistingCluster, type Proof, type ReplicatedEngine, type RestoreJob, type ServerBackup,
+  backupSecretPrefix, DELETION, deploymentLike, eraOf, findBackup, MANIFEST, objectPrefix, READ_BACK_JOB, REPAIR, RepositoryFailed, repositoryOf,
+  shardPrimariesOf, topologyOf, type Backup, type BackupEvent, type BackupJob, type BackupRepository, type ClusterBackups, type ClusterNode,
+  type EngineBackups, type EngineNode, type ExistingCluster, type Proof, type ReplicatedEngine, type RestoreJob, type ServerBackup,
 } from '@holdfast/domain';
 import { Context } from '@temporalio/activity';
 import { ApplicationFailure } from '@temporalio/common';
@@ -74,15 +74,27 @@ export const whileCaughtUp = async <T>(
   return taken;
 };
 
-/** For a backup that is about to be the only copy. Returns what was checked, or undefined if there was no room for a sandbox and it was only read back. */
-export const verifyOrReadBack = async (driver: EngineBackups, job: RestoreJob): Promise<string | undefined> => {
-  try {
-    return await driver.verify(job);
-  } catch (error) {
-    if (toApplicationFailure(error).type !== 'no-room-for-backup') throw error;
-    for (const object of job.chain.flatMap(({ objects }) => objects)) await job.repository.get(object, { argv: ['wc', '-c'] }, job);
-    return undefined;
+type Once = <T>(label: string, step: () => Promise<T>) => Promise<T>;
+
+/**
+ * For a backup that is about to be the only copy. Returns what was checked, or undefined if there was no room for a sandbox and it was only read back.
+ *
+ * @param once runs a step unless an earlier attempt has
+ */
+export const verifyOrReadBack = async (driver: EngineBackups, job: RestoreJob, once: Once = (_, step) => step()): Promise<string | undefined> => {
+  const checked = await once('sandbox', () =>
+    driver.verify(job).catch((error: unknown) => {
+      if (toApplicationFailure(error).type !== 'no-room-for-backup') throw error;
+      return undefined;
+    }),
+  );
+  if (checked !== undefined) return checked;
+  for (const [index, object] of job.chain.flatMap(({ objects }) => objects).entries()) {
+    const place = job.key === undefined ? undefined : { name: READ_BACK_JOB, key: `${job.key} ${object.name}` };
+    await once(`read ${index}`, () => job.repository.get(object, { argv: ['wc', '-c'] }, { ...job, place }));
   }
+  await driver.cleanUp(job.node);
+  return undefined;
 };
 
 export const outcomeOf = ({ type }: ApplicationFailure): Proof['outcome'] => (type === 'object-damaged' || type === 'object-missing' || type === 'backup-damaged' ? 'damaged' : 'failed');

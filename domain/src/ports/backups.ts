@@ -124,6 +124,9 @@ export interface JobPlace {
   readonly env?: Readonly<Record<string, string>>;
 }
 
+/** The job that reads a backup without a sandbox. A driver's `cleanUp` ends it. */
+export const READ_BACK_JOB = 'backup-read-back';
+
 export interface TransferOptions {
   /** Without it, the transfer ends with the call. */
   readonly place?: JobPlace | undefined;

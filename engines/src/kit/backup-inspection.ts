@@ -1,8 +1,9 @@
 // The inspection of a backup, as far as it is the same for all engines. See docs/explanation/backups.md.
 import { type BackupInspector, CommandFailed, type InspectionJob, type Moment, nearestMoments, type ShownCopy } from '@holdfast/domain';
-import { EXEC_AS_SANDBOX, runFor, withinRoom } from './backup-workspace.js';
+import { EXEC_AS_SANDBOX, runFor, runJobFor, withinRoom } from './backup-workspace.js';
 import { BACKUP_INSPECTION as FOLDER, canClone, endInspection, nearlyFull, restartSweeper, type SecondServer, stopInspection } from './kept-data.js';
 import { readIfThere } from '@holdfast/infra/machine-files';
+import { isInterruption, once } from './resumable.js';
 
 /** The backup as it was unpacked. Kept only where files can be cloned. */
 const UNPACKED = `${FOLDER}/unpacked`;
@@ -10,7 +11,7 @@ const UNPACKED = `${FOLDER}/unpacked`;
 const REPLAYED = `${FOLDER}/replayed`;
 /** A copy of REPLAYED with open transactions rolled back and today's passwords. */
 const SERVED = `${FOLDER}/data`;
-/** Absent during a step: whatever an interrupted one has left is discarded. */
+/** Absent during a step: whatever a failed one has left is discarded. */
 const NOTE = `${FOLDER}/note.json`;
 /** The end in seconds since 1970, and the boot id: copies are not flushed to the disk, so they must not be used after a crash. */
 const LIFETIME = `${FOLDER}/lifetime`;
@@ -56,6 +57,9 @@ list "$2" | comm -z -13 <(list "$1") - | cut -z -d ' ' -f 3- | (cd "$2" && xargs
 find "$2" -mindepth 1 -type d -empty -delete
 cp -auT --reflink=auto "$1" "$2"`;
 
+/** Can be repeated. */
+const MOVE = '{ [ ! -e "$1" ] && [ -e "$2" ]; } || mv -T "$1" "$2"';
+
 interface Plan {
   /** Identifies the timeline that leads to the time. */
   readonly branch: string;
@@ -68,7 +72,8 @@ export interface InspectionSteps<P extends Plan> {
   readonly data: string;
   /** Ends the server at once. */
   readonly killSignal: 'QUIT' | 'KILL';
-  inSandbox<T>(job: InspectionJob, work: () => Promise<T>): Promise<T>;
+  /** A later attempt with the job's key continues the work, and does not repeat the calls that have returned. */
+  inSandbox<T>(job: InspectionJob, work: (job: InspectionJob) => Promise<T>): Promise<T>;
   /** Throws unless the log reaches the time. */
   plan(job: InspectionJob): Promise<P>;
   /** Returns a line for each notable commit, with tabs between its time, what it did, and each object. */
@@ -105,29 +110,37 @@ interface Note {
 }
 
 export const backupInspector = <P extends Plan>(steps: InspectionSteps<P>): BackupInspector => ({
-  show: (job) => steps.inSandbox(job, () => show(steps, job)),
+  show: (job) => steps.inSandbox(job, (resumed) => show(steps, resumed)),
   end: (node) => endInspection(node, FOLDER),
 });
 
 const show = async <P extends Plan>(steps: InspectionSteps<P>, job: InspectionJob): Promise<ShownCopy> => {
   const { node, at } = job;
-  const plan = await steps.plan(job);
-  await stopInspection(node, FOLDER);
+  const plan = await once('plan', () => steps.plan(job));
   const backup = JSON.stringify([job.chain.map(({ objects }) => objects), await runFor(job, ['cat', BOOT_ID])]);
-  const noted = JSON.parse((await readIfThere(node.machine, NOTE)) ?? '{}') as Note;
-  await node.machine.removePath(NOTE);
+  const { noted, isUnpacked } = await once('note', async () => {
+    await stopInspection(node, FOLDER);
+    return { noted: JSON.parse((await readIfThere(node.machine, NOTE)) ?? '{}') as Note, isUnpacked: await node.machine.fileExists(UNPACKED) };
+  });
   const before = noted.backup === backup ? noted : undefined;
   // Data of another timeline may have commits that a failover gave up.
   const sameBranch = before?.branch === plan.branch ? before : undefined;
   const previous = sameBranch && Date.parse(sameBranch.at) <= Date.parse(at) ? sameBranch : undefined;
-  const source = previous ? 'previous' : before && (await node.machine.fileExists(UNPACKED)) ? 'clone' : 'repository';
-  if (before === undefined) await restartSweeper(node.machine);
-  if (source === 'repository') await runFor(job, ['sh', '-c', `rm -rf ${FOLDER} && mkdir -m 700 ${FOLDER}`]);
+  const source = previous ? 'previous' : before && isUnpacked ? 'clone' : 'repository';
+  await once('clear', async () => {
+    await node.machine.removePath(NOTE);
+    if (before === undefined) await restartSweeper(node.machine);
+    if (source === 'repository') await runFor(job, ['sh', '-c', `rm -rf ${FOLDER} && mkdir -m 700 ${FOLDER}`]);
+  });
 
-  const search = await searchLog(steps, job, plan.segments, sameBranch?.search);
-  const position = await rollForward(steps, job, plan, source, previous?.position);
-  await setLifetime(job, START_MS_MAX);
-  await steps.serve({ ...job, folder: FOLDER, launcher: ['sh', '-c', LAUNCHER, 'sh', steps.killSignal] });
+  const search = await once('search', () => searchLog(steps, job, plan.segments, sameBranch?.search));
+  const position = await once('roll forward', () => rollForward(steps, job, plan, source, previous?.position));
+  await once('serve', async () => {
+    // An interrupted attempt may have started it.
+    await stopInspection(node, FOLDER);
+    await setLifetime(job, START_MS_MAX);
+    await steps.serve({ ...job, folder: FOLDER, launcher: ['sh', '-c', LAUNCHER, 'sh', steps.killSignal] });
+  });
 
   // Many large transactions must not hide a DROP.
   const findings = [true, false].flatMap((isChange) => nearestMoments(search.findings.filter(({ what }) => what.startsWith('a change') === isChange), at, MOMENTS_OF_A_KIND));
@@ -139,20 +152,20 @@ const show = async <P extends Plan>(steps: InspectionSteps<P>, job: InspectionJo
 
 /** Brings REPLAYED and SERVED to the job's time, and returns the position reached. */
 const rollForward = async <P extends Plan>(steps: InspectionSteps<P>, job: InspectionJob, plan: P, source: ShownCopy['source'], from: number | undefined): Promise<number | undefined> => {
-  const clones = source === 'repository' && (await canClone(job.node.machine));
+  const clones = source === 'repository' && (await once('clones', () => canClone(job.node.machine)));
   const copies = source !== 'repository' ? 0 : clones && job.chain.length === 1 ? 1 : 2;
   return withinRoom(job, { diskBytes: copies * Math.max(...job.chain.map(({ dataBytes }) => dataBytes)), memoryBytes: MEMORY_BYTES }, async (watched) => {
-    const move = (path: string, to: string): Promise<string> => runFor(watched, ['mv', '-T', path, to]);
-    const refresh = (original: string, copy: string): Promise<string> => runFor(watched, ['bash', '-c', REFRESH, 'bash', original, copy]);
-    await (source === 'repository' ? steps.unpack(watched) : move(REPLAYED, steps.data));
+    const move = (path: string, to: string): Promise<string> => once('move', () => runFor(watched, ['sh', '-c', MOVE, 'sh', path, to]));
+    const refresh = (original: string, copy: string): Promise<string> => runJobFor(watched, 'refresh', ['bash', '-c', REFRESH, 'bash', original, copy]);
+    await (source === 'repository' ? once('unpack', () => steps.unpack(watched)) : move(REPLAYED, steps.data));
     if (clones) await refresh(steps.data, UNPACKED);
     if (source === 'clone') await refresh(UNPACKED, steps.data);
-    const position = await steps.replay(watched, plan, from);
+    const position = await once('replay', () => steps.replay(watched, plan, from));
     await move(steps.data, REPLAYED);
 
     await refresh(REPLAYED, SERVED);
     await move(SERVED, steps.data);
-    await steps.finish(watched, plan);
+    await once('finish', () => steps.finish(watched, plan));
     await move(steps.data, SERVED);
     return position;
   });
@@ -175,6 +188,7 @@ const searchLog = async <P extends Plan>(steps: InspectionSteps<P>, job: Inspect
     return { findings, sentence: `The log was searched from ${from} to ${to}.`, files: files.map(({ name }) => name) };
   } catch (error) {
     job.signal.throwIfAborted();
+    if (isInterruption(error)) throw error;
     return { findings: [], sentence: `The log could not be searched: ${(error instanceof CommandFailed ? error.outputTail : (error as Error).message).trim().slice(-REASON_LENGTH_MAX)}`, files: [] };
   }
 };

@@ -69,18 +69,7 @@ export const clearWorkspace = async (node: EngineNode): Promise<void> => {
   await machine.removePath(WORKSPACE);
 };
 
-/** Gives `work` an empty workspace, and removes it afterwards. */
-export const inWorkspace = async <T>(job: BackupJob, work: () => Promise<T>, clear = clearWorkspace): Promise<T> => {
-  await clear(job.node);
-  try {
-    await runFor(job, ['mkdir', '-m', '700', WORKSPACE]);
-    return await work();
-  } finally {
-    await clear(job.node);
-  }
-};
-
-/** As `inWorkspace`, for work that a later attempt continues. */
+/** Gives `work` the workspace, as an interrupted attempt has left it or else empty, and removes it afterwards. */
 export const inResumedWorkspace = <Job extends BackupJob, T>(job: Job, work: (job: Job) => Promise<T>, clear = clearWorkspace): Promise<T> =>
   resumably(job, { name: WORKSPACE, clear }, work);
 

@@ -11,6 +11,7 @@ import {
   type JobPlace,
   type Machine,
   MachineUnreachable,
+  READ_BACK_JOB,
   type RestoreJob,
   WorkerStopping,
 } from '@holdfast/domain';
@@ -90,9 +91,9 @@ export const guarded = <T>(guard: (outer: string | undefined) => string, work: (
   return scope ? scopes.run({ ...scope, guard: guard(scope.guard) }, work) : work();
 };
 
-/** Ends the jobs of a work folder. */
+/** Ends the jobs of a work folder, and the read-back of a backup. */
 export const removeJobsOf = async ({ machine }: EngineNode, folder: string): Promise<void> => {
-  const script = `rm -f "$1/${IDENTITY}"; for job in "$1"-*.job; do [ ! -d "$job" ] || echo "\${job%.job}"; done`;
+  const script = `rm -f "$1/${IDENTITY}"; for job in "$1"-*.job ${READ_BACK_JOB}.job; do [ ! -d "$job" ] || echo "\${job%.job}"; done`;
   const { stdout } = await machine.run({ argv: ['sh', '-c', script, 'sh', folder], timeoutMs: TOOL_TIMEOUT_MS });
   for (const name of stdout.split('\n').slice(0, -1)) await removeJob(machine, name);
 };

@@ -2,9 +2,10 @@
 import type { BackupInspector, Inspection } from '@holdfast/domain';
 import { escape } from 'mysql2';
 import { backupInspector, LARGE_ROWS } from '../kit/backup-inspection.js';
-import { backupFor, inWorkspace, runFor, stopSandbox, WORKSPACE, WORKSPACE_DATA } from '../kit/backup-workspace.js';
+import { backupFor, inResumedWorkspace, runFor, stopSandbox, WORKSPACE, WORKSPACE_DATA } from '../kit/backup-workspace.js';
 import { AnswerTooLarge } from '../kit/connection-checks.js';
 import { copyForInspection, inspectorsOf, type SecondServer, serveInspection } from '../kit/kept-data.js';
+import { once } from '../kit/resumable.js';
 import { timelineAt } from './backups/archive.js';
 import { listForReplay } from './backups/replay-listing.js';
 import { REMOVE_NOTES, Sandbox } from './backups/sandbox.js';
@@ -183,7 +184,7 @@ export const inspectorOfBackups = (server: Server): BackupInspector =>
   backupInspector({
     data: WORKSPACE_DATA,
     killSignal: 'KILL',
-    inSandbox: (job, work) => inWorkspace(job, work, (node) => cleanUp(server, node)),
+    inSandbox: (job, work) => inResumedWorkspace(job, work, (node) => cleanUp(server, node)),
     plan: async (job) => {
       const [backup, names] = [backupFor(job, server.dialect.software), await listForReplay(job)];
       const { timeline, segments } = timelineAt(backup, names, Date.parse(job.at));
@@ -194,8 +195,9 @@ export const inspectorOfBackups = (server: Server): BackupInspector =>
     unpack: (job) => new Sandbox(server, job).unpack(),
     replay: async (job, { steps }, position) => {
       const sandbox = new Sandbox(server, job);
-      await sandbox.start(MEMORY_BYTES);
-      const reached = await sandbox.rollForward(steps, position ?? (await sandbox.position()));
+      await once('start', () => sandbox.start(MEMORY_BYTES));
+      const first = position ?? (await once('position', () => sandbox.position()));
+      const reached = await once('roll forward', () => sandbox.rollForward(steps, first));
       await stopSandbox(job.node);
       return reached;
     },

@@ -4,7 +4,7 @@ import { escapeId } from 'mysql2';
 import { LAYOUT } from './layout.js';
 import type { Row, Session } from './session.js';
 
-const LOCK_SECONDS = 30;
+export const LOCK_SECONDS = 30;
 /** The server ends the session of a worker that freezes while it holds the lock. */
 const IDLE_SECONDS = 120;
 const KEEP_ALIVE_MS = 5_000;

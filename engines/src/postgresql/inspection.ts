@@ -6,7 +6,7 @@ import type { Replay } from './archived-log.js';
 import { withExtensions } from './extensions/overlay.js';
 import { LAYOUT, pathOn } from './layout.js';
 import { PREPARED_TRANSACTIONS_MIN, prepareReplay, recoverUnpacked, refuseIfImpossible, replayTo, roomForPrepared, unpack } from './restore.js';
-import { inWorkFolder, Sandbox } from './sandbox.js';
+import { inResumedFolder, Sandbox } from './sandbox.js';
 import { isInRecovery, type Server } from './server.js';
 import { shareParameters } from './settings-inspected.js';
 import { isGarbled, quoteIdentifier, quoteLiteral, TAKES_CONNECTIONS, withSession } from './sql.js';
@@ -72,7 +72,7 @@ export const inspectorOfBackups = (server: Server): BackupInspector => {
   return backupInspector({
     data: `${LAYOUT.sandbox}/data`,
     killSignal: 'QUIT',
-    inSandbox: (job, work) => inWorkFolder(job.node, LAYOUT.sandbox, work),
+    inSandbox: (job, work) => inResumedFolder(job, LAYOUT.sandbox, work),
     plan: async (job) => {
       refuseIfImpossible(job);
       const replay = await prepareReplay(sandboxOf(job), job, job.at);
@@ -121,7 +121,7 @@ const FIND_MOMENTS = String.raw`while (<STDIN>) {
 const SEARCH = `dump=$1 script=$2
 shift 2
 [ -x "$dump" ] || { echo 'this build of PostgreSQL has no pg_waldump.' >&2; exit 1; }
-mkdir searched && cd searched
+rm -rf searched && mkdir searched && cd searched
 trap 'cd .. && rm -r searched' EXIT
 for last; do sh ../fetch.sh "$last" "$last"; done
 { LC_ALL=C TZ=UTC nice "$dump" "$1" "$last" 2> errors || grep -qE 'error in WAL record|could not find' errors || : > failed; } | nice perl -e "$script"

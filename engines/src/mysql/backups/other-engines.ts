@@ -1,28 +1,47 @@
 // Adds to a backup of MySQL the tables whose rows its clone lacks.
 import type { BackupJob } from '@holdfast/domain';
-import { runFor, WORKSPACE_DATA } from '../../kit/backup-workspace.js';
-import { pathOn } from '../layout.js';
-import { listOtherTables, PACK, whileFlushed } from '../other-engines.js';
+import { runFor, runJobFor, WORKSPACE, WORKSPACE_DATA } from '../../kit/backup-workspace.js';
+import { LAYOUT } from '../layout.js';
+import { listOtherTables, LOCK_SECONDS, PACK } from '../other-engines.js';
+import type { Server } from '../server.js';
 import type { Session } from '../session.js';
 
 /** The files of those tables, beside the clone's. */
 const ARCHIVE = `${WORKSPACE_DATA}/other-engines.tar`;
 
-/**
- * Makes the clone, and adds the files of the tables that it lacks. They have no snapshots, so writes to them wait until the clone has ended.
- *
- * @param clone returns undefined if it has made no clone, and so does this function
- */
-export const cloneWithOtherEngines = async (session: Session, job: BackupJob, clone: () => Promise<true | undefined>): Promise<true | undefined> => {
-  const tables = await listOtherTables(session);
-  const copy = async (): Promise<true | undefined> => {
-    const isCloned = await clone();
-    if (isCloned && tables.length > 0) await runFor(job, ['bash', '-c', PACK, 'bash', pathOn(job.node, ARCHIVE)]);
-    return isCloned;
-  };
-  if (!(await whileFlushed(session, tables, copy))) return undefined;
-  await requireSameTables(session, tables);
-  return true;
+const LOCK = `${WORKSPACE}/lock.sql`;
+const OUTCOME = `${WORKSPACE}/locked-copy`;
+/** The exit code by which a clone says that the server is making another. */
+export const CLONE_IS_BUSY = 75;
+/** The most that the server allows. The session ends with the job. */
+const IDLE_SECONDS = 31_536_000;
+
+/** The last statement fails if the session, and so the lock, has ended early. Arguments: the clone's command. */
+const WHILE_LOCKED = `set -o pipefail
+mapfile -t client
+while :; do
+  rm -f ${OUTCOME}
+  { cat ${LOCK}; until [ -s ${OUTCOME} ]; do sleep 0.1; done; echo 'UNLOCK TABLES;'; } | "\${client[@]}" |
+    { read -r _ && "$@" < /dev/null && bash -c "$pack" bash "$PWD/${ARCHIVE}"; echo $? > ${OUTCOME}; } || exit
+  [ "$(< ${OUTCOME})" = ${CLONE_IS_BUSY} ] || exit "$(< ${OUTCOME})"
+  sleep 1
+done`;
+
+/** Runs a clone as a job, and adds the files of the tables that it lacks. They have no snapshots, so writes to them wait until the clone has ended. */
+export const cloneWithOtherEngines = async (server: Server, job: BackupJob, tables: readonly string[], clone: readonly string[]): Promise<void> => {
+  const {
+    node,
+    credentials: { superuser },
+  } = job;
+  const lock = `SET lock_wait_timeout = ${LOCK_SECONDS}, wait_timeout = ${IDLE_SECONDS};\nFLUSH TABLES ${tables.join(', ')} WITH READ LOCK;\nSELECT 1;\n`;
+  await node.machine.writeFile(LOCK, lock);
+  const options = [
+    ...['no-defaults', 'protocol=socket', `socket=${LAYOUT.data}/server.sock`, `user=${superuser.user}`, ...server.dialect.socketOptions],
+    ...['batch', 'binary-mode', 'skip-column-names', 'unbuffered', 'skip-reconnect', 'default-character-set=utf8mb4'],
+  ];
+  const client = [await server.program(node, 'mysql'), ...options.map((option) => `--${option}`)];
+  const input = { stdin: client.join('\n'), env: { MYSQL_PWD: superuser.password, pack: PACK } };
+  await runJobFor(job, 'clone', ['bash', '-c', WHILE_LOCKED, 'bash', ...clone], input);
 };
 
 export const requireSameTables = async (session: Session, tables: readonly string[]): Promise<void> => {

@@ -1,10 +1,9 @@
-import { type BackupJob, CommandFailed, type EngineNode, type ServerBackup, type StoredObject } from '@holdfast/domain';
+import { type BackupJob, type EngineNode, type ServerBackup, type StoredObject } from '@holdfast/domain';
 import { escape } from 'mysql2';
-import { BackupRefused, clearWorkspace, endMarked, expecting, marked, runFor, runJobFor, withinRoom, WORKSPACE, WORKSPACE_DATA } from '../../kit/backup-workspace.js';
-import { COPY_TIMEOUT_MS, hasRoomBesideKept } from '../../kit/kept-data.js';
+import { clearWorkspace, endMarked, expecting, marked, runFor, runJobFor, withinRoom, WORKSPACE, WORKSPACE_DATA } from '../../kit/backup-workspace.js';
+import { hasRoomBesideKept } from '../../kit/kept-data.js';
 import { ReplicaNotReady } from '../../kit/node-errors.js';
 import { guarded, once } from '../../kit/resumable.js';
-import { waitFor } from '@holdfast/infra/waiting';
 import { dataBytes } from '../data-directory.js';
 import { LAYOUT, pathOn, type Role, roleOf } from '../layout.js';
 import { backupCommand } from '../mariadb-copy.js';
@@ -15,7 +14,7 @@ import { isConnectionProblem, type Session, withSession, withSessionAt } from '.
 import { readState } from '../state.js';
 import { countTransactions } from './archive.js';
 import { renderClientOptions } from './archiver.js';
-import { cloneWithOtherEngines, requireSameTables } from './other-engines.js';
+import { CLONE_IS_BUSY, cloneWithOtherEngines, requireSameTables } from './other-engines.js';
 
 /** Exists while a clone may be running. */
 const CLIENT_OPTIONS = `${WORKSPACE}/clone.cnf`;
@@ -24,7 +23,6 @@ const END = `${WORKSPACE}/end`;
 const SPOOL = `${WORKSPACE}/data.mbstream`;
 const TOOL_TIMEOUT_MS = 60_000;
 const COMMIT_SECONDS_MAX = 3;
-const CLONE_IS_BUSY = 75;
 
 /**
  * Runs a copy, and then notes the server's position, its role and the time, since Holdfast may come for the result much later.
@@ -97,27 +95,14 @@ const copyMysql = async (server: Server, job: TakeJob, bytes: number): Promise<S
   const client = await server.program(node, 'mysql');
   const clone = (...how: string[]): Promise<Argv> =>
     notingEnd(server, node, ['sh', '-c', CLONE, 'sh', client, `CLONE LOCAL DATA DIRECTORY = ${escape(pathOn(node, WORKSPACE_DATA))}`, ...how]);
-  const cloneAsJob = async (watched: BackupJob): Promise<void> => {
-    const endingClone = (isFull = 'false'): string => `${isFull} || exit\nset -- '${client.replaceAll("'", "'\\''")}'\n${END_CLONE}\ntrue`;
-    await guarded(endingClone, async () => runJobFor(watched, 'clone', await clone('wait')));
-    await ask(server, job, (session) => requireSameTables(session, []));
-  };
-  const cloneUnlessBusy = async (watched: BackupJob): Promise<true | undefined> =>
-    runFor(watched, await clone()).then(() => true, (error: unknown) => {
-      if (!(error instanceof CommandFailed) || error.exitCode !== CLONE_IS_BUSY) throw error;
-      return undefined;
-    });
-  // Writes to tables outside InnoDB wait during the clone, so it must not go on without Holdfast.
-  const cloneWhileLocked = async (watched: BackupJob): Promise<unknown> => {
-    await endClone(server, node);
-    const onTimeout = (): Error => new BackupRefused(node.name, 'another clone of its data is still running.');
-    const cloneAll = (): Promise<true | undefined> => ask(server, job, (session) => cloneWithOtherEngines(session, watched, () => cloneUnlessBusy(watched)));
-    return waitFor(cloneAll, { timeoutMs: COPY_TIMEOUT_MS, intervalMs: 1_000, signal: watched.signal, onTimeout });
-  };
+  const endingClone = (isFull = 'false'): string => `${isFull} || exit\nset -- '${client.replaceAll("'", "'\\''")}'\n${END_CLONE}\ntrue`;
   await once('clone', async () => {
     await node.machine.writeFile(CLIENT_OPTIONS, renderClientOptions(server.dialect, credentials), { mode: 0o600 });
     const others = await once('tables', () => ask(server, job, listOtherTables));
-    await withinRoom(job, { diskBytes: bytes }, (watched) => (others.length === 0 ? cloneAsJob(watched) : cloneWhileLocked(watched)));
+    const copy = async (watched: BackupJob): Promise<unknown> =>
+      others.length === 0 ? runJobFor(watched, 'clone', await clone('wait')) : cloneWithOtherEngines(server, watched, others, await clone());
+    await withinRoom(job, { diskBytes: bytes }, (watched) => guarded(endingClone, () => copy(watched)));
+    await ask(server, job, (session) => requireSameTables(session, others));
   });
   await node.machine.removePath(CLIENT_OPTIONS);
   return () => repository.put(`${job.prefix}data.tar`, marked(node, ['tar', '--sparse', '-cf', '-', '-C', WORKSPACE_DATA, '.']), expecting(job, bytes));
