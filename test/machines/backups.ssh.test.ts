@@ -19,10 +19,11 @@ jest.setTimeout(600_000);
 /** While `hold` exists, a transfer notes its process and its unit, and passes on only one block a second. */
 const SLOW_ZSTD = `#!/bin/sh
 case $HOLDFAST_TRANSFER in *' put '* | *' get '*) ;; *) exec zstd.real "$@" ;; esac
+case " $* " in *' -V '*) exec zstd.real "$@" ;; esac
 [ -e /srv/gate/hold ] || exec zstd.real "$@"
 echo "$$ $(grep -o 'holdfast-[^/]*[.]service' /proc/self/cgroup | head -n 1)" >> /srv/gate/starts
 slowly() { head -c 1M; while [ -e /srv/gate/hold ]; do head -c 32K; sleep 1; done; cat; }
-case $* in *-d*) zstd.real "$@" | slowly ;; *) slowly | zstd.real "$@" ;; esac`;
+case " $* " in *' -d '*) zstd.real "$@" | slowly ;; *) slowly | zstd.real "$@" ;; esac`;
 const INSTALL_GATE = `apt-get -q -y install --no-install-recommends zstd && dpkg-divert --rename --divert /usr/bin/zstd.real /usr/bin/zstd
 printf %s "$0" > /usr/bin/zstd && chmod 755 /usr/bin/zstd && mkdir -m 777 /srv/gate`;
 const RESET_SSH = `add table inet test_reset
