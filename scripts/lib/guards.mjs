@@ -149,7 +149,7 @@ export const GUARDS = {
   'infra/src/event-store-postgres/primary-': ['contract/database-failover', 'contract/event-store*', 'machines/control-plane.ssh'],
   'infra/src/hosts/': ['contract/ssh-hosts', 'contract/host-registry', 'contract/host-placement', 'machines/provider.ssh'],
   'infra/src/migrations/': ['contract/projections', ...UPGRADES, 'contract/event-store*'],
-  'infra/src/node-jobs/': ['contract/machine', 'contract/backups-*', 'contract/repositories', 'machines/machine.ssh', ...BACKUPS],
+  'infra/src/node-jobs/': ['contract/machine', 'contract/backups-*', 'contract/repositories', 'machines/machine.ssh', 'machines/backups.ssh', ...BACKUPS],
   'infra/src/notifiers/': ALERTS,
   'infra/src/providers/': ['contract/provider', 'contract/takeover', 'e2e/recover', 'e2e/unknown-machines'],
   '*address-script.ts': ['machines/endpoint-on-nodes.ssh'],
