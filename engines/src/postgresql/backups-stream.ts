@@ -14,6 +14,7 @@ export const SLOT_EXCEEDED = 9;
  * pg_basebackup writes small pieces, and each would wake every process of the pipeline. They collect in a large pipe (1031 is F_SETPIPE_SZ).
  */
 export const BACKUP_STREAM = String.raw`use strict;
+use Config;
 use IPC::Open2;
 my ($data, $psql, @backup) = @ARGV;
 my ($size, $slot, $absent, $interrupted) = (${SEGMENT_BYTES}, "holdfast_backup_$$", 2, 4);
@@ -98,14 +99,28 @@ my $is_wide = fcntl $archive, 1031, 1 << 20;
 $SIG{ALRM} = sub { $is_due = 1; alarm 1 };
 alarm 1;
 
+# The number of splice(2), which moves bytes between pipes without copying them.
+my $splice = $Config{archname} =~ /^x86_64-linux(?!-gnux32)/ ? 275 : $Config{archname} =~ /^aarch64-linux/ ? 76 : 0;
+sub move {
+  my ($most, $copy) = @_;
+  if ($splice && !$copy) {
+    my $count = syscall $splice, fileno $archive, 0, fileno STDOUT, 0, 0 + $most, 0;
+    return $count if $count >= 0;
+    return undef if $! == $interrupted;
+    # Where it is not allowed, copying works. Any other error happens again.
+    $splice = 0;
+  }
+  my $count = sysread($archive, my $piece, $most) // return undef;
+  emit($piece);
+  $copy->($piece) if $copy;
+  $count;
+}
 sub pass {
   my ($left, $copy) = @_;
   while ($left > 0) {
     check() if $is_due;
-    my $count = sysread($archive, my $piece, $left < 1 << 20 ? $left : 1 << 20) // ($! == $interrupted ? next : die "$!\n");
+    my $count = move($left < 1 << 20 ? $left : 1 << 20, $copy) // ($! == $interrupted ? next : die "$!\n");
     return 0 unless $count;
-    emit($piece);
-    $copy->($piece) if $copy;
     $left -= $count;
     select undef, undef, undef, 0.001 if $is_wide && $left > 1 << 18 && $count < 1 << 18;
   }

@@ -26,6 +26,18 @@ it('passes an archive on unchanged and keeps its manifest, whatever the size of 
   expect(shell(script)).toMatchObject({ status: 0, stdout: '' });
 });
 
+it('moves the files into a pipe without reading them', () => {
+  const written = `perl -e 'eval shift; die $@ if $@; open my $io, "<", "/proc/self/task/$$/io"; print STDERR grep /^wchar/, <$io>' "$1"`;
+  const { stderr, status } = shell(`${written} . ./psql sh -c "cat archive" | cat > passed && cmp archive passed && cmp backup_manifest in/backup_manifest`);
+  expect(status).toBe(0);
+  // It writes the manifest twice. The table would add as much again.
+  expect(Number(/wchar: (\d+)/.exec(stderr)?.[1])).toBeLessThan(4_000_000);
+});
+
+it('fails when the reader of its pipe has ended', () => {
+  expect(shell('{ stream "cat archive" || echo failed >&2; } | head -c 5000 > passed').stderr).toContain('failed\n');
+});
+
 it('fails when the archive is cut off or cannot be passed on', () => {
   const cut = shell('stream "head -c 5000 archive" > passed || echo failed');
   expect(cut).toMatchObject({ stdout: 'failed\n', stderr: expect.stringContaining('ends within table') });

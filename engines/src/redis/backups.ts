@@ -57,7 +57,9 @@ export class RedisBackups implements EngineBackups {
     const work = async ({ repository, prefix }: typeof job): Promise<ServerBackup> => {
       const { consistentAt, ...details } = await once('snapshot', () => withSession(node, credentials.superuser, snapshot, { commandTimeoutMs: ANSWER_TIMEOUT_MS }));
       const dataBytes = await sizeOnDisk(node.machine, `${WORKSPACE}/${SNAPSHOT}`);
-      const object = await repository.put(`${prefix}snapshot.tar`, marked(node, ['tar', '-cf', '-', '-C', WORKSPACE, SNAPSHOT, LAYOUT.users]), expecting(job, dataBytes));
+      // In records of 128 KiB: each write wakes the whole pipeline.
+      const pack = marked(node, ['tar', '-b', '256', '-cf', '-', '-C', WORKSPACE, SNAPSHOT, LAYOUT.users]);
+      const object = await repository.put(`${prefix}snapshot.tar`, pack, expecting(job, dataBytes));
       return { objects: [object], isIncremental: false, consistentAt, dataBytes, details: { engine: `${this.engine} ${node.engineVersion}`, ...details } };
     };
     return inResumedWorkspace(job, work, this.cleanUp);
