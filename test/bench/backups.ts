@@ -1,14 +1,11 @@
 import { execFileSync } from 'node:child_process';
 import { join } from 'node:path';
 import type { BackupJob, BackupRepository, EngineNode, LogArchiving, ServerBackup } from '@holdfast/domain';
-import { PostgresqlEngine } from '@holdfast/engines/postgresql';
-import { connectTo, POSTGRESQL_CREDENTIALS as credentials, postgresqlHarness } from '../contracts/engine-postgresql.harness.js';
-import { deploy, join as attach, never, readRows, writeRows, type EngineHarness } from '../contracts/engine.harness.js';
-import { request } from '../contracts/machine.harness.js';
-import { localHarness } from '../contracts/machine.local-harness.js';
-import { installWithCertificate } from '../contracts/node-identity.js';
+import { POSTGRESQL_CREDENTIALS as credentials } from '../contracts/engine-postgresql.harness.js';
+import { deploy, join as attach, never, readRows, writeRows } from '../contracts/engine.harness.js';
 import { folderRepository } from '../support/repositories.js';
 import { startS3 } from '../support/s3-server.js';
+import { columnsOf, describeRound, engine, execute, jobOn, megabytesFrom, withNodes, type Nodes } from './backup-scene.js';
 import { using, type BenchContext, type Benchmark } from './benchmark.js';
 import { median, paired, timed, type Figure } from './figures.js';
 
@@ -16,14 +13,11 @@ const VERSION = '18';
 /** Rows of 960 bytes, eight to a page. */
 const ROWS_PER_MB = 1024;
 const timeoutMs = 3_600_000;
-const engine = new PostgresqlEngine({ flavour: 'postgresql' });
 const log = engine.backups.log as LogArchiving;
 
-interface Scene {
-  readonly harness: EngineHarness;
+interface Scene extends Nodes {
   readonly repository: BackupRepository;
   readonly megabytes: number;
-  readonly destroy: (node: EngineNode) => Promise<unknown>;
 }
 
 export const backups: Benchmark = {
@@ -45,14 +39,8 @@ export const backupLatency: Benchmark = {
 };
 
 const inScene = (work: (scene: Scene) => Promise<Figure[]>): Promise<Figure[]> => {
-  const megabytes = Number(process.env['HOLDFAST_BENCH_MB'] ?? 2048);
-  if (!Number.isInteger(megabytes) || megabytes < 1) throw new Error('HOLDFAST_BENCH_MB is a whole number from 1.');
-  return withBucket((repository) =>
-    using(localHarness, (local) => local.destroy(), ({ provider, destroy }) => {
-      const harness = postgresqlHarness(VERSION, (name, port) => provider.create(request([port], name)), destroy);
-      return work({ harness, repository, megabytes, destroy: (node) => provider.destroy(node.machine.id) });
-    }),
-  );
+  const megabytes = megabytesFrom('HOLDFAST_BENCH_MB', 2048);
+  return withBucket((repository) => withNodes(VERSION, {}, (nodes) => work({ ...nodes, repository, megabytes })));
 };
 
 const withBucket = <T>(work: (repository: BackupRepository) => Promise<T>): Promise<T> =>
@@ -70,7 +58,7 @@ const measureLatency = async (scene: Scene, { runs = 5, say }: BenchContext): Pr
   const [primary, replica] = [await filledPrimary(scene), await scene.harness.createNode('replica')];
   await pgbench(primary, '--initialize --scale 10');
   await attach(scene.harness, replica, primary);
-  const job = await jobOn(scene, replica);
+  const job = await jobOn(replica, scene.repository);
   await primary.machine.run({ argv: ['sh', '-c', 'server=$(head -n 1 pgdata/postmaster.pid); for pid in $server $(pgrep -P $server); do taskset -cp 0 $pid; done'], timeoutMs });
   const p95 = async (): Promise<number> => {
     const micros = (await pgbench(primary, "--client 4 --rate 200 --time 6 --log > /dev/null && awk '{ print $3 }' pgbench_log.* | sort -n && rm pgbench_log.*")).trim().split('\n');
@@ -96,15 +84,15 @@ const pgbench = async ({ machine, port }: EngineNode, rest: string): Promise<str
 
 const measure = async (scene: Scene, { runs = 3, say }: BenchContext): Promise<Figure[]> => {
   const primary = await filledPrimary(scene);
-  const job = await jobOn(scene, primary);
+  const job = await jobOn(primary, scene.repository);
   await log.start(primary, credentials, job.repository);
   const rounds: Awaited<ReturnType<typeof round>>[] = [];
   for (let at = 0; at < runs; at += 1) {
     rounds.push(await round(scene, job, at));
-    say(Object.entries(rounds[at] ?? {}).map(([name, value]) => `${name} ${value.toFixed(0)}`).join(', '));
+    say(describeRound(rounds[at]));
   }
   type Key = keyof (typeof rounds)[number];
-  const all = (key: Key): number[] => rounds.map((each) => each[key]);
+  const all = columnsOf(rounds);
   const ratio = (what: string, ours: Key, raw: Key, max: number): Figure => paired({ bench: 'backups', what, unit: 'ms', goal: `ratio ≤ ${max.toFixed(2)}` }, all(ours), all(raw), (value) => value <= max);
   const single = (what: string, key: Key, unit: Figure['unit']): Figure => ({ bench: 'backups', what, unit, ours: median(all(key)), runs });
   return [
@@ -140,32 +128,20 @@ const round = async (scene: Scene, job: BackupJob, number: number) => {
   return { nowhereMs, fullMs, incrementalMs, copyMs, restoreMs, firstQueryMs, grownMb, storedMb: (full.objects[0]?.storedBytes ?? 0) / 2 ** 20 };
 };
 
-const jobOn = async ({ repository }: Scene, node: EngineNode): Promise<BackupJob> => ({ node, credentials, repository: await repository.attach(node.machine), signal: never() });
-
 const take = async (job: BackupJob, prefix: string, parent?: ServerBackup): Promise<[ServerBackup, number]> => {
   const start = performance.now();
   return [await engine.backups.take({ ...job, prefix, ...(parent ? { parent } : {}) }), performance.now() - start];
 };
 
-const timeOnNewNode = async (scene: Scene, work: (job: BackupJob) => Promise<void>): Promise<number> => {
-  const node = await scene.harness.createNode('restored');
-  await installWithCertificate(engine, node);
-  const job = await jobOn(scene, node);
-  return timed(() => work(job)).finally(() => scene.destroy(node));
-};
+const timeOnNewNode = ({ onNewNode, repository }: Scene, work: (job: BackupJob) => Promise<void>): Promise<number> =>
+  onNewNode(async (node) => {
+    const job = await jobOn(node, repository);
+    return timed(() => work(job));
+  });
 
 /** Over TLS, like the driver. */
 const backUpToNowhere = async ({ machine, port }: EngineNode): Promise<number> => {
   const program = join((await machine.ensureSoftware('postgresql', VERSION)).binDirectory, 'pg_basebackup');
   const env = { PGHOST: machine.address, PGPORT: String(port), PGUSER: credentials.replication.user, PGPASSWORD: credentials.replication.password };
   return timed(() => machine.run({ argv: ['sh', '-c', '"$0" --pgdata=- --format=tar --wal-method=fetch --checkpoint=fast > /dev/null', program], env, timeoutMs }));
-};
-
-const execute = async (node: EngineNode, ...statements: string[]): Promise<void> => {
-  const client = await connectTo(node, credentials.superuser);
-  try {
-    for (const statement of statements) await client.query(statement);
-  } finally {
-    await client.end();
-  }
 };
