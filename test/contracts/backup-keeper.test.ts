@@ -1,6 +1,7 @@
 // The keeper and the activities of backups on the real event store, with fake servers and clocks that the tests move.
 import { generateKeyPairSync } from 'node:crypto';
 import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, it, jest } from '@jest/globals';
+import { BackupAccess } from '@holdfast/activities';
 import { backupKeyReference, backupsStream, ControlPlaneSuperseded, RepositoryFailed, repositoryLoginReference, type Backup, type ClusterBackups, type Provider, type RepositoryKind } from '@holdfast/domain';
 import { PostgresEventStore } from '@holdfast/infra/event-store-postgres';
 import { AnswerSigner } from '@holdfast/infra/temporal';
@@ -221,6 +222,15 @@ it('a purge waits for locked objects, says so, and keeps the key until they are 
   await keeper.look(await clusterOf(scene));
   expect(left()).toEqual([0, false]);
 });
+
+it('a long purge runs once, and the sweeps of object lock go on beside it', async () => {
+  await withBucket(scene);
+  const purge = jest.spyOn(BackupAccess.prototype, 'purge').mockReturnValue(new Promise(() => undefined));
+  const protect = jest.spyOn(BackupAccess.prototype, 'protect');
+  for (let count = 0; count < 2; count += 1) await keeper.look(await clusterOf(scene));
+  expect(purge).toHaveBeenCalledTimes(1);
+  expect(protect.mock.calls.map(([, log]) => log)).toMatchObject([{ settled: [] }, { settled: [] }]);
+}, 30_000);
 
 describe('a worker that wakes up after its successor has begun', () => {
   const verify = (fencingToken: number): Promise<unknown> => scene.run((a, c) => a.verifyBackup({ ...c, fencingToken }, 'b-1'));

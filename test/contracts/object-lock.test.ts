@@ -8,6 +8,7 @@ import { folderRepository, type TestRepository } from '../support/repositories.j
 import { destroyVersions, LOCKED_BUCKET as Bucket, lockedBucket, startS3, versionsIn, type S3Server } from '../support/s3-server.js';
 import { request } from './machine.harness.js';
 import { localHarness, type LocalHarness } from './machine.local-harness.js';
+import { describeLongLogs } from './object-lock.long-logs.js';
 
 const DAY_MS = 86_400_000;
 const options = { signal: new AbortController().signal };
@@ -118,6 +119,17 @@ it('leaves no version once the locks have ended', async () => {
   await holdsSoon(async () => expect(await repository.purge('')).toBeUndefined());
   expect(await stored()).toEqual([]);
 });
+
+it('removes the expired objects of a short log, and locks the others', async () => {
+  for (const name of ['log/a', 'log/b']) await repository.writeText(name, 'text');
+  expect((await machine.run({ argv: [attached.program, 'list', 'log/b', 'unsorted'], timeoutMs: 60_000 })).stdout).toBe('log/b\n');
+  const removed: string[] = [];
+  const log = { settled: [], expiredAmong: () => ['log/a'], onRemoved: (name: string) => void removed.push(name) };
+  await repository.protect(Object.assign(forDays(7), { log }));
+  expect([removed, await stored(), await lockOf('log/b')]).toEqual([['log/a'], ['log/b'], ['COMPLIANCE', 7]]);
+});
+
+describeLongLogs(() => ({ s3, access: tools.access }));
 
 it.each(['GOVERNANCE', 'COMPLIANCE'] as const)('works with a default retention in mode %s', async (Mode) => {
   await s3.client.send(new PutObjectLockConfigurationCommand({ Bucket, ObjectLockConfiguration: { ObjectLockEnabled: 'Enabled', Rule: { DefaultRetention: { Mode, Days: 1 } } } }));

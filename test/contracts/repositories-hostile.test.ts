@@ -153,31 +153,50 @@ describe('an answer is refused as too long', () => {
 
 describe('objects are locked', () => {
   const versionOf = (name: string): string => `<Version><Key>holdfast/c/${name}</Key><VersionId>1</VersionId><ETag>e</ETag><IsLatest>true</IsLatest><LastModified>${new Date().toISOString()}</LastModified></Version>`;
-  /** A bucket with a backup, an old log, so many pages of 3 MB, and a new log. Returns what was locked, in order, and the error if there was one. */
-  const protectBeside = async (pages: number): Promise<string[]> => {
+  /** A bucket with a backup, a log, and endless pages of 3 MB in one folder. Returns what was locked, in order, and the error if there was one. */
+  const protectBeside = async (flooded: 'base' | 'log'): Promise<string[]> => {
     const locked: string[] = [];
     const repository = await bucketBehind((request, response) => {
       const { pathname, searchParams: asked } = new URL(String(request.url), 'http://bucket');
       if (request.method === 'PUT') locked.push(pathname.replace(`/${BUCKET}/holdfast/c/`, ''));
       if (asked.has('object-lock')) return void response.end('<ObjectLockConfiguration><ObjectLockEnabled>Enabled</ObjectLockEnabled></ObjectLockConfiguration>');
       if (!asked.has('versions')) return void request.resume().on('end', () => response.end('<Retention></Retention>'));
-      const page = Number(asked.get('key-marker'));
-      const isBase = asked.get('prefix') === 'holdfast/c/base/';
-      const names = isBase ? ['base/b/data'] : page === 0 ? ['base/b/data', 'log/a'] : page > pages ? ['log/z'] : [`log/f${page}${'0'.repeat(3_000_000)}`];
-      response.end(`<ListVersionsResult><IsTruncated>${!isBase && page <= pages}</IsTruncated><NextKeyMarker>${page + 1}</NextKeyMarker>${names.map(versionOf).join('')}</ListVersionsResult>`);
+      const page = Number(asked.get('key-marker')) || 0;
+      const [part, first] = asked.get('prefix') === 'holdfast/c/base/' ? ['base', 'base/b/data'] : ['log', 'log/a'];
+      const version = versionOf(page === 0 ? first : `${part}/f${1000 + page}${'0'.repeat(3_000_000)}`);
+      const next = `<IsTruncated>${part === flooded}</IsTruncated><NextKeyMarker>${page + 1}</NextKeyMarker>`;
+      response.end(`<ListVersionsResult>${next}${version}</ListVersionsResult>`);
     });
-    await repository.protect((name) => (name.startsWith('log/f') ? undefined : { fromWriteMs: 86_400_000, fromNowMs: 0 }), async ({ lockedUntil }) => void locked.push(`until ${lockedUntil}`)).catch((error: unknown) => locked.push(String(error)));
+    const lockOf = (name: string) => (name.includes('/f') ? undefined : { fromWriteMs: 86_400_000, fromNowMs: 0 });
+    await repository.protect(lockOf, async ({ lockedUntil }) => void locked.push(`until ${lockedUntil}`)).catch((error: unknown) => locked.push(String(error)));
     return locked;
   };
 
-  it('although the listing of the log is longer than what is kept in memory', async () => {
-    const [first, ...rest] = await protectBeside(40);
-    expect([first, ...rest.sort()]).toEqual(['base/b/data', 'log/a', 'log/z']);
+  it('in a call that ends although the listing of the log does not, the backups first', async () => {
+    expect(await protectBeside('log')).toEqual(['base/b/data', 'log/a']);
   });
 
-  it('as far as they are listed when the listing has no end, the backups first', async () => {
-    expect(await protectBeside(Infinity)).toEqual(['base/b/data', 'log/a', expect.stringMatching(/^until \d{4}-/), expect.stringContaining('is longer than')]);
+  it('as far as they are listed when the listing of the backups has no end', async () => {
+    expect(await protectBeside('base')).toEqual(['base/b/data', 'log/a', expect.stringMatching(/^until \d{4}-/), expect.stringContaining('is longer than')]);
   });
+});
+
+it('purges a bucket whose listing is longer than what is kept in memory', async () => {
+  // 120 MB of names, as a million would have.
+  const left = new Set(Array.from({ length: 40 }, (_, at) => `log/${10 + at}-`));
+  const server = createServer({ maxHeaderSize: 2 ** 22 }, (request, response) => {
+    const { pathname, searchParams: asked } = new URL(String(request.url), 'http://bucket');
+    if (request.method === 'DELETE') left.delete(String(/log\/\d+-/.exec(pathname)));
+    const after = asked.get('continuation-token') ?? '';
+    const name = asked.has('list-type') && asked.get('prefix') === 'holdfast/c/log/' ? [...left].find((each) => each > after) : undefined;
+    const page = name && `<Contents><Key>holdfast/c/${name}${'0'.repeat(3_000_000)}</Key></Contents><NextContinuationToken>${name}</NextContinuationToken>`;
+    response.end(`<ListBucketResult>${page ?? ''}</ListBucketResult>`);
+  }).listen(0, '127.0.0.1');
+  await once(server, 'listening');
+  stops.push(() => server.close().closeAllConnections());
+  const endpoint = `http://127.0.0.1:${(server.address() as AddressInfo).port}`;
+  await open({ kind: 's3', url: `s3://${BUCKET}/holdfast`, endpoint }, { accessKeyId: 'id', secretAccessKey: 'secret' }).purge('');
+  expect([...left]).toEqual([]);
 });
 
 it('purges a versioned bucket, and leaves the versions only if the login may not delete them', async () => {

@@ -22,8 +22,6 @@ export interface ArchiveCheck {
   readonly kept: () => Promise<readonly Backup[]>;
   /** Runs the rest of a listing that exceeds its first page. */
   readonly inTurn: <T>(work: () => Promise<T>) => Promise<T>;
-  /** Keeps every name, so that `obsolete` is complete. */
-  readonly isWhole?: boolean;
 }
 
 export interface CheckedArchive {
@@ -55,9 +53,15 @@ export class ArchiveIndex {
     this.runs = new Map();
   }
 
+  /** Makes the next check list the runs that held these objects. */
+  reopen(removed: readonly string[]): void {
+    const ranges = this.ranges();
+    const starts = new Set(removed.map((name) => rangeWith(name, ranges)?.from));
+    this.keepOnly((run, era) => !starts.has(inEra(run.from, era)));
+  }
+
   /** Throws RepositoryFailed. */
   async check(check: ArchiveCheck): Promise<CheckedArchive> {
-    if (check.isWhole === true) this.forget();
     this.isIncomplete = false;
     let listed = await this.list(check, []);
     // A new timeline can make runs useless: see `LogArchiving.condense`.
@@ -74,7 +78,7 @@ export class ArchiveIndex {
   }
 
   /** Returns the names that are in no run, with those that an earlier listing has found. */
-  private async list({ listPage, inTurn, kept, isWhole }: ArchiveCheck, earlier: readonly string[]): Promise<string[]> {
+  private async list({ listPage, inTurn, kept }: ArchiveCheck, earlier: readonly string[]): Promise<string[]> {
     const { firstPage, page: limit } = this.limits;
     const skip = this.ranges();
     const first = await listPage('log/', { skip, limit: firstPage });
@@ -85,7 +89,7 @@ export class ArchiveIndex {
       let absorbAt = limit;
       let loose = found;
       for (let page = first, wanted = firstPage; page.length >= wanted; wanted = limit) {
-        if (isWhole !== true && loose.size >= absorbAt) {
+        if (loose.size >= absorbAt) {
           const names = [...loose];
           // One page of obsolete names stays outside the runs, so that expiry always advances.
           const obsolete = new ArchivedLog(this.driver, names).obsolete(await kept()).slice(0, limit);
@@ -150,7 +154,8 @@ export class ArchiveIndex {
     return [...this.runs].flatMap(([era, runs]) => runs.flatMap(namesOf).map((name) => inEra(name, era)));
   }
 
-  private ranges(): NameRange[] {
+  /** Sorted. */
+  ranges(): NameRange[] {
     return rangesOf(this.runs);
   }
 }

@@ -34,7 +34,9 @@ import {
   type EventStore,
   type ExistingCluster,
   type FactMetadata,
+  type ListPage,
   type LogArchiving,
+  type LogScope,
   type Machine,
   type Protection, type Repository,
   type Secrets,
@@ -150,13 +152,14 @@ export class BackupAccess {
     });
   }
 
-  /** Locks what is kept, and recovers what an intruder has hidden. Reports whether the repository has object lock. */
-  async protect(repository: Repository, isLogKept: (name: string) => boolean = () => false): Promise<boolean> {
+  /** Locks what is kept, and recovers what an intruder has hidden. Reports whether the repository has object lock. Only a sweep locks the log. */
+  async protect(repository: Repository, log?: LogScope): Promise<boolean> {
     const note = async ({ lockedUntil, uncovered: count }: Protection): Promise<void> => {
       await this.noteLock(repository, lockedUntil);
       if (count > 0) await this.record(({ attackedAt }) => (attackedAt === undefined ? [{ type: 'BackupObjectsRecovered', data: { repositoryId: repository.id, count } }] : []));
     };
-    const protection = await (await this.open(repository)).protect(objectLocksOf(await this.read(), repository.id, this.ports.clock.now(), isLogKept), note);
+    const lockOf = objectLocksOf(await this.read(), repository.id, this.ports.clock.now(), () => log !== undefined && 'settled' in log);
+    const protection = await (await this.open(repository)).protect(Object.assign(lockOf, { log }), note);
     if (protection !== undefined) await note(protection);
     return protection !== undefined;
   }
@@ -249,8 +252,9 @@ command=("\${0%-era-*}" "$1" "${folderOf(era)}\${2#log/}" "\${@:3}")
 `;
 
 /** As `attach`, with a program that reads and writes the log of this era. */
-export const attachEra = async (repository: BackupRepository, machine: Machine, era = 0): Promise<AttachedRepository> => {
-  const attached = await repository.attach(machine);
+export const attachEra = async (repository: BackupRepository, machine: Machine, era = 0, list?: ListPage): Promise<AttachedRepository> => {
+  const own = await repository.attach(machine);
+  const attached = list === undefined ? own : { program: own.program, listPage: list, put: own.put.bind(own), get: own.get.bind(own) };
   if (era === 0) return attached;
   const program = `${attached.program}-era-${era}`;
   if (!(await machine.fileExists(program))) await machine.writeFile(program, programOf(era), { mode: 0o700 });
@@ -289,6 +293,12 @@ export class ArchivedLog {
   restorableUntil(backup: Backup, { swaps = [] }: Pick<ClusterShape, 'swaps'>): string {
     const [until, swap] = [this.log.restorableUntil(backup.parts[0], this.namesOf(backup.era)), swaps[backup.era ?? 0]];
     return swap === undefined ? until : new Date(Math.max(Date.parse(timeOf(backup)), Math.min(Date.parse(until), Date.parse(swap.at)))).toISOString();
+  }
+
+  /** The names that are not obsolete, as they are stored. */
+  needed(backups: readonly Backup[]): string[] {
+    const obsolete = new Set(this.obsolete(backups));
+    return [...this.eras].flatMap(([era, names]) => names.map((name) => inEra(name, era))).filter((name) => !obsolete.has(name));
   }
 
   /** The objects that none of these backups needs, nor any later one. */

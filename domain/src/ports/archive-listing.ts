@@ -24,3 +24,20 @@ export interface LogRun extends NameRange {
   /** Names that stand for all of its objects in `restorableUntil`. */
   readonly summary: readonly string[];
 }
+
+/** Makes `protect` continue its sweeps of the log. They also remove what has expired, once its lock has ended. */
+export interface LogSweep {
+  /** The ranges of the log's runs, sorted. New objects appear outside them. */
+  readonly settled: readonly NameRange[];
+  /** Returns those of the names that no backup needs. */
+  readonly expiredAmong: (names: readonly string[]) => readonly string[];
+  readonly onRemoved: (name: string) => void;
+}
+
+/** Makes `protect` only bring back the objects that this call of `listPage` should return. */
+export interface LogPage {
+  readonly prefix: string;
+  readonly request: PageRequest;
+}
+
+export type LogScope = LogSweep | LogPage;

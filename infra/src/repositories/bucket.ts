@@ -1,20 +1,40 @@
 import { addAbortSignal, type Readable } from 'node:stream';
-import { AbortMultipartUploadCommand, DeleteObjectCommand, GetObjectCommand, ListMultipartUploadsCommand, ListObjectsV2Command, ListObjectVersionsCommand, S3Client } from '@aws-sdk/client-s3';
+import { AbortMultipartUploadCommand, GetObjectCommand, ListMultipartUploadsCommand, ListObjectsV2Command, S3Client } from '@aws-sdk/client-s3';
 import { getSignedUrl } from '@aws-sdk/s3-request-presigner';
-import { RepositoryFailed, type ObjectLock, type PageRequest, type Protection } from '@holdfast/domain';
-import { ANSWER_BYTES_MAX, inBatches, LISTING_BYTES_MAX, ListingTooLong, NAMES_MAX, readAtMost, STREAMED_BYTES_MAX } from './limits.js';
-import { rangeOf, skippedBy } from './name-ranges.js';
-import { ignoringStatus, ObjectLocks, OBJECTS_PER_CALL, statusOf, type KnownLocks, type Version } from './object-lock.js';
+import { RepositoryFailed, type LogScope, type ObjectLock, type PageRequest, type Protection } from '@holdfast/domain';
+import { Deletions } from './deletions.js';
+import { ANSWER_BYTES_MAX, LISTING_BYTES_MAX, ListingTooLong, NAMES_MAX, overlapping, readAtMost, STREAMED_BYTES_MAX } from './limits.js';
+import { LogSweeps, SweepProgress } from './log-sweeps.js';
+import { KEYS_BEFORE_RANGE, rangeOf, skippedBy } from './name-ranges.js';
+import { ignoringStatus, ObjectLocks, OBJECTS_PER_CALL, statusOf, type Findings, type KnownLocks } from './object-lock.js';
 import { failure, type Place } from './place.js';
 import { credentialsOf } from './s3-credentials.js';
 import { DEFAULT_REGION, usesPathStyle } from './s3-login.js';
+import { VersionListing, type Version, type VersionPage } from './version-listing.js';
 
 const SIGNED_SECONDS = 3600;
-/** Few names lie between two skipped ranges. */
-const KEYS_BEFORE_RANGE = 50;
+/** The most that S3 returns. */
+const PAGE_SIZE = 1000;
+/** A purge stops when it has met so many pages of locked versions, and does not ask about them again for a while. */
+const [LOCKED_PAGES, PURGE_PAUSE_MS] = [2, 3_600_000];
+
+interface Progress {
+  readonly sweeps: SweepProgress;
+  purge?: { readonly prefixes: string; readonly resumeMs: number; readonly lastEndMs: number };
+}
+
+/** Lasts as long as what is known of the repository's locks. */
+const progresses = new WeakMap<KnownLocks, Progress>();
 
 /** Calls `use` with the cluster's part of a bucket, and converts its errors to RepositoryFailed. */
-export const withBucket = async <T>(place: Place, known: KnownLocks, doing: string, limitMs: number, use: (bucket: Bucket) => Promise<T>): Promise<T> => {
+export const withBucket = async <T>(
+  place: Place,
+  known: KnownLocks,
+  doing: string,
+  limitMs: number,
+  use: (bucket: Bucket) => Promise<T>,
+  pageSize = PAGE_SIZE,
+): Promise<T> => {
   const { location } = place;
   const checksums = location.checksums === false ? 'WHEN_REQUIRED' : 'WHEN_SUPPORTED';
   const deadline = AbortSignal.timeout(limitMs);
@@ -30,7 +50,7 @@ export const withBucket = async <T>(place: Place, known: KnownLocks, doing: stri
     requestHandler: { connectionTimeout: 10_000, socketTimeout: 30_000, requestTimeout: 30_000, throwOnRequestTimeout: true },
   });
   try {
-    return await use(new Bucket(client, place, known));
+    return await use(new Bucket(client, place, known, pageSize));
   } catch (problem) {
     if (problem instanceof RepositoryFailed) throw problem;
     throw failure(location, codeOf(problem), `${doing} from the control plane`, deadline.aborted ? `It timed out after ${limitMs / 60_000} minutes` : String(problem).slice(0, 2000));
@@ -53,24 +73,28 @@ export class Bucket {
   private readonly name: string;
   private readonly root: string;
   private readonly locks: ObjectLocks;
+  private readonly versions: VersionListing;
+  private readonly deletions: Deletions;
+  private readonly progress: Progress;
 
   constructor(
     private readonly client: S3Client,
     { base, clusterId }: Place,
     known: KnownLocks,
+    private readonly pageSize: number,
   ) {
     const [name = '', ...prefix] = base.split('/');
     this.name = name;
     this.root = [...prefix, clusterId, ''].join('/');
     this.locks = new ObjectLocks(client, name, known);
+    this.versions = new VersionListing(client, name, this.root, pageSize);
+    this.deletions = new Deletions(client, name);
+    this.progress = progresses.get(known) ?? { sweeps: new SweepProgress() };
+    progresses.set(known, this.progress);
   }
 
   async list(prefix: string): Promise<string[]> {
-    const names = await allPages(async (after) => {
-      const { Contents = [], NextContinuationToken } = await this.client.send(new ListObjectsV2Command({ Bucket: this.name, Prefix: this.root + prefix, ...after }));
-      return { items: Contents.map(({ Key = '' }) => Key.slice(this.root.length)), next: Boolean(NextContinuationToken) && { ContinuationToken: NextContinuationToken } };
-    });
-    return names.sort();
+    return (await allPages(this.keysPage(prefix))).map((key) => key.slice(this.root.length)).sort();
   }
 
   async listPage(prefix: string, request: PageRequest): Promise<string[]> {
@@ -91,7 +115,7 @@ export class Bucket {
       return { items: names.filter((name) => rangeOf(name, skipped) === undefined), next };
     };
     const names: string[] = [];
-    for await (const page of pagesOf(read, LISTING_BYTES_MAX)) {
+    for await (const page of atMost(pagesOf(read), LISTING_BYTES_MAX)) {
       for (const name of page) names.push(name);
       if (names.length >= request.limit) break;
     }
@@ -99,41 +123,46 @@ export class Bucket {
   }
 
   /** The backups have a listing of their own and come first, so that they are locked however long the log is. */
-  async protect(lockOf: (name: string) => ObjectLock | undefined, beforeFailing?: (done: Protection) => Promise<void>): Promise<Protection | undefined> {
+  async protect(
+    lockOf: ((name: string) => ObjectLock | undefined) & { readonly log?: LogScope },
+    beforeFailing?: (done: Protection) => Promise<void>,
+    log = lockOf.log,
+  ): Promise<Protection | undefined> {
     if (!(await this.locks.areEnabled())) return undefined;
-    const backups = `${this.root}base/`;
-    const problems: unknown[] = [];
-    let uncovered = 0;
-    for (const prefix of [backups, this.root]) {
-      const isInPart = (key: string): boolean => key.startsWith(backups) === (prefix === backups);
-      try {
-        uncovered += await this.locks.protect(pagesOf(this.versionsPage(prefix), STREAMED_BYTES_MAX), isInPart, (key) => lockOf(key.slice(this.root.length)));
-      } catch (problem) {
-        problems.push(problem);
-      }
+    const findings: Findings = { uncovered: 0, problems: [] };
+    const note = (problem: unknown): void => void findings.problems.push(problem);
+    const sweeps = new LogSweeps(this.versions, this.locks, lockOf, findings);
+    if (log !== undefined && 'request' in log) await sweeps.uncover(log).catch(note);
+    else {
+      const backups = atMost(versionsOf(this.versions.pages('base/')), STREAMED_BYTES_MAX);
+      await this.locks.protect(backups, (key) => key.startsWith(`${this.root}base/`), (key) => lockOf(key.slice(this.root.length)), findings).catch(note);
+      await (log === undefined ? sweeps.protectShort() : sweeps.advance(this.progress.sweeps, log)).catch(note);
     }
     const untilMs = this.locks.lastKnownEnd();
-    const protection = { uncovered, ...(untilMs > 0 && { lockedUntil: new Date(untilMs).toISOString() }) };
-    if (problems.length === 0) return protection;
+    const protection = { uncovered: findings.uncovered, ...(untilMs > 0 && { lockedUntil: new Date(untilMs).toISOString() }) };
+    if (findings.problems.length === 0) return protection;
     await beforeFailing?.(protection);
-    throw problems[0];
+    throw findings.problems[0];
   }
 
   async remove(names: readonly string[]): Promise<void> {
-    const keys = names.map((name) => this.root + name);
-    const versionsOf = (key: string) => async (): Promise<Version[]> => (await this.versions(key)).filter(({ Key }) => Key === key);
-    if (await this.locks.areEnabled()) return inBatches(keys.filter((key) => !this.locks.isKnownLocked(key)).slice(0, OBJECTS_PER_CALL), (key) => this.deleteUnlocked(versionsOf(key)));
-    await inBatches(keys, async (Key) => {
-      if ((await this.delete({ Key })).DeleteMarker === true) await this.deleteVersions(versionsOf(Key));
+    if (await this.locks.areEnabled()) {
+      const some = names.filter((name) => !this.locks.isKnownLocked(this.root + name)).slice(0, OBJECTS_PER_CALL);
+      return void (await this.deleteUnlocked(() => this.versions.pagesOfNames(some), Infinity));
+    }
+    const pages = Array.from({ length: Math.ceil(names.length / this.pageSize) }, (_, at) => names.slice(at * this.pageSize, (at + 1) * this.pageSize));
+    await overlapping(pages, async (page) => {
+      const marked = await this.deletions.deleteAll(page.map((name) => ({ Key: this.root + name })));
+      if (marked.length > 0) await this.deleteVersions(() => this.versions.pagesOfNames(marked.map((key) => key.slice(this.root.length))));
     });
   }
 
-  /** Returns when the last lock ends, if locked objects are left. */
+  /** Returns when the last lock ends, if locked objects are left. What a failed call has removed is not listed again. */
   async purge(prefixes: readonly string[]): Promise<string | undefined> {
-    const list = async (): Promise<Version[]> => (await Promise.all(prefixes.map((prefix) => this.versions(this.root + prefix)))).flat();
+    const list = (): AsyncGenerator<VersionPage> => chained(prefixes.map((prefix) => this.versions.pages(prefix)));
     await this.abortUploads(...prefixes);
-    if (await this.locks.areEnabled()) return this.deleteUnlocked(list);
-    for (const prefix of prefixes) await inBatches(await this.list(prefix), (name) => this.delete({ Key: this.root + name }));
+    if (await this.locks.areEnabled()) return this.purgeUnlocked(prefixes.join(), list);
+    await overlapping(chained(prefixes.map((prefix) => pagesOf(this.keysPage(prefix)))), (keys) => this.deletions.deleteAll(keys.map((Key) => ({ Key }))));
     await this.deleteVersions(list);
     return undefined;
   }
@@ -142,39 +171,49 @@ export class Bucket {
     return getSignedUrl(this.client, new GetObjectCommand({ Bucket: this.name, Key: this.root + name }), { expiresIn: SIGNED_SECONDS });
   }
 
-  /** One request each: DeleteObjects requires a checksum, and services disagree on which. */
-  private delete({ Key, VersionId }: Version): Promise<{ DeleteMarker?: boolean | undefined }> {
-    return this.client.send(new DeleteObjectCommand({ Bucket: this.name, Key, VersionId }));
-  }
-
   /** Leaves them to the bucket's lifecycle rules if the login may not delete versions (403). Some services have none (501). */
-  private async deleteVersions(list: () => Promise<Version[]>): Promise<void> {
+  private async deleteVersions(list: () => AsyncIterable<VersionPage>): Promise<void> {
     try {
-      const versions = await list();
-      // Delete markers last: a version that stays must not come back.
-      for (const areMarkers of [false, true]) await inBatches(versions.filter(({ ETag }) => (ETag === undefined) === areMarkers), (version) => this.delete(version));
-      expectNone(await list());
+      await overlapping(versionsOf(list()), async (versions) => {
+        // Delete markers last: a version that stays must not come back.
+        for (const areMarkers of [false, true]) await this.deletions.deleteAll(versions.filter(({ ETag }) => (ETag === undefined) === areMarkers));
+      });
+      await expectNone(list());
     } catch (problem) {
       ignoringStatus(403, 501)(problem);
     }
   }
 
-  private async deleteUnlocked(list: () => Promise<Version[]>): Promise<string | undefined> {
-    const untilMs = await this.locks.deleteUnlocked(await list());
-    if (untilMs > 0) return new Date(untilMs).toISOString();
-    expectNone(await list());
-    return undefined;
+  private async purgeUnlocked(prefixes: string, list: () => AsyncIterable<VersionPage>): Promise<string | undefined> {
+    const { purge: paused } = this.progress;
+    if (paused?.prefixes === prefixes && this.locks.now() < paused.resumeMs) return new Date(paused.lastEndMs).toISOString();
+    const lockedMax = LOCKED_PAGES * this.pageSize;
+    const ends = await this.deleteUnlocked(list, lockedMax);
+    if (ends.length === 0) return undefined;
+    const lastEndMs = ends.reduce((one, other) => Math.max(one, other));
+    if (ends.length >= lockedMax) this.progress.purge = { prefixes, lastEndMs, resumeMs: Math.min(lastEndMs, this.locks.now() + PURGE_PAUSE_MS) };
+    return new Date(lastEndMs).toISOString();
   }
 
-  private versions(prefix: string): Promise<Version[]> {
-    return allPages(this.versionsPage(prefix));
+  /** Stops after about so many locked versions, and returns when their locks end. */
+  private async deleteUnlocked(list: () => AsyncIterable<VersionPage>, lockedMax: number): Promise<number[]> {
+    const ends: number[] = [];
+    await overlapping(versionsOf(list(), () => ends.length >= lockedMax), async (versions) => {
+      const isKnown = ({ Key = '' }: Version): boolean => this.locks.isKnownLocked(Key);
+      const known = versions.filter(isKnown);
+      // The service refuses those that are locked.
+      const { left } = await this.deletions.tryTogether(versions.filter((version) => !isKnown(version)));
+      for (const end of await this.locks.deleteUnlocked([...known, ...left])) ends.push(end);
+    });
+    if (ends.length === 0) await expectNone(list());
+    return ends;
   }
 
-  private versionsPage(Prefix: string): ReadPage<Version> {
+  private keysPage(prefix: string): ReadPage<string> {
     return async (after) => {
-      const page = await this.client.send(new ListObjectVersionsCommand({ Bucket: this.name, Prefix, ...after }));
-      const items = [...(page.Versions ?? []), ...(page.DeleteMarkers ?? [])].map(({ Key, VersionId, ETag, IsLatest, LastModified, Size }: Version) => ({ Key, VersionId, ETag, IsLatest, LastModified, Size }));
-      return { items, next: page.IsTruncated === true && { KeyMarker: page.NextKeyMarker, VersionIdMarker: page.NextVersionIdMarker } };
+      const page = await this.client.send(new ListObjectsV2Command({ Bucket: this.name, Prefix: this.root + prefix, MaxKeys: this.pageSize, ...after }));
+      const next = Boolean(page.NextContinuationToken) && { ContinuationToken: page.NextContinuationToken };
+      return { items: (page.Contents ?? []).map(({ Key = '' }) => Key), next };
     };
   }
 
@@ -190,29 +229,48 @@ export class Bucket {
   }
 }
 
-const expectNone = ([left]: readonly Version[]): void => {
-  if (left !== undefined) throw new VersionLeft(`A version of ${left.Key} is still there; a machine may still be writing`);
+const expectNone = async (pages: AsyncIterable<VersionPage>): Promise<void> => {
+  for await (const [left] of versionsOf(pages)) {
+    if (left !== undefined) throw new VersionLeft(`A version of ${left.Key} is still there; a machine may still be writing`);
+  }
 };
+
+async function* versionsOf(pages: AsyncIterable<VersionPage>, isEnough = (): boolean => false): AsyncGenerator<Version[]> {
+  for await (const { versions } of pages) {
+    if (isEnough()) return;
+    yield versions;
+  }
+}
+
+async function* chained<T>(parts: readonly AsyncIterable<T>[]): AsyncGenerator<T> {
+  for (const part of parts) yield* part;
+}
 
 /** Gets the `next` of the page before. */
 type ReadPage<T> = (after: object) => Promise<{ items: T[]; next: object | false }>;
 
-/** Throws ListingTooLong when the listing exceeds the limits. */
-async function* pagesOf<T>(read: ReadPage<T>, bytesMax: number): AsyncGenerator<T[]> {
-  let [count, bytes] = [0, 0];
+async function* pagesOf<T>(read: ReadPage<T>): AsyncGenerator<T[]> {
   for (let after: object | false = {}; after !== false; ) {
     const { items, next } = await read(after);
-    count += items.length;
-    bytes += JSON.stringify(items).length;
-    if (count > NAMES_MAX || bytes > bytesMax) throw new ListingTooLong(`The response is longer than ${NAMES_MAX} names or ${bytesMax} bytes.`);
     // Copied, since a substring keeps its whole response in memory.
     yield structuredClone(items);
     after = next;
   }
 }
 
+/** Throws ListingTooLong when the listing exceeds the limits. */
+async function* atMost<T>(pages: AsyncIterable<T[]>, bytesMax: number): AsyncGenerator<T[]> {
+  let [count, bytes] = [0, 0];
+  for await (const items of pages) {
+    count += items.length;
+    bytes += JSON.stringify(items).length;
+    if (count > NAMES_MAX || bytes > bytesMax) throw new ListingTooLong(`The response is longer than ${NAMES_MAX} names or ${bytesMax} bytes.`);
+    yield items;
+  }
+}
+
 const allPages = async <T>(read: ReadPage<T>): Promise<T[]> => {
   const all: T[] = [];
-  for await (const page of pagesOf(read, LISTING_BYTES_MAX)) for (const item of page) all.push(item);
+  for await (const page of atMost(pagesOf(read), LISTING_BYTES_MAX)) for (const item of page) all.push(item);
   return all;
 };

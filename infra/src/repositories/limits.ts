@@ -1,10 +1,9 @@
 // A repository's answers are not trusted: one server or node must not exhaust a worker that serves all clusters.
+// The first two are for listings that are held in memory. The log is listed page by page, and has no limit.
 export const NAMES_MAX = 1_000_000;
 export const LISTING_BYTES_MAX = 100 * 2 ** 20;
-/** For a listing of versions that is processed page by page: room for NAMES_MAX versions of the log, of about 320 bytes each. */
+/** For the versions of all backups, or of one object: room for NAMES_MAX of about 320 bytes each. */
 export const STREAMED_BYTES_MAX = 350 * 2 ** 20;
-/** For the names of a folder or Borg repository from which one page is selected: about 40 million. */
-export const SCANNED_BYTES_MAX = 4 * 2 ** 30;
 /** For a text, and for one response of S3. */
 export const ANSWER_BYTES_MAX = 4 * 2 ** 20;
 
@@ -22,8 +21,25 @@ export const readAtMost = async (stream: AsyncIterable<Buffer>, bytesMax: number
   return all.subarray(0, bytes);
 };
 
-const REQUESTS_AT_ONCE = 16;
+export const REQUESTS_AT_ONCE = 16;
+const PAGES_AT_ONCE = 3;
 
 export const inBatches = async <T>(items: readonly T[], request: (item: T) => Promise<unknown>): Promise<void> => {
   for (let at = 0; at < items.length; at += REQUESTS_AT_ONCE) await Promise.all(items.slice(at, at + REQUESTS_AT_ONCE).map(request));
+};
+
+/** Works on a few pages while the next is read. No work goes on after it has thrown. */
+export const overlapping = async <T>(pages: AsyncIterable<T> | Iterable<T>, work: (page: T) => Promise<unknown>): Promise<void> => {
+  const running: Promise<unknown>[] = [];
+  const problems: unknown[] = [];
+  try {
+    for await (const page of pages) {
+      running.push(work(page).catch((problem: unknown) => problems.push(problem)));
+      if (running.length >= PAGES_AT_ONCE) await running.shift();
+      if (problems.length > 0) break;
+    }
+  } finally {
+    await Promise.all(running);
+  }
+  if (problems.length > 0) throw problems[0];
 };

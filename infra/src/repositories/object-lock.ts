@@ -4,10 +4,11 @@
  */
 import {
   AbortMultipartUploadCommand, CompleteMultipartUploadCommand, CopyObjectCommand, CreateMultipartUploadCommand, DeleteObjectCommand, GetObjectLockConfigurationCommand, GetObjectRetentionCommand,
-  HeadObjectCommand, PutObjectRetentionCommand, S3ServiceException, UploadPartCopyCommand, type CompletedPart, type ObjectLockRetention, type ObjectVersion, type S3Client,
+  HeadObjectCommand, PutObjectRetentionCommand, S3ServiceException, UploadPartCopyCommand, type CompletedPart, type ObjectLockRetention, type S3Client,
 } from '@aws-sdk/client-s3';
 import { MANIFEST, type ObjectLock } from '@holdfast/domain';
 import { inBatches, ListingTooLong } from './limits.js';
+import type { Version } from './version-listing.js';
 
 /** A lock may fall this far short of `fromNowMs` before it is extended, since each extension is a request. */
 const SLACK_MS = 2 * 86_400_000;
@@ -15,11 +16,25 @@ const SLACK_MS = 2 * 86_400_000;
 export const OBJECTS_PER_CALL = 2_000;
 const PARTS_MAX = 10_000;
 
-/** A delete marker has no ETag. */
-export type Version = Pick<ObjectVersion, 'Key' | 'VersionId' | 'ETag' | 'IsLatest' | 'LastModified' | 'Size'>;
-
 /** What this process has learnt about a repository's objects, by key. A lock in compliance mode is never shortened, so this cannot be too optimistic. */
 export type KnownLocks = Map<string, { readonly versionId?: string | undefined; readonly untilMs?: number; readonly copyId?: string | undefined }>;
+
+/** What `attend` does, by key. */
+export interface Care {
+  readonly lockOf: (key: string) => ObjectLock | undefined;
+  /** Until when the object can be taken as locked without asking. */
+  readonly lockedUntil: (original: Version) => number;
+  readonly expiredAmong: (keys: readonly string[]) => readonly string[];
+  readonly onRemoved: (key: string) => void;
+  /** How long it may take until the objects are attended again. */
+  readonly aheadMs?: number;
+}
+
+/** One object that fails must not leave the others unprotected, so problems are collected. */
+export interface Findings {
+  uncovered: number;
+  readonly problems: unknown[];
+}
 
 interface History {
   readonly key: string;
@@ -41,6 +56,9 @@ export const ignoringStatus = (...statuses: number[]) => (problem: unknown): und
 };
 
 export class ObjectLocks {
+  /** The last end of a lock that this instance has learnt, even if it was forgotten since. */
+  private lastEndMs = 0;
+
   constructor(
     private readonly client: S3Client,
     private readonly bucket: string,
@@ -59,22 +77,25 @@ export class ObjectLocks {
 
   /** In milliseconds; 0 when no lock is known. */
   lastKnownEnd(): number {
-    return [...this.known.values()].reduce((lastMs, { untilMs = 0 }) => Math.max(lastMs, untilMs), 0);
+    return [...this.known.values()].reduce((lastMs, { untilMs = 0 }) => Math.max(lastMs, untilMs), this.lastEndMs);
+  }
+
+  /** Keeps what nothing else could tell: which version is Holdfast's own copy. */
+  forget(isForgotten: (key: string) => boolean): void {
+    for (const [key, { copyId }] of this.known) if (copyId === undefined && isForgotten(key)) this.known.delete(key);
   }
 
   /**
-   * Protects one part of the repository, and returns how many of its objects were covered. If the listing is too long, protects its beginning and then throws.
-   * @param pages the versions of at least that part, newest first for each key
+   * Protects one part of the repository, and remembers all of its objects. If the listing is too long, protects its beginning.
+   * @param pages the versions of that part, each key's on one page
    */
-  async protect(pages: AsyncIterable<readonly Version[]>, isInPart: (key: string) => boolean, lockOf: (key: string) => ObjectLock | undefined): Promise<number> {
+  async protect(pages: AsyncIterable<readonly Version[]>, isInPart: (key: string) => boolean, lockOf: Care['lockOf'], findings: Findings): Promise<void> {
     const unlisted = new Set([...this.known.keys()].filter(isInPart));
     const covered: History[] = [];
     let due: Due[] = [];
-    // One object that fails must not leave the others unprotected.
-    const refusals: unknown[] = [];
     try {
-      for await (const versions of byWholeKeys(pages)) {
-        const histories = [...historiesOf(versions, this.known).values()].filter(({ key }) => isInPart(key));
+      for await (const versions of pages) {
+        const histories = [...historiesOf(versions, this.known).values()];
         for (const history of histories) {
           unlisted.delete(history.key);
           if (this.isCovered(history)) covered.push(history);
@@ -83,53 +104,76 @@ export class ObjectLocks {
       }
     } catch (problem) {
       if (!(problem instanceof ListingTooLong)) throw problem;
-      refusals.push(problem);
+      findings.problems.push(problem);
     }
     for (const key of unlisted) this.known.delete(key);
-    const note = (problem: unknown): void => {
-      if ((statusOf(problem) ?? 503) >= 500) throw problem;
-      if (statusOf(problem) !== 404) refusals.push(problem);
-    };
-    await inBatches(due, ({ original, lock }) => this.lock(original, lock).catch(note));
-    await inBatches(covered, (history) => this.uncover(history).catch(note));
-    if (refusals.length > 0) throw refusals[0];
-    return covered.length;
+    await inBatches(due, ({ original, lock }) => this.lock(original, lock).catch(noting(findings)));
+    await this.uncoverAll(covered, findings);
   }
 
-  /** Deletes the versions that are not locked. Returns when the last lock of the others ends, or 0. */
-  async deleteUnlocked(versions: readonly Version[]): Promise<number> {
-    let lastMs = 0;
-    await inBatches(versions, async (version) => {
-      const { versionId, untilMs: knownMs = 0 } = this.known.get(String(version.Key)) ?? {};
-      const untilMs = versionId === version.VersionId && knownMs > this.now() ? knownMs : Number((await this.retentionOf(version)).RetainUntilDate ?? 0);
-      if (untilMs <= this.now()) return this.delete(version);
-      lastMs = Math.max(lastMs, untilMs);
+  /** Locks, uncovers or removes the objects of one page. Returns how many of them took requests, apart from covered ones. */
+  async attend(versions: readonly Version[], care: Care, findings: Findings): Promise<{ asked: number; areAllLocked: boolean }> {
+    const histories = [...historiesOf(versions, this.known).values()];
+    const covered = new Set(histories.filter((history) => this.isCovered(history)));
+    const untilOf = ({ original }: History): number => Math.max(care.lockedUntil(original), this.knownEnd(original));
+    const dueOf = (history: History): Due[] => this.dueOf(history, care.lockOf(history.key), untilOf(history), care.aheadMs);
+    const open = histories.filter((history) => untilOf(history) <= this.now() || dueOf(history).length > 0);
+    const expired = new Set(care.expiredAmong(open.map(({ key }) => key)));
+    const due = open.filter(({ key }) => !expired.has(key)).flatMap(dueOf);
+    const over = open.filter((history) => expired.has(history.key) && untilOf(history) <= this.now() && !covered.has(history));
+    const problemsBefore = findings.problems.length;
+    await inBatches(due, ({ original, lock }) => this.lock(original, lock, care.aheadMs).catch(noting(findings)));
+    const areAllLocked = findings.problems.length === problemsBefore;
+    await this.uncoverAll([...covered], findings);
+    await inBatches(over, async ({ key, original, others }) => {
+      if ((await this.deleteUnlocked([original, ...others]).catch(noting(findings)))?.length === 0) care.onRemoved(key);
     });
-    return lastMs;
+    return { asked: due.length + over.length, areAllLocked };
+  }
+
+  /** Deletes the versions that are not locked. Returns when the locks of the others end. */
+  async deleteUnlocked(versions: readonly Version[]): Promise<number[]> {
+    const ends: number[] = [];
+    await inBatches(versions, async (version) => {
+      const untilMs = this.knownEnd(version) > this.now() ? this.knownEnd(version) : Number((await this.retentionOf(version)).RetainUntilDate ?? 0);
+      if (untilMs > this.now()) return void ends.push(untilMs);
+      await this.delete(version);
+      if (this.knownEnd(version) > 0) this.known.delete(String(version.Key));
+    });
+    return ends;
   }
 
   /** The service's time, which the client has learnt from its answers. A lock that was set by a wrong clock could not be taken back. */
-  private now(): number {
+  now(): number {
     return Date.now() + this.client.config.systemClockOffset;
   }
 
-  private dueOf({ key, original }: History, lock: ObjectLock | undefined): Due[] {
-    const { versionId, untilMs = 0 } = this.known.get(key) ?? {};
-    if (lock === undefined || this.extensionOf(original, lock, versionId === original.VersionId ? untilMs : 0) === undefined) return [];
+  private knownEnd({ Key = '', VersionId }: Version): number {
+    const { versionId, untilMs = 0 } = this.known.get(Key) ?? {};
+    return versionId === VersionId ? untilMs : 0;
+  }
+
+  private dueOf({ key, original }: History, lock: ObjectLock | undefined, untilMs = this.knownEnd(original), aheadMs?: number): Due[] {
+    if (lock === undefined || this.extensionOf(original, lock, untilMs, aheadMs) === undefined) return [];
     return [{ original, lock, isManifest: key.endsWith(MANIFEST) }];
   }
 
-  private extensionOf({ LastModified }: Version, { fromWriteMs, fromNowMs }: ObjectLock, lockedUntilMs: number): number | undefined {
+  private async uncoverAll(covered: readonly History[], findings: Findings): Promise<void> {
+    findings.uncovered += covered.length;
+    await inBatches(covered, (history) => this.uncover(history).catch(noting(findings)));
+  }
+
+  private extensionOf({ LastModified }: Version, { fromWriteMs, fromNowMs }: ObjectLock, lockedUntilMs: number, aheadMs = 0): number | undefined {
     const now = this.now();
     const retainedMs = Math.min(Number(LastModified), now) + fromWriteMs;
-    const neededMs = Math.max(retainedMs, now + fromNowMs - Math.min(SLACK_MS, fromNowMs / 2));
+    const neededMs = Math.max(retainedMs, now + fromNowMs - Math.min(SLACK_MS - aheadMs, fromNowMs / 2));
     // Some services keep whole seconds.
     return neededMs <= Math.max(lockedUntilMs, now) ? undefined : Math.ceil(Math.max(retainedMs, now + fromNowMs) / 1000) * 1000;
   }
 
-  private async lock(version: Version, lock: ObjectLock): Promise<void> {
+  private async lock(version: Version, lock: ObjectLock, aheadMs?: number): Promise<void> {
     const { Mode, RetainUntilDate = 0 } = await this.retentionOf(version);
-    const wantedMs = this.extensionOf(version, lock, Mode === 'COMPLIANCE' ? Number(RetainUntilDate) : 0);
+    const wantedMs = this.extensionOf(version, lock, Mode === 'COMPLIANCE' ? Number(RetainUntilDate) : 0, aheadMs);
     if (wantedMs === undefined) return;
     const Retention = { Mode: 'COMPLIANCE', RetainUntilDate: new Date(wantedMs) } as const;
     await this.client.send(new PutObjectRetentionCommand({ ...this.about(version), Retention, ...(Mode === 'GOVERNANCE' && { BypassGovernanceRetention: true }) }));
@@ -146,7 +190,9 @@ export class ObjectLocks {
 
   private remember({ Key = '', VersionId }: Version, { Mode, RetainUntilDate }: ObjectLockRetention): void {
     const { versionId = VersionId } = this.known.get(Key) ?? {};
-    if (Mode === 'COMPLIANCE' && versionId === VersionId) this.known.set(Key, { ...this.known.get(Key), versionId: VersionId, untilMs: Number(RetainUntilDate) });
+    if (Mode !== 'COMPLIANCE' || versionId !== VersionId) return;
+    this.known.set(Key, { ...this.known.get(Key), versionId: VersionId, untilMs: Number(RetainUntilDate) });
+    this.lastEndMs = Math.max(this.lastEndMs, Number(RetainUntilDate));
   }
 
   /** A repeated upload has the same ETag. So has a copy, unless the service encrypts with managed keys. */
@@ -196,18 +242,11 @@ export class ObjectLocks {
 /** A node can add any number of manifests, which must not crowd out the backups. The newest objects are the most likely to have no lock at all. */
 const byUrgency = (one: Due, other: Due): number => Number(one.isManifest) - Number(other.isManifest) || Number(other.original.LastModified) - Number(one.original.LastModified);
 
-/** Holds a key's versions back until a page lacks that key. Its original comes last, and a newer version must not be taken for it. */
-async function* byWholeKeys(pages: AsyncIterable<readonly Version[]>): AsyncGenerator<Version[]> {
-  let held = new Map<string | undefined, Version[]>();
-  for await (const page of pages) {
-    if (page.length === 0) continue;
-    const listed = new Map(page.map(({ Key }) => [Key, held.get(Key) ?? []]));
-    for (const version of page) listed.get(version.Key)?.push(version);
-    yield [...held].flatMap(([key, versions]) => (listed.has(key) ? [] : versions));
-    held = listed;
-  }
-  yield [...held.values()].flat();
-}
+/** Notes a refusal, and throws when the service itself fails. */
+const noting = ({ problems }: Findings) => (problem: unknown): undefined => {
+  if ((statusOf(problem) ?? 503) >= 500) throw problem;
+  if (statusOf(problem) !== 404) problems.push(problem);
+};
 
 const historiesOf = (versions: readonly Version[], known: KnownLocks): Map<string, History> => {
   const histories = new Map<string, History & { others: Version[] }>();

@@ -1,5 +1,5 @@
 import { BATCH_SCRIPT } from './batch-script.js';
-import { LISTING_BYTES_MAX, SCANNED_BYTES_MAX } from './limits.js';
+import { LISTING_BYTES_MAX } from './limits.js';
 import { PAGE_SCRIPT } from './name-ranges.js';
 
 /** Exit code of `put` and `get` when the caller's command has failed. Standard error then holds its exit code, and its output from the next line on. */
@@ -92,6 +92,7 @@ explain() {
 }
 
 at_most() { head -c "$1" && [ "$(head -c 1 | wc -c)" = 0 ] || { echo "The answer is longer than $1 bytes." >&2; return 1; }; }
+with_prefix() { grep "^\${name//./\\\\.}" || [ $? = 1 ]; }
 must() { stage store "$@" || explain; }
 exists() { must store_find > "$tmp/found"; [ -s "$tmp/found" ]; }
 explain_read() {
@@ -142,14 +143,17 @@ case $action in
     [ -n "\${3:-}" ] || { echo 'Usage: pull NAME FILE' >&2; exit 1; }
     store_read file | stage file save "$3.$unique" && stage file mv -fT -- "$3.$unique" "$3" || { rm -f -- "$3.$unique"; explain_read; } ;;
   push-all | pull-all) move_batch "\${@:3}" ;;
-  list) stage store store_list | stage limit at_most ${LISTING_BYTES_MAX} | { grep "^\${name//./\\\\.}" || [ $? = 1 ]; } | sort -u || explain ;;
+  list)
+    if [ "\${3:-}" = unsorted ]; then stage store store_list | with_prefix
+    else stage store store_list | stage limit at_most ${LISTING_BYTES_MAX} | with_prefix | sort -u; fi || explain ;;
   page)
     cat > "$tmp/request"
-    stage store store_list | stage limit at_most ${SCANNED_BYTES_MAX} | cut -b -201 | stage page perl -e '${PAGE_SCRIPT}' "$name" "$tmp/request" || explain ;;
+    read -r skipped < "$tmp/request"
+    stage store store_list "$skipped" | cut -b -201 | stage page perl -e '${PAGE_SCRIPT}' "$name" "$tmp/request" || explain ;;
   write) store_write text cat || explain ;;
   read) store_read text || explain_read ;;
   find) exists || fail object-missing "There is no object $name." 4; cat "$tmp/found" ;;
   create | remove | purge | abort | release) must "store_$action" ;;
-  *) echo 'Usage: push NAME FILE | pull NAME FILE | push-all FOLDER/ [NAME FILE]... | pull-all FOLDER/ [NAME FILE]... | list PREFIX' >&2; exit 1 ;;
+  *) echo 'Usage: push NAME FILE | pull NAME FILE | push-all FOLDER/ [NAME FILE]... | pull-all FOLDER/ [NAME FILE]... | list PREFIX [unsorted]' >&2; exit 1 ;;
 esac
 `;

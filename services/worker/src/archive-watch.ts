@@ -1,4 +1,5 @@
-import { ArchiveIndex, type ArchiveCheck, type ArchiveDriver, type CheckedArchive } from '@holdfast/activities';
+import { ArchivedLog, ArchiveIndex, type ArchiveCheck, type ArchiveDriver, type ArchiveLimits, type CheckedArchive } from '@holdfast/activities';
+import type { Backup, LogSweep, NameRange } from '@holdfast/domain';
 import { Turns } from './turns.js';
 
 /** Only a whole listing shows that somebody has deleted old objects. */
@@ -12,9 +13,15 @@ export class ArchiveWatch {
   /** At a random time, so that clusters do not all list at once. */
   private wholeAtMs = performance.now() + WHOLE_INTERVAL_MS * Math.random();
   private doubted: string | undefined;
+  /** From the last check that has succeeded. */
+  private last: { readonly log?: ArchivedLog; readonly settled: readonly NameRange[] } = { settled: [] };
+  private readonly removed: string[] = [];
 
-  constructor(driver: ArchiveDriver) {
-    this.index = new ArchiveIndex(driver);
+  constructor(
+    private readonly driver: ArchiveDriver,
+    limits?: ArchiveLimits,
+  ) {
+    this.index = new ArchiveIndex(driver, limits);
   }
 
   /** The log seems to stand still at this time. Its new names may lie inside a run, so the next check lists everything, once. */
@@ -23,11 +30,28 @@ export class ArchiveWatch {
     this.doubted = until;
   }
 
-  check(check: Omit<ArchiveCheck, 'inTurn'>): Promise<CheckedArchive> {
+  /** @param isLocked expired objects stay for days, so the check treats them like the others, and `sweep` removes them */
+  async check({ isLocked, listPage, kept }: Omit<ArchiveCheck, 'inTurn'> & { readonly isLocked: boolean }): Promise<CheckedArchive> {
     if (performance.now() >= this.wholeAtMs) {
       this.index.forget();
       this.wholeAtMs = performance.now() + WHOLE_INTERVAL_MS;
     }
-    return this.index.check({ ...check, inTurn: (work) => LONG_LISTINGS.take(work) });
+    if (this.removed.length > 0) this.index.reopen(this.removed.splice(0));
+    const checked = await this.index.check({ listPage, kept: isLocked ? () => Promise.resolve([]) : kept, inTurn: (work) => LONG_LISTINGS.take(work) });
+    this.last = { ...(isLocked && { log: checked.log }), settled: this.index.ranges() };
+    return checked;
+  }
+
+  /** For one round of object lock. @param kept the backups whose log must stay; none if nothing may expire */
+  sweep(kept: readonly Backup[]): LogSweep {
+    const { log, settled } = this.last;
+    // Drivers call a name obsolete only because of other names, such as promotions and newer segments. These stand for the rest of the archive.
+    let others: string[] | undefined;
+    const expiredAmong = (names: readonly string[]): string[] => {
+      others ??= log?.needed(kept) ?? [];
+      const asked = new Set(names);
+      return new ArchivedLog(this.driver, [...new Set([...names, ...others])]).obsolete(kept).filter((name) => asked.has(name));
+    };
+    return { settled, expiredAmong, onRemoved: (name) => void this.removed.push(name) };
   }
 }

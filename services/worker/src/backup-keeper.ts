@@ -1,4 +1,5 @@
 import { randomUUID } from 'node:crypto';
+import { setTimeout as sleep } from 'node:timers/promises';
 import { attachEra, BackupAccess, deterministicUuid, toApplicationFailure, type BackupPorts } from '@holdfast/activities';
 import {
   acceptanceFacts,
@@ -47,6 +48,8 @@ const STANDSTILL_MS_MAX = 75_000;
 const SILENCE_MS_MAX = 45_000;
 /** A scheduled backup may wait this long for others and their proofs. */
 const LATE_MS = 2 * 60 * 60_000;
+/** A purge of millions of objects goes on beside the next checks. */
+const PURGE_WAIT_MS = 5_000;
 
 type Log = Pick<Logger, 'warn'>;
 
@@ -69,8 +72,9 @@ export class BackupKeeper {
   private problems: ReadonlyMap<string, string> = new Map();
   /** When the listings that are under way began, by subject. */
   private readonly listingSince = new Map<string, number>();
-  /** Archived log that no backup needs, by repository. */
-  private readonly obsolete = new Map<string, ReadonlySet<string>>();
+  /** The purge that is under way. Never rejects. */
+  private purging: Promise<void> | undefined;
+  private purgeProblem: string | undefined;
   /** By repository. */
   private readonly archives = new Map<string, ArchiveWatch>();
 
@@ -123,10 +127,10 @@ export class BackupKeeper {
       ...nodes.map(({ id, name }) => check(`Archiving on ${name}`, () => this.setArchiving(cluster, state, id))),
       ...state.repositories.map((repository) => check(subjectOf(repository), () => this.lookAtRepository(cluster, state, repository, restorableUntil))),
       ...state.repositories.map((repository) => check(`Locks in ${repository.location.url}`, () => this.releaseRemoved(cluster, repository))),
-      check('Removing backups', async () => void (await this.access.purge())),
+      check('Removing backups', () => this.purge()),
     ]);
     // Also after a failed look, which an intruder can cause.
-    for (const repository of (await this.access.read()).repositories) await check(subjectOf(repository), () => this.protect(repository));
+    for (const repository of (await this.access.read()).repositories) await check(subjectOf(repository), () => this.protect(cluster, state, repository));
 
     const archive = state.repositories.find(({ id }) => id === state.archiveId);
     const until = restorableUntil[state.backups.findLast(({ repositoryId, era = 0 }) => repositoryId === archive?.id && era === eraOf(cluster))?.id ?? ''];
@@ -164,10 +168,21 @@ export class BackupKeeper {
     await (await this.access.open(repository)).releaseRemoved(`${cluster.id}-n`, machineIdsOf(cluster));
   }
 
+  /** While a long purge runs, returns why the one before it has failed. */
+  private async purge(): Promise<string | undefined> {
+    this.purging ??= this.access
+      .purge()
+      .then(() => undefined, (error: unknown) => toApplicationFailure(error).message)
+      .then((problem) => void ([this.purging, this.purgeProblem] = [undefined, problem]));
+    await Promise.race([this.purging, sleep(PURGE_WAIT_MS, undefined, { ref: false })]);
+    return this.purgeProblem;
+  }
+
   /** Object lock cannot be switched off, so a bucket that seems to have lost it is a problem. */
-  private async protect(repository: Repository): Promise<string | undefined> {
+  private async protect(cluster: ExistingCluster, { backups }: ClusterBackups, repository: Repository): Promise<string | undefined> {
     const { readings } = this.ports.backups;
-    const isLocked = await this.access.protect(repository, (name) => this.obsolete.get(repository.id)?.has(name) !== true);
+    const kept = await this.needingLog(cluster, backups.filter(({ repositoryId }) => repositoryId === repository.id), repository);
+    const isLocked = await this.access.protect(repository, this.watchOf(cluster, repository)?.sweep(kept));
     const { lockedIds = [] } = await readings.read(this.clusterId);
     if (lockedIds.includes(repository.id)) return isLocked ? undefined : 'Objects are no longer locked. Allow the login s3:GetBucketObjectLockConfiguration.';
     if (isLocked) await readings.write(this.clusterId, { lockedIds: [...lockedIds, repository.id] });
@@ -209,25 +224,28 @@ export class BackupKeeper {
       this.listingSince.set(subjectOf(repository), performance.now());
       return opened.listPage(prefix, request).finally(() => this.listingSince.delete(subjectOf(repository)));
     };
-    const { log } = this.access.driver(cluster);
+    const [{ log }, watch] = [this.access.driver(cluster), this.watchOf(cluster, repository)];
     // Without a log, a listing still shows that the repository is there.
-    if (log === undefined) return void (await listPage('log/', { skip: [], limit: 1 }));
+    if (log === undefined || watch === undefined) return void (await listPage('log/', { skip: [], limit: 1 }));
     const backups = state.backups.filter(({ repositoryId }) => repositoryId === repository.id);
-    const watch = this.archives.get(repository.id) ?? new ArchiveWatch(log);
-    this.archives.set(repository.id, watch);
-    // Locks are extended for every object that is not known to be obsolete.
-    const isWhole = (await this.ports.backups.readings.read(cluster.id)).lockedIds?.includes(repository.id) === true;
-    const { log: eras, isEmpty, obsolete } = await watch.check({ listPage, isWhole, kept: () => this.needingLog(cluster, backups, repository) });
+    const isLocked = (await this.ports.backups.readings.read(cluster.id)).lockedIds?.includes(repository.id) === true;
+    const { log: eras, isEmpty, obsolete } = await watch.check({ listPage, isLocked, kept: () => this.needingLog(cluster, backups, repository) });
     for (const backup of backups) restorableUntil[backup.id] = eras.restorableUntil(backup, cluster);
     const isArchive = repository.id === state.archiveId || (state.isImported && (!isEmpty || repository === currentRepository(state)));
     await this.ports.backups.readings.write(cluster.id, { restorableUntil, ...(isArchive && { listedAt }) });
 
-    this.obsolete.set(repository.id, new Set(obsolete));
     if (obsolete.length > 0) await opened.remove(obsolete);
 
     const primary = primaryOf(cluster);
     if (repository.id !== state.archiveId || cluster.status !== 'running' || primary === undefined) return undefined;
     return log.findProblem(await this.access.node(cluster, primary.id), await this.access.credentials(cluster), eras.namesOf(eraOf(cluster)));
+  }
+
+  /** Undefined for an engine without a log. */
+  private watchOf(cluster: ExistingCluster, { id }: Repository): ArchiveWatch | undefined {
+    const { log } = this.access.driver(cluster);
+    if (log !== undefined && !this.archives.has(id)) this.archives.set(id, new ArchiveWatch(log));
+    return this.archives.get(id);
   }
 
   /** Manual backups never expire and are self-contained, so no log is retained for them. Returns none if no log may expire. */
