@@ -238,7 +238,7 @@ const pointInTime = (): void => {
     const [{ repository }, at] = [await scene.job(second), await moment()];
     const program = `${second.machine.dataDirectory}/losing`;
     const losing = `#!/bin/bash
-      [ "$*" != 'list log/' ] || exit 1
+      [ "$1 $2" != 'list log/' ] || exit 1
       [[ $1 = push-all && ! -e mended ]] || exec '${repository.program}' "$@"
       '${repository.program}' "$1" "$2" "\${@:5}"; echo 'One was lost.' >&2; exit 1`;
     await second.machine.writeFile(program, losing, { mode: 0o700 });

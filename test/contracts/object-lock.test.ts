@@ -125,7 +125,7 @@ it('removes the expired objects of a short log, and locks the others', async () 
   expect((await machine.run({ argv: [attached.program, 'list', 'log/b', 'unsorted'], timeoutMs: 60_000 })).stdout).toBe('log/b\n');
   const removed: string[] = [];
   const log = { settled: [], expiredAmong: () => ['log/a'], onRemoved: (name: string) => void removed.push(name) };
-  await repository.protect(Object.assign(forDays(7), { log }));
+  await repository.protect(forDays(7), undefined, log);
   expect([removed, await stored(), await lockOf('log/b')]).toEqual([['log/a'], ['log/b'], ['COMPLIANCE', 7]]);
 });
 

@@ -159,7 +159,7 @@ export class BackupAccess {
       if (count > 0) await this.record(({ attackedAt }) => (attackedAt === undefined ? [{ type: 'BackupObjectsRecovered', data: { repositoryId: repository.id, count } }] : []));
     };
     const lockOf = objectLocksOf(await this.read(), repository.id, this.ports.clock.now(), () => log !== undefined && 'settled' in log);
-    const protection = await (await this.open(repository)).protect(Object.assign(lockOf, { log }), note);
+    const protection = await (await this.open(repository)).protect(lockOf, note, log);
     if (protection !== undefined) await note(protection);
     return protection !== undefined;
   }

@@ -12,11 +12,12 @@ import {
 } from '@holdfast/domain';
 import type { StepContext } from '@holdfast/workflows/contracts';
 import { Context } from '@temporalio/activity';
-import { attachEra, BackupAccess, type BackupPorts } from './backup-access.js';
+import { BackupAccess, type BackupPorts } from './backup-access.js';
 import { tolerating } from './backup-checks.js';
 import { hasServed } from './cluster-access.js';
 import { Refused } from './failures.js';
 import { cancellationSignal, forAll } from './poll.js';
+import { attachForRestore } from './restore-access.js';
 import type { WatchRecord } from './watch-record.js';
 
 export type Ports = BackupPorts & { readonly watches: WatchRecord };
@@ -40,10 +41,8 @@ export const restoreJob = async (
 ): Promise<Omit<RestoreJob, 'credentials'>> => {
   const state = await access.read();
   const backup = backupOf(state, backupId);
-  // An object that an intruder has just hidden must not count as missing.
-  await tolerating(() => access.protect(repositoryOf(state, backup)));
   const chain = chainOf(state, backup).map(({ parts }) => parts[part]) as [ServerBackup, ...ServerBackup[]];
-  const repository = await attachEra(await access.open(repositoryOf(state, backup)), node.machine, backup.era);
+  const repository = await attachForRestore(access, repositoryOf(state, backup), node.machine, backup.era);
   return { node, chain, repository, signal: cancellationSignal(), onProgress: progressOf(access, context, chain[0].dataBytes, earlierMs)(0) };
 };
 

@@ -1,6 +1,6 @@
 import type { RepositoryKind } from '../backup/backup-choice.js';
 import type { ExtensionVersions } from '../catalogue/extensions.js';
-import type { ListPage, LogRun } from './archive-listing.js';
+import type { ListPage, LogRun, LogScope } from './archive-listing.js';
 import type { CopyProgress, EngineCredentials, EngineNode } from './engine.js';
 import type { Command, Machine } from './machine.js';
 
@@ -79,8 +79,13 @@ export interface BackupRepository {
    * In a bucket with object lock: locks objects so that no login can destroy them, and brings back those that were deleted or replaced. An object is then what was
    * first stored under its name. To be called regularly. Elsewhere it does nothing, and returns undefined.
    * @param beforeFailing gets what was achieved, if some objects could not be protected
+   * @param log without it, only the backups and the first thousands of the other objects are protected
    */
-  protect(lockOf: (name: string) => ObjectLock | undefined, beforeFailing?: (done: Protection) => Promise<void>): Promise<Protection | undefined>;
+  protect(
+    lockOf: (name: string) => ObjectLock | undefined,
+    beforeFailing?: (done: Protection) => Promise<void>,
+    log?: LogScope,
+  ): Promise<Protection | undefined>;
   /** Frees the repository of the locks of removed machines: those whose ids have the prefix and are not in the list. Only Borg in a folder needs it. */
   releaseRemoved(idPrefix: string, machineIds: readonly string[]): Promise<void>;
   /** A shell pipeline of standard tools that prints the object's content, given the key in the file `backup.key`. For S3 it holds an address that is signed for an hour. */
@@ -150,7 +155,7 @@ export interface AttachedRepository {
    * - `push NAME FILE` stores a file. An existing object is never replaced: the same content exits with 0, another with 3.
    * - `pull NAME FILE` fetches what `push` has stored under that name, or exits with 4 if there is none.
    * - `push-all` and `pull-all`, with `FOLDER/ [NAME FILE]...`, move many files in any order, print each name that is done, and exit as the first failure.
-   * - `list PREFIX` prints names, sorted.
+   * - `list PREFIX` prints names, sorted. `list PREFIX unsorted` prints any number, some perhaps twice.
    * Every other failure exits with 1 and explains itself on standard error.
    */
   readonly program: string;

@@ -124,9 +124,9 @@ export class Bucket {
 
   /** The backups have a listing of their own and come first, so that they are locked however long the log is. */
   async protect(
-    lockOf: ((name: string) => ObjectLock | undefined) & { readonly log?: LogScope },
+    lockOf: (name: string) => ObjectLock | undefined,
     beforeFailing?: (done: Protection) => Promise<void>,
-    log = lockOf.log,
+    log?: LogScope,
   ): Promise<Protection | undefined> {
     if (!(await this.locks.areEnabled())) return undefined;
     const findings: Findings = { uncovered: 0, problems: [] };

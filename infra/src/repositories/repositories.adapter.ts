@@ -5,7 +5,7 @@ import { constants, lchown, mkdir, mkdtemp, open, readdir, realpath, rmdir, writ
 import { basename, dirname, join, resolve } from 'node:path';
 import { promisify } from 'node:util';
 import {
-  CommandFailed, type AttachedRepository, type BackupRepositories, type BackupRepository, type ListPage, type Machine, type ObjectLock, type PipedCommand,
+  CommandFailed, type AttachedRepository, type BackupRepositories, type BackupRepository, type ListPage, type Machine, type PipedCommand,
   type Protection, type StoredObject, type TransferOptions,
 } from '@holdfast/domain';
 import { digestOf } from '../digest/index.js';
@@ -118,8 +118,8 @@ class Repository implements BackupRepository {
     else if (this.place.location.kind === 'local') await this.run('Removing unfinished uploads', 'abort', prefix);
   }
 
-  async protect(lockOf: (name: string) => ObjectLock | undefined, beforeFailing?: (done: Protection) => Promise<void>): Promise<Protection | undefined> {
-    return this.isBucket ? this.inBucket('Locking objects', (bucket) => bucket.protect(lockOf, beforeFailing), REMOVAL_MS) : undefined;
+  async protect(...args: Parameters<BackupRepository['protect']>): Promise<Protection | undefined> {
+    return this.isBucket ? this.inBucket('Locking objects', (bucket) => bucket.protect(...args), REMOVAL_MS) : undefined;
   }
 
   async releaseRemoved(idPrefix: string, machineIds: readonly string[]): Promise<void> {
@@ -133,7 +133,7 @@ class Repository implements BackupRepository {
     const lockedUntil = this.isBucket ? await this.inBucket('Purging', (bucket) => bucket.purge(prefixes), REMOVAL_MS) : void (await this.run('Purging', 'purge', prefix));
     if (lockedUntil !== undefined) return lockedUntil;
     for (const each of prefixes) {
-      const [left] = await this.list(each);
+      const [left] = await this.listPage(each, { skip: [], limit: 1 });
       if (left !== undefined) throw failure(this.place.location, 'repository-refused', 'Purging', `${left} is still there; a machine may still be writing`);
     }
     if (prefix !== '') return undefined;

@@ -50,7 +50,12 @@ download() { if [ -z "$ssh_bin" ]; then inside 'cat $name'; else resuming downlo
 download_from() { inside "tail -c +$(($1 + 1)) "'$name'; }
 is_passing() { [ "$1" = 255 ] && ! is_refused_by_ssh; }
 store_find() { inside 'found=$(ls -d $name 2>&1) && echo $name || case $found in *"No such file"*) ;; *) echo "$found" >&2; exit 1 ;; esac' < /dev/null | at_most 1000; }
-store_list() { unless_purged 'find . -ignore_readdir_race -name ".?*" -prune -o -type f -path "./$name*" -printf "%P\\n"' < /dev/null; }
+# Drops the names that match the pattern before they cross the network. The server's sh may have no pipefail.
+store_list() {
+  local names='find . -ignore_readdir_race -name ".?*" -prune -o -type f -path "./$name*" -printf "%P\\n" || echo failed >&3'
+  local wanted="grep -avE '\${1:-^/}' >&4; [ \\$? -le 1 ] || echo failed >&3"
+  unless_purged "exec 4>&1; [ -z \\"\\$({ { $names; } | { $wanted; }; } 3>&1)\\" ]" < /dev/null
+}
 store_create() { there 'mkdir -p "$base/${MARKER}" "$base/$cluster"'; }
 store_abort() { unless_purged 'rm -f .unfinished/$flat*'; }
 store_remove() { unless_purged 'xargs -r rm -f --'; }
@@ -247,7 +252,7 @@ destroy() {
 /**
  * Functions of the program that differ by kind. They work on `$name`; a version is `file`, `text` or `stream-ID`.
  * - `store_write VERSION COMMAND…` stores the command's output, and `store_read VERSION` prints it.
- * - `store_find` prints a line if the object exists. `store_list` prints at least the names with the prefix.
+ * - `store_find` prints a line if the object exists. `store_list [PATTERN]` prints at least the names with the prefix that do not match.
  * - `store_create`, `store_remove` (names on standard input) and `store_purge`, a folder's `store_abort` and Borg's `store_release`, are for the control plane.
  */
 export const STORE_SCRIPTS: Readonly<Record<RepositoryKind, string>> = { local: FOLDER, s3: S3, borg: BORG };

@@ -71,7 +71,8 @@ furthest() {
     ($1 == "log/binlog" || $1 == "log/reached/timeline") && key($2) in limit {
       to = $NF + 0; if (to > limit[key($2)]) to = limit[key($2)]; if (to > most) most = to
     }
-    END { if (most >= 0) print key(most) }'
+    /failed$/ { failed = 1 }
+    END { if (failed) exit 1; if (most >= 0) print key(most) }'
 }
 
 # Files arrive in any order, and a node can list only whole folders. So notes in a small folder say up to where nothing is missing.
@@ -81,9 +82,9 @@ resume() {
   for promotion in $promotions; do
     case $names in *"timeline-\${promotion%%-*}-"*) ;; *) push_empty "promotion-$promotion" || return ;; esac
   done
-  # Earlier releases wrote no notes, and stored files in order.
-  [ -n "$(echo "$names" | furthest)" ] || names=$("$repository" list log/) || return
   found=$(echo "$names" | furthest)
+  # Earlier releases wrote no notes, and stored files in order.
+  [ -n "$found" ] || found=$({ "$repository" list log/ unsorted || echo failed; } | furthest) || return
   note "\${found:-0}" && archived=$noted
 }
 
