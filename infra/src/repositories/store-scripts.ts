@@ -13,7 +13,17 @@ export const OWN_PREFIXES = ['base/', 'log/', 'check-'];
  */
 const SEALED = `
 label() { printf '\\x50\\x2a\\x4d\\x18\\x40\\0\\0\\0'; echo "$cluster $name $1" | sha256sum | head -c 64; }
-compress() { label "$1" && "$age_bin/zstd" -q -1 -T2; }
+# An output pipe of 1 MiB (1031 is F_SETPIPE_SZ) saves most switches between its two processes.
+widely() { perl -e 'fcntl STDOUT, 1031, 1 << 20; exec @ARGV or exit 127' "$@"; }
+compress() {
+  local zstd=("$age_bin/zstd" -q -1 -T2)
+  if [[ $1 = stream-* ]]; then
+    # From 1.5.4 on it has threads for I/O, which only cost time between pipes.
+    ! "$age_bin/zstd" --no-asyncio -V < /dev/null &> /dev/null || zstd+=(--no-asyncio)
+    zstd=(widely "\${zstd[@]}")
+  fi
+  label "$1" && "\${zstd[@]}"
+}
 expand() {
   local found wanted
   # A tool that is killed here must not make the object count as damaged.
@@ -86,12 +96,13 @@ fi
 # rclone completes the object when its input ends. After a failure it is therefore stopped while the input is still open.
 upload() {
   # A log segment takes one request. A stream always goes in parts, which have their own checksums.
-  local said=$tmp/upload.$BASHPID way=(--streaming-upload-cutoff 17M) status
-  [[ $1 != stream-* ]] || way=(--streaming-upload-cutoff 0 --ignore-checksum)
+  local said=$tmp/upload.$BASHPID way=(--streaming-upload-cutoff 17M) relay=(cat) status
+  # Unlike cat, pv moves the bytes without copying them. The parts are rclone's only buffer.
+  [[ $1 != stream-* ]] || way=(--streaming-upload-cutoff 0 --ignore-checksum --buffer-size 0) relay=(widely "$age_bin/pv" -q)
   exec 7> >(exec setpriv --pdeathsig KILL "\${rclone[@]}" rcat --size-only "\${way[@]}" --s3-chunk-size "\${HOLDFAST_PART_MIB:-16}M" \\
     --s3-upload-concurrency 3 "$place/$name" 2> "$said")
   local pid=$!
-  if cat >&7 && [ -e "$tmp/complete" ]; then exec 7>&-; wait $pid; status=$?; else kill $pid 2> /dev/null; wait $pid; status=1; fi
+  if "\${relay[@]}" >&7 && [ -e "$tmp/complete" ]; then exec 7>&-; wait $pid; status=$?; else kill $pid 2> /dev/null; wait $pid; status=1; fi
   if [ $status != 0 ] && [ -s "$said" ] && is_outdated; then
     if is_stored_despite "$said" "$1"; then status=0; else echo '${OUTDATED_RCLONE}' >> "$said"; fi
   fi

@@ -105,7 +105,9 @@ const copyMysql = async (server: Server, job: TakeJob, bytes: number): Promise<S
     await ask(server, job, (session) => requireSameTables(session, others));
   });
   await node.machine.removePath(CLIENT_OPTIONS);
-  return () => repository.put(`${job.prefix}data.tar`, marked(node, ['tar', '--sparse', '-cf', '-', '-C', WORKSPACE_DATA, '.']), expecting(job, bytes));
+  // In records of 128 KiB: each write wakes the whole pipeline.
+  const pack = marked(node, ['tar', '--sparse', '-b', '256', '-cf', '-', '-C', WORKSPACE_DATA, '.']);
+  return () => repository.put(`${job.prefix}data.tar`, pack, expecting(job, bytes));
 };
 
 /** Positions count transactions, so replay would skip one of the primary's for each that only the replica has. */
