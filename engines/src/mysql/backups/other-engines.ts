@@ -10,7 +10,8 @@ import type { Session } from '../session.js';
 const ARCHIVE = `${WORKSPACE_DATA}/other-engines.tar`;
 
 const LOCK = `${WORKSPACE}/lock.sql`;
-const OUTCOME = `${WORKSPACE}/locked-copy`;
+/** A named pipe. The lock lasts until its writer ends, in whatever way. */
+const COPYING = `${WORKSPACE}/locked-copy`;
 /** The exit code by which a clone says that the server is making another. */
 export const CLONE_IS_BUSY = 75;
 /** The most that the server allows. The session ends with the job. */
@@ -19,11 +20,12 @@ const IDLE_SECONDS = 31_536_000;
 /** The last statement fails if the session, and so the lock, has ended early. Arguments: the clone's command. */
 const WHILE_LOCKED = `set -o pipefail
 mapfile -t client
+rm -f ${COPYING} && mkfifo ${COPYING} || exit
 while :; do
-  rm -f ${OUTCOME}
-  { cat ${LOCK}; until [ -s ${OUTCOME} ]; do sleep 0.1; done; echo 'UNLOCK TABLES;'; } | "\${client[@]}" |
-    { read -r _ && "$@" < /dev/null && bash -c "$pack" bash "$PWD/${ARCHIVE}"; echo $? > ${OUTCOME}; } || exit
-  [ "$(< ${OUTCOME})" = ${CLONE_IS_BUSY} ] || exit "$(< ${OUTCOME})"
+  { cat ${LOCK} -; echo 'UNLOCK TABLES;'; } < ${COPYING} | "\${client[@]}" |
+    { read -r _ && "$@" < /dev/null 3>&- && bash -c "$pack" bash "$PWD/${ARCHIVE}" 3>&-; exit; } 3> ${COPYING}
+  status=$?
+  [ $status = ${CLONE_IS_BUSY} ] || exit $status
   sleep 1
 done`;
 
