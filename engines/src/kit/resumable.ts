@@ -91,9 +91,14 @@ export const guarded = <T>(guard: (outer: string | undefined) => string, work: (
   return scope ? scopes.run({ ...scope, guard: guard(scope.guard) }, work) : work();
 };
 
-/** Ends the jobs of a work folder, and the read-back of a backup. */
+/** Ends the read-back of a backup, which belongs to no work folder. */
+export const removeReadBack = async ({ machine }: EngineNode): Promise<void> => {
+  if (await machine.fileExists(`${READ_BACK_JOB}.job`)) await removeJob(machine, READ_BACK_JOB);
+};
+
+/** Ends the jobs of a work folder. */
 export const removeJobsOf = async ({ machine }: EngineNode, folder: string): Promise<void> => {
-  const script = `rm -f "$1/${IDENTITY}"; for job in "$1"-*.job ${READ_BACK_JOB}.job; do [ ! -d "$job" ] || echo "\${job%.job}"; done`;
+  const script = `rm -f "$1/${IDENTITY}"; for job in "$1"-*.job; do [ ! -d "$job" ] || echo "\${job%.job}"; done`;
   const { stdout } = await machine.run({ argv: ['sh', '-c', script, 'sh', folder], timeoutMs: TOOL_TIMEOUT_MS });
   for (const name of stdout.split('\n').slice(0, -1)) await removeJob(machine, name);
 };

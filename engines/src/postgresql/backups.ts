@@ -1,7 +1,7 @@
 import { CommandFailed, type EngineBackups, type EngineNode, type ServerBackup, type StoredObject } from '@holdfast/domain';
 import { BackupRefused, NoRoomForBackup } from '../kit/backup-workspace.js';
 import { WrongNodeState } from '../kit/node-errors.js';
-import { once } from '../kit/resumable.js';
+import { once, removeReadBack } from '../kit/resumable.js';
 import { readIfThere } from '@holdfast/infra/machine-files';
 import { unlessAborted } from '@holdfast/infra/waiting';
 import { type BackupDetails, detailsOf, SEGMENT_BYTES } from './archived-log.js';
@@ -36,6 +36,7 @@ export const postgresqlBackups = (server: Server): EngineBackups => ({
   verify: (job) => verify(server, job),
   cleanUp: async (node) => {
     for (const folder of [LAYOUT.backup, LAYOUT.sandbox]) await removeWorkFolder(node, folder);
+    await removeReadBack(node);
   },
   guard: (node, { superuser }) => withSession(node, superuser, async (session) => void (await stopStuckSummarizer(node, session))),
   log: logArchiving(server),

@@ -5,7 +5,7 @@ import {
 } from '../kit/backup-workspace.js';
 import { sizeOnDisk } from '../kit/kept-data.js';
 import { fieldOf, ReplicaNotReady, WrongNodeState } from '../kit/node-errors.js';
-import { once } from '../kit/resumable.js';
+import { once, removeReadBack } from '../kit/resumable.js';
 import { waitFor } from '@holdfast/infra/waiting';
 import { SOCKET_UNREACHABLE_CODES } from '@holdfast/infra/networks';
 import { rangesOf, slotsIn, viewOf, whyNotAllSlots, withMembers } from './cluster-view.js';
@@ -97,6 +97,7 @@ export class RedisBackups implements EngineBackups {
   readonly cleanUp = async (node: EngineNode): Promise<void> => {
     if (await node.machine.fileExists(SAVING)) await node.machine.removePath(SAVED);
     await clearWorkspace(node);
+    await removeReadBack(node);
   };
 
   async admitClients(node: EngineNode, credentials: EngineCredentials, areAdmitted: boolean): Promise<void> {

@@ -2,7 +2,7 @@ import type { BackupInspector, BackupJob, EngineBackups, EngineNode, LogArchivin
 import { escape } from 'mysql2';
 import { backupFor, BackupRefused, inResumedWorkspace, restoreOnce, runFor, stopSandbox, timeOn, withinRoom } from '../../kit/backup-workspace.js';
 import { isOnLoopback } from '../../kit/connection-checks.js';
-import { once } from '../../kit/resumable.js';
+import { once, removeReadBack } from '../../kit/resumable.js';
 import { releaseAllReplicas } from '../accounts.js';
 import { forgetCaptureLogin } from '../change-capture.js';
 import { bufferPoolBytes, loginsOf, type Server } from '../server.js';
@@ -70,7 +70,10 @@ export class MysqlBackups implements EngineBackups {
     return inResumedWorkspace(job, (resumed) => withinRoom(resumed, { diskBytes: dataBytes, memoryBytes: VERIFY_MEMORY_BYTES }, work), this.cleanUp);
   }
 
-  readonly cleanUp = (node: EngineNode): Promise<void> => cleanUp(this.server, node);
+  readonly cleanUp = async (node: EngineNode): Promise<void> => {
+    await cleanUp(this.server, node);
+    await removeReadBack(node);
+  };
 
   private backupOf(job: RestoreJob): ServerBackup {
     if (job.at !== undefined && this.log === undefined) throw new BackupRefused(job.node.name, 'a group has no point-in-time recovery. Restore a backup without a time.');
