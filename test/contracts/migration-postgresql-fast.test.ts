@@ -89,6 +89,19 @@ describe('a fast migration', () => {
     expect([await onEachNode(found, 'postgres'), await ownLeftovers(), await failing()]).toEqual([[empty, empty], [], []]);
   });
 
+  it('refuses a base copy that is older than the slots, removes one from a former primary, and leaves a read-back alone', async () => {
+    const { machine: former } = job.replicas[0] as MigrationJob['target'];
+    await former.run({ argv: ['mkdir', 'pgbasecopy'], timeoutMs: PATIENCE_MS });
+    await job.target.machine.run({ argv: ['mkdir', 'backup-read-back.job'], timeoutMs: PATIENCE_MS });
+    await interrupted('base copy', 'done');
+    await scene.foreign.sql(`insert into notes (text) values ('skipped'); delete from notes`);
+    await scene.foreign.sql(`select pg_replication_slot_advance(slot_name, pg_current_wal_lsn()) from pg_replication_slots where database = 'shop'`);
+    await expect(scene.migrator.copy(job, () => undefined)).rejects.toThrow('slot for shop is gone or begins after the base copy');
+    expect([await former.fileExists('pgbasecopy'), await job.target.machine.fileExists('backup-read-back.job')]).toEqual([false, true]);
+    await job.target.machine.removePath('backup-read-back.job');
+    await scene.cancel(job);
+  });
+
   it('continues its base copy when the worker has stopped', async () => {
     await expectResumed(scene.migrator, job);
     await scene.cancel(job);

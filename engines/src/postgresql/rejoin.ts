@@ -21,6 +21,7 @@ import {
   type UpstreamLog,
   wasReplica,
 } from './log-position.js';
+import { removeMigrationFiles } from './migration/leftovers.js';
 import { followUpstream, renameDirectory, upstreamSettings } from './start.js';
 import { findRefusal, isInRecovery, TOOL_TIMEOUT_MS } from './server.js';
 import { oneRow, type Session, withSession } from './sql.js';
@@ -142,6 +143,7 @@ const compareLogs = async ({ node, upstream, credentials }: Rejoin, end: bigint,
 /** Tries one method. Reports whether the node then streams, or at least was not rejected. */
 const attempt = async (rejoin: Rejoin, way: Rejoined['way'], relation: LogRelation, memory: Memory): Promise<boolean> => {
   const { server, node, upstream, credentials, signal } = rejoin;
+  await removeMigrationFiles(node);
   if (way === 'rewind' && !(await rewind(rejoin, relation, memory))) return false;
   if (way === 'clone') {
     await clearForCopy(rejoin, relation, memory);
@@ -149,8 +151,6 @@ const attempt = async (rejoin: Rejoin, way: Rejoined['way'], relation: LogRelati
     await cloneFrom(rejoin);
   }
   await forgetSlots(node);
-  // A former primary may still have the password of a migration's source.
-  await node.machine.removePath(LAYOUT.migration);
   try {
     await followUpstream(server, node, upstream, credentials);
   } catch (error) {

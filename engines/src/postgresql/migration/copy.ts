@@ -204,7 +204,12 @@ const prepareBaseCopy = async (job: MigrationJob): Promise<void> => {
 const subscribeBaseCopy = async ({ server, job, database }: Copy): Promise<void> => {
   const position = z.string().parse(await positionOfCopy(job));
   await withPair(job, database, 'source', async (pair) => {
-    const { reader } = pair;
+    const { reader, writer } = pair;
+    const slot = `pg_replication_slots where slot_name = '${slotOf(job, database)}'`;
+    if ((await writer.texts(`select slot_name from ${slot} and confirmed_flush_lsn <= '${position}'`)).length === 0) {
+      const problem = `The source's replication slot for ${database} is gone or begins after the base copy, so changes would be missing.`;
+      throw new MigrationRefused(`${problem} Start the migration again.`);
+    }
     await reader.run(`grant all on database ${quoteIdentifier(databaseOn(job, 'target', database))} to ${nameOf(job)}`);
     await addSettings(reader, (await differingServerSettings(job, database, reader)).carried, databaseOn(job, 'target', database));
     for (const extension of server.flavour.extensions) await reader.run(`create extension if not exists ${extension} schema public`);

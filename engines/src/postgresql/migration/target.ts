@@ -13,6 +13,7 @@ import { isGarbled, quoteIdentifier, quoteLiteral, TAKES_CONNECTIONS } from '../
 import { ADMINISTRATOR_EXTENSIONS, scramVerifier } from '../users.js';
 import { FUNCTIONS, inWords, NAME, RELATIONS } from './catalog.js';
 import { closedDatabases, dismissReaders, setAccess } from './fence.js';
+import { removeMigrationFiles } from './leftovers.js';
 import {
   databaseOn, ensureOwnRole, FILES, type Job, type Link, migrationLogin, nameOf, onTarget, plpgsql, reverseRoleOf, textArray, withLink, writePrivateFile,
 } from './links.js';
@@ -279,8 +280,10 @@ export const cleanUpTarget = (job: Job): Promise<void> =>
     await setLoadSettings(job, target, false);
     await job.target.machine.removePath(LAYOUT.migration);
     // After a failover, the password is on a former primary. If that is down, it loses the file when it rejoins.
-    for (const { name, machine } of job.replicas) {
-      await removeCopyJob(machine).then(() => machine.removePath(LAYOUT.migration)).catch((error: unknown) => job.log({ side: 'target', level: 'warning', text: `Could not remove the migration's files on ${name}: ${messageOf(error)}` }));
+    for (const node of job.replicas) {
+      await removeMigrationFiles(node).catch((error: unknown) =>
+        job.log({ side: 'target', level: 'warning', text: `Could not remove the migration's files on ${node.name}: ${messageOf(error)}` }),
+      );
     }
   });
 
