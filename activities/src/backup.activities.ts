@@ -247,7 +247,9 @@ const backupIdOf = ({ operationId }: StepContext): string => `b-${operationId.sl
 const keptChoice = async <T extends { nodes: ClusterNode[] }>(work: BackupWork, cluster: ExistingCluster, choose: () => Promise<T>): Promise<T> => {
   const { ids, ...rest } = await work.once('choice', () => choose().then(({ nodes, ...other }) => ({ ...other, ids: nodes.map(({ id }) => id) })));
   const nodes = ids.flatMap((id) => cluster.nodes.filter((node) => node.id === id));
-  if (nodes.length < ids.length) throw new ConditionNotMet('replica-not-ready', `A node of ${cluster.name} was removed while it worked on a backup.`, undefined, false);
+  if (nodes.length < ids.length) {
+    throw new ConditionNotMet('replica-not-ready', `A node of ${cluster.name} was removed while it worked on a backup. Try again.`, undefined, false);
+  }
   return { ...rest, nodes } as unknown as T;
 };
 

@@ -44,7 +44,7 @@ const fullOf = ({ cluster, readings }: Subject, { id, name }: ClusterNode, readi
 const droppedOf = ({ cluster, readings }: Subject, { id, name }: ClusterNode, { disk }: NodeReading): Finding[] => {
   if (disk?.dropped === undefined) return [];
   const advice =
-    'Bring the repository or the replica back. A new backup then closes the archive, but times in its gap cannot be restored; ' +
+    'Bring the repository or the replica back. A new backup then makes later times restorable, but not those in the gap; ' +
     'a replica gets a new copy. A larger disk bridges a longer outage.';
   const described = { title: `${name} has dropped log to protect its disk`, evidence: `${name}: ${disk.dropped}`, advice };
   const command = `./holdfast backups show ${cluster.name}`;

@@ -63,7 +63,7 @@ export const whyDiskHoldsFailover = (
   }
   if (confirmsCommits(cluster) && spec.traits.syncCommitSurvivesFailover) return undefined;
   return (
-    `No replica takes over, since it may lack acknowledged writes. ${ADVICE_FOR_FULL_DISK} ` +
+    `No replica takes over, since replicas may lack acknowledged writes. ${ADVICE_FOR_FULL_DISK} ` +
     `To accept that loss: ./holdfast clusters fail-over ${cluster.name}`
   );
 };

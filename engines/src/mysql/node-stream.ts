@@ -41,7 +41,7 @@ while (time < $deadline) {
   }
   for (grep { $_->{until} < time } values %peers) { $all->remove($_->{socket}); delete $peers{$_->{socket}}; close $_->{socket} }
 }
-die "The upstream has not connected.\n";`;
+die "The upstream has not connected to $host:$port. Let the nodes reach each other on this port.\n";`;
 
 /** Runs a command with the connection as its output. Arguments: host, port, command. */
 const CONNECT = String.raw`use IO::Socket::IP; use Socket qw(SO_RCVTIMEO SO_SNDTIMEO);

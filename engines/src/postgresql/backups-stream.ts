@@ -31,7 +31,7 @@ sub open_session {
     open2($answers, $questions, $psql, qw(-XAtqw -v ON_ERROR_STOP=1 -d), $database);
     return if ask('select 1');
   }
-  die "The server takes no connection.\n";
+  die "The server takes no connection. Read its log for the reason.\n";
 }
 # The server invalidates a slot by ending its session, before it removes any of the WAL.
 sub require_slot {
@@ -40,7 +40,7 @@ sub require_slot {
   open_session();
   my $limit = ask("select max(size) from current_setting('max_slot_wal_keep_size') as size
     where size <> '-1' and greatest(pg_last_wal_receive_lsn(), $position) - '0/0' - $kept > pg_size_bytes(size)");
-  die "The session that kept the backup's WAL has ended.\n" unless $limit;
+  die "The session that kept the backup's WAL has ended. Read the server's log for the reason.\n" unless $limit;
   print STDERR "$limit\n";
   exit ${SLOT_EXCEEDED};
 }
@@ -86,7 +86,8 @@ sub add_segments_before {
 sub bytes_of { $_[0] =~ m{^(\w+)/(\w+)$} or die "The backup does not say which WAL it needs.\n"; hex($1) << 32 | hex($2) }
 
 open_session();
-$kept = ask("select lsn - '0/0' from pg_create_physical_replication_slot('$slot', true, true)") // die "The backup got no replication slot.\n";
+$kept = ask("select lsn - '0/0' from pg_create_physical_replication_slot('$slot', true, true)")
+  // die "The backup got no replication slot. Check that max_replication_slots leaves one free.\n";
 # A new slot begins at the last checkpoint. A primary's backup makes a new one.
 $kept = require_slot("select case when pg_is_in_recovery() then $kept
   else (pg_replication_slot_advance('$slot', pg_current_wal_flush_lsn())).end_lsn - '0/0' end");

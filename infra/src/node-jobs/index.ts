@@ -51,7 +51,7 @@ export type JobState =
 export class JobLost extends Error {
   override readonly name = 'JobLost';
   constructor(machineId: string, job: string) {
-    super(`On ${machineId}: ${job} ended without a result, because the machine restarted or the job was killed. It must start again.`);
+    super(`On ${machineId}: ${job} ended without a result, because the machine restarted or the job was killed. The next attempt starts it again.`);
   }
 }
 

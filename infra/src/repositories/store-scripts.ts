@@ -75,7 +75,7 @@ store_purge() {
 }
 `;
 
-const OUTDATED_RCLONE = 'The rclone of this machine is older than 1.68; see docs/how-to/set-up-a-repository.md.';
+const OUTDATED_RCLONE = 'The rclone of this machine is older than 1.68. Install a newer one; see docs/how-to/set-up-a-repository.md.';
 
 /** The control plane lists and removes through the SDK: see bucket.ts. */
 const S3 = `${SEALED}${RESUME_SCRIPT}
