@@ -113,20 +113,28 @@ describe('whoever reaches the port of Temporal, and has no key of this installat
     });
   };
 
-  it('cannot repeat what another activity answered in an earlier run: no replica is started without its copy', async () => {
+  it('cannot repeat what another activity answered in an earlier run: no replica serves before it has caught up', async () => {
     const { clusterId } = await scene.deployed();
-    const copies = (): number => scene.world.calls.filter((call) => call.startsWith('clone')).length;
-    const copiesBefore = copies();
-    const held = scene.hold('clone');
+    const countOf = (begin: string): number => scene.world.calls.filter((call) => call.startsWith(begin)).length;
+    const copying = scene.hold('clone');
     const accepted = await scene.accept({ kind: 'add-node', input: {} }, clusterId);
+    const repeatInAnotherRun = async (begin: string): Promise<void> => {
+      const before = countOf(begin);
+      await stranger.workflow.getHandle(workflowIdOf(accepted.operationId)).signal('hello', { any: 'thing' });
+      await eventually(`another run calls ${begin}`, 60_000, async () => (countOf(begin) > before ? true : undefined));
+    };
+    await copying.reached;
+    // A repeated step is not chained, so its activities are in the history.
+    await repeatInAnotherRun('clone');
+    const earlier = callOf(await historyOf(accepted), 'reserveReplicas');
+    copying.release();
+    const held = scene.hold('catch up');
     await held.reached;
-    const earlier = callOf(await historyOf(accepted), 'provisionNode');
-    await stranger.workflow.getHandle(workflowIdOf(accepted.operationId)).signal('hello', { any: 'thing' });
-    await eventually('another run copies', 60_000, async () => (copies() === copiesBefore + 2 ? true : undefined));
-    const { activityId } = callOf(await historyOf(accepted), 'cloneReplica');
-    expect(activityId).toBe(earlier.activityId);
-    const isStarted = async (): Promise<boolean> => (await scene.journal(accepted)).some(({ meta }) => meta.step === 'catch-up');
-    expect(await answer(accepted, activityId ?? '', earlier.answer ?? {}, isStarted)).toBe('refused');
+    await repeatInAnotherRun('catch up');
+    const { activityId } = callOf(await historyOf(accepted), 'startReplica');
+    expect([activityId, earlier.answer]).toEqual([earlier.activityId, expect.anything()]);
+    const isVerified = async (): Promise<boolean> => (await scene.journal(accepted)).some(({ meta }) => meta.step === 'verify');
+    expect(await answer(accepted, activityId ?? '', earlier.answer ?? {}, isVerified)).toBe('refused');
     held.release();
     await scene.ended(accepted, 'OperationSucceeded');
   }, TEST_MS);
@@ -200,7 +208,7 @@ describe('whoever reaches the port of Temporal, and has no key of this installat
     worker = scene.startWorker();
     await stranger.workflow.getHandle(workflowIdOf(accepted.operationId)).signal('hello');
     await held.reached;
-    const { activityId } = callOf(await historyOf(accepted), 'installEngine');
+    const { activityId } = callOf(await historyOf(accepted), 'runSteps');
     const isInstalled = async () => (await scene.journal(accepted)).some(({ type, data }) => type === 'StepCompleted' && (data as { step: string }).step === 'install-engine');
     expect(await answer(accepted, activityId ?? '', undefined, isInstalled)).toBe('refused');
     held.release();

@@ -13,10 +13,12 @@ const scheduled = async ({ handle }: Started): Promise<string[]> =>
   ((await handle.fetchHistory()).events ?? []).flatMap((event) => event.activityTaskScheduledEventAttributes?.activityType?.name ?? []);
 const tokensOf = (calls: readonly Call[], step: string): number[] => calls.filter((call) => call.step === step).map((call) => Number(call.fencingToken));
 
-describe('steps for which clients wait', () => {
+describe('chained steps', () => {
   it.each([
     ['promote-node', ['preflightPromotion', 'reserveReplicas', 'prepareSwitchover', 'runSteps'], ['fencePrimary', 'promote', 'recordFacts']],
     ['fail-over-cluster', ['runSteps'], ['haltPrimary', 'findSuccessors', 'promoteSuccessor', 'recordFacts']],
+    ['add-node', ['runSteps'], ['recordFacts', 'provisionNode', 'cloneReplica', 'startReplica', 'routeEndpoint']],
+    ['deploy-cluster', ['runSteps'], ['recordFacts', 'provisionNode', 'startPrimary', 'cloneReplica', 'openEndpoint']],
   ])(
     'are one activity in %s',
     async (kind, first, inside) => {

@@ -149,7 +149,7 @@ describe('what may pass', () => {
   it(
     'is told in the journal as a failed try when it lasts, and the step goes on',
     async () => {
-      const world = await harness.run(request, { behaviour: faltering((call) => call.step === 'install-engine' && call.nth <= 3) });
+      const world = await harness.run(request, { behaviour: faltering((call) => call.step === 'install-engine' && call.nth <= 4) });
       expect(world.of('StepFailed')).toEqual([
         expect.objectContaining({ step: 'install-engine', attempt: 1, problem: { code: 'port-taken', message: 'Port 5432 is taken by another.' } }),
       ]);
@@ -196,7 +196,7 @@ describe('the journal', () => {
       let isAway = false;
       const started = await harness.start(request, {
         beforeWrite: () => (isAway ? away() : undefined),
-        behaviour: (call) => ((isAway ||= call.step === 'provision-machines'), undefined),
+        behaviour: (call) => ((isAway ||= call.step === 'provision-machines' && call.nth === 1), undefined),
       });
       await started.until('away', () => isAway);
       await new Promise((resolve) => setTimeout(resolve, 1_000));

@@ -20,8 +20,8 @@ import type { ChainOfRun, StepWork } from './step-work.js';
 const OPEN_MS_MAX = 5_000;
 
 const worker = proxyActivities<ChainActivities>({
-  // Each call inside has its own timeout.
-  startToCloseTimeout: '1h',
+  // Each call inside has its own timeout: 24 days for a copy, and as long for catching up.
+  startToCloseTimeout: '50d',
   heartbeatTimeout: '10s',
   cancellationType: ActivityCancellationType.WAIT_CANCELLATION_COMPLETED,
   retry: { maximumAttempts: 1 },
@@ -63,7 +63,7 @@ export const startChain = async (run: OperationRun, first: PlannedStep, { steps,
 };
 
 /**
- * Steps that one activity runs and journals, since clients wait for them. The workflow then goes through them as usual, and takes each outcome from here.
+ * Steps that one activity runs and journals, to save round trips. The workflow then goes through them as usual, and takes each outcome from here.
  * It decides nothing before it knows how far the chain got: from its answer, or by closing it and reading the journal. See docs/explanation/chained-steps.md.
  */
 export class Chain implements ChainOfRun {
@@ -123,6 +123,7 @@ export class Chain implements ChainOfRun {
     const index = this.reached;
     return {
       skippable: listed.skippable,
+      ...(patched('chained-starts-not-repeated') && { begunByChain: index + 1 === this.begun ? 'last' : 'earlier' }),
       do: async (tools, roundFailed) => {
         if (this.reached > index) return listed.do(tools);
         this.reached += 1;

@@ -141,8 +141,10 @@ class StepRun {
     this.roundsFailed = 0;
     this.lastProblem = undefined;
     this.offerSkip();
-    this.operation.notices.stepStarted(this.step, this.attempt);
-    await this.operation.append(this.step.name, ...entries, this.started());
+    const begunByChain = this.attempt === 1 ? this.listed.begunByChain : undefined;
+    if (begunByChain !== 'earlier') this.operation.notices.stepStarted(this.step, this.attempt);
+    if (begunByChain === undefined) await this.operation.append(this.step.name, ...entries, this.started());
+    else this.operation.journal.noteStored([...entries, this.started()]);
   }
 
   /** A dispensable step can be skipped although it is not stuck. */
@@ -173,7 +175,8 @@ class StepRun {
     const answers: OperatorVerb[] = ['retry', ...(this.listed.skippable || !operation.isNew ? ['skip' as const] : []), ...leaves];
     // Accept answers before the fact is written, since a reader of the fact may answer immediately.
     this.open({ problem, answers, isAway });
-    await operation.append(step.name, this.failed(problem), operation.entry(this.key(this.questions === 1 ? 'stuck' : `stuck/${this.questions}`), 'OperationStuck', { step: step.name, undoing: false, problem, answers }));
+    const key = this.key(this.questions === 1 ? 'stuck' : `stuck/${this.questions}`);
+    await operation.append(step.name, this.failed(problem), operation.entry(key, 'OperationStuck', { step: step.name, undoing: false, problem, answers }));
   }
 
   private open(question: OpenQuestion): void {

@@ -72,10 +72,13 @@ export class Journal {
 
   /** Returns when these entries and the held ones are stored. */
   append(context: StepContext, entries: readonly JournalEntry[]): Promise<void> {
-    const all = [...this.held, ...entries];
-    this.held = [];
-    this.folded = all.reduce((journal, { event }) => evolveJournal(journal, event), this.folded);
+    const all = this.fold(entries);
     return this.inTurn(context, (activities) => activities.appendJournal(contextFor('appendJournal', context), all));
+  }
+
+  /** Takes in entries that a chain has stored, together with the held ones. */
+  noteStored(entries: readonly JournalEntry[]): void {
+    this.fold(entries);
   }
 
   placeCluster(context: StepContext): Promise<{ readonly workerHost?: string }> {
@@ -95,6 +98,14 @@ export class Journal {
   async end(context: StepContext, event: EndEvent): Promise<void> {
     if (this.held.length > 0) await this.append(context, []);
     await this.inTurn(context, (activities) => activities.endOperation(contextFor('endOperation', context), event));
+  }
+
+  /** Adds the held entries and these to the state, and returns them all. */
+  private fold(entries: readonly JournalEntry[]): JournalEntry[] {
+    const all = [...this.held, ...entries];
+    this.held = [];
+    this.folded = all.reduce((journal, { event }) => evolveJournal(journal, event), this.folded);
+    return all;
   }
 
   private ask<R>(name: keyof JournalActivities, context: StepContext, call: (activities: JournalActivities, own: StepContext) => Promise<R>): Promise<R> {

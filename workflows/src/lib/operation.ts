@@ -196,6 +196,8 @@ export interface RunbookSummary {
   /** Nodes that keep their machines, but whose place the new nodes take. */
   readonly setsAside?: readonly ClusterNode[];
   readonly makesEndpoint?: true;
+  /** Its steps are often shorter than a round trip to Temporal, so all are chained. */
+  readonly isChained?: boolean;
 }
 
 /** Activities without their first argument, which the step fills in. */

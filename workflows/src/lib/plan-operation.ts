@@ -103,7 +103,7 @@ export const readRunbook = (operation: Operation, given: Given, results: Readonl
     return {
       do: step.do,
       skippable: step.skippable !== undefined,
-      isChained: step.isChained === true,
+      isChained: step.isChained ?? (summary.isChained === true && step.skippable !== 'by-watcher'),
       ...(undo === undefined ? {} : { undo }),
       planned: {
         name,

@@ -4,6 +4,8 @@ import type { ListedStep } from './plan-operation.js';
 
 /** A step as `doStep` runs it. */
 export interface StepWork extends Pick<ListedStep, 'skippable'> {
+  /** Set if a chain has journalled the start of its first attempt, and all before that. `last`: it began no step after this one. */
+  readonly begunByChain?: 'earlier' | 'last';
   readonly do: (tools: StepTools, roundFailed: (problem: StepProblem) => Promise<void>) => Promise<unknown>;
 }
 

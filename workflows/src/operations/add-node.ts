@@ -172,7 +172,8 @@ const addReplica = (given: RunbookGiven, plan: string): RunbookSummary => {
     },
   });
   const warnings = listWarnings(cluster, added);
-  return { nodesTouched: [primary, added], makes: [added], dataAtRisk: 'Nothing: existing nodes are only read.', warnings, undo: `Remove ${added.name}.` };
+  const dataAtRisk = 'Nothing: existing nodes are only read.';
+  return { nodesTouched: [primary, added], makes: [added], dataAtRisk, warnings, undo: `Remove ${added.name}.`, isChained: true };
 };
 
 /**

@@ -143,6 +143,7 @@ const deployReplicated = (given: RunbookGiven<DeployClusterInput>): RunbookSumma
     nodesTouched: nodes,
     makes: nodes,
     ...endpointDemand(cluster),
+    isChained: input.source === undefined,
     warnings: [
       ...(input.nodes === 1 ? ['One node: if it is lost, its data is lost too. Add a node for redundancy.'] : []),
       ...(input.replication === 'sync' && input.nodes === 2 ? ['Synchronous with one replica: while that replica is unreachable, commits wait. Three nodes avoid this.'] : []),
