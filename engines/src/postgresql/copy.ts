@@ -3,7 +3,8 @@ import { CommandFailed, WorkerStopping } from '@holdfast/domain';
 import { LOG_TAIL_LINES, NodeNotAnswering, NotEnoughDisk, ReplicaNotReady } from '../kit/node-errors.js';
 import { readIfThere } from '@holdfast/infra/machine-files';
 import { STALL_MS, waitFor } from '@holdfast/infra/waiting';
-import { conninfoOf } from './configuration.js';
+import { conninfoOf, renderPassfile } from './configuration.js';
+import { ensureOverlay } from './extensions/overlay.js';
 import { withKeptSession } from './kept-session.js';
 import { COPY_SERVICE, LAYOUT, pathOn, slotNameOf } from './layout.js';
 import { renameDirectory, upstreamSettings } from './start.js';
@@ -82,6 +83,7 @@ export const cloneFrom = async (copy: Copy): Promise<void> => {
   if (!(await machine.fileExists(LAYOUT.data))) {
     const argv = await commandOf(copy);
     if (!(await isBeingMade(node, argv))) await begin(copy, argv);
+    await ensureOverlay(node, await server.program(node, 'postgres'));
     try {
       await waitForEnd(copy, argv);
     } catch (error) {
@@ -116,14 +118,17 @@ const commandOf = async ({ server, node, upstream, credentials }: Copy): Promise
 const isBeingMade = async ({ machine }: EngineNode, argv: Argv): Promise<boolean> =>
   (await machine.serviceStatus(COPY_SERVICE)).state === 'running' && (await readIfThere(machine, LAYOUT.copyOrder)) === JSON.stringify(argv);
 
-const begin = async ({ server, node, upstream, credentials }: Copy, argv: Argv): Promise<void> => {
+const begin = async ({ node, upstream, credentials }: Copy, argv: Argv): Promise<void> => {
   const { machine } = node;
   await discard(node);
   const [neededBytes, { diskFreeBytes }] = await Promise.all([withKeptSession(upstream, credentials.superuser, copyBytesOf), machine.metrics()]);
   if (neededBytes > diskFreeBytes) throw new NotEnoughDisk(node.name, upstream.name, neededBytes, diskFreeBytes);
-  await server.writeConfiguration(node, credentials, upstream);
   await claimSlot(upstream, node.name, credentials);
-  await Promise.all([machine.writeFile(LAYOUT.copyScript, COPY_SCRIPT), machine.writeFile(LAYOUT.copyOrder, JSON.stringify(argv))]);
+  await Promise.all([
+    machine.writeFile(LAYOUT.passfile, renderPassfile(credentials.replication), { mode: 0o600 }),
+    machine.writeFile(LAYOUT.copyScript, COPY_SCRIPT),
+    machine.writeFile(LAYOUT.copyOrder, JSON.stringify(argv)),
+  ]);
   await machine.ensureService({
     name: COPY_SERVICE,
     argv: ['/bin/sh', pathOn(node, LAYOUT.copyScript), pathOn(node, LAYOUT.copyResult), pathOn(node, LAYOUT.unfinished), ...argv],

@@ -69,7 +69,9 @@ export class PostgresqlEngine implements ReplicatedEngine {
   }
 
   async install(node: EngineNode): Promise<void> {
-    await ensureOverlay(node, `${await this.server.install(node)}/postgres`);
+    const binDirectory = await this.server.install(node);
+    // Without extensions to install, their files are made while the data directory is.
+    if ((node.extensions ?? []).length > 0) await ensureOverlay(node, `${binDirectory}/postgres`);
   }
 
   certify(node: EngineNode, identity: ServerIdentity, credentials?: EngineCredentials): Promise<boolean> {

@@ -4,6 +4,7 @@ import { ReplicaNotReady, WrongNodeState } from '../kit/node-errors.js';
 import { waitFor } from '@holdfast/infra/waiting';
 import { awaitSlots, synchronizesSlots } from './change-capture/awaited-replicas.js';
 import { primaryConninfoOf, renderUpstreamConfig, type UpstreamSettings } from './configuration.js';
+import { ensureOverlay } from './extensions/overlay.js';
 import { withKeptSession } from './kept-session.js';
 import { LAYOUT, pathOn, slotNameOf } from './layout.js';
 import { completeLocale, localeOptions } from './locale.js';
@@ -19,7 +20,10 @@ const INITDB_TIMEOUT_MS = 5 * 60_000;
 
 /** Makes a node the first of a cluster: data directory, configuration, server, roles and the application's database. */
 export const startAsPrimary = async (server: Server, node: EngineNode, credentials: EngineCredentials): Promise<void> => {
-  await initialise(server, node, credentials);
+  const postgres = await server.program(node, 'postgres');
+  for (const end of await Promise.allSettled([initialise(server, node, credentials), ensureOverlay(node, postgres)])) {
+    if (end.status === 'rejected') throw end.reason;
+  }
   await server.writeConfiguration(node, credentials);
   await server.start(node, credentials);
   await withKeptSession(node, credentials.superuser, async (session) => {

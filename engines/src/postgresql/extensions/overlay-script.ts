@@ -46,17 +46,29 @@ for file in "$lib/$3" "$share/extension/$3"; do [ ! -e "$file" ] || echo "$file"
  * `borrow` links the libraries of an add-on that lies outside the build.
  */
 const FUNCTIONS = String.raw`offer() {
-  local control script real
+  local control scripts script real
   control=$(ls "$share/extension/$1.control" "$share/extension/$1"-[0-9].control 2> /dev/null | head -n 1)
   [ -n "$control" ] || { echo "The extension $1 is missing in $share/extension." >&2; return 1; }
   { grep -vE '^ *(trusted|directory)\b' "$control"; printf "\ntrusted = true\ndirectory = '%s'\n" "$here/current/scripts"; } > "$new/share/extension/$1.control"
   echo "$1 $(sed -n "s/^default_version *= *'\(.*\)'.*/\1/p" "$control")" >> "$new/versions"
-  find "$share/extension" -maxdepth 1 -name "$1--*.sql" ! -name '*unpackaged*' -printf '%f %l\n' | while read -r script real; do
+  scripts=$(find "$share/extension" -maxdepth 1 -name "$1--*.sql" ! -name '*unpackaged*' -printf '%f %l\n')
+  while read -r script real; do
     case $real in
       "$1"--*.sql) if [[ $real != *unpackaged* ]]; then ln -s "$real" "$new/scripts/$script"; fi ;;
-      *) sed 's|^\(LOAD .\)$libdir/|\1|' "$new/$1.before" "$share/extension/$script" "$new/$1.after" > "$new/scripts/$script" ;;
+      *) echo "$script" ;;
     esac
-  done
+  done <<< "$scripts" > "$new/$1.scripts"
+  guard=$new/$1 from=$share/extension to=$new/scripts LC_ALL=C awk '
+    function add(file,  line, got) {
+      while ((got = (getline line < file)) > 0) { if (line ~ /^LOAD .[$]libdir\//) sub(/[$]libdir\//, "", line); print line > out }
+      if (got < 0) { print file " cannot be read." > "/dev/stderr"; exit 1 }
+      close(file)
+    }
+    NF {
+      out = ENVIRON["to"] "/" $0
+      add(ENVIRON["guard"] ".before"); add(ENVIRON["from"] "/" $0); add(ENVIRON["guard"] ".after")
+      if (close(out)) exit 1
+    }' "$new/$1.scripts"
 }
 is_own_build() {
   [[ $share != /usr/share/* ]] && [[ $major -ge 18 || $share = */share/postgresql/$major || -d $bin/../conda-meta ]]
