@@ -1,9 +1,11 @@
 import { execFile, spawn } from 'node:child_process';
 import { once } from 'node:events';
+import { availableParallelism } from 'node:os';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
 import { CLUSTER_FOLD, clusterStream, type ExistingCluster, servingPrimaryOf } from '@holdfast/domain';
 import { findSoftware } from '@holdfast/engines/programs';
+import { argumentsOf, processIds, readProc } from '../../infra/src/processes/index.js';
 import { clusterIdFor } from '../../services/api/src/clusters/cluster-locator.js';
 import type { Login } from '../support/foreign-server.js';
 import { freePort } from '../support/free-ports.js';
@@ -32,9 +34,25 @@ const withBareProxy = async <R>(programs: string, server: Address, work: (proxy:
   );
 };
 
+/** The processes of the cluster's machines that run this program. */
+const processesOf = (clusterId: string, program: string): number[] =>
+  processIds().filter((pid) => readProc(pid, 'comm').trim() === program && argumentsOf(pid).some((word) => word.includes(clusterId)));
+
+/** Children that the processes start afterwards inherit the core. */
+const pin = (pids: readonly number[], core: number): Promise<unknown> =>
+  Promise.all(pids.map((pid) => promisify(execFile)('taskset', ['--all-tasks', '--cpu-list', '--pid', String(core), String(pid)])));
+
+const figureOf = (what: string, rates: readonly number[], direct: readonly number[]): Figure =>
+  paired(
+    { bench: 'endpoint', what: `pgbench -S through ${what}; raw: the node`, unit: 'tps', goal: `ratio ≥ ${RATIO_MIN}` },
+    rates,
+    direct,
+    (ratio) => ratio >= RATIO_MIN,
+  );
+
 export const endpoint: Benchmark = {
   name: 'endpoint',
-  measures: '`pgbench -S` with 8 clients through the read-write address, and through a bare HAProxy, against the node itself. All share the cores.',
+  measures: '`pgbench -S` with 8 clients through the read-write address, and through a bare HAProxy, against the node itself; then with a core for the proxy alone.',
   run: ({ runs = 5, say }) =>
     withStack(async (stack) => {
       await stack.deploy(NAME, { engine: 'postgresql', version: undefined, mode: 'single', nodes: 1 });
@@ -42,32 +60,29 @@ export const endpoint: Benchmark = {
       const { user, password, readWrite } = (await stack.api.get(`/clusters/${NAME}/credentials`)).body as unknown as Login & { readWrite: Address };
       const node = { host: String(servingPrimaryOf(cluster).address), port: Number(servingPrimaryOf(cluster).port) };
       const { binDirectory } = await findSoftware('postgresql', cluster.version, stack.configuration.tools);
-      const pgbench = async ({ host, port }: Address, options: readonly string[]): Promise<number> => {
-        const env = { PGHOST: host, PGPORT: String(port), PGUSER: user, PGPASSWORD: password, PGDATABASE: 'app' };
-        return Number(/tps = ([\d.]+)/.exec((await promisify(execFile)(join(binDirectory, 'pgbench'), options, { env })).stdout)?.[1]);
+      const pgbench = async ({ host, port }: Address, options: readonly string[], cores = `0-${availableParallelism() - 1}`): Promise<number> => {
+        const env = { PATH: process.env['PATH'], PGHOST: host, PGPORT: String(port), PGUSER: user, PGPASSWORD: password, PGDATABASE: 'app' };
+        const { stdout } = await promisify(execFile)('taskset', ['--cpu-list', cores, join(binDirectory, 'pgbench'), ...options], { env });
+        return Number(/tps = ([\d.]+)/.exec(stdout)?.[1]);
+      };
+      const inTurns = async (addresses: readonly Address[], cores?: string): Promise<number[][]> => {
+        const rates = addresses.map((): number[] => []);
+        for (let run = 0; run < runs; run += 1) {
+          for (const [at, address] of addresses.entries()) rates[at]?.push(await pgbench(address, SELECTS, cores));
+          say(`${rates.map((each) => each[run]?.toFixed(0)).join(', ')} transactions/s`);
+        }
+        return rates;
       };
       await pgbench(node, ['--initialize', '--scale=5']);
       const programs = (await findSoftware('haproxy', 'any', stack.configuration.tools)).binDirectory;
-      return withBareProxy(programs, node, async (proxy) => {
+      const [direct = [], ours = [], bare = []] = await withBareProxy(programs, node, async (proxy) => {
         await holdsSoon(async () => void (await pgbench(proxy, ['--select-only', '--transactions=1000'])));
-        const [direct, ours, bare] = [[] as number[], [] as number[], [] as number[]];
-        for (let run = 0; run < runs; run += 1) {
-          for (const [rates, address] of [
-            [ours, readWrite],
-            [direct, node],
-            [bare, proxy],
-          ] as const)
-            rates.push(await pgbench(address, SELECTS));
-          say(`endpoint ${ours[run]?.toFixed(0)}, node ${direct[run]?.toFixed(0)}, bare HAProxy ${bare[run]?.toFixed(0)} transactions/s`);
-        }
-        const figure = (what: string, rates: readonly number[]): Figure =>
-          paired(
-            { bench: 'endpoint', what: `pgbench -S through ${what}; raw: the node`, unit: 'tps', goal: `ratio ≥ ${RATIO_MIN}` },
-            rates,
-            direct,
-            (ratio) => ratio >= RATIO_MIN,
-          );
-        return [figure('the endpoint', ours), figure('a bare HAProxy', bare)];
+        say('all share the cores: the node, the endpoint, a bare HAProxy');
+        return inTurns([node, readWrite, proxy]);
       });
+      say('server and clients on one core, the proxy on another: the node, the endpoint');
+      await Promise.all([pin(processesOf(cluster.id, 'postgres'), 0), pin(processesOf(cluster.id, 'haproxy'), 1)]);
+      const [alone = [], beside = []] = await inTurns([node, readWrite], '0');
+      return [figureOf('the endpoint', ours, direct), figureOf('a bare HAProxy', bare, direct), figureOf('the endpoint on its own core', beside, alone)];
     }),
 };

@@ -61,7 +61,8 @@ const measure = async (stack: TestStack, { runs = RUNS_DEFAULT, say }: BenchCont
     ours.push(await promoteOurs(stack));
     raw.push(await promoteRaw());
     const [own, plain] = [ours.at(-1), raw.at(-1)];
-    say(`run ${run + 1}: gap ours ${own?.longestGapMs} ms, raw ${plain?.longestGapMs} ms; missing ${own?.missingIds.length} of ${own?.acknowledgedCount}, raw ${plain?.missingIds.length} of ${plain?.acknowledgedCount}`);
+    const missing = `missing ${own?.missingIds.length} of ${own?.acknowledgedCount}, raw ${plain?.missingIds.length} of ${plain?.acknowledgedCount}`;
+    say(`run ${run + 1}: gap ours ${own?.longestGapMs} ms, raw ${plain?.longestGapMs} ms; ${missing}`);
   }
   await operate(stack, CLUSTER, 'POST', `/clusters/${CLUSTER}/enable-pool`, {});
   const pooled: PooledReport[] = [];
@@ -91,7 +92,10 @@ const figuresOf = (ours: readonly WriteReport[], raw: readonly WriteReport[]): F
   const common = { bench: 'promote', runs: ours.length } as const;
   const ratio = gap / median(gaps.raw);
   return [
-    { ...common, what: 'longest gap between acknowledged writes; raw: stop and promote', unit: 'ms', ours: gap, raw: median(gaps.raw), ratio, goal: `ratio ≤ ${RATIO_MAX}`, met: ratio <= RATIO_MAX, samples: gaps },
+    {
+      ...{ ...common, what: 'longest gap between acknowledged writes; raw: stop and promote', unit: 'ms', ours: gap, raw: median(gaps.raw) },
+      ...{ ratio, goal: `ratio ≤ ${RATIO_MAX}`, met: ratio <= RATIO_MAX, samples: gaps },
+    },
     { ...common, what: 'acknowledged rows missing, all runs', unit: 'rows', ours: lost, raw: sum(missing.raw), goal: '0', met: lost === 0, samples: missing },
   ];
 };

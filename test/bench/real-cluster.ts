@@ -1,14 +1,12 @@
 import { clusterStream } from '@holdfast/domain';
-import { setTimeout as delay } from 'node:timers/promises';
 import { clusterIdFor } from '../../services/api/src/clusters/cluster-locator.js';
 import { TestStack } from '../support/test-stack.js';
 import { using, type BenchContext } from './benchmark.js';
 import { paired, timed, type Figure } from './figures.js';
 import { RawPostgresql } from './raw-postgresql.js';
 
-const POLL_MS = 5;
 const OPERATION_MS_MAX = 180_000;
-const END_TYPES = new Set(['OperationSucceeded', 'OperationFailed', 'OperationCancelled', 'OperationUndone']);
+const END_TYPES = ['OperationSucceeded', 'OperationFailed', 'OperationCancelled', 'OperationUndone'];
 export const NODES = 3;
 
 /** Runs the work on a whole installation of its own: API, worker, projector, Temporal, event store. */
@@ -18,24 +16,20 @@ export const withStack = <R>(work: (stack: TestStack) => Promise<R>): Promise<R>
 export const withRaw = <R>(work: (raw: RawPostgresql) => Promise<R>): Promise<R> => using(() => RawPostgresql.make(), (raw) => raw.remove(), work);
 
 /** From before the request is sent until the fact of its success is stored; throws when it does not succeed. */
-export const operate = (stack: TestStack, cluster: string, method: string, path: string, body: unknown): Promise<number> =>
-  timed(async () => {
+export const operate = async (stack: TestStack, cluster: string, method: string, path: string, body: unknown): Promise<number> => {
+  const following = { after: await stack.store.head(), types: END_TYPES, streamPrefix: clusterStream(clusterIdFor(cluster, 1)) };
+  return timed(async () => {
     const operationId = await stack.api.accepted(method, path, body);
-    const stream = clusterStream(clusterIdFor(cluster, 1));
-    const end = performance.now() + OPERATION_MS_MAX;
-    let fromVersion = 0;
-    // The facts themselves are asked, since a read model's delay is not the operation's.
-    for (;;) {
-      for (const { type, version, data } of await stack.store.readStream(stream, { fromVersion })) {
-        fromVersion = version + 1;
-        if (!END_TYPES.has(type) || (data as { operationId: string }).operationId !== operationId) continue;
-        if (type === 'OperationSucceeded') return;
-        throw new Error(`${operationId} ended with ${type}: ${JSON.stringify(data)}`);
-      }
-      if (performance.now() > end) throw new Error(`${operationId} did not end in ${OPERATION_MS_MAX} ms: ${JSON.stringify((await stack.api.get(`/operations/${operationId}`)).body['stuck'])}`);
-      await delay(POLL_MS);
+    // The facts themselves are followed: a read model's delay is not the operation's, and polling would take a part of the cores.
+    for await (const { facts } of stack.store.subscribe({ ...following, signal: AbortSignal.timeout(OPERATION_MS_MAX) })) {
+      const end = facts.find(({ data }) => (data as { operationId: string }).operationId === operationId);
+      if (end?.type === 'OperationSucceeded') return;
+      if (end !== undefined) throw new Error(`${operationId} ended with ${end.type}: ${JSON.stringify(end.data)}`);
     }
+    const { stuck } = (await stack.api.get(`/operations/${operationId}`)).body;
+    throw new Error(`${operationId} did not end in ${OPERATION_MS_MAX} ms: ${JSON.stringify(stuck)}`);
   });
+};
 
 export const deployBody = (name: string): object => ({ name, engine: 'postgresql', version: '18', mode: 'primary-replica', nodes: NODES, provider: 'local' });
 
