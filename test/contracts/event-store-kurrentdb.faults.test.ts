@@ -154,7 +154,11 @@ describe('the index', () => {
     expect(await store.head()).toBe(position);
   });
 
-  it.each([['of-all', false], ['every', false], ['of-all', true]] as const)('is kept, and nothing is written, while reads fail (%s, before version 24: %s)', async (failingReads, isBeforeVersion24) => {
+  it.each([
+    ['of-all', false],
+    ['every', false],
+    ['of-all', true],
+  ] as const)('is kept, and nothing is written, while reads fail (%s, before version 24: %s)', async (failingReads, isBeforeVersion24) => {
     const { position } = await store.append(STREAM, 'no-stream', [fact('A')]);
     const indexes = async (): Promise<unknown[]> => (await open(cluster.url).pool.query('select id from kurrentdb.indexes order by id')).rows;
     const [before, { end }] = [await indexes(), cluster.log];

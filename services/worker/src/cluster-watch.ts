@@ -228,7 +228,10 @@ export class ClusterWatch {
     this.firsts.set(nodeId, first);
     // A flag of a healthy node holds only as long as it is found.
     const hasFlags = condition === 'healthy' || condition === 'lagging';
-    if (before?.condition === condition) return hasFlags ? { nodeId, ...found, condition, since: before.since, announced: before.announced } : { ...before, ...(before.hasCrashed && { hasCrashed: false }), ...found };
+    if (before?.condition === condition) {
+      if (hasFlags) return { nodeId, ...found, condition, since: before.since, announced: before.announced };
+      return { ...before, ...(before.hasCrashed && { hasCrashed: false }), ...found };
+    }
     // A replica connects again by itself after a moment; a server that does not answer was asked twice.
     const isCertain = first === known || condition === 'healthy' || condition === 'unreachable';
     const isFault = condition !== 'healthy' && condition !== 'unknown';

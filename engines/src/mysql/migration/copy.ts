@@ -224,7 +224,8 @@ const failureOfLoad = ({ job }: Servers, { exitCode, stderr }: CommandResult): E
   for (const text of messages) job.log({ side: text.startsWith('ERROR') ? 'target' : 'source', level: exitCode === 0 ? 'warning' : 'error', text });
   if (exitCode === 0) return undefined;
   const reason = `The copy to ${job.target.name} failed: ${messages.join(' ') || `its programs exited with code ${exitCode}.`}`;
-  return messages.length === 0 || PASSING.test(reason.replaceAll(/at (line|row):? \d+/g, '')) ? new Error(reason) : new MigrationRefused(`${reason} Fix the cause, cancel the migration and start it again.`);
+  const mayPass = messages.length === 0 || PASSING.test(reason.replaceAll(/at (line|row):? \d+/g, ''));
+  return mayPass ? new Error(reason) : new MigrationRefused(`${reason} Fix the cause, cancel the migration and start it again.`);
 };
 
 /** Takes from the loading account what it needed only for the load. */

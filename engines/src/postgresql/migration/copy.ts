@@ -123,7 +123,8 @@ const copyDatabase = async (each: Copy): Promise<void> => {
     const failure = failureOfTransfer(job, database, result);
     if (failure !== undefined) return removeCopyJob(machine).then(() => Promise.reject(failure));
     await onLook(result);
-    await target.run(plpgsql(`declare name name; begin for name in select nspname from pg_namespace n where ${IS_USER_SCHEMA} loop execute format('revoke all on schema %I from ${ownersRoleOf(job)}', name); end loop; end`));
+    const revoke = `execute format('revoke all on schema %I from ${ownersRoleOf(job)}', name)`;
+    await target.run(plpgsql(`declare name name; begin for name in select nspname from pg_namespace n where ${IS_USER_SCHEMA} loop ${revoke}; end loop; end`));
     await withLink(onSide(job, 'target', database, { isUnprivileged: true }), (owner) => owner.run(shareWithApplication(job)));
   });
   if (job.method === 'live') {

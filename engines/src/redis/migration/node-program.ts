@@ -323,6 +323,8 @@ exit($is_final ? ${EXIT_REFUSED} : ${EXIT_FAILED});
 export type Word = string | number | Buffer;
 export type Setting = readonly [name: string, ...words: Word[]];
 
+const hexOf = (word: Word): string => (typeof word === 'object' ? word : Buffer.from(String(word))).toString('hex');
+
 /** Returns the program with its settings, which hold passwords. */
 export const renderProgram = (settings: readonly Setting[]): string =>
-  `${CONNECTIONS}${COPY}${SIFT}${RELAY}${MAIN}__END__\n${settings.map(([name, ...words]) => `${[name, ...words.map((word) => (typeof word === 'object' ? word : Buffer.from(String(word))).toString('hex'))].join(' ')}\n`).join('')}`;
+  `${CONNECTIONS}${COPY}${SIFT}${RELAY}${MAIN}__END__\n${settings.map(([name, ...words]) => `${[name, ...words.map(hexOf)].join(' ')}\n`).join('')}`;
