@@ -1,4 +1,4 @@
-import { type CopyProgress, type EngineNode, WorkerStopping } from '@holdfast/domain';
+import { type CopyProgress, type EngineNode, MachineUnreachable, WorkerStopping } from '@holdfast/domain';
 import { PostgresqlEngine } from '@holdfast/engines/postgresql';
 import { runWhileWriting } from '@holdfast/infra/waiting';
 import { holdsSoon } from '../support/holds-soon.js';
@@ -44,18 +44,23 @@ const holdCheckpoints = async (primary: EngineNode): Promise<() => void> => {
 const SENDERS = `select count(*) from pg_stat_replication where application_name like 'pg_basebackup%'`;
 
 const endings = (context: Context): void => {
-  it(
-    'goes on when its worker stops, and the next call waits for the same one',
-    async () => {
+  it.each(['worker', 'connection'])(
+    'goes on when its %s is lost, and the next call waits for the same one',
+    async (lost) => {
       const { harness, cluster } = context;
-      const node = await emptyNode(context, 'taken-over');
+      const node = await emptyNode(context, `lost-${lost}`);
       const letGoOn = await holdCheckpoints(cluster.primary);
       const worker = new AbortController();
-      const first = harness.engine.cloneFrom(node, cluster.primary, harness.credentials, worker.signal);
+      let isCut = false;
+      const readFile = (path: string) => (isCut ? Promise.reject(new MachineUnreachable('The connection was reset.')) : node.machine.readFile(path));
+      const fileExists = (path: string) => (isCut ? readFile(path).then(() => true) : node.machine.fileExists(path));
+      const machine = Object.create(node.machine, { readFile: { value: readFile }, fileExists: { value: fileExists } }) as EngineNode['machine'];
+      const first = harness.engine.cloneFrom({ ...node, machine }, cluster.primary, harness.credentials, worker.signal);
       try {
         await holdsSoon(async () => expect(await ask(cluster.primary, SENDERS)).toEqual(['1']));
         const { pid } = await node.machine.serviceStatus(COPY_SERVICE);
-        worker.abort(new WorkerStopping());
+        if (lost === 'worker') worker.abort(new WorkerStopping());
+        else isCut = true;
         await expect(first).rejects.toThrow();
         const second = harness.engine.cloneFrom(node, cluster.primary, harness.credentials, never());
         await pause(200);

@@ -1,6 +1,7 @@
 import type { CopyProgress, EngineCredentials, EngineNode } from '@holdfast/domain';
-import { CommandFailed, WorkerStopping } from '@holdfast/domain';
+import { CommandFailed } from '@holdfast/domain';
 import { LOG_TAIL_LINES, NodeNotAnswering, NotEnoughDisk, ReplicaNotReady } from '../kit/node-errors.js';
+import { isInterruption } from '../kit/resumable.js';
 import { readIfThere } from '@holdfast/infra/machine-files';
 import { STALL_MS, waitFor } from '@holdfast/infra/waiting';
 import { conninfoOf, renderPassfile } from './configuration.js';
@@ -74,7 +75,7 @@ export const copyBytesOf = async (session: Session): Promise<number> => {
  * Copies the upstream's data directory with pg_basebackup, which verifies checksums. WAL is streamed over a second connection that uses the replica's
  * own slot, so the slot advances during a long copy and does not exceed its size limit. An existing data directory is a complete copy.
  *
- * pg_basebackup cannot resume, so it runs as a service on the machine: the copy survives a worker crash, and the next call waits for it.
+ * pg_basebackup cannot resume, so it runs as a service on the machine: the copy survives a lost worker or connection, and the next call waits for it.
  */
 export const cloneFrom = async (copy: Copy): Promise<void> => {
   const { server, node, signal } = copy;
@@ -83,11 +84,11 @@ export const cloneFrom = async (copy: Copy): Promise<void> => {
   if (!(await machine.fileExists(LAYOUT.data))) {
     const argv = await commandOf(copy);
     if (!(await isBeingMade(node, argv))) await begin(copy, argv);
-    await ensureOverlay(node, await server.program(node, 'postgres'));
     try {
+      await ensureOverlay(node, await server.program(node, 'postgres'));
       await waitForEnd(copy, argv);
     } catch (error) {
-      if (!(signal.reason instanceof WorkerStopping)) await discard(node);
+      if (!isInterruption(signal.aborted ? signal.reason : error)) await discard(node);
       throw error;
     }
     // Another worker may have waited for the same copy.
