@@ -98,8 +98,11 @@ describe('dispatcher and reconciler', () => {
 
   it('does not interrupt an operation that cancels an activity between two attempts, as every deadline does', async () => {
     let failing: string | undefined;
+    const calledBefore = new Set<string>();
     scene.world.gate = async (call) => {
       if (!call.startsWith('install orders-')) return;
+      // The first attempt is a chain's. The workflow then repeats the step with an activity for each node.
+      if (calledBefore.size < calledBefore.add(call).size) throw new Error('Not yet.');
       failing ??= call;
       if (call === failing) throw new Error('Not yet.');
       await eventually('the other node waits for its next attempt', 60_000, async () => {
@@ -156,6 +159,7 @@ describe('dispatcher and reconciler', () => {
     await scene.temporal.kill();
     scene.temporal.loseDatabase();
     await scene.temporal.start();
+    await eventually('another run has it', 60_000, async () => (await scene.journal(accepted)).find(({ type }) => type === 'RunnerChanged'));
     held.release();
     await scene.ended(accepted, 'OperationSucceeded');
     expect(await scene.interruptions(accepted)).toEqual([]);

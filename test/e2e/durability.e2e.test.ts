@@ -50,7 +50,8 @@ describe('operations outlive Temporal, and what is done to them there', () => {
 
   it('are undone when somebody terminates them in Temporal, and the facts say so', async () => {
     const operation = await deploy('terminated');
-    await stepStarted(stack, operation, 'join-replicas', 60_000);
+    // Early, since its chain goes on until the reconciler's next round.
+    await stepStarted(stack, operation, 'provision-machines', 60_000);
     const { id } = await readCluster(stack, 'terminated');
     await inTemporal(operation, (workflow) => workflow.terminate('by a test'));
     expect(await stack.ended(operation, 120_000)).toBe('undone');

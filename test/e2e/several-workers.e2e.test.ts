@@ -132,7 +132,7 @@ describe('workers', () => {
     await eventually('the other watches', PATIENCE_MS, async () => (await metricsAt(old.url)).includes('holdfast_watcher_clusters 1\n') || undefined);
     release();
     await stack.succeeded(operation);
-    expect(await journalOf(operation)).not.toContain('OperationResumed');
+    expect((await journalOf(operation)).filter((type) => type === 'OperationResumed' || type === 'StepFailed')).toEqual([]);
   }, LIMIT_MS);
 
   it('with two builds at once, an operation stays on the build that began it', async () => {

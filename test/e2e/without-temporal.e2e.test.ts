@@ -7,7 +7,7 @@ import { leftovers } from '../support/leftovers.js';
 import { loseMachine } from '../support/lose-machine.js';
 import { signalAll } from '../support/signal-all.js';
 import { TestStack } from '../support/test-stack.js';
-import { readCluster, serversSayWhatFactsSay, stepStarted, writeThroughEndpoint } from '../support/truth.js';
+import { onNode, readCluster, serversSayWhatFactsSay, stepStarted, writeThroughEndpoint } from '../support/truth.js';
 
 const NAME = 'no-temporal';
 const PATIENCE_MS = 120_000;
@@ -74,6 +74,10 @@ describe('while Temporal is away', () => {
   it('a lost primary is replaced although another operation holds the cluster, and Temporal shows both afterwards', async () => {
     const old = primaryOf(await readCluster(stack, NAME)) as ClusterNode;
     const writer = await writeThroughEndpoint(stack, NAME);
+    // The copy waits for a checkpoint: its chain would otherwise finish the operation without Temporal.
+    const checkpointer = "select pid from pg_stat_activity where backend_type = 'checkpointer'";
+    const { rows } = await onNode(stack, await readCluster(stack, NAME), old, (server) => server.query<{ pid: number }>(checkpointer));
+    process.kill(rows[0]?.pid ?? NaN, 'SIGSTOP');
     const adding = await stack.api.accepted('POST', `/clusters/${NAME}/nodes`, {});
     await stepStarted(stack, adding, 'clone-data', PATIENCE_MS);
     await stack.kill('temporal');

@@ -1,3 +1,4 @@
+import { setTimeout as delay } from 'node:timers/promises';
 import { describe, expect, it } from '@jest/globals';
 import { ApplicationFailure } from '@temporalio/common';
 import { faltering, hanging, nthOf } from './fakes/behaviours.js';
@@ -17,8 +18,8 @@ describe('chained steps', () => {
   it.each([
     ['promote-node', ['preflightPromotion', 'reserveReplicas', 'prepareSwitchover', 'runSteps'], ['fencePrimary', 'promote', 'recordFacts']],
     ['fail-over-cluster', ['runSteps'], ['haltPrimary', 'findSuccessors', 'promoteSuccessor', 'recordFacts']],
-    ['add-node', ['runSteps'], ['recordFacts', 'provisionNode', 'cloneReplica', 'startReplica', 'routeEndpoint']],
-    ['deploy-cluster', ['runSteps'], ['recordFacts', 'provisionNode', 'startPrimary', 'cloneReplica', 'openEndpoint']],
+    ['add-node', ['recordFacts', 'runSteps'], ['provisionNode', 'cloneReplica', 'startReplica', 'routeEndpoint']],
+    ['deploy-cluster', ['recordFacts', 'runSteps'], ['provisionNode', 'startPrimary', 'cloneReplica', 'openEndpoint']],
   ])(
     'are one activity in %s',
     async (kind, first, inside) => {
@@ -28,6 +29,17 @@ describe('chained steps', () => {
       expect(names.slice(0, first.length)).toEqual(first);
       expect(names.filter((name) => inside.includes(name))).toEqual([]);
       expect(started.world.of('FencingTokenRaised')).toEqual([]);
+    },
+    TIMEOUT_MS,
+  );
+
+  it(
+    'record the whole duration of a step that outlasts its chain',
+    async () => {
+      const slowMs = 6_000;
+      const world = await harness.run(requestFor('add-node'), { behaviour: (call) => (nthOf('catch-up', 1)(call) ? delay(slowMs) : undefined) });
+      expect(world.end?.type).toBe('OperationSucceeded');
+      expect(world.of('StepCompleted').find(({ step }) => step === 'catch-up')?.['durationMs']).toBeGreaterThan(slowMs - 100);
     },
     TIMEOUT_MS,
   );

@@ -125,7 +125,8 @@ describe('an operation outlasts Temporal’s history limit', () => {
       const isLong = ({ text }: Call): boolean => text === 'provisionEndpoint()';
       const isFailing = ({ text }: Call): boolean => text === 'provisionNode(n2)';
       const long = hanging(isLong, new Promise((resolve) => (release = resolve)));
-      const started = await harness.start(requestFor('deploy-cluster'), { behaviour: (call) => long(call) ?? faltering(isFailing)(call) });
+      const deploy = requestFor('deploy-cluster', { provider: 'docker' });
+      const started = await harness.start(deploy, { behaviour: (call) => long(call) ?? faltering(isFailing)(call) });
       await eventually('the history is long', TIMEOUT_MS, async () => (await started.handle.describe()).historyLength >= 150 || undefined);
       const since = Date.now();
       await survives(started, 'the long call goes on', () => Date.now() - since > 3_000);

@@ -15,7 +15,7 @@ import { ApplicationFailure, CancelledFailure, msToNumber, type Duration } from 
 type Entry = Parameters<ChainJournalActivities['continueJournal']>[2][number];
 type Activity = (...args: unknown[]) => Promise<unknown>;
 
-/** The activity that runs several steps while clients wait. See docs/explanation/chained-steps.md. @param activities all others */
+/** The activity that runs several steps in a row. See docs/explanation/chained-steps.md. @param activities all others */
 export const chainActivities = (activities: ChainJournalActivities): ChainActivities => ({
   runSteps: (context, order) => runSteps(activities, context, order),
 });
@@ -23,19 +23,20 @@ export const chainActivities = (activities: ChainJournalActivities): ChainActivi
 const runSteps = async (activities: ChainJournalActivities, first: StepContext, order: ChainOrder): Promise<ChainEnd> => {
   const results = new Map(order.results.map(({ step, result }) => [step, result]));
   const steps = stepsOf(order, results);
-  const done: { result?: unknown }[] = [];
+  const done: ChainEnd['done'][number][] = [];
   for (const [index, step] of steps.entries()) {
     const { name, afterPointOfNoReturn } = step.planned;
     const context = { ...first, step: name, fencingToken: Number(first.fencingToken) + index };
     const begunAt = performance.now();
     const end = await new ChainedStep(activities, context).run(step);
     if ('begun' in end) return { done, ...end };
-    const told = end.result === undefined ? {} : end;
+    const told = { durationMs: Math.round(performance.now() - begunAt), ...(end.result !== undefined && end) };
     done.push(told);
     results.set(name, end.result);
-    const entries = [entryOf(context, `${name}/1/completed`, 'StepCompleted', { durationMs: Math.round(performance.now() - begunAt), ...told })];
+    const entries = [entryOf(context, `${name}/1/completed`, 'StepCompleted', told)];
     const next = steps[index + 1]?.planned;
     if (next !== undefined) {
+      if (isWorkerStopping()) break;
       currentCancellation().throwIfAborted();
       const following = { ...context, step: next.name };
       if (next.afterPointOfNoReturn && !afterPointOfNoReturn) entries.push(entryOf(following, 'point-of-no-return', 'PointOfNoReturnPassed'));
@@ -45,6 +46,12 @@ const runSteps = async (activities: ChainJournalActivities, first: StepContext, 
     if (!(await activities.continueJournal(context, `${name}/1/started`, entries))) break;
   }
   return { done };
+};
+
+/** That is no failure of a step: the workflow goes on with another worker. */
+const isWorkerStopping = (): boolean => {
+  const reason: unknown = currentCancellation().reason;
+  return reason instanceof CancelledFailure && reason.message === 'WORKER_SHUTDOWN';
 };
 
 const entryOf = ({ operationId, clusterId, step }: StepContext, key: string, type: OperationEvent['type'], data: object = {}): Entry => ({
@@ -78,6 +85,7 @@ class ChainedStep {
     const [end] = await Promise.allSettled([step.do(this.tools())]);
     if (this.hindrance?.type === CALL_TIMED_OUT) throw this.hindrance;
     if (end.status === 'fulfilled' && this.hindrance === undefined) return { result: end.value };
+    if (isWorkerStopping()) return { begun: {} };
     currentCancellation().throwIfAborted();
     // The workflow reports the bugs of a runbook when it repeats the step.
     if (this.hindrance !== undefined || end.status === 'fulfilled' || !(end.reason instanceof ApplicationFailure)) return { begun: {} };

@@ -13,7 +13,7 @@ export interface ChainOrder {
 
 export interface ChainEnd {
   /** The steps that were done, from the first on. */
-  readonly done: readonly { readonly result?: unknown }[];
+  readonly done: readonly { readonly result?: unknown; readonly durationMs?: number }[];
   /** Present if the next step was begun and is not done. Without `failure`, the workflow has to repeat it. */
   readonly begun?: { readonly failure?: { readonly type: string; readonly message: string; readonly detail?: FailureDetail } };
 }

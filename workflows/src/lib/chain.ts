@@ -124,6 +124,7 @@ export class Chain implements ChainOfRun {
     return {
       skippable: listed.skippable,
       ...(patched('chained-starts-not-repeated') && { begunByChain: index + 1 === this.begun ? 'last' : 'earlier' }),
+      chainedMs: () => (this.end !== undefined && 'done' in this.end ? this.end.done[index]?.durationMs : undefined),
       do: async (tools, roundFailed) => {
         if (this.reached > index) return listed.do(tools);
         this.reached += 1;

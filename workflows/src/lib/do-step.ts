@@ -61,7 +61,8 @@ class StepRun {
         if (this.asked !== undefined) operation.notices.answered(step.name);
         operation.answers.withdraw();
         const told = result === undefined ? {} : { result };
-        operation.journal.hold(operation.entry(this.key('completed'), 'StepCompleted', { step: step.name, durationMs: now() - startedAt, ...told }));
+        const durationMs = this.listed.chainedMs?.() ?? now() - startedAt;
+        operation.journal.hold(operation.entry(this.key('completed'), 'StepCompleted', { step: step.name, durationMs, ...told }));
         return { result };
       }
       if (operation.answers.cancelledBy !== undefined) return this.cancelled();

@@ -152,7 +152,7 @@ export interface ForwardStep<R> {
    * `by-watcher`: a cleanup past the point of no return. It can be skipped while it runs, which the watcher does for a failover or a new endpoint.
    */
   readonly skippable?: true | 'by-watcher';
-  /** Clients wait for it: consecutive steps with this flag run in one activity. Not with `by-watcher`. See docs/explanation/chained-steps.md. */
+  /** Consecutive steps with this flag run in one activity. Not with `by-watcher`. See docs/explanation/chained-steps.md. */
   readonly isChained?: boolean;
 }
 

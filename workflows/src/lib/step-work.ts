@@ -6,6 +6,8 @@ import type { ListedStep } from './plan-operation.js';
 export interface StepWork extends Pick<ListedStep, 'skippable'> {
   /** Set if a chain has journalled the start of its first attempt, and all before that. `last`: it began no step after this one. */
   readonly begunByChain?: 'earlier' | 'last';
+  /** How long the chain took, if it has done the step. */
+  readonly chainedMs?: () => number | undefined;
   readonly do: (tools: StepTools, roundFailed: (problem: StepProblem) => Promise<void>) => Promise<unknown>;
 }
 

@@ -31,10 +31,14 @@ export const makeNodes = (
   const [{ plan }] = nodes as [ClusterNode];
   // Accepting a deployment made the cluster, so that has to be undone even when nothing was reserved.
   const makesCluster = cluster.status === 'deploying';
+  // Elsewhere these steps take minutes, and in a chain one machine's failure would interrupt the work on the others.
+  const unlessLocal = cluster.provider === 'local' ? {} : { isChained: false };
   step('reserve-nodes', {
     title: `Reserve ${namesOf(nodes).join(', ')}.`,
     nodes,
     deadline: '1m',
+    // Any worker can do this, but a chain would wait for the machines' host.
+    isChained: false,
     do: ({ record }) => record(...nodes.map(({ id, status: _, ...node }) => ({ type: 'NodeReserved' as const, nodeId: id, ...node }))),
     undo: {
       title: 'Release the reservations.',
@@ -52,6 +56,7 @@ export const makeNodes = (
     title: `Create ${nodes.length === 1 ? '1 machine' : `${nodes.length} machines`} ${sizeInWords(plan)}${endpoint ? ' and one for the endpoint' : ''}.`,
     nodes,
     deadline: '15m',
+    ...unlessLocal,
     do: async ({ machines, each }) => {
       await each([...(endpoint ? [undefined] : []), ...nodes], (node) => (node === undefined ? machines.provisionEndpoint() : machines.provisionNode(node.id)));
       return cluster.restricted === true ? machines.enforceAllowlist() : undefined;
@@ -68,6 +73,7 @@ export const makeNodes = (
     title: `Install ${cluster.engine} ${cluster.version}.`,
     nodes,
     deadline: '20m',
+    ...unlessLocal,
     do: ({ engine, endpoint: { installEndpoint }, each, patched }) =>
       // Operations of earlier versions install the endpoint's program when they open it.
       each([...(endpoint && patched('endpoint-installed-with-nodes') ? [undefined] : []), ...nodes], (node) => (node === undefined ? installEndpoint() : engine.installEngine(node.id))),
