@@ -52,7 +52,8 @@ const figureOf = (what: string, rates: readonly number[], direct: readonly numbe
 
 export const endpoint: Benchmark = {
   name: 'endpoint',
-  measures: '`pgbench -S` with 8 clients through the read-write address, and through a bare HAProxy, against the node itself; then with a core for the proxy alone.',
+  measures:
+    '`pgbench -S` with 8 clients through the read-write address, and through a bare HAProxy, against the node itself; then with a core for the proxy alone.',
   run: ({ runs = 5, say }) =>
     withStack(async (stack) => {
       await stack.deploy(NAME, { engine: 'postgresql', version: undefined, mode: 'single', nodes: 1 });
