@@ -1,4 +1,5 @@
 // Metrics, logs and terminals through the API, the real relay and a worker's part, on local machines whose service only waits.
+import { randomUUID } from 'node:crypto';
 import { once } from 'node:events';
 import { appendFileSync, copyFileSync, readFileSync, truncateSync } from 'node:fs';
 import { get } from 'node:http';
@@ -6,7 +7,7 @@ import type { Socket } from 'node:net';
 import { join } from 'node:path';
 import { ENGINE_DRIVERS } from '@holdfast/engines/drivers';
 import { afterAll, beforeAll, describe, expect, it, jest } from '@jest/globals';
-import { CLUSTER_FOLD, clusterStream, credentialsStream, NODE_METRICS, type ExistingCluster } from '@holdfast/domain';
+import { CLUSTER_FOLD, clusterStream, credentialsStream, NODE_METRICS, recordBackups, type ExistingCluster } from '@holdfast/domain';
 import { NodeSamples } from '@holdfast/infra/read-models';
 import { RelayCaller } from '@holdfast/infra/relay';
 import { NodeAccess, Sampler } from '@holdfast/worker';
@@ -309,6 +310,15 @@ describe('a terminal', () => {
     } finally {
       for (const owner of [await invite(api, 'default', 'olga', 'owner'), await invite(api, 'default', 'oskar', 'owner')]) await api.request('PUT', '/four-eyes', { enabled: false }, owner);
     }
+  });
+
+  it('of a member ends when the cluster gets a shared login', async () => {
+    const client = new Client('', await invite(api, 'default', 'mona', 'owner'));
+    await client.sees({ offset: expect.any(Number) });
+    const repository = { id: 'shared', location: { kind: 's3', url: 's3://bucket/shared' }, defaultOf: 'installation' } as const;
+    const recording = { clusterId: cluster.id, meta: { actor: 'test', correlationId: 'test' }, newId: randomUUID };
+    await recordBackups(api.store, recording, () => [{ type: 'RepositoryConfigured', data: { repository } }]);
+    await client.sees({ ended: 'access-ended' });
   });
 
   it('leaves other requests for an upgrade alone', async () => {

@@ -93,12 +93,22 @@ export class Terminals {
     return known !== undefined && hasFourEyes(known.state, await store.now());
   }
 
+  private async isStillAllowed({ context, cluster }: Admitted): Promise<boolean> {
+    try {
+      await refuseShellWithSharedLogin(this.dependencies, context, cluster);
+    } catch (error) {
+      if (toProblem(error)?.code === 'forbidden') return false;
+      throw error;
+    }
+    return !(await this.hasFourEyes(context));
+  }
+
   private async connect(socket: WebSocket, request: FastifyRequest): Promise<void> {
     const admitted = this.admitted.get(request);
     if (admitted === undefined) throw new Error('A terminal was reached without its access checks.');
     const connection = new TerminalConnection(this.dependencies, this.gateway, admitted, socket);
     try {
-      await connection.run(async () => (await request.isStillValid?.()) === true && !(await this.hasFourEyes(admitted.context)));
+      await connection.run(async () => (await request.isStillValid?.()) === true && (await this.isStillAllowed(admitted)));
     } catch (error) {
       const problem = toProblem(error);
       if (problem === undefined) request.log.error({ err: error }, 'A terminal failed unexpectedly.');
@@ -152,6 +162,8 @@ class TerminalConnection {
     const { cluster, context, query: { rows = 24, columns = 80 } } = this.admitted;
     await this.record();
     try {
+      // A shared login may have arrived since the admission. One that arrives from now on finds the fact.
+      await refuseShellWithSharedLogin(this.dependencies, context, cluster);
       await this.gateway.call(this.admitted, 'openTerminal', { ...this.key, clusterId: cluster.id, actor: context.actor, size: { rows, columns } });
     } catch (error) {
       await this.record('failed');
