@@ -2,10 +2,12 @@
  * Protects a log of any length in a bucket with object lock, with bounded work in each round and no memory for each object.
  * A short log is handled whole in every round. A long one has three sweeps, each of which continues where it has stopped:
  * - `tail` locks what is new. It skips the runs that its last pass has covered.
- * - `watch` only lists, and so finds what is hidden or replaced.
+ * - `watch` lists everything, and so finds what is hidden or replaced. It checks each new object's lock once, since a node can forge runs.
  * - `renewal` begins once a day. It extends the locks that run short, and removes what has expired and is no longer locked.
  */
 import type { LogPage, LogSweep, NameRange, ObjectLock } from '@holdfast/domain';
+import { ListingTooLong } from './limits.js';
+import { rangeOf } from './name-ranges.js';
 import type { Care, Findings, ObjectLocks } from './object-lock.js';
 import { FloodOfVersions, type Version, type VersionListing } from './version-listing.js';
 
@@ -16,6 +18,11 @@ const LATE_MS = 15 * 60_000;
 const [SHORT_PAGES, LISTED_PAGES, ASKED_PAGES] = [3, 5, 2];
 /** After a restart, new objects may lie in the newest runs. The tail takes an hour of them, and the renewal begins with a day of the busiest log. */
 const [TAIL_RUNS, TAIL_MS, CATCH_UP_RUNS] = [2, 3_600_000, 24];
+/**
+ * A node can add names faster than a sweep lists them, so a longer pass is a problem: an hour, a day and two days of rounds.
+ * Three million objects take at most 1,500 rounds. Rounds are counted, and not time, so that a pause or an outage raises no alarm.
+ */
+const ROUNDS_MAX: Readonly<Record<SweepName, number>> = { tail: 120, watch: 2_880, catchUp: 5_760, renewal: 5_760 };
 const UP_TO_BACKUPS: NameRange = { from: '', to: 'base/~~' };
 
 interface Pass {
@@ -24,6 +31,7 @@ interface Pass {
   readonly settled: readonly NameRange[];
   readonly fromWriteMs: number | undefined;
   after?: string;
+  rounds?: number;
   /** Whether an object was left without its lock. */
   isFlawed?: boolean;
 }
@@ -90,8 +98,10 @@ export class LogSweeps {
     const run = async (name: SweepName, skip: readonly NameRange[], care: Care): Promise<number | undefined> => {
       const pass = running.get(name) ?? { begunMs: now, settled: log.settled, fromWriteMs };
       running.set(name, pass);
+      const before = pass.after;
       const cost = await this.sweep(pass, skip, care).catch((problem: unknown) => void this.findings.problems.push(problem));
       if (cost !== undefined) running.delete(name);
+      else if (pass.after !== before) this.countRound(name, pass, log);
       if (cost !== undefined && pass.isFlawed !== true) done.set(name, pass);
       return cost;
     };
@@ -107,11 +117,8 @@ export class LogSweeps {
     await run('tail', covered, this.careOf(log, unlessFresh));
 
     const isWatchBeginning = !running.has('watch');
-    const watched = await run(
-      'watch',
-      [],
-      this.careOf(log, () => Infinity),
-    );
+    const watchBegunMs = running.get('watch')?.begunMs ?? now;
+    const watched = await run('watch', [], this.careOf(log, unlessWrittenBetween(done.get('watch')?.begunMs ?? watchBegunMs, watchBegunMs)));
     if (isWatchBeginning && watched !== undefined && watched < SHORT_PAGES * this.listing.pageSize) progress.isLong = false;
 
     const renewed = done.get('renewal');
@@ -123,6 +130,15 @@ export class LogSweeps {
       if (isOver) running.set('renewal', { begunMs: now, settled: log.settled, fromWriteMs });
     } else if (running.has('renewal') || isOutdated(renewed) || Math.abs(now - (renewed?.begunMs ?? 0)) >= DAY_MS) await run('renewal', [], care);
     this.forgetAllBut(fresh);
+  }
+
+  private countRound(name: SweepName, pass: Pass, { settled }: LogSweep): void {
+    const { after = '', rounds = 0 } = pass;
+    // After a pause, the tail has any amount of real log before it.
+    pass.rounds = name === 'tail' && rangeOf(after, settled) !== undefined ? rounds : rounds + 1;
+    if (pass.rounds <= ROUNDS_MAX[name]) return;
+    const what = `The ${name} sweep of the log has not ended after ${ROUNDS_MAX[name]} rounds, so objects may lack their locks.`;
+    this.findings.problems.push(new ListingTooLong(`${what} Look near ${after.slice(0, 200)} for objects and delete markers that Holdfast did not write.`));
   }
 
   /** Returns how much it has listed, if the pass has ended. */
@@ -162,6 +178,12 @@ export class LogSweeps {
     this.locks.forget((key) => !keys.has(key) && !this.listing.nameOf(key).startsWith('base/'));
   }
 }
+
+/** Takes all objects as locked, but for those that have become certain to be listed between the beginnings of two passes. */
+const unlessWrittenBetween =
+  (fromMs: number, toMs: number): Care['lockedUntil'] =>
+  ({ LastModified }) =>
+    Number(LastModified) >= fromMs - LATE_MS && Number(LastModified) < toMs - LATE_MS ? 0 : Infinity;
 
 /** Until when a completed pass shows the object to be locked, if it is still kept. */
 const provenBy = (pass: Pass | undefined, { LastModified }: Version): number =>
