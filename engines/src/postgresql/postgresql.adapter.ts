@@ -70,7 +70,7 @@ export class PostgresqlEngine implements ReplicatedEngine {
 
   async install(node: EngineNode): Promise<void> {
     const binDirectory = await this.server.install(node);
-    // Without extensions to install, their files are made while the data directory is.
+    // Otherwise nothing has to be installed, and the overlay is made later, while initdb or the copy runs.
     if ((node.extensions ?? []).length > 0) await ensureOverlay(node, `${binDirectory}/postgres`);
   }
 

@@ -1,7 +1,7 @@
 import type { EngineCredentials, EngineNode } from '@holdfast/domain';
 import { CERTIFICATE_FILES } from '../kit/connection-checks.js';
 import { ReplicaNotReady, WrongNodeState } from '../kit/node-errors.js';
-import { waitFor } from '@holdfast/infra/waiting';
+import { allEnded, waitFor } from '@holdfast/infra/waiting';
 import { awaitSlots, synchronizesSlots } from './change-capture/awaited-replicas.js';
 import { primaryConninfoOf, renderUpstreamConfig, type UpstreamSettings } from './configuration.js';
 import { ensureOverlay } from './extensions/overlay.js';
@@ -21,9 +21,7 @@ const INITDB_TIMEOUT_MS = 5 * 60_000;
 /** Makes a node the first of a cluster: data directory, configuration, server, roles and the application's database. */
 export const startAsPrimary = async (server: Server, node: EngineNode, credentials: EngineCredentials): Promise<void> => {
   const postgres = await server.program(node, 'postgres');
-  for (const end of await Promise.allSettled([initialise(server, node, credentials), ensureOverlay(node, postgres)])) {
-    if (end.status === 'rejected') throw end.reason;
-  }
+  await allEnded([initialise(server, node, credentials), ensureOverlay(node, postgres)]);
   await server.writeConfiguration(node, credentials);
   await server.start(node, credentials);
   await withKeptSession(node, credentials.superuser, async (session) => {

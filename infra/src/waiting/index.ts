@@ -83,3 +83,9 @@ export const unlessAborted = <T>(work: Promise<T>, signal: AbortSignal): Promise
     const listener = addAbortListener(signal, () => reject(signal.reason as Error));
     void work.then(resolve, reject).finally(() => listener[Symbol.dispose]());
   });
+
+/** As `Promise.all`, but nothing is still running when it fails: an undo may follow. */
+export const allEnded = async <T>(works: readonly Promise<T>[]): Promise<T[]> => {
+  await Promise.allSettled(works);
+  return Promise.all(works);
+};

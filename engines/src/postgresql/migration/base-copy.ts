@@ -6,6 +6,7 @@ import { CLIENT_LOGINS, CommandFailed, type EngineNode, MigrationRefused, type O
 import { COPY_TIMEOUT_MS } from '../../kit/kept-data.js';
 import { readIfThere } from '@holdfast/infra/machine-files';
 import { execJob, type JobCommand } from '@holdfast/infra/node-jobs';
+import { allEnded } from '@holdfast/infra/waiting';
 import { adoptCopyJob, copyJobOf, removeCopyJob } from '../../kit/migration-copy.js';
 import { NodeNotAnswering, ServerDidNotStart, WrongNodeState } from '../../kit/node-errors.js';
 import { once } from '../../kit/resumable.js';
@@ -22,7 +23,7 @@ import { createDataDirectory, renameDirectory, waitUntilCaughtUp } from '../star
 import { ensureUsers, SAFE_CREATEROLE_SINCE, scramVerifier, userOf } from '../users.js';
 import { belongsToExtension, inWords, NAME } from './catalog.js';
 import { closedDatabases, setAccess, withServer } from './fence.js';
-import { allEnded, databaseOn, type Job, nameOf, plpgsql, SideFailed, sourceConninfo, textArray, withoutPasswords } from './links.js';
+import { databaseOn, type Job, nameOf, plpgsql, SideFailed, sourceConninfo, textArray, withoutPasswords } from './links.js';
 import { databasesInUse, HARMLESS_ROLES, MARK, roleMark } from './target.js';
 
 const STOP_TIMEOUT_MS = 10_000;

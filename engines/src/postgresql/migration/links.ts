@@ -137,12 +137,6 @@ export const withLinks = async <const O extends readonly Opener[], T>(openers: O
 
 export const withLink = <T>(opener: Opener, work: (link: Link) => Promise<T>): Promise<T> => withLinks([opener], ([link]) => work(link));
 
-/** As `Promise.all`, but nothing is still running when it fails: an undo may follow. */
-export const allEnded = async <T>(works: readonly Promise<T>[]): Promise<T[]> => {
-  await Promise.allSettled(works);
-  return Promise.all(works);
-};
-
 export interface LinkOptions {
   readonly timeoutMs?: number;
   /** On the target: as the migration's role, not as the superuser. Required for all that reads users' relations. */

@@ -1,11 +1,11 @@
 // Opening a side, and removing what the migration no longer needs. The source is the customer's live database, so neither needs the target's server for it.
 import type { Side } from '@holdfast/domain';
-import { waitFor } from '@holdfast/infra/waiting';
+import { allEnded, waitFor } from '@holdfast/infra/waiting';
 import { LAYOUT } from '../layout.js';
 import type { Server } from '../server.js';
 import { PLAIN_NAME, RELATIONS } from './catalog.js';
 import { admitReaders, closedDatabases, dismissReaders, endSessions, IS_CLOSED, setAccess, withServer } from './fence.js';
-import { allEnded, databaseOn, type Job, type Link, LONG_STATEMENT_MS, nameOf, onSide, onSource, otherThan, plpgsql, SideFailed, slotOf, withLink } from './links.js';
+import { databaseOn, type Job, type Link, LONG_STATEMENT_MS, nameOf, onSide, onSource, otherThan, plpgsql, SideFailed, slotOf, withLink } from './links.js';
 import { dismissSource, dropSlots, isSubscribed, RELEASE_MS, unsubscribe } from './replication.js';
 
 /** Does work on the source through the target's server, which is faster, and else with psql. A broken connection does not tell which of the two servers has failed. */

@@ -2,7 +2,7 @@
 // A subscription that has a slot is the one that counts. `prepare` creates the opposite one without a slot, and `turn` gives it one.
 import { z } from 'zod';
 import { type EngineMessage, MigrationRefused, type ReplicationReading, type Side } from '@holdfast/domain';
-import { waitFor } from '@holdfast/infra/waiting';
+import { allEnded, waitFor } from '@holdfast/infra/waiting';
 import { SERVICE } from '../layout.js';
 import { quoteIdentifier, quoteLiteral, SQLSTATE } from '../sql.js';
 import { scramVerifier } from '../users.js';
@@ -10,7 +10,7 @@ import { differingDefinitions, inWords, LACKS_IDENTITY, NAME, PLAIN_NAME, QUOTED
 import { admitReaders, clientSessions, dismissReaders, IS_CLOSED, MAY_END, refuseIfInUse, withServer } from './fence.js';
 import { changedOnSourceAlone, type DefinitionState, readDefinitionState, saveBaseline } from './later-changes.js';
 import {
-  allEnded, conninfo, databaseOn, ensureOwnRole, type Job, type Link, type LinkOptions, nameOf, onSide, otherThan, plpgsql, reverseRoleOf, SideFailed,
+  conninfo, databaseOn, ensureOwnRole, type Job, type Link, type LinkOptions, nameOf, onSide, otherThan, plpgsql, reverseRoleOf, SideFailed,
   slotOf, sourceConninfo, withLinks, withoutPasswords,
 } from './links.js';
 
