@@ -6,6 +6,7 @@ import {
 import type { Pool, PoolClient } from 'pg';
 import { StreamStates, type EventStoreAdapter } from '../event-store-support/index.js';
 import { migrate } from '../migrations/index.js';
+import { Announcer, POLL_MS, WakeUp } from './announcements.js';
 import { append, appendWithin, importFacts } from './append.js';
 import { createPool, sqlOn, toPortError } from './pool.js';
 import { expectReached, listStreams, readAll, readHead, readNewest, readOperationBounds, readStream, type Upcasters } from './read.js';
@@ -49,7 +50,7 @@ export class PostgresEventStore implements EventStoreAdapter {
 
   async append(stream: string, expected: ExpectedVersion, facts: readonly NewFact[]): Promise<AppendResult> {
     const result = await this.guard(() => append(this.pool, stream, expected, facts));
-    if (!result.deduplicated) this.announcer.announce();
+    if (!result.deduplicated) this.announcer.announce({ stream, types: facts.map(({ type }) => type), position: result.position });
     return result;
   }
 
@@ -101,7 +102,7 @@ export class PostgresEventStore implements EventStoreAdapter {
   }
 
   async *subscribe({ after, signal, batchSize = DEFAULT_BATCH, ...filter }: SubscribeOptions): AsyncIterable<FactPage> {
-    const wakeUp = new WakeUp(this.pool, signal);
+    const wakeUp = new WakeUp(this.pool, filter, signal);
     let position = after;
     let checkedAt = performance.now();
     try {
@@ -112,7 +113,7 @@ export class PostgresEventStore implements EventStoreAdapter {
         if (page === undefined) return;
         position = page.next;
         if (page.facts.length > 0) yield page;
-        if (page.facts.length < batchSize) await wakeUp.wait();
+        if (page.facts.length < batchSize) await wakeUp.wait(position);
       }
     } finally {
       wakeUp.close();
@@ -169,94 +170,6 @@ export class PostgresEventStore implements EventStoreAdapter {
       return await work();
     } catch (error) {
       throw toPortError(error);
-    }
-  }
-}
-
-export const CHANNEL = 'holdfast_facts';
-/** NOTIFY takes a global lock at commit, so one is sent for many appends to avoid serializing them. */
-const NOTIFY_EVERY_MS = 10;
-/** A NOTIFY is a transaction of its own, and a hint is not worth waiting for the disk: that would cost as much as an append. */
-const NOTIFY = `select set_config('synchronous_commit', 'off', true), pg_notify('${CHANNEL}', '')`;
-/** Polling interval, in case a notification is lost. */
-const POLL_MS = 200;
-
-/** Notifies subscribers after a commit: immediately, then at most once per NOTIFY_EVERY_MS. */
-class Announcer {
-  private pause: NodeJS.Timeout | undefined;
-  private waiting = false;
-
-  constructor(private readonly pool: Pool) {}
-
-  announce(): void {
-    this.waiting = this.pause !== undefined;
-    if (this.waiting) return;
-    // A lost notification delays subscribers by at most POLL_MS.
-    this.pool.query(NOTIFY).catch(() => undefined);
-    this.pause = setTimeout(() => {
-      this.pause = undefined;
-      if (this.waiting) this.announce();
-    }, NOTIFY_EVERY_MS);
-  }
-
-  stop(): void {
-    clearTimeout(this.pause);
-    this.pause = undefined;
-  }
-}
-
-/** Waits for a notification or for POLL_MS. Reconnects silently. */
-class WakeUp {
-  private client: PoolClient | undefined;
-  private woken = false;
-  private wake: (() => void) | undefined;
-
-  constructor(
-    private readonly pool: Pool,
-    private readonly signal: AbortSignal,
-  ) {
-    signal.addEventListener('abort', () => this.wake?.(), { once: true });
-  }
-
-  async wait(): Promise<void> {
-    await this.listen();
-    if (this.woken || this.signal.aborted) {
-      this.woken = false;
-      return;
-    }
-    await new Promise<void>((resolve) => {
-      const timer = setTimeout(resolve, POLL_MS);
-      this.wake = () => {
-        clearTimeout(timer);
-        resolve();
-      };
-    });
-    this.wake = undefined;
-    this.woken = false;
-  }
-
-  close(): void {
-    this.client?.release(true);
-    this.client = undefined;
-  }
-
-  private async listen(): Promise<void> {
-    if (this.client !== undefined || this.signal.aborted) return;
-    try {
-      const client = await this.pool.connect();
-      const forget = (): void => {
-        if (this.client === client) this.close();
-      };
-      client.on('notification', () => {
-        this.woken = true;
-        this.wake?.();
-      });
-      client.on('error', forget);
-      client.on('end', forget);
-      this.client = client;
-      await client.query(`listen ${CHANNEL}`);
-    } catch {
-      this.close(); // Polling goes on without hints until a connection can be had.
     }
   }
 }

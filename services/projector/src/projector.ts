@@ -8,6 +8,7 @@ import { whileLocked } from '@holdfast/infra/storage';
 import type { Pool } from 'pg';
 import type { Logger } from 'pino';
 import { Gauge } from 'prom-client';
+import { Pace } from './pace.js';
 import { advance, refuseNewer, type Progress, type Projection } from './projection.js';
 import { PROJECTIONS } from './projections.js';
 
@@ -34,11 +35,12 @@ export const runProjector = async (pool: Pool, store: EventStore, logger: Logger
   });
   const followers = PROJECTIONS.map((projection) => ({ projection, facts: new Notify(signal) }));
   const notifyAll = (): void => followers.forEach(({ facts }) => facts.notify());
+  const pace = new Pace(notifyAll);
   const listen = async (): Promise<void> => {
     // If the store is down, subscribe from the start: this costs extra reads but misses nothing.
     const after = await store.head().catch(() => POSITION_START);
     notifyAll();
-    for await (const _ of store.subscribe({ after, signal })) notifyAll();
+    for await (const { facts } of store.subscribe({ after, signal })) pace.request(facts);
   };
   await Promise.all([untilDone(running, listen), ...followers.map(({ projection, facts }) => follow(running, projection, facts))]);
 };
