@@ -2,14 +2,16 @@ import { spawn } from 'node:child_process';
 import { chmod, chown, mkdir, mkdtemp, rm, writeFile } from 'node:fs/promises';
 import { connect } from 'node:net';
 import { tmpdir } from 'node:os';
-import { join } from 'node:path';
+import { dirname, join, resolve as resolvePath } from 'node:path';
 import { text } from 'node:stream/consumers';
 import { DEFAULT_PLAN, findPlan, type Identity } from '@holdfast/domain';
 import { X509Issuer } from '@holdfast/infra/certificates';
 import { findSoftware, locateHaproxy, unprivilegedUser } from '@holdfast/infra/toolchain';
 import { Client } from 'pg';
 import { renderMainConfig, renderSharedConfig } from '../../engines/src/postgresql/configuration.js';
+import { OVERLAY } from '../../engines/src/postgresql/extensions/overlay-script.js';
 import { toolsDirectory } from '../support/event-store-server.js';
+import { ACCOUNTS, EXTENSIONS_SCRIPT, PASSWORD, prepareDatabases } from './raw-postgresql-setup.js';
 
 interface RawNode {
   readonly name: string;
@@ -18,7 +20,6 @@ interface RawNode {
 }
 
 const PORT = 5432;
-const PASSWORD = 'benchmark';
 const LOCALE = ['-E', 'UTF8', '--locale=C', '--lc-ctype=C.UTF-8', '--locale-provider=builtin', '--builtin-locale=C.UTF-8'];
 const DISK_BYTES = 50 * 1024 ** 3;
 /** HAProxy's places for replicas. */
@@ -26,18 +27,10 @@ const READERS_MAX = 8;
 
 const validity = (): { issuedAt: Date; expiresAt: Date } => ({ issuedAt: new Date(), expiresAt: new Date(Date.now() + 24 * 60 * 60_000) });
 
-/** The accounts of a Holdfast cluster, and its one extension. */
-const USERS = `
-  create role replicator replication login password '${PASSWORD}';
-  create role app login password '${PASSWORD}';
-  create role checker login connection limit 10 password '${PASSWORD}';
-  create role admin login createdb createrole bypassrls password '${PASSWORD}';
-  grant app, pg_monitor, pg_signal_backend, pg_checkpoint, pg_maintain to admin with admin option;
-  create extension pg_stat_statements`;
-
 /**
- * What a script of raw commands does for the same cluster: certificates, initdb, postgres with Holdfast's settings (TLS and archive_mode among them), users,
- * pg_basebackup (replicas at once), HAProxy. It is the yardstick of the benchmarks: no facts, no retries, no checks, no guarded copies of extensions.
+ * What a script of raw commands does for the same cluster: certificates, initdb, the extensions' files, postgres with Holdfast's settings (TLS and
+ * archive_mode among them), users and their rights, pg_basebackup (replicas at once), HAProxy. It is the yardstick of the benchmarks: no facts, no retries,
+ * no checks.
  */
 export class RawPostgresql {
   private readonly nodes: RawNode[] = [];
@@ -71,9 +64,10 @@ export class RawPostgresql {
     const primary = await this.addDirectory();
     const passwordFile = join(this.root, 'password');
     await writeFile(passwordFile, PASSWORD, { mode: 0o644 });
-    await this.run('initdb', ['-D', primary.directory, '-U', 'postgres', '-A', 'scram-sha-256', ...LOCALE, '-k', `--pwfile=${passwordFile}`]);
+    const options = ['-D', primary.directory, '-U', 'postgres', '-A', 'scram-sha-256', ...LOCALE, '-k', `--pwfile=${passwordFile}`];
+    await Promise.all([this.run('initdb', options), this.makeExtensionFiles(primary)]);
     await this.start(primary);
-    await this.sql(primary, USERS, 'create database app owner app');
+    await prepareDatabases((database, work) => this.withClient(primary.host, work, database));
     const replicas = await Promise.all(Array.from({ length: count - 1 }, () => this.addDirectory()));
     await Promise.all(replicas.map((replica) => this.join(replica)));
     await this.openEndpoint();
@@ -93,7 +87,7 @@ export class RawPostgresql {
     await this.tellEndpoint(`set server ro/${last.name} state maint`);
     await this.run('pg_ctl', ['-s', '-w', '-D', last.directory, '-m', 'fast', 'stop']);
     await this.sql(this.node(0), `select pg_drop_replication_slot('${last.name}')`);
-    await rm(last.directory, { recursive: true, force: true });
+    for (const folder of [last.directory, join(this.root, last.name)]) await rm(folder, { recursive: true, force: true });
   }
 
   /** Stops the primary and promotes the first replica; the fastest that is safe. */
@@ -118,8 +112,9 @@ export class RawPostgresql {
     const primary = this.node(0);
     const slot = replica.name;
     const tls = `sslmode=verify-full sslrootcert=${this.authorityFile}`;
-    const conninfo = `host=${primary.host} port=${PORT} user=replicator password=${PASSWORD} application_name=${slot} ${tls}`;
-    await this.run('pg_basebackup', ['-d', conninfo, '-D', replica.directory, '-X', 'stream', '-c', 'fast', '-C', '-S', slot]);
+    const conninfo = `host=${primary.host} port=${PORT} user=${ACCOUNTS.replication.user} password=${PASSWORD} application_name=${slot} ${tls}`;
+    const options = ['-d', conninfo, '-D', replica.directory, '-X', 'stream', '-c', 'fast', '-C', '-S', slot];
+    await Promise.all([this.run('pg_basebackup', options), this.makeExtensionFiles(replica)]);
     const lines = `primary_conninfo='${conninfo}'\nprimary_slot_name='${slot}'\n`;
     await this.write(join(replica.directory, 'postgresql.auto.conf'), lines);
     await this.write(join(replica.directory, 'standby.signal'), '');
@@ -128,6 +123,14 @@ export class RawPostgresql {
     await this.withClient(primary.host, async (client) => {
       while ((await client.query(caughtUp)).rowCount === 0) await new Promise((resolve) => setTimeout(resolve, 10));
     });
+  }
+
+  private async makeExtensionFiles({ name }: RawNode): Promise<void> {
+    const script = join(this.root, name, OVERLAY.script);
+    await mkdir(dirname(script), { recursive: true });
+    if (this.user !== undefined) await chown(dirname(script), this.user.uid, this.user.gid);
+    await this.write(script, EXTENSIONS_SCRIPT);
+    await this.run('/bin/bash', [script, 'refresh', join(this.programs, 'postgres')]);
   }
 
   private get authorityFile(): string {
@@ -190,7 +193,8 @@ export class RawPostgresql {
   private async start(node: RawNode): Promise<void> {
     const inData = (name: string): string => join(node.directory, name);
     const { key, certificate } = await this.issuer.issue(this.authority, { name: node.name, addresses: [node.host, this.endpointHost], ...validity() });
-    const paths = { hbaPath: inData('pg_hba.conf'), identPath: inData('pg_ident.conf'), identityPath: inData('server.pem'), includes: [] };
+    const includes = [join(this.root, node.name, OVERLAY.config)];
+    const paths = { hbaPath: inData('pg_hba.conf'), identPath: inData('pg_ident.conf'), identityPath: inData('server.pem'), includes };
     const size = { memoryBytes: Number(findPlan(DEFAULT_PLAN)?.memoryBytes), diskTotalBytes: DISK_BYTES, diskFreeBytes: DISK_BYTES };
     await this.write(paths.identityPath, key + certificate);
     await this.write(inData('postgresql.conf'), renderMainConfig({ ...paths, ...size, preloaded: ['pg_stat_statements'] }) + renderSharedConfig());
@@ -210,8 +214,8 @@ export class RawPostgresql {
     });
   }
 
-  private async withClient(host: string, work: (client: Client) => Promise<void>): Promise<void> {
-    const client = new Client({ host, port: PORT, user: 'postgres', password: PASSWORD, database: 'postgres', ssl: { ca: this.authority.certificate, host } });
+  private async withClient(host: string, work: (client: Client) => Promise<void>, database = 'postgres'): Promise<void> {
+    const client = new Client({ host, port: PORT, user: 'postgres', password: PASSWORD, database, ssl: { ca: this.authority.certificate, host } });
     await client.connect();
     try {
       await work(client);
@@ -227,7 +231,7 @@ export class RawPostgresql {
       const stderr = program === 'pg_ctl' ? 'ignore' : 'pipe';
       // libpq looks for a client certificate in the home directory, and the caller's may be closed to this user.
       const env = { ...process.env, HOME: this.root };
-      const child = spawn(join(this.programs, program), [...argv], { stdio: ['ignore', 'ignore', stderr], cwd: this.root, env, ...this.user });
+      const child = spawn(resolvePath(this.programs, program), [...argv], { stdio: ['ignore', 'ignore', stderr], cwd: this.root, env, ...this.user });
       child.stderr?.on('data', (piece: Buffer) => (output += piece.toString()));
       child.once('error', reject);
       child.once('close', (code) => (code === 0 ? resolve() : reject(new Error(`${program} ${argv.join(' ')} ended with ${code}. ${output}`))));
