@@ -1,6 +1,6 @@
 import { readFile } from 'node:fs/promises';
 import type { Socket } from 'node:net';
-import type { ConnectionOptions } from 'node:tls';
+import { type ConnectionOptions, createSecureContext, type SecureContext } from 'node:tls';
 import type { ServerAddress } from '@holdfast/domain';
 import { EngineNodeError } from './node-errors.js';
 
@@ -22,9 +22,20 @@ export class ServerNotProven extends EngineNodeError {
   }
 }
 
+/** Making a context takes longer than a handshake. The limit allows for more clusters than a worker is designed for. */
+const CONTEXTS_MAX = 2_000;
+const contexts = new Map<string, SecureContext>();
+
+const contextTrusting = (authority: string): SecureContext => {
+  const context = contexts.get(authority) ?? createSecureContext({ ca: authority });
+  if (contexts.size >= CONTEXTS_MAX) contexts.clear();
+  contexts.set(authority, context);
+  return context;
+};
+
 /** Returns the TLS options that verify a server; undefined if it has no certificate. */
 export const tlsTo = ({ authority, machine }: Pick<ServerAddress, 'authority' | 'machine'>): ConnectionOptions | undefined =>
-  authority === undefined ? undefined : { ca: authority, host: machine.address };
+  authority === undefined ? undefined : { secureContext: contextTrusting(authority), host: machine.address };
 
 /** Error codes of OpenSSL and Node for a bad certificate or a peer without TLS. */
 const REFUSALS = /^(?:CERT_|HANDSHAKE_(?:NO_SSL_SUPPORT|SSL_ERROR)|DEPTH_ZERO_SELF_SIGNED_CERT|EPROTO|ERR_SSL_|ERR_TLS_|INVALID_|SELF_SIGNED_CERT_IN_CHAIN|UNABLE_TO_)/;

@@ -1,3 +1,4 @@
+import { setTimeout as sleep } from 'node:timers/promises';
 import type { Command, EngineCredentials, EngineNode, Machine, ServiceSpec } from '@holdfast/domain';
 import {
   MIGRATION_SETTINGS, renderHba, renderMainConfig, renderPassfile, renderSharedConfig, SHARED_SETTINGS, sharedSettingsFor, withoutOwnedSettings,
@@ -19,6 +20,8 @@ import { waitFor, whileWriting } from '@holdfast/infra/waiting';
 const LISTEN_TIMEOUT_MS = 60_000;
 /** Each look makes the starting server fork, and shake hands for TLS. */
 const START_POLL_MS = 25;
+const SHORT_START_MS = 1_000;
+const PID_FILE_POLL_MS = 8;
 /** Reading the log costs more than a connection: about twice a second is enough. */
 const LOOKS_PER_LOG_CHECK = 20;
 /** Connections for members of pg_use_reserved_connections, the administrator among them. */
@@ -141,6 +144,7 @@ export class Server {
       throw new WrongNodeState(node.name, 'it has no complete data directory.');
     }
     await this.ensureRunning(node);
+    await whileStarting(node);
     await this.waitUntilAccepting(node, async () => {
       await withKeptSession(node, credentials.superuser, (session) => session.query('select 1'));
     });
@@ -210,6 +214,13 @@ export class Server {
     return node.machine.serviceLog(SERVICE, LOG_TAIL_LINES);
   }
 }
+
+/** Waits out a short start by reading the server's pid file, which takes no time from the server. Its last line is the status. */
+const whileStarting = async ({ machine }: EngineNode): Promise<void> => {
+  for (const end = performance.now() + SHORT_START_MS; performance.now() < end; await sleep(PID_FILE_POLL_MS)) {
+    if (/^(?:ready|standby|stopping)/m.test((await readIfThere(machine, `${LAYOUT.data}/postmaster.pid`)) ?? '')) return;
+  }
+};
 
 const sharedSettingsOf = (node: EngineNode, credentials: EngineCredentials): Promise<Record<string, string>> =>
   withKeptSession(node, credentials.superuser, async (session) => {

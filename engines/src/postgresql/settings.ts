@@ -3,7 +3,7 @@ import {
   type Configured, type EngineCredentials, type EngineNode, type NodeSettings, type ServerIdentity, type SyncPolicy,
 } from '@holdfast/domain';
 import { namesIn } from './spec/parameter-values.js';
-import { CERTIFICATE_FILES, ServerNotProven } from '../kit/connection-checks.js';
+import { CERTIFICATE_FILES, isOnLoopback, ServerNotProven } from '../kit/connection-checks.js';
 import { ParameterRefused, SettingNotInForce } from '../kit/node-errors.js';
 import { waitFor } from '@holdfast/infra/waiting';
 import { renderSyncConfig, synchronousStandbyNames } from './configuration.js';
@@ -141,7 +141,8 @@ export const prepareForUsers = async ({ flavour }: Server, node: EngineNode, cre
     await ensureDatabase(session, application);
   });
   // Includes the template, and so every database created from it later.
-  if (administrator) await inEachDatabase(node, superuser, (session) => ensureAdministratorFunctions(session, administrator, major));
+  if (administrator) await inEachDatabase(node, superuser, (session) => ensureAdministratorFunctions(session, administrator, major), { atOnce: 3 });
+  if (flavour.extensions.length === 0) return;
   await withSession(node, { ...superuser, database: application.database }, async (session) => {
     // Only a superuser may make an extension that the server preloads; replicas get it with the rest of the database.
     for (const name of flavour.extensions) await session.query(`create extension if not exists ${quoteIdentifier(name)} schema public`);
@@ -263,11 +264,18 @@ export const certify = async (server: Server, node: EngineNode, identity: Server
   return true;
 };
 
+/** Programs of this computer, which all its local machines share. */
+const encryptingPrograms = new Set<string>();
+
 /** A server that was built without TLS names no ciphers. */
 const canEncrypt = async (server: Server, node: EngineNode): Promise<boolean> => {
+  const postgres = await server.program(node, 'postgres');
+  if (isOnLoopback(node) && encryptingPrograms.has(postgres)) return true;
   const script = '"$1" --describe-config | grep "^ssl_ciphers"';
-  const { stdout } = await node.machine.run({ argv: ['sh', '-c', script, 'sh', await server.program(node, 'postgres')], timeoutMs: TOOL_TIMEOUT_MS });
-  return !stdout.includes('\tnone\t');
+  const { stdout } = await node.machine.run({ argv: ['sh', '-c', script, 'sh', postgres], timeoutMs: TOOL_TIMEOUT_MS });
+  if (stdout.includes('\tnone\t')) return false;
+  if (isOnLoopback(node)) encryptingPrograms.add(postgres);
+  return true;
 };
 
 const waitUntilShown = async (node: EngineNode, { certificate }: ServerIdentity, { superuser }: EngineCredentials): Promise<void> => {

@@ -3,6 +3,7 @@ import { Socket } from 'node:net';
 import { TLSSocket } from 'node:tls';
 import pg from 'pg';
 import { messageOf, type ServerAddress } from '@holdfast/domain';
+import { allEnded } from '@holdfast/infra/waiting';
 import { ServerNotProven, tlsTo, unprovenOr, withAnswerLimit } from '../kit/connection-checks.js';
 import { NodeNotAnswering } from '../kit/node-errors.js';
 import { ADDRESS_UNREACHABLE_CODES } from '@holdfast/infra/networks';
@@ -180,18 +181,24 @@ export const TAKES_CONNECTIONS = `datallowconn and datconnlimit <> -2 and pg_enc
 /** Whether a name from the server had bytes that are not UTF-8. It can be shown, but not sent back. */
 export const isGarbled = (name: string): boolean => name.includes('\uFFFD');
 
-/** Does the same in each database that takes connections, one after the other. One that is dropped meanwhile is left out. */
-export const inEachDatabase = async (node: ServerAddress, login: Login, work: (session: Session) => Promise<void>, options?: ConnectOptions): Promise<void> => {
+/** Does the same in each database that takes connections, by default one after the other. One that is dropped meanwhile is left out. */
+export const inEachDatabase = async (
+  node: ServerAddress,
+  login: Login,
+  work: (session: Session) => Promise<void>,
+  { atOnce = 1, ...options }: ConnectOptions & { readonly atOnce?: number } = {},
+): Promise<void> => {
   const databases = await withSession(node, login, (session) =>
     session.query<{ datname: string }>(`select datname from pg_database where ${TAKES_CONNECTIONS} order by datname`),
   );
-  for (const { datname: database } of databases) {
+  const inDatabase = async ({ datname: database }: { datname: string }): Promise<void> => {
     try {
       await withSession(node, { ...login, database }, work, options);
     } catch (error) {
       if (errorCode(error) !== SQLSTATE.undefinedDatabase) throw error;
     }
-  }
+  };
+  while (databases.length > 0) await allEnded(databases.splice(0, atOnce).map(inDatabase));
 };
 
 /** Substitutes values as literals, whose types the server infers as it does for parameters. */
