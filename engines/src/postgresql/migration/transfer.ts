@@ -38,6 +38,9 @@ const LEFT_OUT = '(COMMENT - )?EVENT TRIGGER|USER MAPPING|COMMENT - EXTENSION|AC
 /** Entries that come last, and whose failure loses no rows. */
 const LAST = 'ACL|DEFAULT ACL|COMMENT|MATERIALIZED VIEW DATA';
 
+/** Runs a program with a large output buffer and pipe (1031 is F_SETPIPE_SZ). Otherwise every 4 KiB would wake the processes after it. */
+const WIDELY = `perl -e 'fcntl STDOUT, 1031, 1 << 20; exec @ARGV or exit 127' stdbuf --output=256K`;
+
 /**
  * The scripts get the connections and programs from the environment, and all else as arguments. The dump is never SQL for psql, whose commands the
  * source could forge; psql takes none from `-c` or from COPY's data.
@@ -50,8 +53,8 @@ const SCRIPTS = {
   restore: '"$BIN/pg_restore" -w --no-tablespaces -d "$TARGET" "$@" definitions',
   smallTables: '"$BIN/pg_dump" -w -Fc -Z0 --section=data --snapshot="$SNAPSHOT" -d "$SOURCE" "$@" | "$BIN/pg_restore" -w --exit-on-error -d "$TARGET"',
   rows: `begin="begin isolation level repeatable read read only; set transaction snapshot '$SNAPSHOT'"
-    "$BIN/psql" -Xqw -v ON_ERROR_STOP=1 -d "$SOURCE" -c "$NO_TIMEOUT" -c "$begin" -c "$1" |
-    "$BIN/psql" -Xqw -v ON_ERROR_STOP=1 -d "$TARGET" -1 -c "$2" -c "$3"`,
+    ${WIDELY} "$BIN/psql" -Xqw -v ON_ERROR_STOP=1 -d "$SOURCE" -c "$NO_TIMEOUT" -c "$begin" -c "$1" |
+    stdbuf --input=256K "$BIN/psql" -Xqw -v ON_ERROR_STOP=1 -d "$TARGET" -1 -c "$2" -c "$3"`,
   analyze: '"$BIN/psql" -Xqw -d "$TARGET" -c "set client_min_messages = error" -c analyze',
 } as const;
 
@@ -126,7 +129,9 @@ const environmentOf = async (server: Server, job: MigrationJob, { database, enco
   const login = { host: target.machine.address, port: target.port, user: nameOf(job), dbname: databaseOn(job, 'target', database) };
   const sortMemory = `maintenance_work_mem=${Math.floor(Math.min(Math.max(target.memoryBytes / 4 / jobs / MIB, 64), 1024))}MB`;
   // With two cores, an index is built faster without parallel workers.
-  const settings = [...VALUE_SETTINGS, 'synchronous_commit=off', sortMemory, ...(jobs > 2 ? [] : ['max_parallel_maintenance_workers=0'])];
+  const workers = jobs > 2 ? [] : ['max_parallel_maintenance_workers=0'];
+  // Without writing behind, the load would stand still while each checkpoint flushes it.
+  const settings = [...VALUE_SETTINGS, 'synchronous_commit=off', 'backend_flush_after=2MB', sortMemory, ...workers];
   return {
     BIN: (await server.program(target, '')).slice(0, -1),
     SOURCE: sourceConninfo(job, database, {}, VALUE_SETTINGS),
