@@ -3,6 +3,7 @@ import { afterAll, beforeAll, expect, it, jest } from '@jest/globals';
 import type { BackupJob, EngineNode, LogArchiving, ServerBackup } from '@holdfast/domain';
 import { PostgresqlEngine, type PostgresqlFlavour } from '@holdfast/engines/postgresql';
 import { holdsSoon } from '../support/holds-soon.js';
+import { PowerCutDisk } from '../support/power-cut-disk.js';
 import { folderRepository, type TestRepository } from '../support/repositories.js';
 import { ask, TEST_TIMEOUT_MS } from './engine-postgresql.context.js';
 import { POSTGRESQL_CREDENTIALS as credentials, postgresqlHarness } from './engine-postgresql.harness.js';
@@ -128,4 +129,16 @@ it.each(['primary', 'replica'])('backs up a %s for longer than a slot keeps WAL,
   const byHand = 'mkdir by-hand && tar -xf - -C by-hand && ls by-hand/pg_wal; rm -r by-hand';
   for (const object of outcome.value.objects.slice(0, 1)) await job.repository.get(object, { argv: ['sh', '-c', `{ ${byHand}; } > unpacked`] }, job);
   expect((await node.machine.readFile('unpacked')).split('\n')).toEqual(expect.arrayContaining(files.slice(0, -1)));
+});
+
+it('has restored data on the disk when it returns', async () => {
+  const node = await harness.createNode('cut');
+  const disk = new PowerCutDisk(node.machine.dataDirectory);
+  try {
+    await installWithCertificate(engine, node);
+    await engine.backups.restore({ ...(await jobOn(node)), chain: [await engine.backups.take({ ...(await jobOn(primary)), prefix: 'cut/' })] });
+    expect(disk.lostByPowerCut('pgdata')).toEqual([]);
+  } finally {
+    disk.remove();
+  }
 });

@@ -27,6 +27,9 @@ const FREE_BYTES_MIN = 4 * SEGMENT_BYTES;
 
 const STREAM_SCRIPT = 'LC_ALL=C perl stream.pl "$@" 2> errors || { status=$?; cat errors >&2; exit $status; }';
 
+/** pg_basebackup would otherwise make two system calls for every 32 KiB. */
+const BUFFERED = ['stdbuf', '--output=256K'];
+
 /** How the server refuses an incremental backup. From basebackup_incremental.c and walsummarizer.c. */
 const NOT_INCREMENTAL = /ERROR: .*(?:WAL summar|manifest)/;
 
@@ -73,14 +76,17 @@ const take = async (server: Server, job: Take, folder: string): Promise<ServerBa
   const ask = <T>(label: string, work: (session: Session) => Promise<T>): Promise<T> =>
     once(label, () => withSession(node, credentials.superuser, work, { queryTimeoutMs: CHECKPOINT_TIMEOUT_MS }));
   const { bytes, isSummarized, used, ...source } = await ask('start', (session) => prepare(server, job, session));
-  const conninfo = conninfoOf({ ...upstreamSettings(node, node, credentials), nodeName: 'pg_basebackup' }, {}, ['wal_sender_timeout=0']);
-  const command = [await server.program(node, 'pg_basebackup'), '--dbname', conninfo, '--pgdata=-', '--format=tar', '--checkpoint=fast', '--no-password'];
+  const { authorityPath: _, ...own } = upstreamSettings(node, node, credentials);
+  // See `renderHba`. A node that an earlier release has configured may insist on TLS.
+  const conninfo = `${conninfoOf({ ...own, nodeName: 'pg_basebackup' }, {}, ['wal_sender_timeout=0'])} sslmode=allow`;
+  const program = [...BUFFERED, await server.program(node, 'pg_basebackup')];
+  const command = [...program, '--dbname', conninfo, '--pgdata=-', '--format=tar', '--checkpoint=fast', '--no-password'];
   const argv = ['bash', '-c', STREAM_SCRIPT, 'bash', pathOn(node, LAYOUT.data), await server.program(node, 'psql'), ...command] as const;
   await node.machine.writeFile(`${folder}/stream.pl`, BACKUP_STREAM);
   const stream = (...options: string[]): Promise<StoredObject> =>
     repository.put(
       `${prefix}base.tar`,
-      { argv: [...argv, ...options], env: ownClientEnvironment(node, credentials), cwd: folder },
+      { argv: [...argv, ...options], env: { ...ownClientEnvironment(node, credentials), PGREQUIREAUTH: 'scram-sha-256' }, cwd: folder },
       { signal, onProgress: ({ doneBytes }) => onProgress?.({ doneBytes, ...(options.length === 0 ? { totalBytes: Math.max(bytes, doneBytes) } : {}) }) },
     ).catch(explainLostSlot(node));
   const increment = isSummarized && parent && detailsOf(parent).system === source.system ? await once('increment', () => tryIncremental(job, parent, folder, stream)) : undefined;

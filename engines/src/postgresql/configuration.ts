@@ -221,7 +221,9 @@ export const renderHba = (credentials: EngineCredentials, networks: readonly str
       `${host} all all ${network} scram-sha-256`,
     ];
   });
-  return ['# Written by Holdfast; changes are overwritten.', ...rules, ''].join('\n');
+  // A node's backup reads from its own server. Those bytes never reach a network, and TLS would take a tenth of the backup's processor time.
+  const own = `hostnossl replication ${replication} samehost scram-sha-256`;
+  return ['# Written by Holdfast; changes are overwritten.', own, ...rules, ''].join('\n');
 };
 
 /** The replication user's password for any upstream, so that a new upstream needs no new file. */

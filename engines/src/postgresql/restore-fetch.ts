@@ -41,10 +41,11 @@ number_of() { high=@{1#????????}; number=$((0x@{high%????????} * ${2 ** 32 / SEG
 lines() { dd if="$list" bs=$width skip="$1" count="$2" status=none; }
 
 # download BATCH INDEX: gets what is missing of the batch from that segment on, in the background. Does nothing during another download of it.
+# It yields the processor to the replay, which is one process.
 download() (
   mkdir -p "ahead/$1" && cd "ahead/$1" && exec 5> lock && flock -n 5 || exit
   set -- $(lines "$2" $((($1 + 1) * size - $2)) | while read -r file name; do [ -e "$file" ] || echo "@{name##*/} $file"; done)
-  [ $# = 0 ] || timeout -v $((300 + 30 * $#)) "$repository" pull-all "$folder" "$@" < /dev/null > /dev/null 2> errors &
+  [ $# = 0 ] || nice -n 10 timeout -v $((300 + 30 * $#)) "$repository" pull-all "$folder" "$@" < /dev/null > /dev/null 2> errors &
 )
 
 list=$PWD/segments

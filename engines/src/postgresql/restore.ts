@@ -49,6 +49,7 @@ export const restore = async (server: Server, job: RestoreJob): Promise<void> =>
       await machine.writeFile(LAYOUT.sharedConfig, renderSharedConfig(limits), { mode: 0o600 });
     }
     await sandbox.stop();
+    await sandbox.run('initdb', '--sync-only', '--pgdata', sandbox.data);
     await machine.writeFile(LAYOUT.restored, order);
     await renameDirectory(node, `${LAYOUT.sandbox}/data`, LAYOUT.data);
   });
@@ -75,7 +76,8 @@ const withRestored = <T>(server: Server, job: RestoreJob, purpose: 'restore' | '
     const { node, chain, at } = job;
     refuseIfImpossible(job);
     const run = async (watched: RestoreJob, sizes: Record<string, string> = {}): Promise<T> => {
-      const settings = { ...roomForPrepared(job, PREPARED_TRANSACTIONS_MIN), ...sizes, fsync: purpose === 'restore' ? 'on' : 'off' };
+      // With fsync, the server would write every replayed segment to the disk, and wait for that. After a reboot the work starts again anyway.
+      const settings = { ...roomForPrepared(job, PREPARED_TRANSACTIONS_MIN), ...sizes, fsync: 'off' };
       const sandbox = new Sandbox(server, watched, folder, settings);
       const replay = at === undefined ? undefined : await once('plan', () => prepareReplay(sandbox, watched, at));
       await unpack(sandbox, watched);

@@ -1,5 +1,5 @@
 /** Bytes that are sealed for one start of rclone. Two such groups are in memory at a time. */
-const GROUP_BYTES_MAX = 256 * 2 ** 20;
+const GROUP_BYTES_MAX = 512 * 2 ** 20;
 
 /**
  * `push-all` and `pull-all` of the repository's program (see program-script.ts). `@{` stands for the shell's `${`.
@@ -52,9 +52,11 @@ finish_alone() {
 on_names() { printf '%s\n' "@{names[@]}" | "@{rclone[@]}" "$@" --no-traverse --files-from-raw - --checkers 16 2> /dev/null; }
 together=(--no-check-dest --ignore-checksum --transfers 16 --buffer-size 0)
 
+# With pipes of 1 MiB (1031 is F_SETPIPE_SZ).
+wide_age() { perl -e 'fcntl $_, 1031, 1 << 20 for *STDIN, *STDOUT; exec @ARGV or exit 127' "$age_bin/age" "$1" -i "$here/key"; }
 seal() {
   local name=$prefix@{names[$1]}
-  { compress file < "@{files[$1]}" | "$age_bin/age" -e -i "$here/key" > "$staged/@{names[$1]}"; } 2> /dev/null && [ -e "@{files[$1]}" ]
+  { compress file --single-thread < "@{files[$1]}" | wide_age -e > "$staged/@{names[$1]}"; } 2> /dev/null && [ -e "@{files[$1]}" ]
 }
 upload_group() {
   local at
@@ -98,7 +100,7 @@ push_together() {
 
 unseal() {
   local name=$prefix@{names[$1]} sealed=$staged/@{names[$1]}
-  { "$age_bin/age" -d -i "$here/key" < "$sealed" | expand file > "$sealed+"; } 2> /dev/null && mv -fT -- "$sealed+" "@{files[$1]}" && finished "$1"
+  { wide_age -d < "$sealed" | expand file > "$sealed+"; } 2> /dev/null && mv -fT -- "$sealed+" "@{files[$1]}" && finished "$1"
 }
 # Only what decrypts to its last byte counts, so rclone's own result does not matter.
 pull_together() {
@@ -112,7 +114,7 @@ pull_together() {
 
 move_batch() {
   read_batch "$@"
-  [ -z "$rclone_bin" ] || [ $# = 0 ] || "@{action%-all}_together"
+  [ -z "$rclone_bin" ] || [ $# = 0 ] || { without_io_threads; "@{action%-all}_together"; }
   finish_alone
 }
 `.replaceAll('@{', '${');

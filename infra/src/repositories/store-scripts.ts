@@ -15,21 +15,19 @@ const SEALED = `
 label() { printf '\\x50\\x2a\\x4d\\x18\\x40\\0\\0\\0'; echo "$cluster $name $1" | sha256sum | head -c 64; }
 # An output pipe of 1 MiB (1031 is F_SETPIPE_SZ) saves most switches between its two processes.
 widely() { perl -e 'fcntl STDOUT, 1031, 1 << 20; exec @ARGV or exit 127' "$@"; }
+# From 1.5.4 on, zstd has threads for I/O, which only cost time when other processes work beside it. Asking takes a process, so only long work does.
+zstd=("$age_bin/zstd" -q)
+without_io_threads() { ! "\${zstd[@]}" --no-asyncio -V < /dev/null &> /dev/null || zstd+=(--no-asyncio); }
 compress() {
-  local zstd=("$age_bin/zstd" -q -1 -T2)
-  if [[ $1 = stream-* ]]; then
-    # From 1.5.4 on it has threads for I/O, which only cost time between pipes.
-    ! "$age_bin/zstd" --no-asyncio -V < /dev/null &> /dev/null || zstd+=(--no-asyncio)
-    zstd=(widely "\${zstd[@]}")
-  fi
-  label "$1" && "\${zstd[@]}"
+  [[ $1 != stream-* ]] || { without_io_threads; zstd=(widely "\${zstd[@]}"); }
+  label "$1" && "\${zstd[@]}" -1 "\${2:--T2}"
 }
 expand() {
   local found wanted
   # A tool that is killed here must not make the object count as damaged.
   found=$(head -c 72 | base64) && wanted=$(label "$1" | base64) || return
   [ "$found" = "$wanted" ] || { echo 'It holds the content of another object.' >&2; return 1; }
-  "$age_bin/zstd" -q -d
+  "\${zstd[@]}" -d
 }
 store_write() {
   {

@@ -83,15 +83,20 @@ for file in "$libraries"/ld-linux-*.so.*; do loader=$file; done
 exec "$loader" --argv0 "$self" --library-path "$libraries" "$here/../programs/$(basename "$self")" "$@"
 `;
 
+/** Starts no process unless it must: some programs run for every log segment. */
+const FIND_ROOT = `self=$0
+case $self in /*/bin/*) [ ! -L "$self" ] && [ ! -L "\${self%/*}" ] ;; *) false ;; esac || self=$(readlink -f "$0")
+root=\${self%/*/*}`;
+
 const LOADER_STARTER = `#!/bin/sh
-root=$(dirname "$(dirname "$(readlink -f "$0")")")
+${FIND_ROOT}
 for folder in "$root"/usr/lib/*-linux-*; do libraries=$folder; done
 for file in "$libraries"/ld-linux-*.so.*; do loader=$file; done
 exec "$loader" --library-path "$libraries" "$root/PROGRAM
 `;
 
 const STARTER = `#!/bin/sh
-root=$(dirname "$(dirname "$(readlink -f "$0")")")
+${FIND_ROOT}
 for folder in "$root"/usr/lib/*-linux-* "$root"/lib/*-linux-*; do
   [ -d "$folder" ] && LD_LIBRARY_PATH="$folder\${LD_LIBRARY_PATH:+:$LD_LIBRARY_PATH}"
 done
