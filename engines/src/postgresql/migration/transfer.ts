@@ -129,9 +129,7 @@ const environmentOf = async (server: Server, job: MigrationJob, { database, enco
   const login = { host: target.machine.address, port: target.port, user: nameOf(job), dbname: databaseOn(job, 'target', database) };
   const sortMemory = `maintenance_work_mem=${Math.floor(Math.min(Math.max(target.memoryBytes / 4 / jobs / MIB, 64), 1024))}MB`;
   // With two cores, an index is built faster without parallel workers.
-  const workers = jobs > 2 ? [] : ['max_parallel_maintenance_workers=0'];
-  // Without writing behind, the load would stand still while each checkpoint flushes it.
-  const settings = [...VALUE_SETTINGS, 'synchronous_commit=off', 'backend_flush_after=2MB', sortMemory, ...workers];
+  const settings = [...VALUE_SETTINGS, 'synchronous_commit=off', sortMemory, ...(jobs > 2 ? [] : ['max_parallel_maintenance_workers=0'])];
   return {
     BIN: (await server.program(target, '')).slice(0, -1),
     SOURCE: sourceConninfo(job, database, {}, VALUE_SETTINGS),
