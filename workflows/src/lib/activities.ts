@@ -1,8 +1,8 @@
 import type { StepProblem } from '@holdfast/domain';
 import type { Duration } from '@temporalio/common';
 import {
-  ActivityCancellationType, ActivityFailure, ApplicationFailure, CancellationScope, CancelledFailure, isCancellation, patched, proxyActivities,
-  proxyLocalActivities, sleep, TimeoutFailure,
+  ActivityCancellationType, ActivityFailure, ApplicationFailure, CancellationScope, CancelledFailure, isCancellation, patched, proxyActivities, sleep,
+  TimeoutFailure,
 } from '@temporalio/workflow';
 import { FINAL_FAILURES } from '../contracts/activity-context.js';
 import type { AnswerInRun, JournalActivities, StepContext } from '../contracts/index.js';
@@ -69,22 +69,8 @@ export const HOST_AWAY = 'host-away';
 
 const unbound = proxyActivities<Record<string, (...args: unknown[]) => Promise<unknown>>>({ startToCloseTimeout: '1m' });
 
-const local = proxyLocalActivities<Record<string, (...args: unknown[]) => Promise<unknown>>>({
-  startToCloseTimeout: '5s',
-  cancellationType: ActivityCancellationType.WAIT_CANCELLATION_COMPLETED,
-  retry: { maximumAttempts: 1 },
-});
-
 /** Retries the activity until it succeeds. Throws on a non-retryable failure, an unknown outcome or cancellation. */
 const callInRounds = async (name: string, startToCloseTimeout: string, context: StepContext, rest: unknown[], watch: StepWatch): Promise<unknown> => {
-  // Recording takes less time than a round trip to Temporal, so it is first tried as a local activity.
-  if (name === 'recordFacts' && patched('facts-recorded-locally')) {
-    try {
-      return expectAnswer(name, context, await local[name]?.(contextFor(name, context), ...rest));
-    } catch (error) {
-      if (isCancellation(error) || isFinal(error)) throw error;
-    }
-  }
   for (let round = 0; ; round += 1) {
     const { attempts, firstPauseMs } = ROUNDS[Math.min(round, ROUNDS.length - 1)] ?? ROUNDS[0];
     if (round > 0) await sleep(firstPauseMs, { summary: `Pause before ${name} is retried` });
