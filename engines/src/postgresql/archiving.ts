@@ -31,7 +31,7 @@ const FLUSH_POLL_MS = 100;
  * Files: `next` is the number of the first segment that is not shipped; `problem` says why the last round failed; `marked` holds the last mark's
  * time, segment and snapshot; `flush` asks for a mark at once, and is renamed to `flushed` after the attempt. `@{` stands for the shell's `${`.
  */
-const SHIPPER_SCRIPT = String.raw`# Written by Holdfast. Archives WAL: see docs/reference/engines/postgresql.md.
+export const SHIPPER_SCRIPT = String.raw`# Written by Holdfast. Archives WAL: see docs/reference/engines/postgresql.md.
 cd ${FOLDER} || exit
 wal=../${LAYOUT.data}/pg_wal size=${SEGMENT_BYTES}
 slot="from pg_replication_slots where slot_name = '${SLOT}'"
@@ -40,6 +40,13 @@ slot_segment="select div(restart_lsn - '0/0', $size) $slot"
 
 # When clients hold all connections, one for replication is still free.
 sql() { timeout 60 "$PSQL" -XAtqw -F ' ' -c "$1" 2>/dev/null || timeout 60 "$PSQL" -XAtqw -F ' ' -c "$1" -d replication=database; }
+# Bash's arithmetic would run commands that a server puts into its answer.
+numbers() {
+  local answer
+  answer=$(sql "$1") || return
+  [[ $answer =~ ^[0-9A-Fa-ft\ ]*$ ]] || { echo 'The server sent an unexpected response.' >&2; return 1; }
+  echo "$answer"
+}
 save() { echo "$2" > "$1.new"; mv "$1.new" "$1"; }
 push() { timeout -v 300 "$REPOSITORY" push "log/$system/$1" "$2"; }
 advance() {
@@ -51,7 +58,7 @@ advance() {
 # A replica's failures are logged, but must not count as problems once it is promoted.
 follow() {
   [[ $(< ../${LAYOUT.upstreamConfig}) =~ host=\'\'([^\']+)\'\'\ port=\'\'([0-9]+) ]]
-  next=$(PGHOST=@{BASH_REMATCH[1]} PGPORT=@{BASH_REMATCH[2]} sql "$slot_segment")
+  next=$(PGHOST=@{BASH_REMATCH[1]} PGPORT=@{BASH_REMATCH[2]} numbers "$slot_segment")
   [[ -z $next ]] || advance "$next"
 }
 
@@ -60,7 +67,7 @@ read_history() {
   timelines=() starts=(0)
   if ((16#$timeline > 1)); then
     while read -r parent lsn _; do
-      [[ $parent =~ ^[0-9]+$ ]] || continue
+      [[ $parent =~ ^[0-9]+$ && $lsn =~ ^[0-9A-F]+/[0-9A-F]+$ ]] || continue
       timelines+=("$parent") starts+=($((16#@{lsn%/*} << 32 | 16#@{lsn#*/})))
     done < "$wal/$timeline.history"
   fi
@@ -125,7 +132,7 @@ mark() {
   [[ ! -e marked ]] || read -r time last seen < marked
   [[ -e flushing ]] || ((now - time >= 45000 || now < time)) || return 0
   if [[ $seen != "$timeline $snapshot" ]]; then
-    last=$(sql "select div(pg_switch_wal() - '0/1'::pg_lsn, $size) where pg_walfile_name(pg_current_wal_lsn()) like '$timeline%'")
+    last=$(numbers "select div(pg_switch_wal() - '0/1'::pg_lsn, $size) where pg_walfile_name(pg_current_wal_lsn()) like '$timeline%'")
     [[ -n $last ]]
     ship_before $((last + 1))
   fi
@@ -137,21 +144,21 @@ mark() {
 }
 
 round() {
-  state=$(sql "select pg_is_in_recovery(), exists(select $former_slot), ($slot_segment and wal_status <> 'lost')")
+  state=$(numbers "select pg_is_in_recovery(), exists(select $former_slot), ($slot_segment and wal_status <> 'lost')")
   read -r is_replica has_former kept <<< "$state"
   if [[ $has_former == t ]]; then
     sql "select pg_drop_replication_slot(slot_name) $slot;
          select pg_copy_physical_replication_slot(slot_name, '${SLOT}') $former_slot and wal_status <> 'lost';
          select pg_drop_replication_slot(slot_name) $former_slot" > /dev/null
-    kept=$(sql "$slot_segment")
+    kept=$(numbers "$slot_segment")
   fi
   if [[ -z $kept ]]; then
     sql "select pg_drop_replication_slot(slot_name) $slot; select pg_create_physical_replication_slot('${SLOT}', true)" > /dev/null
-    kept=$(sql "$slot_segment")
+    kept=$(numbers "$slot_segment")
   fi
   if [[ $is_replica == t ]]; then rm -f leading problem marked; follow; return; fi
   : > leading
-  state=$(sql "select system_identifier, left(pg_walfile_name(pg_current_wal_lsn()), 8), div(pg_current_wal_flush_lsn() - '0/0', $size),
+  state=$(numbers "select system_identifier, left(pg_walfile_name(pg_current_wal_lsn()), 8), div(pg_current_wal_flush_lsn() - '0/0', $size),
                       floor(extract(epoch from now()) * 1000), md5(pg_current_snapshot()::text) from pg_control_system()")
   read -r system timeline current now snapshot <<< "$state"
   # A new slot may begin after segments that are still there. A former primary may have shipped more than this node has received.
@@ -192,6 +199,8 @@ export const ownClientEnvironment = (node: EngineNode, { replication: { user } }
   return {
     ...{ PGHOST: machine.address, PGPORT: String(node.port), PGUSER: user, PGDATABASE: 'postgres', PGPASSFILE: pathOn(node, LAYOUT.passfile) },
     ...{ PGAPPNAME: OWN_APPLICATION_NAME, PGCONNECT_TIMEOUT: '5', PGOPTIONS: ownOptions({ isUnprivileged: true }) },
+    // Whoever has taken the port of a stopped server must not be sent the password. libpq ignores this before version 16.
+    PGREQUIREAUTH: 'scram-sha-256',
     ...(checksServer ? { PGSSLMODE: 'verify-full', PGSSLROOTCERT: pathOn(node, CERTIFICATE_FILES.authority) } : {}),
   };
 };
