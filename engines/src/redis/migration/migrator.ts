@@ -18,9 +18,7 @@ import {
   closeTarget, follows, type Link, onReplicas, prepareWayBack, readLink, relayFor, relayMessages, removeRelays, restoreSettings, startRelay, unconnected, undoWayBack, whyIncomplete,
 } from './links.js';
 import { mayFence, validate } from './prechecks.js';
-import {
-  ask, type Command, errorIn, INFO, isFenced, type Job, mebibytes, onTarget, otherThan, type Reply, type SideState, sideStateIn, stateOf, TITLES, tryOnSource,
-} from './sides.js';
+import { ask, type Command, errorIn, INFO, isFenced, type Job, mebibytes, onTarget, otherThan, type SideState, sideStateIn, stateOf, TITLES, tryOnSource } from './sides.js';
 
 const CATCH_UP_MS = 10_000;
 /** A replica tries to connect at once, and then each second. */
@@ -32,9 +30,6 @@ const RECONNECT_POLL_MS = 200;
  * replica of an address where nothing listens. It then refuses writes without a time limit, and neither expires nor evicts keys, so its offset stands still.
  */
 export class RedisMigrator implements Migrator {
-  /** The source's state directly after its fence, which saves `drain` a call while clients wait. */
-  private readonly justFenced = new WeakMap<Job, SideState>();
-
   constructor(private readonly server: Server) {}
 
   validate(job: Job, wanted: MigrationMethod | undefined): Promise<Validation> {
@@ -75,11 +70,7 @@ export class RedisMigrator implements Migrator {
   async fence(job: MigrationJob, side: Side): Promise<void> {
     const state = await stateOf(job, side);
     if (follows(job, side, state)) return;
-    if (side === 'source') {
-      const fenced = await fenceSource(job, state);
-      if (fenced !== undefined) this.justFenced.set(job, fenced);
-      return;
-    }
+    if (side === 'source') return fenceSource(job, state);
     if (state.isMigrating) return;
     // With this role, the starter keeps the node from replacing its replicas' data after a power failure.
     await saveRole(job.target, { role: 'fenced', position: positionOf(state) });
@@ -93,9 +84,7 @@ export class RedisMigrator implements Migrator {
     const to = otherThan(from);
     let seen = '';
     const look = async (): Promise<string | undefined> => {
-      const known = from === 'source' ? this.justFenced.get(job) : undefined;
-      this.justFenced.delete(job);
-      const [fenced, other] = await Promise.all([known ?? stateOf(job, from), stateOf(job, to)]);
+      const [fenced, other] = await Promise.all([stateOf(job, from), stateOf(job, to)]);
       if (!isFenced(fenced) || fenced.info.get('slave_read_only') === '0') throw new MigrationRefused(`${TITLES[from]} still accepts writes despite the fence. Find out who changed its role or replica-read-only.`);
       seen = `It is at ${positionOf(other)}, and the fenced side at ${positionOf(fenced)}.`;
       if (other.role !== 'replica' || other.loading || positionOf(other) !== positionOf(fenced)) return undefined;
@@ -196,21 +185,17 @@ const readUntil = async <T>({ signal }: Job, read: () => Promise<T>, isWanted: (
   }
 };
 
-const point = (job: Job, side: Side, upstream: 'relay' | 'nobody'): Promise<unknown> =>
+const point = (job: Job, side: Side, upstream: 'relay' | 'nobody'): Promise<void> =>
   side === 'target' ? closeTarget(job, upstream) : changeSource(job, [replicaOf(upstream === 'relay' ? relayFor(job, side) : NOBODY)]);
 
-/**
- * Runs commands on the source, and saves its configuration, so that it keeps its role over a restart. The commands in `besides` may fail.
- * Returns the replies to those.
- */
-const changeSource = async (job: Job, commands: readonly Command[], besides: readonly Command[] = []): Promise<Reply[]> => {
+/** Runs commands on the source, and saves its configuration, so that it keeps its role over a restart. The commands in `besides` may fail. */
+const changeSource = async (job: Job, commands: readonly Command[], besides: readonly Command[] = []): Promise<void> => {
   const replies = await tryOnSource(job, [...commands, ...besides, ['CONFIG', 'REWRITE']]);
   const errors = replies.map(errorIn);
   const refused = commands.findIndex((_, at) => errors[at] !== undefined);
   if (refused >= 0) throw new Error(`The source refuses ${String(commands[refused]?.[0])}: ${errors[refused]}`);
   const unsaved = errors.at(-1);
   if (unsaved !== undefined) job.log({ side: 'source', level: 'warning', text: `The source has not saved its role, and a restart would change it: ${unsaved}` });
-  return replies.slice(commands.length, -1);
 };
 
 const requireOurs = (job: Job, state: SideState): void => {
@@ -218,17 +203,13 @@ const requireOurs = (job: Job, state: SideState): void => {
   throw new MigrationRefused('The source has become a replica of another server, perhaps by a failover. Cancel the migration, and configure it with the address of the new primary.');
 };
 
-/** Returns the source's state afterwards, if it is known. */
-const fenceSource = async (job: MigrationJob, state: SideState): Promise<SideState | undefined> => {
+const fenceSource = async (job: MigrationJob, state: SideState): Promise<void> => {
   requireOurs(job, state);
   if (job.method === 'offline' && !(await mayFence(job))) {
-    job.log({ side: 'source', level: 'warning', text: 'The source refuses REPLICAOF, so it is not fenced. Its clients must have been stopped.' });
-    return undefined;
+    return job.log({ side: 'source', level: 'warning', text: 'The source refuses REPLICAOF, so it is not fenced. Its clients must have been stopped.' });
   }
   // No client can write any more. They are disconnected so that they connect to the other side.
-  const disconnect = ['normal', 'pubsub'].map((type) => ['CLIENT', 'KILL', 'TYPE', type, 'SKIPME', 'yes']);
-  const info = (await changeSource(job, [replicaOf(NOBODY)], [...disconnect, INFO])).at(-1);
-  return errorIn(info) === undefined ? sideStateIn(info) : undefined;
+  await changeSource(job, [replicaOf(NOBODY)], ['normal', 'pubsub'].map((type) => ['CLIENT', 'KILL', 'TYPE', type, 'SKIPME', 'yes']));
 };
 
 const openSource = async (job: Job): Promise<void> => {
