@@ -88,7 +88,7 @@ describe('retuning', () => {
     expect(first?.tunedFor).toEqual(tunedFor(64, 32));
     expect(first?.changes).toEqual([
       { name: 'maxmemory', before: '805306368', after: '23892mb' },
-      { name: 'client-output-buffer-limit', before: 'replica 256mb 64mb 60', after: 'replica 7996mb 0 0' },
+      { name: 'client-output-buffer-limit', before: 'replica 256mb 0 0', after: 'replica 7996mb 0 0' },
     ]);
   });
 

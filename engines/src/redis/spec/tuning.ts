@@ -16,14 +16,16 @@ const dataBytesMax = (memoryBytes: number): number => Math.floor(memoryBytes * 0
 
 const megabytes = (bytes: number): string => `${Math.floor(bytes / MIB)}mb`;
 
+/** Holds the writes during a full copy. A soft limit would end every copy that takes longer than its seconds. */
+const replicaBufferLimit = (memoryBytes: number): string => `replica ${megabytes(Math.max(memoryBytes / 8, 256 * MIB))} 0 0`;
+
 export const settingsFor = ({ memoryBytes, tunedFor }: ServerSize): TunedSettings => {
   if (tunedFor === undefined) {
     return {
       maxmemory: String(dataBytesMax(memoryBytes)),
       // For briefly disconnected replicas: a sixteenth of the memory, between the server's default and half a gigabyte.
       'repl-backlog-size': String(Math.floor(Math.min(Math.max(memoryBytes / 16, MIB), 512 * MIB))),
-      // The server's default.
-      'client-output-buffer-limit': 'replica 256mb 64mb 60',
+      'client-output-buffer-limit': replicaBufferLimit(memoryBytes),
     };
   }
   // Every replica holds all of its primary's data and may take over, so the cluster's smallest machine decides. The backlog counts as data.
@@ -31,8 +33,7 @@ export const settingsFor = ({ memoryBytes, tunedFor }: ServerSize): TunedSetting
   return {
     maxmemory: megabytes(dataBytesMax(least)),
     'repl-backlog-size': megabytes(Math.max(least / 32, MIB)),
-    // Holds the writes during a full copy. A soft limit would end every copy that takes longer than its seconds.
-    'client-output-buffer-limit': `replica ${megabytes(Math.max(memoryBytes / 8, 256 * MIB))} 0 0`,
+    'client-output-buffer-limit': replicaBufferLimit(memoryBytes),
   };
 };
 
