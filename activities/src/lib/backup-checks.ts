@@ -12,6 +12,8 @@ import { ConditionNotMet, toApplicationFailure } from './failures.js';
 import type { WatchRecord } from './watch-record.js';
 
 export const CATCH_UP_MS_MAX = 60_000;
+/** Of the backup's own time. */
+const CATCH_UP_SHARE = 0.1;
 /** A backup that kept trying would hold up all others of its cluster. The schedule tries again later. */
 export const ATTEMPTS_MAX = 3;
 
@@ -50,7 +52,8 @@ export const expectSameSlots = (before: ExistingCluster, after: ExistingCluster)
 };
 
 /**
- * A backup is dated by its end, so a replica must keep up with its primary both before and after it.
+ * A backup is dated by its end, so a replica must keep up with its primary both before and after it. Afterwards it gets more time if the backup
+ * was long: the backup may have slowed its replay, and hours of work would be lost.
  *
  * @param first runs the check before it, unless an earlier attempt has
  */
@@ -62,15 +65,16 @@ export const whileCaughtUp = async <T>(
   limitMs = CATCH_UP_MS_MAX,
   first = (check: () => Promise<void>): Promise<void> => check(),
 ): Promise<T> => {
-  const catchUp = async (): Promise<void> => {
-    const limit = AbortSignal.timeout(limitMs);
+  const catchUp = async (withinMs = limitMs): Promise<void> => {
+    const limit = AbortSignal.timeout(withinMs);
     await engine.waitUntilCaughtUp(node, primary, credentials, AbortSignal.any([signal, limit])).catch((error: unknown) => {
-      throw limit.aborted ? new ConditionNotMet('replica-not-ready', `${node.name} has not caught up with ${primary.name} in ${limitMs / 1000} s, so its backup would lack recent commits.`, undefined, false) : error;
+      throw limit.aborted ? new ConditionNotMet('replica-not-ready', `${node.name} has not caught up with ${primary.name} in ${Math.round(withinMs / 1000)} s, so its backup would lack recent commits.`, undefined, false) : error;
     });
   };
   await first(catchUp);
+  const beganAt = performance.now();
   const taken = await take();
-  await catchUp();
+  await catchUp(Math.max(limitMs, Math.round((performance.now() - beganAt) * CATCH_UP_SHARE)));
   return taken;
 };
 

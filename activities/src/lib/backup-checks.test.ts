@@ -1,0 +1,16 @@
+import { afterEach, expect, it, jest } from '@jest/globals';
+import type { BackupJob, EngineNode } from '@holdfast/domain';
+import { whileCaughtUp } from './backup-checks.js';
+
+afterEach(() => void jest.restoreAllMocks());
+
+it.each([
+  [60_000, 60_000],
+  [9 * 3_600_000, 54 * 60_000],
+])('gives a replica whose backup took %i ms another %i ms to catch up', async (backupMs, limitMs) => {
+  const now = jest.spyOn(performance, 'now').mockReturnValue(0);
+  const timeout = jest.spyOn(AbortSignal, 'timeout');
+  const job = { node: { name: 'replica' }, signal: new AbortController().signal } as BackupJob;
+  await whileCaughtUp({ waitUntilCaughtUp: async () => undefined }, job, {} as EngineNode, async () => now.mockReturnValue(backupMs));
+  expect(timeout.mock.calls).toEqual([[60_000], [limitMs]]);
+});
