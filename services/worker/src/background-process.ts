@@ -11,10 +11,11 @@ import { pause } from './repeat.js';
 export type ToBackground = ActivityOrder | { readonly kind: 'watched'; readonly clusterId: string; readonly cluster: ExistingCluster | undefined };
 export type FromBackground = ActivityReport | { readonly kind: 'checks'; readonly parts: readonly PartHealth[] };
 
-/** The activities that list or transfer what a repository holds. */
+/** The activities that list or transfer what a repository holds, and the comparison of a migration's rows. */
 const FORWARDED: readonly (keyof AllActivities)[] = [
   ...(['checkRepository', 'takeBackup', 'publishBackup', 'cleanUpBackup', 'verifyBackup'] as const),
   ...(['deleteBackup', 'retainBackups', 'purgeBackups', 'restoreNode', 'inspectBackup'] as const),
+  'compareWithSource',
 ];
 const EXITED = "The worker's background process has exited";
 
