@@ -44,3 +44,10 @@ it('asks again soon, and ever less often, while an open transaction hides an ann
   await sleepsFor('1', () => announcer.announce(wanted));
   expect([await sleepsFor('1'), await sleepsFor('1'), await sleepsFor('1'), await sleepsFor('2')]).toEqual([5, 10, 20, POLL_MS]);
 });
+
+it('wakes once more after an unknown append, which the next one may have hidden', async () => {
+  const { announcer, sleepsFor } = connected();
+  const announceOther = () => announcer.announce({ ...wanted, types: ['Other'] });
+  await sleepsFor('1', () => announcer.announce());
+  expect([await sleepsFor('1', announceOther), await sleepsFor('1', announceOther)]).toEqual([0, POLL_MS]);
+});

@@ -58,6 +58,8 @@ export class WakeUp {
   private client: PoolClient | undefined;
   /** Whether something unknown was appended since the last wait. */
   private isDue = false;
+  /** An unknown append may be hidden by another one, whose notification must then wake the subscriber too. */
+  private wasLastUnknown = false;
   /** The position of the newest announced append that the subscriber wants. */
   private announced: Position | undefined;
   private retryMs = 0;
@@ -96,6 +98,8 @@ export class WakeUp {
 
   private note(payload: string): void {
     const { types, streamPrefix = '' } = this.filter;
+    this.isDue ||= this.wasLastUnknown;
+    this.wasLastUnknown = false;
     try {
       for (const each of JSON.parse(payload) as Appended[]) {
         if (!each.stream.startsWith(streamPrefix) || types?.some((type) => each.types.includes(type)) === false) continue;
@@ -105,6 +109,7 @@ export class WakeUp {
     } catch {
       // Empty, or in the format of another release.
       this.isDue = true;
+      this.wasLastUnknown = true;
     }
     this.onHint?.();
   }

@@ -1,11 +1,14 @@
 import type { RecordedFact } from '@holdfast/domain';
 
 const INTERVAL_MS = 250;
-/** People and programs wait for these. */
-const OPERATION_ENDS = new Set(['OperationSucceeded', 'OperationFailed', 'OperationCancelled', 'OperationUndone']);
+
+type Fact = Pick<RecordedFact, 'type' | 'meta'>;
+
+/** What a step records on its way. Nobody waits for that, unlike for the outcome of a request or a change of an operation's status. */
+const isProgress = ({ type, meta }: Fact): boolean => type.startsWith('Step') || (meta.step !== undefined && !type.startsWith('Operat'));
 
 /**
- * Starts a round of the read models at once, but at most one per INTERVAL_MS unless an operation has ended. A round takes some fifty statements,
+ * Starts a round of the read models at once, but for the progress of steps at most one per INTERVAL_MS. A round takes some fifty statements,
  * however few facts it applies. After every step, they would slow the operation down.
  */
 export class Pace {
@@ -14,8 +17,8 @@ export class Pace {
 
   constructor(private readonly startRound: () => void) {}
 
-  request(facts: readonly Pick<RecordedFact, 'type'>[]): void {
-    if (this.pause === undefined || facts.some(({ type }) => OPERATION_ENDS.has(type))) this.start();
+  request(facts: readonly Fact[]): void {
+    if (this.pause === undefined || !facts.every(isProgress)) this.start();
     else this.isOwed = true;
   }
 
