@@ -50,6 +50,8 @@ export const restore = async (server: Server, job: RestoreJob): Promise<void> =>
     }
     await sandbox.stop();
     await sandbox.run('initdb', '--sync-only', '--pgdata', sandbox.data);
+    // Only this reports a failed write to a file that the kernel has forgotten since.
+    await sandbox.shell('sync --file-system data');
     await machine.writeFile(LAYOUT.restored, order);
     await renameDirectory(node, `${LAYOUT.sandbox}/data`, LAYOUT.data);
   });
@@ -80,7 +82,7 @@ const withRestored = <T>(server: Server, job: RestoreJob, purpose: 'restore' | '
       const settings = { ...roomForPrepared(job, PREPARED_TRANSACTIONS_MIN), ...sizes, fsync: 'off' };
       const sandbox = new Sandbox(server, watched, folder, settings);
       const replay = at === undefined ? undefined : await once('plan', () => prepareReplay(sandbox, watched, at));
-      await unpack(sandbox, watched);
+      await unpack(sandbox, watched, { checksEveryByte: purpose === 'verify' });
       await recoverUnpacked(sandbox, watched, replay);
       return work(sandbox);
     };
@@ -115,7 +117,11 @@ export const prepareReplay = async (sandbox: Sandbox, job: RestoreJob, at: strin
   return replay;
 };
 
-export const unpack = async (sandbox: Sandbox, job: RestoreJob): Promise<void> => {
+/**
+ * The download is authenticated as it arrives, and the files' names and sizes are compared with the manifest.
+ * Comparing their checksums too reads all data from the disk again, which a proof has the time for.
+ */
+export const unpack = async (sandbox: Sandbox, job: RestoreJob, { checksEveryByte } = { checksEveryByte: false }): Promise<void> => {
   const { chain, repository, signal, onProgress } = job;
   const parts: string[] = [];
   let before = 0;
@@ -124,7 +130,7 @@ export const unpack = async (sandbox: Sandbox, job: RestoreJob): Promise<void> =
     await sandbox.shell('mkdir -p -m 700 "$1"', part);
     await repository.get(archive, { argv: ['sh', '-c', UNPACK_SCRIPT, 'sh', part], cwd: sandbox.folder }, { signal, onProgress: ({ doneBytes }) => onProgress?.({ doneBytes: before + doneBytes, totalBytes: archivedBytes(job) }) });
     // The WAL is checked by its replay.
-    await sandbox.run('pg_verifybackup', '--no-parse-wal', '--quiet', part).catch((error: unknown) => {
+    await sandbox.run('pg_verifybackup', '--no-parse-wal', '--quiet', ...(checksEveryByte ? [] : ['--skip-checksums']), part).catch((error: unknown) => {
       throw error instanceof CommandFailed && error.exitCode === 1 && !error.outputTail.includes('out of memory') ? new BackupDamaged(job.node.name, error.outputTail.split('\n')) : error;
     });
     parts.push(part);

@@ -52,11 +52,9 @@ finish_alone() {
 on_names() { printf '%s\n' "@{names[@]}" | "@{rclone[@]}" "$@" --no-traverse --files-from-raw - --checkers 16 2> /dev/null; }
 together=(--no-check-dest --ignore-checksum --transfers 16 --buffer-size 0)
 
-# With pipes of 1 MiB (1031 is F_SETPIPE_SZ).
-wide_age() { perl -e 'fcntl $_, 1031, 1 << 20 for *STDIN, *STDOUT; exec @ARGV or exit 127' "$age_bin/age" "$1" -i "$here/key"; }
 seal() {
   local name=$prefix@{names[$1]}
-  { compress file --single-thread < "@{files[$1]}" | wide_age -e > "$staged/@{names[$1]}"; } 2> /dev/null && [ -e "@{files[$1]}" ]
+  { compress file --single-thread < "@{files[$1]}" | "$age_bin/age" -e -i "$here/key" > "$staged/@{names[$1]}"; } 2> /dev/null && [ -e "@{files[$1]}" ]
 }
 upload_group() {
   local at
@@ -100,7 +98,7 @@ push_together() {
 
 unseal() {
   local name=$prefix@{names[$1]} sealed=$staged/@{names[$1]}
-  { wide_age -d < "$sealed" | expand file > "$sealed+"; } 2> /dev/null && mv -fT -- "$sealed+" "@{files[$1]}" && finished "$1"
+  { widely "$age_bin/age" -d -i "$here/key" < "$sealed" | expand file > "$sealed+"; } 2> /dev/null && mv -fT -- "$sealed+" "@{files[$1]}" && finished "$1"
 }
 # Only what decrypts to its last byte counts, so rclone's own result does not matter.
 pull_together() {

@@ -103,8 +103,9 @@ explain_read() {
 }
 
 callers() { LC_ALL=$callers_locale "$@" 6>&- 8>&- 9<&-; }
-# Pipes of 1 MiB (1031 is F_SETPIPE_SZ) save most switches between the processes.
-count() { perl -e 'fcntl $_, 1031, 1 << 20 for *STDIN, *STDOUT; exec @ARGV or exit 127' "$age_bin/pv" --numeric --bytes --interval 2 2>&6; }
+# Runs a program with pipes of 1 MiB (1031 is F_SETPIPE_SZ), which save most switches between the processes.
+widely() { perl -e 'fcntl $_, 1031, 1 << 20 for *STDIN, *STDOUT; exec @ARGV or exit 127' "$@"; }
+count() { widely "$age_bin/pv" --numeric --bytes --interval 2 2>&6; }
 produce() { stage command callers "$@" < /dev/null | stage count count; }
 # Reads on after the consumer has ended: only the last byte proves that the object is whole.
 consume() { callers "$@" >&2 && cat > /dev/null; }

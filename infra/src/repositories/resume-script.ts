@@ -24,7 +24,7 @@ resuming() {
   local said=$tmp/download.$BASHPID since=$SECONDS pause=0 limit= statuses bytes
   resumed_bytes=0
   while :; do
-    "$@" $resumed_bytes 2> "$said" | dd bs=1M 2> "$said.copied"
+    "$@" $resumed_bytes 2> "$said" | widely dd bs=1M 2> "$said.copied"
     statuses=("@{PIPESTATUS[@]}")
     [ "@{statuses[1]}" = 0 ] && { read -r _ && read -r _ && read -r bytes _; } < "$said.copied" || return 1
     resumed_bytes=$((resumed_bytes + bytes))
