@@ -14,7 +14,7 @@ const deployAndDelete = async (stack: TestStack, run: number): Promise<number> =
 
 export const deploy: Benchmark = {
   name: 'deploy',
-  measures: `a cluster of ${NODES} nodes with its endpoint, from the request to its success, against a script of initdb, pg_basebackup (replicas at once) and HAProxy.`,
+  measures: `a cluster of ${NODES} nodes with its endpoint, from the request to its success, against a script that makes the same cluster (replicas at once).`,
   run: (context) =>
     withStack((stack) =>
       takeTurns(

@@ -29,8 +29,8 @@ const validity = (): { issuedAt: Date; expiresAt: Date } => ({ issuedAt: new Dat
 
 /**
  * What a script of raw commands does for the same cluster: certificates, initdb, the extensions' files, postgres with Holdfast's settings (TLS and
- * archive_mode among them), users and their rights, pg_basebackup (replicas at once), HAProxy. It is the yardstick of the benchmarks: no facts, no retries,
- * no checks.
+ * archive_mode among them), users and their rights, pg_basebackup (replicas at once), HAProxy. It is the yardstick of the benchmarks: no facts, and no
+ * retries.
  */
 export class RawPostgresql {
   private readonly nodes: RawNode[] = [];

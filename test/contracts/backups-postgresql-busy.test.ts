@@ -142,3 +142,15 @@ it('has restored data on the disk when it returns', async () => {
     disk.remove();
   }
 });
+
+it.each([
+  ['has the rule for its own backups', (rules: string) => rules],
+  ['an earlier release has configured', (rules: string) => rules.replace(/^hostnossl .*/m, '')],
+])('is not refused by a server that insists on TLS, and that %s', async (kind, change) => {
+  const { machine } = primary;
+  const load = (rules: string) => machine.writeFile('pg_hba.conf', rules).then(() => ask(primary, 'select pg_reload_conf()'));
+  const own = await machine.readFile('pg_hba.conf');
+  await load(change(own.replaceAll(/^host replication/gm, 'hostssl replication')));
+  await engine.backups.take({ ...(await jobOn(primary)), prefix: `tls-${kind.length}/` }).finally(() => load(own));
+  expect((await machine.serviceLog('postgresql', 200)).filter((line) => line.includes('pg_hba.conf entry'))).toEqual([]);
+});

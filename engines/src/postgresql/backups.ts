@@ -1,5 +1,6 @@
 import { CommandFailed, type EngineBackups, type EngineNode, type ServerBackup, type StoredObject } from '@holdfast/domain';
 import { BackupRefused, NoRoomForBackup } from '../kit/backup-workspace.js';
+import { isOnLoopback } from '../kit/connection-checks.js';
 import { WrongNodeState } from '../kit/node-errors.js';
 import { once, removeReadBack } from '../kit/resumable.js';
 import { readIfThere } from '@holdfast/infra/machine-files';
@@ -76,9 +77,7 @@ const take = async (server: Server, job: Take, folder: string): Promise<ServerBa
   const ask = <T>(label: string, work: (session: Session) => Promise<T>): Promise<T> =>
     once(label, () => withSession(node, credentials.superuser, work, { queryTimeoutMs: CHECKPOINT_TIMEOUT_MS }));
   const { bytes, isSummarized, used, ...source } = await ask('start', (session) => prepare(server, job, session));
-  const { authorityPath: _, ...own } = upstreamSettings(node, node, credentials);
-  // See `renderHba`. A node that an earlier release has configured may insist on TLS.
-  const conninfo = `${conninfoOf({ ...own, nodeName: 'pg_basebackup' }, {}, ['wal_sender_timeout=0'])} sslmode=allow`;
+  const conninfo = await ownConninfo(job);
   const program = [...BUFFERED, await server.program(node, 'pg_basebackup')];
   const command = [...program, '--dbname', conninfo, '--pgdata=-', '--format=tar', '--checkpoint=fast', '--no-password'];
   const argv = ['bash', '-c', STREAM_SCRIPT, 'bash', pathOn(node, LAYOUT.data), await server.program(node, 'psql'), ...command] as const;
@@ -86,7 +85,7 @@ const take = async (server: Server, job: Take, folder: string): Promise<ServerBa
   const stream = (...options: string[]): Promise<StoredObject> =>
     repository.put(
       `${prefix}base.tar`,
-      { argv: [...argv, ...options], env: { ...ownClientEnvironment(node, credentials), PGREQUIREAUTH: 'scram-sha-256' }, cwd: folder },
+      { argv: [...argv, ...options], env: ownClientEnvironment(node, credentials), cwd: folder },
       { signal, onProgress: ({ doneBytes }) => onProgress?.({ doneBytes, ...(options.length === 0 ? { totalBytes: Math.max(bytes, doneBytes) } : {}) }) },
     ).catch(explainLostSlot(node));
   const increment = isSummarized && parent && detailsOf(parent).system === source.system ? await once('increment', () => tryIncremental(job, parent, folder, stream)) : undefined;
@@ -95,6 +94,20 @@ const take = async (server: Server, job: Take, folder: string): Promise<ServerBa
   const details: BackupDetails = { ...source, major: String(majorOf(node.engineVersion)), ...(await logRange(node, folder)) };
   const manifest = await repository.put(`${prefix}backup_manifest`, { argv: ['cat', `${folder}/backup_manifest`] }, { signal });
   return { objects: [archive, manifest], isIncremental: increment !== undefined, consistentAt: new Date(ms).toISOString(), dataBytes: bytes, details, ...used };
+};
+
+/** Since this version, libpq obeys PGREQUIREAUTH, so that the server must prove that it knows the password. */
+const REQUIRES_SCRAM_SINCE = 16;
+
+/**
+ * Without TLS where that weakens nothing: see decision 0070. On loopback, the psql of older versions cannot verify its server either.
+ * A node that an earlier release has configured lacks the rule for it, and with `allow` it need not be loaded yet.
+ */
+const ownConninfo = async ({ node, credentials }: Take): Promise<string> => {
+  const verified = conninfoOf({ ...upstreamSettings(node, node, credentials), nodeName: 'pg_basebackup' }, {}, ['wal_sender_timeout=0']);
+  const hasRule = (await readIfThere(node.machine, LAYOUT.hba))?.includes('\nhostnossl replication ') === true;
+  // The last value of a keyword counts.
+  return hasRule && (isOnLoopback(node) || majorOf(node.engineVersion) >= REQUIRES_SCRAM_SINCE) ? `${verified} sslmode=allow` : verified;
 };
 
 const explainLostSlot = ({ name }: EngineNode) => (error: unknown): never => {

@@ -100,6 +100,7 @@ const credentials: EngineCredentials = {
 };
 
 describe('who may connect', () => {
+  // The rule for a node's own backups is in source-address.test.ts.
   const lines = renderHba(credentials, ['127.0.0.0/8'])
     .split('\n')
     .filter((line) => line.startsWith('host') && !line.includes(' samehost '));

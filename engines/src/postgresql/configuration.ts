@@ -201,8 +201,8 @@ export const renderSyncConfig = (policy: SyncPolicy): string => `synchronous_sta
 const quoteHba = (value: string): string => `"${value.replaceAll('"', '""')}"`;
 
 /**
- * Who may connect: everybody by password (SCRAM, but for endpoints), from the given networks only. The replication user reaches nothing but
- * replication and, for pg_rewind, the database `postgres`.
+ * Who may connect: everybody by password (SCRAM, but for endpoints), from the given networks only, and a backup from its own node. The replication user
+ * reaches nothing but replication and, for pg_rewind, the database `postgres`.
  *
  * @param onlyEncrypted rejects unencrypted connections, except local ones
  */
@@ -222,8 +222,9 @@ export const renderHba = (credentials: EngineCredentials, networks: readonly str
     ];
   });
   // A node's backup reads from its own server. Those bytes never reach a network, and TLS would take a tenth of the backup's processor time.
+  // It comes last, because testing it lists the network interfaces.
   const own = `hostnossl replication ${replication} samehost scram-sha-256`;
-  return ['# Written by Holdfast; changes are overwritten.', own, ...rules, ''].join('\n');
+  return ['# Written by Holdfast; changes are overwritten.', ...rules, own, ''].join('\n');
 };
 
 /** The replication user's password for any upstream, so that a new upstream needs no new file. */

@@ -3,7 +3,7 @@ import type { Command, EngineCredentials, EngineNode, Machine, ServiceSpec } fro
 import {
   MIGRATION_SETTINGS, renderHba, renderMainConfig, renderPassfile, renderSharedConfig, SHARED_SETTINGS, sharedSettingsFor, withoutOwnedSettings,
 } from './configuration.js';
-import { CERTIFICATE_FILES } from '../kit/connection-checks.js';
+import { CERTIFICATE_FILES, isOnLoopback } from '../kit/connection-checks.js';
 import { LOG_TAIL_LINES, ServerDidNotStart, WrongNodeState } from '../kit/node-errors.js';
 import { OVERLAY } from './extensions/overlay-script.js';
 import { ensureOverlay } from './extensions/overlay.js';
@@ -144,7 +144,7 @@ export class Server {
       throw new WrongNodeState(node.name, 'it has no complete data directory.');
     }
     await this.ensureRunning(node);
-    await whileStarting(node);
+    if (isOnLoopback(node)) await awaitShortStart(node);
     await this.waitUntilAccepting(node, async () => {
       await withKeptSession(node, credentials.superuser, (session) => session.query('select 1'));
     });
@@ -215,8 +215,8 @@ export class Server {
   }
 }
 
-/** Waits out a short start by reading the server's pid file, which takes no time from the server. Its last line is the status. */
-const whileStarting = async ({ machine }: EngineNode): Promise<void> => {
+/** Reads the status in the server's pid file. On this computer, that costs far less than connections which the server refuses. */
+const awaitShortStart = async ({ machine }: EngineNode): Promise<void> => {
   for (const end = performance.now() + SHORT_START_MS; performance.now() < end; await sleep(PID_FILE_POLL_MS)) {
     if (/^(?:ready|standby|stopping)/m.test((await readIfThere(machine, `${LAYOUT.data}/postmaster.pid`)) ?? '')) return;
   }
