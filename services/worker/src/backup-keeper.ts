@@ -36,6 +36,7 @@ import { presentEpoch } from '@holdfast/infra/providers';
 import { backUpCluster, endBackupInspection, planOperation, verifyBackup } from '@holdfast/workflows/operations';
 import type { Logger } from 'pino';
 import { ArchiveWatch } from './archive-watch.js';
+import { BorgCapacity } from './borg-capacity.js';
 import { LastWork } from './last-backup-work.js';
 
 /** A cluster is checked at the next tick after a change, and otherwise at this interval. */
@@ -77,6 +78,7 @@ export class BackupKeeper {
   private purgeProblem: string | undefined;
   /** By repository. */
   private readonly archives = new Map<string, ArchiveWatch>();
+  private readonly borgCapacity = new BorgCapacity();
 
   constructor(
     private readonly ports: BackupPorts,
@@ -238,7 +240,9 @@ export class BackupKeeper {
 
     const primary = primaryOf(cluster);
     if (repository.id !== state.archiveId || cluster.status !== 'running' || primary === undefined) return undefined;
-    return log.findProblem(await this.access.node(cluster, primary.id), await this.access.credentials(cluster), eras.namesOf(eraOf(cluster)));
+    const [node, credentials] = [await this.access.node(cluster, primary.id), await this.access.credentials(cluster)];
+    const problem = await log.findProblem(node, credentials, eras.namesOf(eraOf(cluster)));
+    return problem ?? (repository.location.kind === 'borg' ? this.borgCapacity.findProblem(opened) : undefined);
   }
 
   /** Undefined for an engine without a log. */
