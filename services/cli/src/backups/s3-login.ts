@@ -11,7 +11,7 @@ export interface RoleOptions {
 }
 
 export const ROLE_OPTIONS: readonly Option[] = [
-  new Option('--machine-role', 's3: log in with the own roles of the control plane and the nodes, instead of a key; for administrators'),
+  new Option('--machine-role', 's3: log in with the cloud roles of the control plane and the nodes, instead of a key; for administrators'),
   new Option('--metadata-endpoint <url>', 's3: the nodes’ instance metadata service, if it is not the usual one'),
   new Option('--role-arn <arn>', 's3: a role to assume with the key or the machine’s role; its credentials are renewed'),
   new Option('--external-id <id>', 's3: the external id that this role asks for'),
