@@ -30,7 +30,7 @@ const had = (path: string): boolean => spawnSync('git', ['cat-file', '-e', `${CO
 const SIGNS_PAYLOADS = had('docs/decisions/0045-signed-payloads.md');
 /** Whether the earlier version could back up clusters and its control plane, and had proposals. */
 const HAS_BACKUPS = had('services/api/src/proposals');
-const SAVED = 'upgraded-saved';
+const [SAVED, BINLOGGED] = ['upgraded-saved', 'upgraded-binlogged'];
 
 describe(`an installation of ${FROM}`, () => {
   const [clone, home] = [mkdtempSync(join(tmpdir(), 'holdfast-clone-')), mkdtempSync(join(tmpdir(), 'holdfast-stack-'))];
@@ -41,6 +41,7 @@ describe(`an installation of ${FROM}`, () => {
   let operations: string[];
   let recovered: Stack | undefined;
   let saved: { readonly clusterId: string; readonly time: string; readonly backupId: string };
+  let binloggedUntil: string;
   let controlPlaneBackup: string;
   let proposalId: string;
 
@@ -94,6 +95,22 @@ describe(`an installation of ${FROM}`, () => {
     await shell(`./holdfast backups recovery-file ${SAVED} saved.recovery.json && ./holdfast clusters delete ${SAVED} --confirm ${SAVED} --wait`);
     return { clusterId: cluster.id, time, backupId: String(items.at(-1)?.id) };
   };
+  const mariadb = (name: string, text: string): Promise<string> => shell(`./holdfast psql ${name} -- -Nse "${text}"`);
+  /** Returns a time between orders 2 and 3. The binary log has whole seconds. */
+  const archiveBinaryLog = async (): Promise<string> => {
+    await stack.deploy(BINLOGGED, { engine: 'mariadb', version: '10.11', mode: 'single', nodes: 1, supportLevel: 2 });
+    await mariadb(BINLOGGED, 'create table orders (id int primary key); insert into orders values (1)');
+    await shell(`./holdfast backups configure ${BINLOGGED} local`);
+    await provenBackups(stack, BINLOGGED, 1);
+    await mariadb(BINLOGGED, 'insert into orders values (2); do sleep(1.1)');
+    const time = new Date().toISOString();
+    await mariadb(BINLOGGED, 'do sleep(1.1); insert into orders values (3)');
+    await eventually('the binary log is archived', LIMIT_MS, async () => {
+      await delay(500);
+      return (await backupsOf(stack, BINLOGGED)).restorable.find(({ to }) => to > time);
+    });
+    return time;
+  };
   const restore = async (words: string): Promise<void> => {
     await eventually('a worker has listed the repository', 90_000, () => run(stack, `backups restore ${words} --plan-only`));
     await run(stack, `backups restore ${words} --wait`);
@@ -111,7 +128,8 @@ describe(`an installation of ${FROM}`, () => {
     await shell(`${SHARE_PACKAGES}${checkOut(COMMIT)}${addFormerPackages(COMMIT)}\n./holdfast up --yes`);
     stack = TestStack.attach(parts);
     const saving = HAS_BACKUPS && backUpAndDelete().then((result) => (saved = result));
-    await Promise.all([stack.deploy(GROWING, { nodes: 2, replication: 'sync' }), stack.deploy(SWITCHING), saving]);
+    const archiving = HAS_BACKUPS && archiveBinaryLog().then((time) => (binloggedUntil = time));
+    await Promise.all([stack.deploy(GROWING, { nodes: 2, replication: 'sync' }), stack.deploy(SWITCHING), saving, archiving]);
     if (HAS_BACKUPS) {
       ({ id: proposalId } = JSON.parse(await shell(`./holdfast clusters stop ${GROWING} --propose --json`)) as { id: string });
       controlPlaneBackup = await backUpControlPlane();
@@ -177,6 +195,11 @@ describe(`an installation of ${FROM}`, () => {
   it('restores its backups to a time, and brings back the cluster that it has deleted', async () => {
     await Promise.all([restore(`${saved.clusterId} --name upgraded-earlier --at ${saved.time}`), run(stack, `clusters undelete ${SAVED} --wait`)]);
     expect([await ordersIn('upgraded-earlier'), await ordersIn(SAVED)]).toEqual(['1 2', '1 2 3']);
+  }, LIMIT_MS);
+
+  it('restores MariaDB to a time from the binary log that it has archived', async () => {
+    await restore(`${BINLOGGED} --name upgraded-replayed --at ${binloggedUntil}`);
+    expect(await mariadb('upgraded-replayed', 'select id from orders order by id')).toBe('1\n2');
   }, LIMIT_MS);
 
   it('restores a backup with its recovery file', async () => {
