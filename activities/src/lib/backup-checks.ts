@@ -12,7 +12,7 @@ import { ConditionNotMet, toApplicationFailure } from './failures.js';
 import type { WatchRecord } from './watch-record.js';
 
 export const CATCH_UP_MS_MAX = 60_000;
-/** Of the backup's own time. */
+/** After a long backup, a replica may take this share of the attempt's time to catch up. */
 const CATCH_UP_SHARE = 0.1;
 /** A backup that kept trying would hold up all others of its cluster. The schedule tries again later. */
 export const ATTEMPTS_MAX = 3;
@@ -68,7 +68,9 @@ export const whileCaughtUp = async <T>(
   const catchUp = async (withinMs = limitMs): Promise<void> => {
     const limit = AbortSignal.timeout(withinMs);
     await engine.waitUntilCaughtUp(node, primary, credentials, AbortSignal.any([signal, limit])).catch((error: unknown) => {
-      throw limit.aborted ? new ConditionNotMet('replica-not-ready', `${node.name} has not caught up with ${primary.name} in ${Math.round(withinMs / 1000)} s, so its backup would lack recent commits.`, undefined, false) : error;
+      if (!limit.aborted) throw error;
+      const problem = `${node.name} has not caught up with ${primary.name} in ${Math.round(withinMs / 1000)} s, so its backup would lack recent commits.`;
+      throw new ConditionNotMet('replica-not-ready', problem, undefined, false);
     });
   };
   await first(catchUp);

@@ -100,8 +100,8 @@ const take = async (server: Server, job: Take, folder: string): Promise<ServerBa
 const REQUIRES_SCRAM_SINCE = 16;
 
 /**
- * Without TLS where that weakens nothing: see decision 0070. On loopback, the psql of older versions cannot verify its server either.
- * A node that an earlier release has configured lacks the rule for it, and with `allow` it need not be loaded yet.
+ * The connection from pg_basebackup to its own node's server. It skips TLS if pg_hba.conf has the rule for that, which earlier releases did not write,
+ * and if the version is safe without it: see decision 0070. `allow` falls back to TLS while the server has not loaded the rule.
  */
 const ownConninfo = async ({ node, credentials }: Take): Promise<string> => {
   const verified = conninfoOf({ ...upstreamSettings(node, node, credentials), nodeName: 'pg_basebackup' }, {}, ['wal_sender_timeout=0']);

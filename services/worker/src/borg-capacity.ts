@@ -18,6 +18,7 @@ export class BorgCapacity {
       this.countedAtMs = performance.now();
     }
     if (this.count < WARNING_FROM) return undefined;
-    return `It holds ${this.count} log objects, and Borg refuses more than ${ARCHIVES_MAX}. Archiving and backups would then fail. Use a bucket instead.`;
+    const consequence = `At ${ARCHIVES_MAX}, archiving and backups fail.`;
+    return `The Borg repository holds ${this.count} log objects. ${consequence} Use a bucket instead.`;
   }
 }
