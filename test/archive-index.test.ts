@@ -144,6 +144,19 @@ describe.each([POSTGRESQL, MYSQL])('the index of $name', (engine) => {
     }
   });
 
+  it('parses a page in small batches', async () => {
+    const { names, backups } = steadyArchive(engine, 30_000, 3);
+    const driver = engine.driver();
+    let most = 0;
+    const condense: typeof driver.condense = (runs, batch) => {
+      most = Math.max(most, batch.length);
+      return driver.condense(runs, batch);
+    };
+    const scene = Object.assign(new Scene({ ...engine, driver: () => ({ ...driver, condense }) }), { names, backups });
+    expect(scene.timesIn((await scene.check()).log)).toEqual(scene.timesIn(scene.whole()));
+    expect(most).toBeLessThanOrEqual(4000);
+  });
+
   it('refuses a listing without end', async () => {
     let count = 0;
     const listPage: ListPage = async (_, { limit }) => Array.from({ length: limit }, () => `log/${String(count++).padStart(190, '0')}`);

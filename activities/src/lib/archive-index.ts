@@ -12,6 +12,9 @@ export interface ArchiveLimits {
 }
 
 const LIMITS: ArchiveLimits = { firstPage: 1000, page: 50_000, charactersMax: 100 * 2 ** 20 };
+/** How many names of a page are parsed at once. A parsed name takes ten times the memory. */
+const BATCH_NAMES = 4000;
+const NAMES_PER_RUN = 50;
 const RUNS_MAX = 100_000;
 /** How many expiring runs are listed again at one check. */
 const REOPENED_MAX = 2;
@@ -20,7 +23,7 @@ export interface ArchiveCheck {
   readonly listPage: ListPage;
   /** Returns the backups whose log must stay; none if nothing may expire. */
   readonly kept: () => Promise<readonly Backup[]>;
-  /** Runs the rest of a listing that exceeds its first page. */
+  /** Runs a listing that exceeds its first page. */
   readonly inTurn: <T>(work: () => Promise<T>) => Promise<T>;
 }
 
@@ -78,30 +81,35 @@ export class ArchiveIndex {
   }
 
   /** Returns the names that are in no run, with those that an earlier listing has found. */
-  private async list({ listPage, inTurn, kept }: ArchiveCheck, earlier: readonly string[]): Promise<string[]> {
-    const { firstPage, page: limit } = this.limits;
-    const skip = this.ranges();
-    const first = await listPage('log/', { skip, limit: firstPage });
-    const found = new Set([...earlier, ...first]);
-    if (first.length < firstPage) return [...found];
-    return inTurn(async () => {
-      // Doubles, so that names that fit no run are not parsed again with each page.
-      let absorbAt = limit;
-      let loose = found;
-      for (let page = first, wanted = firstPage; page.length >= wanted; wanted = limit) {
+  private async list(check: ArchiveCheck, earlier: readonly string[]): Promise<string[]> {
+    const limit = this.limits.firstPage;
+    // A full page is dropped and listed again, since every cluster of a worker may be waiting for its turn.
+    const few = await check.listPage('log/', { skip: this.ranges(), limit }).then((page) => (page.length < limit ? page : undefined));
+    return few === undefined ? check.inTurn(() => this.listMany(check, earlier)) : [...new Set([...earlier, ...few])];
+  }
+
+  private async listMany({ listPage, kept }: ArchiveCheck, earlier: readonly string[]): Promise<string[]> {
+    const [skip, limit] = [this.ranges(), this.limits.page];
+    const batch = Math.min(limit, BATCH_NAMES);
+    let [loose, absorbAt] = [new Set(earlier), batch];
+    let page: readonly string[] = [];
+    do {
+      page = await listPage('log/', { after: page.at(-1), skip, limit });
+      const backups = await kept();
+      for (const name of page) {
         if (loose.size >= absorbAt) {
           const names = [...loose];
           // One page of obsolete names stays outside the runs, so that expiry always advances.
-          const obsolete = new ArchivedLog(this.driver, names).obsolete(await kept()).slice(0, limit);
+          const obsolete = new ArchivedLog(this.driver, names).obsolete(backups).slice(0, limit);
           loose = new Set(this.absorb(names, new Set(obsolete)));
-          absorbAt = Math.max(limit, 2 * loose.size);
+          // Each batch parses the runs and the loose names again, so it grows with them.
+          absorbAt = Math.max(batch, 2 * loose.size, Math.min(limit, NAMES_PER_RUN * this.ranges().length));
         }
-        page = await listPage('log/', { after: page.at(-1), skip, limit });
-        for (const name of page) loose.add(name);
-        this.refuseTooMuch(loose);
+        loose.add(name);
       }
-      return [...loose];
-    });
+      this.refuseTooMuch(loose);
+    } while (page.length >= limit);
+    return [...loose];
   }
 
   private refuseTooMuch(names: ReadonlySet<string>): void {

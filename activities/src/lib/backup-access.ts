@@ -241,7 +241,7 @@ export const afterPromotion = async (read: () => Promise<Pick<OpenCluster, 'clus
 const ERA_FOLDER = /^log\/era-(\d+)\//;
 const folderOf = (era: number): string => (era === 0 ? 'log/' : `log/era-${era}/`);
 /** Turns a name as drivers see it into the stored one. */
-export const inEra = (name: string, era: number): string => name.replace('log/', folderOf(era));
+export const inEra = (name: string, era: number): string => (era === 0 ? name : name.replace('log/', folderOf(era)));
 
 const programOf = (era: number): string => `#!/bin/bash
 # Written by Holdfast. Runs the repository's program with ${folderOf(era)} in place of log/.
@@ -276,7 +276,7 @@ export class ArchivedLog {
     for (const name of listed) {
       const era = Number(ERA_FOLDER.exec(name)?.[1] ?? 0);
       const names = this.eras.get(era) ?? [];
-      names.push(name.replace(folderOf(era), 'log/'));
+      names.push(era === 0 ? name : name.replace(folderOf(era), 'log/'));
       this.eras.set(era, names);
     }
   }

@@ -82,12 +82,13 @@ export const obsolete = (backups: readonly ServerBackup[], archived: readonly st
     const first = Math.min(...own.map((backup) => segmentOf(parseLsn(detailsOf(backup).startLsn))));
     // After a failover to a replica that was behind, new segments have old numbers.
     const oldestMs = Math.min(...own.map(({ consistentAt }) => Date.parse(consistentAt)));
-    const oldSegments = [...segments].flatMap(([number, entries]) => entries.filter(({ timeMs }) => number < first && timeMs < oldestMs));
-    const oldMarks = [...marks.values()].flatMap((entries) => {
-      const newestMs = latest(entries);
-      return entries.filter(({ timeMs }) => timeMs < Math.max(newestMs, oldestMs));
-    });
-    return [...oldSegments, ...oldMarks].map(({ name }) => name);
+    const names: string[] = [];
+    const addBefore = (limitMs: number, entries: readonly Entry[]): void => {
+      for (const { name, timeMs } of entries) if (timeMs < limitMs) names.push(name);
+    };
+    for (const [number, entries] of segments) if (number < first) addBefore(oldestMs, entries);
+    for (const entries of marks.values()) addBefore(Math.max(latest(entries), oldestMs), entries);
+    return names;
   });
 
 /** The latest time in any name of this database system, whatever gaps lie before it; 0 without one. */
@@ -173,19 +174,24 @@ export const parse = (archived: readonly string[]): Map<string, Branch> => {
   const known = parsed.get(archived);
   if (known) return known;
   const branches = new Map<string, Branch>();
+  let last: { readonly timelineHex: string; readonly startHex: string; readonly branch: Branch } | undefined;
   const branchOf = (system: string, timelineHex: string, startHex: string): Branch => {
+    // Nearly every name has the branch of the one before it.
+    if (last?.timelineHex === timelineHex && last.startHex === startHex && last.branch.system === system) return last.branch;
     const [timeline, start] = [Number.parseInt(timelineHex, 16), BigInt(`0x${startHex}`)];
     const create = (): Branch => ({ system, timeline, start, segments: new Map(), marks: new Map(), runs: new Map(), histories: [], children: new Set() });
-    return ensureIn(branches, keyOf(system, timeline, start), create);
+    last = { timelineHex, startHex, branch: ensureIn(branches, keyOf(system, timeline, start), create) };
+    return last.branch;
   };
   for (const name of archived) {
     const segment = SEGMENT_NAME.exec(name) ?? RUN_NAME.exec(name);
     const history = segment ? null : HISTORY_NAME.exec(name);
     if (segment) {
-      const [, system = '', timeline = '', high = '', low = '', start = '', node = '', time, kind] = segment;
+      const { 1: system = '', 2: timeline = '', 3: high = '', 4: low = '', 5: start = '', 6: node = '', 7: time, 8: kind } = segment;
       const number = Number.parseInt(high, 16) * SEGMENTS_PER_LOG_ID + Number.parseInt(low, 16);
-      const [branch, entry] = [branchOf(system, timeline, start), { name, file: timeline + high + low, node, timeMs: Number(time) }];
-      if (kind === 'wal' || kind === 'mark') ensureIn(kind === 'wal' ? branch.segments : branch.marks, number, () => []).push(entry);
+      const branch = branchOf(system, timeline, start);
+      const entry = { name, file: timeline + high + low, node, timeMs: Number(time) };
+      if (kind === 'wal' || kind === 'mark') addTo(kind === 'wal' ? branch.segments : branch.marks, number, entry);
       else branch.runs.set(number, { ...entry, end: number + Number(kind) });
     } else if (history) {
       const [, system = '', timeline = '', start = '', parent = '', parentStart = '', node = '', time] = history;
@@ -197,6 +203,13 @@ export const parse = (archived: readonly string[]): Map<string, Branch> => {
   for (const { histories } of branches.values()) histories.sort((one, other) => other.timeMs - one.timeMs);
   parsed.set(archived, branches);
   return branches;
+};
+
+/** Most segments have one entry, and a push to an empty array reserves room for 17. */
+const addTo = (bySegment: Map<number, Entry[]>, segment: number, entry: Entry): void => {
+  const entries = bySegment.get(segment);
+  if (entries === undefined) bySegment.set(segment, [entry]);
+  else entries.push(entry);
 };
 
 const ensureIn = <K, V>(map: Map<K, V>, key: K, create: () => NoInfer<V>): V => {

@@ -20,8 +20,8 @@ export const condense = (runs: readonly LogRun[], names: readonly string[], segm
     const twins = branches.filter((other) => other !== branch && other.system === branch.system && other.timeline === branch.timeline);
     // Timelines of one number share a range of names. Only the latest can have runs, and only after the others' last objects.
     if (twins.some((twin) => promotedMs(twin) >= promotedMs(branch))) return [];
-    const isRival = ({ node, timeMs }: Entry): boolean => hasTwins(branch) && timeMs > 0 && node !== branch.histories[0]?.node;
-    const floor = Math.max(highestOf(branch, isRival), ...twins.map((twin) => highestOf(twin, () => true)));
+    const isRival = ({ node, timeMs }: Entry): boolean => timeMs > 0 && node !== branch.histories[0]?.node;
+    const floor = Math.max(hasTwins(branch) ? highestOf(branch, isRival) : -1, ...twins.map((twin) => highestOf(twin, () => true)));
     // A replay leaves the timeline at these segments, and needs the time of the one before.
     const forks = [...branch.children].map(({ start }) => segmentOf(start));
     const usable = stretchesOf(branch, known).filter(({ first, end }) => first > floor && !forks.some((fork) => first < fork && fork < end));
@@ -63,7 +63,7 @@ const join = (stretches: readonly Stretch[], forks: readonly number[], segmentsM
   for (const next of stretches) {
     const before = joined.at(-1);
     if (before?.end !== next.first || next.end - before.first > segmentsMax || forks.includes(next.first)) joined.push(next);
-    else joined[joined.length - 1] = { ...next, first: before.first, oldest: before.oldest, mark: next.mark ?? before.mark };
+    else joined[joined.length - 1] = { first: before.first, end: next.end, oldest: before.oldest, last: next.last, mark: next.mark ?? before.mark };
   }
   return joined;
 };
