@@ -160,7 +160,9 @@ const withConnection = async <T>(
         // Replication connections take statements without parameters only.
         const statement = kind.replication ? { text: withValues(sql, values) } : { text: sql, ...(values.length === 0 ? {} : { values: [...values] }) };
         const limit = options.currentQueryTimeoutMs && { query_timeout: options.currentQueryTimeoutMs() ?? QUERY_TIMEOUT_MS };
-        return (await withAnswerLimit(node.name, socket, () => client.query({ ...statement, ...limit }))).rows as R[];
+        // pg copies an object slowly, which counts in the watcher's probes.
+        const query = values.length === 0 && limit === undefined ? statement.text : { ...statement, ...limit };
+        return (await withAnswerLimit(node.name, socket, () => client.query(query))).rows as R[];
       },
     });
   } catch (error) {

@@ -13,7 +13,7 @@ import { LagWatch, type ClusterGauge } from './lag-watch.js';
 import { MachineWatch } from './machine-watch.js';
 import { Remedies, type RemedyParts } from './remedies.js';
 import { RenewalWatch } from './renewal-watch.js';
-import { pause } from './repeat.js';
+import { Sleeper } from './sleeper.js';
 import { SlotWatch } from './slot-watch.js';
 import { Withholding } from './withholding.js';
 
@@ -75,8 +75,7 @@ export class ClusterWatch {
   private stored = '';
   private operation: { readonly id: string; readonly running: RunningOperation } | undefined;
   private failure = '';
-  /** Ends the pause between two checks. */
-  private waiting = new AbortController();
+  private sleeper: Sleeper | undefined;
   private hurriedAt = -Infinity;
   private readonly remedies: Remedies;
   private readonly lag = new LagWatch((nodeId) => this.readings.get(nodeId));
@@ -104,12 +103,12 @@ export class ClusterWatch {
 
   /** Runs until the signal is aborted. */
   async run(signal: AbortSignal): Promise<void> {
+    this.sleeper = new Sleeper(signal);
     const renewals = this.renewals.run(this.clusterNow, () => this.hurry(), signal);
     while (!signal.aborted) {
       const begun = performance.now();
-      this.waiting = new AbortController();
       await this.oneRound();
-      await pause(Math.max(0, this.intervalMs() - (performance.now() - begun)), AbortSignal.any([signal, this.waiting.signal]));
+      await this.sleeper.sleep(Math.max(0, this.intervalMs() - (performance.now() - begun)));
     }
     await Promise.all([renewals, this.remedies.settled(), this.withholding?.settled(), this.slots.settled()]);
     await this.parts.direct.stop(this.clusterId);
@@ -124,7 +123,7 @@ export class ClusterWatch {
   private hurry(): void {
     if (performance.now() - this.hurriedAt < INTERVAL_MS) return;
     this.hurriedAt = performance.now();
-    this.waiting.abort();
+    this.sleeper?.wake();
   }
 
   private intervalMs(): number {
@@ -245,7 +244,8 @@ export class ClusterWatch {
     const seen = await this.ask(cluster, node);
     this.parts.onProbe?.(seen?.condition ?? 'unknown', (performance.now() - begun) / 1000);
     const finding = seen && this.withWarnings(cluster, node, this.withLag(cluster, node, seen, begun));
-    return finding && { ...finding, evidence: presentable(finding.evidence).slice(0, EVIDENCE_CHARACTERS_MAX).replace(/[\ud800-\udbff]$/, '') };
+    if (finding === undefined || finding.evidence === '') return finding;
+    return { ...finding, evidence: presentable(finding.evidence).slice(0, EVIDENCE_CHARACTERS_MAX).replace(/[\ud800-\udbff]$/, '') };
   }
 
   private withLag(cluster: ExistingCluster, node: ClusterNode, { position, ...finding }: Positioned, askedAtMs: number): NodeFinding {

@@ -1,7 +1,7 @@
 import { setTimeout as delay } from 'node:timers/promises';
 import { grantorOf, LEASE_QUIET_MS, type ExistingCluster, type NodeReading } from '@holdfast/domain';
 import type { MachineWatch } from './machine-watch.js';
-import { pause } from './repeat.js';
+import { Sleeper } from './sleeper.js';
 
 /** A primary renews its lease every half second. A probe that begins at this age times out just before the lease counts as quiet. */
 const OVERDUE_MS = 650;
@@ -20,13 +20,14 @@ export class RenewalWatch {
 
   /** Calls `onOverdue` when a primary that counts as reachable misses a renewal. Runs until the signal is aborted. */
   async run(clusterNow: () => ExistingCluster | undefined, onOverdue: () => void, signal: AbortSignal): Promise<void> {
+    const sleeper = new Sleeper(signal);
     while (!signal.aborted) {
       const cluster = clusterNow();
       const primaryId = cluster?.endpoint?.leasedNodeId;
       const isWatched = cluster !== undefined && primaryId !== undefined && this.readingOf(primaryId)?.condition !== 'unreachable';
       const ageMs = isWatched ? await this.ageMs(cluster) : undefined;
       if (ageMs !== undefined && ageMs >= OVERDUE_MS) onOverdue();
-      await pause(ageMs !== undefined && ageMs < OVERDUE_MS ? Math.max(OVERDUE_MS - ageMs + MARGIN_MS, PAUSE_MS_MIN) : IDLE_MS, signal);
+      await sleeper.sleep(ageMs !== undefined && ageMs < OVERDUE_MS ? Math.max(OVERDUE_MS - ageMs + MARGIN_MS, PAUSE_MS_MIN) : IDLE_MS);
     }
   }
 
