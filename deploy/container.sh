@@ -9,7 +9,10 @@ ready_url_file=/tmp/ready-url
 
 run() {
   service=$1 && shift
-  exec node --enable-source-maps --disable-warning=ExperimentalWarning "$root/services/$service/dist/main.js" "$@"
+  set -- "$root/services/$service/dist/main.js" "$@"
+  # See infra/src/processes/worker-options.ts.
+  [ "$service" != worker ] || set -- --max-semi-space-size=16 --heap-growing-percent=50 "$@"
+  exec node --enable-source-maps --disable-warning=ExperimentalWarning "$@"
 }
 
 # Runs before each start. Creates what is missing, migrates the tables, and makes the first administrator's token.

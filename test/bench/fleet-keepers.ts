@@ -2,11 +2,14 @@
 import { readFileSync } from 'node:fs';
 import type { BackupPorts } from '@holdfast/activities';
 import type { BackupEvent, ListPage } from '@holdfast/domain';
+import { PostgresqlEngine } from '@holdfast/engines/postgresql';
 import type { PostgresEventStore } from '@holdfast/infra/event-store-postgres';
 import { PostgresBackupReadings } from '@holdfast/infra/read-models';
 import { keepBackups } from '../../services/worker/src/backup-keepers.js';
 import { pageOf, POSTGRESQL, steadyArchive } from '../support/generated-archive.js';
 
+export const CLUSTERS = Number(process.env['HOLDFAST_BENCH_CLUSTERS'] ?? 1_000);
+export const ROLES = ['primary', 'replica', 'replica'] as const;
 const DAYS = 30;
 const DAY_MS = 86_400_000;
 const SEGMENT_MS = 50_000;
@@ -58,7 +61,7 @@ export const startKeepers = (store: PostgresEventStore, signal: AbortSignal): { 
     ...{ listPage, remove: nothing, releaseRemoved: nothing, attach: async () => ({}) },
     protect: async () => void Object.assign(progress, { looks: progress.looks + 1, clusters: seen.add(key).size }),
   });
-  const backups = { log: { ...POSTGRESQL.driver(), start: nothing, findProblem: nothing } };
+  const backups = { log: { ...new PostgresqlEngine().backups.log, start: nothing, findProblem: nothing } };
   const ports = {
     store,
     // Each secret is its own name, so a repository's key tells whose it is.

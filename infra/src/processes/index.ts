@@ -1,5 +1,7 @@
 import { readdirSync, readFileSync, readlinkSync } from 'node:fs';
 
+export { WORKER_NODE_OPTIONS } from './worker-options.js';
+
 /** Identifies a process even if its PID is reused. */
 export interface ProcessIdentity {
   readonly pid: number;

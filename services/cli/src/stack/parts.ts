@@ -2,6 +2,7 @@ import { existsSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
 import { ConfigurationError, embeddedStoreDirectory } from '@holdfast/infra/configuration';
+import { WORKER_NODE_OPTIONS } from '@holdfast/infra/processes';
 import { EmbeddedPostgres, locatePostgres, locateTemporal, pythonDirectory, ToolInstallFailed, unprivilegedUser } from '@holdfast/infra/toolchain';
 import { checkPorts, markStart, Part, PartNotReady, ProcessPart, tailLog, type PartName, type PartStatus, type ProcessPartSpec } from './part.js';
 import { accepts, answersOk } from './probes.js';
@@ -201,7 +202,11 @@ const servicePart = (name: PartName, places: StackPlaces, own: Pick<ProcessPartS
     name,
     home: places.home,
     cwd: places.home,
-    argv: [process.execPath, '--enable-source-maps', '--disable-warning=ExperimentalWarning', join(places.repository, 'services', name, 'dist', 'main.js')],
+    argv: [
+      process.execPath,
+      ...['--enable-source-maps', '--disable-warning=ExperimentalWarning', ...(name === 'worker' ? WORKER_NODE_OPTIONS : [])],
+      join(places.repository, 'services', name, 'dist', 'main.js'),
+    ],
     readyTimeoutMs: READY_MS,
     stopTimeoutMs: places.configuration.shutdownGraceMs + KILL_AFTER_GRACE_MS,
   });
