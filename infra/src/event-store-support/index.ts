@@ -15,8 +15,11 @@ export type Sql = <Row extends object>(text: string, values?: unknown[]) => Prom
 
 /** A stream's state is stored at this interval, which bounds the facts to fold for any point in time. */
 export const FACTS_PER_STATE = 250;
-/** Size of the in-process LRU cache of states; each takes a few kilobytes. */
-const REMEMBERED_MAX = 2_000;
+/**
+ * Size of the in-process LRU cache of states; each takes a few kilobytes. A worker reads up to four streams of every cluster in turn,
+ * so a cache that is too small for all of them has no hits at all.
+ */
+const REMEMBERED_MAX = 10_000;
 
 /** What is asked for: the state of a stream, now or at an instant. */
 interface Wanted<S> {
