@@ -143,6 +143,19 @@ it('has restored data on the disk when it returns', async () => {
   }
 });
 
+it('has a new replica’s copy on the disk when it returns', async () => {
+  const node = await harness.createNode('cut-copy');
+  const disk = new PowerCutDisk(node.machine.dataDirectory);
+  try {
+    await installWithCertificate(engine, node);
+    await engine.reserveReplica(primary, node.name, credentials);
+    await engine.cloneFrom(node, primary, credentials, never());
+    expect(disk.lostByPowerCut('pgdata')).toEqual([]);
+  } finally {
+    disk.remove();
+  }
+});
+
 it.each([
   ['has the rule for its own backups', (rules: string) => rules],
   ['an earlier release has configured', (rules: string) => rules.replace(/^hostnossl .*/m, '')],

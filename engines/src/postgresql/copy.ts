@@ -41,16 +41,19 @@ export const WRITE_BEHIND = `write_behind() {
   return $1
 }`;
 
-/** Keeps the service manager from restarting a finished copy. A reboot leaves no result, so the copy starts over. */
+/**
+ * Keeps the service manager from restarting a finished copy. A reboot leaves no result, so the copy starts over.
+ * One flush of the file system replaces pg_basebackup's fsync of each file. Nothing reads a replica's manifest.
+ */
 const COPY_SCRIPT = `#!/bin/sh
 # Written by Holdfast. sh ${LAYOUT.copyScript} RESULT DIRECTORY PROGRAM [ARGUMENT...]
-# Runs the program once, which fills the directory, and leaves its exit code in the file RESULT.
+# Runs pg_basebackup once, which fills the directory, and leaves its exit code in the file RESULT.
 ${WRITE_BEHIND}
 result=$1 directory=$2
 shift 2
 if [ ! -e "$result" ]; then
   rm -rf "$directory"
-  write_behind "$directory" "$@"
+  write_behind "$directory" "$@" --no-sync --no-manifest && sync --file-system "$directory"
   echo $? > "$result.new" && mv "$result.new" "$result"
 fi
 exec sleep infinity
