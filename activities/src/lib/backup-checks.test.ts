@@ -5,12 +5,21 @@ import { whileCaughtUp } from './backup-checks.js';
 afterEach(() => void jest.restoreAllMocks());
 
 it.each([
-  [60_000, 60_000],
-  [9 * 3_600_000, 54 * 60_000],
-])('gives a replica whose backup took %i ms another %i ms to catch up', async (backupMs, limitMs) => {
+  [0, 60_000, 60_000],
+  [0, 9 * 3_600_000, 54 * 60_000],
+  [9 * 3_600_000 - 1000, 1000, 54 * 60_000],
+])('gives a replica whose backup took %i ms before this attempt and %i ms in it another %i ms to catch up', async (earlierMs, backupMs, limitMs) => {
   const now = jest.spyOn(performance, 'now').mockReturnValue(0);
   const timeout = jest.spyOn(AbortSignal, 'timeout');
   const job = { node: { name: 'replica' }, signal: new AbortController().signal } as BackupJob;
-  await whileCaughtUp({ waitUntilCaughtUp: async () => undefined }, job, {} as EngineNode, async () => now.mockReturnValue(backupMs));
+  await whileCaughtUp(
+    { waitUntilCaughtUp: async () => undefined },
+    job,
+    {} as EngineNode,
+    async () => now.mockReturnValue(backupMs),
+    undefined,
+    undefined,
+    earlierMs,
+  );
   expect(timeout.mock.calls).toEqual([[60_000], [limitMs]]);
 });

@@ -12,7 +12,7 @@ import { ConditionNotMet, toApplicationFailure } from './failures.js';
 import type { WatchRecord } from './watch-record.js';
 
 export const CATCH_UP_MS_MAX = 60_000;
-/** After a long backup, a replica may take this share of the attempt's time to catch up. */
+/** After a long backup, a replica may take this share of the backup's time to catch up. */
 const CATCH_UP_SHARE = 0.1;
 /** A backup that kept trying would hold up all others of its cluster. The schedule tries again later. */
 export const ATTEMPTS_MAX = 3;
@@ -56,6 +56,7 @@ export const expectSameSlots = (before: ExistingCluster, after: ExistingCluster)
  * was long: the backup may have slowed its replay, and hours of work would be lost.
  *
  * @param first runs the check before it, unless an earlier attempt has
+ * @param earlierMs how long the backup has run before this call
  */
 export const whileCaughtUp = async <T>(
   engine: Pick<ReplicatedEngine, 'waitUntilCaughtUp'>,
@@ -64,6 +65,7 @@ export const whileCaughtUp = async <T>(
   take: () => Promise<T>,
   limitMs = CATCH_UP_MS_MAX,
   first = (check: () => Promise<void>): Promise<void> => check(),
+  earlierMs = 0,
 ): Promise<T> => {
   const catchUp = async (withinMs = limitMs): Promise<void> => {
     const limit = AbortSignal.timeout(withinMs);
@@ -74,7 +76,7 @@ export const whileCaughtUp = async <T>(
     });
   };
   await first(catchUp);
-  const beganAt = performance.now();
+  const beganAt = performance.now() - earlierMs;
   const taken = await take();
   await catchUp(Math.max(limitMs, Math.round((performance.now() - beganAt) * CATCH_UP_SHARE)));
   return taken;
