@@ -242,7 +242,7 @@ export class BackupKeeper {
     if (repository.id !== state.archiveId || cluster.status !== 'running' || primary === undefined) return undefined;
     const [node, credentials] = [await this.access.node(cluster, primary.id), await this.access.credentials(cluster)];
     const problem = await log.findProblem(node, credentials, eras.namesOf(eraOf(cluster)));
-    return problem ?? (repository.location.kind === 'borg' ? this.borgCapacity.findProblem(opened) : undefined);
+    return problem ?? (repository.location.kind === 'borg' ? this.borgCapacity.findProblem(repository.id, opened) : undefined);
   }
 
   /** Undefined for an engine without a log. */
