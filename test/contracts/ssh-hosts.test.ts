@@ -63,6 +63,10 @@ describe('hosts over real sshd', () => {
     expect(late.problems[0]?.detail).toMatch(/^Its clock is 3[56]\d\d\.\d s ahead \(measured within \d+\.\d s\); at most 30 s are allowed\./);
     expect(late.measured.clockOffsetMs).toBeGreaterThan(HOST_CLOCK_OFFSET_MS_MAX);
   }, 120_000);
+  it('refuses a clock that it cannot read', async () => {
+    const { problems } = await lookAt({ programs: { date: '#!/bin/sh\nexec /bin/date +%s%%N\n' } });
+    expect(problems).toEqual([{ code: 'host-clock-off', detail: expect.stringContaining('Its clock cannot be read') }]);
+  }, 120_000);
   it('needs an account that can become root', async () => {
     const host = await hostOn(well, { user: 'guest' });
     expect(codesOf(await hosts.check(host))).toEqual(['host-without-root']);

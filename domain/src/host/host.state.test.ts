@@ -71,7 +71,7 @@ describe('a host', () => {
     expect(detailOf({ clockOffsetMs: -45_000 })).toContain('45.0 s behind');
     expect(problemsOf({ clockOffsetMs: 30_000, clockUncertaintyMs: 0 })).toEqual([]);
     expect(problemsOf({ clockOffsetMs: 31_000, clockUncertaintyMs: 2_000 })).toEqual([]);
-    expect(problemsOf({ clockOffsetMs: undefined, clockUncertaintyMs: undefined })).toEqual([]);
+    expect(problemsOf({ clockOffsetMs: undefined, clockUncertaintyMs: undefined })).toEqual(['host-clock-off']);
   });
   it('is not the node of another cluster', () => {
     const marker = { machineId: 'c-shop-1-n1', clusterId: 'c-shop-1', owner: 'us' };

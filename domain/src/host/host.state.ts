@@ -265,7 +265,11 @@ const judgeDisk = ({ diskFreeBytes }: HostMeasures, { dataDirectory: place = '/v
     : [{ code: 'host-disk-too-small',
       detail: `${gib(diskFreeBytes ?? 0)} GiB are free under ${place}; at least ${gib(HOST_DISK_FREE_BYTES_MIN)} GiB are needed.` }];
 
-const judgeClock = ({ clockOffsetMs = 0, clockUncertaintyMs = 0 }: HostMeasures): HostProblem[] => {
+const judgeClock = ({ clockOffsetMs, clockUncertaintyMs = 0 }: HostMeasures): HostProblem[] => {
+  if (clockOffsetMs === undefined) {
+    const detail = 'Its clock cannot be read, because `date +%s%N` does not print nanoseconds. Backups and timeouts need that. Install GNU coreutils on it.';
+    return [{ code: 'host-clock-off', detail }];
+  }
   // Allow for the uncertainty of the measurement.
   if (Math.abs(clockOffsetMs) - clockUncertaintyMs <= HOST_CLOCK_OFFSET_MS_MAX) return [];
   const measured = `${seconds(Math.abs(clockOffsetMs))} s ${clockOffsetMs > 0 ? 'ahead' : 'behind'} (measured within ${seconds(clockUncertaintyMs)} s)`;

@@ -203,8 +203,10 @@ const measureClock = async (transport: SshTransport, timeoutMs: number): Promise
   const asked = Date.now();
   const { stdout } = await askHost(transport, { script: 'date +%s%N', as: 'login', timeoutMs });
   const answered = Date.now();
-  const theirs = /^\d{10,20}$/.test(stdout.trim()) ? Number(stdout.trim().slice(0, -6)) : undefined;
-  if (theirs === undefined) return {};
+  // The login's shell may print a greeting first.
+  const nanoseconds = /^\d{10,20}$/m.exec(stdout)?.[0];
+  if (nanoseconds === undefined) return {};
+  const theirs = Number(nanoseconds.slice(0, -6));
   return { clockOffsetMs: Math.round(theirs - (asked + answered) / 2), clockUncertaintyMs: Math.ceil((answered - asked) / 2) };
 };
 
