@@ -195,6 +195,7 @@ export const fence = async (server: Server, node: EngineNode, credentials: Engin
   await server.start(node, credentials);
   return withSession(server.dialect, node, credentials.superuser, async (session) => {
     if (role.role === 'primary') {
+      await refuseWhileWaitingForRoom(session);
       try {
         await refuseWrites(session, credentials, timeoutMs);
       } catch (error) {
