@@ -17,8 +17,9 @@ read_batch() {
     names+=("$1") files+=("$2")
     shift 2
   done
-  cores=$(nproc)
-  ((cores <= 8)) || cores=8
+  # One more than there are cores, since a lane also waits for its pipes.
+  lanes=$(($(nproc) + 1))
+  ((lanes <= 8)) || lanes=8
 }
 
 # in_lanes WIDTH FUNCTION INDEX...: calls the function for each index, roughly in order. After a failure, each lane ends with its present call.
@@ -67,7 +68,7 @@ upload_group() {
 push_group() {
   local at absent=()
   staged=$tmp/group.$1
-  mkdir "$staged" && in_lanes "$cores" seal "$@" && wait "$pending" || return
+  mkdir "$staged" && in_lanes "$lanes" seal "$@" && wait "$pending" || return
   for at; do if [[ $'\n'$(< "$tmp/present") = *$'\n'"@{names[at]}"* ]]; then rm "$staged/@{names[at]}" || return; else absent+=("$at"); fi; done
   upload_group "@{absent[@]}" &
   pending=$!
@@ -106,7 +107,7 @@ pull_together() {
   mkdir "$staged" 2> /dev/null || return
   trap 'rm -rf "$tmp" "$staged"' EXIT
   on_names copy "@{together[@]}" --multi-thread-streams 0 "$place/$prefix" "$staged"
-  in_lanes "$cores" unseal "@{!names[@]}"
+  in_lanes "$lanes" unseal "@{!names[@]}"
   rm -rf "$staged"
 }
 
