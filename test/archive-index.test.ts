@@ -86,6 +86,7 @@ describe.each([POSTGRESQL, MYSQL])('the index of $name', (engine) => {
           const times = scene.timesIn(scene.whole());
           expect(scene.timesIn((await scene.check()).log)).toEqual(times);
           expect(scene.timesIn(scene.whole())).toEqual(times);
+          expect(scene.index.ranges().filter(({ from }, at, all) => from < (all[at - 1]?.to ?? ''))).toEqual([]);
         };
         await live(scene, engine, events, era, check);
         await check();
@@ -126,7 +127,7 @@ describe.each([POSTGRESQL, MYSQL])('the index of $name', (engine) => {
       const expired = scene.whole().obsolete(scene.backups);
       await scene.check();
       expect((await scene.check()).obsolete.toSorted()).toEqual(expired.toSorted());
-      expect(scene.listed).toBeLessThan(9000);
+      expect(scene.listed).toBeLessThan(10_000);
       await scene.check();
       expect(scene.listed).toBeLessThan(110);
     },
@@ -157,6 +158,13 @@ describe.each([POSTGRESQL, MYSQL])('the index of $name', (engine) => {
     expect(most).toBeLessThanOrEqual(4000);
   });
 
+  it('refuses a listing that repeats its page', async () => {
+    let pages = 0;
+    const listPage: ListPage = async (_, { limit }) => (++pages > 100 ? [] : Array.from({ length: limit }, (_, at) => `log/\ufffd${100 + at}`));
+    const checking = new ArchiveIndex(engine.driver(), SMALL).check({ listPage, kept: async () => [], inTurn: (work) => work() });
+    await expect(checking).rejects.toThrow('does not advance');
+  });
+
   it('refuses a listing without end', async () => {
     let count = 0;
     const listPage: ListPage = async (_, { limit }) => Array.from({ length: limit }, () => `log/${String(count++).padStart(190, '0')}`);
@@ -166,6 +174,22 @@ describe.each([POSTGRESQL, MYSQL])('the index of $name', (engine) => {
 });
 
 describe('WAL', () => {
+  it('has no runs that overlap after a first listing with a failover', async () => {
+    for (let after = 20; after < 60; after++) {
+      const { archiver, names, backups } = steadyArchive(POSTGRESQL, 70, 1);
+      const scene = Object.assign(new Scene(POSTGRESQL, SMALL), { names, backups });
+      scene.add([archiver.failOver(25), ...Array.from({ length: after }, () => archiver.write())].flat());
+      expect(scene.timesIn((await scene.check()).log)).toEqual(scene.timesIn(scene.whole()));
+      expect(scene.index.ranges().filter(({ from }, at, all) => from < (all[at - 1]?.to ?? ''))).toEqual([]);
+    }
+  });
+
+  it('is not condensed among more timelines than a cluster can have', () => {
+    const { names } = steadyArchive(POSTGRESQL, 10, 1);
+    const forged = Array.from({ length: 5000 }, (_, at) => String(names[0]).replace('/7/', `/${10 + at}/`));
+    expect(POSTGRESQL.driver().condense([], [...names, ...forged])).toEqual([]);
+  });
+
   it.each([0, 1])('is condensed on the later of two timelines with one number, which begins %d segments earlier', async (behind) => {
     const scene = new Scene(POSTGRESQL, SMALL);
     const [former, later] = [POSTGRESQL.archiver(), POSTGRESQL.archiver()];

@@ -12,9 +12,9 @@ export interface ArchiveLimits {
 }
 
 const LIMITS: ArchiveLimits = { firstPage: 1000, page: 50_000, charactersMax: 100 * 2 ** 20 };
-/** How many names of a page are parsed at once. A parsed name takes ten times the memory. */
-const BATCH_NAMES = 4000;
-const NAMES_PER_RUN = 50;
+/** A page is parsed in batches, since a parsed name takes several times the memory. */
+const BATCH_NAMES_MIN = 4000;
+const BATCH_NAMES_PER_RUN = 50;
 const RUNS_MAX = 100_000;
 /** How many expiring runs are listed again at one check. */
 const REOPENED_MAX = 2;
@@ -45,6 +45,8 @@ export class ArchiveIndex {
   private runs: Runs = new Map();
   /** Whether the present listing has skipped or absorbed a run that was dropped since. */
   private isIncomplete = false;
+  /** How many names the last check has left outside the runs, and not found obsolete. */
+  private looseCount = 0;
 
   constructor(
     private readonly driver: ArchiveDriver,
@@ -74,6 +76,7 @@ export class ArchiveIndex {
     const obsolete = new ArchivedLog(this.driver, listed).obsolete(backups);
     const isSmall = this.runs.size === 0 && listed.length < this.limits.firstPage;
     if (!isSmall) listed = this.absorb(listed, new Set(obsolete));
+    this.looseCount = listed.length - obsolete.length;
     const log = new ArchivedLog(this.driver, [...this.namesOfRuns(({ summary }) => summary), ...listed]);
     const isEmpty = this.runs.size === 0 && listed.length === 0;
     this.reopenExpiring(backups, listed);
@@ -90,11 +93,16 @@ export class ArchiveIndex {
 
   private async listMany({ listPage, kept }: ArchiveCheck, earlier: readonly string[]): Promise<string[]> {
     const [skip, limit] = [this.ranges(), this.limits.page];
-    const batch = Math.min(limit, BATCH_NAMES);
-    let [loose, absorbAt] = [new Set(earlier), batch];
+    // These may be in runs by the time they are listed again.
+    const known = new Set(earlier);
+    let [loose, absorbAt] = [new Set(earlier), this.batchBeside(this.looseCount)];
     let page: readonly string[] = [];
     do {
-      page = await listPage('log/', { after: page.at(-1), skip, limit });
+      const after = page.at(-1);
+      page = await listPage('log/', { after, skip, limit });
+      if (after !== undefined && page.length >= limit && (page.at(-1) ?? '') <= after) {
+        throw new RepositoryFailed('repository-refused', 'The listing of the folder log/ does not advance. Remove the objects that Holdfast did not write.');
+      }
       const backups = await kept();
       for (const name of page) {
         if (loose.size >= absorbAt) {
@@ -102,14 +110,19 @@ export class ArchiveIndex {
           // One page of obsolete names stays outside the runs, so that expiry always advances.
           const obsolete = new ArchivedLog(this.driver, names).obsolete(backups).slice(0, limit);
           loose = new Set(this.absorb(names, new Set(obsolete)));
-          // Each batch parses the runs and the loose names again, so it grows with them.
-          absorbAt = Math.max(batch, 2 * loose.size, Math.min(limit, NAMES_PER_RUN * this.ranges().length));
+          absorbAt = this.batchBeside(loose.size);
         }
-        loose.add(name);
+        if (!known.has(name)) loose.add(name);
       }
       this.refuseTooMuch(loose);
     } while (page.length >= limit);
     return [...loose];
+  }
+
+  /** Each batch parses the runs and the names outside them again, so its size grows with both. */
+  private batchBeside(looseCount: number): number {
+    const forRuns = Math.max(BATCH_NAMES_MIN, BATCH_NAMES_PER_RUN * this.ranges().length);
+    return Math.max(2 * looseCount, Math.min(forRuns, this.limits.page));
   }
 
   private refuseTooMuch(names: ReadonlySet<string>): void {

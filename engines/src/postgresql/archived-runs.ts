@@ -3,6 +3,9 @@ import type { LogRun } from '@holdfast/domain';
 import { RUN_SEGMENTS_MAX } from '../kit/log-runs.js';
 import { type Branch, type Entry, hasTwins, latest, parse, promotedMs, segmentFile, segmentOf } from './archived-log.js';
 
+/** Each timeline is compared with every other, and a node can forge any number. History files stay, so this counts all promotions. */
+const BRANCHES_MAX = 5000;
+
 /** The segments from `first` up to, but not including, `end`. */
 interface Stretch {
   readonly first: number;
@@ -15,6 +18,7 @@ interface Stretch {
 
 export const condense = (runs: readonly LogRun[], names: readonly string[], segmentsMax = RUN_SEGMENTS_MAX): LogRun[] => {
   const branches = [...parse([...runs.flatMap(({ summary }) => summary), ...names]).values()];
+  if (branches.length > BRANCHES_MAX) return [];
   const known = new Map(runs.map((run) => [run.summary[0], run]));
   return branches.flatMap((branch) => {
     const twins = branches.filter((other) => other !== branch && other.system === branch.system && other.timeline === branch.timeline);
