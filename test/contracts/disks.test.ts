@@ -170,11 +170,15 @@ describe('on a real server', () => {
       expect(await boundLog(bounding(primary, GIB, 0))).toEqual([]);
       expect(await harness.engine.health(primary, credentials)).toMatchObject({ reachable: true, role: 'primary' });
       const refusal = await harness.engine.prepareSwitchover(primary, replica, credentials).catch(String);
+      // The undo of a switchover must not keep the endpoint closed.
+      await harness.engine.unfence(primary, credentials);
       if (engine === 'mariadb') {
         expect(refusal).toContain('a write is waiting for room on its disk');
         // The commit sleeps for a minute, also when there is room again.
         disks.leaveFree(primary.machine.dataDirectory, 16 * MIB);
         await expect(harness.engine.fence(primary, credentials, 5_000)).rejects.toThrow('a write is waiting for room on its disk');
+        await harness.engine.unfence(primary, credentials);
+        expect(await ask(primary, 'SELECT @@event_scheduler AS events')).toEqual([{ events: 'ON' }]);
       } else {
         // Otherwise a failed write would switch the binary log off, and replicas would miss all later commits.
         expect(await ask(primary, 'SELECT @@binlog_error_action AS action')).toEqual([{ action: 'ABORT_SERVER' }]);

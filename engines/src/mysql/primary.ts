@@ -12,7 +12,7 @@ import type { Dialect } from './dialect.js';
 import { addressOf, lasting, LAYOUT, pathOn, roleOf, type Address, type Role } from './layout.js';
 import { applyRole, prepareForUsers, type Server } from './server.js';
 import { errorCode, isConnectionProblem, messageOf, withSession, withSessionAt, type Row, type Session } from './session.js';
-import { refuseWhileWaitingForRoom } from './full-disk.js';
+import { lacksOnlyRoom, refuseWhileWaitingForRoom } from './full-disk.js';
 import { whyBlocked } from './lag.js';
 import { killConnection, listConnections, readState } from './state.js';
 
@@ -188,6 +188,7 @@ export const prepareSwitchover = async (dialect: Dialect, primary: EngineNode, c
  * Then saves the role, so that the node stays fenced after a restart.
  *
  * @throws StopTimedOut when that takes too long; the primary then serves again.
+ * @throws WaitsForRoom while a commit waits for room on the disk.
  */
 export const fence = async (server: Server, node: EngineNode, credentials: EngineCredentials, timeoutMs: number): Promise<LogPosition> => {
   const role = await roleOf(node);
@@ -217,11 +218,11 @@ const LOCKED = ['ER_LOCK_WAIT_TIMEOUT', 'PROTOCOL_SEQUENCE_TIMEOUT'];
 const refuseWrites = async (session: Session, credentials: EngineCredentials, timeoutMs: number): Promise<void> => {
   // A one-time event due now would fail and never run again.
   await session.query('SET GLOBAL event_scheduler = OFF');
-  await endClients(session, credentials);
+  await endClients(session, credentials, { mayRefuse: true });
   // Waits for commits in progress and for table locks.
   await session.query(`SET SESSION lock_wait_timeout = ${Math.max(1, Math.floor(timeoutMs / 1000))}`);
   await session.query(session.dialect.refuseWrites, [], timeoutMs + 1_000);
-  await endClients(session, credentials);
+  await endClients(session, credentials, { mayRefuse: true });
   const { position } = await readState(session);
   // A capture tool may register as a replica, with any address.
   const replicas = await withoutReaders(session, credentials, () => connectedReplicas(session));
@@ -237,10 +238,11 @@ const becomeFenced = async (server: Server, node: EngineNode, role: Role, sessio
 /** Accounts of the server's own threads and of unauthenticated connections. */
 const SERVERS_OWN = ['system user', 'event_scheduler', 'unauthenticated user'];
 
-/** Ends every connection but our own accounts' and the replicas': clients come back through the endpoint. */
-export const endClients = async (session: Session, { superuser, replication }: EngineCredentials): Promise<void> => {
+/** Ends every connection but our own accounts' and the replicas': clients come back through the endpoint. With `mayRefuse`, throws WaitsForRoom. */
+export const endClients = async (session: Session, { superuser, replication }: EngineCredentials, { mayRefuse = false } = {}): Promise<void> => {
   const spared = [...SERVERS_OWN, superuser.user, replication.user];
   const clients = (await listConnections(session)).filter(({ user, command }) => !spared.includes(user) && !command.startsWith('Binlog Dump') && command !== 'Daemon');
+  if (mayRefuse) await refuseWhileWaitingForRoom(session, clients);
   for (const { id } of clients) await killConnection(session, id);
 };
 
@@ -255,8 +257,23 @@ export const endOtherDrivers = async (session: Session, { superuser }: EngineCre
 export const unfence = async (server: Server, node: EngineNode, credentials: EngineCredentials): Promise<void> => {
   const role = await roleOf(node);
   if (role === undefined || role.role === 'replica') throw new WrongNodeState(node.name, 'it is not a fenced primary.');
+  if (role.role === 'primary' && (await resumeOnFullDisk(server, node, credentials))) return;
   await server.start(node, credentials);
   await promote(server, node, credentials);
+};
+
+/** Undoes a fence that a full disk has stopped before the server became read-only. Returns false in any other case. */
+const resumeOnFullDisk = async ({ dialect }: Server, node: EngineNode, { superuser }: EngineCredentials): Promise<boolean> => {
+  try {
+    return await withSession(dialect, node, superuser, async (session) => {
+      if (!(await lacksOnlyRoom(session, node.machine))) return false;
+      await session.query('SET GLOBAL event_scheduler = ON');
+      return true;
+    });
+  } catch (error) {
+    if (!isConnectionProblem(error)) throw error;
+    return false;
+  }
 };
 
 /** Waits until the node has applied everything up to the position. */
