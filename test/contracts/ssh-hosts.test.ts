@@ -64,7 +64,7 @@ describe('hosts over real sshd', () => {
     expect(late.measured.clockOffsetMs).toBeGreaterThan(HOST_CLOCK_OFFSET_MS_MAX);
   }, 120_000);
   it('refuses a clock that it cannot read', async () => {
-    const { problems } = await lookAt({ programs: { date: '#!/bin/sh\nexec /bin/date +%s%%N\n' } });
+    const { problems } = await lookAt({ programs: { date: '#!/bin/sh\nexec /bin/date +%s\n' } });
     expect(problems).toEqual([{ code: 'host-clock-off', detail: expect.stringContaining('Its clock cannot be read') }]);
   }, 120_000);
   it('needs an account that can become root', async () => {

@@ -201,10 +201,10 @@ const figure = <K extends string>(key: K, text: string | undefined, unit: number
 /** As in NTP (RFC 5905, 8): the offset from the midpoint of the request, accurate to half the round-trip time. */
 const measureClock = async (transport: SshTransport, timeoutMs: number): Promise<Pick<HostMeasures, 'clockOffsetMs' | 'clockUncertaintyMs'>> => {
   const asked = Date.now();
-  const { stdout } = await askHost(transport, { script: 'date +%s%N', as: 'login', timeoutMs });
+  const { stdout } = await askHost(transport, { script: 'echo "clock=$(date +%s%N)"', as: 'login', timeoutMs });
   const answered = Date.now();
   // The login's shell may print a greeting first.
-  const nanoseconds = /^\d{10,20}$/m.exec(stdout)?.[0];
+  const nanoseconds = /clock=(\d{11,20})$/m.exec(stdout)?.[1];
   if (nanoseconds === undefined) return {};
   const theirs = Number(nanoseconds.slice(0, -6));
   return { clockOffsetMs: Math.round(theirs - (asked + answered) / 2), clockUncertaintyMs: Math.ceil((answered - asked) / 2) };
