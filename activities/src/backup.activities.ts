@@ -297,7 +297,7 @@ const take = async (clusters: ClusterAccess, { ports, context, access, work }: A
     if (primary === undefined) return { ...job, chain: [await takePart()] };
     const engine = replicated({ cluster, engine: driverFor(ports.drivers.engines, cluster) });
     const first = (check: () => Promise<void>): Promise<void> => work.once('caught up', check);
-    return { ...job, chain: [await whileCaughtUp(engine, job, await access.node(cluster, primary.id), takePart, CATCH_UP_MS_MAX, first, work.elapsedMs)] };
+    return { ...job, chain: [await whileCaughtUp(engine, job, await access.node(cluster, primary.id), takePart, { first, earlierMs: work.elapsedMs })] };
   });
   const parts = jobs.map(({ chain }) => chain[0]) as [ServerBackup, ...ServerBackup[]];
 

@@ -12,14 +12,6 @@ it.each([
   const now = jest.spyOn(performance, 'now').mockReturnValue(0);
   const timeout = jest.spyOn(AbortSignal, 'timeout');
   const job = { node: { name: 'replica' }, signal: new AbortController().signal } as BackupJob;
-  await whileCaughtUp(
-    { waitUntilCaughtUp: async () => undefined },
-    job,
-    {} as EngineNode,
-    async () => now.mockReturnValue(backupMs),
-    undefined,
-    undefined,
-    earlierMs,
-  );
+  await whileCaughtUp({ waitUntilCaughtUp: async () => undefined }, job, {} as EngineNode, async () => now.mockReturnValue(backupMs), { earlierMs });
   expect(timeout.mock.calls).toEqual([[60_000], [limitMs]]);
 });

@@ -51,21 +51,24 @@ export const expectSameSlots = (before: ExistingCluster, after: ExistingCluster)
     );
 };
 
+interface CatchUpOptions {
+  readonly limitMs?: number;
+  /** Runs the check before the backup, unless an earlier attempt has. */
+  readonly first?: (check: () => Promise<void>) => Promise<void>;
+  /** How long ago an earlier attempt began the backup. */
+  readonly earlierMs?: number;
+}
+
 /**
  * A backup is dated by its end, so a replica must keep up with its primary both before and after it. Afterwards it gets more time if the backup
  * was long: the backup may have slowed its replay, and hours of work would be lost.
- *
- * @param first runs the check before it, unless an earlier attempt has
- * @param earlierMs how long the backup has run before this call
  */
 export const whileCaughtUp = async <T>(
   engine: Pick<ReplicatedEngine, 'waitUntilCaughtUp'>,
   { node, credentials, signal }: BackupJob,
   primary: EngineNode,
   take: () => Promise<T>,
-  limitMs = CATCH_UP_MS_MAX,
-  first = (check: () => Promise<void>): Promise<void> => check(),
-  earlierMs = 0,
+  { limitMs = CATCH_UP_MS_MAX, first = (check) => check(), earlierMs = 0 }: CatchUpOptions = {},
 ): Promise<T> => {
   const catchUp = async (withinMs = limitMs): Promise<void> => {
     const limit = AbortSignal.timeout(withinMs);
