@@ -4,6 +4,7 @@ import { join } from 'node:path';
 import { createInterface } from 'node:readline';
 import { setTimeout as delay } from 'node:timers/promises';
 import { CLUSTER_FOLD, clusterStream, servingPrimaryOf, type ClusterNode, type ExistingCluster } from '@holdfast/domain';
+import { WORKER_NODE_OPTIONS } from '@holdfast/infra/processes';
 import { clusterIdFor } from '../../services/api/src/clusters/cluster-locator.js';
 import { localCrashes, signalNode, type Crash } from '../chaos/crashes.js';
 import { REPOSITORY_ROOT } from '../support/repository-root.js';
@@ -73,7 +74,7 @@ const freeze = async (stack: TestStack, node: ClusterNode): ReturnType<Crash> =>
 
 /** Starts a further worker of the installation, and returns when it works. */
 const startWorker = async ({ env }: TestStack): Promise<ChildProcess> => {
-  const worker = spawn(process.execPath, [join(REPOSITORY_ROOT, 'services/worker/dist/main.js')], { env, stdio: ['ignore', 'pipe', 'inherit'] });
+  const worker = spawn(process.execPath, [...WORKER_NODE_OPTIONS, join(REPOSITORY_ROOT, 'services/worker/dist/main.js')], { env, stdio: ['ignore', 'pipe', 'inherit'] });
   await new Promise((resolve, reject) => {
     createInterface(worker.stdout).on('line', (line) => line.includes('Polling Temporal for tasks') && resolve(undefined));
     worker.once('exit', (code) => reject(new Error(`The worker ended with ${code}.`)));

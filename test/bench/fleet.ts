@@ -13,7 +13,7 @@ import { CLUSTERS, monthOfBackups, NAMES_PER_CLUSTER, ROLES } from './fleet-keep
 
 export const fleet: Benchmark = {
   name: 'fleet',
-  measures: `the watcher's delay and the memory of a worker with ${CLUSTERS} simulated clusters, each with ${NAMES_PER_CLUSTER} names in its log archive.`,
+  measures: `the delay and memory of a worker's watcher and backup keepers with ${CLUSTERS} simulated clusters, each with ${NAMES_PER_CLUSTER} names in its log archive.`,
   run: async (context) => {
     const ports = await freePorts(2);
     const nodes = fork(new URL('simulated-nodes.ts', import.meta.url), ports.map(String));

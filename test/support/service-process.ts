@@ -3,6 +3,7 @@ import { once } from 'node:events';
 import { cpSync, mkdirSync, readFileSync, symlinkSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
+import { WORKER_NODE_OPTIONS } from '@holdfast/infra/processes';
 import { eventually } from './api-client.js';
 import { freePort } from './free-ports.js';
 import { REPOSITORY_ROOT } from './repository-root.js';
@@ -34,7 +35,8 @@ export class ServiceProcess {
     const listen = name === 'api' ? { HOLDFAST_API_PORT: String(port) } : { HOLDFAST_MONITORING_ADDRESS: `127.0.0.1:${port}` };
     // By this directory the runner finds what a killed suite has left.
     const options = { cwd: tmpdir(), env: { ...env, ...listen } };
-    return new ServiceProcess(spawn(process.execPath, [join(build, 'services', name, 'dist', 'main.js')], options), `http://127.0.0.1:${port}`);
+    const argv = [...(name === 'worker' ? WORKER_NODE_OPTIONS : []), join(build, 'services', name, 'dist', 'main.js')];
+    return new ServiceProcess(spawn(process.execPath, argv, options), `http://127.0.0.1:${port}`);
   }
 
   static async killAll(): Promise<void> {
