@@ -30,8 +30,6 @@ raised=$({ cat "$root/${LAYOUT.sharedConfig}" "$data/postgresql.auto.conf" "$roo
       }
     }')
 rm -f "$root/${UPSTREAM_LIMITS}"
-# Copied or rewound data has just been flushed, so an fsync of each file would only take time. Also applies if this server later restarts its backends.
-[ ! -e "$data/backup_label" ] || set -- "$@" -c recovery_init_sync_method=syncfs
 if [ -e "$root/${OVERLAY.script}" ]; then
   touch "$root/${OVERLAY.started}"
   set -- bash "\${root%/.}/${OVERLAY.script}" run "$@"
