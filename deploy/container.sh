@@ -11,7 +11,7 @@ run() {
   service=$1 && shift
   set -- "$root/services/$service/dist/main.js" "$@"
   # See infra/src/processes/worker-options.ts.
-  [ "$service" != worker ] || set -- --max-semi-space-size=16 --heap-growing-percent=50 "$@"
+  [ "$service" != worker ] || set -- --heap-growing-percent=100 "$@"
   exec node --enable-source-maps --disable-warning=ExperimentalWarning "$@"
 }
 

@@ -29,8 +29,8 @@ const watchAndMeasure = async (): Promise<Figure[]> => {
     await eventually('all nodes are healthy', 120_000, async () => (await store.pool.query(healthy)).rowCount === CLUSTERS * ROLES.length || undefined);
     return await measure(store);
   } finally {
+    // The store stays open for the checks that are still under way.
     await watcher.stop();
-    await store.close();
   }
 };
 

@@ -1,5 +1,6 @@
 // The worker's second process hangs, dies and loses its worker. The tests build on each other.
-import { readFileSync } from 'node:fs';
+import { readdirSync, readFileSync } from 'node:fs';
+import { getPriority } from 'node:os';
 import { setTimeout as delay } from 'node:timers/promises';
 import { afterAll, beforeAll, expect, it } from '@jest/globals';
 import { operationStream, primaryOf, type ClusterNode } from '@holdfast/domain';
@@ -47,6 +48,16 @@ afterAll(async () => {
   await ServiceProcess.killAll();
   await stack.stop();
 }, LIMIT_MS);
+
+it(
+  'runs all its threads at a lower priority than the watcher',
+  async () => {
+    await alertsCheckSays('No evaluation has failed');
+    const threads = readdirSync(`/proc/${await backgroundPid()}/task`);
+    expect(new Set(threads.map((id) => getPriority(Number(id))))).toEqual(new Set([Math.min(19, getPriority(worker.pid) + 10)]));
+  },
+  LIMIT_MS,
+);
 
 it(
   'a failover completes while it is frozen, and the worker reports that but stays ready',

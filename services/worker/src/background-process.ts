@@ -17,6 +17,10 @@ const FORWARDED: readonly (keyof AllActivities)[] = [
   ...(['deleteBackup', 'retainBackups', 'purgeBackups', 'restoreNode', 'inspectBackup'] as const),
   'compareWithSource',
 ];
+/** When the cores are busy, the watcher goes first. `nice` sets the priority before Node starts its threads. */
+const NICENESS = '10';
+/** No probe waits for this process, so it collects garbage more often and takes less memory. */
+const NODE_OPTIONS = ['--max-semi-space-size=16', '--heap-growing-percent=50'];
 const EXITED = "The worker's background process has exited";
 
 interface BackgroundTimes {
@@ -91,8 +95,9 @@ export class BackgroundProcess {
   }
 
   private async runOnce(signal: AbortSignal): Promise<{ code: unknown; signal: unknown }> {
+    const node = [process.execPath, ...process.execArgv.filter((option) => !option.startsWith('--inspect')), ...NODE_OPTIONS];
     // JSON would turn an undefined argument of an activity into null.
-    const child = fork(this.program, { serialization: 'advanced', execArgv: process.execArgv.filter((option) => !option.startsWith('--inspect')) });
+    const child = fork(this.program, { serialization: 'advanced', execPath: 'nice', execArgv: ['-n', NICENESS, ...node] });
     [this.child, this.missed] = [child, 0];
     child.on('message', (message: FromBackground) => {
       if (message.kind === 'checks') [this.reported, this.missed, this.hasExited] = [message.parts, 0, false];
