@@ -227,7 +227,8 @@ describe('safeguards', () => {
       await write();
     });
     await caughtUp();
-    await expect(whileCaughtUp(engine, await jobOn(replica), primary, stall, { limitMs: 5_000 }).finally(() => ask(replica, 'select pg_wal_replay_resume()'))).rejects.toThrow('would lack recent commits');
+    const stalled = whileCaughtUp(engine, await jobOn(replica), primary, stall, { limitMs: 5_000 });
+    await expect(stalled.finally(() => ask(replica, 'select pg_wal_replay_resume()'))).rejects.toThrow('would lack recent commits');
     expect(stall).toHaveBeenCalled();
   });
 
