@@ -1,4 +1,6 @@
-import { PROMOTION_LAG_BYTES_MAX, type ClusterNode, type EngineCredentials, type EngineNode, type LocalTable, type NodeHealth } from '@holdfast/domain';
+import {
+  PROMOTION_LAG_BYTES_MAX, type ClusterNode, type EngineCredentials, type EngineNode, type LocalTable, type NodeHealth, type ServerAddress,
+} from '@holdfast/domain';
 import type { EngineActivities, StepContext } from '@holdfast/workflows/contracts';
 import { Context } from '@temporalio/activity';
 import { ApplicationFailure } from '@temporalio/common';
@@ -60,9 +62,7 @@ export class SwitchoverActivities implements Switchover {
     await interruptBackup(open, othersOf(open, primaryId).map(({ id }) => id), BACKUP_END_MS);
     await whilePrimaryLives(open, primaryId, credentials, async () => {
       const [candidate, primary] = await Promise.all([engineNode(open, candidateId), engineNode(open, primaryId)]);
-      // Use the recorded addresses, since the other replicas' machines may be unreachable.
-      const others = othersOf(open, candidateId).flatMap(({ name, address }) => (address === undefined ? [] : [{ ...candidate, name, machine: { address } }]));
-      await replicated(open).prepareSwitchover(primary, candidate, credentials, others);
+      await replicated(open).prepareSwitchover(primary, candidate, credentials, addressesOf(othersOf(open, candidateId), candidate));
     });
   }
 
@@ -70,7 +70,10 @@ export class SwitchoverActivities implements Switchover {
   async fencePrimary(context: StepContext, nodeId: string, candidateId?: string): Promise<{ logPosition: string }> {
     const open = await this.clusters.open(context);
     const credentials = await this.clusters.credentials(context);
-    const fence = async (): Promise<string> => replicated(open).fence(await engineNode(open, nodeId), credentials, FENCE_TIMEOUT_MS);
+    const fence = async (): Promise<string> => {
+      const primary = await engineNode(open, nodeId);
+      return replicated(open).fence(primary, credentials, FENCE_TIMEOUT_MS, addressesOf(othersOf(open, nodeId), primary));
+    };
     const logPosition = await onlyOnce(nodeId, fence, 'stop-timed-out');
     const catchUp = async (id: string): Promise<void> => replicated(open).waitForPosition(await engineNode(open, id), logPosition, credentials, CATCH_UP_TIMEOUT_MS);
     // Side by side, since clients wait.
@@ -182,6 +185,10 @@ const setAside = async (clusters: ClusterAccess, context: StepContext, open: Ope
 };
 
 const othersOf = ({ cluster }: OpenCluster, nodeId: string): readonly ClusterNode[] => cluster.nodes.filter(({ id, role, status }) => id !== nodeId && role === 'replica' && status === 'active');
+
+/** Uses the recorded addresses, since the machines may be unreachable. */
+const addressesOf = (nodes: readonly ClusterNode[], like: EngineNode): ServerAddress[] =>
+  nodes.flatMap(({ name, address }) => (address === undefined ? [] : [{ ...like, name, machine: { address } }]));
 
 const replicasInReach = (open: OpenCluster, primaryId: string): Promise<EngineNode[]> =>
   nodesInReach(open, open.cluster.nodes.filter(({ id, status }) => id !== primaryId && status === 'active').map(({ id }) => id));

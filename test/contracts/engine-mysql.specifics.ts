@@ -172,6 +172,24 @@ const kill = async (node: EngineNode): Promise<void> => {
 };
 
 const restarts = (context: MysqlContext): void => {
+  it(
+    'does not wait for a replica that is no member of the cluster',
+    async () => {
+      const { harness, cluster, replica } = context;
+      const { engine, credentials } = harness;
+      const thaw = await harness.freeze(replica);
+      try {
+        await engine.fence(cluster.primary, credentials, 2_000, []);
+        await expect(writeRows(harness, cluster.primary, [9])).rejects.toThrow(/read-?only/i);
+      } finally {
+        await thaw();
+      }
+      await engine.unfence(cluster.primary, credentials);
+      await engine.waitUntilCaughtUp(replica, cluster.primary, credentials, never());
+    },
+    TEST_TIMEOUT_MS,
+  );
+
   it('keeps a fenced primary from writing over a restart, until it is unfenced', async () => {
     const { harness, cluster } = context;
     const { engine, credentials } = harness;

@@ -308,6 +308,24 @@ const restarts = (context: Context): void => {
 
 const fencing = (context: Context): void => {
   it(
+    'does not wait for a replica that is no member of the cluster',
+    async () => {
+      const { harness, cluster, replica } = context;
+      const { engine, credentials } = harness;
+      const thaw = await harness.freeze(replica);
+      try {
+        await engine.fence(cluster.primary, credentials, 2_000, []);
+        await expect(writeRows(harness, cluster.primary, [9])).rejects.toThrow(/read-?only/i);
+      } finally {
+        await thaw();
+      }
+      await engine.unfence(cluster.primary, credentials);
+      await engine.waitUntilCaughtUp(replica, cluster.primary, credentials, never());
+    },
+    TEST_TIMEOUT_MS,
+  );
+
+  it(
     'stays fenced over a crash, at the same position, while keys expire and signs of life are due',
     async () => {
       const { harness, cluster, replica } = context;

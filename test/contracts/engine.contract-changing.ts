@@ -82,7 +82,7 @@ export const switchover = (context: Context): void => {
       const [frozen] = cluster.replicas as [EngineNode];
       const thaw = await harness.freeze(frozen);
       try {
-        await expect(harness.engine.fence(cluster.primary, harness.credentials, SHORT_STOP_MS)).rejects.toThrow(cluster.primary.name);
+        await expect(harness.engine.fence(cluster.primary, harness.credentials, SHORT_STOP_MS, cluster.replicas)).rejects.toThrow(cluster.primary.name);
         await writeRows(harness, cluster.primary, [900_000]);
         expect(await harness.engine.health(cluster.primary, harness.credentials)).toMatchObject({ role: 'primary' });
       } finally {

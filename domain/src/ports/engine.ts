@@ -301,8 +301,9 @@ export interface ReplicatedEngine extends ServerDriver<OwnHealth> {
    * Stops a primary from accepting writes until `unfence`, even across restarts, and ends sessions that could still write. All its log is
    * sent to connected replicas. PostgreSQL: a clean shutdown. Returns the last log position. Throws on timeout,
    * in which case the primary still serves.
+   * @param members the only replicas that the driver may connect to. Default: all that the primary reports.
    */
-  fence(node: EngineNode, credentials: EngineCredentials, timeoutMs: number): Promise<LogPosition>;
+  fence(node: EngineNode, credentials: EngineCredentials, timeoutMs: number, members?: readonly ServerAddress[]): Promise<LogPosition>;
   /** Lets a fenced primary serve again. Returns when it accepts writes. */
   unfence(node: EngineNode, credentials: EngineCredentials): Promise<void>;
   /** Returns when the replica has replayed up to the position. Throws on timeout. */

@@ -90,8 +90,8 @@ export class MysqlEngine implements ReplicatedEngine {
     return prepareSwitchover(this.dialect, primary, candidate, credentials);
   }
 
-  fence(node: EngineNode, credentials: EngineCredentials, timeoutMs: number): Promise<LogPosition> {
-    return fence(this.server, node, credentials, timeoutMs);
+  fence(node: EngineNode, credentials: EngineCredentials, timeoutMs: number, members?: readonly ServerAddress[]): Promise<LogPosition> {
+    return fence(this.server, node, credentials, timeoutMs, members);
   }
 
   unfence(node: EngineNode, credentials: EngineCredentials): Promise<void> {

@@ -1,10 +1,11 @@
 import { X509Certificate } from 'node:crypto';
-import type { EngineCredentials, EngineNode, LogPosition, ServerIdentity, SyncPolicy, Told } from '@holdfast/domain';
+import type { EngineCredentials, EngineNode, LogPosition, ServerAddress, ServerIdentity, SyncPolicy, Told } from '@holdfast/domain';
 import { escape, escapeId } from 'mysql2';
 import { checkRestored } from '../kit/backup-workspace.js';
 import { CERTIFICATE_FILES, isOnLoopback } from '../kit/connection-checks.js';
 import { readIfThere } from '@holdfast/infra/machine-files';
 import { PromotionTimedOut, ReplicaNotReady, SettingNotInForce, StopTimedOut, WrongNodeState } from '../kit/node-errors.js';
+import { amongMembers } from '../kit/members.js';
 import { waitFor } from '@holdfast/infra/waiting';
 import { countTransactions } from './backups/archive.js';
 import { withoutReaders } from './change-capture-readers.js';
@@ -190,7 +191,13 @@ export const prepareSwitchover = async (dialect: Dialect, primary: EngineNode, c
  * @throws StopTimedOut when that takes too long; the primary then serves again.
  * @throws WaitsForRoom while a commit waits for room on the disk.
  */
-export const fence = async (server: Server, node: EngineNode, credentials: EngineCredentials, timeoutMs: number): Promise<LogPosition> => {
+export const fence = async (
+  server: Server,
+  node: EngineNode,
+  credentials: EngineCredentials,
+  timeoutMs: number,
+  members?: readonly ServerAddress[],
+): Promise<LogPosition> => {
   const role = await roleOf(node);
   if (role === undefined || role.role === 'replica') throw new WrongNodeState(node.name, 'it is not the primary.');
   await server.start(node, credentials);
@@ -198,7 +205,7 @@ export const fence = async (server: Server, node: EngineNode, credentials: Engin
     if (role.role === 'primary') {
       await refuseWhileWaitingForRoom(session);
       try {
-        await refuseWrites(session, credentials, timeoutMs);
+        await refuseWrites(session, credentials, timeoutMs, members);
       } catch (error) {
         // Another operation may have made it a replica while this one waited.
         await node.machine.assertFencingToken();
@@ -215,7 +222,7 @@ export const fence = async (server: Server, node: EngineNode, credentials: Engin
 /** Error codes of a statement that timed out waiting for a lock. */
 const LOCKED = ['ER_LOCK_WAIT_TIMEOUT', 'PROTOCOL_SEQUENCE_TIMEOUT'];
 
-const refuseWrites = async (session: Session, credentials: EngineCredentials, timeoutMs: number): Promise<void> => {
+const refuseWrites = async (session: Session, credentials: EngineCredentials, timeoutMs: number, members?: readonly ServerAddress[]): Promise<void> => {
   // A one-time event due now would fail and never run again.
   await session.query('SET GLOBAL event_scheduler = OFF');
   await endClients(session, credentials, { mayRefuse: true });
@@ -226,7 +233,7 @@ const refuseWrites = async (session: Session, credentials: EngineCredentials, ti
   const { position } = await readState(session);
   // A capture tool may register as a replica, with any address.
   const replicas = await withoutReaders(session, credentials, () => connectedReplicas(session));
-  await Promise.all(replicas.map((replica) => confirm(session, replica, position, credentials, timeoutMs)));
+  await Promise.all(amongMembers(replicas, members).map((replica) => confirm(session, replica, position, credentials, timeoutMs)));
 };
 
 const becomeFenced = async (server: Server, node: EngineNode, role: Role, session: Session): Promise<void> => {

@@ -1,5 +1,6 @@
-import type { EngineCredentials, EngineNode, LogPosition, SyncPolicy } from '@holdfast/domain';
+import type { EngineCredentials, EngineNode, LogPosition, ServerAddress, SyncPolicy } from '@holdfast/domain';
 import { NodeNotAnswering, ReplicaNotReady, StopTimedOut, WrongNodeState } from '../kit/node-errors.js';
+import { amongMembers } from '../kit/members.js';
 import { waitFor } from '@holdfast/infra/waiting';
 import { renderRequired, renderSync, replicasRequired, syncSettings } from './configuration.js';
 import { type ConnectedReplica, hasReached, isClosed, parseClients, positionOf, readState } from './info.js';
@@ -74,11 +75,16 @@ const confirms = async (...args: Parameters<typeof confirm>): Promise<boolean> =
 };
 
 /** Checks that the candidate streams and answers. Disconnects replicas that do not answer, since `fence` would wait for them. */
-export const prepareSwitchover = async (primary: EngineNode, candidate: EngineNode, credentials: EngineCredentials): Promise<void> => {
+export const prepareSwitchover = async (
+  primary: EngineNode,
+  candidate: EngineNode,
+  credentials: EngineCredentials,
+  others?: readonly ServerAddress[],
+): Promise<void> => {
   await withSession(primary, credentials.superuser, async (session) => {
     const state = await readState(session);
     if (state.role !== 'primary') throw new WrongNodeState(primary.name, 'it is not the primary.');
-    const online = state.replicas.filter((replica) => replica.online);
+    const online = amongMembers(state.replicas, others && [candidate, ...others]).filter((replica) => replica.online);
     if (!online.some((replica) => isAt(replica, candidate))) throw new ReplicaNotReady(candidate.name, `it is not replicating from ${primary.name}.`);
     const answers = await Promise.all(online.map((replica) => confirms(session.authority, replica, positionOf(state), credentials, CONFIRM_TIMEOUT_MS)));
     const silent = online.filter((_, at) => !answers[at]);
@@ -104,7 +110,13 @@ const disconnect = async (session: Session, replicas: readonly ConnectedReplica[
  *
  * @throws StopTimedOut when a replica does not confirm in time; the primary then serves again.
  */
-export const fence = async (server: Server, node: EngineNode, credentials: EngineCredentials, timeoutMs: number): Promise<LogPosition> => {
+export const fence = async (
+  server: Server,
+  node: EngineNode,
+  credentials: EngineCredentials,
+  timeoutMs: number,
+  members?: readonly ServerAddress[],
+): Promise<LogPosition> => {
   const role = await roleOf(node);
   if (role?.role !== 'primary' && role?.role !== 'fenced') throw new WrongNodeState(node.name, 'it is not the primary.');
   await server.start(node, credentials);
@@ -114,7 +126,7 @@ export const fence = async (server: Server, node: EngineNode, credentials: Engin
     await requireNotClosed(node, session);
     await session.ask('CLIENT', 'PAUSE', String(timeoutMs + PAUSE_MARGIN_MS), 'WRITE');
     try {
-      await confirmAll(node, session, credentials, timeoutMs);
+      await confirmAll(node, session, credentials, timeoutMs, members);
     } catch (error) {
       await session.ask('CLIENT', 'UNPAUSE');
       throw error;
@@ -124,10 +136,17 @@ export const fence = async (server: Server, node: EngineNode, credentials: Engin
 };
 
 /** Waits until all replicas have applied the whole log. Writes are paused, so it does not grow. */
-const confirmAll = async (node: EngineNode, session: Session, credentials: EngineCredentials, timeoutMs: number): Promise<void> => {
+const confirmAll = async (
+  node: EngineNode,
+  session: Session,
+  credentials: EngineCredentials,
+  timeoutMs: number,
+  members?: readonly ServerAddress[],
+): Promise<void> => {
   const position = positionOf(await readState(session));
   try {
-    await Promise.all((await onlineReplicas(session)).map((replica) => confirm(session.authority, replica, position, credentials, timeoutMs)));
+    const replicas = amongMembers(await onlineReplicas(session), members);
+    await Promise.all(replicas.map((replica) => confirm(session.authority, replica, position, credentials, timeoutMs)));
   } catch (error) {
     if (!(error instanceof ReplicaNotReady) && !(error instanceof NodeNotAnswering)) throw error;
     throw new StopTimedOut(node.name, `not every replica caught up with it within ${timeoutMs} ms; it is serving again. ${error.message}`);

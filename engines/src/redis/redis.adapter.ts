@@ -95,12 +95,12 @@ export class RedisEngine implements ReplicatedEngine {
     return configure(node, settings, credentials);
   }
 
-  prepareSwitchover(primary: EngineNode, candidate: EngineNode, credentials: EngineCredentials): Promise<void> {
-    return prepareSwitchover(primary, candidate, credentials);
+  prepareSwitchover(primary: EngineNode, candidate: EngineNode, credentials: EngineCredentials, others?: readonly ServerAddress[]): Promise<void> {
+    return prepareSwitchover(primary, candidate, credentials, others);
   }
 
-  fence(node: EngineNode, credentials: EngineCredentials, timeoutMs: number): Promise<LogPosition> {
-    return fence(this.server, node, credentials, timeoutMs);
+  fence(node: EngineNode, credentials: EngineCredentials, timeoutMs: number, members?: readonly ServerAddress[]): Promise<LogPosition> {
+    return fence(this.server, node, credentials, timeoutMs, members);
   }
 
   unfence(node: EngineNode, credentials: EngineCredentials): Promise<void> {
