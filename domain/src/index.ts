@@ -9,6 +9,7 @@ export * from './backup/backup-choice.js';
 export * from './backup/backups.rules.js';
 export * from './backup/backups.state.js';
 export * from './backup/default-repository.js';
+export * from './backup/object-name.js';
 export * from './backup/scheduled-work.js';
 export * from './catalogue/engine-traits.js';
 export * from './catalogue/engines.js';

@@ -45,4 +45,9 @@ describe('the archived log of several eras', () => {
     expect(archived.obsolete([backup(6, { era: 1 })])).toEqual(['log/1', 'log/4', 'log/era-1/5']);
     expect(archived.obsolete([])).toEqual([]);
   });
+  it('leaves out names that a repository would refuse to remove, with all others of the call', () => {
+    const names = ['log/1', `log/${'1'.repeat(200)}`, 'log/my notes.txt', 'log/.DS_Store', 'log/'];
+    const foreign = new ArchivedLog({ restorableUntil: () => '', obsolete: (_, all) => all }, names);
+    for (const kept of [backup(2), backup(6, { era: 1 })]) expect(foreign.obsolete([kept])).toEqual(['log/1']);
+  });
 });

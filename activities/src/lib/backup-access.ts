@@ -6,6 +6,7 @@ import {
   chainOf,
   CLUSTER_FOLD,
   clusterStream,
+  isObjectName,
   EventStoreUnavailable,
   expiredBackups,
   objectLocksOf,
@@ -306,7 +307,7 @@ export class ArchivedLog {
     return [...this.eras].flatMap(([era, names]) => {
       const [oldest, ...others] = backups.filter((backup) => (backup.era ?? 0) === era).map(({ parts }) => parts[0]);
       const isOver = backups.length > 0 && backups.every((backup) => (backup.era ?? 0) > era);
-      return (oldest ? this.log.obsolete([oldest, ...others], names) : isOver ? names : []).map((name) => inEra(name, era));
+      return (oldest ? this.log.obsolete([oldest, ...others], names) : isOver ? names : []).map((name) => inEra(name, era)).filter(isObjectName);
     });
   }
 }

@@ -1,6 +1,6 @@
 import { createHmac } from 'node:crypto';
 import {
-  backupSecretPrefix, DELETION, deploymentLike, eraOf, findBackup, MANIFEST, objectPrefix, READ_BACK_JOB, REPAIR, RepositoryFailed, repositoryOf,
+  backupSecretPrefix, DELETION, deploymentLike, eraOf, findBackup, isObjectName, MANIFEST, objectPrefix, READ_BACK_JOB, REPAIR, RepositoryFailed, repositoryOf,
   shardPrimariesOf, topologyOf, type Backup, type BackupEvent, type BackupJob, type BackupRepository, type ClusterBackups, type ClusterNode,
   type EngineBackups, type EngineNode, type ExistingCluster, type Proof, type ReplicatedEngine, type RestoreJob, type ServerBackup,
 } from '@holdfast/domain';
@@ -193,7 +193,7 @@ export const settleAbandoned = async (access: BackupAccess, state: ClusterBackup
 export const removeOtherAttempts = async (access: BackupAccess, repository: BackupRepository, cluster: ExistingCluster, backup: Backup): Promise<void> => {
   await repository.removeUnfinished(objectPrefix(backup.id));
   const own = objectNamesOf(backup.parts);
-  const others = (await repository.list(objectPrefix(backup.id))).filter((name) => !own.includes(name));
+  const others = (await repository.list(objectPrefix(backup.id))).filter((name) => isObjectName(name) && !own.includes(name));
   if (others.length === 1 && others[0]?.endsWith(MANIFEST) === true) return;
   const manifest = await writeManifest(access, repository, cluster, backup);
   await repository.remove(others.filter((name) => name !== manifest));

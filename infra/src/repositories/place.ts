@@ -1,5 +1,5 @@
 import { lookup } from 'node:dns/promises';
-import { RepositoryFailed, type RepositoryAccess, type RepositoryLocation, type RepositoryLogin } from '@holdfast/domain';
+import { OBJECT_NAME, RepositoryFailed, type RepositoryAccess, type RepositoryLocation, type RepositoryLogin } from '@holdfast/domain';
 import { isLinkLocal } from '../networks/index.js';
 import { PROGRAM_SCRIPT } from './program-script.js';
 import { awsProfile, DEFAULT_REGION, rcloneConfiguration, roleEnvironment, S3_CREDENTIAL, usesRole } from './s3-login.js';
@@ -14,7 +14,6 @@ export interface Place extends RepositoryAccess {
 
 const PART = String.raw`\w[\w.-]*`;
 const HOST = String.raw`[A-Za-z0-9][\w.-]*|\[[0-9A-Fa-f:.]+\]`;
-const NAME = new RegExp(`^(?=.{1,200}$)(${PART}/)*${PART}$`);
 const PREFIX = new RegExp(`^(?=.{0,200}$)(${PART}/)*(${PART})?$`);
 const FOLDER_URL = /^((?:\/[\p{L}\p{N} _.+@=,-]+)+)\/?$/u;
 const SSH_URL = new RegExp(String.raw`^ssh://(${PART})@(${HOST})(?::(\d{1,5}))?((?:/[\w.-]+)+)/?$`);
@@ -72,7 +71,7 @@ const checkS3Login = ({ accessKeyId, secretAccessKey, machineRole, metadataEndpo
 };
 
 const NAME_RULE = 'Object names are relative paths of at most 200 letters, digits, dots, underscores and hyphens. No part begins with a dot or a hyphen.';
-export const checkedName = (name: string): string => match(name, NAME, NAME_RULE)[0];
+export const checkedName = (name: string): string => match(name, OBJECT_NAME, NAME_RULE)[0];
 export const checkedPrefix = (prefix: string): string => match(prefix, PREFIX, NAME_RULE)[0];
 
 const match = (value: string | undefined, pattern: RegExp, rule: string): RegExpExecArray => {
