@@ -1,7 +1,7 @@
 import { AsyncLocalStorage } from 'node:async_hooks';
 
 /** Long enough for the next statement of the same task, and short enough that a connection that has died silently is rare. */
-const IDLE_MS_MAX = 1_000;
+const IDLE_MS_MAX = 2_000;
 
 export interface Closable {
   close(): void;

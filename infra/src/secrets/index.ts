@@ -1,4 +1,4 @@
-import { createCipheriv, createDecipheriv, createHash, randomBytes, randomInt } from 'node:crypto';
+import { createCipheriv, createDecipheriv, createHash, createSecretKey, randomBytes, randomInt } from 'node:crypto';
 import { SecretNotFound, type Secrets } from '@holdfast/domain';
 import type { Pool, PoolClient } from 'pg';
 
@@ -177,7 +177,7 @@ const encrypt = (key: Buffer, context: string, plain: Buffer): Buffer => {
 };
 
 const decrypt = (key: Buffer, context: string, sealed: Buffer): Buffer => {
-  const decipher = createDecipheriv(ALGORITHM, key, sealed.subarray(0, NONCE_BYTES), { authTagLength: TAG_BYTES });
+  const decipher = createDecipheriv(ALGORITHM, createSecretKey(key), sealed.subarray(0, NONCE_BYTES), { authTagLength: TAG_BYTES });
   decipher.setAAD(Buffer.from(context, 'utf8'));
   decipher.setAuthTag(sealed.subarray(-TAG_BYTES));
   return Buffer.concat([decipher.update(sealed.subarray(NONCE_BYTES, -TAG_BYTES)), decipher.final()]);

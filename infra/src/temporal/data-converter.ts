@@ -1,4 +1,4 @@
-import { createCipheriv, createDecipheriv, createHmac, randomBytes, timingSafeEqual } from 'node:crypto';
+import { createCipheriv, createDecipheriv, createHmac, createSecretKey, randomBytes, timingSafeEqual, type KeyObject } from 'node:crypto';
 import { fileURLToPath } from 'node:url';
 import { ApplicationFailure, type DataConverter, type Payload, type PayloadCodec, type SerializationContext } from '@temporalio/common';
 import proto from '@temporalio/proto';
@@ -122,10 +122,11 @@ const NOT_STARTED = Buffer.from(JSON.stringify('ACTIVITY_ID_NOT_STARTED'));
  * A call without payloads reaches no codec: activities and workflows refuse it themselves.
  */
 export class SigningCodec implements PayloadCodec {
-  private readonly keys = new Map<string, Buffer>();
+  /** Node takes far longer to check a plain buffer than to sign with it. */
+  private readonly keys = new Map<string, KeyObject>();
 
   constructor(private readonly codecKeys: CodecKeys) {
-    for (const [id, key] of codecKeys.byId) this.keys.set(id, createHmac('sha256', key).update(PURPOSE).digest());
+    for (const [id, key] of codecKeys.byId) this.keys.set(id, createSecretKey(createHmac('sha256', key).update(PURPOSE).digest()));
   }
 
   async encode(payloads: Payload[], context?: SerializationContext): Promise<Payload[]> {

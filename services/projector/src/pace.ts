@@ -1,6 +1,6 @@
 import type { RecordedFact } from '@holdfast/domain';
 
-const INTERVAL_MS = 250;
+const INTERVAL_MS = 500;
 
 type Fact = Pick<RecordedFact, 'type' | 'meta'>;
 
