@@ -24,6 +24,7 @@ import { fleet } from './fleet.js';
 import { leases } from './leases.js';
 import { longHistory } from './long-history.js';
 import { describeMachine, machineFacts, type MachineFacts } from './machine-facts.js';
+import { MANUAL_RUNS } from './manual.js';
 import { migration } from './migration.js';
 import { installedPackage } from './package.js';
 import { promote } from './promote.js';
@@ -53,7 +54,12 @@ interface Outcome {
 /** As a shell tells a program that Ctrl-C ended. */
 const INTERRUPTED = 130;
 
-const USAGE = ['Usage: ./holdfast bench [name …] [--runs N] [--json FILE]', 'Benchmarks:', ...BENCHMARKS.map((bench) => `  ${bench.name.padEnd(14)} ${bench.measures}`)].join('\n');
+const USAGE = [
+  'Usage: ./holdfast bench [name …] [--manual] [--runs N] [--json FILE]',
+  '--manual runs the benchmarks whose figures are in the manual, as often as it says.',
+  'Benchmarks:',
+  ...BENCHMARKS.map((bench) => `  ${bench.name.padEnd(14)} ${bench.measures}`),
+].join('\n');
 
 const say = (line: string): void => console.error(line);
 
@@ -61,7 +67,8 @@ const say = (line: string): void => console.error(line);
 const main = async (): Promise<number> => {
   let parsed;
   try {
-    parsed = parseArgs({ allowPositionals: true, options: { json: { type: 'string' }, runs: { type: 'string' }, yes: { type: 'boolean' }, help: { type: 'boolean', short: 'h' } } });
+    const [text, flag] = [{ type: 'string' }, { type: 'boolean' }] as const;
+    parsed = parseArgs({ allowPositionals: true, options: { json: text, runs: text, manual: flag, yes: flag, help: { ...flag, short: 'h' } } });
   } catch (problem) {
     say(`${(problem as Error).message}\n${USAGE}`);
     return 2;
@@ -85,9 +92,14 @@ const main = async (): Promise<number> => {
   const outcomes: Outcome[] = [];
   // `failover` includes `failover-ssh`.
   const isNamed = ({ name }: Benchmark): boolean => positionals.some((given) => name === given || name === `${given}-ssh`);
-  for (const bench of positionals.length === 0 ? BENCHMARKS : BENCHMARKS.filter(isNamed)) outcomes.push(await run(bench, runs));
+  const all = values.manual === true ? Object.keys(MANUAL_RUNS).flatMap((name) => BENCHMARKS.filter((bench) => bench.name === name)) : BENCHMARKS;
   const file = values.json ?? join(REPOSITORY_ROOT, 'tmp', 'bench', `${begun.toISOString().replaceAll(':', '-')}.json`);
-  report(outcomes, file, begun, machine);
+  for (const bench of positionals.length === 0 ? all : BENCHMARKS.filter(isNamed)) {
+    outcomes.push(await run(bench, runs ?? (values.manual === true ? MANUAL_RUNS[bench.name] : undefined)));
+    // An interrupted run keeps its figures.
+    save(outcomes, file, begun, machine);
+  }
+  report(outcomes, file);
   return outcomes.some((outcome) => outcome.problem !== undefined) ? 1 : 0;
 };
 
@@ -105,9 +117,12 @@ const run = async (bench: Benchmark, runs: number | undefined): Promise<Outcome>
   }
 };
 
-const report = (outcomes: readonly Outcome[], file: string, begun: Date, machine: MachineFacts): void => {
+const save = (outcomes: readonly Outcome[], file: string, begun: Date, machine: MachineFacts): void => {
   mkdirSync(dirname(file), { recursive: true });
   writeFileSync(file, `${JSON.stringify({ at: begun.toISOString(), machine, outcomes }, undefined, 2)}\n`);
+};
+
+const report = (outcomes: readonly Outcome[], file: string): void => {
   console.log(renderTable(outcomes.flatMap((outcome) => outcome.figures)));
   for (const { bench, problem } of outcomes) if (problem !== undefined) console.log(`${bench} could not run: ${problem.split('\n')[0]}`);
   console.log(`\nAll runs: ${file}`);

@@ -11,6 +11,7 @@ import { type ForeignPostgresql, startForeignPostgresql } from '../support/forei
 import type { ForeignServer, Login } from '../support/foreign-server.js';
 import { MigrationScene, startSource } from '../support/migration-scene.js';
 import type { TestStack } from '../support/test-stack.js';
+import { bareLoadMs } from './bare-load.js';
 import { benchedEngines, using, type BenchContext, type Benchmark } from './benchmark.js';
 import { median, paired, timed, type Figure } from './figures.js';
 import { pgcopydbMs } from './pgcopydb.js';
@@ -67,28 +68,39 @@ const validation: Part = async ({ stack, engine, scene, say }) => {
 const copy: Part = async ({ stack, engine, scene, say }) => {
   const megabytes = Math.ceil(MEGABYTES / (engine === 'postgresql' ? 1 : 8));
   await scene.foreign.fill(megabytes * 2 ** 20);
-  const peerMs = engine === 'postgresql' ? await copyByPeer(stack, scene.foreign as ForeignPostgresql, say) : undefined;
+  const peerMs = engine === 'postgresql' ? await copyByPeers(stack, scene.foreign as ForeignPostgresql, say) : undefined;
   await scene.configure();
   const ours = await operate(stack, scene.name, 'POST', `${scene.route}/start`, { ...(await scene.validate()), forward: true });
   const figure = { bench, what: `${engine}: start, ${megabytes} MB`, unit: 'ms' } as const;
   const against = (what: string, raw: number, ratioMax: number): Figure =>
     paired({ ...figure, what: `${figure.what}; raw: ${what}`, goal: `ratio ≤ ${ratioMax.toFixed(2)}` }, [ours], [raw], (ratio) => ratio <= ratioMax);
   const copied =
-    peerMs === undefined ? [{ ...figure, ours, runs: 1 }] : [against('pg_basebackup', await baseBackupMs(stack, scene.name), 1 / SPEED_MIN), against('pgcopydb', peerMs, 1)];
+    peerMs === undefined
+      ? [{ ...figure, ours, runs: 1 }]
+      : [
+          against('pg_basebackup', await baseBackupMs(stack, scene.name), 1 / SPEED_MIN),
+          against('pgcopydb', peerMs.pgcopydb, 1),
+          { ...figure, what: `${engine}: loading the same rows from a file, without Holdfast`, ours: peerMs.load, runs: 1 },
+        ];
   const compareMs = await operate(stack, scene.name, 'POST', `${scene.route}/compare`, {});
   say(`${engine}: start ${ours.toFixed(0)} ms, compare ${compareMs.toFixed(0)} ms`);
   return [...copied, { ...figure, what: `${engine}: compare, ${megabytes} MB`, ours: compareMs, runs: 1 }];
 };
 
 /** Into a new cluster like the migration's, so that both have the same settings and no log segments to reuse. Neither copy pays for flushing the source. */
-const copyByPeer = async (stack: TestStack, foreign: ForeignPostgresql, say: BenchContext['say']): Promise<number> => {
-  const name = 'to-pgcopydb';
-  await stack.deploy(name, { engine: 'postgresql', version: undefined, mode: 'single', nodes: 1 });
-  await foreign.sql('checkpoint');
-  const { login: target, binDirectory } = await primaryOf(stack, name, 'superuser');
-  const ms = await pgcopydbMs({ source: foreign.root, target, binDirectory }, say);
-  await operate(stack, name, 'DELETE', `/clusters/${name}`, { confirm: name, noBackup: true });
-  return ms;
+const copyByPeers = async (stack: TestStack, foreign: ForeignPostgresql, say: BenchContext['say']): Promise<{ load: number; pgcopydb: number }> => {
+  const into = async (name: string, copyMs: (target: Login, binDirectory: string) => Promise<number>): Promise<number> => {
+    await stack.deploy(name, { engine: 'postgresql', version: undefined, mode: 'single', nodes: 1 });
+    await foreign.sql('checkpoint');
+    const { login, binDirectory } = await primaryOf(stack, name, 'superuser');
+    const ms = await copyMs(login, binDirectory);
+    await operate(stack, name, 'DELETE', `/clusters/${name}`, { confirm: name, noBackup: true });
+    return ms;
+  };
+  return {
+    load: await into('from-file', (target) => bareLoadMs(foreign, target)),
+    pgcopydb: await into('to-pgcopydb', (target, binDirectory) => pgcopydbMs({ source: foreign.root, target, binDirectory }, say)),
+  };
 };
 
 /** The source has the cluster's version. Each run is followed by a pg_basebackup of the same source. */
