@@ -143,17 +143,15 @@ it('has restored data on the disk when it returns', async () => {
   }
 });
 
-it.each([0, 400])('has a new replica’s copy on the disk when it returns, beside %i MB that others have not flushed', async (megabytes) => {
-  const node = await harness.createNode(`cut-copy-${megabytes}`);
+it('has a new replica’s copy on the disk when it returns', async () => {
+  const node = await harness.createNode('cut-copy');
   const disk = new PowerCutDisk(node.machine.dataDirectory);
   try {
     await installWithCertificate(engine, node);
     await engine.reserveReplica(primary, node.name, credentials);
-    await primary.machine.run({ argv: ['sh', '-c', `sync -f . && head -c ${megabytes}M /dev/zero > unflushed`], timeoutMs: 120_000 });
     await engine.cloneFrom(node, primary, credentials, never());
     expect(disk.lostByPowerCut('pgdata')).toEqual([]);
   } finally {
-    await primary.machine.removePath('unflushed');
     disk.remove();
   }
 });

@@ -8,7 +8,6 @@ import { conninfoOf, renderPassfile } from './configuration.js';
 import { ensureOverlay } from './extensions/overlay.js';
 import { withKeptSession } from './kept-session.js';
 import { COPY_SERVICE, LAYOUT, pathOn, slotNameOf } from './layout.js';
-import { IS_QUIET } from './quiet-disk.js';
 import { renameDirectory, upstreamSettings } from './start.js';
 import type { Server } from './server.js';
 import { oneRow, type Session, withSession } from './sql.js';
@@ -42,28 +41,16 @@ export const WRITE_BEHIND = `write_behind() {
   return $1
 }`;
 
-/**
- * Keeps the service manager from restarting a finished copy. A reboot leaves no result, so the copy starts over.
- * Only a file's own fsync reliably reports a write error. After a flush of the file system, it has nothing left to write.
- * Nothing reads a replica's manifest.
- */
+/** Keeps the service manager from restarting a finished copy. A reboot leaves no result, so the copy starts over. */
 const COPY_SCRIPT = `#!/bin/sh
-# Written by Holdfast. sh ${LAYOUT.copyScript} RESULT DIRECTORY PG_BASEBACKUP [ARGUMENT...]
-# Runs pg_basebackup once, which fills the directory, and leaves its exit code in the file RESULT.
+# Written by Holdfast. sh ${LAYOUT.copyScript} RESULT DIRECTORY PROGRAM [ARGUMENT...]
+# Runs the program once, which fills the directory, and leaves its exit code in the file RESULT.
 ${WRITE_BEHIND}
-${IS_QUIET}
-flush() {
-  if is_quiet && [ -z "$(ls "$1/pg_tblspc")" ]; then
-    sync --file-system "$1" && find "$1" -type f -size +0 -print0 | xargs -0 -P 4 -n 256 sync --data
-  else
-    find -L "$1" -print0 | xargs -0 -P 4 -n 256 sync
-  fi
-}
 result=$1 directory=$2
 shift 2
 if [ ! -e "$result" ]; then
   rm -rf "$directory"
-  write_behind "$directory" "$@" --no-sync --no-manifest && flush "$directory"
+  write_behind "$directory" "$@"
   echo $? > "$result.new" && mv "$result.new" "$result"
 fi
 exec sleep infinity
@@ -117,7 +104,6 @@ type Argv = readonly [string, ...string[]];
 /** The copy's application_name. It differs from the node's name, so that the copy never counts as a synchronous replica. */
 const applicationName = (node: EngineNode): string => `pg_basebackup ${node.name}`.slice(0, APPLICATION_NAME_BYTES_MAX);
 
-/** A running copy is adopted only if this is unchanged, also after an upgrade. COPY_SCRIPT has the options that need not match. */
 const commandOf = async ({ server, node, upstream, credentials }: Copy): Promise<Argv> => [
   await server.program(node, 'pg_basebackup'),
   // One slow fsync on the new node can delay its replies beyond the usual wal_sender_timeout.

@@ -1,6 +1,5 @@
 import { OVERLAY } from './extensions/overlay-script.js';
 import { LAYOUT } from './layout.js';
-import { IS_QUIET } from './quiet-disk.js';
 
 export const STARTER = 'start-server.sh';
 /** Limits that the next start must not go below, in the words of pg_controldata. The starter removes the file. */
@@ -31,9 +30,6 @@ raised=$({ cat "$root/${LAYOUT.sharedConfig}" "$data/postgresql.auto.conf" "$roo
       }
     }')
 rm -f "$root/${UPSTREAM_LIMITS}"
-${IS_QUIET}
-# Copied or rewound data has just been flushed, so an fsync of each file would only take time. Also applies if this server later restarts its backends.
-if [ -e "$data/backup_label" ] && is_quiet; then set -- "$@" -c recovery_init_sync_method=syncfs; fi
 if [ -e "$root/${OVERLAY.script}" ]; then
   touch "$root/${OVERLAY.started}"
   set -- bash "\${root%/.}/${OVERLAY.script}" run "$@"
