@@ -3,6 +3,7 @@ import { capabilitiesOf } from '../catalogue/engines.js';
 import { topologyOf } from '../cluster/topology.js';
 import type { ClusterShape } from '../cluster/cluster.shape.js';
 import type { ExistingCluster } from '../cluster/cluster.state.js';
+import { isObjectName } from './object-name.js';
 import type { DeployClusterInput } from '../cluster/deployment.rules.js';
 import { localeChoiceOf } from '../cluster/locale.js';
 import { extensionsToRestore } from '../catalogue/extensions.js';
@@ -232,6 +233,7 @@ export const objectLocksOf = (state: ClusterBackups, repositoryId: string, now: 
   const newest = backups.at(-1);
   const recorded = new Set(backups.flatMap(({ parts }) => parts.flatMap(({ objects }) => objects.map(({ name }) => name))));
   return (name) => {
+    if (!isObjectName(name)) return undefined;
     if (name.startsWith('log/')) return newest && isLogKept(name) ? lockFor(keptMs(newest)) : undefined;
     return recorded.has(name) || name.endsWith(MANIFEST) ? locks.get(String(name.split('/')[1])) : undefined;
   };

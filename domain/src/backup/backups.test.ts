@@ -92,6 +92,9 @@ describe('object locks', () => {
   it('last as long as the retention, and for a parent as long as that of its children', () => {
     expect(['base/b0/x', 'base/b2/manifest.json', 'base/b3/x', 'base/b4/x', 'log/new'].map((name) => daysOf(state, name))).toEqual([[9, 4], [7, 4], [15, 4], [14, 4], [7, 4]]);
   });
+  it('do not cover names that Holdfast cannot have written', () => {
+    expect(['log/my notes.txt', 'base/b0/a b/manifest.json'].map((name) => daysOf(state, name))).toEqual([[], []]);
+  });
   it('end with the days of a deleted cluster, whatever the clock says', () => {
     const deleted = after(state, { type: 'BackupsRetained', data: { until: time(15), days: 15 } });
     expect([-30, 10, 45].map((today) => daysOf(deleted, 'base/b0/x', today))).toEqual([[0, 15], [0, 5], [0, 0]]);
