@@ -24,7 +24,7 @@ import { fleet } from './fleet.js';
 import { leases } from './leases.js';
 import { longHistory } from './long-history.js';
 import { describeMachine, machineFacts, type MachineFacts } from './machine-facts.js';
-import { MANUAL_RUNS } from './manual.js';
+import { PUBLISHED_RUNS } from './published.js';
 import { migration } from './migration.js';
 import { installedPackage } from './package.js';
 import { promote } from './promote.js';
@@ -55,8 +55,8 @@ interface Outcome {
 const INTERRUPTED = 130;
 
 const USAGE = [
-  'Usage: ./holdfast bench [name …] [--manual] [--runs N] [--json FILE]',
-  '--manual runs the benchmarks whose figures are in the manual, as often as it says.',
+  'Usage: ./holdfast bench [name …] [--published] [--runs N] [--json FILE]',
+  '--published runs the benchmarks whose figures are in the manual, each with its own number of runs.',
   'Benchmarks:',
   ...BENCHMARKS.map((bench) => `  ${bench.name.padEnd(14)} ${bench.measures}`),
 ].join('\n');
@@ -68,7 +68,7 @@ const main = async (): Promise<number> => {
   let parsed;
   try {
     const [text, flag] = [{ type: 'string' }, { type: 'boolean' }] as const;
-    parsed = parseArgs({ allowPositionals: true, options: { json: text, runs: text, manual: flag, yes: flag, help: { ...flag, short: 'h' } } });
+    parsed = parseArgs({ allowPositionals: true, options: { json: text, runs: text, published: flag, yes: flag, help: { ...flag, short: 'h' } } });
   } catch (problem) {
     say(`${(problem as Error).message}\n${USAGE}`);
     return 2;
@@ -92,10 +92,10 @@ const main = async (): Promise<number> => {
   const outcomes: Outcome[] = [];
   // `failover` includes `failover-ssh`.
   const isNamed = ({ name }: Benchmark): boolean => positionals.some((given) => name === given || name === `${given}-ssh`);
-  const all = values.manual === true ? Object.keys(MANUAL_RUNS).flatMap((name) => BENCHMARKS.filter((bench) => bench.name === name)) : BENCHMARKS;
+  const all = values.published === true ? Object.keys(PUBLISHED_RUNS).flatMap((name) => BENCHMARKS.filter((bench) => bench.name === name)) : BENCHMARKS;
   const file = values.json ?? join(REPOSITORY_ROOT, 'tmp', 'bench', `${begun.toISOString().replaceAll(':', '-')}.json`);
   for (const bench of positionals.length === 0 ? all : BENCHMARKS.filter(isNamed)) {
-    outcomes.push(await run(bench, runs ?? (values.manual === true ? MANUAL_RUNS[bench.name] : undefined)));
+    outcomes.push(await run(bench, runs ?? (values.published === true ? PUBLISHED_RUNS[bench.name] : undefined)));
     // An interrupted run keeps its figures.
     save(outcomes, file, begun, machine);
   }

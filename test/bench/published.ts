@@ -1,9 +1,9 @@
-/** The benchmarks of docs/reference/benchmarks.md in the order of `--manual`, each with its number of runs. */
-export const MANUAL_RUNS: Readonly<Record<string, number>> = {
+/** The benchmarks of docs/reference/benchmarks.md in the order of `--published`, each with its number of runs. */
+export const PUBLISHED_RUNS: Readonly<Record<string, number>> = {
   'add-node': 9,
   deploy: 5,
   promote: 3,
-  endpoint: 3,
+  endpoint: 5,
   migration: 3,
   'backup-peers': 1,
   'archive-peers': 1,
