@@ -188,7 +188,7 @@ const othersOf = ({ cluster }: OpenCluster, nodeId: string): readonly ClusterNod
 
 /** Uses the recorded addresses, since the machines may be unreachable. */
 const addressesOf = (nodes: readonly ClusterNode[], like: EngineNode): ServerAddress[] =>
-  nodes.flatMap(({ name, address }) => (address === undefined ? [] : [{ ...like, name, machine: { address } }]));
+  nodes.flatMap(({ name, address, port = like.port }) => (address === undefined ? [] : [{ ...like, name, port, machine: { address } }]));
 
 const replicasInReach = (open: OpenCluster, primaryId: string): Promise<EngineNode[]> =>
   nodesInReach(open, open.cluster.nodes.filter(({ id, status }) => id !== primaryId && status === 'active').map(({ id }) => id));

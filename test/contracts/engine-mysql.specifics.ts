@@ -8,7 +8,9 @@ import { histories, outliving, room } from './engine-mysql.copies.js';
 import { refusedEvents } from './engine-mysql.events.js';
 import { ask, type Client, connectTo, files, MYSQL_CREDENTIALS, unlessGone, SERVICE } from './engine-mysql.harness.js';
 import { TEST_TIMEOUT_MS } from './engine.contract-context.js';
-import { deploy, type EngineHarness, type MakeEngineHarness, never, PATIENCE_MS, pause, readRows, switchOver, type TestCluster, writeRows } from './engine.harness.js';
+import {
+  deploy, type EngineHarness, join as joinAsReplica, type MakeEngineHarness, never, PATIENCE_MS, pause, readRows, switchOver, type TestCluster, writeRows,
+} from './engine.harness.js';
 import { eventually } from './machine.harness.js';
 
 const { superuser, replication, application, administrator } = MYSQL_CREDENTIALS;
@@ -172,6 +174,23 @@ const kill = async (node: EngineNode): Promise<void> => {
 };
 
 const restarts = (context: MysqlContext): void => {
+  it('refuses a switchover before any pause if another connected replica does not answer', async () => {
+    const { harness, cluster, replica } = context;
+    const { engine, credentials } = harness;
+    const third = await harness.createNode('silent-3');
+    await joinAsReplica(harness, third, cluster.primary);
+    const thaw = await harness.freeze(third);
+    try {
+      await expect(engine.prepareSwitchover(cluster.primary, replica, credentials, [third])).rejects.toThrow(/^silent-3: .*does not answer/);
+    } finally {
+      await thaw();
+      await engine.releaseReplica(cluster.primary, third.name, credentials);
+      await engine.stop(third, credentials, PATIENCE_MS);
+    }
+    await eventually('one replica is left', async () => (await ask(cluster.primary, context.words.listReplicas)).length === 1);
+    await engine.prepareSwitchover(cluster.primary, replica, credentials, [third]);
+  }, TEST_TIMEOUT_MS);
+
   it(
     'does not wait for a replica that is no member of the cluster',
     async () => {

@@ -299,7 +299,7 @@ export interface ReplicatedEngine extends ServerDriver<OwnHealth> {
   prepareSwitchover(primary: EngineNode, candidate: EngineNode, credentials: EngineCredentials, others?: readonly ServerAddress[]): Promise<void>;
   /**
    * Stops a primary from accepting writes until `unfence`, even across restarts, and ends sessions that could still write. All its log is
-   * sent to connected replicas. PostgreSQL: a clean shutdown. Returns the last log position. Throws on timeout,
+   * sent to connected members. PostgreSQL: a clean shutdown. Returns the last log position. Throws on timeout,
    * in which case the primary still serves.
    * @param members the only replicas that the driver may connect to. Default: all that the primary reports.
    */

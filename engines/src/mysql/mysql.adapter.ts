@@ -86,8 +86,8 @@ export class MysqlEngine implements ReplicatedEngine {
     return probe(this.dialect, node, superuser, onBroken);
   }
 
-  prepareSwitchover(primary: EngineNode, candidate: EngineNode, credentials: EngineCredentials): Promise<void> {
-    return prepareSwitchover(this.dialect, primary, candidate, credentials);
+  prepareSwitchover(primary: EngineNode, candidate: EngineNode, credentials: EngineCredentials, others: readonly ServerAddress[] = []): Promise<void> {
+    return prepareSwitchover(this.dialect, primary, candidate, credentials, others);
   }
 
   fence(node: EngineNode, credentials: EngineCredentials, timeoutMs: number, members?: readonly ServerAddress[]): Promise<LogPosition> {

@@ -163,16 +163,34 @@ const confirm = async ({ dialect, authority }: Pick<Session, 'dialect' | 'author
   }
 };
 
-/** Checks that the candidate is streaming and responds. */
-export const prepareSwitchover = async (dialect: Dialect, primary: EngineNode, candidate: EngineNode, credentials: EngineCredentials): Promise<void> => {
+const ANSWER_TIMEOUT_MS = 5_000;
+
+/** The fence would wait for such a replica while writes are paused, and then fail. */
+const refuseIfSilent = async (dialect: Dialect, replica: ServerAddress, { superuser }: EngineCredentials): Promise<void> => {
+  try {
+    await withSession(dialect, replica, superuser, (session) => session.query('SELECT 1'), { timeoutMs: ANSWER_TIMEOUT_MS });
+  } catch (error) {
+    if (!isConnectionProblem(error)) throw error;
+    throw new ReplicaNotReady(replica.name, `it is connected to the primary, but does not answer (${messageOf(error)}). Reboot or remove it first.`);
+  }
+};
+
+/** Checks that the candidate is streaming, and that it and the other connected replicas respond. */
+export const prepareSwitchover = async (
+  dialect: Dialect,
+  primary: EngineNode,
+  candidate: EngineNode,
+  credentials: EngineCredentials,
+  others: readonly ServerAddress[],
+): Promise<void> => {
   const position = await withSession(dialect, primary, credentials.superuser, async (session) => {
     const state = await readState(session);
     if (state.readOnly) throw new WrongNodeState(primary.name, 'it is not the primary.');
     await refuseWhileWaitingForRoom(session);
-    const { host, port } = addressOf(candidate);
-    if (!(await connectedReplicas(session)).some((replica) => replica.host === host && replica.port === port)) {
-      throw new ReplicaNotReady(candidate.name, `it is not replicating from ${primary.name}.`);
-    }
+    const connected = await connectedReplicas(session);
+    const isConnected = (node: ServerAddress): boolean => amongMembers(connected, [node]).length > 0;
+    if (!isConnected(candidate)) throw new ReplicaNotReady(candidate.name, `it is not replicating from ${primary.name}.`);
+    await Promise.all(others.filter(isConnected).map((other) => refuseIfSilent(dialect, other, credentials)));
     await noteDisabledEvents(session, candidate);
     return state.position;
   });
@@ -185,7 +203,7 @@ export const prepareSwitchover = async (dialect: Dialect, primary: EngineNode, c
 };
 
 /**
- * Makes the primary read-only, disconnects all clients, and waits until every connected replica has applied its last write.
+ * Makes the primary read-only, disconnects all clients, and waits until every connected member has applied its last write.
  * Then saves the role, so that the node stays fenced after a restart.
  *
  * @throws StopTimedOut when that takes too long; the primary then serves again.

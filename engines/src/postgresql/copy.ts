@@ -76,6 +76,7 @@ export const copyBytesOf = async (session: Session): Promise<number> => {
  * own slot, so the slot advances during a long copy and does not exceed its size limit. An existing data directory is a complete copy.
  *
  * pg_basebackup cannot resume, so it runs as a service on the machine: the copy survives a lost worker or connection, and the next call waits for it.
+ * It flushes its own files. `syncfs` would save a fraction of a second, but waits for other writers on the disk and can miss a write error.
  */
 export const cloneFrom = async (copy: Copy): Promise<void> => {
   const { server, node, signal } = copy;

@@ -105,7 +105,7 @@ const disconnect = async (session: Session, replicas: readonly ConnectedReplica[
 /**
  * Makes the primary a replica of an unreachable address: it rejects writes and its log stops growing, also after a restart.
  *
- * First pauses writes until every connected replica has caught up. The pause expires, so the primary resumes if the driver dies here.
+ * First pauses writes until every connected member has caught up. The pause expires, so the primary resumes if the driver dies here.
  * Then saves and applies the role, and disconnects clients, which reconnect to the new primary through the endpoint.
  *
  * @throws StopTimedOut when a replica does not confirm in time; the primary then serves again.
