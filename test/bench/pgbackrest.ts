@@ -15,7 +15,7 @@ printf '%s\\n' "listen_addresses = ''" "unix_socket_directories = '/proc/self/cw
   'max_prepared_transactions = 200' > postgresql.conf
 echo 'local all all trust' > pg_hba.conf
 "$1/postgres" -D "$PWD" > ../restored.log 2>&1 &
-until grep -qs ^ready postmaster.pid; do kill -0 $! || { tail ../restored.log >&2; exit 1; }; sleep 0.05; done
+until grep -qs ^ready postmaster.pid; do kill -0 $! || { grep -v 'restored log file' ../restored.log | tail -n 20 >&2; exit 1; }; sleep 0.05; done
 kill -INT $!
 wait $!`;
 

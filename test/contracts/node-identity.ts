@@ -3,21 +3,22 @@ import type { EngineNode, Identity, ServerIdentity } from '@holdfast/domain';
 
 const issuer = new X509Issuer();
 const HOUR_MS = 3_600_000;
-const inAnHour = (): Date => new Date(Date.now() + HOUR_MS);
+/** A run of all benchmarks takes hours, in one process. */
+const inADay = (): Date => new Date(Date.now() + 24 * HOUR_MS);
 
-const makeAuthority = (): Promise<Identity> => issuer.makeAuthority({ name: 'Holdfast test', issuedAt: new Date(), expiresAt: inAnHour() });
+const makeAuthority = (): Promise<Identity> => issuer.makeAuthority({ name: 'Holdfast test', issuedAt: new Date(), expiresAt: inADay() });
 const ours = makeAuthority();
 const anothers = makeAuthority();
 
 interface Wanted {
-  /** Default: an hour from now. */
+  /** Default: a day from now. */
   readonly expiresAt?: Date;
   /** Whether another authority signs it. */
   readonly isForeign?: boolean;
 }
 
 /** A certificate for a node, of the authority that all nodes of the tests share. */
-export const identityFor = async ({ name, machine }: EngineNode, { expiresAt = inAnHour(), isForeign = false }: Wanted = {}): Promise<ServerIdentity> => {
+export const identityFor = async ({ name, machine }: EngineNode, { expiresAt = inADay(), isForeign = false }: Wanted = {}): Promise<ServerIdentity> => {
   const authority = await (isForeign ? anothers : ours);
   const identity = await issuer.issue(authority, { name, addresses: [machine.address], issuedAt: new Date(Date.now() - HOUR_MS), expiresAt });
   return { ...identity, authority: authority.certificate, onlyEncrypted: true };
