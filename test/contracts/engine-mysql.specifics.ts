@@ -8,9 +8,8 @@ import { histories, outliving, room } from './engine-mysql.copies.js';
 import { refusedEvents } from './engine-mysql.events.js';
 import { ask, type Client, connectTo, files, MYSQL_CREDENTIALS, unlessGone, SERVICE } from './engine-mysql.harness.js';
 import { TEST_TIMEOUT_MS } from './engine.contract-context.js';
-import {
-  deploy, type EngineHarness, join as joinAsReplica, type MakeEngineHarness, never, PATIENCE_MS, pause, readRows, switchOver, type TestCluster, writeRows,
-} from './engine.harness.js';
+import { deploy, type EngineHarness, type MakeEngineHarness, never, PATIENCE_MS, pause, readRows, switchOver, type TestCluster, writeRows } from './engine.harness.js';
+import { findsSilentMembers, ignoresStrangers } from './engine.fence-members.js';
 import { eventually } from './machine.harness.js';
 
 const { superuser, replication, application, administrator } = MYSQL_CREDENTIALS;
@@ -174,41 +173,8 @@ const kill = async (node: EngineNode): Promise<void> => {
 };
 
 const restarts = (context: MysqlContext): void => {
-  it('refuses a switchover before any pause if another connected replica does not answer', async () => {
-    const { harness, cluster, replica } = context;
-    const { engine, credentials } = harness;
-    const third = await harness.createNode('silent-3');
-    await joinAsReplica(harness, third, cluster.primary);
-    const thaw = await harness.freeze(third);
-    try {
-      await expect(engine.prepareSwitchover(cluster.primary, replica, credentials, [third])).rejects.toThrow(/^silent-3: .*does not answer/);
-    } finally {
-      await thaw();
-      await engine.releaseReplica(cluster.primary, third.name, credentials);
-      await engine.stop(third, credentials, PATIENCE_MS);
-    }
-    await eventually('one replica is left', async () => (await ask(cluster.primary, context.words.listReplicas)).length === 1);
-    await engine.prepareSwitchover(cluster.primary, replica, credentials, [third]);
-  }, TEST_TIMEOUT_MS);
-
-  it(
-    'does not wait for a replica that is no member of the cluster',
-    async () => {
-      const { harness, cluster, replica } = context;
-      const { engine, credentials } = harness;
-      const thaw = await harness.freeze(replica);
-      try {
-        await engine.fence(cluster.primary, credentials, 2_000, []);
-        await expect(writeRows(harness, cluster.primary, [9])).rejects.toThrow(/read-?only/i);
-      } finally {
-        await thaw();
-      }
-      await engine.unfence(cluster.primary, credentials);
-      await engine.waitUntilCaughtUp(replica, cluster.primary, credentials, never());
-    },
-    TEST_TIMEOUT_MS,
-  );
-
+  findsSilentMembers(context, () => ask(context.cluster.primary, context.words.listReplicas));
+  ignoresStrangers(context);
   it('keeps a fenced primary from writing over a restart, until it is unfenced', async () => {
     const { harness, cluster } = context;
     const { engine, credentials } = harness;

@@ -6,6 +6,7 @@ import { holdsSoon } from '../support/holds-soon.js';
 import { ask, connectTo, REDIS_CREDENTIALS, SERVICE, setUser } from './engine-redis.harness.js';
 import { TEST_TIMEOUT_MS } from './engine.contract-context.js';
 import { deploy, type EngineHarness, join, type MakeEngineHarness, never, PATIENCE_MS, pause, readRows, type TestCluster, writeRows } from './engine.harness.js';
+import { ignoresStrangers } from './engine.fence-members.js';
 import { eventually } from './machine.harness.js';
 import { installWithCertificate } from './node-identity.js';
 
@@ -307,24 +308,7 @@ const restarts = (context: Context): void => {
 };
 
 const fencing = (context: Context): void => {
-  it(
-    'does not wait for a replica that is no member of the cluster',
-    async () => {
-      const { harness, cluster, replica } = context;
-      const { engine, credentials } = harness;
-      const thaw = await harness.freeze(replica);
-      try {
-        await engine.fence(cluster.primary, credentials, 2_000, []);
-        await expect(writeRows(harness, cluster.primary, [9])).rejects.toThrow(/read-?only/i);
-      } finally {
-        await thaw();
-      }
-      await engine.unfence(cluster.primary, credentials);
-      await engine.waitUntilCaughtUp(replica, cluster.primary, credentials, never());
-    },
-    TEST_TIMEOUT_MS,
-  );
-
+  ignoresStrangers(context);
   it(
     'stays fenced over a crash, at the same position, while keys expire and signs of life are due',
     async () => {
