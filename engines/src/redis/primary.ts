@@ -84,7 +84,7 @@ export const prepareSwitchover = async (
   await withSession(primary, credentials.superuser, async (session) => {
     const state = await readState(session);
     if (state.role !== 'primary') throw new WrongNodeState(primary.name, 'it is not the primary.');
-    const online = amongMembers(state.replicas, others && [candidate, ...others]).filter((replica) => replica.online);
+    const online = amongMembers(state.replicas.filter((replica) => replica.online), others && [candidate, ...others]);
     if (!online.some((replica) => isAt(replica, candidate))) throw new ReplicaNotReady(candidate.name, `it is not replicating from ${primary.name}.`);
     const answers = await Promise.all(online.map((replica) => confirms(session.authority, replica, positionOf(state), credentials, CONFIRM_TIMEOUT_MS)));
     const silent = online.filter((_, at) => !answers[at]);
