@@ -89,3 +89,7 @@ export * from './ports/notifier.js';
 export * from './ports/migrator.js';
 export * from './ports/mode-driver.js';
 export * from './migration/migration.state.js';
+export * from './ports/cloud.js';
+export * from './cloud/offer.js';
+export * from './cloud/accounts.js';
+export * from './cloud/costs.js';

@@ -11,6 +11,8 @@ export interface CatalogueProvider {
   readonly withoutFirewall?: true;
   /** The machines exist before a node needs one, and have their own sizes. See `HOST_PLAN`. */
   readonly hasHosts?: true;
+  /** The machines are ordered with a cloud account, and cost money. */
+  readonly isCloud?: true;
 }
 
 const NOT_BUILT = 'Its adapter is not built yet.';
@@ -22,9 +24,9 @@ export const PROVIDERS: readonly CatalogueProvider[] = [
   { id: 'local', title: 'This machine', regions: ['local'], pricePerHourMicroUsd: {}, withoutFirewall: true },
   { id: 'docker', title: 'Docker', regions: ['local'], pricePerHourMicroUsd: {} },
   { id: 'ssh', title: 'Your servers over SSH', regions: ['own'], pricePerHourMicroUsd: {}, untested: UNTESTED_HOSTS, hasHosts: true },
-  { id: 'hetzner', title: 'Hetzner Cloud', regions: ['fsn1', 'nbg1', 'hel1'], pricePerHourMicroUsd: {}, notDeployable: NOT_BUILT },
-  { id: 'digitalocean', title: 'DigitalOcean', regions: ['fra1', 'ams3', 'nyc3'], pricePerHourMicroUsd: {}, notDeployable: NOT_BUILT },
-  { id: 'aws', title: 'Amazon Web Services', regions: ['eu-central-1', 'us-east-1'], pricePerHourMicroUsd: {}, notDeployable: NOT_BUILT },
+  { id: 'hetzner', title: 'Hetzner Cloud', regions: ['fsn1', 'nbg1', 'hel1'], pricePerHourMicroUsd: {}, isCloud: true, notDeployable: NOT_BUILT },
+  { id: 'digitalocean', title: 'DigitalOcean', regions: ['fra1', 'ams3', 'nyc3'], pricePerHourMicroUsd: {}, isCloud: true, notDeployable: NOT_BUILT },
+  { id: 'aws', title: 'Amazon Web Services', regions: ['eu-central-1', 'us-east-1'], pricePerHourMicroUsd: {}, isCloud: true, notDeployable: NOT_BUILT },
 ];
 
 export const findProvider = (id: string): CatalogueProvider | undefined => PROVIDERS.find((provider) => provider.id === id);

@@ -23,7 +23,21 @@ export interface MachineRequest {
   readonly diskBytes: number;
   /** Only for a provider with hosts. */
   readonly host?: HostWish;
+  /** Only for a cloud. */
+  readonly cloud?: CloudWish;
 }
+
+export interface CloudWish {
+  readonly accountId: string;
+  readonly region: string;
+  /** The cloud's own name for it. */
+  readonly size: string;
+  /** The TCP ports that clients and Holdfast may ever use on any machine of the cluster. Others are reachable only in the private network. */
+  readonly publicPorts: readonly number[];
+}
+
+/** `off`: quarantined, and seen without power. `gone`: certainly deleted. Only these two rule out that its server takes writes. */
+export type Presence = 'present' | 'off' | 'gone' | 'unknown';
 
 export interface MachineListing {
   readonly machineId: string;
@@ -109,6 +123,12 @@ export interface Provider {
    * Absent if the provider can create any number of machines.
    */
   supply?(ports: readonly number[], scope?: SupplyScope): Promise<MachineSupply>;
+  /** Answers within a second, also while the provider's API is down, and may be polled. Absent if `list` is certain and as cheap. */
+  presence?(machineId: string): Promise<Presence>;
+  /** Cuts the power, and returns once the machine was seen off or is gone. Only `reboot` turns it on again. */
+  powerOff?(machineId: string): Promise<void>;
+  /** Returns the floating address of a cluster that has machines, and orders it at the first call. It is released with the last machine. */
+  reserveAddress?(clusterId: string): Promise<string>;
 }
 
 /** Another operation has ordered a machine of this id, and the facts do not know it. It is left as it is. */
