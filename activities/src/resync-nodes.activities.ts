@@ -150,7 +150,8 @@ const inShards = (open: OpenCluster, driver: ShardedEngine, credentials: EngineC
         true,
       );
     }
-    return seen.streaming && [primary.name, `${primary.machine.address}:${primary.port}`].includes(seen.primaryName ?? '') ? undefined : `it is not replicating from ${primary.name}`;
+    const known = [primary.name, `${primary.machine.addresses.peers}:${primary.port}`];
+    return seen.streaming && known.includes(seen.primaryName ?? '') ? undefined : `it is not replicating from ${primary.name}`;
   };
   return {
     ...{ open, driver, credentials, faultOf },

@@ -1,4 +1,4 @@
-import { ADDITION, replicasBehind, SUCCESSOR_GONE, SYNC_REPLICAS_REQUIRED, type ClusterNode, type EngineNode, type MoveOptions, type NodeReading, type Shard, type ShardedEngine, type ShardNodeHealth } from '@holdfast/domain';
+import { ADDITION, peerAddressOf, replicasBehind, SUCCESSOR_GONE, SYNC_REPLICAS_REQUIRED, type ClusterNode, type EngineNode, type MoveOptions, type NodeReading, type Shard, type ShardedEngine, type ShardNodeHealth } from '@holdfast/domain';
 import type { FailoverAllowances, ShardActivities, ShardOrder, StepContext } from '@holdfast/workflows/contracts';
 import { Context } from '@temporalio/activity';
 import { serverAs } from './lib/engine-drivers.js';
@@ -92,7 +92,7 @@ export class ShardActivitiesOnDriver implements ShardActivities {
     const lost = await Promise.all(nodeIds.map(async (id) => (how === undefined ? isGone(open.provider, id) : (await nodesInReach(open, [id])).length === 0)));
     for (const nodeId of nodeIds.filter((_, index) => lost[index] === false)) await driver.forgetNode(await engineNode(open, nodeId), others, credentials);
     // Also keep unreachable nodes, which may come back.
-    const kept = otherIds.map((id) => memberOf(open.cluster, id)).map(({ address, port }) => `${address}:${port}`);
+    const kept = otherIds.map((id) => memberOf(open.cluster, id)).map((node) => `${peerAddressOf(node)}:${node.port}`);
     if (lost.includes(true)) await driver.forgetLostNodes(others, kept, credentials);
     await record('NodeFenced', added.filter(({ status, returning }) => status === 'active' || returning));
   }
@@ -100,8 +100,9 @@ export class ShardActivitiesOnDriver implements ShardActivities {
   async expectReplicaLost(context: StepContext, lostId: string, primaryId: string): Promise<void> {
     const { driver, open, credentials } = await shardsOf(this.clusters, context);
     await expectMachineSilent(open, lostId);
-    const { name, address, port } = memberOf(open.cluster, lostId);
-    const isAddressReused = open.cluster.nodes.some((node) => node.id !== lostId && node.address === address);
+    const lost = memberOf(open.cluster, lostId);
+    const [{ name, port }, address] = [lost, peerAddressOf(lost)];
+    const isAddressReused = open.cluster.nodes.some((node) => node.id !== lostId && peerAddressOf(node) === address);
     const primary = await engineNode(open, primaryId);
     await untilContent(async () => {
       const seen = await driver.shardHealth(primary, credentials);
@@ -273,7 +274,7 @@ const complaintOf = (shards: readonly Shard[], seen: ReadonlyMap<string, ShardNo
 
 /** Detects an unrecorded failover: the servers promote a replica by themselves when its primary is unresponsive for some seconds. */
 const takenOver = (seen: ServingShardNode, replicas: readonly EngineNode[]): string | undefined => {
-  const successor = seen.role === 'replica' ? replicas.find((node) => [node.name, `${node.machine.address}:${node.port}`].includes(seen.primaryName ?? '')) : undefined;
+  const successor = seen.role === 'replica' ? replicas.find((node) => [node.name, `${node.machine.addresses.peers}:${node.port}`].includes(seen.primaryName ?? '')) : undefined;
   return successor && `is a replica now: ${successor.name} took over its shard automatically. Promote ${successor.name} to record that`;
 };
 
@@ -305,7 +306,7 @@ const problemOf = (seen: ServingShardNode, primary: EngineNode | undefined): str
   if (seen.slotsInMotion > 0) return `has ${seen.slotsInMotion} slots whose move was interrupted`;
   if (primary === undefined) return seen.role === 'primary' && seen.slotCount > 0 ? undefined : `is ${seen.role}; it must be a primary with slots`;
   if (seen.role !== 'replica') return `is ${seen.role}; it must be a replica of ${primary.name}`;
-  const known = [primary.name, `${primary.machine.address}:${primary.port}`];
+  const known = [primary.name, `${primary.machine.addresses.peers}:${primary.port}`];
   if (seen.primaryName !== undefined && !known.includes(seen.primaryName)) return `replicates from ${seen.primaryName} instead of ${primary.name}`;
   return seen.streaming ? undefined : `is not streaming from ${primary.name}`;
 };

@@ -1,5 +1,5 @@
 import {
-  PROMOTION_LAG_BYTES_MAX, type ClusterNode, type EngineCredentials, type EngineNode, type LocalTable, type NodeHealth, type ServerAddress,
+  PROMOTION_LAG_BYTES_MAX, type ClusterNode, type EngineCredentials, type EngineNode, type LocalTable, type NodeHealth,
 } from '@holdfast/domain';
 import type { EngineActivities, StepContext } from '@holdfast/workflows/contracts';
 import { Context } from '@temporalio/activity';
@@ -7,6 +7,7 @@ import { ApplicationFailure } from '@temporalio/common';
 import { interruptBackup } from './lib/backup-access.js';
 import { replicated } from './lib/engine-drivers.js';
 import { cancellationSignal, forAll, showProgress, untilContent } from './lib/poll.js';
+import { recordedServers } from './lib/recorded-servers.js';
 import { ConditionNotMet, toApplicationFailure } from './lib/failures.js';
 import { updateFormerRules } from './lib/firewall.js';
 import { isLost, whilePrimaryLives } from './lib/lost-node.js';
@@ -62,7 +63,7 @@ export class SwitchoverActivities implements Switchover {
     await interruptBackup(open, othersOf(open, primaryId).map(({ id }) => id), BACKUP_END_MS);
     await whilePrimaryLives(open, primaryId, credentials, async () => {
       const [candidate, primary] = await Promise.all([engineNode(open, candidateId), engineNode(open, primaryId)]);
-      await replicated(open).prepareSwitchover(primary, candidate, credentials, addressesOf(othersOf(open, candidateId), candidate));
+      await replicated(open).prepareSwitchover(primary, candidate, credentials, recordedServers(othersOf(open, candidateId), candidate));
     });
   }
 
@@ -72,7 +73,7 @@ export class SwitchoverActivities implements Switchover {
     const credentials = await this.clusters.credentials(context);
     const fence = async (): Promise<string> => {
       const primary = await engineNode(open, nodeId);
-      return replicated(open).fence(primary, credentials, FENCE_TIMEOUT_MS, addressesOf(othersOf(open, nodeId), primary));
+      return replicated(open).fence(primary, credentials, FENCE_TIMEOUT_MS, recordedServers(othersOf(open, nodeId), primary));
     };
     const logPosition = await onlyOnce(nodeId, fence, 'stop-timed-out');
     const catchUp = async (id: string): Promise<void> => replicated(open).waitForPosition(await engineNode(open, id), logPosition, credentials, CATCH_UP_TIMEOUT_MS);
@@ -185,10 +186,6 @@ const setAside = async (clusters: ClusterAccess, context: StepContext, open: Ope
 };
 
 const othersOf = ({ cluster }: OpenCluster, nodeId: string): readonly ClusterNode[] => cluster.nodes.filter(({ id, role, status }) => id !== nodeId && role === 'replica' && status === 'active');
-
-/** Uses the recorded addresses, since the machines may be unreachable. */
-const addressesOf = (nodes: readonly ClusterNode[], like: EngineNode): ServerAddress[] =>
-  nodes.flatMap(({ name, address, port = like.port }) => (address === undefined ? [] : [{ ...like, name, port, machine: { address } }]));
 
 const replicasInReach = (open: OpenCluster, primaryId: string): Promise<EngineNode[]> =>
   nodesInReach(open, open.cluster.nodes.filter(({ id, status }) => id !== primaryId && status === 'active').map(({ id }) => id));

@@ -119,8 +119,8 @@ export const switchOver = async (
   onPromoted: () => void = () => undefined,
 ): Promise<{ way: string }> => {
   for (const node of [from, ...others]) await engine.reserveReplica(to, node.name, credentials);
-  await engine.prepareSwitchover(from, to, credentials);
-  const position = await engine.fence(from, credentials, PATIENCE_MS);
+  await engine.prepareSwitchover(from, to, credentials, others);
+  const position = await engine.fence(from, credentials, PATIENCE_MS, [to, ...others]);
   await engine.waitForPosition(to, position, credentials, PATIENCE_MS);
   await engine.promote(to, credentials);
   onPromoted();

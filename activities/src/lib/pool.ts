@@ -64,8 +64,8 @@ export const disconnectPool = async ({ drivers }: ClusterAccess, open: OpenClust
 };
 
 /** Adds the address from which the pool connects to the read-write address. Linux connects to every loopback address from 127.0.0.1. */
-export const withPool = ({ address }: Machine, clients: readonly string[]): readonly string[] =>
-  clients.length === 0 ? clients : [...new Set([...clients, address.startsWith('127.') ? '127.0.0.1' : address])];
+export const withPool = ({ addresses: { bind } }: Machine, clients: readonly string[]): readonly string[] =>
+  clients.length === 0 ? clients : [...new Set([...clients, bind.startsWith('127.') ? '127.0.0.1' : bind])];
 
 /** Notices for the result of a switchover. */
 export const PAUSE_NOTICES: Readonly<Record<PoolPause, { readonly notice: string } | undefined>> = {

@@ -5,6 +5,7 @@ import {
   grantorOf,
   hasManagedFailover,
   holderOf,
+  peerAddressOf,
   topologyOf,
   type Backend,
   type ClusterNode,
@@ -115,7 +116,8 @@ export const routingOf = async (clusters: ClusterAccess, open: OpenCluster, { re
 
 /** Uses only the facts: routing must not wait for a node. */
 export const backendOf = ({ cluster }: OpenCluster, nodeId: string): Backend => {
-  const { name, address, port } = memberOf(cluster, nodeId);
+  const member = memberOf(cluster, nodeId);
+  const { name, address, port } = member;
   if (address === undefined) throw new ConditionNotMet('node-not-provisioned', `${name} has no machine yet.`, name, true);
-  return { name, host: address, port: port ?? traitsOf(cluster.engine).serverPort };
+  return { name, host: peerAddressOf(member), port: port ?? traitsOf(cluster.engine).serverPort };
 };

@@ -7,7 +7,7 @@ import type { Machine } from './machine.js';
 
 /** What is needed to connect to a node's server. */
 export interface ServerAddress {
-  readonly machine: Pick<Machine, 'address'>;
+  readonly machine: Pick<Machine, 'address'> & Partial<Pick<Machine, 'addresses'>>;
   /** The node's name, used as its replication name. */
   readonly name: string;
   readonly port: number;
@@ -21,6 +21,8 @@ export interface ServerAddress {
 /** One node as an engine driver sees it. */
 export interface EngineNode extends ServerAddress, LocaleChoice, ServerSize {
   readonly machine: Machine;
+  /** The servers of its cluster. A driver follows an address that this server reports only to one of them. */
+  readonly members?: readonly ServerAddress[];
   /** The server refuses unencrypted connections, except from its own computer. */
   readonly onlyEncrypted?: boolean;
   /** Change data capture is on in the node's cluster. */

@@ -94,7 +94,7 @@ export interface Shard {
   readonly replicas: readonly EngineNode[];
 }
 
-/** A node's own state and its view of the cluster. */
+/** A node's own state and its view of the cluster. Addresses are those for peers. */
 export type ShardNodeHealth =
   | { readonly reachable: false; readonly problem: string }
   | {

@@ -82,6 +82,9 @@ export interface MachineAddresses {
 /** For a machine with a single address. */
 export const sameAddresses = (address: string): MachineAddresses => ({ bind: address, peers: address, clients: address });
 
+/** Where a cluster's other machines reach a machine or a recorded node. Empty for a node without a machine. */
+export const peerAddressOf = ({ address = '', addresses }: Partial<Pick<Machine, 'address' | 'addresses'>>): string => addresses?.peers ?? address;
+
 /**
  * A machine that runs commands, stores files and has an address. All paths are absolute on the machine, or relative to
  * `dataDirectory`. Every `ensure…`, `stop…` and `remove…` may be repeated.

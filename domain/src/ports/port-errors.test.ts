@@ -17,6 +17,7 @@ import {
   PositionLost,
   requireOrderedBy,
   requireWorkerHost,
+  peerAddressOf,
   sameAddresses,
   SecretNotFound,
   SoftwareNotAvailable,
@@ -61,6 +62,11 @@ describe('errors of the ports say what happened, as a sentence', () => {
       expect(() => requireWorkerHost(provider, wanted)).not.toThrow();
     }
   });
+  it('peers use the private address, where there is one', () => {
+    const addresses = { bind: '10.0.0.3', peers: '10.0.0.3', clients: '203.0.113.3' };
+    expect([{ address: addresses.clients, addresses }, { address: '127.1.0.1' }, {}].map(peerAddressOf)).toEqual(['10.0.0.3', '127.1.0.1', '']);
+  });
+
   it('most machines have one address for everybody', () => {
     expect(sameAddresses('127.1.0.1')).toEqual({ bind: '127.1.0.1', peers: '127.1.0.1', clients: '127.1.0.1' });
   });

@@ -46,6 +46,8 @@ export interface MachineListing {
   readonly operationId?: string;
   readonly name: string;
   readonly address: string;
+  /** Absent if all equal `address`. */
+  readonly addresses?: Machine['addresses'];
   readonly createdAt: string;
   readonly state: 'present' | 'quarantined';
   readonly quarantinedAt?: string;
@@ -125,8 +127,10 @@ export interface Provider {
   supply?(ports: readonly number[], scope?: SupplyScope): Promise<MachineSupply>;
   /** Answers within a second, also while the provider's API is down, and may be polled. Absent if `list` is certain and as cheap. */
   presence?(machineId: string): Promise<Presence>;
-  /** Cuts the power, and returns once the machine was seen off or is gone. Only `reboot` turns it on again. */
+  /** Cuts the power, and returns once the machine was seen off or is gone. Only `powerOn` and `reboot` turn it on again. */
   powerOff?(machineId: string): Promise<void>;
+  /** Undoes `powerOff`. Does nothing to a machine that runs. */
+  powerOn?(machineId: string): Promise<void>;
   /** Returns the floating address of a cluster that has machines, and orders it at the first call. It is released with the last machine. */
   reserveAddress?(clusterId: string): Promise<string>;
 }

@@ -87,7 +87,7 @@ const catchUp = async (dialect: Dialect, { node, upstream, credentials, signal }
     new ReplicaNotReady(node.name, `its copy of ${upstream.name} did not reach the position of the tables outside InnoDB: ${why}. ${WAY_OUT}`);
   if (!dialect.hasReached(await position(), goal)) {
     const { user, password } = backupLogin(credentials);
-    const login = [upstream.machine.address, upstream.port, user, password];
+    const login = [upstream.machine.addresses.peers, upstream.port, user, password];
     await server.query('RESET REPLICA ALL');
     if (upstream.authority === undefined) await server.query(dialect.changeUpstream, login);
     else await server.query(dialect.changeUpstream + dialect.checkUpstream, [...login, pathOn(node, CERTIFICATE_FILES.authority)]);

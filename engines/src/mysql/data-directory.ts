@@ -2,8 +2,9 @@ import type { EngineNode, KeptData, Machine } from '@holdfast/domain';
 import { hasRoomBesideKept, moveToKept, planToKeep } from '../kit/kept-data.js';
 import { readIfThere } from '@holdfast/infra/machine-files';
 import { lookAtJob, removeJob } from '@holdfast/infra/node-jobs';
+import { peerOf } from '../kit/members.js';
 import { NotEnoughDisk } from '../kit/node-errors.js';
-import { addressOf, LAYOUT } from './layout.js';
+import { LAYOUT } from './layout.js';
 import type { Server } from './server.js';
 
 const TOOL_TIMEOUT_MS = 60_000;
@@ -70,7 +71,7 @@ export const discardData = async (server: Server, node: EngineNode, upstream: En
 export const COPY_SERVICE = 'copy';
 
 /** Identifies a copy by its upstream. */
-export const orderOf = (upstream: EngineNode): string => JSON.stringify(addressOf(upstream));
+export const orderOf = (upstream: EngineNode): string => JSON.stringify(peerOf(upstream));
 
 /** Reports whether an earlier call started a copy of this upstream that is still running, or whose result has not been read yet. */
 export const isCopying = async ({ machine }: EngineNode, upstream: EngineNode): Promise<boolean> =>

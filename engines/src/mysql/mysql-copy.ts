@@ -1,6 +1,7 @@
 import type { EngineCredentials, EngineNode } from '@holdfast/domain';
 import { escape } from 'mysql2';
 import { CERTIFICATE_FILES } from '../kit/connection-checks.js';
+import { peerOf } from '../kit/members.js';
 import { ReplicaNotReady } from '../kit/node-errors.js';
 import { isInterruption } from '../kit/resumable.js';
 import { removeJob, requireSuccess, startJob, waitForJob } from '@holdfast/infra/node-jobs';
@@ -8,7 +9,7 @@ import { backupLogin } from './accounts.js';
 import { completeClone, hasOtherTables } from './complete-clone.js';
 import { COPY_SERVICE, dataBytes, isCopying, orderOf } from './data-directory.js';
 import type { Copying, Dialect } from './dialect.js';
-import { addressOf, LAYOUT, pathOn } from './layout.js';
+import { LAYOUT, pathOn } from './layout.js';
 import { withSession } from './session.js';
 
 const TOOL_TIMEOUT_MS = 120_000;
@@ -98,7 +99,7 @@ const begin = async ({ server, node, upstream, credentials, signal }: Copying, d
   const data = pathOn(node, LAYOUT.data);
   await machine.writeFile(FILES.options, options.join('\n'), { mode: 0o600 });
   const authority = upstream.authority === undefined ? undefined : pathOn(node, CERTIFICATE_FILES.authority);
-  const clone = statements(addressOf(upstream), backupLogin(credentials), data, authority);
+  const clone = statements(peerOf(upstream), backupLogin(credentials), data, authority);
   await machine.writeFile(FILES.statements, (await adoptCollation(dialect, upstream, credentials)) + clone, { mode: 0o600 });
   if (isIncomplete) await machine.writeFile(INCOMPLETE, '');
   signal.throwIfAborted();

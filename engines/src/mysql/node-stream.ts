@@ -7,10 +7,11 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { CommandFailed, type EngineNode } from '@holdfast/domain';
 import { type JobId, JobLost, lookAtJob, removeJob, requireSuccess, startJob, waitForJob } from '@holdfast/infra/node-jobs';
 import { STALL_MS, whileWriting } from '@holdfast/infra/waiting';
+import { peerOf } from '../kit/members.js';
 import { ReplicaNotReady } from '../kit/node-errors.js';
 import { COPY_SERVICE, dataBytes } from './data-directory.js';
 import type { Copying } from './dialect.js';
-import { addressOf, LAYOUT } from './layout.js';
+import { LAYOUT } from './layout.js';
 
 const TOOL_TIMEOUT_MS = 60_000;
 const DISCARD_MS = 3_000;
@@ -96,11 +97,11 @@ export const startStream = async (copying: Copying, { key, pack, unpack, finish 
   const [[own, theirs]] = await Promise.all([installStreamTools(copying), endStream(copying)]);
   const { stdout } = await node.machine.run({ argv: [`${own}/age-keygen`], timeoutMs: TOOL_TIMEOUT_MS });
   const env = { key: stdout.replaceAll(/^#.*/gm, '').trim(), token: randomBytes(16).toString('hex') };
-  const { host, port } = addressOf(node);
+  const { host, port } = peerOf(node);
   const sender = senderFor(node);
   await upstream.machine.run({ argv: ['mkdir', '-m', '700', sender.name, `${sender.name}/scratch`], timeoutMs: TOOL_TIMEOUT_MS });
   const send = ['perl', '-e', CONNECT, host, String(port), 'bash', '-c', SEAL, 'bash', theirs, ...(await pack(sender.name))];
-  const receive = ['perl', '-e', ACCEPT, host, String(port), 'bash', '-c', OPEN, 'bash', own, ...unpack];
+  const receive = ['perl', '-e', ACCEPT, node.machine.addresses.bind, String(port), 'bash', '-c', OPEN, 'bash', own, ...unpack];
   signal.throwIfAborted();
   // The sender is first, so that a later attempt that finds the receiver has nothing more to start.
   await startJob(upstream.machine, { ...sender, begin: () => ({ argv: ['bash', '-c', IN_FOLDER, 'bash', sender.name, ...send], env }) });

@@ -251,7 +251,7 @@ const refuseWrites = async (session: Session, credentials: EngineCredentials, ti
   const { position } = await readState(session);
   // A capture tool may register as a replica, with any address.
   const replicas = await withoutReaders(session, credentials, () => connectedReplicas(session));
-  await Promise.all(amongMembers(replicas, members).map((replica) => confirm(session, replica, position, credentials, timeoutMs)));
+  await Promise.all(amongMembers(replicas, members).map(({ reachedAt }) => confirm(session, reachedAt, position, credentials, timeoutMs)));
 };
 
 const becomeFenced = async (server: Server, node: EngineNode, role: Role, session: Session): Promise<void> => {

@@ -1,6 +1,7 @@
 import { randomInt } from 'node:crypto';
 import type { Divergence, EngineCredentials, EngineNode, Rejoined as RejoinResult } from '@holdfast/domain';
 import { CERTIFICATE_FILES } from '../kit/connection-checks.js';
+import { peerOf } from '../kit/members.js';
 import { ReplicaNotReady, WrongNodeState } from '../kit/node-errors.js';
 import { waitFor, whileWriting } from '@holdfast/infra/waiting';
 import { releaseAllReplicas, reserveReplica, toolPassword } from './accounts.js';
@@ -10,7 +11,7 @@ import { tryToInstallComponents } from './components.js';
 import { firstUnarchived } from './backups/archiver.js';
 import { clearForCopy, condemnData, isCopying } from './data-directory.js';
 import type { Copying, Dialect, Gap } from './dialect.js';
-import { addressOf, LAYOUT, pathOn, type Rejoined, replicaAccount, type Role, roleOf } from './layout.js';
+import { LAYOUT, pathOn, type Rejoined, replicaAccount, type Role, roleOf } from './layout.js';
 import { endClients, endOtherDrivers } from './primary.js';
 import { applyRole, type Server, waitsForReplicas } from './server.js';
 import { type Session, withSession } from './session.js';
@@ -94,7 +95,7 @@ const pointTo = async (server: Server, session: Session, node: EngineNode, upstr
   const gap = await gapOf(await readState(session), session.dialect, upstream, credentials);
   if (gap !== undefined || follows) return gap;
   const { changeUpstream, checkUpstream, plainUpstream = '' } = session.dialect;
-  const login = [upstream.machine.address, upstream.port, replicaAccount(node.name), toolPassword(credentials)];
+  const login = [upstream.machine.addresses.peers, upstream.port, replicaAccount(node.name), toolPassword(credentials)];
   if (upstream.authority === undefined) await session.query(changeUpstream + plainUpstream, login);
   else await session.query(changeUpstream + checkUpstream, [...login, pathOn(node, CERTIFICATE_FILES.authority)]);
   // Before it can confirm a commit: `hasMore` would otherwise take its log for that of an older primary.
@@ -108,7 +109,8 @@ const pointTo = async (server: Server, session: Session, node: EngineNode, upstr
 const gapOf = ({ position }: ReplicationState, dialect: Dialect, upstream: EngineNode, credentials: EngineCredentials): Promise<Gap | undefined> =>
   withSession(dialect, upstream, credentials.superuser, (theirs) => dialect.gapTo(theirs, position, upstream));
 
-const isPointedTo = ({ upstream }: ReplicationState, node: EngineNode): boolean => upstream?.host === node.machine.address && upstream.port === node.port;
+const isPointedTo = ({ upstream }: ReplicationState, node: EngineNode): boolean =>
+  upstream?.host === peerOf(node).host && upstream.port === node.port;
 
 const isFollowing = (state: ReplicationState, upstream: EngineNode): boolean => isPointedTo(state, upstream) && state.upstream?.receiving === true && state.upstream.applying;
 
@@ -187,7 +189,7 @@ export const rejoinAsReplica = async (rejoin: Clone): Promise<RejoinResult> => {
     if (gap === undefined) return wayOf(node, upstream);
     await condemnData(node, upstream, gap.hasMore, (await withSession(server.dialect, upstream, credentials.superuser, readState)).applied);
   }
-  await copyAnew(rejoin, { upstream: addressOf(upstream), way: 'clone' });
+  await copyAnew(rejoin, { upstream: peerOf(upstream), way: 'clone' });
   await followUpstream(server, node, upstream, credentials);
   // Wait for the connection. Otherwise a repeated call would treat the node as a returning replica and not report the copy.
   await withSession(server.dialect, node, credentials.superuser, (session) => waitFor(
@@ -230,7 +232,7 @@ export const findDivergence = async (dialect: Dialect, node: EngineNode, primary
 /** Returns the saved result of the rejoin, so that a repeated call returns the same. */
 const wayOf = async (node: EngineNode, upstream: EngineNode): Promise<RejoinResult> => {
   const rejoined = (await roleOf(node))?.rejoined;
-  const { host, port } = addressOf(upstream);
+  const { host, port } = peerOf(upstream);
   if (rejoined?.upstream.host !== host || rejoined.upstream.port !== port) return { way: 'as-is' };
   return { way: rejoined.way, ...(rejoined.kept ? { kept: rejoined.kept } : {}) };
 };
@@ -238,7 +240,7 @@ const wayOf = async (node: EngineNode, upstream: EngineNode): Promise<RejoinResu
 /** Saves the role first, so that the node always restarts as a replica. Returns the reason if it cannot follow with its existing data. */
 const goOn = async ({ server, node, upstream, credentials, signal }: Clone, role: Role): Promise<Gap | undefined> => {
   // Keep the record of a copy that an earlier call made.
-  const rejoined: Rejoined = role.seed !== undefined && role.rejoined ? role.rejoined : { upstream: addressOf(upstream), way: 'as-is' };
+  const rejoined: Rejoined = role.seed !== undefined && role.rejoined ? role.rejoined : { upstream: peerOf(upstream), way: 'as-is' };
   const replica: Role = { ...role, role: 'replica', rejoined };
   if (waitsForReplicas(role)) await server.halt(node);
   await server.saveRole(node, replica);

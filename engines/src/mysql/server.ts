@@ -56,7 +56,8 @@ export class Server {
   /** Writes the role, then the configuration derived from it. Takes effect at the next start. */
   async saveRole(node: EngineNode, role: Role): Promise<void> {
     const { machine } = node;
-    const config = renderConfig(this.dialect, { ...node, address: machine.address, paths: pathsOf(node), encrypts: node.authority !== undefined, role });
+    const { bind: address, peers: announced } = machine.addresses;
+    const config = renderConfig(this.dialect, { ...node, address, announced, paths: pathsOf(node), encrypts: node.authority !== undefined, role });
     await machine.writeFile(LAYOUT.role, JSON.stringify(role), { mode: 0o600 });
     await machine.writeFile(LAYOUT.config, config, { mode: 0o600 });
   }
@@ -219,6 +220,8 @@ const KEEPALIVES: readonly Setting[] = [['tcp_keepalive_time', '10'], ['tcp_keep
 
 export interface ServerSource extends ServerSize {
   readonly address: string;
+  /** Where other nodes reach the server, if not at `address`. */
+  readonly announced?: string;
   readonly port: number;
   readonly paths: ServerPaths;
   /** Whether the server has a certificate. */
@@ -267,11 +270,11 @@ export const renderServer = (dialect: Dialect, { address, port, memoryBytes, pat
   ])}`;
 
 /** Settings of a server that replicates, which both dialects know. */
-const replication = ({ name, machine, address, port, paths, role }: ConfigSource): readonly Setting[] => [
+const replication = ({ name, machine, address, announced = address, port, paths, role }: ConfigSource): readonly Setting[] => [
   ['init_file', paths.accounts],
   ['sync_binlog', '1'],
   ['server_id', String(role.serverId ?? serverIdOf({ name, machine }))],
-  ['report_host', address],
+  ['report_host', announced],
   ['report_port', String(port)],
   ['log_bin', 'binlog'],
   ['binlog_expire_logs_seconds', String(LOG_DAYS * 24 * 60 * 60)],

@@ -197,7 +197,7 @@ export const ownClientEnvironment = (node: EngineNode, { replication: { user } }
   // The psql that local machines have for 14 and 15 cannot encrypt.
   const checksServer = node.authority !== undefined && !machine.address.startsWith('127.');
   return {
-    ...{ PGHOST: machine.address, PGPORT: String(node.port), PGUSER: user, PGDATABASE: 'postgres', PGPASSFILE: pathOn(node, LAYOUT.passfile) },
+    ...{ PGHOST: machine.addresses.bind, PGPORT: String(node.port), PGUSER: user, PGDATABASE: 'postgres', PGPASSFILE: pathOn(node, LAYOUT.passfile) },
     ...{ PGAPPNAME: OWN_APPLICATION_NAME, PGCONNECT_TIMEOUT: '5', PGOPTIONS: ownOptions({ isUnprivileged: true }) },
     // Whoever has taken the port of a stopped server must not be sent the password. libpq ignores this before version 16.
     PGREQUIREAUTH: 'scram-sha-256',

@@ -63,7 +63,7 @@ export const serveReadOnly = async (server: Server, inspection: SecondServer, se
     signal,
   });
   await machine.writeFile(`${data}/standby.signal`, '');
-  const argv = [...postgres, ...options(`listen_addresses=${machine.address}`, `port=${port}`, 'wal_retrieve_retry_interval=1h')] as const;
+  const argv = [...postgres, ...options(`listen_addresses=${machine.addresses.bind}`, `port=${port}`, 'wal_retrieve_retry_interval=1h')] as const;
   await serveInspection(inspection, { argv, stopSignal: 'SIGINT' }, () => withSession({ ...node, port }, credentials.superuser, isInRecovery));
 };
 

@@ -70,7 +70,7 @@ export const renameDirectory = async (node: EngineNode, from: string, to: string
 const STALL_TIMEOUT_MS = 60_000;
 
 export const upstreamSettings = (node: EngineNode, upstream: EngineNode, credentials: EngineCredentials): UpstreamSettings => ({
-  host: upstream.machine.address,
+  host: upstream.machine.addresses.peers,
   port: upstream.port,
   user: credentials.replication.user,
   passfilePath: pathOn(node, LAYOUT.passfile),

@@ -58,7 +58,7 @@ export const isFollowing = async (node: EngineNode, upstream: EngineNode, creden
       const [receiver] = await session.query<{ host: string; port: number }>(
         `select sender_host as host, sender_port as port from pg_stat_wal_receiver where status = 'streaming' and pg_is_in_recovery() and not ${REPLAY_IS_PAUSED}`,
       );
-      return receiver?.host === upstream.machine.address && receiver.port === upstream.port;
+      return receiver?.host === upstream.machine.addresses.peers && receiver.port === upstream.port;
     });
   } catch (error) {
     if (isConnectionProblem(error)) return false;

@@ -9,7 +9,7 @@ import { quotePassfile } from './configuration.js';
 export const postgresqlTerminal =
   (software: string): TerminalStartup =>
   async (node, { user, password }) => {
-    const [host, port] = [node.machine.address, String(node.port)];
+    const [host, port] = [node.machine.addresses.bind, String(node.port)];
     const entry = [host, port, '*', user, password].map(quotePassfile).join(':');
     return [
       await pathLine(node, software),

@@ -1,5 +1,6 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import type { EngineCredentials, EngineNode, Shard } from '@holdfast/domain';
+import { peerOf, requireMember } from '../kit/members.js';
 import { NodeNotAnswering, PromotionTimedOut, ReplicaNotReady, WrongNodeState } from '../kit/node-errors.js';
 import { readIfThere } from '@holdfast/infra/machine-files';
 import { waitFor } from '@holdfast/infra/waiting';
@@ -41,13 +42,16 @@ export const formCluster = async (shards: readonly Shard[], forming: Forming): P
   if (problem !== undefined) throw new WrongNodeState(first.name, `its cluster cannot be formed. ${problem}`);
   for (const [at, primary] of primaries.entries()) await takeSlots(primary, at, shares[at] ?? [], forming);
   for (const node of nodes.slice(1)) await meet(first, node, forming);
-  await waitUntilAll(nodes, forming, 'has not discovered all nodes', async (session) => {
-    const known = (await viewOf(session)).members.filter(({ handshake }) => !handshake).map(addressIn);
-    return nodes.every((node) => known.includes(addressTextOf(node)));
-  });
+  await waitUntilAll(nodes, forming, 'has not discovered all nodes', (session) => knowsAll(session, nodes));
   for (const { primary, replicas } of shards) for (const replica of replicas) await copy(replica, primary, forming);
   for (const replica of shards.flatMap(({ replicas }) => replicas)) await waitUntilLinked({ ...forming, node: replica });
   await waitUntilWhole(nodes, forming);
+};
+
+/** A node's public address arrives later than the node itself. Until then, clients would be redirected to "?". */
+const knowsAll = async (session: Session, nodes: readonly EngineNode[]): Promise<boolean> => {
+  const known = (await viewOf(session)).members.filter(({ handshake }) => !handshake);
+  return nodes.every((node) => known.some((each) => addressIn(each) === addressTextOf(node) && [each.host, each.hostname].includes(node.machine.address)));
 };
 
 /** The slots of each primary: those of its backup in a restored cluster, else an even share. */
@@ -73,7 +77,7 @@ const takeSlots = async (primary: EngineNode, at: number, share: readonly number
 const meet = async (member: EngineNode, node: EngineNode, forming: Forming): Promise<void> => {
   await on(member, forming, async (session) => {
     const { members } = await viewOf(session);
-    if (!members.some((known) => addressIn(known) === addressTextOf(node))) await session.ask('CLUSTER', 'MEET', node.machine.address, String(node.port));
+    if (!members.some((known) => addressIn(known) === addressTextOf(node))) await session.ask('CLUSTER', 'MEET', peerOf(node).host, String(node.port));
   });
 };
 
@@ -82,10 +86,7 @@ export const joinCluster = async (node: EngineNode, members: readonly EngineNode
   const [first] = members;
   if (!first) throw new Error(`${node.name} has no cluster node to join.`);
   await meet(first, node, forming);
-  await waitUntilAll([node, ...members], forming, 'has not discovered all nodes', async (session) => {
-    const known = (await viewOf(session)).members.filter(({ handshake }) => !handshake).map(addressIn);
-    return [node, ...members].every((member) => known.includes(addressTextOf(member)));
-  });
+  await waitUntilAll([node, ...members], forming, 'has not discovered all nodes', (session) => knowsAll(session, [node, ...members]));
   await waitForItsMap(node, first, forming);
   await adoptSettings(node, first, forming.credentials);
 };
@@ -107,7 +108,7 @@ const waitForItsMap = async (node: EngineNode, member: EngineNode, forming: Form
   await on(node, forming, isTold(node.name));
   for (const replica of members.filter(({ primaryId }) => primaryId === me.id)) {
     const name = `${addressIn(replica)} (a replica of ${node.name})`;
-    await withSessionAt(name, replica, forming.credentials.superuser, isTold(name), { authority: node.authority });
+    await withSessionAt(name, requireMember(node, replica), forming.credentials.superuser, isTold(name), { authority: node.authority });
   }
 };
 
@@ -182,7 +183,7 @@ const requireOtherCopy = async (node: EngineNode, credentials: EngineCredentials
   const primary = members.find(({ id }) => id === me.primaryId);
   if (primary === undefined) throw new ReplicaNotReady(node.name, 'it is now the primary of its shard, so it was not removed.');
   const name = `${addressIn(primary)} (the primary of ${node.name})`;
-  const theirs = await withSessionAt(name, primary, credentials.superuser, viewOf, { authority: node.authority });
+  const theirs = await withSessionAt(name, requireMember(node, primary), credentials.superuser, viewOf, { authority: node.authority });
   if (theirs.me.role !== 'primary') throw new ReplicaNotReady(node.name, 'its shard is failing over, so it cannot be removed yet.');
 };
 

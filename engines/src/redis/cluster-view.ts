@@ -1,8 +1,9 @@
 import type { EngineCredentials, EngineNode, NodeProbe, ServerAddress, ShardNodeHealth } from '@holdfast/domain';
 import { KeptProbe } from '../kit/kept-probe.js';
+import { peerOf, requireMember } from '../kit/members.js';
 import { NodeNotAnswering } from '../kit/node-errors.js';
 import { parseInfo, positionOf, PROBE_LIMITS, readState } from './info.js';
-import { type Address, addressOf, type Session, withSession, withSessionAt } from './session.js';
+import { type Address, type Session, withSession, withSessionAt } from './session.js';
 
 /** Fixed by the protocol: https://valkey.io/topics/cluster-spec/ */
 export const SLOT_COUNT = 16_384;
@@ -12,6 +13,8 @@ export interface ClusterMember {
   readonly id: string;
   readonly host: string;
   readonly port: number;
+  /** Where clients are redirected, if not to `host`. */
+  readonly hostname?: string;
   readonly role: 'primary' | 'replica';
   /** The node is still joining (CLUSTER MEET). */
   readonly handshake: boolean;
@@ -54,11 +57,13 @@ export const viewOf = async (session: Session): Promise<ClusterView> => parseClu
 const parseMember = (words: readonly string[]): ClusterMember => {
   const [id = '', place = '', flagList = '', primaryId = '-'] = words;
   const [, host = '', port = '0'] = /^(.*):(\d+)(?:@|$)/.exec(place.split(',')[0] ?? '') ?? [];
+  const hostname = place.split(',')[1];
   const flags = flagList.split(',');
   return {
     id,
     host,
     port: Number(port),
+    ...(hostname && { hostname }),
     role: flags.includes('slave') ? 'replica' : 'primary',
     handshake: flags.includes('handshake'),
     failed: flags.includes('fail'),
@@ -100,7 +105,7 @@ export const rangesOf = (slots: readonly number[]): (readonly [number, number])[
 const PROBE = { connectTimeoutMs: 2_000, commandTimeoutMs: 2_000 };
 
 export const addressIn = ({ host, port }: Pick<ClusterMember, 'host' | 'port'>): string => `${host}:${port}`;
-export const addressTextOf = (node: EngineNode): string => addressIn({ host: node.machine.address, port: node.port });
+export const addressTextOf = (node: EngineNode): string => addressIn(peerOf(node));
 
 /** The node's state, and the cluster as this node sees it. A node that does not answer is a result, not an error. */
 export const shardHealth = async (node: EngineNode, credentials: EngineCredentials): Promise<ShardNodeHealth> => {
@@ -143,6 +148,7 @@ const servingIn = (view: ClusterView): ClusterMember | undefined => (view.me.rol
 /** The primary of a shard, with an open connection. */
 export interface ShardMember {
   readonly name: string;
+  /** For other nodes. */
   readonly address: Address;
   readonly session: Session;
   readonly id: string;
@@ -160,7 +166,8 @@ const withServing = (node: EngineNode, credentials: EngineCredentials, work: (me
   withSession(node, credentials.superuser, async (session) => {
     const { me, members } = await viewOf(session);
     const successor = me.role === 'replica' ? members.find(({ id }) => id === me.primaryId) : undefined;
-    if (successor === undefined) return work({ name: node.name, address: addressOf(node), session, id: me.id });
+    if (successor === undefined) return work({ name: node.name, address: peerOf(node), session, id: me.id });
     const name = `${addressIn(successor)} (which took over from ${node.name})`;
-    return withSessionAt(name, successor, credentials.superuser, (own) => work({ name, address: successor, session: own, id: successor.id }), { authority: node.authority });
+    const onSuccessor = (own: Session): Promise<void> => work({ name, address: successor, session: own, id: successor.id });
+    return withSessionAt(name, requireMember(node, successor), credentials.superuser, onSuccessor, { authority: node.authority });
   });

@@ -3,7 +3,7 @@ import { quoteWord, renderConfig, renderRequired, renderSync } from './configura
 
 const MIB = 1024 * 1024;
 const SOURCE = {
-  address: '127.0.0.9',
+  addresses: { bind: '127.0.0.9', peers: '127.0.0.9', clients: '127.0.0.9' },
   port: 6379,
   memoryBytes: 1024 * MIB,
   paths: { data: '/m/data', users: '/m/users.acl', includes: ['/m/sync.conf', '/m/role.conf'] },

@@ -1,4 +1,4 @@
-import type { ServerSize, SyncPolicy } from '@holdfast/domain';
+import type { MachineAddresses, ServerSize, SyncPolicy } from '@holdfast/domain';
 import { NotASyncPolicy } from '../kit/node-errors.js';
 import { REDIS_7 } from './dialect.js';
 import { settingsFor } from './spec/tuning.js';
@@ -7,7 +7,7 @@ import { settingsFor } from './spec/tuning.js';
 export const SYNC_LAG_SECONDS_MAX = 3;
 
 export interface ConfigSource extends ServerSize {
-  readonly address: string;
+  readonly addresses: MachineAddresses;
   readonly port: number;
   readonly paths: { readonly data: string; readonly users: string; readonly includes: readonly string[] };
   /** Login of this node on its upstream. */
@@ -30,15 +30,18 @@ const renderSizes = (size: ServerSize): string => Object.entries(settingsFor(siz
  * A shard whose nodes are all gone does not keep the others from serving. Replicas do not change their shard by themselves.
  * A primary that does not answer for 5 s is replaced by its replica.
  */
-const clusterSettings = (address: string, port: number, encrypts: boolean): string => `
+const clusterSettings = ({ peers, clients }: MachineAddresses, port: number, encrypts: boolean): string => `
 cluster-enabled yes
 cluster-config-file nodes.conf
-cluster-announce-ip ${address}
+cluster-announce-ip ${peers}
 cluster-announce-${encrypts ? 'tls-' : ''}port ${port}
 cluster-node-timeout 5000
 cluster-require-full-coverage no
 cluster-allow-replica-migration no
-`;
+${clients === peers ? '' : redirectingTo(clients)}`;
+
+/** Nodes use only each other's IP. The host name is passed on to clients as text, so it can be the public address. */
+const redirectingTo = (address: string): string => `cluster-announce-hostname ${address}\ncluster-preferred-endpoint-type hostname\n`;
 
 /**
  * With a certificate, the port accepts only TLS: one port cannot serve both. Servers verify each other against the CA, but do not
@@ -63,10 +66,10 @@ unixsocketperm 700`;
 export const OWN_SOCKET = 'server.sock';
 
 /** Settings: https://valkey.io/topics/valkey.conf/ */
-export const renderConfig = ({ address, port, memoryBytes, tunedFor, paths, replication, sharded, certificate }: ConfigSource, dialect = REDIS_7): string =>
+export const renderConfig = ({ addresses, port, memoryBytes, tunedFor, paths, replication, sharded, certificate }: ConfigSource, dialect = REDIS_7): string =>
   `# Written by Holdfast.
-bind ${address}
-${dialect.settings(address)}
+bind ${addresses.bind}
+${dialect.settings(addresses.bind)}
 ${listening(port, certificate)}
 protected-mode yes
 tcp-keepalive 60
@@ -86,7 +89,7 @@ maxmemory-policy noeviction
 sanitize-dump-payload clients
 
 # An address that others reach: where all nodes are on one computer, the connection does not tell it.
-replica-announce-ip ${address}
+replica-announce-ip ${addresses.peers}
 replica-announce-port ${port}
 masteruser ${quoteWord(replication.user)}
 masterauth ${quoteWord(replication.password)}
@@ -95,7 +98,7 @@ repl-diskless-sync yes
 repl-diskless-sync-delay 0
 # Never given up: a primary without replicas would begin a new history, and they could not go on where they were.
 repl-backlog-ttl 0
-${sharded ? clusterSettings(address, port, certificate !== undefined) : ''}
+${sharded ? clusterSettings(addresses, port, certificate !== undefined) : ''}
 ${paths.includes.map((path) => `include ${quoteWord(path)}`).join('\n')}
 `;
 

@@ -1,7 +1,8 @@
 import type { EngineNode, LogPosition } from '@holdfast/domain';
 import { readIfThere } from '@holdfast/infra/machine-files';
+import { peerOf } from '../kit/members.js';
 import { quoteWord } from './configuration.js';
-import { type Address, addressOf } from './session.js';
+import type { Address } from './session.js';
 
 /** One family: its servers speak the same protocol. See dialect.ts for what differs. */
 export type RedisFlavour = 'valkey' | 'redis' | 'keydb';
@@ -103,7 +104,7 @@ export const roleOf = async ({ machine }: EngineNode): Promise<Role | undefined>
 };
 
 export const isReplicaOf = (role: Role | undefined, upstream: EngineNode): boolean => {
-  const { host, port } = addressOf(upstream);
+  const { host, port } = peerOf(upstream);
   return role?.role === 'replica' && role.upstream.host === host && role.upstream.port === port;
 };
 
@@ -119,7 +120,7 @@ export const saveTerm = ({ machine }: EngineNode, term: number): Promise<void> =
 /** Makes the node a replica of the upstream from its next start on. */
 export const saveUpstream = async (node: EngineNode, upstream: EngineNode): Promise<void> => {
   await saveTerm(node, await termOf(upstream));
-  await saveRole(node, { role: 'replica', upstream: addressOf(upstream) });
+  await saveRole(node, { role: 'replica', upstream: peerOf(upstream) });
 };
 
 /** The command that gives a running server the upstream; `undefined` makes it a primary. */

@@ -50,7 +50,7 @@ const CONFIRM_TIMEOUT_MS = 1_000;
 /** Writers wait while a primary is being fenced, and for this long at most after the driver itself was killed. */
 const PAUSE_MARGIN_MS = 2_000;
 
-const isAt = (replica: ConnectedReplica, { machine, port }: EngineNode): boolean => replica.host === machine.address && replica.port === port;
+const isAt = (replica: ConnectedReplica, { machine, port }: EngineNode): boolean => replica.host === machine.addresses.peers && replica.port === port;
 const onlineReplicas = async (session: Session): Promise<ConnectedReplica[]> => (await readState(session)).replicas.filter(({ online }) => online);
 
 /**
@@ -86,7 +86,7 @@ export const prepareSwitchover = async (
     if (state.role !== 'primary') throw new WrongNodeState(primary.name, 'it is not the primary.');
     const online = amongMembers(state.replicas.filter((replica) => replica.online), others && [candidate, ...others]);
     if (!online.some((replica) => isAt(replica, candidate))) throw new ReplicaNotReady(candidate.name, `it is not replicating from ${primary.name}.`);
-    const answers = await Promise.all(online.map((replica) => confirms(session.authority, replica, positionOf(state), credentials, CONFIRM_TIMEOUT_MS)));
+    const answers = await Promise.all(online.map(({ reachedAt }) => confirms(session.authority, reachedAt, positionOf(state), credentials, CONFIRM_TIMEOUT_MS)));
     const silent = online.filter((_, at) => !answers[at]);
     if (silent.some((replica) => isAt(replica, candidate))) {
       throw new ReplicaNotReady(candidate.name, `it did not acknowledge ${positionOf(state)} in ${CONFIRM_TIMEOUT_MS} ms.`);
@@ -146,7 +146,7 @@ const confirmAll = async (
   const position = positionOf(await readState(session));
   try {
     const replicas = amongMembers(await onlineReplicas(session), members);
-    await Promise.all(replicas.map((replica) => confirm(session.authority, replica, position, credentials, timeoutMs)));
+    await Promise.all(replicas.map(({ reachedAt }) => confirm(session.authority, reachedAt, position, credentials, timeoutMs)));
   } catch (error) {
     if (!(error instanceof ReplicaNotReady) && !(error instanceof NodeNotAnswering)) throw error;
     throw new StopTimedOut(node.name, `not every replica caught up with it within ${timeoutMs} ms; it is serving again. ${error.message}`);

@@ -3,6 +3,7 @@ import {
 } from '@holdfast/domain';
 import { hasRoomBesideKept, moveToKept, planToKeep } from '../kit/kept-data.js';
 import { readIfThere } from '@holdfast/infra/machine-files';
+import { peerOf } from '../kit/members.js';
 import { EngineNodeError, NotEnoughDisk, ReplicaNotReady, WrongNodeState } from '../kit/node-errors.js';
 import { waitFor, whileChanging } from '@holdfast/infra/waiting';
 import { parseClusterNodes } from './cluster-view.js';
@@ -14,7 +15,7 @@ import { peoplesParametersOf } from '../kit/own-parameters.js';
 import { adoptParameters } from './settings.js';
 import { endClients } from './primary.js';
 import type { Server } from './server.js';
-import { addressOf, type Session, withSession } from './session.js';
+import { type Session, withSession } from './session.js';
 import { adoptUsers, releaseAllReplicas, reserveReplica } from './users.js';
 
 /** Limit for a copy that has not begun. A running copy has none. */
@@ -53,7 +54,7 @@ export const cloneFrom = async (copy: Copy): Promise<void> => {
     await machine.removePath(LAYOUT.data);
     await reserveReplica(upstream, node.name, credentials);
     await saveTerm(node, await termOf(upstream));
-    await server.startAs(node, { role: 'replica', upstream: addressOf(upstream) }, credentials);
+    await server.startAs(node, { role: 'replica', upstream: peerOf(upstream) }, credentials);
   }
   try {
     await waitUntilLinked(copy);
@@ -111,11 +112,11 @@ export const followUpstream = async (server: Server, node: EngineNode, upstream:
 
 /** Makes the server follow the upstream, unless it does. */
 export const pointTo = async (session: Session, upstream: EngineNode): Promise<void> => {
-  if (!isPointedTo(await readState(session), upstream)) await session.ask(...replicaOf(addressOf(upstream)));
+  if (!isPointedTo(await readState(session), upstream)) await session.ask(...replicaOf(peerOf(upstream)));
 };
 
 export const isPointedTo = (state: ReplicationState, upstream: EngineNode): boolean =>
-  state.role === 'replica' && state.upstream?.host === upstream.machine.address && state.upstream.port === upstream.port;
+  state.role === 'replica' && state.upstream?.host === upstream.machine.addresses.peers && state.upstream.port === upstream.port;
 
 const PROGRESS_INTERVAL_MS = 2_000;
 /** A primary drops a replica whose buffer overflows, and the replica asks again without end. */

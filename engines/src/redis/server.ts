@@ -42,7 +42,7 @@ export class Server {
     const { machine } = node;
     await machine.run({ argv: ['mkdir', '-p', '-m', '700', pathOn(node, LAYOUT.data)], timeoutMs: TOOL_TIMEOUT_MS });
     const config = renderConfig({
-      address: machine.address,
+      addresses: machine.addresses,
       port: node.port,
       memoryBytes: node.memoryBytes,
       tunedFor: node.tunedFor,

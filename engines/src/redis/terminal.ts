@@ -6,9 +6,11 @@ import { greetingLine, pathLine, quoteForBash } from '../kit/terminal-startup.js
 export const redisTerminal =
   (software: string): TerminalStartup =>
   async (node, { user, password }) => {
-    const { address, dataDirectory } = node.machine;
+    const { addresses, dataDirectory } = node.machine;
+    // Redirects name the addresses for clients, which a node may be unable to reach.
+    const following = addresses.clients === addresses.peers ? ['-c'] : [];
     const encryption = node.authority === undefined ? [] : ['--tls', '--cacert', `${dataDirectory}/${CERTIFICATE_FILES.authority}`];
-    const options = ['-h', address, '-p', String(node.port), '--user', user, '-c', ...encryption].map(quoteForBash).join(' ');
+    const options = ['-h', addresses.bind, '-p', String(node.port), '--user', user, ...following, ...encryption].map(quoteForBash).join(' ');
     const names = [...new Set([`${software}-cli`, 'valkey-cli', 'redis-cli'])];
     return [
       await pathLine(node, software),

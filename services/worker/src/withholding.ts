@@ -1,5 +1,5 @@
 import type { ProviderRegistry } from '@holdfast/activities';
-import { MachineUnreachable, type ClusterNode, type ExistingCluster, type ReaderGate } from '@holdfast/domain';
+import { MachineUnreachable, peerAddressOf, type ClusterNode, type ExistingCluster, type ReaderGate } from '@holdfast/domain';
 import { traitsOf } from '@holdfast/engines/specs';
 import type { Logger } from 'pino';
 
@@ -42,7 +42,7 @@ export class Withholding {
   private async tell({ id, engine, provider }: ExistingCluster, machineId: string, replicas: readonly ClusterNode[]): Promise<void> {
     try {
       const machine = await this.parts.providers[provider]?.get(machineId);
-      const servers = replicas.map(({ address = '', port = traitsOf(engine).serverPort }) => ({ host: address, port }));
+      const servers = replicas.map((node) => ({ host: peerAddressOf(node), port: node.port ?? traitsOf(engine).serverPort }));
       if (machine !== undefined) await this.gate.withhold(machine, servers);
       this.failure = '';
       this.dueAtMs = performance.now() + (replicas.length === 0 ? REPEAT_EMPTY_MS : REPEAT_MS);

@@ -121,10 +121,11 @@ const NAME = /^[^\p{Cc}\p{Cs}]{1,200}$/u;
 const faultsOf = (cluster: ClusterShape, { host, port, user, databases = [], excludedTables = [], method, protocol }: InputOf<typeof FIELDS>): Fault[] => {
   const { hasTables, copiesFiles, protocol: spoken, refusal } = traitsOf(cluster.engine).migration;
   if (refusal !== undefined) return [{ field: 'host', code: 'invalid-source', detail: refusal }];
+  const own = [cluster.endpoint, ...cluster.nodes].flatMap((place) => [place?.address, place?.addresses?.peers]);
   const rules: readonly (readonly [field: string, holds: boolean, detail: string])[] = [
     ['host', HOST.test(host), 'Expected a DNS name or an IP address, with or without a port, or a URL such as postgres://user@host:5432/db.'],
     ['host', protocol === undefined || protocol === spoken, `A ${protocol} source cannot be migrated into ${cluster.engine}.`],
-    ['host', ![cluster.endpoint, ...cluster.nodes].some((place) => place?.address === host), `${host} is an address of ${cluster.name} itself.`],
+    ['host', !own.includes(host), `${host} is an address of ${cluster.name} itself.`],
     ['port', port === undefined || (Number.isInteger(port) && port >= 1 && port <= 65_535), 'Expected a port from 1 to 65535.'],
     ['user', user === undefined ? !hasTables : NAME.test(user), 'Expected the name of an account on the source.'],
     ['databases', databases.every((name) => NAME.test(name)), 'Expected names of databases.'],

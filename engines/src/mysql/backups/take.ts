@@ -2,6 +2,7 @@ import { type BackupJob, type EngineNode, type ServerBackup, type StoredObject }
 import { escape } from 'mysql2';
 import { clearWorkspace, endMarked, expecting, marked, runFor, runJobFor, withinRoom, WORKSPACE, WORKSPACE_DATA } from '../../kit/backup-workspace.js';
 import { hasRoomBesideKept } from '../../kit/kept-data.js';
+import { findMember } from '../../kit/members.js';
 import { ReplicaNotReady } from '../../kit/node-errors.js';
 import { guarded, once } from '../../kit/resumable.js';
 import { dataBytes } from '../data-directory.js';
@@ -121,12 +122,13 @@ const refuseErrant = async (session: Session, job: BackupJob): Promise<void> => 
   if (row?.['errant']) throw new ReplicaNotReady(session.nodeName, `it has transactions that its primary lacks: ${row['errant']}. Back up another node, and replace this one.`);
 };
 
-/** Asks the server's primary, or the server itself if it has none that answers. */
+/** Asks the server's primary, or the server itself if it has none that is a member and answers. */
 const onPrimary = async <T>(session: Session, { node, credentials }: BackupJob, ask: (primary: Session) => Promise<T>): Promise<T> => {
   const { upstream } = await readState(session);
-  if (upstream?.receiving !== true) return ask(session);
+  const primary = upstream?.receiving === true ? findMember(node, upstream) : undefined;
+  if (primary === undefined) return ask(session);
   try {
-    return await withSessionAt(session.dialect, `The primary of ${node.name}`, upstream, credentials.superuser, ask, { authority: node.authority });
+    return await withSessionAt(session.dialect, `The primary of ${node.name}`, primary, credentials.superuser, ask, { authority: node.authority });
   } catch (error) {
     if (!isConnectionProblem(error)) throw error;
     return ask(session);

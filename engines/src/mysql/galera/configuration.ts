@@ -45,7 +45,7 @@ export interface Membership {
 export const membershipOf = async ({ machine }: EngineNode): Promise<Membership | undefined> =>
   (await machine.fileExists(GROUP_LAYOUT.members)) ? (JSON.parse(await machine.readFile(GROUP_LAYOUT.members)) as Membership) : undefined;
 
-export const peersOf = (members: readonly EngineNode[]): Peer[] => members.map(({ name, machine }) => ({ name, host: machine.address }));
+export const peersOf = (members: readonly EngineNode[]): Peer[] => members.map(({ name, machine }) => ({ name, host: machine.addresses.peers }));
 
 /** A member's address for group communication. */
 export const groupAddress = ({ host }: Pick<Peer, 'host'>, encrypts: boolean): string => `${encrypts ? 'ssl' : 'tcp'}://${host}:${GROUP_PORT}`;
@@ -75,7 +75,7 @@ const donorsOf = ({ members }: Membership, name: string): string =>
 
 /** https://mariadb.com/kb/en/galera-cluster-system-variables/ and https://galeracluster.com/library/documentation/galera-parameters.html */
 export const renderMember = (source: MemberSource): string => {
-  const { name, address, port, paths, membership, library, transferPath, credentials, encrypts = false } = source;
+  const { name, address, announced = address, port, paths, membership, library, transferPath, credentials, encrypts = false } = source;
   const { user, password } = backupLogin(credentials);
   // An empty address list bootstraps a new group.
   const known = membership.begins === true ? [] : membership.members.map((peer) => `${peer.host}:${GROUP_PORT}`);
@@ -87,6 +87,7 @@ export const renderMember = (source: MemberSource): string => {
   // Both ends show a certificate of the cluster's authority: in the group's protocol and incremental transfers, and in full transfers.
   const groupTls = encrypts ? `;socket.ssl=YES;socket.ssl_cert=${paths.identity};socket.ssl_key=${paths.identity};socket.ssl_ca=${paths.authority}` : '';
   const transferTls = encrypts ? `encrypt=4\ntcert=${paths.identity}\ntkey=${paths.identity}\ntca=${paths.authority}\n` : '';
+  const increments = `ist.recv_addr=${announced}:${INCREMENT_PORT}${announced === address ? '' : `;ist.recv_bind=${address}`}`;
   return `${renderServer(MARIADB, source)}${accounts}
 # As Galera needs them.
 binlog_format=ROW
@@ -95,15 +96,15 @@ innodb_autoinc_lock_mode=2
 
 wsrep_on=ON
 wsrep_provider=${library}
-wsrep_provider_options="gmcast.listen_addr=${groupAddress({ host: address }, encrypts)};ist.recv_addr=${address}:${INCREMENT_PORT}${groupTls}"
+wsrep_provider_options="gmcast.listen_addr=${groupAddress({ host: address }, encrypts)};${increments}${groupTls}"
 wsrep_cluster_name=${groupName(membership, credentials)}
 wsrep_cluster_address=gcomm://${known.join(',')}
 ${allowlist}wsrep_node_name=${name}
-wsrep_node_address=${address}
-wsrep_node_incoming_address=${address}:${port}
+wsrep_node_address=${announced}
+wsrep_node_incoming_address=${announced}:${port}
 # By a copy that lets the one who gives it serve on.
 wsrep_sst_method=mariabackup
-wsrep_sst_receive_address=${address}:${TRANSFER_PORT}
+wsrep_sst_receive_address=${announced}:${TRANSFER_PORT}
 wsrep_sst_donor=${donorsOf(membership, name)}
 wsrep_sst_auth=${user}:${password}
 

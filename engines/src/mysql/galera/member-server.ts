@@ -40,7 +40,8 @@ export class MemberServer {
     const { machine } = node;
     const library = await this.library(node);
     const config = renderMember({
-      ...node, address: machine.address, paths: pathsOf(node), encrypts: node.authority !== undefined, membership, library,
+      ...node, address: machine.addresses.bind, announced: machine.addresses.peers,
+      paths: pathsOf(node), encrypts: node.authority !== undefined, membership, library,
       transferPath: pathOn(node, GROUP_LAYOUT.transfer), credentials,
     });
     await machine.writeFile(GROUP_LAYOUT.members, JSON.stringify(membership), { mode: 0o600 });

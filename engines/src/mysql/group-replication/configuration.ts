@@ -45,7 +45,7 @@ export interface Membership {
 export const membershipOf = async ({ machine }: EngineNode): Promise<Membership | undefined> =>
   (await machine.fileExists(MEMBERS_FILE)) ? (JSON.parse(await machine.readFile(MEMBERS_FILE)) as Membership) : undefined;
 
-export const peersOf = (members: readonly EngineNode[]): Peer[] => members.map(({ name, machine, port }) => ({ name, host: machine.address, port }));
+export const peersOf = (members: readonly EngineNode[]): Peer[] => members.map(({ name, machine, port }) => ({ name, host: machine.addresses.peers, port }));
 
 /** A member's address for group communication. */
 export const groupAddress = ({ host }: Pick<Peer, 'host'>): { readonly host: string; readonly port: number } => {
@@ -124,7 +124,7 @@ const groupSettings = ({ address, memoryBytes, paths, membership, credentials, v
 
 /** A server that takes writes as soon as it is a full member, and not before. */
 export const renderMember = (source: MemberSource): string => {
-  const { address, port, paths } = source;
+  const { address, announced = address, port, paths } = source;
   const settings: readonly Setting[] = [
     ['init_file', paths.accounts],
     ['mysqlx', '0'],
@@ -132,7 +132,7 @@ export const renderMember = (source: MemberSource): string => {
     ['partial_revokes', '1'],
     ['sync_binlog', '1'],
     ['server_id', String(serverIdOf(source))],
-    ['report_host', address],
+    ['report_host', announced],
     ['report_port', String(port)],
     ['log_bin', 'binlog'],
     ['relay_log', 'relay'],

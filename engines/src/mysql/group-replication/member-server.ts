@@ -29,7 +29,8 @@ export class MemberServer {
   async save(node: EngineNode, membership: Membership, credentials: EngineCredentials): Promise<void> {
     const { machine } = node;
     await machine.writeFile(MEMBERS_FILE, JSON.stringify(membership), { mode: 0o600 });
-    const source = { ...node, address: machine.address, paths: pathsOf(node), encrypts: node.authority !== undefined };
+    const { bind: address, peers: announced } = machine.addresses;
+    const source = { ...node, address, announced, paths: pathsOf(node), encrypts: node.authority !== undefined };
     await machine.writeFile(LAYOUT.config, renderMember({ ...source, verifiesDonors: node.onlyEncrypted === true, membership, credentials }), { mode: 0o600 });
   }
 

@@ -49,7 +49,7 @@ export const validate = async (servers: Servers, wanted: MigrationMethod | undef
     survey = await surveyOf(servers);
   } catch (error) {
     if (!(error instanceof SourceFailed)) throw error;
-    const fix = `Check the address, user, password and TLS mode, and allow connections from ${servers.job.target.machine.addresses.peers}.`;
+    const fix = `Check the address, user, password and TLS mode, and allow connections from ${servers.job.target.machine.addresses.clients}.`;
     return { method: wanted ?? 'live', checks: [{ id: 'connection', level: 'red', found: error.message, fix }] };
   }
   const live = liveChecks(survey);

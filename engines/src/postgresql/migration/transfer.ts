@@ -126,7 +126,7 @@ const environmentOf = async (server: Server, job: MigrationJob, { database, enco
   const encryption: Record<string, string> = isPlain
     ? { sslmode: 'disable' }
     : { sslmode: 'verify-full', sslrootcert: pathOn(target, CERTIFICATE_FILES.authority) };
-  const login = { host: target.machine.address, port: target.port, user: nameOf(job), dbname: databaseOn(job, 'target', database) };
+  const login = { host: target.machine.addresses.bind, port: target.port, user: nameOf(job), dbname: databaseOn(job, 'target', database) };
   const sortMemory = `maintenance_work_mem=${Math.floor(Math.min(Math.max(target.memoryBytes / 4 / jobs / MIB, 64), 1024))}MB`;
   // With two cores, an index is built faster without parallel workers.
   const settings = [...VALUE_SETTINGS, 'synchronous_commit=off', sortMemory, ...(jobs > 2 ? [] : ['max_parallel_maintenance_workers=0'])];

@@ -19,7 +19,7 @@ const CALL_BACK_MS = 60_000;
 
 /** Where the side connects as a replica. Each direction has a relay of its own on the target's machine. */
 export const relayFor = ({ id, target }: Job, reader: Side): Address => ({
-  host: target.machine.address,
+  host: target.machine.addresses[reader === 'source' ? 'clients' : 'bind'],
   port: FIRST_PORT + 2 * (Number.parseInt(id, 16) % PORT_PAIRS) + (reader === 'source' ? 1 : 0),
 });
 
@@ -32,10 +32,10 @@ export const follows = (job: Job, reader: Side, { upstream }: SideState): boolea
 export const startRelay = async (job: Job, reader: Side): Promise<void> => {
   const { target, replicas, source } = job;
   const [own, theirs, commands] = await Promise.all([stateOf(job, reader), stateOf(job, otherThan(reader)), replicatedCommands(job, reader)]);
-  const { host, port } = relayFor(job, reader);
+  const { port } = relayFor(job, reader);
   const open: Setting[] = [
     ['mode', 'relay'],
-    ['listen', host, port, reader === 'source' && source.tls !== 'disable' ? CERTIFICATE_FILES.identity : ''],
+    ['listen', target.machine.addresses.bind, port, reader === 'source' && source.tls !== 'disable' ? CERTIFICATE_FILES.identity : ''],
     ['announce', MIGRATION_HOST],
     ['allowed', ...commands],
     ['no-full-copy', canLoad(own, theirs) ? '' : `${own.title} cannot load a full copy from ${theirs.title}, so none was made.`],
@@ -167,7 +167,8 @@ const tryWayBack = async (job: Job): Promise<void> => {
   // The relay of an earlier attempt holds the port.
   await job.target.machine.removeService(serviceFor(job, 'source'));
   let result = '';
-  await runProgram(job, [['mode', 'call-back'], ['listen', host, port, accountOf(job)], ['upstream', ...sourceServer(job)]], CALL_BACK_MS, (text) => void (result += text));
+  const listen: Setting = ['listen', job.target.machine.addresses.bind, port, accountOf(job), host];
+  await runProgram(job, [['mode', 'call-back'], listen, ['upstream', ...sourceServer(job)]], CALL_BACK_MS, (text) => void (result += text));
   if (result === 'blocked') {
     throw new MigrationRefused(`The source cannot connect to TCP port ${port} of ${host} (${job.target.name}), which reverse replication needs. Open that port for ${job.source.host} in the firewalls, or cut over without reverse replication.`);
   }

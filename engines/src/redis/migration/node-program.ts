@@ -186,13 +186,13 @@ sub mode_ask {
 
 # MIGRATE is the only command with which a primary connects to another server. It needs a key, and blocks the server until the connection is closed.
 sub mode_call_back {
-  my ($host, $port, $key) = one('listen');
+  my ($host, $port, $key, $public_host) = one('listen');
   require IO::Socket::IP;
   my $listener = IO::Socket::IP->new(LocalHost => $host, LocalPort => $port, Listen => 8, ReuseAddr => 1) or refuse("Port $port of $host is in use, but reverse replication needs it: $@.");
   my $c = dial(one('upstream'));
   my $answer = ask($c, 'SET', $key, '', 'PX', 10_000);
   return print "untried $answer->{error}" if ref $answer;
-  put($c, 'MIGRATE', $host, $port, $key, 0, 1000, 'COPY');
+  put($c, 'MIGRATE', $public_host, $port, $key, 0, 1000, 'COPY');
   flush($c);
   my $ready = '';
   vec($ready, fileno $_, 1) = 1 for $listener, $c->{socket};

@@ -35,7 +35,8 @@ export const sourceServer = ({ source }: Job): Word[] => [TITLES.source, source.
 export const nodeServer = (job: Job, node: EngineNode): Word[] => {
   const { machine, port, authority } = node;
   const isTarget = node === job.target;
-  const way = authority === undefined ? [machine.address, port, 'disable'] : isTarget ? [`${LAYOUT.data}/${OWN_SOCKET}`, 0, 'socket'] : [machine.address, port, 'verify-full'];
+  const host = machine.addresses[isTarget ? 'bind' : 'peers'];
+  const way = authority === undefined ? [host, port, 'disable'] : isTarget ? [`${LAYOUT.data}/${OWN_SOCKET}`, 0, 'socket'] : [host, port, 'verify-full'];
   return [isTarget ? TITLES.target : `The node ${node.name}`, ...way, authority ?? '', accountOf(job), passwordOf(job), isTarget ? 'primary' : ''];
 };
 
