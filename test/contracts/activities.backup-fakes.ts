@@ -47,9 +47,9 @@ export class FakeBackups {
       stop: async () => undefined,
       flush: async () => undefined,
       findProblem: async () => this.archiverProblem,
-      restorableUntil: ({ consistentAt }, archived) => String([consistentAt, ...archived.map((name) => name.slice('log/'.length))].sort().at(-1)),
+      restorableUntil: ({ consistentAt }, archived) => String([consistentAt, ...archived.map((name) => timeOfLog(name))].sort().at(-1)),
       condense: () => [],
-      obsolete: ([oldest], archived) => archived.filter((name) => name < `log/${oldest.consistentAt}`),
+      obsolete: ([oldest], archived) => archived.filter((name) => timeOfLog(name) < oldest.consistentAt),
     },
   };
 
@@ -90,3 +90,6 @@ export class FakeBackups {
     };
   }
 }
+
+/** An object's name has no colons. */
+const timeOfLog = (name: string): string => name.slice('log/'.length).replaceAll('_', ':');

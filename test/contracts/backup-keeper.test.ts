@@ -76,7 +76,7 @@ const runAccepted = async (): Promise<string[]> => {
 const live = async (ms: number, { stepMs = LOOK_MS, logAdvances = true, operationsRun = true } = {}): Promise<string[]> => {
   const reasons: string[] = [];
   for (let left = ms; left > 0; left -= stepMs) {
-    if (logAdvances && !scene.backups.isAway) scene.backups.objects.set(`${BUCKET.id}/log/${new Date(Date.now() + scene.aheadMs + stepMs).toISOString()}`, '');
+    if (logAdvances && !scene.backups.isAway) scene.backups.objects.set(`${BUCKET.id}/log/${new Date(Date.now() + scene.aheadMs + stepMs).toISOString().replaceAll(':', '_')}`, '');
     await tickAfter(stepMs);
     await Promise.all(looks);
     if (operationsRun) reasons.push(...(await runAccepted()));
