@@ -18,7 +18,7 @@ const project = (displayName, testMatch, extra = {}) => ({
   // Not below the folder for temporary files, which is another one for each suite.
   cacheDirectory: '<rootDir>/node_modules/.cache/jest',
   testEnvironmentOptions: { customExportConditions: ['holdfast-source', 'node', 'node-addons'] },
-  setupFiles: ['<rootDir>/test/support/same-examples.ts'],
+  setupFiles: ['<rootDir>/test/support/same-examples.ts', '<rootDir>/test/support/no-clouds.ts'],
   extensionsToTreatAsEsm: ['.ts'],
   transform: { '^.+\\.ts$': ['@swc/jest', swc] },
   moduleNameMapper: { '^(\\.{1,2}/.*)\\.js$': '$1' },
@@ -40,6 +40,7 @@ export default {
     ]),
     project('contract', [`${root}/test/contracts/**/*.test.ts`, `${root}/{infra,engines,services}/**/src/**/*.int.test.ts`]),
     project('machines', [`${root}/test/machines/**/*.test.ts`]),
+    project('clouds', [`${root}/test/clouds/**/*.test.ts`]),
     project('workflow', [`${root}/test/workflow/**/*.test.ts`]),
     project('model', [`${root}/test/model/**/*.test.ts`]),
     project('e2e', [`${root}/test/e2e/**/*.e2e.test.ts`]),

@@ -16,12 +16,18 @@ export const TIERS = ['first', 'usual', 'further', 'last'];
 /** The variant without the setting. It has the suite's plain name. */
 const UNSET = Symbol('unset');
 
+const CLOUD_SCENES = { setting: 'HOLDFAST_TEST_CLOUD_SCENE', usual: ['operations', 'losses', 'refusals'] };
+
 /** Files that run once for each value of a setting. Without the setting, as when jest is run by hand, a file chooses by itself. */
 const CHOICES = {
   'workflow/runbooks.groups': { setting: 'HOLDFAST_TEST_RUNBOOKS', usual: ['short'], further: ['all'] },
   'workflow/runbooks.replicated': { setting: 'HOLDFAST_TEST_RUNBOOKS', usual: ['short'], further: ['all'] },
   'workflow/runbooks.sharded': { setting: 'HOLDFAST_TEST_RUNBOOKS', usual: ['short'], further: ['all'] },
   'machines/lost-servers.ssh': { setting: 'HOLDFAST_TEST_ENDPOINT', usual: ['address'], further: ['nodes'] },
+  'clouds/hetzner.cluster': CLOUD_SCENES,
+  'clouds/digitalocean.cluster': CLOUD_SCENES,
+  'clouds/aws.cluster': CLOUD_SCENES,
+  'clouds/server.containers': { setting: 'HOLDFAST_TEST_SYSTEM', usual: [UNSET], further: ['debian-13'] },
   'machines/soak.ssh': { setting: 'HOLDFAST_TEST_ENGINES', usual: ['postgresql'], further: ['mariadb', 'valkey'] },
   'chaos/failover-faults': { setting: 'HOLDFAST_TEST_FAULTS', usual: ['servers'], further: ['machines', 'worker'] },
   'contract/backups-postgresql': { setting: 'HOLDFAST_TEST_BACKUPS', usual: ['postgresql-18'], further: ['postgresql-15', 'timescaledb-17'] },
@@ -109,6 +115,8 @@ const FOLDERS = {
   workflow: ['test/workflow', /^(.+)\.test\.ts$/],
   contract: ['test/contracts', /^(engine-.+|api\.(?:accept|projects|any-input)|[^.]+)(?:\..*)?\.test\.ts$/],
   machines: ['test/machines', /^(.+)\.test\.ts$/],
+  // With its folders: hetzner/driver.test.ts is the suite clouds/hetzner.driver.
+  clouds: ['test/clouds', /^(.+)\.test\.ts$/],
   model: ['test/model', /^(.+)\.model\.test\.ts$/],
   e2e: ['test/e2e', /^(.+)\.e2e\.test\.ts$/],
   browser: ['test/browser', /^(.+)\.browser\.test\.ts$/],
@@ -128,8 +136,8 @@ export const fileSuites = (env = process.env) => [
   suite('unit/tooling', { files: TOOLING_TESTS }),
   ...Object.entries(FOLDERS).flatMap(([part, [folder, pattern]]) => {
     const files = new Map();
-    for (const file of readdirSync(join(root, folder)).filter((each) => pattern.test(each)).sort()) {
-      const name = `${part}/${pattern.exec(file)[1]}`;
+    for (const file of readdirSync(join(root, folder), { recursive: part === 'clouds' }).filter((each) => pattern.test(each)).sort()) {
+      const name = `${part}/${pattern.exec(file)[1].replace('/', '.')}`;
       files.set(name, [...(files.get(name) ?? []), file]);
     }
     return [...files].flatMap(([name, names]) => chosen(name, env).map((changes) => suite(name, { files: names.map((file) => `${folder}/${file}`), ...changes })));
@@ -146,7 +154,7 @@ const suite = (name, { choice, ...changes } = {}) => {
     env: {},
     lanes: 1,
     // Each Docker changes the same packet filter when it starts.
-    uses: part === 'machines' ? ['docker'] : [],
+    uses: part === 'machines' || /^clouds\/.*(?:cluster|containers|machine|provider|selftest)/.test(name) ? ['docker'] : [],
     ...changes,
   };
 };

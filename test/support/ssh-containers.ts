@@ -14,7 +14,7 @@ import { preinstalledImage, type DockerCommand } from './ssh-images.js';
 
 const run = promisify(execFile);
 const DOCKER_MS = 240_000;
-const dockerAt =
+export const dockerAt =
   (socketPath: string) =>
   async (...argv: readonly string[]): Promise<string> =>
     (await run('docker', ['--host', `unix://${socketPath}`, ...argv], { timeout: DOCKER_MS, maxBuffer: 16 * 1024 * 1024 })).stdout.trim();
@@ -90,12 +90,12 @@ pkill -KILL -f '^sshd: [a-z]' || :
 ssh-keygen -lf /etc/ssh/ssh_host_ed25519_key.pub | cut -d ' ' -f 2`;
 
 /** What systemd needs in a container; the same as the docker provider's machines. */
-const FLAGS = [
+export const SYSTEMD_FLAGS = [
   ...['--cap-add', 'SYS_ADMIN', '--cap-add', 'NET_ADMIN', '--cap-add', 'SYS_NICE', '--security-opt', 'seccomp=unconfined', '--security-opt', 'apparmor=unconfined'],
   ...['--cgroupns=host', '-v', '/sys/fs/cgroup:/sys/fs/cgroup:rw', '--tmpfs', '/run', '--tmpfs', '/run/lock', '--tmpfs', '/tmp', '--env', 'container=docker'],
-  // A reboot ends a container: it is started again, as a server is.
-  ...['--restart', 'always'],
 ];
+/** A reboot ends a container: it is started again, as a server is. */
+const FLAGS = [...SYSTEMD_FLAGS, '--restart', 'always'];
 
 /** On the Docker that DOCKER_HOST names, that runs here, or of the test's own; makes the image of machines where it is not there. */
 export const startSshContainers = async (): Promise<SshContainers> => {
@@ -155,13 +155,13 @@ export const startSshContainers = async (): Promise<SshContainers> => {
 };
 
 /** A subnet that is named lets containers keep their addresses over a restart. Another test may have the one that is tried first. */
-const createNetwork = async (docker: DockerCommand, name: string, triesLeft = 10): Promise<{ readonly prefix: string; readonly networkId: string }> => {
-  const prefix = `10.208.${randomBytes(1)[0] ?? 0}`;
+export const createNetwork = async (docker: DockerCommand, name: string, base = '10.208', triesLeft = 10): Promise<{ prefix: string; networkId: string }> => {
+  const prefix = `${base}.${randomBytes(1)[0] ?? 0}`;
   try {
     return { prefix, networkId: await docker('network', 'create', '--subnet', `${prefix}.0/24`, name) };
   } catch (problem) {
     if (triesLeft === 0 || !String(problem).includes('overlaps')) throw problem;
-    return createNetwork(docker, name, triesLeft - 1);
+    return createNetwork(docker, name, base, triesLeft - 1);
   }
 };
 

@@ -10,7 +10,7 @@ const LOCK_WAIT_MS = 600_000;
 const INSTALL = 'apt-get -q -y -o Acquire::Retries=3 install --no-install-recommends';
 
 /** Installs Debian's version of the engine as a deployment does: without starting its service or creating a database cluster. */
-const installScript = (software: string): string => {
+export const installScript = (software: string): string => {
   const recipe = PACKAGE_RECIPES.find((one) => one.software === software);
   if (recipe?.cached === undefined) throw new Error(`${software} cannot be preinstalled: its recipe names no packages of Debian.`);
   const { release = [], backports = [] } = recipe.cached;

@@ -15,7 +15,7 @@ const APT = 'apt-get -q -y -o Acquire::Retries=3 -o Dpkg::Options::=--force-conf
  * systemd 258 dropped version 1 of control groups. On a computer that has both versions, the container gets its own
  * subtree of version 2. It never starts in the root group, which systemd would take over.
  */
-const INIT = `[ "$(stat -fc %T /sys/fs/cgroup)" != cgroup2fs ] || exec /sbin/init
+export const INIT = `[ "$(stat -fc %T /sys/fs/cgroup)" != cgroup2fs ] || exec /sbin/init
 grep -q '^0::/.' /proc/self/cgroup || { echo 'This image needs a control group of version 2.' >&2; exit 1; }
 exec unshare --cgroup sh -c 'mount -t cgroup2 cgroup2 /sys/fs/cgroup && exec /sbin/init'`;
 

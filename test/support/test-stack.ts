@@ -14,6 +14,7 @@ import type { PartName } from '../../services/cli/src/stack/part.js';
 import { Stack } from '../../services/cli/src/stack/stack.js';
 import { isolatedEnvironment } from '../../services/cli/src/stack/stack-places.js';
 import { eventually, TestApi } from './api-client.js';
+import { NO_CLOUDS } from './cloud-endpoints.js';
 import { freePorts } from './free-ports.js';
 
 const REPOSITORY = join(dirname(fileURLToPath(import.meta.url)), '..', '..');
@@ -41,8 +42,8 @@ export class TestStack {
     const home = mkdtempSync(join(tmpdir(), 'holdfast-stack-'));
     chmodSync(home, 0o755);
     const [api = 0, temporal = 0, temporalUi = 0, eventStore = 0] = await freePorts(4);
-    // No test may reach the package sources of the engines' makers.
-    const defaults = { HOLDFAST_DEFAULT_BACKUPS: 'no', HOLDFAST_MAKER_SOURCES: 'no' };
+    // No test may reach the package sources of the engines' makers, or a cloud.
+    const defaults = { HOLDFAST_DEFAULT_BACKUPS: 'no', HOLDFAST_MAKER_SOURCES: 'no', ...NO_CLOUDS };
     const stack = new Stack({ ...isolatedEnvironment(home, { api, temporal, temporalUi, eventStore }), ...defaults, ...extra }, REPOSITORY);
     try {
       await stack.start();

@@ -5,6 +5,7 @@ import type { CloudTime } from '../../../infra/src/providers/cloud/cloud-access.
 export type CloudName = 'hetzner' | 'digitalocean' | 'aws';
 
 export interface TestMachine {
+  /** At AWS, a container gets another one when its power is turned on again. */
   readonly publicAddress: string;
   readonly privateAddress: string;
   readonly privateMac: string;
@@ -18,9 +19,16 @@ export interface TestMachine {
   remove(): Promise<void>;
 }
 
+export interface MachineOrder {
+  readonly name: string;
+  readonly userData: string;
+  /** The private address is taken from it, and its first address is the gateway. Such as `10.0.0.0/16`. */
+  readonly privateRange?: string;
+}
+
 /** What stands behind a front, wired as that cloud wires it: containers, or mere records for tests of the API alone. */
 export interface TestMachines {
-  create(order: { name: string; userData: string }): TestMachine;
+  create(order: MachineOrder): TestMachine;
   newFloatingAddress(): string;
   route(floatingAddress: string, to: TestMachine | undefined): Promise<void>;
 }
@@ -108,7 +116,37 @@ export interface Front {
   stop(): Promise<void>;
 }
 
+export interface TestCloudOptions {
+  readonly machines: 'records' | 'containers';
+  /** How many times faster than real time the server's clock runs. Default: 1. */
+  readonly speed?: number;
+  /** An engine, such as `postgresql`, that containers already have in Debian's version, with HAProxy. */
+  readonly preinstalled?: string;
+}
+
+/** Reaches containers past the cloud's API and sshd, each by its public address. */
+export interface ContainerControls {
+  /** The address of this computer, as machines see and reach it. */
+  readonly gateway: string;
+  /** A second one. Clients that bind to it are not affected by `partitionFromControlPlane`. */
+  readonly clientAddress: string;
+  /** Runs a program as root, and returns its output. */
+  inside(address: string, ...argv: readonly string[]): Promise<string>;
+  /** A crash that the cloud does not notice. The machine stays down until `boot`, or until its power is turned on. */
+  kill(address: string): Promise<void>;
+  boot(address: string): Promise<void>;
+  isRunning(address: string): Promise<boolean>;
+  /** Silently drops all its packets, also after a reboot. */
+  cutOff(address: string): Promise<void>;
+  partition(address: string, other: string): Promise<void>;
+  partitionFromControlPlane(address: string): Promise<void>;
+  /** Ends its `cutOff` and its partitions. */
+  reconnect(address: string): Promise<void>;
+}
+
 export interface TestCloud {
+  /** Throws if the machines are records. */
+  readonly containers: ContainerControls;
   readonly endpoint: string;
   readonly front: Front;
   readonly faults: Faults;

@@ -73,11 +73,13 @@ export const supervisorCommand = (places: StackPlaces, node: string = process.ex
 
 /** They say where programs are, which stacks can share. */
 const PROGRAM_FOLDERS = ['HOLDFAST_TOOLS', 'HOLDFAST_KEYDB', 'HOLDFAST_HYDRA', 'HOLDFAST_TIMESCALEDB'];
+/** Without them, a stack would call the vendors although its user has sent those calls elsewhere. */
+const CLOUD_ENDPOINTS = ['HOLDFAST_HETZNER_ENDPOINT', 'HOLDFAST_DIGITALOCEAN_ENDPOINT', 'HOLDFAST_AWS_ENDPOINT'];
 
 /** An environment for a stack of its own, beside any other on this machine. */
 export const isolatedEnvironment = (home: string, ports: StackPorts, base: NodeJS.ProcessEnv = process.env): NodeJS.ProcessEnv => ({
   ...Object.fromEntries(Object.entries(base).filter(([name]) => !name.startsWith('HOLDFAST_') && !name.startsWith('TEMPORAL_'))),
-  ...Object.fromEntries(Object.entries(base).filter(([name]) => PROGRAM_FOLDERS.includes(name))),
+  ...Object.fromEntries(Object.entries(base).filter(([name]) => PROGRAM_FOLDERS.includes(name) || CLOUD_ENDPOINTS.includes(name))),
   HOLDFAST_HOME: home,
   HOLDFAST_API_PORT: String(ports.api),
   HOLDFAST_TEMPORAL_PORT: String(ports.temporal),

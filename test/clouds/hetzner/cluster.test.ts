@@ -1,0 +1,3 @@
+import { describeClusterLife } from '../cluster.contract.js';
+
+describeClusterLife('hetzner');

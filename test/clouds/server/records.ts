@@ -1,0 +1,14 @@
+import { addressBook } from './addresses.js';
+import type { CloudName, TestMachines } from './types.js';
+
+const done = (): Promise<void> => Promise.resolve();
+
+/** Machines that are only addresses. The public ones are on loopback, so that a connection by mistake stays on this computer. */
+export const recordMachines = (cloud: CloudName): TestMachines => {
+  const book = addressBook(cloud, '127.229.0.0/16');
+  return {
+    create: (order) => ({ ...book.forMachine(order), started: done(), power: done, setFirewall: done, remove: done }),
+    newFloatingAddress: book.nextPublic,
+    route: done,
+  };
+};
