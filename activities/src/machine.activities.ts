@@ -1,10 +1,11 @@
 import { specOf, traitsOf } from '@holdfast/engines/specs';
 import {
   allTold, DEFAULT_PLAN, DELETION, endpointMachineId, endpointPortsOf, findNode, holderOf, MachineGone, MachineUnreachable, outlivesUndo, portsOfNode,
-  type ExistingCluster, type Machine, type MachineAddresses, type Provider, type Told,
+  machineIdsOf, type ExistingCluster, type Machine, type MachineAddresses, type Provider, type Told,
 } from '@holdfast/domain';
-import type { MachineActivities, StepContext } from '@holdfast/workflows/contracts';
+import type { CloudActivities, MachineActivities, StepContext } from '@holdfast/workflows/contracts';
 import { Context } from '@temporalio/activity';
+import { cloudWishOf } from './lib/cloud-wish.js';
 import { memberOf, sizeOf, type ClusterAccess, type OpenCluster } from './lib/cluster-access.js';
 import { hostWishOf, hostWishOfNode } from './lib/host-wish.js';
 import { isLost } from './lib/lost-node.js';
@@ -22,7 +23,7 @@ const LOOK_EVERY_MS = 500;
 const LOOK_MS_MIN = 5_000;
 
 /** Creates and destroys machines by node id, so a repeated creation returns the existing machine. */
-export class MachineActivitiesOnProviders implements Omit<MachineActivities, 'enforceAllowlist'> {
+export class MachineActivitiesOnProviders implements Omit<MachineActivities, 'enforceAllowlist' | keyof CloudActivities> {
   constructor(private readonly clusters: ClusterAccess) {}
 
   async provisionNode(context: StepContext, nodeId: string): Promise<void> {
@@ -36,6 +37,7 @@ export class MachineActivitiesOnProviders implements Omit<MachineActivities, 'en
       name: member.name,
       ports: [...new Set([...portsOfNode(specOf(cluster.engine), cluster.mode), ...portsOfHolder(cluster)])],
       ...sizeOf(member.plan),
+      ...cloudWishOf(cluster, member.cloud),
       host: await hostWishOfNode(await this.clusters.ledger.accepted(context), { cluster, provider }, member),
     });
     await this.clusters.ledger.record(context, [{ type: 'NodeProvisioned', data: { clusterId: cluster.id, nodeId, ...whereabouts(machine, provider), port } }]);
@@ -48,8 +50,8 @@ export class MachineActivitiesOnProviders implements Omit<MachineActivities, 'en
 
   async replaceEndpoint(context: StepContext): Promise<Told> {
     const open = await this.clusters.open(context);
-    // A provider with `supply` has a fixed set of hosts, so the replacement would be a different host.
-    const patienceMs = open.provider.supply === undefined ? RESTART_MS : HOST_RESTART_MS;
+    // A provider with `supply` has a fixed set of hosts, so the replacement would be a different host. On a cloud it has another address, too.
+    const patienceMs = open.provider.supply === undefined && open.cluster.cloud === undefined ? RESTART_MS : HOST_RESTART_MS;
     const answering = await endpointInReach(open, await waitDeadline(this.clusters.ledger, context, patienceMs));
     if (answering === undefined) await open.provider.destroy(endpointMachineId(open.cluster.id), { isLost: true });
     const notEnded = answering === undefined ? await endSessionsThrough(open, open.cluster.endpoint ?? {}) : undefined;
@@ -80,6 +82,7 @@ export class MachineActivitiesOnProviders implements Omit<MachineActivities, 'en
   async destroyEndpoint(context: StepContext): Promise<void> {
     const { cluster, provider } = await this.clusters.openProvider(context);
     await provider.destroy(endpointMachineId(cluster.id), takenBack(context, cluster.endpoint !== undefined));
+    if (cluster.cloud !== undefined && cluster.busyWith?.kind === DELETION) await destroyReplaced(cluster, provider);
     // After a conversion only the machine goes.
     const isConverted = holderOf(cluster) !== undefined && cluster.busyWith?.kind !== DELETION;
     const clusterId = cluster.id;
@@ -89,6 +92,13 @@ export class MachineActivitiesOnProviders implements Omit<MachineActivities, 'en
   }
 }
 
+/** Machines of replaced nodes do not wait out their quarantine: they are billed, and keep the floating address from being released. */
+const destroyReplaced = async (cluster: ExistingCluster, provider: Provider): Promise<void> => {
+  for (const { machineId, clusterId } of await provider.list({ machineId: endpointMachineId(cluster.id) })) {
+    if (clusterId === cluster.id && !machineIdsOf(cluster).includes(machineId)) await provider.destroy(machineId);
+  }
+};
+
 const portsOfHolder = (cluster: ExistingCluster): number[] =>
   cluster.endpointOnNodes === undefined ? [] : Object.values(endpointPortsOf(cluster, traitsOf(cluster.engine).endpointPorts));
 
@@ -97,7 +107,8 @@ const createEndpoint = async ({ ledger }: ClusterAccess, context: StepContext, {
   const { readWrite, readOnly } = traitsOf(cluster.engine).endpointPorts;
   const named = { machineId: endpointMachineId(cluster.id), clusterId: cluster.id, operationId, name: `${cluster.name}-endpoint` };
   const host = hostWishOf(await ledger.accepted(context), { cluster, provider }, named.machineId);
-  return provider.create({ ...named, host, ports: [readWrite, readOnly, ...(cluster.pool ? [cluster.pool.port] : [])], ...sizeOf(ENDPOINT_SIZE) });
+  const size = { ...sizeOf(ENDPOINT_SIZE), ...cloudWishOf(cluster, cluster.cloud?.endpointMachine) };
+  return provider.create({ ...named, host, ports: [readWrite, readOnly, ...(cluster.pool ? [cluster.pool.port] : [])], ...size });
 };
 
 const recordEndpoint = async ({ ledger }: ClusterAccess, context: StepContext, { cluster, provider }: OpenCluster, machine: Machine): Promise<void> => {
@@ -114,6 +125,7 @@ const endpointInReach = async ({ cluster, provider }: OpenCluster, waitEnd: numb
     } catch (error) {
       if (error instanceof MachineGone) return undefined;
       if (!(error instanceof MachineUnreachable)) throw error;
+      if ((await provider.presence?.(endpointMachineId(cluster.id))) === 'gone') return undefined;
       await Context.current().sleep(LOOK_EVERY_MS);
     }
   }

@@ -37,7 +37,7 @@ describe('a deployment that the catalogue or a rule forbids', () => {
     ['a version that cannot be had here', { version: '17' }, 'version', 'version-not-available'],
     ['an unknown machine size', { plan: 'HUGE' }, 'plan', 'unknown-plan'],
     ['an unknown provider', { provider: 'moon' }, 'provider', 'unknown-provider'],
-    ['a provider whose adapter is not built', { provider: 'aws', region: 'us-east-1' }, 'provider', 'provider-not-deployable'],
+    ['a cloud without an account', { provider: 'aws', region: 'us-east-1' }, 'account', 'no-cloud-account'],
     ['an unknown region', { region: 'mars' }, 'region', 'unknown-region'],
     ['0 nodes', { nodes: 0 }, 'nodes', 'invalid-node-count'],
     ['100 nodes', { nodes: 100 }, 'nodes', 'invalid-node-count'],

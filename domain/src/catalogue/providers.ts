@@ -1,10 +1,8 @@
 export interface CatalogueProvider {
   readonly id: string;
   readonly title: string;
+  /** The first is the default. For a cloud these are examples: its accounts list all. */
   readonly regions: readonly string[];
-  /** Price of each plan in millionths of a US dollar per hour; a plan that is not listed costs nothing. */
-  readonly pricePerHourMicroUsd: Readonly<Record<string, number>>;
-  readonly notDeployable?: string;
   /** What no suite covers on this provider, whatever the engine. Plans warn of it. */
   readonly untested?: string;
   /** The machines share one computer's network and have no firewall of their own. */
@@ -13,25 +11,33 @@ export interface CatalogueProvider {
   readonly hasHosts?: true;
   /** The machines are ordered with a cloud account, and cost money. */
   readonly isCloud?: true;
+  /** It has neither zones nor placement rules, and only tells which machines share a host. */
+  readonly cannotSpread?: true;
+  /** It was never run against the real service. */
+  readonly isPreview?: true;
 }
 
-const NOT_BUILT = 'Its adapter is not built yet.';
+const CLOUD = {
+  isCloud: true,
+  isPreview: true,
+  untested: 'This provider is a preview: it was tested with a simulated cloud, and no real account has been used. Try yours with ./holdfast selftest.',
+} as const;
 const UNTESTED_HOSTS =
   "Clusters were tested only on Debian 12 on x86-64, not on Debian 13. Ubuntu and the vendors' package sources were tested only with stand-ins, " +
   'and arm64 not at all.';
 
 export const PROVIDERS: readonly CatalogueProvider[] = [
-  { id: 'local', title: 'This machine', regions: ['local'], pricePerHourMicroUsd: {}, withoutFirewall: true },
-  { id: 'docker', title: 'Docker', regions: ['local'], pricePerHourMicroUsd: {} },
-  { id: 'ssh', title: 'Your servers over SSH', regions: ['own'], pricePerHourMicroUsd: {}, untested: UNTESTED_HOSTS, hasHosts: true },
-  { id: 'hetzner', title: 'Hetzner Cloud', regions: ['fsn1', 'nbg1', 'hel1'], pricePerHourMicroUsd: {}, isCloud: true, notDeployable: NOT_BUILT },
-  { id: 'digitalocean', title: 'DigitalOcean', regions: ['fra1', 'ams3', 'nyc3'], pricePerHourMicroUsd: {}, isCloud: true, notDeployable: NOT_BUILT },
-  { id: 'aws', title: 'Amazon Web Services', regions: ['eu-central-1', 'us-east-1'], pricePerHourMicroUsd: {}, isCloud: true, notDeployable: NOT_BUILT },
+  { id: 'local', title: 'This machine', regions: ['local'], withoutFirewall: true },
+  { id: 'docker', title: 'Docker', regions: ['local'] },
+  { id: 'ssh', title: 'Your servers over SSH', regions: ['own'], untested: UNTESTED_HOSTS, hasHosts: true },
+  { id: 'hetzner', title: 'Hetzner Cloud', regions: ['fsn1', 'nbg1', 'hel1'], ...CLOUD },
+  { id: 'digitalocean', title: 'DigitalOcean', cannotSpread: true, regions: ['fra1', 'ams3', 'nyc3'], ...CLOUD },
+  { id: 'aws', title: 'Amazon Web Services', regions: ['eu-central-1', 'us-east-1'], ...CLOUD },
 ];
 
 export const findProvider = (id: string): CatalogueProvider | undefined => PROVIDERS.find((provider) => provider.id === id);
 
-/** A machine size. Prices are in millionths of a US dollar, so that they add up without rounding. */
+/** A machine size. On a cloud it is the least that a machine must have. */
 export interface CataloguePlan {
   readonly id: string;
   readonly cpuCount: number;
@@ -58,6 +64,11 @@ export const DEFAULT_PLAN = 'SMALL-1C-1G';
 export const HOST_PLAN = 'HOST';
 
 export const defaultPlanOf = (provider: string): string => (findProvider(provider)?.hasHosts === true ? HOST_PLAN : DEFAULT_PLAN);
+
+export const isCloudProvider = (provider: string): boolean => findProvider(provider)?.isCloud === true;
+
+/** Whether its machines have sizes of their own, for which their servers are tuned. */
+export const hasOwnSizes = (provider: string): boolean => defaultPlanOf(provider) === HOST_PLAN || isCloudProvider(provider);
 
 /** For a plan's sentence about new machines. */
 export const sizeInWords = (plan: string): string => (plan === HOST_PLAN ? 'with the size of the host' : `of size ${plan}`);

@@ -31,6 +31,8 @@ export type ClusterLifeEvent =
         mode: ClusterMode;
         replication: Replication;
         provider: string;
+        cloudAccountId?: string;
+        cloud?: ClusterShape['cloud'];
         region: string;
         plan: string;
         supportLevel: 1 | 2 | 3;
@@ -98,7 +100,7 @@ export type ClusterLifeEvent =
   | { type: 'ClusterDeleted'; data: { clusterId: string; left?: readonly string[] } };
 
 export type ClusterNodeEvent =
-  | { type: 'NodeReserved'; data: NodeData & { name: string; ordinal: number; role: NodeRole; plan: string; version?: string; shard?: number } }
+  | { type: 'NodeReserved'; data: NodeData & { name: string; ordinal: number; role: NodeRole; plan: string; shard?: number } & Pick<ClusterNode, 'version' | 'cloud'> }
   /** A node's reservation was undone, with everything created for it. */
   | { type: 'NodeReleased'; data: NodeData }
   | { type: 'NodeProvisioned'; data: NodeData & ProvisionedMachine & { port: number } }

@@ -1,6 +1,7 @@
 import type { ClusterMode, Replication } from '../catalogue/engine-traits.js';
 import type { TunedFor } from '../catalogue/tuning-spec.js';
 import type { DefaultBackups } from '../backup/backup-choice.js';
+import type { CloudMachine, ClusterCloud } from '../cloud/cloud-machine.js';
 import type { PlacementRules } from '../host/host-offer.js';
 import type { MachineAddresses } from '../ports/machine.js';
 import type { CaptureObjects } from './change-capture.js';
@@ -49,6 +50,8 @@ export interface ClusterNode {
   readonly plan: string;
   /** Only with the plan HOST: what was measured when the node was made or last retuned. */
   readonly tunedFor?: TunedFor;
+  /** Only on a cloud, where the plan is always HOST. */
+  readonly cloud?: CloudMachine;
   /** The node's engine version, if it differs from the cluster's, as during an upgrade. */
   readonly version?: string;
   /** Number of its shard, from 1; only in a sharded cluster. */
@@ -79,6 +82,8 @@ export interface EndpointOnNodes {
   readonly address?: string;
   /** A name that a hook points at the holder. */
   readonly dnsName?: string;
+  /** `address` is a floating address of the cloud. It is absent until the deployment has reserved it. */
+  readonly isFromCloud?: true;
 }
 
 export interface ClusterEndpoint {
@@ -166,6 +171,9 @@ export interface ClusterShape extends ClusterSettings, PlacementRules {
   readonly provider: string;
   /** The computer that hosts the machines, if only its workers can reach them. See `Provider.workerHost`. */
   readonly workerHost?: string;
+  /** These two only on a cloud. */
+  readonly cloudAccountId?: string;
+  readonly cloud?: ClusterCloud;
   readonly region: string;
   readonly plan: string;
   /** Replicas that a new shard gets; only of a sharded cluster. */

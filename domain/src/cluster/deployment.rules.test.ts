@@ -46,7 +46,6 @@ describe('a deployment', () => {
     ['one synchronous node', { nodes: 1, mode: 'single', replication: 'sync' }, ['replication', 'sync-needs-replica']],
     ['an unknown plan', { plan: 'HUGE' }, ['plan', 'unknown-plan']],
     ['an unknown provider', { provider: 'moon' }, ['provider', 'unknown-provider']],
-    ['a provider that is not built', { provider: 'aws' }, ['provider', 'provider-not-deployable']],
     ['an unknown region', { region: 'mars' }, ['region', 'unknown-region']],
   ])('is refused with %s', (_, changes, expected) => {
     expect(faultsOf(changes)).toEqual([expected]);

@@ -1,7 +1,8 @@
 import type { CatalogueEngine, ClusterMode, Replication } from '../catalogue/engine-traits.js';
 import { capabilitiesOf, workingModes, workingReplication } from '../catalogue/engines.js';
 import { extensionFaults } from '../catalogue/extensions.js';
-import { defaultPlanOf, findPlan, findProvider, PLANS, PROVIDERS } from '../catalogue/providers.js';
+import { defaultPlanOf, findPlan, findProvider, hasOwnSizes, HOST_PLAN, PLANS, PROVIDERS } from '../catalogue/providers.js';
+import type { CloudChoice } from '../cloud/cloud-machine.js';
 import { refuse, type Fault, type Refusal } from '../kernel/decision.js';
 import type { DefaultBackups } from '../backup/backup-choice.js';
 import type { PlacementRequest } from '../host/host-offer.js';
@@ -13,7 +14,7 @@ import { localeFaults, type LocaleChoice } from './locale.js';
 import { isSingleNode, topologyOf, type Topology } from './topology.js';
 
 /** A request for a new cluster, with all defaults filled in. */
-export interface DeployClusterInput extends LocaleChoice, EndpointChoice, PlacementRequest {
+export interface DeployClusterInput extends LocaleChoice, EndpointChoice, PlacementRequest, CloudChoice {
   readonly name: string;
   readonly engine: string;
   readonly version: string;
@@ -208,18 +209,16 @@ const placeFaults = (input: DeployClusterInput, { notAllowed }: Offer): Fault[] 
   const provider = findProvider(input.provider);
   if (provider === undefined) {
     faults.push(fault('provider', 'unknown-provider', `There is no provider ${input.provider}. Known: ${PROVIDERS.map((known) => known.id).join(', ')}.`));
-  } else if (provider.notDeployable !== undefined) {
-    faults.push(fault('provider', 'provider-not-deployable', `${provider.title} cannot be used: ${provider.notDeployable}`));
   } else if (notAllowed !== undefined) {
     faults.push(fault('provider', 'provider-not-allowed', `Provider ${provider.id} cannot be used: ${notAllowed}`));
-  } else if (!provider.regions.includes(input.region)) {
+  } else if (provider.isCloud !== true && !provider.regions.includes(input.region)) {
     faults.push(fault('region', 'unknown-region', `${provider.title} has no region ${input.region}. Known: ${provider.regions.join(', ')}.`));
   }
   return faults;
 };
 
 export const planFaults = (field: string, plan: string, provider: string): Fault[] => {
-  if (findPlan(plan) !== undefined || plan === defaultPlanOf(provider)) return [];
+  if (findPlan(plan) !== undefined || (plan === HOST_PLAN && hasOwnSizes(provider))) return [];
   const known = new Set([...PLANS.map(({ id }) => id), defaultPlanOf(provider)]);
   return [fault(field, 'unknown-plan', `There is no plan ${plan}. Known: ${[...known].join(', ')}.`)];
 };

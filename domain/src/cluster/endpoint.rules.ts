@@ -1,3 +1,4 @@
+import { isCloudProvider } from '../catalogue/providers.js';
 import type { Fault } from '../kernel/decision.js';
 import { freeMachinesFor, type PlacementRequest } from '../host/host-offer.js';
 import type { MachineSupply } from '../ports/provider.js';
@@ -14,14 +15,15 @@ type Deployment = EndpointChoice & PlacementRequest & Kind & { readonly nodes: n
 
 /**
  * Where a new cluster's endpoint goes; undefined for a machine of its own. A request that does not say gets a machine, as it did in earlier
- * releases, unless the free hosts suffice only for the nodes.
+ * releases, unless the free hosts suffice only for the nodes. On a cloud it gets the nodes, and a floating address.
  */
 export const endpointOnNodesFor = (input: Deployment, machines?: MachineSupply): EndpointOnNodes | undefined => {
   const { endpoint, address, dnsName } = input;
   const isShort = machines !== undefined && freeMachinesFor(input, machines) <= input.nodes;
-  const isOnNodes = endpoint === undefined ? (address ?? dnsName) !== undefined || isShort : endpoint === 'nodes';
+  const isFromCloud = isCloudProvider(input.provider);
+  const isOnNodes = endpoint === undefined ? (address ?? dnsName) !== undefined || isShort || isFromCloud : endpoint === 'nodes';
   if (!isOnNodes || !topologyOf(input).hasEndpoint) return undefined;
-  return { ...(address !== undefined && { address }), ...(dnsName !== undefined && { dnsName }) };
+  return { ...(address !== undefined && { address }), ...(dnsName !== undefined && { dnsName }), ...(isFromCloud && { isFromCloud }) };
 };
 
 const OCTET = '(?:25[0-5]|2[0-4]\\d|1\\d\\d|[1-9]?\\d)';
@@ -50,6 +52,8 @@ export const endpointFaults = (input: EndpointChoice & Kind): Fault[] => {
     return fault('endpoint-not-on-nodes', 'On provider local the endpoint has its own address on this host. Choose provider ssh or docker.');
   if (endpoint === 'machine')
     return fault('endpoint-not-on-nodes', 'An endpoint on a dedicated machine uses that machine’s address. Leave out one of the two options.');
+  if (address !== undefined && isCloudProvider(provider))
+    return fault('address-from-cloud', `On ${provider} the cloud assigns the floating address when a cluster is deployed. Leave out --address.`);
   if (address !== undefined && !IPV4.test(address)) {
     return fault(
       'invalid-address',

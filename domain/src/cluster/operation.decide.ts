@@ -1,3 +1,4 @@
+import { cloudOfOrder } from '../cloud/cloud-machine.js';
 import { accept, refuse, type Decision, type Fault, type Refusal } from '../kernel/decision.js';
 import type { FactMetadata, NewFact } from '../kernel/fact.js';
 import type { OperationPlan } from '../operation/operation.state.js';
@@ -117,7 +118,8 @@ export const clusterRequested = (
   context: Pick<OperationContext, 'clusterId' | 'generation' | 'project' | 'nodesBefore'> & Partial<Pick<OperationContext, 'offer'>>,
 ): ClusterLifeEvent => {
   const { nodes: _, shards: __, allowLockout: ___, source: ____, preview: _____, ...asked } = input;
-  const { endpoint: _endpoint, address: _address, dnsName: _dnsName, hosts: _hosts, ...rest } = asked;
+  const { endpoint: _endpoint, address: _address, dnsName: _dnsName, hosts: _hosts, account: _account, size: _size, disk: _disk, cloudOrder, ...kept } = asked;
+  const rest = { ...kept, ...(cloudOrder && cloudOfOrder(cloudOrder)) };
   const project = projectOfCluster(context);
   const endpointOnNodes = endpointOnNodesFor(input, context.offer?.machines);
   const decided = { ...(project === DEFAULT_PROJECT ? {} : { project }), ...(endpointOnNodes && { endpointOnNodes }) };

@@ -1,3 +1,5 @@
+import type { CloudMachine } from '../cloud/cloud-machine.js';
+import type { Cost } from '../cloud/cost.js';
 import type { PlannedHost } from '../host/host-offer.js';
 
 /** How a step is undone, or why it need not be. */
@@ -34,7 +36,10 @@ export interface OperationPlan {
   readonly expectedWritePauseMs: number;
   /** What could be lost, as a sentence. */
   readonly dataAtRisk: string;
-  /** In millionths of a US dollar. */
+  /** Only on a cloud: the machines that are ordered, by the name of their node or `endpoint`, and the change in cost. */
+  readonly machines?: readonly (Omit<CloudMachine, 'charges'> & { readonly name: string; readonly accountId: string })[];
+  readonly cost?: Cost;
+  /** In millionths of a US dollar. Zero if `cost` is unknown or in another currency. */
   readonly costChange: { readonly perHourMicroUsd: number; readonly perMonthMicroUsd: number };
   readonly warnings: readonly string[];
   /** How to reverse the completed operation. */

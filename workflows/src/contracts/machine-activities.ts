@@ -2,16 +2,23 @@ import type { ClusterPool, PoolMode, Told } from '@holdfast/domain';
 import type { RoutingChange, StepContext } from './activity-context.js';
 import type { ConversionActivities } from './conversion-activities.js';
 
+export interface CloudActivities {
+  /** Orders the cluster's floating address. Fact EndpointChosen. */
+  reserveAddress(context: StepContext): Promise<void>;
+  /** Returns a notice if one of these nodes shares a physical host with another of the cluster. */
+  checkSpread(context: StepContext, nodeIds: readonly string[]): Promise<Told>;
+}
+
 /** Machines of a cluster. Node ids name reserved nodes of the cluster's state; destroying what does not exist is no error. */
-export interface MachineActivities {
+export interface MachineActivities extends CloudActivities {
   /** Fact NodeProvisioned. */
-  provisionNode(context: StepContext, nodeId: string): Promise<void>;
+  provisionNode(context: StepContext, nodeId: string, pace?: 'on-cloud'): Promise<void>;
   /** The machine of the endpoint. Fact EndpointProvisioned. */
-  provisionEndpoint(context: StepContext): Promise<void>;
+  provisionEndpoint(context: StepContext, pace?: 'on-cloud'): Promise<void>;
   /** Returns when the machine is up, or with a notice if it stays unreachable. A repeated call reboots it again. Fact NodeRebooted. */
   rebootNode(context: StepContext, nodeId: string): Promise<{ notice?: string }>;
   /** Replaces the endpoint's machine unless it responds soon. Fact EndpointProvisioned if the address changes. */
-  replaceEndpoint(context: StepContext): Promise<Told>;
+  replaceEndpoint(context: StepContext, pace?: 'on-cloud'): Promise<Told>;
   destroyNode(context: StepContext, nodeId: string): Promise<void>;
   /** Fact EndpointClosed. */
   destroyEndpoint(context: StepContext): Promise<void>;

@@ -8,6 +8,7 @@ import { FINAL_FAILURES } from '../contracts/activity-context.js';
 import type { AnswerInRun, JournalActivities, StepContext } from '../contracts/index.js';
 import type { StepTools } from './operation.js';
 import { activityTools, CLUSTER_TIMEOUTS } from './timeouts.js';
+import { pacedTimeout } from './cloud-pace.js';
 
 /** What an activity call needs from its step. */
 export interface StepWatch {
@@ -27,7 +28,9 @@ export const toolsFor = (context: StepContext, watch: StepWatch): StepTools => {
   // Cluster activities need no machine, so they can run on any worker, even if the machines' worker is lost.
   const { taskQueue: _, ...anywhere } = watch;
   return {
-    ...activityTools(context.clusterId, (name, timeout, args, side) => callInRounds(name, timeout, { ...context, ...side }, args, name in CLUSTER_TIMEOUTS || name === 'retainBackups' ? anywhere : watch)),
+    ...activityTools(context.clusterId, (name, timeout, args, side) =>
+      callInRounds(name, pacedTimeout(name, args, timeout), { ...context, ...side }, args,
+        name in CLUSTER_TIMEOUTS || name === 'retainBackups' ? anywhere : watch)),
     expectHostGone: () => expectNobodyAt(watch, context),
     each: inParallel,
     patched: watch.patched,

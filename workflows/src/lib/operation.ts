@@ -196,6 +196,9 @@ export interface RunbookSummary {
   /** Nodes that keep their machines, but whose place the new nodes take. */
   readonly setsAside?: readonly ClusterNode[];
   readonly makesEndpoint?: true;
+  readonly destroysEndpoint?: boolean;
+  /** A warning for clouds, about machines that stay although they no longer serve. */
+  readonly stillBilled?: string;
   /** Its steps are often shorter than a round trip to Temporal, so all are chained. */
   readonly isChained?: boolean;
 }

@@ -1,8 +1,6 @@
 import {
   clusterToPlan,
   findNode,
-  findProvider,
-  HOURS_PER_MONTH,
   makesCluster,
   supplyRefusal,
   writerOf,
@@ -17,6 +15,7 @@ import {
   type Refusal,
 } from '@holdfast/domain';
 import type { Duration, ForwardStep, Given, Operation, RunbookSummary, StepResult, StepUndo } from './operation.js';
+import { cloudFieldFault, withCosts } from './plan-costs.js';
 import { planHosts } from './plan-hosts.js';
 
 /** What an operation would do, or why it cannot be done now. */
@@ -31,12 +30,14 @@ export const makePlan = (operation: Operation, cluster: Cluster, request: Operat
   if (refusal !== undefined) return { planned: false, refusal };
   const { steps, summary } = readRunbook(operation, given);
   const { makes = [], makesEndpoint = false } = summary;
+  const misplaced = makes.length === 0 ? undefined : cloudFieldFault(given.cluster, request.input);
+  if (misplaced !== undefined) return { planned: false, refusal: invalid(misplaced) };
   const { machines } = context.offer;
   const hosts = planHosts(given.cluster, request.input, summary, machines);
   if (!('addTo' in hosts)) return { planned: false, refusal: 'faults' in hosts ? invalid(...hosts.faults) : hosts.refusal };
   const missing = machines === undefined ? undefined : supplyRefusal({ nodes: makes.length, endpoint: makesEndpoint }, machines);
   if (missing !== undefined) return { planned: false, refusal: missing };
-  return { planned: true, plan: hosts.addTo(planOf(operation, given.cluster, steps.map((step) => step.planned), summary)) };
+  return { planned: true, plan: withCosts(hosts.addTo(planOf(operation, steps.map((step) => step.planned), summary)), given.cluster, request.input, summary) };
 };
 
 /** Whether the operation is about the node that its route names. */
@@ -123,24 +124,16 @@ export const readRunbook = (operation: Operation, given: Given, results: Readonl
 
 const isForward = ({ undo, noUndo }: { readonly undo?: StepUndo | undefined; readonly noUndo?: string | undefined }): boolean => undo === undefined && noUndo === undefined;
 
-const planOf = ({ name }: Operation, cluster: ClusterShape, steps: readonly PlannedStep[], summary: RunbookSummary): OperationPlan => ({
+const planOf = ({ name }: Operation, steps: readonly PlannedStep[], summary: RunbookSummary): OperationPlan => ({
   kind: name,
   steps,
   nodesTouched: namesOf(summary.nodesTouched),
   expectedWritePauseMs: summary.writePauseMs ?? 0,
   dataAtRisk: summary.dataAtRisk,
-  costChange: costOf(cluster.provider, summary),
+  costChange: { perHourMicroUsd: 0, perMonthMicroUsd: 0 },
   warnings: summary.warnings ?? [],
   undo: summary.undo,
 });
-
-/** The endpoint's machine is not counted: it is not paid for by size. */
-const costOf = (provider: string, { makes = [], destroys = [] }: RunbookSummary): OperationPlan['costChange'] => {
-  const prices = findProvider(provider)?.pricePerHourMicroUsd ?? {};
-  const sum = (nodes: readonly ClusterNode[]): number => nodes.reduce((total, { plan }) => total + (prices[plan] ?? 0), 0);
-  const perHourMicroUsd = sum(makes) - sum(destroys);
-  return { perHourMicroUsd, perMonthMicroUsd: perHourMicroUsd * HOURS_PER_MONTH };
-};
 
 const MS = { s: 1_000, m: 60_000, h: 3_600_000 } as const;
 export const msOf = (duration: Duration): number => Number(duration.slice(0, -1)) * MS[duration.slice(-1) as keyof typeof MS];

@@ -1,10 +1,11 @@
 import {
   capabilitiesOf, findNode, isReplaceable, NODES_MAX, planFaults, replicasOf, servingPrimaryOf, shardPrimariesOf, topologyOf, type ClusterNode,
-  type ClusterShape, type Refusal, type Topology,
+  type CloudChoice, type ClusterShape, type Refusal, type Topology,
 } from '@holdfast/domain';
 import { findEngine, traitsOf } from '@holdfast/engines/specs';
 import { operation, type InputOf, type RunbookGiven, type RunbookSummary } from '../lib/operation.js';
 import { conflict, invalid, namesOf, notFound } from '../lib/plan-operation.js';
+import { SIZE_FIELDS } from './cloud-fields.js';
 import { evenGroupWarnings, GOES_WITH_THE_MACHINE, makeNodes, newNodes, newShards, ONLY_READS, shardsOf, shareOfShard } from './common-steps.js';
 import { certifyForEndpoint, clientsListNodes, FINISH_MOVE } from './endpoint-steps.js';
 import { HOST_FIELDS } from './placement-fields.js';
@@ -15,6 +16,8 @@ const INPUT = {
   newShard: { type: 'flag', description: 'Sharded cluster: add a shard, with a primary and its replicas.' },
   replace: { type: 'text', description: 'The lost group member or shard replica to replace, by id or name. It is removed once the new node is in service. Also needs the permission `node.remove`.' },
   ...HOST_FIELDS,
+  ...SIZE_FIELDS,
+  region: { type: 'text', description: 'Clouds: a region that shares the cluster’s private network. Default: the cluster’s region.' },
 } as const;
 
 export type AddNodeInput = InputOf<typeof INPUT>;
@@ -52,9 +55,12 @@ export const addNode = operation({
     if (input.shard === undefined || shards.includes(input.shard)) return undefined;
     return notFound('unknown-shard', `Cluster ${name} has no shard ${input.shard}. It has: ${shards.join(', ')}.`);
   },
-  runbook: (given) => {
-    const { cluster, input } = given;
+  runbook: (asked) => {
+    const { cluster, input } = asked;
     const lost = findNode(cluster, input.replace ?? '');
+    const machine = (input as CloudChoice).cloudOrder?.machine ?? lost?.cloud;
+    // Not spread, since reading `node` throws here.
+    const given = machine === undefined ? asked : Object.assign(asked, { cluster: { ...cluster, cloud: { ...cluster.cloud, machine } } });
     if (lost !== undefined) return replaceNode(given, input.plan ?? lost.plan, lost);
     const plan = input.plan ?? cluster.plan;
     const runbooks: Record<Topology, () => RunbookSummary> = {
@@ -91,6 +97,7 @@ const replaceNode = ({ cluster, input, step, forwardStep }: RunbookGiven, plan: 
     ...summary,
     nodesTouched: [...summary.nodesTouched, lost],
     destroys: [lost],
+    stillBilled: `If the machine of ${lost.name} exists, it is still billed until its quarantine ends.`,
     // Nobody may be watching, and a repair needs the lock.
     whenLate: 'undo',
     dataAtRisk: `The copy on ${lost.name}. If its machine comes back, it is stopped and quarantined with its data.`,

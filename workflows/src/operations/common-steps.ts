@@ -6,14 +6,19 @@ import type { ShardOrder } from '../contracts/engine-activities.js';
 import { nextNodesOf } from '../lib/node-names.js';
 import type { RunbookGiven } from '../lib/operation.js';
 import { namesOf } from '../lib/plan-operation.js';
+import { paceOn } from '../lib/cloud-pace.js';
 import { restartReplicas, restartsOf } from './restart-steps.js';
+import { settleOnCloud } from './cloud-steps.js';
+
+type Place = { readonly role: NodeRole } & Partial<Pick<ClusterNode, 'shard' | 'plan' | 'cloud'>>;
 
 /** A node that an operation makes: its names follow from the cluster, so the plan and the workflow agree on them. */
-export const newNodes = (cluster: ClusterShape, places: readonly { readonly role: NodeRole; readonly shard?: number; readonly plan?: string }[], plan: string): ClusterNode[] =>
+export const newNodes = (cluster: ClusterShape, places: readonly Place[], plan: string): ClusterNode[] =>
   nextNodesOf(cluster, places.length).map(({ nodeId: id, ...named }, index) => ({
     id,
     ...named,
     role: 'replica' as const,
+    ...(cluster.cloud && { cloud: cluster.cloud.machine }),
     ...places[index],
     status: 'reserved' as const,
     plan: places[index]?.plan ?? plan,
@@ -29,6 +34,8 @@ export const makeNodes = (
   const { source } = made;
   const endpoint = made.endpoint && cluster.endpointOnNodes === undefined;
   const [{ plan }] = nodes as [ClusterNode];
+  const sizes = [...new Set(nodes.map(({ cloud }) => (cloud ? `of size ${cloud.size} in ${cloud.region}` : sizeInWords(plan))))].join(' or ');
+  const pace = paceOn(cluster);
   // Accepting a deployment made the cluster, so that has to be undone even when nothing was reserved.
   const makesCluster = cluster.status === 'deploying';
   // Elsewhere these steps take minutes, and in a chain one machine's failure would interrupt the work on the others.
@@ -53,12 +60,13 @@ export const makeNodes = (
     step('claim-backup', { title: `Keep backup ${source.backupId} from expiring during the restore.`, deadline: '1m', do: ({ backups }) => backups.claimBackup(source), noUndo: 'The hold ends with the operation.' });
   }
   step('provision-machines', {
-    title: `Create ${nodes.length === 1 ? '1 machine' : `${nodes.length} machines`} ${sizeInWords(plan)}${endpoint ? ' and one for the endpoint' : ''}.`,
+    title: `Create ${nodes.length === 1 ? '1 machine' : `${nodes.length} machines`} ${sizes}${endpoint ? ' and one for the endpoint' : ''}.`,
     nodes,
-    deadline: '15m',
+    deadline: cluster.cloud ? '1h' : '15m',
     ...unlessLocal,
     do: async ({ machines, each }) => {
-      await each([...(endpoint ? [undefined] : []), ...nodes], (node) => (node === undefined ? machines.provisionEndpoint() : machines.provisionNode(node.id)));
+      await each([...(endpoint ? [undefined] : []), ...nodes], (node) =>
+        node === undefined ? machines.provisionEndpoint(...pace) : machines.provisionNode(node.id, ...pace));
       return cluster.restricted === true ? machines.enforceAllowlist() : undefined;
     },
     undo: {
@@ -68,7 +76,8 @@ export const makeNodes = (
       do: ({ machines, each }) => each([...(endpoint ? [undefined] : []), ...nodes], (node) => (node === undefined ? machines.destroyEndpoint() : machines.destroyNode(node.id))),
     },
   });
-  if (cluster.endpointOnNodes?.address !== undefined) checkAddress({ step }, nodes, cluster.endpointOnNodes.address);
+  if (cluster.cloud !== undefined) settleOnCloud({ cluster, step }, nodes);
+  else if (cluster.endpointOnNodes?.address !== undefined) checkAddress({ step }, nodes, cluster.endpointOnNodes.address);
   step('install-engine', {
     title: `Install ${cluster.engine} ${cluster.version}.`,
     nodes,

@@ -4,6 +4,7 @@ import {
   extensionNames, previewFaults, supportWarnings, type ClusterNode, type ClusterShape, type DeployClusterInput, type Fault, type Topology,
 } from '@holdfast/domain';
 import { ENGINES, findEngine, specOf } from '@holdfast/engines/specs';
+import { CLOUD_FIELDS, cloudChoiceOf } from './cloud-fields.js';
 import { backupWarningsOf, DECLINED, NO_BACKUPS_FIELD } from './default-backups.js';
 import { ENDPOINT_FIELDS, endpointDemand, endpointWarnings } from './endpoint-choice.js';
 import { operation, type InputOf, type RunbookGiven, type RunbookSummary } from '../lib/operation.js';
@@ -24,6 +25,7 @@ const INPUT = {
   provider: { type: 'text', description: 'The provider of the machines. Default: `local`.' },
   region: { type: 'text', description: 'Default: the provider’s first region.' },
   plan: { type: 'text', description: `Machine size. Default: ${DEFAULT_PLAN}; on ssh, HOST (each host's own size). See \`./holdfast catalogue plans\`.` },
+  ...CLOUD_FIELDS,
   allow: { type: 'networks', option: '--allow <address>', description: 'An IPv4 or IPv6 address, or a range such as 203.0.113.0/24, that may connect. Default: any address.', example: '203.0.113.0/24' },
   allowLockout: ALLOW_LOCKOUT,
   ...ENDPOINT_FIELDS,
@@ -76,6 +78,7 @@ export const deployCluster = operation<typeof INPUT, DeployClusterInput>({
       ...canonicalLocaleChoice(input),
       ...canonicalEndpointChoice(input),
       ...placementOf(input),
+      ...cloudChoiceOf(input),
     };
   },
   refuse: ({ input, offer, caller }) => {

@@ -52,6 +52,7 @@ export const moveEndpoint = operation<typeof INPUT, Input>({
       writePauseMs: breaksConnections(given, target) ? MOVE_PAUSE_MS * (keepsAddress(given) ? 3 : 1) : 0,
       dataAtRisk: 'Nothing that was committed: no server is restarted.',
       warnings: warningsOf(given, target),
+      destroysEndpoint: isConversion(given),
       undo:
         holder === undefined ? 'None: the endpoint stays on nodes.' : `Move it again: ./holdfast clusters move-endpoint ${cluster.name} --to ${holder.name}.`,
     };

@@ -1,6 +1,7 @@
 import { allTold, holderOf, topologyOf } from '@holdfast/domain';
 import { operation, type RunbookGiven, type RunbookSummary } from '../lib/operation.js';
 import { conflict } from '../lib/plan-operation.js';
+import { paceOn } from '../lib/cloud-pace.js';
 
 const STAYS = 'Recovered parts keep running.';
 
@@ -32,10 +33,10 @@ export const replaceEndpoint = operation({
       noUndo: STAYS,
     });
     step('replace-machine', {
-      title: `Wait for the endpoint’s machine for ${cluster.provider === 'ssh' ? '5 minutes' : '20 seconds'}, then create a new one.`,
-      deadline: '20m',
+      title: `Wait for the endpoint’s machine for ${cluster.provider === 'ssh' || cluster.cloud ? '5 minutes' : '20 seconds'}, then create a new one.`,
+      deadline: cluster.cloud ? '1h' : '20m',
       do: async ({ machines }) => {
-        const replaced = await machines.replaceEndpoint();
+        const replaced = await machines.replaceEndpoint(...paceOn(cluster));
         // The nodes must admit the new machine, and the new machine needs the allowlist.
         return allTold(replaced, cluster.restricted === true ? await machines.enforceAllowlist() : undefined);
       },

@@ -1,8 +1,9 @@
 import {
   chooseRestorePoint, deploymentFaults, deploymentLike, findProvider, timeOf, topologyOf, type BackupSubject, type DeployClusterInput, type Fault,
-  defaultPlanOf, HOST_PLAN,
+  defaultPlanOf, HOST_PLAN, isCloudProvider,
 } from '@holdfast/domain';
 import { ENGINES, specOf } from '@holdfast/engines/specs';
+import { CLOUD_FIELDS, cloudChoiceOf } from './cloud-fields.js';
 import { DECLINED, NO_BACKUPS_FIELD } from './default-backups.js';
 import { ENDPOINT_FIELDS } from './endpoint-choice.js';
 import { endpointLike } from './endpoint-steps.js';
@@ -23,6 +24,8 @@ const INPUT = {
   nodes: { type: 'number', description: 'Number of nodes. Default: the same as the source.' },
   provider: { type: 'text', description: 'Default: the source’s provider.' },
   plan: { type: 'text', description: 'Machine size. Default: the source’s size.' },
+  region: { type: 'text', description: 'Default: the source’s region, or the first one of another provider.' },
+  ...CLOUD_FIELDS,
   noBackups: NO_BACKUPS_FIELD,
   ...PLACEMENT_FIELDS,
 } as const;
@@ -58,13 +61,16 @@ export const deploymentFrom = (subject: BackupSubject, { name, nodes, provider, 
   const { id: clusterId, parameters } = subject.cluster;
   const like = deploymentLike(subject.cluster, backup);
   const { hasOnePrimary } = topologyOf(like);
+  const staysOnCloud = isCloudProvider(like.provider) && (provider ?? like.provider) === like.provider;
   const count = nodes ?? like.nodes;
   return {
     input: {
-      ...{ ...like, name, nodes: count, plan: plan ?? (like.plan === HOST_PLAN ? defaultPlanOf(provider ?? like.provider) : like.plan) },
+      ...{ ...like, name, nodes: count, plan: plan ?? (like.plan === HOST_PLAN && !staysOnCloud ? defaultPlanOf(provider ?? like.provider) : like.plan) },
       ...endpointLike(subject.cluster, asked, provider),
       ...(hasOnePrimary && (count === 1 ? { mode: 'single', replication: 'async' } : { mode: 'primary-replica' })),
-      ...(provider !== undefined && { provider, region: findProvider(provider)?.regions[0] ?? '' }),
+      ...(provider !== undefined && !staysOnCloud && { provider, region: findProvider(provider)?.regions[0] ?? '' }),
+      ...(asked.region !== undefined && { region: asked.region }),
+      ...cloudChoiceOf(asked),
       ...(noBackups && DECLINED),
       ...((provider ?? like.provider) === like.provider && inheritedPlacement(subject.cluster, count)),
       ...placementOf(asked),

@@ -1,8 +1,9 @@
-import { chooseRestorePoint, eraOf, exchangeNodes, replicasOf, timeOf, topologyOf, type ClusterNode, type ClusterShape } from '@holdfast/domain';
+import { chooseRestorePoint, eraOf, exchangeNodes, replicasOf, timeOf, topologyOf, type CloudChoice, type ClusterNode, type ClusterShape } from '@holdfast/domain';
 import { specOf } from '@holdfast/engines/specs';
 import { NOBODY } from '../contracts/activity-context.js';
 import { operation, type RunbookGiven, type RunbookSummary, type StepTools } from '../lib/operation.js';
 import { conflict, namesOf } from '../lib/plan-operation.js';
+import { SIZE_FIELDS } from './cloud-fields.js';
 import { GOES_WITH_THE_MACHINE, makeNodes, newNodes, ONLY_READS } from './common-steps.js';
 import { joinReplicas } from './deploy-cluster.js';
 import { MOVE_PAUSE_MS } from './endpoint-steps.js';
@@ -10,13 +11,13 @@ import { HOST_FIELDS } from './placement-fields.js';
 import { RESTORE_POINT } from './restore-backup.js';
 import { refuseWhileInspected } from './stop-cluster.js';
 
-const INPUT = { ...RESTORE_POINT, ...HOST_FIELDS } as const;
+const INPUT = { ...RESTORE_POINT, ...HOST_FIELDS, ...SIZE_FIELDS } as const;
 
 /**
  * Builds a second set of nodes from a backup while the first serves, and swaps the two. Whatever fails before `swap-nodes` removes the new set and leaves the
  * data as it was. The replaced nodes stay, stopped, for revert-restore and until accept-restore. See decision 0079.
  */
-export const restoreInPlace = operation<typeof INPUT, { readonly backup: string; readonly backupAt: string; readonly at?: string }>({
+export const restoreInPlace = operation<typeof INPUT, { readonly backup: string; readonly backupAt: string; readonly at?: string } & CloudChoice>({
   name: 'restore-in-place',
   summary: 'Replaces a cluster’s data with a backup or a point in time. The previous data is preserved until you accept the restore.',
   route: 'POST /v1/clusters/{cluster}/restore-in-place',
@@ -41,9 +42,10 @@ export const restoreInPlace = operation<typeof INPUT, { readonly backup: string;
     return aside === undefined ? refuseWhileInspected(cluster) : conflict('restore-not-accepted', `Cluster ${name} has a restore in place that is not accepted. ./holdfast backups accept ${name} destroys the data that is set aside; to keep that data instead, first run ./holdfast backups revert ${name}.`);
   },
   runbook: (given) => {
-    const { cluster, input: { backup: backupId, backupAt, at }, step, forwardStep } = given;
+    const { cluster, input: { backup: backupId, backupAt, at, cloudOrder }, step, forwardStep } = given;
     const models = writersFirst(cluster);
-    const nodes = newNodes(cluster, models.map(({ role, plan }) => ({ role, plan })), cluster.plan);
+    const places = models.map(({ id, role, plan, cloud }) => ({ role, plan, ...(cloud && { cloud: cloudOrder?.successors?.[id] ?? cloud }) }));
+    const nodes = newNodes(cluster, places, cluster.plan);
     const aside = onNodesAside({ step, forwardStep, cluster: { ...cluster, aside: { nodes, mode: cluster.mode } } });
 
     makeNodes(aside, nodes, { endpoint: false, source: { clusterId: cluster.id, backupId, backupAt, ...(at !== undefined && { at }) } });
@@ -194,6 +196,7 @@ export const swapNodes = ({ cluster, step, forwardStep }: Given): Pick<RunbookSu
       `Connections are closed at the swap. ${whereClientsGo(cluster)}, with the passwords that Holdfast shows. The direct URL, which lists the nodes, changes.`,
       'Users other than app and admin are restored with the data: one that was dropped or changed its password since then can log in as before.',
       ...(cluster.changeCapture === undefined ? [] : ['Change data capture is turned off. Enable it again afterwards, and let consumers take a new snapshot.']),
+      ...(cluster.cloud === undefined ? [] : [`${replaced} are still billed in full, until ./holdfast backups accept ${name} destroys them.`]),
       'A full backup follows. Times between the swap and the end of that backup cannot be restored.',
     ],
     undo: `./holdfast backups revert ${name}, until ./holdfast backups accept ${name} is run.`,

@@ -1,7 +1,7 @@
 import {
   asideServedUntil,
   bytesInWords,
-  defaultPlanOf,
+  hasOwnSizes,
   HOST_PLAN,
   replicasOf,
   retuningOf,
@@ -44,7 +44,7 @@ export const retuneCluster = operation<typeof INPUT, Input>({
   input: INPUT,
   refuse: ({ cluster, input }) => {
     const { name, provider } = cluster;
-    if (defaultPlanOf(provider) !== HOST_PLAN) {
+    if (!hasOwnSizes(provider)) {
       return conflict('sized-by-plan', `The machines of ${name} on ${provider} are sized by their plan. For another size, add nodes with --plan.`);
     }
     if (asideServedUntil(cluster) !== undefined) {

@@ -1,4 +1,5 @@
 import type { BackupSubject, DeployClusterInput } from '@holdfast/domain';
+import { CLOUD_FIELDS } from './cloud-fields.js';
 import { DECLINED, NO_BACKUPS_FIELD } from './default-backups.js';
 import { operation } from '../lib/operation.js';
 import { conflict } from '../lib/plan-operation.js';
@@ -11,6 +12,7 @@ const INPUT = {
   noBackups: { ...NO_BACKUPS_FIELD, description: 'Schedule no backups, not even its previous ones.' },
   ...ENDPOINT_FIELDS,
   ...PLACEMENT_FIELDS,
+  ...CLOUD_FIELDS,
 } as const;
 
 /** A cluster keeps its schedules, and also the decision to have none. One that had neither is treated as a new cluster. */

@@ -67,7 +67,7 @@ export class DefaultRepositoriesController {
     const placeOf = async (owner: string | undefined): Promise<z.infer<typeof place> | undefined> =>
       place.optional().parse((await readDefaultRepository(this.ports.store, owner))?.location);
     const byProvider: DefaultsView['byProvider'] = {};
-    for (const { id } of PROVIDERS.filter(({ notDeployable }) => notDeployable === undefined)) {
+    for (const { id } of PROVIDERS) {
       const found = await defaultBackupsOn(this.ports, project, id);
       if (found.outcome === 'scheduled') byProvider[id] = { scope: found.scope, kind: found.kind, url: found.url };
     }

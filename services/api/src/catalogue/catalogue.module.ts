@@ -1,6 +1,6 @@
 import {
   defaultPlanOf,
-  choicesNeedingPreview, DEFAULT_PLAN, defaultVersionOf, HOURS_PER_MONTH, PLANS, PROVIDERS, supportOf, workingModes, workingReplication, type CatalogueEngine,
+  choicesNeedingPreview, DEFAULT_PLAN, defaultVersionOf, PLANS, PROVIDERS, supportOf, workingModes, workingReplication, type CatalogueEngine,
 } from '@holdfast/domain';
 import { ENGINES } from '@holdfast/engines/specs';
 import { Controller, Get, Inject, Module, Query } from '@nestjs/common';
@@ -73,8 +73,10 @@ const providerList = z
         deployable: z.boolean(),
         notDeployable: z.string().optional(),
         untested: z.string().optional().meta({ description: 'What is untested on this provider, for any engine.' }),
+        cloud: z.literal(true).optional().meta({ description: 'It needs a cloud account, which lists all regions, sizes and prices.' }),
+        preview: z.literal(true).optional().meta({ description: 'It has not been used with a real account.' }),
         defaultPlan: z.string().meta({ description: 'Used if a deployment specifies none. `HOST`: each server is tuned for its host.' }),
-        prices: z.record(z.string(), price).meta({ description: 'By plan, in millionths of a US dollar; a month has 730 hours.' }),
+        prices: z.record(z.string(), price).meta({ description: 'By plan, in millionths of a US dollar; a month has 730 hours. Empty for a cloud.' }),
       }),
     ),
   })
@@ -111,13 +113,14 @@ class CatalogueController {
   @Answers(200, 'Lists machine providers, with prices.', providerList)
   providers(@Query({ schema: searchQuery }) query: Search): z.infer<typeof providerList> {
     const items = PROVIDERS.filter((provider) => found(query, provider.id, provider.title)).map((provider) => {
-      const notDeployable = provider.notDeployable ?? this.offers.whyNotAllowed(provider.id);
+      const notDeployable = this.offers.whyNotAllowed(provider.id);
       return {
         ...{ id: provider.id, title: provider.title, regions: [...provider.regions], deployable: notDeployable === undefined },
         ...(notDeployable === undefined ? {} : { notDeployable }),
         ...(provider.untested === undefined ? {} : { untested: provider.untested }),
         defaultPlan: defaultPlanOf(provider.id),
-        prices: Object.fromEntries(PLANS.map(({ id }) => [id, priceOf(provider.pricePerHourMicroUsd[id] ?? 0)])),
+        ...{ cloud: provider.isCloud, preview: provider.isPreview },
+        prices: provider.isCloud ? {} : Object.fromEntries(PLANS.map(({ id }) => [id, { perHourMicroUsd: 0, perMonthMicroUsd: 0 }])),
       };
     });
     return { items };
@@ -144,8 +147,6 @@ const abilitiesOf = (engine: CatalogueEngine) => {
     capabilities: Object.fromEntries(engine.versions.map((version) => [version, supportOf(engine, version)])),
   };
 };
-
-const priceOf = (perHourMicroUsd: number): z.infer<typeof price> => ({ perHourMicroUsd, perMonthMicroUsd: perHourMicroUsd * HOURS_PER_MONTH });
 
 const found = ({ search }: Search, ...texts: string[]): boolean => search === undefined || texts.some((text) => text.toLowerCase().includes(search.toLowerCase()));
 

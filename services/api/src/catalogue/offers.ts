@@ -1,5 +1,5 @@
 import { findEngine, specOf } from '@holdfast/engines/specs';
-import { findProvider, portsOfCluster, type DeployClusterInput, type MachineSupply, type Offer, type SupplyScope } from '@holdfast/domain';
+import { portsOfCluster, type DeployClusterInput, type MachineSupply, type Offer, type SupplyScope } from '@holdfast/domain';
 import { unavailable } from '../problems/problem.js';
 
 /** Asks one provider for the versions of a software that its machines can get, newest first. */
@@ -54,7 +54,7 @@ export class Offers {
     if (known === undefined) return { engineVersions: [] };
     const notAllowed = this.whyNotAllowed(provider);
     if (notAllowed !== undefined) return { engineVersions: known.versions, notAllowed };
-    if (known.notDeployable !== undefined || findProvider(provider)?.notDeployable !== undefined || this.sources[provider] === undefined) {
+    if (known.notDeployable !== undefined || this.sources[provider] === undefined) {
       return { engineVersions: known.versions };
     }
     const [engineVersions, machines] = await Promise.all([
@@ -77,7 +77,7 @@ export class Offers {
 
   /** Versions of an engine by usable provider. A provider that does not answer has none; a deployment on it reports why. */
   async versionsByProvider(engine: string): Promise<Record<string, readonly string[]>> {
-    const names = Object.keys(this.sources).filter((name) => (findProvider(name)?.notDeployable ?? this.whyNotAllowed(name)) === undefined);
+    const names = Object.keys(this.sources).filter((name) => this.whyNotAllowed(name) === undefined);
     return Object.fromEntries(await Promise.all(names.map(async (name) => [name, await this.versions(name, engine).catch(() => [])] as const)));
   }
 

@@ -1,11 +1,12 @@
 // The figures of a list of clusters that cost too much to be in every row: a client asks for those of the rows that it shows.
-import { findProvider, HOURS_PER_MONTH, readBackups, timeOf, topologyOf, type ExistingCluster, type MetricValues } from '@holdfast/domain';
+import { costOfCluster, inMicroUsd, readBackups, timeOf, topologyOf, type ExistingCluster, type MetricValues } from '@holdfast/domain';
 import { Controller, Get, Inject, Query } from '@nestjs/common';
 import { ApiTags } from '@nestjs/swagger';
 import { z } from 'zod';
 import { allows } from '../access/permissions.js';
 import { API_DEPENDENCIES, type ApiDependencies } from '../api-dependencies.js';
 import { Answers, commaList, Context, type RequestContext } from '../http/requests.js';
+import { costView } from '../views/cost.view.js';
 import { ClusterLocator } from './cluster-locator.js';
 
 const LAG_RANGE_MS = 15 * 60_000;
@@ -34,7 +35,8 @@ const backupsView = z
 const figuresView = z
   .object({
     id: z.string(),
-    perMonthMicroUsd: z.int().meta({ description: 'What its nodes cost at the catalogue’s prices, in millionths of a US dollar.' }),
+    perMonthMicroUsd: z.int().meta({ description: 'Millionths of a US dollar. Zero if `cost` is unknown or in another currency.' }),
+    cost: costView.optional(),
     lag: lagView.optional(),
     backups: backupsView.optional(),
   })
@@ -65,7 +67,8 @@ export class FiguresController {
     const items: z.infer<typeof figuresView>[] = [];
     for (const cluster of clusters) {
       const backups = allows(context.token, 'backup.read') ? await this.backupsOf(cluster) : undefined;
-      items.push({ id: cluster.id, perMonthMicroUsd: costOf(cluster), lag: lags?.get(cluster.id), backups });
+      const cost = costOfCluster(cluster);
+      items.push({ id: cluster.id, perMonthMicroUsd: inMicroUsd(cost).perMonthMicroUsd, cost, lag: lags?.get(cluster.id), backups });
     }
     return { items };
   }
@@ -98,5 +101,3 @@ export class FiguresController {
 /** The ids of the nodes that ought to apply the writes of others now. */
 const followersOf = ({ status, nodes }: ExistingCluster): string[] =>
   status === 'stopped' || status === 'deleted' ? [] : nodes.filter((node) => node.status === 'active' && node.role !== 'primary' && node.role !== 'shard-primary').map(({ id }) => id);
-
-const costOf = ({ provider, nodes }: ExistingCluster): number => HOURS_PER_MONTH * nodes.reduce((sum, { plan }) => sum + (findProvider(provider)?.pricePerHourMicroUsd[plan] ?? 0), 0);

@@ -1,10 +1,10 @@
-import { defaultPlanOf, HOST_PLAN, type Cluster, type ClusterNode, type ExistingCluster, type MachineSize, type OperationRequest } from '@holdfast/domain';
+import { hasOwnSizes, type Cluster, type ClusterNode, type ExistingCluster, type MachineSize, type OperationRequest } from '@holdfast/domain';
 import { operationNamed } from '@holdfast/workflows/operations';
 import { Problem } from '../problems/problem.js';
 import type { NodeGateway } from './node-gateway.js';
 
-/** Only hosts have a size of their own, and workers watch only a cluster that runs. */
-export const isMeasurable = ({ provider, status }: ExistingCluster): boolean => defaultPlanOf(provider) === HOST_PLAN && status === 'running';
+/** Only hosts and a cloud's machines have a size of their own, and workers watch only a cluster that runs. */
+export const isMeasurable = ({ provider, status }: ExistingCluster): boolean => hasOwnSizes(provider) && status === 'running';
 
 const withMachines = ({ nodes }: ExistingCluster): ClusterNode[] => nodes.filter(({ address }) => address !== undefined);
 

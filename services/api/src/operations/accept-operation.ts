@@ -3,7 +3,7 @@ import {
   acceptanceFacts, clusterStream, clusterToPlan, decideOperation, DEFAULT_PROJECT, DuplicateFact, hasFourEyes, inputReference, makesCluster, operationIdOf,
   portsOfNode, PROPOSALS_FOLD, proposalsStream, statusWord, VersionConflict, type Cluster, type ClusterEvent, type DeployClusterInput, type EventStore,
   type ExpectedVersion, type OperationContext, type OperationPlan, type OperationRequest, type OperatorVerb, type RecordedFact, type Secrets,
-  ADDITION, scopeOfAddition, type SupplyScope,
+  ADDITION, scopeOfAddition, withoutPriceDate, type SupplyScope,
 } from '@holdfast/domain';
 import { specOf } from '@holdfast/engines/specs';
 import { digestOf } from '@holdfast/infra/digest';
@@ -17,6 +17,8 @@ import { READ_MODELS, TEMPORAL_GATEWAY, type ReadModels } from '../api-dependenc
 import type { ScheduledWork } from '../backups/give-way.js';
 import type { Offers } from '../catalogue/offers.js';
 import { addressToReach, callerAt, clusterIdFor, type ClusterLocator, type ExistingHistory } from '../clusters/cluster-locator.js';
+import type { CloudOrders } from '../costs/cloud-orders.js';
+import { CostReservations } from '../costs/monthly-limits.js';
 import type { InProject, RequestContext } from '../http/requests.js';
 import { Problem, refused, unavailable } from '../problems/problem.js';
 import { AnswerRefused, TemporalUnavailable, type OperationStarter, type TemporalGateway } from '../temporal/temporal-gateway.js';
@@ -84,6 +86,7 @@ export class OperationPlanner {
     private readonly locator: ClusterLocator,
     private readonly withDefaultBackups: (project: string, request: OperationRequest) => Promise<OperationRequest>,
     private readonly withMachineSizes: (cluster: Cluster, request: OperationRequest) => Promise<OperationRequest>,
+    private readonly cloudOrders: Pick<CloudOrders, 'complete'>,
   ) {}
 
   /** Throws the refusal as a problem. @param named the cluster that `target` names, if any */
@@ -91,7 +94,8 @@ export class OperationPlanner {
     const { request: resolved, history, needs, scope, nodesBefore } =
       await this.resolve({ project }, makeRequest(named?.cluster ?? { status: 'absent' }), named, target);
     const cluster = history?.cluster ?? { status: 'absent' };
-    const request = await this.withMachineSizes(cluster, await this.withDefaultBackups(project, resolved));
+    const ordered = await this.cloudOrders.complete(project, cluster, resolved, scope);
+    const request = await this.withMachineSizes(cluster, await this.withDefaultBackups(project, ordered));
     const place = makesCluster(request.kind)
       ? await this.newPlace(project, request.input as DeployClusterInput, history, scope, nodesBefore)
       : await this.placeOf(request, history, scope);
@@ -100,7 +104,7 @@ export class OperationPlanner {
     const planned = planOperation(cluster, request, { ...place.context, ...(caller === undefined ? {} : { caller }) });
     if (!planned.planned) throw refused(planned.refusal);
     const plan = withSubjects({ ...request, plan: planned.plan, cluster: clusterToPlan(cluster, request, place.context) });
-    return { cluster, request, ...place, plan, planHash: digestOf(planned.plan), needs };
+    return { cluster, request, ...place, plan, planHash: digestOf(withoutPriceDate(planned.plan)), needs };
   }
 
   /** Completes a request from the backups of the cluster that it names. A restore then acts on another cluster: the one that it makes. */
@@ -157,6 +161,8 @@ const HOST_ATTEMPTS_MAX = 25;
  * nothing else is written.
  */
 export class OperationAcceptance {
+  private readonly costs = new CostReservations();
+
   constructor(
     private readonly store: EventStore,
     private readonly locator: ClusterLocator,
@@ -209,6 +215,7 @@ export class OperationAcceptance {
     if (order.planHash !== undefined && order.planHash !== planHash) {
       throw new Problem(412, 'plan-changed', 'The plan has changed since it was confirmed. Review the new plan and send its hash.', { plan, planHash });
     }
+    await this.costs.reserve(this.store, order.context, planned, identity.operationId);
     await order.recordApproval?.(identity.operationId);
     if (!decision.accepted) {
       if (!(await this.answers.makeWay(order.context, context.clusterId, cluster, { actor: order.context.actor, reason: order.reason }))) throw refused(decision.refusal);

@@ -98,7 +98,7 @@ const checkOnHosts = async (hosts: HostAddresses, address: string, chosen: Param
   if (problem !== undefined) throw refusal('address', problem.code, problem.detail);
 };
 
-async function* clustersIn(store: EndpointCheckParts['store']): AsyncGenerator<ExistingCluster> {
+export async function* clustersIn(store: EndpointCheckParts['store']): AsyncGenerator<ExistingCluster> {
   for (const stream of await store.listStreams(CLUSTER_STREAM_PREFIX)) {
     const cluster = (await store.readState(stream, CLUSTER_FOLD))?.state;
     if (cluster !== undefined && cluster.status !== 'absent' && cluster.status !== 'deleted') yield cluster;

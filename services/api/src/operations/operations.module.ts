@@ -15,6 +15,8 @@ import { withMachineSizes } from '../nodes/machine-sizes.js';
 import { NodeGateway } from '../nodes/node-gateway.js';
 import { ClusterLocator } from '../clusters/cluster-locator.js';
 import { ClustersModule } from '../clusters/clusters.module.js';
+import { CloudOrders } from '../costs/cloud-orders.js';
+import { withMonthlyLimit } from '../costs/monthly-limits.js';
 import { waitFor } from '../facts/wait-for-position.js';
 import { Answers, Context, flag, listOf, pageFields, pageOf, reason, validated, type RequestContext } from '../http/requests.js';
 import { notFound } from '../problems/problem.js';
@@ -252,9 +254,9 @@ class PlansController {
       provide: OperationPlanner,
       inject: [Offers, ClusterLocator, API_DEPENDENCIES],
       useFactory: (offers: Offers, locator: ClusterLocator, ports: ApiDependencies) => {
-        const Planner = withEndpointChecks(ports.backsUpByDefault === true ? PatientPlanner : OperationPlanner, ports);
+        const Planner = withMonthlyLimit(withEndpointChecks(ports.backsUpByDefault === true ? PatientPlanner : OperationPlanner, ports), ports.store);
         const measured = withMachineSizes.bind(undefined, new NodeGateway(ports, locator));
-        return new Planner(offers, locator, (project, request) => withDefaultBackups(ports, project, request), measured);
+        return new Planner(offers, locator, (project, request) => withDefaultBackups(ports, project, request), measured, new CloudOrders(ports, offers, locator));
       },
     },
     {

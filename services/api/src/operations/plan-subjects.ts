@@ -23,7 +23,8 @@ export const withSubjects = ({ kind, input, cluster, plan }: Planned): Operation
   const nodes = [...cluster.nodes, ...targets.filter(({ id }) => !cluster.nodes.some((node) => node.id === id))];
   const subjects = nodes
     .toSorted((a, b) => a.ordinal - b.ordinal)
-    .map(({ id, name, ordinal, role, shard, plan: size }) => {
+    .map(({ id, name, ordinal, role, shard, plan: planId, cloud }) => {
+      const size = cloud?.size ?? planId;
       return { nodeId: id, name, ordinal, role, ...(shard === undefined ? {} : { shard }), size, target: targets.some((target) => target.id === id) };
     });
   return { ...plan, ...MODE_FIELD[cluster.mode], subjects };

@@ -1,6 +1,7 @@
 import { NODE_ROLES } from '@holdfast/domain';
 import { z } from 'zod';
 import { operationKind } from '../operations/operation-request.js';
+import { costView, plannedMachine } from './cost.view.js';
 
 const undo = z.union([z.object({ how: z.string() }), z.object({ none: z.string().meta({ description: 'Why it need not be undone.' }) })]);
 
@@ -43,7 +44,11 @@ export const operationPlan = z
       .meta({ description: 'Provider ssh: the host of each new node, and of the machine named `endpoint`.' }),
     expectedWritePauseMs: z.int(),
     dataAtRisk: z.string(),
-    costChange: z.object({ perHourMicroUsd: z.int(), perMonthMicroUsd: z.int() }).meta({ description: 'Millionths of a US dollar.' }),
+    machines: z.array(plannedMachine).optional().meta({ description: 'Clouds: the machine of each new node, and the one named `endpoint`.' }),
+    cost: costView.optional().meta({ description: 'Clouds: the change in cost.' }),
+    costChange: z
+      .object({ perHourMicroUsd: z.int(), perMonthMicroUsd: z.int() })
+      .meta({ description: 'Millionths of a US dollar. Zero if `cost` is unknown or in another currency.' }),
     warnings: z.array(z.string()),
     undo: z.string(),
   })

@@ -88,7 +88,7 @@ const providers = leaf('providers', 'Machine providers', async (context, _args, 
     { header: 'provider', cell: (row) => row.id },
     { header: 'title', cell: (row) => row.title },
     { header: 'regions', cell: (row) => row.regions.join(', ') },
-    { header: 'usable', cell: (row) => row.notDeployable ?? 'yes' },
+    { header: 'usable', cell: (row) => row.notDeployable ?? (row.preview === true ? 'preview' : 'yes') },
     { header: 'not tested', cell: (row) => row.untested ?? '' },
   ]);
 });

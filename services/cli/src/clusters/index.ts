@@ -7,6 +7,7 @@ import { addLeaf, reasonOption, type Leaf, type Running } from '../leaf.js';
 import { showLogs, showMetrics } from '../nodes/index.js';
 import { addWithOperations } from '../operations/add-with-operations.js';
 import { escapeLine, millisecondsOf, renderTable, showBytes, showTime, type Column } from '../output/format.js';
+import { cloudColumnsOf, showCost } from '../output/render-cost.js';
 import { CliFailure, EXIT } from '../problem.js';
 import { addCaptureCommands } from './cdc.js';
 import { showCredentials } from './credentials.js';
@@ -170,6 +171,7 @@ const nodeColumnsOf = (nodes: readonly NodeView[]): readonly Column<NodeView>[] 
   { header: 'id', cell: (node) => node.id },
   { header: 'health', cell: (node) => node.health?.condition },
   ...hostColumnsOf(nodes),
+  ...cloudColumnsOf(nodes),
 ];
 
 /** Such as `degraded since 12:00:01: shop-2: it does not answer …`, and what to do. */
@@ -224,6 +226,7 @@ const renderCluster = async (cluster: ClusterView, context: CliContext, at: stri
     ...(cluster.encoding === undefined ? [] : [`Encoding      ${cluster.encoding}`]),
     `Machines      ${cluster.provider}/${cluster.region}, ${cluster.plan}`,
     ...placementLines(cluster),
+    ...(cluster.cost === undefined ? [] : [`Cost          ${showCost(cluster.cost)}`]),
     ...(cluster.seeds === undefined ? endpointLines(endpoint) : [`Seeds         ${cluster.seeds.join(', ') || '-'}`]),
     `Protection    ${cluster.terminationProtection ? 'on: it cannot be deleted' : 'off'}${noteText(cluster.settingsChanged?.['terminationProtection'], context)}`,
     ...(cluster.autoFailover === undefined ? [] : [await failoverLine(cluster, context)]),

@@ -1,5 +1,5 @@
 import { describe, expect, it } from '@jest/globals';
-import { escapeLine, escapeLines, renderTable, showBytes, showDollars, showDuration, showTime, toSafeJson } from './format.js';
+import { escapeLine, escapeLines, renderTable, showBytes, showDuration, showTime, toSafeJson } from './format.js';
 
 describe('amounts for people', () => {
   it.each([
@@ -17,9 +17,6 @@ describe('amounts for people', () => {
     [1024 ** 3, '1 GiB'],
     [10 * 1024 ** 5, '10240 TiB'],
   ])('%d bytes are %s', (bytes, text) => expect(showBytes(bytes)).toBe(text));
-  it('knows a credit from a cost', () => {
-    expect([showDollars(7_000), showDollars(-5_110_000, 2), showDollars(0)]).toEqual(['$0.0070', '-$5.11', '$0.0000']);
-  });
   it('leaves times to programs as they are', () => {
     expect(showTime('2026-11-21T06:00:00.123Z', false)).toBe('2026-11-21T06:00:00.123Z');
     expect(showTime('2026-11-21T06:00:00.123Z', true)).toMatch(/^2026-11-2\d \d\d:\d\d:00\.123$/);

@@ -31,7 +31,6 @@ const textOf = (value: string | number | undefined): string => (value === undefi
 const width = (text: string): number => [...text].length;
 const pad = (text: string, columns: number): string => text + ' '.repeat(columns - width(text));
 
-const MICRO = 1_000_000;
 const UNITS = ['B', 'KiB', 'MiB', 'GiB', 'TiB'] as const;
 
 /** `0.8 s`, `133 ms`, `3 min 20 s`. */
@@ -51,9 +50,6 @@ export const showBytes = (bytes: number): string => {
   const amount = bytes / 1024 ** unit;
   return `${Number.isInteger(amount) ? amount : amount.toFixed(1)} ${UNITS[unit]}`;
 };
-
-/** `$0.0070/h`, from millionths of a US dollar. */
-export const showDollars = (micro: number, digits = 4): string => `${micro < 0 ? '-' : ''}$${(Math.abs(micro) / MICRO).toFixed(digits)}`;
 
 /** Local time for people, RFC 3339 for programs. */
 export const showTime = (at: string, terminal: boolean): string => {

@@ -1,7 +1,8 @@
 import { makesCluster, type OperationPlan, type PlannedStep } from '@holdfast/domain';
 import type { OperationView, PlanAnswer, StepView } from '../client/holdfast-api.js';
 import type { CliContext } from '../context.js';
-import { escapeLine, escapeLines, showBytes, showDollars, showDuration, showTime } from './format.js';
+import { escapeLine, escapeLines, showBytes, showDuration, showTime } from './format.js';
+import { costLines } from './render-cost.js';
 
 const TONES = { succeeded: 'green', completed: 'green', failed: 'red', stuck: 'red', running: 'yellow', accepted: 'yellow', undone: 'yellow', cancelled: 'yellow', skipped: 'dim', pending: 'dim' } as const;
 
@@ -54,7 +55,6 @@ const whereToLook = (kind: string, name: string): string =>
 
 /** A plan as text: whether it can be done now, steps, cost, risks and undo. */
 export const renderPlan = ({ plan, planHash, whyNotNow }: Omit<PlanAnswer, 'cluster'>): string => {
-  const { costChange } = plan;
   const turn = plan.steps.findIndex((step) => step.afterPointOfNoReturn);
   const lines = [
     `Plan for ${plan.kind}`,
@@ -63,9 +63,7 @@ export const renderPlan = ({ plan, planHash, whyNotNow }: Omit<PlanAnswer, 'clus
     `Affected nodes   ${plan.nodesTouched.length === 0 ? 'none' : plan.nodesTouched.join(', ')}`,
     `Write pause      ${writePauseOf(plan)}`,
     `Data at risk     ${plan.dataAtRisk}`,
-    ...(costChange.perHourMicroUsd === 0
-      ? []
-      : [`Cost change      ${showDollars(costChange.perHourMicroUsd)} per hour, ${showDollars(costChange.perMonthMicroUsd, 2)} per month`]),
+    ...costLines(plan),
     ...plan.warnings.map((warning) => `Warning          ${warning}`),
     `How to undo      ${plan.undo}`,
     `Hash             ${planHash}`,

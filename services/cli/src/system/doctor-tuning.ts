@@ -1,4 +1,4 @@
-import { bytesInWords, defaultPlanOf, HOST_PLAN, messageOf, type MachineSize } from '@holdfast/domain';
+import { bytesInWords, hasOwnSizes, messageOf, type MachineSize } from '@holdfast/domain';
 import type { HoldfastApi } from '../client/holdfast-api.js';
 import type { Finding } from './finding.js';
 
@@ -10,7 +10,7 @@ export const checkTuning = async (
   api: HoldfastApi,
   { name, provider, status, health }: { readonly name: string; readonly provider: string; readonly status: string; readonly health?: string },
 ): Promise<Finding[]> => {
-  if (defaultPlanOf(provider) !== HOST_PLAN || status !== 'running' || health !== 'healthy') return [];
+  if (!hasOwnSizes(provider) || status !== 'running' || health !== 'healthy') return [];
   const what = `tuning of ${name}`;
   const notChecked = (why: string): Finding[] => [{ what, verdict: 'note', found: `not checked: ${why}`, advice: `See: ./holdfast clusters show ${name}` }];
   try {
