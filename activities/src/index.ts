@@ -8,6 +8,7 @@ import { BackupActivitiesOnRepositories } from './backup.activities.js';
 import { CaptureActivities } from './capture.activities.js';
 import { SqlActivities } from './sql.activities.js';
 import { CertificateActivities } from './certificate.activities.js';
+import { CloudActivitiesOnProviders } from './cloud.activities.js';
 import { ConversionActivitiesOnProviders } from './conversion.activities.js';
 import { CredentialActivities } from './credential.activities.js';
 import { AccessActivities, EndpointActivitiesOnDriver } from './endpoint.activities.js';
@@ -64,7 +65,8 @@ export const createActivities = (ports: ActivityPorts): AllActivities => {
   return {
     ...methodsOf<JournalActivities & ChainJournalActivities>(new JournalActivitiesOnStore(store, signatures, clock, drivers, watches)),
     ...methodsOf<ClusterActivities>(new ClusterActivitiesOnLedger(ledger, secrets)),
-    ...methodsOf<Omit<MachineActivities, keyof AccessActivities>>(new MachineActivitiesOnProviders(clusters)),
+    ...methodsOf<Omit<MachineActivities, keyof AccessActivities | keyof CloudActivitiesOnProviders>>(new MachineActivitiesOnProviders(clusters)),
+    ...methodsOf<Pick<MachineActivities, keyof CloudActivitiesOnProviders>>(new CloudActivitiesOnProviders(clusters)),
     ...methodsOf<Pick<MachineActivities, keyof AccessActivities>>(new AccessActivities(clusters)),
     ...methodsOf<BackupInspectionActivities>(new BackupInspectionActivitiesOnDriver(clusters, ports)),
     ...methodsOf<Omit<BackupActivities, keyof BackupInspectionActivities | keyof SwapActivities>>(new BackupActivitiesOnRepositories(clusters, ports)),

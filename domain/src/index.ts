@@ -93,3 +93,4 @@ export * from './ports/cloud.js';
 export * from './cloud/offer.js';
 export * from './cloud/accounts.js';
 export * from './cloud/costs.js';
+export * from './cloud/holdings.js';

@@ -103,7 +103,7 @@ export interface Cloud {
   /** Waits until a new or started server runs and has its addresses. Throws CloudRefused if the cloud has failed to create it. */
   awaitServer(server: CloudRef): Promise<CloudServer>;
   /** Asks by id. Undefined if it is not found, or terminated. */
-  getServer(server: CloudRef): Promise<CloudServer | undefined>;
+  getServer(server: CloudRef, options?: { readonly isUrgent?: boolean }): Promise<CloudServer | undefined>;
   /** Those with all these labels. May include other regions. */
   findServers(region: string, labels: CloudLabels): Promise<readonly CloudServer[]>;
   /** Sets a label, or removes it. Others stay. */

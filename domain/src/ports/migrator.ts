@@ -62,6 +62,8 @@ export interface MigrationJob {
   readonly credentials: EngineCredentials;
   /** For the account with which the source replicates from the target after the cut-over. */
   readonly reversePassword: string;
+  /** The only port, besides the server's, at which the source can reach the target's machine. Absent if the migrator may choose. */
+  readonly reversePort?: number | undefined;
   readonly method: MigrationMethod;
   /** The token that the machines of `target` and `replicas` carry. The target's machine has recorded it before the call. */
   readonly fencingToken?: number;

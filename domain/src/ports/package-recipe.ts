@@ -58,6 +58,8 @@ export interface PackageRecipe {
   readonly accounts?: readonly string[];
   /** Packages that the image of Docker machines downloads in advance, from its release and from that release's backports. */
   readonly cached?: { readonly release?: readonly string[]; readonly backports?: readonly string[] };
+  /** The versions in Debian and its backports, by code name, for plans whose machines do not exist yet. */
+  readonly inDebian?: Readonly<Record<string, readonly string[]>>;
   /** Used only for a version that a host's own sources lack; for the version `newest`, if they lack the first one that is listed. */
   readonly fromMaker?: readonly MakerOffer[];
   /** The supported versions. While a host's sources do not answer, a plan refuses none of them. */

@@ -115,7 +115,7 @@ export interface Provider {
   /** Restarts it: services that were not stopped on purpose run again afterwards. */
   reboot(machineId: string): Promise<void>;
   /** Lists all machines with this installation's labels, including partly created ones. */
-  list(wanted?: { /** The provider may leave other machines out, and need not wait for them. */ readonly machineId: string }): Promise<MachineListing[]>;
+  list(wanted?: { /** The provider may leave others out; a cloud lists its cluster's, from the facts. */ readonly machineId: string }): Promise<MachineListing[]>;
   /** Stops a machine that no fact knows, keeps its data and marks it with the time. */
   quarantine(machineId: string): Promise<void>;
   /** Versions of a software that its machines can get, newest first. */
@@ -133,6 +133,10 @@ export interface Provider {
   powerOn?(machineId: string): Promise<void>;
   /** Returns the floating address of a cluster that has machines, and orders it at the first call. It is released with the last machine. */
   reserveAddress?(clusterId: string): Promise<string>;
+  /** The names of the cluster's other machines on the same physical host, as far as the provider is told. */
+  neighbours?(machineId: string): Promise<string[]>;
+  /** For the reaper, in place of `list`: finishes interrupted removals, and lists the machines without asking about those that the facts know. */
+  sweep?(): Promise<MachineListing[]>;
 }
 
 /** Another operation has ordered a machine of this id, and the facts do not know it. It is left as it is. */

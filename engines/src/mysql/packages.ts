@@ -55,6 +55,7 @@ export const MYSQL_RECIPES: readonly PackageRecipe[] = [
     profile: '/etc/apparmor.d/mariadbd',
     pidFiles: MYSQL_PID_FILES,
     cached: { release: ['mariadb-server', 'mariadb-backup', 'galera-4'] },
+    inDebian: { bookworm: ['10.11'], trixie: ['11.8'] },
     fromMaker: [fromMariaDb('11.8', ['bookworm', 'trixie', 'jammy', 'noble']), fromMariaDb('10.11', ['bookworm', 'jammy', 'noble'])],
   },
   {

@@ -31,6 +31,7 @@ export const POSTGRESQL_RECIPES: readonly PackageRecipe[] = [
     packagings: [{ leading: 'postgresql-#', companions: [] }],
     pidFiles: POSTGRESQL_PID_FILES,
     cached: { release: ['postgresql-15'] },
+    inDebian: { bookworm: ['15'], trixie: ['17'] },
     fromMaker: [{ ...PLATFORMS, versions: ['18', '17', '16', '15', '14'], sources: [PGDG] }],
   },
   {
@@ -41,6 +42,7 @@ export const POSTGRESQL_RECIPES: readonly PackageRecipe[] = [
       { leading: 'postgresql-#-timescaledb', companions: ['postgresql-#'] },
       { leading: 'timescaledb-2-postgresql-#', companions: ['postgresql-#'] },
     ],
+    inDebian: { trixie: ['17'] },
     // The server's source first: once the extension can be found, no more sources are added.
     fromMaker: [{ ...PLATFORMS, versions: ['18', '17', '16'], sources: [PGDG, TIMESCALE] }],
   },

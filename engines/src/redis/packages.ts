@@ -40,6 +40,7 @@ const KEYDB: PackageRecipe = {
 
 const REDIS: PackageRecipe = {
   ...recipeFor('redis', 'release'),
+  inDebian: { bookworm: ['7'], trixie: ['8'] },
   fromMaker: [
     {
       versions: ['8'],
@@ -59,4 +60,6 @@ const REDIS: PackageRecipe = {
   ],
 };
 
-export const REDIS_RECIPES: readonly PackageRecipe[] = [recipeFor('valkey', 'backports'), REDIS, KEYDB];
+const VALKEY: PackageRecipe = { ...recipeFor('valkey', 'backports'), inDebian: { bookworm: ['8'], trixie: ['8'] } };
+
+export const REDIS_RECIPES: readonly PackageRecipe[] = [VALKEY, REDIS, KEYDB];

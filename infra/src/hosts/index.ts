@@ -12,6 +12,9 @@ export { HostTaken, withHostsReserved } from './reservations.js';
 /** Made once for each installation, as all secrets are; its digest is written on hosts, so that two installations tell their machines apart. */
 const OWNER_REFERENCE = 'installation/hosts-owner';
 
+export const installationId = async (secrets: Secrets): Promise<string> =>
+  createHash('sha256').update(await secrets.ensure(OWNER_REFERENCE)).digest('hex').slice(0, 16);
+
 /** Hosts in the event store, their keys in the Secrets. */
 export class EventStoreHostRegistry implements HostRegistry {
   private readonly ledger: HostLedger;
@@ -44,7 +47,7 @@ export class EventStoreHostRegistry implements HostRegistry {
   }
 
   async owner(): Promise<string> {
-    return createHash('sha256').update(await this.secrets.ensure(OWNER_REFERENCE)).digest('hex').slice(0, 16);
+    return installationId(this.secrets);
   }
 
   async pinKey(hostId: string, fingerprint: string, agreed?: string): Promise<void> {

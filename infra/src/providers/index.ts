@@ -39,7 +39,7 @@ export interface ReaperReport {
  */
 export const reap = async (provider: Provider, options: ReaperOptions): Promise<ReaperReport> => {
   const now = options.clock.now().getTime();
-  const machines = await provider.list();
+  const machines = await (provider.sweep?.() ?? provider.list());
   const standings = await options.readStandings(machines);
   const having = (...wanted: readonly (MachineStanding | undefined)[]): readonly MachineListing[] => machines.filter(({ machineId }) => wanted.includes(standings.get(machineId)));
   const released = having('released');
@@ -106,6 +106,9 @@ export const inEpoch = (provider: Provider, store: EventStore): Provider => {
     ...(provider.supply && { supply: provider.supply.bind(provider) }),
     ...(provider.presence && { presence: provider.presence.bind(provider) }),
     ...(provider.reserveAddress && { reserveAddress: provider.reserveAddress.bind(provider) }),
+    ...(provider.neighbours && { neighbours: provider.neighbours.bind(provider) }),
+    ...(provider.sweep && { sweep: provider.sweep.bind(provider) }),
+    ...(provider.powerOn && { powerOn: provider.powerOn.bind(provider) }),
     ...(provider.powerOff && { powerOff: (machineId) => ifOurs(machineId, async () => provider.powerOff?.(machineId)) }),
     get,
     create: (request) => provider.create(request),

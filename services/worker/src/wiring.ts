@@ -1,10 +1,11 @@
 import { createHash } from 'node:crypto';
 import { join } from 'node:path';
 import { createActivities, DnsNames, type ActivityPorts, type AllActivities, type Drivers } from '@holdfast/activities';
-import type { EventStore, Provider, ReaderGate } from '@holdfast/domain';
+import { PROVIDERS, type EventStore, type Provider, type ReaderGate } from '@holdfast/domain';
 import { ENGINE_DRIVERS } from '@holdfast/engines/drivers';
 import { PACKAGE_RECIPES } from '@holdfast/engines/packages';
 import { X509Issuer } from '@holdfast/infra/certificates';
+import { openCloudAccounts } from '@holdfast/infra/cloud-accounts';
 import type { Configuration } from '@holdfast/infra/configuration';
 import { ProgramDnsHook } from '@holdfast/infra/dns';
 import { HaproxyEndpoint } from '@holdfast/infra/endpoints/haproxy';
@@ -12,6 +13,7 @@ import { PgbouncerPool } from '@holdfast/infra/endpoints/pgbouncer';
 import { EventStoreHostRegistry } from '@holdfast/infra/hosts';
 import { sourceRule } from '@holdfast/infra/networks';
 import { inEpoch } from '@holdfast/infra/providers';
+import { CloudProvider, REAL_TIME } from '@holdfast/infra/providers/cloud';
 import { DockerProvider } from '@holdfast/infra/providers/docker';
 import { LocalProvider } from '@holdfast/infra/providers/local';
 import { SshProvider } from '@holdfast/infra/providers/ssh';
@@ -62,12 +64,17 @@ export const wire = (configuration: Configuration, logger?: Pick<Logger, 'warn'>
   const workerHost = workerHostOf(configuration);
   const packages = { recipes: PACKAGE_RECIPES, makerSources: configuration.makerSources };
   const ssh = new SshProvider({ ...packages, registry: new EventStoreHostRegistry(store, secrets, SSH_PROVIDER) });
+  const { accounts } = openCloudAccounts(storage, secrets, configuration);
+  const warn = (err: unknown, message: string): void => logger?.warn({ err }, message);
+  const ofClouds = { ...packages, store, secrets, accounts, warn, time: REAL_TIME, debianRelease: configuration.clouds.debianRelease };
+  const clouds = PROVIDERS.filter(({ isCloud }) => isCloud).map(({ id }) => new CloudProvider({ ...ofClouds, provider: id }));
   const drivers = {
     engines: ENGINE_DRIVERS,
     providers: {
       local: inEpoch(localProvider(configuration, workerHost), store),
       ssh: inEpoch(ssh, store),
       docker: inEpoch(new DockerProvider({ recipes: PACKAGE_RECIPES, installation: configuration.installation, workerHost }), store),
+      ...Object.fromEntries(clouds.map((cloud) => [cloud.name, inEpoch(cloud, store)])),
     },
     endpoint: new HaproxyEndpoint(),
     pool: new PgbouncerPool(),
@@ -89,7 +96,7 @@ export const wire = (configuration: Configuration, logger?: Pick<Logger, 'warn'>
     providers: Object.values(drivers.providers),
     readerGate: drivers.endpoint,
     dnsNames: drivers.dnsNames,
-    close: () => Promise.all([ssh.close(), client.connection.close(), storage.close()]),
+    close: () => Promise.all([ssh.close(), ...clouds.map((cloud) => cloud.close()), client.connection.close(), storage.close()]),
   };
 };
 

@@ -11,7 +11,10 @@ import type { ActivityTools, InStep, StepTools } from './operation.js';
  */
 export type TimeoutsOf<A> = Readonly<Record<keyof A, string>>;
 
-export const MACHINE_TIMEOUTS: TimeoutsOf<MachineActivities> = { provisionNode: '10m', provisionEndpoint: '10m', replaceEndpoint: '16m', rebootNode: '30m', destroyNode: '10m', destroyEndpoint: '10m', enforceAllowlist: '5m' };
+export const MACHINE_TIMEOUTS: TimeoutsOf<MachineActivities> = {
+  ...{ provisionNode: '10m', provisionEndpoint: '10m', replaceEndpoint: '16m', rebootNode: '30m', destroyNode: '10m', destroyEndpoint: '10m' },
+  ...{ enforceAllowlist: '5m', reserveAddress: '30m', checkSpread: '30m' },
+};
 
 export const ENGINE_TIMEOUTS: TimeoutsOf<EngineActivities> = {
   installEngine: '15m',
@@ -41,6 +44,7 @@ export const ENGINE_TIMEOUTS: TimeoutsOf<EngineActivities> = {
   startInspection: '24d',
   endInspection: '5m',
   unhaltPrimary: '5m',
+  expectReplicaSilent: '10m',
   attachFollowers: '2m',
   startPrimaryAgain: '24d',
   mendReplicas: '24d',

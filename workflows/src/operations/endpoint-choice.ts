@@ -19,7 +19,7 @@ export const ENDPOINT_FIELDS = {
   endpoint: {
     type: 'choice',
     of: ['nodes', 'machine'],
-    description: 'Where the proxy runs. Default: on the nodes if there is an address or DNS name, or no free host; otherwise on a dedicated machine.',
+    description: 'Where the proxy runs. Default: on the nodes with a cloud, an address, a DNS name or no free host; otherwise on a dedicated machine.',
   },
 } as const;
 
@@ -29,7 +29,7 @@ export const endpointDemand = ({ endpointOnNodes }: ClusterShape): Pick<RunbookS
 /** What the choice costs when a server is lost. */
 export const endpointWarnings = (cluster: ClusterShape): string[] => {
   const { endpointOnNodes, provider, engine } = cluster;
-  if (!topologyOf(cluster).hasEndpoint || endpointOnNodes?.address !== undefined) return [];
+  if (!topologyOf(cluster).hasEndpoint || endpointOnNodes?.address !== undefined || endpointOnNodes?.isFromCloud === true) return [];
   if (endpointOnNodes?.dnsName !== undefined)
     return [`No floating address: if the endpoint's node is lost, clients wait until their cached DNS record for ${endpointOnNodes.dnsName} expires.`];
   if (endpointOnNodes !== undefined && traitsOf(engine).client.severalHosts === undefined) {
@@ -40,6 +40,7 @@ export const endpointWarnings = (cluster: ClusterShape): string[] => {
       'No floating address: only one node accepts clients, so they must try all nodes, and a lost one costs them a connect timeout. --address avoids this.',
     ];
   }
+  if (cluster.cloud !== undefined) return ['The endpoint gets a dedicated machine: losing it blocks clients for minutes and changes the address.'];
   if (provider !== 'ssh') return [];
   return ['The endpoint gets a dedicated server: losing it blocks clients for minutes and changes the address. --address or --endpoint nodes avoids this.'];
 };

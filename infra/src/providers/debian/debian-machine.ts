@@ -11,6 +11,7 @@ import {
   type MachineAddresses,
   type MachineMetrics,
   type MachineUsage,
+  type MovingAddress,
   type ServiceLogLine,
   type ServiceSpec,
   type ServiceStatus,
@@ -29,43 +30,52 @@ import { capture, MachineRunner, outputTail } from './machine-runner.js';
 
 const ASK_MS = 60_000;
 
+export interface MachineNetwork {
+  readonly addresses: MachineAddresses;
+  /** Default: the address moves by ARP. */
+  readonly movingAddressOf?: (handle: Machine) => MovingAddress;
+}
+
 /**
  * Any Debian or Ubuntu machine with systemd, reached over a transport: a container, a cloud server, a server over SSH. Commands
  * and services run as an unprivileged account that owns the data directory.
  */
 export class DebianMachine implements Machine {
   readonly dataDirectory = DATA_DIRECTORY;
+  readonly address: string;
   readonly addresses: MachineAddresses;
   readonly firewall: DebianFirewall;
   readonly leases: DebianLeases;
-  readonly movingAddress: DebianAddress;
+  readonly movingAddress: MovingAddress;
   private readonly files: DebianFiles;
   private readonly services: DebianServices;
 
   private constructor(
     readonly id: string,
-    readonly address: string,
+    private readonly network: MachineNetwork,
     private readonly runner: MachineRunner,
     private readonly software: DebianSoftware,
     private readonly fencingToken?: bigint,
   ) {
-    this.addresses = sameAddresses(address);
+    this.addresses = network.addresses;
+    this.address = network.addresses.clients;
     this.files = new DebianFiles(runner, fencingToken);
     this.services = new DebianServices(runner, fencingToken);
     this.firewall = new DebianFirewall(runner, software, fencingToken);
     this.leases = new DebianLeases(runner, software, this.addresses, fencingToken);
-    this.movingAddress = new DebianAddress(runner, fencingToken);
+    this.movingAddress = network.movingAddressOf?.(this) ?? new DebianAddress(runner, fencingToken);
   }
 
-  static over(transport: Transport, id: string, address: string, packages: PackageSettings, offers?: PackageOffers): DebianMachine {
+  static over(transport: Transport, id: string, place: string | MachineNetwork, packages: PackageSettings, offers?: PackageOffers): DebianMachine {
     const runner = new MachineRunner(id, transport, packages.recipes);
-    return new DebianMachine(id, address, runner, new DebianSoftware(runner, packages, offers));
+    const network = typeof place === 'string' ? { addresses: sameAddresses(place) } : place;
+    return new DebianMachine(id, network, runner, new DebianSoftware(runner, packages, offers));
   }
 
   /** The same machine over the same connection. See `Provider.get`. */
   withFencingToken(fencing: FencingOptions): DebianMachine {
     const token = machineToken(fencing);
-    return token === this.fencingToken ? this : new DebianMachine(this.id, this.address, this.runner, this.software, token);
+    return token === this.fencingToken ? this : new DebianMachine(this.id, this.network, this.runner, this.software, token);
   }
 
   /** Creates the account, folders and scripts. Runs automatically at first use. Throws MachineUnreachable. */

@@ -1,0 +1,31 @@
+import { allTold, CloudRefused, CloudUnavailable, type Told } from '@holdfast/domain';
+import type { CloudActivities, StepContext } from '@holdfast/workflows/contracts';
+import { memberOf, type ClusterAccess } from './lib/cluster-access.js';
+import { ConditionNotMet } from './lib/failures.js';
+import { forAll } from './lib/poll.js';
+
+export class CloudActivitiesOnProviders implements CloudActivities {
+  constructor(private readonly clusters: ClusterAccess) {}
+
+  async reserveAddress(context: StepContext): Promise<void> {
+    const { cluster, provider } = await this.clusters.open(context);
+    const address = await provider.reserveAddress?.(cluster.id);
+    if (address === undefined) throw new ConditionNotMet('address-not-supported', `Provider ${provider.name} has no floating addresses.`, undefined, true);
+    await this.clusters.ledger.record(context, [{ type: 'EndpointChosen', data: { clusterId: cluster.id, onNodes: { ...cluster.endpointOnNodes, address } } }]);
+  }
+
+  async checkSpread(context: StepContext, nodeIds: readonly string[]): Promise<Told> {
+    const { cluster, provider } = await this.clusters.open(context);
+    const notices = await forAll(nodeIds, async (id) => {
+      const { name } = memberOf(cluster, id);
+      try {
+        const others = ((await provider.neighbours?.(id)) ?? []).join(', ');
+        return others ? `${name} shares a physical host with ${others}, so they can fail together. Add a node, then remove one of them.` : undefined;
+      } catch (error) {
+        if (!(error instanceof CloudRefused || error instanceof CloudUnavailable)) throw error;
+        return `It is unknown whether ${name} shares a physical host with another node. ${error.message}`;
+      }
+    });
+    return allTold(...notices);
+  }
+}

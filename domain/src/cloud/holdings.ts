@@ -1,0 +1,152 @@
+import type { CloudAddress, CloudRef, CloudSite } from '../ports/cloud.js';
+import type { StateFold } from '../ports/event-store.js';
+import type { CloudWish } from '../ports/provider.js';
+
+export const HOLDINGS_STREAM_PREFIX = 'cloud-';
+export const holdingsStream = (clusterId: string): string => `${HOLDINGS_STREAM_PREFIX}${clusterId}`;
+
+/** A machine's id can be used again, as by a replaced endpoint. An order's id cannot. */
+interface OfOrder {
+  readonly clusterId: string;
+  readonly orderId: string;
+  readonly name: string;
+}
+
+interface Ordered extends OfOrder, CloudWish {
+  readonly provider: string;
+  readonly machineId: string;
+  readonly orderedBy?: string;
+  readonly diskBytes: number;
+  readonly orderedAt: string;
+}
+
+/** All that may differ between two calls for one order. It is recorded before the call, so that a repetition sends the same. */
+export interface ServerRequest {
+  readonly site: CloudSite;
+  readonly zone?: string;
+  readonly at: string;
+}
+
+export interface MachineContact {
+  readonly publicAddress: string;
+  readonly privateAddress: string;
+  /** The fingerprint of the key that was made on the machine. */
+  readonly hostKey: string;
+}
+
+/** What a cluster has at its cloud. Each intent is recorded before the call that may cost money. */
+export type HoldingsEvent =
+  | { type: 'CloudMachineOrdered'; data: Ordered }
+  | { type: 'CloudServerRequested'; data: OfOrder & { request: ServerRequest } }
+  | { type: 'CloudServerRefused'; data: OfOrder & { code: string } }
+  | { type: 'CloudServerCreated'; data: OfOrder & { server: CloudRef } }
+  | { type: 'CloudMachineReached'; data: OfOrder & { contact: MachineContact } }
+  /** Also ends a quarantine. */
+  | { type: 'CloudMachineReady'; data: OfOrder }
+  | { type: 'CloudMachineQuarantined'; data: OfOrder & { at: string } }
+  | { type: 'CloudMachineGivenUp'; data: OfOrder }
+  | { type: 'CloudMachineDeleted'; data: OfOrder }
+  /** No unanswered call of this order has left a server behind. */
+  | { type: 'CloudOrderChecked'; data: OfOrder }
+  | { type: 'CloudAddressRequested'; data: { clusterId: string; at: string } }
+  | { type: 'CloudAddressReserved'; data: { clusterId: string; address: CloudAddress } }
+  | { type: 'CloudAddressMoving'; data: OfOrder }
+  | { type: 'CloudAddressMoved'; data: OfOrder }
+  | { type: 'CloudResourcesRemoved'; data: { clusterId: string } };
+
+export interface MachineOrder extends Ordered {
+  readonly status: 'ordered' | 'ready' | 'given-up' | 'deleted';
+  readonly request?: ServerRequest | undefined;
+  readonly server?: CloudRef | undefined;
+  /** The zones of the refused requests; an empty name where there was none. */
+  readonly refusedIn: readonly string[];
+  /** A call got no answer, so a server that no fact names may still appear. */
+  readonly doubtedAt?: string | undefined;
+  readonly contact?: MachineContact;
+  readonly quarantinedAt?: string | undefined;
+}
+
+export interface Holdings {
+  /** A deleted one stays only while it is doubted. */
+  readonly orders: readonly MachineOrder[];
+  /** Where the cluster may have a firewall, a key and the like. */
+  readonly places: readonly Pick<Ordered, 'provider' | 'accountId' | 'region'>[];
+  readonly addressRequestedAt?: string;
+  readonly address?: CloudAddress;
+  /** The order whose machine has the address. Absent while it moves. */
+  readonly addressAt?: string | undefined;
+}
+
+export const isWanted = ({ status }: MachineOrder): boolean => status === 'ordered' || status === 'ready';
+
+export const wantedOrder = ({ orders }: Holdings, machineId: string): MachineOrder | undefined =>
+  orders.find((order) => order.machineId === machineId && isWanted(order));
+
+/** The zone with the fewest of the cluster's machines, among those that have not refused this order. */
+export const emptiestZone = ({ orders }: Holdings, { refusedIn }: MachineOrder, zones: readonly string[]): string | undefined => {
+  const count = (zone: string): number => orders.filter((order) => isWanted(order) && order.request?.zone === zone).length;
+  return zones.filter((zone) => !refusedIn.includes(zone)).sort((one, other) => count(one) - count(other))[0];
+};
+
+const changeOf = (order: MachineOrder, { type, data }: HoldingsEvent): Partial<MachineOrder> => {
+  switch (type) {
+    case 'CloudServerRequested':
+      return { request: data.request, ...(order.request && { doubtedAt: data.request.at }) };
+    case 'CloudServerRefused':
+      return { request: undefined, server: undefined, refusedIn: [...order.refusedIn, order.request?.zone ?? ''] };
+    case 'CloudServerCreated':
+      return { server: data.server };
+    case 'CloudMachineReached':
+      return { contact: data.contact };
+    case 'CloudMachineReady':
+      return { status: 'ready', quarantinedAt: undefined };
+    case 'CloudMachineQuarantined':
+      return { quarantinedAt: data.at };
+    case 'CloudMachineGivenUp':
+      return { status: 'given-up', ...(order.request && !order.server && { doubtedAt: order.request.at }) };
+    case 'CloudMachineDeleted':
+      return { status: 'deleted' };
+    case 'CloudOrderChecked':
+      return { doubtedAt: undefined };
+    default:
+      return {};
+  }
+};
+
+export const evolveHoldings = (state: Holdings, event: HoldingsEvent): Holdings => {
+  switch (event.type) {
+    case 'CloudMachineOrdered': {
+      const { provider, accountId, region } = event.data;
+      const others = state.places.filter((place) => place.accountId !== accountId || place.region !== region);
+      const order: MachineOrder = { ...event.data, status: 'ordered', refusedIn: [] };
+      return { ...state, orders: [...state.orders, order], places: [...others, { provider, accountId, region }] };
+    }
+    case 'CloudAddressRequested':
+      return { ...state, addressRequestedAt: event.data.at };
+    case 'CloudAddressReserved':
+      return { ...state, address: event.data.address };
+    case 'CloudAddressMoving':
+      return { ...state, addressAt: undefined };
+    case 'CloudAddressMoved':
+      return { ...state, addressAt: event.data.orderId };
+    case 'CloudResourcesRemoved':
+      return { orders: state.orders, places: [] };
+    default: {
+      const orders = state.orders.map((order) => (order.orderId === event.data.orderId ? { ...order, ...changeOf(order, event) } : order));
+      return { ...state, orders: orders.filter(({ status, doubtedAt }) => status !== 'deleted' || doubtedAt !== undefined) };
+    }
+  }
+};
+
+export const HOLDINGS_FOLD: StateFold<Holdings> = {
+  name: 'cloud-holdings',
+  shape: 1,
+  initial: { orders: [], places: [] },
+  evolve: (state, fact) => evolveHoldings(state, fact as unknown as HoldingsEvent),
+};
+
+export const HOLDINGS_FACT_TYPES: Readonly<Record<HoldingsEvent['type'], true>> = {
+  ...{ CloudMachineOrdered: true, CloudServerRequested: true, CloudServerRefused: true, CloudServerCreated: true, CloudOrderChecked: true },
+  ...{ CloudMachineReached: true, CloudMachineReady: true, CloudMachineQuarantined: true, CloudMachineGivenUp: true, CloudMachineDeleted: true },
+  ...{ CloudAddressRequested: true, CloudAddressReserved: true, CloudAddressMoving: true, CloudAddressMoved: true, CloudResourcesRemoved: true },
+};

@@ -1,0 +1,71 @@
+import { setTimeout as delay } from 'node:timers/promises';
+import { CloudRefused, clusterIdOfMachine, isWanted, MachineGone, type MachineOrder } from '@holdfast/domain';
+import { SharedRuns, timestamp, waitSince, type CloudParts } from './cloud-parts.js';
+import { about } from './holdings-ledger.js';
+import { siteName } from './labels.js';
+
+/** How long a caller waits for the cloud to confirm what the facts already say. */
+const CONFIRM_MS = 2_000;
+
+/** Orders each cluster's floating address, and moves it. */
+export class FloatingAddresses {
+  private readonly reserving = new SharedRuns<string>();
+  /** The last move of each cluster, while it runs. */
+  private readonly moves = new Map<string, { readonly orderId: string; readonly done: Promise<void> }>();
+
+  constructor(private readonly parts: CloudParts) {}
+
+  reserve(clusterId: string): Promise<string> {
+    return this.reserving.run(clusterId, () => this.order(clusterId));
+  }
+
+  /** @param requireCurrent throws if the caller has been superseded, since a cloud takes no fencing token */
+  async point(order: MachineOrder, requireCurrent: () => Promise<void>): Promise<void> {
+    const clusterId = clusterIdOfMachine(order.machineId);
+    const { addressAt } = await this.parts.ledger.read(clusterId);
+    const before = this.moves.get(clusterId);
+    const move = (): Promise<void> => requireCurrent().then(() => this.move(clusterId, order));
+    // One at a time, or an abandoned move could overtake its successor.
+    const done = before?.orderId === order.orderId ? before.done : (before?.done.then(move, move) ?? move());
+    const forget = (): void => void (this.moves.get(clusterId)?.done === done && this.moves.delete(clusterId));
+    this.moves.set(clusterId, { orderId: order.orderId, done });
+    done.then(forget, forget);
+    if (addressAt !== order.orderId || (before !== undefined && before.orderId !== order.orderId)) return done;
+    const confirmed = done.catch((error: unknown) => this.parts.warn(error, `The cloud did not confirm that ${order.name} has the floating address.`));
+    await Promise.race([confirmed, delay(CONFIRM_MS, undefined, { ref: false })]);
+  }
+
+  private async move(clusterId: string, order: MachineOrder): Promise<void> {
+    const { ledger, accounts } = this.parts;
+    const { address } = await ledger.change(clusterId, ({ addressAt }) =>
+      addressAt === undefined || addressAt === order.orderId ? undefined : { type: 'CloudAddressMoving', data: about(order) },
+    );
+    if (address === undefined || order.server === undefined) throw new MachineGone(`The cluster of ${order.name} has no floating address any more.`);
+    await (await accounts.open(order.accountId)).pointAddress(address, order.server);
+    await ledger.change(clusterId, ({ addressAt }) => (addressAt === order.orderId ? undefined : { type: 'CloudAddressMoved', data: about(order) }));
+  }
+
+  private async order(clusterId: string): Promise<string> {
+    const { ledger, accounts, secrets, time } = this.parts;
+    const before = await ledger.read(clusterId);
+    if (before.address !== undefined) return before.address.address;
+    // Always the same machine, since an address without labels is found by it.
+    const first = before.orders.find((order) => isWanted(order) && order.server !== undefined);
+    if (first?.server === undefined) throw new MachineGone(`Cluster ${clusterId} has no machine that could take a floating address.`);
+    const cloud = await accounts.open(first.accountId);
+    if (before.addressRequestedAt !== undefined) await waitSince(time, before.addressRequestedAt, cloud.lagMs);
+    await ledger.advance(first, () => ({ type: 'CloudAddressRequested', data: { clusterId, at: timestamp(time) } }));
+    const address = await cloud.reserveAddress(await siteName(secrets, clusterId, first.region), first.server).catch(withAdvice);
+    const { address: kept } = await ledger.change(clusterId, (now) =>
+      now.address === undefined && now.orders.some(isWanted) ? { type: 'CloudAddressReserved', data: { clusterId, address } } : undefined,
+    );
+    if (kept?.id !== address.id) await cloud.remove(address);
+    if (kept === undefined) throw new MachineGone(`The machines of cluster ${clusterId} were destroyed meanwhile.`);
+    return kept.address;
+  }
+}
+
+const withAdvice = (error: unknown): never => {
+  if (!(error instanceof CloudRefused) || error.code !== 'cloud-quota-reached') throw error;
+  throw new CloudRefused(error.code, `No floating address could be reserved. ${error.message} With --endpoint machine, a cluster needs none.`);
+};

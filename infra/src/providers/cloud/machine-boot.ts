@@ -1,0 +1,91 @@
+import { isIPv4 } from 'node:net';
+import { setTimeout as delay } from 'node:timers/promises';
+import { CloudRefused, MachineUnreachable, type CloudServer, type MachineContact, type MachineOrder } from '@holdfast/domain';
+import { quoteForShell } from '../debian/transport.js';
+import { askHost, reaching, tellHost } from '../ssh/hosts.js';
+import { MAKE_HOST_KEY, NO_PRIVATE_ADDRESS, SET_UP_NETWORK, USE_HOST_KEY } from './boot-scripts.js';
+import type { CloudParts } from './cloud-parts.js';
+import { about } from './holdings-ledger.js';
+import { ensureKey, firstHostKeyReference } from './machine-keys.js';
+import type { MachineLinks } from './machine-links.js';
+
+export interface BootLimits {
+  readonly bootMs: number;
+  /** An image's sshd may start with its own key before cloud-init has replaced it. */
+  readonly wrongKeyMs: number;
+}
+
+const LIMITS: BootLimits = { bootMs: 10 * 60_000, wrongKeyMs: 2 * 60_000 };
+const ASK_MS = 60_000;
+const LOOK_EVERY_MS = 500;
+
+/** Takes a server that has just got power to a machine that is ready. Can be repeated from any point. */
+export class MachineBoot {
+  constructor(
+    private readonly parts: CloudParts,
+    private readonly links: MachineLinks,
+    private readonly limits: BootLimits = LIMITS,
+  ) {}
+
+  async complete(order: MachineOrder, server: CloudServer): Promise<void> {
+    const { ledger, secrets } = this.parts;
+    const contact = await this.patiently(order, () => this.pinHostKey(order, server));
+    await this.patiently(order, () => this.setUpNetwork(order, server, contact));
+    await ledger.advance(order, (now) => (now.status === 'ready' && !now.quarantinedAt ? undefined : { type: 'CloudMachineReady', data: about(order) }));
+    await secrets.destroy(firstHostKeyReference(order));
+  }
+
+  /** The key from the user data verifies the first contact. It is accepted until the machine was reached with its own. */
+  private async pinHostKey(order: MachineOrder, { id, publicAddress = '', privateAddress = '' }: CloudServer): Promise<MachineContact> {
+    const { ledger, secrets } = this.parts;
+    if (!isIPv4(publicAddress) || !isIPv4(privateAddress)) {
+      throw new CloudRefused('cloud-request-refused', `Server ${id} of ${order.name} lacks a public or a private IPv4 address. Replace the node.`);
+    }
+    const transport = this.links.connect(order, publicAddress, async () => {
+      const { status, contact } = await ledger.advance(order);
+      return [contact?.hostKey, status === 'ordered' ? (await ensureKey(secrets, firstHostKeyReference(order))).fingerprint : undefined];
+    });
+    try {
+      const said = await tellHost(transport, `Creating the host key of ${order.name}`, { script: MAKE_HOST_KEY, timeoutMs: this.limits.bootMs });
+      const hostKey = /^SHA256:[A-Za-z0-9+/]{43}$/m.exec(said)?.[0];
+      if (hostKey === undefined) throw new Error(`The machine of ${order.name} did not print the fingerprint of its new host key.`);
+      const contact = { publicAddress, privateAddress, hostKey };
+      await ledger.advance(order, (now) =>
+        now.contact?.publicAddress === publicAddress ? undefined : { type: 'CloudMachineReached', data: { ...about(order), contact } },
+      );
+      await tellHost(transport, `Replacing the host key of ${order.name}`, { script: USE_HOST_KEY, timeoutMs: ASK_MS });
+      return contact;
+    } finally {
+      await transport.close();
+    }
+  }
+
+  private async setUpNetwork(order: MachineOrder, { privateInterface, secondAddress = '' }: CloudServer, contact: MachineContact): Promise<void> {
+    const { machine, transport } = this.links.to(order, contact);
+    await machine.ensureSoftware('nftables', 'any');
+    const anchor = (await this.parts.accounts.open(order.accountId)).hasAnchorAddress ? 'yes' : '';
+    const { mac = '', range = '', gateway = '' } = privateInterface ?? {};
+    const settings = { public: contact.publicAddress, private: contact.privateAddress, second: secondAddress, anchor, mac, range, gateway };
+    const args = Object.entries(settings).map(([name, value]) => `${name}=${quoteForShell([value])}`);
+    const { exitCode, stderr } = await askHost(transport, { script: SET_UP_NETWORK, args, timeoutMs: ASK_MS });
+    const said = stderr.trim().slice(-2000);
+    if (exitCode === NO_PRIVATE_ADDRESS) throw new MachineUnreachable(said);
+    if (exitCode !== 0) throw new Error(`The network of ${order.name} could not be set up (exit code ${exitCode}): ${said}`);
+  }
+
+  /** Repeats the work while the machine is unreachable. One that never comes up ends the operation, since it is billed meanwhile. */
+  private async patiently<T>(order: MachineOrder, work: () => Promise<T>): Promise<T> {
+    for (const began = performance.now(); ; await delay(LOOK_EVERY_MS)) {
+      await this.parts.ledger.advance(order);
+      try {
+        return await reaching(order.machineId, work);
+      } catch (error) {
+        if (!(error instanceof MachineUnreachable)) throw error;
+        const limitMs = error.code === 'host-key-changed' ? this.limits.wrongKeyMs : this.limits.bootMs;
+        if (performance.now() - began < limitMs) continue;
+        const remedy = 'Check that the workers can connect directly to port 22 of public addresses, and try again.';
+        throw new CloudRefused('cloud-request-refused', `The machine of ${order.name} was not ready after ${limitMs / 1000} s. ${error.message} ${remedy}`);
+      }
+    }
+  }
+}

@@ -1,0 +1,13 @@
+import { newestFirst } from '../debian/debian-software.js';
+import { makerOffers } from '../debian/maker-sources.js';
+import { recipeOf, type PackageSettings } from '../debian/package-recipes.js';
+
+const CODE_NAMES: Readonly<Record<number, string>> = { 12: 'bookworm', 13: 'trixie' };
+
+/** What a new machine can install, by the recipes: before a deployment there is no machine to ask. */
+export const cloudSoftwareVersions = (software: string, { recipes, makerSources }: PackageSettings, debianRelease: number): string[] => {
+  const [recipe, release] = [recipeOf(recipes, software), CODE_NAMES[debianRelease]];
+  if (recipe === undefined || release === undefined) return [];
+  const ofMaker = makerOffers(recipe, { system: 'debian', release, architecture: 'amd64' }, makerSources).flatMap(({ versions }) => versions);
+  return newestFirst([...ofMaker, ...(recipe.inDebian?.[release] ?? [])]);
+};

@@ -1,0 +1,4 @@
+import { openDigitalOcean } from '@holdfast/infra/providers/digitalocean';
+import { describeOrders } from '../orders.contract.js';
+
+describeOrders('digitalocean', openDigitalOcean);

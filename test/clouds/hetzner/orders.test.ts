@@ -1,0 +1,4 @@
+import { openHetzner } from '@holdfast/infra/providers/hetzner';
+import { describeOrders } from '../orders.contract.js';
+
+describeOrders('hetzner', openHetzner);

@@ -1,0 +1,4 @@
+import { openHetzner } from '@holdfast/infra/providers/hetzner';
+import { describeProvider } from '../provider.contract.js';
+
+describeProvider('hetzner', openHetzner);
