@@ -13,6 +13,7 @@ import { whilePrimaryLives } from './lib/lost-node.js';
 import { cancellationSignal } from './lib/poll.js';
 import { disconnectPool } from './lib/pool.js';
 import { withClusterName } from './lib/named-fixes.js';
+import { reversePortOf } from './lib/reverse-port.js';
 
 export interface MigrationPorts {
   readonly migrations: MigrationReadings;
@@ -291,7 +292,8 @@ const migrationJobOf = async (
   ]);
   const { method = 'live', databases = migration.source.databases, address } = migration.validation ?? {};
   const source = { ...migration.source, databases, password, ...(authority !== undefined && { authority }), ...(address !== undefined && { address }) };
-  return { migrator, migration, name: cluster.name, job: { ...parts, ...open.fencing, id: migrationIdOf(migration), source, target, replicas: replicas.flatMap((node) => node ?? []), reversePassword, method } };
+  const reverse = { reversePassword, reversePort: reversePortOf(cluster) };
+  return { migrator, migration, name: cluster.name, job: { ...parts, ...open.fencing, id: migrationIdOf(migration), source, target, replicas: replicas.flatMap((node) => node ?? []), ...reverse, method } };
 };
 
 /** Records the attempt's fencing token on the node's machine, which ends and refuses the commands of earlier attempts. */

@@ -118,6 +118,8 @@ export interface MigrationTraits {
   readonly hasTables: boolean;
   /** Whether the method `fast` can copy a source's files. */
   readonly copiesFiles: boolean;
+  /** Reverse replication needs a port besides the server's. */
+  readonly hasRelay?: true;
   /** Whether replicas get the fence of a cut-over too, so that a failover must lift it. */
   readonly isFenceReplicated: boolean;
   /** Whether the way back gives the source a login that can read the whole cluster. */

@@ -17,7 +17,7 @@ const REDIS_TRAITS: EngineTraits = {
   client: clientOf('redis'),
   parameters: PARAMETERS,
   tuning: TUNING,
-  migration: { protocol: 'redis', hasTables: false, copiesFiles: false, isFenceReplicated: false, wayBackTrustsSource: false },
+  migration: { protocol: 'redis', hasTables: false, copiesFiles: false, hasRelay: true, isFenceReplicated: false, wayBackTrustsSource: false },
   syncCommitSurvivesFailover: false,
   countsLogBytes: true,
   backupsTakeLocks: false,
