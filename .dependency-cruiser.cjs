@@ -126,9 +126,9 @@ module.exports = {
     },
     {
       name: 'adapters-apart',
-      comment: 'Adapters do not know each other, so that each can be exchanged; they share only the folders of SHARED_INFRA. `storage` chooses between the event stores.',
+      comment: 'Adapters do not know each other, so that each can be exchanged; they share only the folders of SHARED_INFRA. `storage` chooses between the event stores, `cloud-accounts` between the clouds.',
       severity: 'error',
-      from: { path: ADAPTER, pathNot: '^infra/src/storage/' },
+      from: { path: ADAPTER, pathNot: '^infra/src/(storage/|cloud-accounts/index\\.ts)' },
       to: { path: '^infra/src/', pathNot: [`^infra/src/$1/`, `^infra/src/(${SHARED_INFRA.join('|')})/`] },
     },
     {

@@ -3,7 +3,10 @@ import type { AlertEvent } from './alert/alerts.state.js';
 import type { ProposalEvent } from './approval/proposals.js';
 import type { BackupEvent } from './backup/backups.state.js';
 import type { DefaultRepositoryEvent } from './backup/default-repository.js';
+import type { CloudAccountEvent } from './cloud/accounts.js';
+import { HOLDINGS_FACT_TYPES } from './cloud/holdings.js';
 import type { ClusterEvent, CredentialsRevealed } from './cluster/cluster.events.js';
+import type { CostEvent } from './cloud/monthly-limit.js';
 import type { DnsEvent } from './cluster/dns-name.js';
 import type { SqlAccessEvent } from './cluster/sql-objects.js';
 import type { HealthEvent } from './health/node-health.js';
@@ -14,10 +17,10 @@ import type { OperationEvent } from './operation/operation.state.js';
 import type { ProjectEvent, SessionEvent } from './people/people.js';
 import type { ControlPlaneRecovered } from './ports/provider.js';
 
-type FactType = SqlAccessEvent['type'] | TerminalEvent['type'] | AlertEvent['type'] | AlertSettingsEvent['type'] | AuditEvent['type'] | ProposalEvent['type'] | BackupEvent['type'] | ClusterEvent['type'] | CredentialsRevealed['type'] | OperationEvent['type'] | HostEvent['type'] | HealthEvent['type'] | MachineEvent['type'] | TokenEvent['type'] | ControlPlaneRecovered['type'];
+type FactType = CostEvent['type'] | SqlAccessEvent['type'] | TerminalEvent['type'] | AlertEvent['type'] | AlertSettingsEvent['type'] | AuditEvent['type'] | ProposalEvent['type'] | BackupEvent['type'] | ClusterEvent['type'] | CredentialsRevealed['type'] | OperationEvent['type'] | HostEvent['type'] | HealthEvent['type'] | MachineEvent['type'] | TokenEvent['type'] | ControlPlaneRecovered['type'];
 
 /** The compiler finds a type that is missing here. */
-const TYPES: Readonly<Record<FactType | DnsEvent['type'] | DefaultRepositoryEvent['type'] | ProjectEvent['type'] | SessionEvent['type'], true>> = {
+const TYPES: Readonly<Record<FactType | CloudAccountEvent['type'] | DnsEvent['type'] | DefaultRepositoryEvent['type'] | ProjectEvent['type'] | SessionEvent['type'], true>> = {
   ...{ AuditExported: true, AuditVerificationFailed: true, ProposalMade: true, ProposalApproved: true, ApprovalVoided: true, ProposalRejected: true, ProposalWithdrawn: true, FourEyesTurnedOn: true, FourEyesTurnedOff: true },
   ...{ CredentialsRotated: true, CredentialsRetired: true, ExtensionsChanged: true, NodeTuned: true, ClusterRetuned: true },
   ...{ ChangeCaptureEnabled: true, ChangeCaptureDisabled: true, CaptureSlotDropped: true },
@@ -48,6 +51,8 @@ const TYPES: Readonly<Record<FactType | DnsEvent['type'] | DefaultRepositoryEven
   ...{ BackupStarted: true, BackupTaken: true, BackupVerified: true, BackupDeleted: true, BackupPurged: true, BackupDownloaded: true, RestoreStarted: true },
   ...{ BackupScheduleChanged: true, RepositoryLoginChanged: true, RepositoryForgotten: true, BackupsRetained: true, RetentionDayCounted: true, BackupKeysDestroyed: true },
   ...{ BackupInspected: true, BackupInspectionEnded: true, DefaultRepositorySet: true, DefaultRepositoryRemoved: true },
+  ...{ CloudAccountAdded: true, CloudAccountRotated: true, CloudAccountRemoved: true, CloudResourceReleased: true },
+  ...{ MonthlyLimitSet: true, MonthlyLimitRemoved: true, CostReserved: true },
   ...{ TokenCreated: true, TokenRevoked: true },
   ...{ ProjectCreated: true, MemberInvited: true, InvitationAccepted: true, ServiceAccountCreated: true, MemberRoleChanged: true, MemberRemoved: true },
   ...{ SignInLinkCreated: true, SessionStarted: true, SessionSwitched: true, SessionEnded: true },
@@ -55,7 +60,7 @@ const TYPES: Readonly<Record<FactType | DnsEvent['type'] | DefaultRepositoryEven
 };
 
 /** Every type of fact that this version records. A store may hold others, of newer versions. */
-export const FACT_TYPES: readonly string[] = Object.keys(TYPES);
+export const FACT_TYPES: readonly string[] = Object.keys({ ...TYPES, ...HOLDINGS_FACT_TYPES });
 
 /** What happens to the audit, in stream `audit-{project}`. A verification covers all projects, and is recorded in the stream of the default project. */
 export type AuditEvent =

@@ -2,16 +2,19 @@ import { randomBytes, randomUUID } from 'node:crypto';
 import { createApi, TemporalUnavailable, type ApiDependencies } from '@holdfast/api';
 import { SecretNotFound } from '@holdfast/domain';
 import { ApiTokens, DeviceLogins, Members, RecordedResponses, Sessions, type NewToken } from '@holdfast/infra/access';
+import { openCloudAccounts } from '@holdfast/infra/cloud-accounts';
 import { PostgresEventStore } from '@holdfast/infra/event-store-postgres';
 import { readLastCheckpoint } from '@holdfast/infra/audit';
 import { CallFailed } from '@holdfast/infra/relay';
 import { ProjectChannels } from '@holdfast/infra/notifiers';
+import { CloudInventory } from '@holdfast/infra/providers/cloud';
 import { AlertTables, AuditTrail, NodeSamples, PostgresMigrationReadings, PostgresReadModels } from '@holdfast/infra/read-models';
 import { PostgresSecrets } from '@holdfast/infra/secrets';
 import { checkTables } from '@holdfast/infra/migrations';
 import { runProjector } from '@holdfast/projector';
 import type { OperationWorkflowInput } from '@holdfast/workflows/contracts';
 import { pino } from 'pino';
+import type { TestCloud } from '../clouds/server/types.js';
 import { NO_REPOSITORIES } from '../support/no-repositories.js';
 import { eventually } from '../support/api-client.js';
 import { startEventStoreServer, type EventStoreServer } from '../support/event-store-server.js';
@@ -33,6 +36,7 @@ export interface Reply {
 /** What the local machines of these tests can get. */
 export const AVAILABLE_VERSIONS = ['18', '15'];
 export const PASSWORD = 'p@ss/word';
+export const SECRETS_KEY = randomBytes(32);
 
 /** The API on a real event store, without Temporal: its door is closed, and starts are only counted. */
 export class ApiHarness {
@@ -55,11 +59,12 @@ export class ApiHarness {
     this.facts = new ClusterFacts(store);
   }
 
-  static async open(changes: Partial<ApiDependencies> = {}): Promise<ApiHarness> {
+  /** @param cloud the only cloud that the API reaches */
+  static async open(changes: Partial<ApiDependencies> = {}, cloud?: ReachableCloud): Promise<ApiHarness> {
     const server = await startEventStoreServer();
     const store = PostgresEventStore.connect(server.url);
     try {
-      return await ApiHarness.openOn(server, store, changes);
+      return await ApiHarness.openOn(server, store, { ...cloudsOn(store, cloud), ...changes });
     } catch (error) {
       await store.close();
       await server.stop();
@@ -67,7 +72,7 @@ export class ApiHarness {
     }
   }
 
-  private static async openOn(server: EventStoreServer, store: PostgresEventStore, changes: Partial<ApiDependencies>): Promise<ApiHarness> {
+  private static async openOn(server: EventStoreServer, store: PostgresEventStore, changes: Partial<ApiDependencies> & CloudPorts): Promise<ApiHarness> {
     const tokens = new ApiTokens(store);
     // On a busy machine a server that has just started may take longer than a connection waits.
     await eventually('the tables are there', SEEN_MS, () => store.migrate().then(() => true));
@@ -138,7 +143,19 @@ const createToken = async (tokens: ApiTokens, wish: NewToken): Promise<{ id: str
   return created;
 };
 
-const closedOutside = (store: PostgresEventStore, tokens: ApiTokens): Omit<ApiDependencies, 'logger' | 'startWorkflow'> => ({
+type ReachableCloud = Pick<TestCloud, 'endpoint' | 'time'>;
+type CloudPorts = Pick<ApiDependencies, 'clouds' | 'cloudAccounts'>;
+
+const cloudsOn = (store: PostgresEventStore, cloud: ReachableCloud | undefined): CloudPorts => {
+  // Never a vendor's own endpoint.
+  const endpoint = cloud?.endpoint ?? 'http://127.0.0.1:0';
+  const settings = { endpoints: { hetzner: endpoint, digitalocean: endpoint, aws: endpoint }, debianRelease: 13 };
+  const secrets = new PostgresSecrets(store.pool, SECRETS_KEY);
+  const clouds = openCloudAccounts({ store, pool: store.pool }, secrets, { clouds: settings }, cloud?.time);
+  return { clouds, cloudAccounts: { ...clouds, inventory: new CloudInventory(store, secrets) } };
+};
+
+const closedOutside = (store: PostgresEventStore, tokens: ApiTokens): Omit<ApiDependencies, 'logger' | 'startWorkflow' | keyof CloudPorts> => ({
   store,
   tokens,
   members: new Members(store),
@@ -157,7 +174,7 @@ const closedOutside = (store: PostgresEventStore, tokens: ApiTokens): Omit<ApiDe
       return PASSWORD;
     },
   },
-  alerts: { tables: new AlertTables(store.pool), channels: new ProjectChannels(new PostgresSecrets(store.pool, randomBytes(32)), ['127.0.0.1']) },
+  alerts: { tables: new AlertTables(store.pool), channels: new ProjectChannels(new PostgresSecrets(store.pool, SECRETS_KEY), ['127.0.0.1']) },
   backups: NO_REPOSITORIES,
   nodes: { samples: new NodeSamples(store.pool), workers: { call: () => Promise.reject(new CallFailed('There is no worker.')), close: async () => undefined }, terminals: { providers: ['docker', 'ssh'], forOperators: false } },
   versionSources: { local: async (software: string) => (software === 'mariadb' ? ['10.11'] : AVAILABLE_VERSIONS) },

@@ -50,7 +50,7 @@ const valueOf = ({ name, text }: Default): string => {
 
 /** A valid value that differs from this one. */
 const otherThan = (value: string): string => {
-  if (/^\d+$/.test(value)) return String(Number(value) + 1);
+  if (/^\d+$/.test(value)) return String(Number(value) - 1);
   if (value.includes(',')) return 'none';
   return { yes: 'no', no: 'yes', operations: 'alerts' }[value] ?? `${value}2`;
 };

@@ -1,5 +1,6 @@
 // How Holdfast reads what people type and bring: see docs/reference/input.md. The API, the command line and the dashboard all import this.
 export * from './addresses.js';
+export * from './cloud-credentials.js';
 export * from './command-name.js';
 export * from './connection-url.js';
 export * from './json-depth.js';

@@ -31,7 +31,8 @@ describe('where state lies', () => {
 
 describe('lists of providers and parts', () => {
   it('hold everything by default, and nothing for none', () => {
-    expect(readConfiguration({ HOLDFAST_PARTS: 'none' }, '/')).toMatchObject({ providers: ['local', 'docker', 'ssh'], parts: [] });
+    const providers = ['local', 'docker', 'ssh', 'hetzner', 'digitalocean', 'aws'];
+    expect(readConfiguration({ HOLDFAST_PARTS: 'none' }, '/')).toMatchObject({ providers, parts: [] });
   });
   it('hold what is listed', () => {
     expect(readConfiguration({ HOLDFAST_PROVIDERS: 'ssh, docker', HOLDFAST_PARTS: 'worker' }, '/')).toMatchObject({ providers: ['ssh', 'docker'], parts: ['worker'] });

@@ -4,6 +4,7 @@ import { homedir } from 'node:os';
 import { dirname, isAbsolute, join, resolve } from 'node:path';
 import type { MakerSourcePolicy } from '@holdfast/domain';
 import { readDuration, splitList, switchOf } from '@holdfast/domain/grammar';
+import { ISOLATED_PROVIDERS, readCloudSettings, type CloudSettings } from './clouds.js';
 import { readDnsSettings, type DnsSettings } from './dns.js';
 import { asOwnerOfHome, readHomeFile } from './key-file.js';
 import { isInstalledPackage, userDataDirectory } from './installed-package.js';
@@ -66,6 +67,7 @@ export interface Configuration {
   /** The only networks from which a cluster may get an address that moves. Empty: no such limit. */
   readonly addressNetworks: readonly string[];
   readonly dns: DnsSettings | undefined;
+  readonly clouds: CloudSettings;
   /** Whether, and from where, hosts get the package sources of engines' makers. */
   readonly makerSources: MakerSourcePolicy;
   /** The providers on whose nodes terminals may be opened, and whether by callers to whom a shell gives more than they have; see docs/explanation/security.md. */
@@ -159,15 +161,16 @@ export const readConfiguration = (given: NodeJS.ProcessEnv, repository: string):
     notifications: { reports: env['HOLDFAST_NOTIFY'] ? someOf('HOLDFAST_NOTIFY', env, ['alerts', 'operations']) : ['operations'], channelNetworks: networks('HOLDFAST_CHANNEL_NETWORKS', env), ...webhook(env), ...mail(env) },
     monitoring: monitoring(env),
     shutdownGraceMs: shutdownGraceSeconds(env) * 1000,
-    providers: someOf('HOLDFAST_PROVIDERS', env, ['local', 'docker', 'ssh']),
+    providers: someOf('HOLDFAST_PROVIDERS', env, ['local', ...ISOLATED_PROVIDERS]),
     parts: someOf('HOLDFAST_PARTS', env, ['api', 'worker', 'projector']),
     trustedProxies: listOf(env['HOLDFAST_TRUSTED_PROXIES']),
     migrationNetworks: networks('HOLDFAST_MIGRATION_NETWORKS', env),
     addressNetworks: networks('HOLDFAST_ADDRESS_NETWORKS', env),
     dns: readDnsSettings(env, ConfigurationError),
+    clouds: readCloudSettings(env, ConfigurationError),
     makerSources: { isAllowed: yesOrNo('HOLDFAST_MAKER_SOURCES', env, true), ...packageMirror(env), ...mirrorKey(env) },
     terminals: {
-      providers: listOf(env['HOLDFAST_TERMINALS']).length > 0 ? someOf('HOLDFAST_TERMINALS', env, ['local', 'docker', 'ssh']) : ['docker', 'ssh'],
+      providers: listOf(env['HOLDFAST_TERMINALS']).length > 0 ? someOf('HOLDFAST_TERMINALS', env, ['local', ...ISOLATED_PROVIDERS]) : ISOLATED_PROVIDERS,
       forOperators: yesOrNo('HOLDFAST_TERMINALS_FOR_OPERATORS', env, false),
     },
   };
@@ -390,7 +393,7 @@ export const firstClosedFolder = (folder: string, probe: PlaceProbe = SYSTEM): s
 };
 
 /** The beginning of a command that acts in a project. */
-const PROJECT_COMMAND = /\.\/holdfast (?=(?:access|alerts|audit|backups|clusters|credentials|dump|facts|members|migrations|nodes|operations|proposals|psql|service-accounts|tokens)\b)/g;
+const PROJECT_COMMAND = /\.\/holdfast (?=(?:access|accounts|alerts|audit|backups|catalogue (?:regions|sizes)|clusters|costs|credentials|dump|facts|members|migrations|nodes|operations|proposals|psql|service-accounts|tokens)\b)/g;
 
 /** Adds `--project` to the commands that a text suggests. Without it, they would act on a cluster of the same name in the reader's own project. */
 export const withCommandsIn = (project: string, text: string): string => text.replace(PROJECT_COMMAND, (start) => `${start}--project ${project} `);

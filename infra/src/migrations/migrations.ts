@@ -295,4 +295,17 @@ export const MIGRATIONS: readonly Migration[] = [
     breaksOlderPrograms: false,
     sql: 'alter table node_health.readings add column if not exists is_disk_short boolean, add column if not exists disk jsonb',
   },
+  // The clouds' regions, sizes and prices: see infra/src/cloud-accounts. Not jsonb, so that a cached answer keeps the order of its members.
+  {
+    breaksOlderPrograms: false,
+    sql: `
+      create schema clouds;
+      create table clouds.catalogue (
+        account_id text not null,
+        question text not null,
+        answer json not null,
+        refresh_at timestamptz not null,
+        primary key (account_id, question)
+      );`,
+  },
 ];

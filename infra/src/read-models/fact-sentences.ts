@@ -1,10 +1,14 @@
 // What each fact means, as a sentence for the audit. Sentences are made when they are read, so their wording can change freely.
+import { showMoney, type CostEvent } from '@holdfast/domain';
 import type {
   AlertEvent, AlertSettingsEvent, AuditEvent, BackupEvent, ClusterEvent, ControlPlaneRecovered, CredentialsRevealed, DomainEvent, HealthEvent, HostEvent, MachineEvent, OperationEvent, ProjectEvent,
-  DefaultRepositoryEvent, DnsEvent, ProposalEvent, SessionEvent, SqlAccessEvent, TerminalEvent, TokenEvent,
+  CloudAccountEvent, DefaultRepositoryEvent, DnsEvent, ProposalEvent, SessionEvent, SqlAccessEvent, TerminalEvent, TokenEvent,
 } from '@holdfast/domain';
+import { OF_HOLDINGS } from './holdings-sentences.js';
 
 type Known =
+  | CostEvent
+  | CloudAccountEvent
   | AlertEvent | AlertSettingsEvent | BackupEvent | ClusterEvent | ControlPlaneRecovered | CredentialsRevealed | HealthEvent | HostEvent | MachineEvent | OperationEvent
   | TerminalEvent | TokenEvent | AuditEvent | ProjectEvent | SessionEvent | ProposalEvent | DefaultRepositoryEvent | DnsEvent | SqlAccessEvent;
 
@@ -258,4 +262,17 @@ const OF_SQL: Sentences = {
   QueryCancelRequested: ({ queryId }, { node }) => `Cancelling the query ${queryId} on ${node} was requested`,
 };
 
-const SENTENCES: Sentences = { ...OF_ALERTS, ...OF_SQL, ...OF_MIGRATIONS, ...OF_PEOPLE, ...OF_CLUSTERS, ...OF_NODES, ...OF_OPERATIONS, ...OF_BACKUPS, ...OF_INSTALLATION };
+const OF_CLOUDS: Sentences = {
+  MonthlyLimitSet: ({ perMonthMicros, currency }) => `The monthly limit was set to ${showMoney(perMonthMicros, currency)}`,
+  MonthlyLimitRemoved: ({ currency }) => `The monthly limit in ${currency} was removed`,
+  CostReserved: ({ name, perMonthMicros, currency }) => `${showMoney(perMonthMicros, currency)} of the monthly limit was reserved for ${name}`,
+  CloudAccountAdded: ({ name, provider }) => `Cloud account ${name} at ${provider} was added`,
+  CloudAccountRotated: ({ name }) => `The credentials of cloud account ${name} were replaced`,
+  CloudAccountRemoved: ({ name }) => `Cloud account ${name} was removed`,
+  CloudResourceReleased: ({ name, resource }) => `Deleting the ${resource.kind} ${resource.name} (${resource.id}) from cloud account ${name} was requested`,
+};
+
+const SENTENCES: Sentences = {
+  ...{ ...OF_CLOUDS, ...OF_HOLDINGS, ...OF_ALERTS, ...OF_SQL, ...OF_MIGRATIONS, ...OF_PEOPLE },
+  ...{ ...OF_CLUSTERS, ...OF_NODES, ...OF_OPERATIONS, ...OF_BACKUPS, ...OF_INSTALLATION },
+};

@@ -1,8 +1,10 @@
-import type { BackupReadings, BackupRepositories, ClusterReadings, EventStore, FactMetadata, HostCheck, MigrationReadings, Position, RegisteredHost, Secrets } from '@holdfast/domain';
+import type { BackupReadings, BackupRepositories, CloudAccounts, CloudCatalogue, ClusterReadings, EventStore, FactMetadata, HostCheck, MigrationReadings, Position, RegisteredHost, Secrets } from '@holdfast/domain';
 import type { ApiTokens, DeviceLogins, Members, RecordedResponses, Sessions } from '@holdfast/infra/access';
 import type { Checkpoint } from '@holdfast/infra/audit';
+import type { Clouds } from '@holdfast/infra/cloud-accounts';
 import type { OidcSettings } from '@holdfast/infra/configuration';
 import type { ProjectChannels } from '@holdfast/infra/notifiers';
+import type { CloudInventory } from '@holdfast/infra/providers/cloud';
 import type { AlertTables, AuditTrail, OperationCount, ReadModelName, NodeSamples } from '@holdfast/infra/read-models';
 import type { RelayCaller } from '@holdfast/infra/relay';
 import type { Logger } from 'pino';
@@ -68,6 +70,9 @@ export interface ApiDependencies {
   readonly temporal: TemporalGateway;
   /** The list of workflows in Temporal's web UI, if its address is known. */
   readonly temporalWorkflowsUrl?: string | undefined;
+  readonly clouds: { readonly accounts: CloudAccounts; readonly catalogue: CloudCatalogue };
+  /** The same, with what the routes of accounts need to change them. */
+  readonly cloudAccounts: Clouds & { readonly inventory: CloudInventory };
   readonly hosts: HostGateway;
   readonly hostAddresses?: HostAddresses;
   /** The only networks from which a cluster may get an address. Empty or absent: no such limit. */

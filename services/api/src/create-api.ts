@@ -24,6 +24,7 @@ import { API_DEPENDENCIES, EVENT_STORE, HOST_GATEWAY, READ_MODELS, SECRETS, TEMP
 import { AuditModule } from './audit/audit.module.js';
 import { BackupsModule } from './backups/backups.module.js';
 import { CatalogueModule } from './catalogue/catalogue.module.js';
+import { CloudAccountsModule } from './cloud-accounts/cloud-accounts.module.js';
 import { ClustersModule } from './clusters/clusters.module.js';
 import { EventFeed } from './facts/event-stream.js';
 import { FactsModule } from './facts/facts.module.js';
@@ -205,6 +206,7 @@ class ApiModule {
         AlertsModule,
         AuditModule,
         ProposalsModule,
+        CloudAccountsModule,
         ...[ClustersModule, OperationsModule, BackupsModule, MigrationsModule, HostsModule, MachinesModule, CatalogueModule, FactsModule, TokensModule, CodecModule, SystemModule],
       ],
       controllers: [...more],
@@ -344,6 +346,8 @@ export const describeApi = async (): Promise<OpenAPIObject> => {
     migrations: {} as ApiDependencies['migrations'],
     backups: {} as ApiDependencies['backups'],
     nodes: {} as ApiDependencies['nodes'],
+    clouds: {} as ApiDependencies['clouds'],
+    cloudAccounts: {} as ApiDependencies['cloudAccounts'],
     versionSources: {},
     startWorkflow: nothing,
     temporal: { answer: nothing, check: nothing, runOf: nothing, decode: nothing, encode: nothing },

@@ -2,8 +2,10 @@ import { dirname, join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { setTimeout as delay } from 'node:timers/promises';
 import { pino, type Logger } from 'pino';
+import { CLOUD_PROVIDER_IDS } from '@holdfast/domain/grammar';
 import { PACKAGE_RECIPES } from '@holdfast/engines/packages';
 import { ApiTokens, DeviceLogins, Members, RecordedResponses, Sessions } from '@holdfast/infra/access';
+import { openCloudAccounts } from '@holdfast/infra/cloud-accounts';
 import { readConfiguration, refuseWhileRecovering, type Configuration } from '@holdfast/infra/configuration';
 import { EventStoreHostRegistry } from '@holdfast/infra/hosts';
 import { checkTables, DatabaseTooNew } from '@holdfast/infra/migrations';
@@ -17,6 +19,7 @@ import { createBackupRepositories } from '@holdfast/infra/repositories';
 import { loadOrCreateKeyFile, PostgresSecrets } from '@holdfast/infra/secrets';
 import { openStorage } from '@holdfast/infra/storage';
 import { checkPayloadKeys, CodecEndpoint, connectTemporal, createDataConverter, EncryptionCodec, loadOrCreateCodecKeys, loadOrCreateSigningKeys, PayloadKeyMissing, type TemporalClient } from '@holdfast/infra/temporal';
+import { CloudInventory, cloudSoftwareVersions } from '@holdfast/infra/providers/cloud';
 import { DockerProvider } from '@holdfast/infra/providers/docker';
 import { listSoftware } from '@holdfast/engines/programs';
 import type { ApiDependencies } from './api-dependencies.js';
@@ -46,6 +49,8 @@ const secrets = new PostgresSecrets(pool, loadOrCreateKeyFile(configuration.keys
 const dockerMachines = new DockerProvider({ recipes: PACKAGE_RECIPES, installation: configuration.installation });
 const packages = { recipes: PACKAGE_RECIPES, makerSources: configuration.makerSources };
 const sshHosts = new SshProvider({ ...packages, registry: new EventStoreHostRegistry(store, secrets, { actor: 'system:api', correlationId: 'ssh' }) });
+const clouds = openCloudAccounts(storage, secrets, configuration);
+const cloudVersions = async (software: string): Promise<string[]> => cloudSoftwareVersions(software, packages, configuration.clouds.debianRelease);
 const dependencies = dependenciesOf(configuration, temporal);
 const app = await createApi(dependencies);
 
@@ -85,7 +90,10 @@ function dependenciesOf({ keys, tools, home, backupsDirectory, temporal: { ui } 
     addressNetworks: configuration.addressNetworks,
     dnsSuffixes: configuration.dns?.suffixes,
     hostAddresses: new SshHostAddresses(new EventStoreHostRegistry(store, secrets, { actor: 'system:api', correlationId: 'ssh' })),
+    clouds,
+    cloudAccounts: { ...clouds, inventory: new CloudInventory(store, secrets) },
     versionSources: {
+      ...Object.fromEntries(CLOUD_PROVIDER_IDS.map((provider) => [provider, cloudVersions])),
       local: async (software) => (await listSoftware(software, tools)).map(({ version }) => version),
       ssh: (software) => sshHosts.softwareVersions(software),
       docker: (software) => dockerMachines.softwareVersions(software),

@@ -1,4 +1,4 @@
-import { IconArchive, IconBell, IconChecks, IconDatabase, IconHistory, IconListCheck, IconDevices, IconKey, IconServer, IconUsers, type Icon } from '@tabler/icons-react';
+import { IconArchive, IconBell, IconChecks, IconCloud, IconDatabase, IconHistory, IconListCheck, IconDevices, IconKey, IconServer, IconUsers, type Icon } from '@tabler/icons-react';
 import type { ReactNode } from 'react';
 
 export interface Screen {
@@ -42,6 +42,11 @@ export const PAGES: readonly PageRoute[] = [
     path: '/backup-defaults',
     load: async () => (await import('./backups/defaults.page.js')).BackupDefaultsPage,
     navigation: { label: 'Backup defaults', icon: IconArchive, section: 'Operate', permission: 'backup.read' },
+  },
+  {
+    path: '/accounts',
+    load: async () => (await import('./fleet/accounts.page.js')).AccountsPage,
+    navigation: { label: 'Cloud accounts', icon: IconCloud, section: 'Operate', permission: 'account.read' },
   },
   { path: '/hosts', load: async () => (await import('./fleet/hosts.page.js')).HostsPage, navigation: { label: 'Hosts', icon: IconServer, section: 'Operate', permission: 'host.read' } },
   { path: '/audit', load: async () => (await import('./audit/audit.page.js')).AuditPage, navigation: { label: 'Audit', icon: IconHistory, section: 'Team', permission: 'audit.read' } },

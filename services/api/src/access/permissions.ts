@@ -70,6 +70,16 @@ export const PERMISSIONS = {
   'POST /v1/alert-channels': 'notifier.write',
   'DELETE /v1/alert-channels/{channel}': 'notifier.write',
   'POST /v1/alert-channels/{channel}/test': 'notifier.write',
+  'GET /v1/cloud-accounts': 'account.read',
+  'POST /v1/cloud-accounts': 'account.write',
+  'GET /v1/cloud-accounts/{account}': 'account.read',
+  'POST /v1/cloud-accounts/{account}/rotate': 'account.write',
+  'DELETE /v1/cloud-accounts/{account}': 'account.write',
+  'GET /v1/cloud-accounts/{account}/regions': 'catalogue.read',
+  'GET /v1/cloud-accounts/{account}/regions/{region}': 'catalogue.read',
+  /** Not for viewers: it is not cached, and uses up the cloud's rate limit. */
+  'GET /v1/cloud-accounts/{account}/resources': 'account.inspect',
+  'DELETE /v1/cloud-accounts/{account}/resources/{kind}/{resource}': 'account.delete-resource',
   'GET /v1/hosts': 'host.read',
   'POST /v1/hosts': 'host.write',
   'POST /v1/hosts/{host}/check': 'host.write',
@@ -96,6 +106,9 @@ export const PERMISSIONS = {
   'POST /v1/proposals/{proposal}/approve': 'proposal.decide',
   'POST /v1/proposals/{proposal}/reject': 'proposal.decide',
   'POST /v1/proposals/{proposal}/withdraw': 'proposal.create',
+  'GET /v1/costs': 'cluster.read',
+  'PUT /v1/costs/limits/{currency}': 'project.cost-limit',
+  'DELETE /v1/costs/limits/{currency}': 'project.cost-limit',
   'GET /v1/four-eyes': 'proposal.read',
   'PUT /v1/four-eyes': 'project.four-eyes',
   'GET /v1/facts/{stream}': 'audit.read',
@@ -182,13 +195,13 @@ export const ALL_PERMISSIONS: readonly string[] = [...new Set([...TABLE.values()
  */
 export const LOWEST_ROLES: Readonly<Record<Role | 'installation', readonly string[]>> = {
   viewer: [
-    ...['alert.read', 'proposal.read'],
+    ...['alert.read', 'proposal.read', 'account.read'],
     ...['catalogue.read', 'cluster.read', 'cluster.plan', 'operation.read', 'backup.read', 'member.read', 'token.read', 'token.write'],
     'cluster.metrics',
     ...['database.read', 'query.read'],
   ],
   operator: [
-    ...['alert.answer', 'proposal.create', 'proposal.decide'],
+    ...['alert.answer', 'proposal.create', 'proposal.decide', 'account.inspect'],
     ...['cluster.maintain', 'cluster.fail-over', 'cluster.resync', 'cluster.repair', 'cluster.configure', 'cluster.certify', 'cluster.start'],
     ...['node.add', 'node.promote', 'node.drain', 'node.undrain', 'node.reboot', 'node.inspect', 'node.end-inspection', 'endpoint.replace', 'pool.enable', 'pool.disable'],
     'endpoint.move',
@@ -199,14 +212,14 @@ export const LOWEST_ROLES: Readonly<Record<Role | 'installation', readonly strin
     ...['migration.start', 'migration.compare', 'migration.cut-over', 'migration.roll-back', 'migration.logs'],
   ],
   admin: [
-    ...['alert.configure', 'notifier.write', 'audit.export'],
+    ...['alert.configure', 'notifier.write', 'audit.export', 'account.write', 'account.delete-resource'],
     ...['cluster.create', 'cluster.delete', 'cluster.undelete', 'cluster.stop', 'node.remove', 'settings.protect', 'credentials.administrator', 'operation.override', 'member.write'],
     ...['backup.configure', 'backup.download', 'backup.key', 'backup.delete', 'backup.restore', 'restore.replace', 'restore.accept', 'restore.revert'],
     ...['cdc.enable', 'cdc.disable'],
     ...['database.create', 'database.drop', 'user.create', 'user.drop', 'user.reset-password'],
     ...['migration.configure', 'migration.validate', 'migration.finish', 'migration.cancel'],
   ],
-  owner: ['project.four-eyes', 'backup.destroy'],
+  owner: ['project.four-eyes', 'project.cost-limit', 'backup.destroy'],
   installation: ['project.manage', 'host.read', 'host.write', 'machine.read', 'machine.write', 'metrics.read', 'codec.decode', 'backup.import'],
 };
 
@@ -249,7 +262,8 @@ export const requirePermission = (rights: Rights, permission: string): void => {
 };
 
 /** The permission that is needed to see the facts of a stream, by the prefix of the stream's name. */
-const STREAMS = { 'cluster-': 'cluster.read', 'health-': 'cluster.read', 'backups-': 'backup.read', 'alerts-': 'alert.read', 'alerting-': 'alert.read', 'proposals-': 'proposal.read', 'audit-': 'audit.read', 'credentials-': 'audit.read', 'operation-': 'operation.read', 'host-': 'host.read', 'machine-': 'machine.read', 'token-': 'token.read', 'session-': 'token.read', 'project-': 'member.read' } as const satisfies Record<string, string>;
+const STREAMS = { 'cluster-': 'cluster.read', 'health-': 'cluster.read', 'backups-': 'backup.read', 'alerts-': 'alert.read', 'alerting-': 'alert.read', 'proposals-': 'proposal.read', 'audit-': 'audit.read', 'credentials-': 'audit.read', 'operation-': 'operation.read', 'host-': 'host.read', 'machine-': 'machine.read', 'token-': 'token.read', 'session-': 'token.read', 'project-': 'member.read',
+  'accounts-': 'account.read', 'costs-': 'cluster.read' } as const satisfies Record<string, string>;
 /** `cluster-ID, health-ID, …`, for error messages. */
 export const STREAM_NAMES = Object.keys(STREAMS).map((prefix) => `${prefix}ID`).join(', ');
 /** Fact types that need this permission in addition to the stream's. */

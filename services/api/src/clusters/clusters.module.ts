@@ -16,6 +16,7 @@ import { notFound, refused } from '../problems/problem.js';
 import { allowlistView, clusterRow, clusterView, nodeView, viewAllowlist, viewCluster, viewNode, type AllowlistView, type ClusterRow, type ClusterView, type NodeView } from '../views/cluster.view.js';
 import { addressToReach, callerAt, ClusterLocator, type ExistingHistory } from './cluster-locator.js';
 import { viewBackups } from '../views/backups.view.js';
+import { CostsController } from '../costs/costs.controller.js';
 import { FiguresController } from './figures.controller.js';
 import { NodeHosts } from './node-hosts.js';
 import { CredentialsService, credentialsView, type CredentialsView } from './credentials.service.js';
@@ -268,7 +269,7 @@ class ClustersController {
 }
 
 @Module({
-  controllers: [ClustersController, FiguresController],
+  controllers: [ClustersController, FiguresController, CostsController],
   providers: [
     ClustersService, CredentialsService, NodeHosts,
     { provide: ClusterLocator, inject: [API_DEPENDENCIES], useFactory: ({ store, backups }: ApiDependencies) => new ClusterLocator(store, backups.readings) },

@@ -1,5 +1,6 @@
-import { EventStoreUnavailable, HostRefused, RepositoryFailed, VersionConflict, type Fault, type Refusal, type RefusalKind } from '@holdfast/domain';
+import { CloudRefused, CloudUnavailable, EventStoreUnavailable, HostRefused, RepositoryFailed, VersionConflict, type Fault, type Refusal, type RefusalKind } from '@holdfast/domain';
 import { isDatabaseUnavailable } from '@holdfast/infra/access';
+import { CloudAccountRefused } from '@holdfast/infra/cloud-accounts';
 import { InvalidCursor } from '@holdfast/infra/read-models';
 import { Catch, HttpException, Injectable, Logger, type ArgumentsHost, type ExceptionFilter } from '@nestjs/common';
 import type { FastifyReply, FastifyRequest } from 'fastify';
@@ -88,8 +89,9 @@ const FASTIFY_PROBLEMS: Readonly<Record<string, { status: number; code: string; 
 /** The error as a problem; undefined for an unexpected error, which must be logged. */
 export const toProblem = (error: unknown): Problem | undefined => {
   if (error instanceof Problem) return error;
-  if (error instanceof RepositoryFailed) return new Problem(422, error.code, error.message);
-  if (error instanceof HostRefused) return refused(error.refusal);
+  if (error instanceof RepositoryFailed || error instanceof CloudRefused) return new Problem(422, error.code, error.message);
+  if (error instanceof CloudUnavailable) return unavailable('cloud-unavailable', error.message);
+  if (error instanceof HostRefused || error instanceof CloudAccountRefused) return refused(error.refusal);
   // Facts, read models, secrets and tokens share one database by default.
   if (error instanceof EventStoreUnavailable || isDatabaseUnavailable(error)) return unavailable('event-store-unavailable', 'The event store is unreachable. Clusters keep serving. Retry a change with its Idempotency-Key: it is never applied twice.');
   if (error instanceof InvalidCursor) return malformed([{ field: 'cursor', code: 'wrong-format', detail: error.message }]);

@@ -168,6 +168,7 @@ const exitCodeOf = (status: number): ExitCode => {
 };
 
 const nextOf = (status: number, problem: Problem): string | undefined => {
+  if (problem.code === 'cloud-unavailable') return undefined;
   if (status >= 500) return 'See: ./holdfast status   ./holdfast logs api';
   if (problem.operationId !== undefined) return `See the running operation: ./holdfast operations show ${problem.operationId}`;
   if (status === 412) return 'Review the plan again: --plan-only';

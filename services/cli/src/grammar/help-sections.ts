@@ -39,8 +39,11 @@ const OVERVIEW: Readonly<Record<string, Readonly<Record<string, string>>>> = {
   },
   'Migrations and infrastructure': {
     migrations: 'Migrate an external database into a cluster',
+    costs: 'Show cloud costs, and set a monthly limit',
+    accounts: 'Add cloud accounts, and see what they hold',
     hosts: 'Register and check your own servers',
     machines: 'Keep or release orphaned machines',
+    selftest: 'Test a provider with a temporary cluster',
     images: 'Build and list the Docker images for nodes',
   },
   'Running Holdfast on this computer': {

@@ -18,6 +18,7 @@ import { ownerOfTools, SERVICE } from '../stack/service.js';
 import { withStorage, type StackPlaces } from '../stack/stack-places.js';
 import { Stack, withoutPassword } from '../stack/stack.js';
 import { findSupervisors } from '../stack/supervisor.js';
+import { checkClouds } from './doctor-clouds.js';
 import { checkDatabaseReplication } from './doctor-database.js';
 import { checkLocales } from './doctor-locales.js';
 import { checkOrigins, withOrigin } from './doctor-programs.js';
@@ -208,6 +209,7 @@ const checkParts = async (context: CliContext, stack: Stack): Promise<readonly F
   const { places } = stack;
   const parts = await stack.status();
   const states = await Promise.all(parts.map(async (part) => (part.name === 'worker' && part.state === 'elsewhere' ? checkOtherWorkers(places) : checkPart(part))));
+  if (isUp('api', parts)) states.push(...(await checkClouds(context)));
   return [...states, ...checkPorts(places, parts), await checkToken(context, places, parts), ...(await checkClusters(context, parts)), ...(await checkReaders(places, parts)), ...(await checkOrphans(places, parts))];
 };
 
