@@ -40,8 +40,10 @@ export class FloatingAddresses {
     const { address } = await ledger.change(clusterId, ({ addressAt }) =>
       addressAt === undefined || addressAt === order.orderId ? undefined : { type: 'CloudAddressMoving', data: about(order) },
     );
-    if (address === undefined || order.server === undefined) throw new MachineGone(`The cluster of ${order.name} has no floating address any more.`);
-    await (await accounts.open(order.accountId)).pointAddress(address, order.server);
+    // The caller's copy of the order may be from before it had a server.
+    const { server } = await ledger.advance(order);
+    if (address === undefined || server === undefined) throw new MachineGone(`The cluster of ${order.name} has no floating address any more.`);
+    await (await accounts.open(order.accountId)).pointAddress(address, server);
     await ledger.change(clusterId, ({ addressAt }) => (addressAt === order.orderId ? undefined : { type: 'CloudAddressMoved', data: about(order) }));
   }
 
