@@ -293,7 +293,8 @@ const migrationJobOf = async (
   const { method = 'live', databases = migration.source.databases, address } = migration.validation ?? {};
   const source = { ...migration.source, databases, password, ...(authority !== undefined && { authority }), ...(address !== undefined && { address }) };
   const reverse = { reversePassword, reversePort: reversePortOf(cluster) };
-  return { migrator, migration, name: cluster.name, job: { ...parts, ...open.fencing, id: migrationIdOf(migration), source, target, replicas: replicas.flatMap((node) => node ?? []), ...reverse, method } };
+  const job = { ...parts, ...open.fencing, id: migrationIdOf(migration), source, target, replicas: replicas.flatMap((node) => node ?? []), ...reverse, method };
+  return { migrator, migration, name: cluster.name, job };
 };
 
 /** Records the attempt's fencing token on the node's machine, which ends and refuses the commands of earlier attempts. */

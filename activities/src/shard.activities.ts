@@ -1,4 +1,7 @@
-import { ADDITION, peerAddressOf, replicasBehind, SUCCESSOR_GONE, SYNC_REPLICAS_REQUIRED, type ClusterNode, type EngineNode, type MoveOptions, type NodeReading, type Shard, type ShardedEngine, type ShardNodeHealth } from '@holdfast/domain';
+import {
+  ADDITION, peerAddressOf, replicasBehind, SUCCESSOR_GONE, SYNC_REPLICAS_REQUIRED,
+  type ClusterNode, type EngineNode, type MoveOptions, type NodeReading, type Shard, type ShardedEngine, type ShardNodeHealth,
+} from '@holdfast/domain';
 import type { FailoverAllowances, ShardActivities, ShardOrder, StepContext } from '@holdfast/workflows/contracts';
 import { Context } from '@temporalio/activity';
 import { serverAs } from './lib/engine-drivers.js';
@@ -274,7 +277,9 @@ const complaintOf = (shards: readonly Shard[], seen: ReadonlyMap<string, ShardNo
 
 /** Detects an unrecorded failover: the servers promote a replica by themselves when its primary is unresponsive for some seconds. */
 const takenOver = (seen: ServingShardNode, replicas: readonly EngineNode[]): string | undefined => {
-  const successor = seen.role === 'replica' ? replicas.find((node) => [node.name, `${node.machine.addresses.peers}:${node.port}`].includes(seen.primaryName ?? '')) : undefined;
+  const successor = seen.role === 'replica'
+    ? replicas.find((node) => [node.name, `${node.machine.addresses.peers}:${node.port}`].includes(seen.primaryName ?? ''))
+    : undefined;
   return successor && `is a replica now: ${successor.name} took over its shard automatically. Promote ${successor.name} to record that`;
 };
 

@@ -62,7 +62,8 @@ export const startInspection = async (server: Server, inspection: Inspection): P
 const renderConfig = (dialect: Dialect, { node, port, folder }: SecondServer): string => {
   const paths = { ...pathsOf(node), data: pathOn(node, `${folder}/data`), temporary: pathOn(node, folder) };
   // Without a port for administration, which the allowlist would not cover.
-  const common = renderServer({ ...dialect, adminSettings: () => [] }, { address: node.machine.addresses.bind, port, memoryBytes: MEMORY_BYTES, paths, encrypts: node.authority !== undefined });
+  const source = { address: node.machine.addresses.bind, port, memoryBytes: MEMORY_BYTES, paths, encrypts: node.authority !== undefined };
+  const common = renderServer({ ...dialect, adminSettings: () => [] }, source);
   return `${common}${lines([
     ...dialect.settings(MEMORY_BYTES),
     ...dialect.roleSettings({ role: 'replica', requiredAcks: 0 }),

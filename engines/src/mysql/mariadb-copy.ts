@@ -74,8 +74,8 @@ export const notedPosition = async ({ machine }: EngineNode, folder: string): Pr
 export const backupCommand = async ({ server, upstream, credentials }: Pick<Copying, 'server' | 'upstream' | 'credentials'>, folder: string): Promise<[string, ...string[]]> => {
   const { machine } = upstream;
   const { user, password } = backupLogin(credentials);
-  const { bind } = machine.addresses;
-  const lines = ['[mariadb-backup]', `user=${user}`, `password=${password}`, `host=${bind}`, `port=${upstream.port}`, `datadir=${pathOn(upstream, LAYOUT.data)}`];
+  const address = [`host=${machine.addresses.bind}`, `port=${upstream.port}`];
+  const lines = ['[mariadb-backup]', `user=${user}`, `password=${password}`, ...address, `datadir=${pathOn(upstream, LAYOUT.data)}`];
   if (upstream.authority !== undefined) lines.push(`ssl-ca=${pathOn(upstream, CERTIFICATE_FILES.authority)}`, 'ssl-verify-server-cert');
   const options = pathOn(upstream, `${folder}/options.cnf`);
   const scratch = pathOn(upstream, `${folder}/scratch`);

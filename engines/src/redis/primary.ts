@@ -86,7 +86,7 @@ export const prepareSwitchover = async (
     if (state.role !== 'primary') throw new WrongNodeState(primary.name, 'it is not the primary.');
     const online = amongMembers(state.replicas.filter((replica) => replica.online), others && [candidate, ...others]);
     if (!online.some((replica) => isAt(replica, candidate))) throw new ReplicaNotReady(candidate.name, `it is not replicating from ${primary.name}.`);
-    const answers = await Promise.all(online.map(({ reachedAt }) => confirms(session.authority, reachedAt, positionOf(state), credentials, CONFIRM_TIMEOUT_MS)));
+    const answers = await Promise.all(online.map((each) => confirms(session.authority, each.reachedAt, positionOf(state), credentials, CONFIRM_TIMEOUT_MS)));
     const silent = online.filter((_, at) => !answers[at]);
     if (silent.some((replica) => isAt(replica, candidate))) {
       throw new ReplicaNotReady(candidate.name, `it did not acknowledge ${positionOf(state)} in ${CONFIRM_TIMEOUT_MS} ms.`);

@@ -20,7 +20,7 @@ const CALL_BACK_MS = 60_000;
 /** Where the side connects as a replica. Each direction has a relay of its own on the target's machine. */
 export const relayFor = ({ id, target, reversePort }: Job, reader: Side): Address => ({
   host: target.machine.addresses[reader === 'source' ? 'clients' : 'bind'],
-  port: reader === 'source' && reversePort !== undefined ? reversePort : FIRST_PORT + 2 * (Number.parseInt(id, 16) % PORT_PAIRS) + (reader === 'source' ? 1 : 0),
+  port: (reader === 'source' ? reversePort : undefined) ?? FIRST_PORT + 2 * (Number.parseInt(id, 16) % PORT_PAIRS) + (reader === 'source' ? 1 : 0),
 });
 
 const serviceFor = ({ id }: Job, reader: Side): string => `migration-${id}-${reader === 'target' ? 'in' : 'out'}`;
