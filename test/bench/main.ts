@@ -29,6 +29,7 @@ import { migration } from './migration.js';
 import { installedPackage } from './package.js';
 import { promote } from './promote.js';
 import { failover } from './failover.js';
+import { cloudMachines } from './cloud-machines.js';
 import { failoverOverSsh } from './failover-ssh.js';
 import { replay } from './replay.js';
 import { resharding } from './resharding.js';
@@ -41,6 +42,7 @@ const BENCHMARKS: readonly Benchmark[] = [
   ...[append, replay, longHistory, stepOverhead, accept, clustersList, audit, dashboard, deploy, addNode, resync, backups, backupLatency, migration, promote],
   ...[backupMemory, endpoint],
   ...[failover, failoverOverSsh, detection, watch, pauses, resharding, docker, leases, installedPackage, backupPeers, archivePeers, archiveCheck, fleet],
+  cloudMachines,
 ];
 
 interface Outcome {

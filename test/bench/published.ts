@@ -11,6 +11,7 @@ export const PUBLISHED_RUNS: Readonly<Record<string, number>> = {
   'archive-check': 1,
   failover: 1,
   'failover-ssh': 1,
+  'cloud-machines': 1,
   pauses: 1,
   resharding: 1,
   backups: 1,

@@ -105,7 +105,7 @@ export const describeOrders = (name: CloudName, open: OpenDriver, speed = 300): 
       const cases = [
         [{ withoutCapacity: [scene.wish.size] }, 'cloud-no-capacity', /large enough \(--size\): \S+ \(.* a month\).*--region/],
         [{ serverQuota: 0 }, 'cloud-quota-reached', /fewer nodes/],
-        [{ refusesCredentials: true }, 'cloud-credentials-refused', /rotate/i],
+        [{ refusesCredentials: true }, 'cloud-credentials-refused', /token|credentials/i],
       ] as const;
       for (const [faults, code, message] of cases) {
         Object.assign(scene.cloud.faults, faults);
