@@ -5,12 +5,13 @@ import {
 } from '@holdfast/workflows/contracts';
 import { Context } from '@temporalio/activity';
 import type { Certifier } from './lib/certifier.js';
+import { awaitAddress, hasCloudAddress, isRecovering, sendAddress } from './lib/cloud-address.js';
 import { endpointIdOf, endpointMachine, isGone, type ClusterAccess, type OpenCluster } from './lib/cluster-access.js';
 import { pointName } from './lib/dns-name.js';
 import { ConditionNotMet, problemOf } from './lib/failures.js';
 import { addressesAmong, findMachines } from './lib/firewall.js';
 import { assignHolder, onEveryMachine, openOnHolder, openProxy, prepareForRoles, releaseFormer } from './lib/holder.js';
-import { whileEndpointLives } from './lib/lost-node.js';
+import { isLeftToCloud, whileEndpointLives } from './lib/lost-node.js';
 import { endSessionsOfLostHolders } from './lib/lost-proxy.js';
 import { forAll } from './lib/poll.js';
 import { PAUSE_NOTICES, restorePool, withPool } from './lib/pool.js';
@@ -55,7 +56,10 @@ export class EndpointActivitiesOnDriver implements Omit<EndpointActivities, keyo
     const open = await this.clusters.open(context);
     const { endpoint, endpointOnNodes, pool, status } = open.cluster;
     // An endpoint whose conversion has only begun stays on its machine.
-    if (endpointOnNodes !== undefined && (endpoint === undefined || holderOf(open.cluster) !== undefined)) return settleOnNodes(this.certifier, context, open, {});
+    if (endpointOnNodes !== undefined && (endpoint === undefined || holderOf(open.cluster) !== undefined)) {
+      // In a running cluster this is an undo, which must end without the cloud.
+      return settleOnNodes(this.certifier, context, open, {}, status !== 'running');
+    }
     const order = orderFor(open, {});
     const start = (): Promise<void> => openProxy(this.clusters, open, order);
     // The watcher replaces only the endpoints of running clusters.
@@ -67,7 +71,7 @@ export class EndpointActivitiesOnDriver implements Omit<EndpointActivities, keyo
   async moveEndpoint(context: StepContext, move: EndpointMove): Promise<Told> {
     const open = await this.clusters.open(context);
     if (open.cluster.endpointOnNodes === undefined) return undefined;
-    if (open.cluster.status !== 'stopped') return settleOnNodes(this.certifier, context, open, move);
+    if (open.cluster.status !== 'stopped') return settleOnNodes(this.certifier, context, open, move, !isRecovering(open));
     // The new holder opens the addresses when the cluster is started.
     return allTold(await releaseFormer(this.clusters, context, await assignHolder(this.clusters, context, open, move)));
   }
@@ -79,7 +83,8 @@ export class EndpointActivitiesOnDriver implements Omit<EndpointActivities, keyo
     // Quicker than opening, which also mends whatever made this fail.
     if (open.cluster.endpoint?.isPending !== true && (await problemOf(reroute)) === undefined) return undefined;
     const opened = await openOnHolder(this.clusters, context, open, { order, move });
-    await releaseFormer(this.clusters, context, opened.open, true);
+    if (hasCloudAddress(opened.open)) sendAddress(opened.open);
+    else await releaseFormer(this.clusters, context, opened.open, true);
     return opened.told;
   }
 
@@ -141,6 +146,7 @@ export class EndpointActivitiesOnDriver implements Omit<EndpointActivities, keyo
       if (cluster.pool !== undefined) await this.clusters.drivers.pool.close(await endpointMachine(open));
       await this.clusters.drivers.endpoint.close(await endpointMachine(open));
     };
+    if (await isLeftToCloud(open, endpointIdOf(cluster))) return;
     // The holder of a stopped cluster keeps the address, so that nobody else takes it.
     if (!(await isGone(provider, endpointIdOf(cluster)))) await unlessSilent(open, endpointIdOf(cluster), close);
   }
@@ -155,12 +161,14 @@ const route = async (clusters: ClusterAccess, open: OpenCluster, order: RoutingO
   clusters.drivers.endpoint.route(await endpointMachine(open), await routingOf(clusters, open, order), { disconnect });
 
 /** Brings the address, the leases and the pool to the nodes that are to have them. */
-const settleOnNodes = async (certifier: Certifier, context: StepContext, before: OpenCluster, move: EndpointMove): Promise<Told> => {
+const settleOnNodes = async (certifier: Certifier, context: StepContext, before: OpenCluster, move: EndpointMove, isPlanned: boolean): Promise<Told> => {
   const { clusters } = certifier;
   const assigned = await assignHolder(clusters, context, before, move);
   const { awayFrom = [] } = move;
   const order = { ...orderFor(assigned, {}), hasSuccessor: orderFor(assigned, { without: awayFrom }).hasSuccessor, awayFrom };
-  const { open, told: passedOver } = await openOnHolder(clusters, context, assigned, { order, move });
+  const { open: opened, told: passedOver } = await openOnHolder(clusters, context, assigned, { order, move });
+  const delayed = hasCloudAddress(opened) ? await awaitAddress(clusters, context, opened, isPlanned) : undefined;
+  const open = delayed?.fallbackId === undefined ? opened : await moveBack(clusters, context, opened, order, delayed.fallbackId);
   // Side by side: until the primary has leases again, a failover needs a person.
   const parts: (() => Promise<Told | string>)[] = [
     () => recordRouting(clusters, context, open, order, 'as-needed', false),
@@ -172,7 +180,15 @@ const settleOnNodes = async (certifier: Certifier, context: StepContext, before:
   const told = await forAll(parts, (part) => part());
   const isElsewhere = move.to !== undefined && move.to !== open.cluster.endpoint?.machineId;
   const elsewhere = `The chosen node is unreachable or cannot start the proxy, so ${holderOf(open.cluster)?.name} holds the endpoint.`;
-  return allTold(...told, isElsewhere ? elsewhere : undefined, passedOver);
+  return allTold(...told, isElsewhere ? elsewhere : undefined, passedOver, delayed?.notice);
+};
+
+/** Makes a former holder the holder again, since the cloud has not taken the address from it. */
+const moveBack = async (clusters: ClusterAccess, context: StepContext, before: OpenCluster, order: RoutingOrder, to: string): Promise<OpenCluster> => {
+  const move = { to, orElsewhere: true } as const;
+  const { open } = await openOnHolder(clusters, context, await assignHolder(clusters, context, before, move), { order, move });
+  sendAddress(open);
+  return open;
 };
 
 /** Leases stay while their grantor answers. They also stay while the primary does not: a failover needs them if the grantor is back first. */

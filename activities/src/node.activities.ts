@@ -18,7 +18,7 @@ import { ConditionNotMet, problemOf, Refused, toApplicationFailure } from './lib
 import { admitOnlyPeers } from './lib/firewall.js';
 import { measureNewNode } from './lib/first-tuning.js';
 import { prepareForRoles } from './lib/holder.js';
-import { isLost, startUnlessPrimaryLost } from './lib/lost-node.js';
+import { isLeftToCloud, isLost, startUnlessPrimaryLost } from './lib/lost-node.js';
 import { cancellationSignal, forAll } from './lib/poll.js';
 import { adoptParameters, restartFollower, restartIfNeeded, STOP_TIMEOUT_MS } from './lib/restarts.js';
 
@@ -62,7 +62,7 @@ export class NodeActivities implements Pick<EngineActivities, 'installEngine' | 
   /** Does nothing if the node has never served or its machine is gone. */
   async stopNode(context: StepContext, nodeId: string, how?: 'unless-lost' | 'writes-wait'): Promise<void> {
     const open = await this.clusters.open(context);
-    if (!hasServed(memberOf(open.cluster, nodeId)) || (await isGone(open.provider, nodeId))) return;
+    if (!hasServed(memberOf(open.cluster, nodeId)) || (await isGone(open.provider, nodeId)) || (await isLeftToCloud(open, nodeId))) return;
     const credentials = await this.clusters.credentials(context);
     const stop = async (patience?: 'while-flushing'): Promise<void> =>
       open.engine.server.stop(await engineNode(open, nodeId), credentials, STOP_TIMEOUT_MS, patience, cancellationSignal());

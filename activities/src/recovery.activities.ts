@@ -1,17 +1,18 @@
 import {
   confirmsCommits, grantorOf, judgeDisk, MachineUnreachable, replicasOf, SUCCESSOR_GONE, syncPolicyOf,
-  type EngineCredentials, type EngineNode, type FencingMethod,
+  type EngineCredentials, type EngineNode, type FencingMethod, type Told,
 } from '@holdfast/domain';
-import type { EngineActivities, FailoverAllowances, Reported, StepContext } from '@holdfast/workflows/contracts';
+import type { EngineActivities, FailoverAllowances, FailoverCheck, Reported, StepContext } from '@holdfast/workflows/contracts';
 import { Context } from '@temporalio/activity';
 import { answeringOf } from './lib/answering.js';
 import { interruptBackup } from './lib/backup-access.js';
 import { replicated } from './lib/engine-drivers.js';
 import { updateFormerRules } from './lib/firewall.js';
 import { attachAnswering, withEarlyFollowers } from './lib/followers.js';
-import { expectSilent, grantAgain, isLeased, outlastLease, primaryServes } from './lib/leases.js';
+import { endFormerGrants, grantAgain, isKnownSilent, isLeased, mayStillServe, outlastLease, primaryServes } from './lib/leases.js';
 import { expectRoutedByFacts, isLost, whileEndpointLives, whilePrimaryLives } from './lib/lost-node.js';
 import { cancellationSignal, onEach, showProgress } from './lib/poll.js';
+import { isLostToAll, isOnlyFence, powerOffPrimary, powerOnPrimary } from './lib/power-off.js';
 import { announceReturn, setPrimaryPolicy } from './lib/replicas.js';
 import { adoptParameters, oneAtATime, starts } from './lib/restarts.js';
 import { ConditionNotMet } from './lib/failures.js';
@@ -38,21 +39,29 @@ export class RecoveryActivities implements Recovery {
     private readonly watches: WatchRecord,
   ) {}
 
-  async preflightFailover(context: StepContext, primaryId: string, replicaIds: readonly string[], allowed: FailoverAllowances): Promise<Reported> {
+  async preflightFailover(context: StepContext, primaryId: string, replicaIds: readonly string[], allowed: FailoverAllowances): Promise<FailoverCheck> {
     const open = await this.clusters.open(context);
     const credentials = await this.clusters.credentials(context);
     const readings = await this.watches.kept(open.cluster.id);
     return recordingRefusal(this.clusters, context, { readings }, async () => {
-      const silent = expectSilent(open, primaryId, allowed.primaryIsOff, (primary) => serves(open, primary, allowed, credentials));
+      const silent = isKnownSilent(open, primaryId, allowed.primaryIsOff, (primary) => serves(open, primary, allowed, credentials)).then(async (isKnown) => {
+        if (isKnown) return {};
+        if ((await isOnlyFence(open, primaryId)) && (await isLostToAll(this.clusters, context, open))) return { needsPowerOff: true as const };
+        throw mayStillServe(memberOf(open.cluster, primaryId).name);
+      });
       const found = successorsOf(open, readings, { primaryId, replicaIds, allowed, enough: 'one' }, credentials);
       // Side by side, since clients wait. That the primary serves matters more than what is wrong with the replicas.
-      const [, { candidates }] = await Promise.all([silent, found.finally(() => silent)]);
-      return { findings: { readings, candidates } };
+      const [fence, { candidates }] = await Promise.all([silent, found.finally(() => silent)]);
+      return { findings: { readings, candidates }, ...fence };
     });
   }
 
   async haltPrimary(context: StepContext, nodeId: string, allowed: FailoverAllowances): Promise<Reported> {
     const open = await this.clusters.open(context);
+    if (allowed.powerOff === true && (await isOnlyFence(open, nodeId))) {
+      await powerOffPrimary(this.clusters, context, open, { primaryId: nodeId, allowed, readings: await this.watches.kept(open.cluster.id) });
+      return { findings: { fencing: 'powered-off' } };
+    }
     const ended = endServer(open, nodeId, allowed, await this.clusters.credentials(context));
     if (!isLeased(open, nodeId)) return { findings: { fencing: await ended } };
     // Race the shutdown against lease expiry: an unreachable primary cannot serve once its lease has expired.
@@ -64,14 +73,16 @@ export class RecoveryActivities implements Recovery {
     return { findings: { fencing: await Promise.race([onMachine, outlasted.catch(() => ended)]) } };
   }
 
-  async unhaltPrimary(context: StepContext, nodeId: string): Promise<void> {
+  async unhaltPrimary(context: StepContext, nodeId: string, how?: 'power-on'): Promise<Told> {
     const open = await this.clusters.open(context);
     // Without a lease the primary serves nobody, until the endpoint's replacement grants one.
     const [grantor, grant] = [grantorOf(open.cluster), (): Promise<void> => grantAgain(open, nodeId)];
     await (grantor === undefined ? whileEndpointLives(open, grant) : ifAnswers(open, grantor.id, grant));
-    const [inReach] = (await isGone(open.provider, nodeId)) ? [] : await nodesInReach(open, [nodeId]);
+    if (await isGone(open.provider, nodeId)) return undefined;
+    const [inReach] = await nodesInReach(open, [nodeId]);
     // A server that does not start must not keep the cluster locked: the next failover replaces it.
     if (inReach !== undefined) await starts(open, inReach, await this.clusters.credentials(context));
+    return inReach === undefined && how === 'power-on' ? powerOnPrimary(this.clusters, context, open, nodeId) : undefined;
   }
 
   async findSuccessors(context: StepContext, primaryId: string, replicaIds: readonly string[], allowed: FailoverAllowances): Promise<{ successorId: string } & Reported> {
@@ -179,6 +190,7 @@ export class RecoveryActivities implements Recovery {
         // A fenced node may have restarted as a primary, blocked only by its missing lease. Stop it before waiving the lease.
         if (member.status === 'fenced') await replicated(open).halt(node);
         await node.machine.leases.waive();
+        await endFormerGrants(open, node.machine);
       }
       await updateFormerRules(open, context, [member.id, primaryId]);
       await announceReturn(this.clusters, context, open, member.id, primary);

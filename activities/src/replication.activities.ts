@@ -2,7 +2,7 @@ import { syncPolicyOf, type NodeHealth } from '@holdfast/domain';
 import type { EngineActivities, StepContext } from '@holdfast/workflows/contracts';
 import { replicated } from './lib/engine-drivers.js';
 import { cancellationSignal, forAll, onEach, showProgress, untilContent } from './lib/poll.js';
-import { isLost, whilePrimaryLives } from './lib/lost-node.js';
+import { expectMachineSilent, isLost, whilePrimaryLives } from './lib/lost-node.js';
 import { ConditionNotMet } from './lib/failures.js';
 import { updateFormerRules } from './lib/firewall.js';
 import { claimedNode, engineNode, engineNodes, memberOf, nodesInReach, type ClusterAccess } from './lib/cluster-access.js';
@@ -17,6 +17,7 @@ const CHECK_LIMITS = { timeoutMs: 5_000, intervalMs: 250 };
 type Replication = Pick<
   EngineActivities,
   'reserveReplicas' | 'releaseReplicas' | 'cloneReplica' | 'startReplica' | 'applySyncPolicy' | 'verifyReplication' | 'repointReplicas' | 'rejoinAsReplica'
+  | 'expectReplicaSilent'
 >;
 
 /** Manages the replication topology and the synchronous commit policy. */
@@ -91,6 +92,19 @@ export class ReplicationActivities implements Replication {
       }, before === undefined ? VERIFY_LIMITS : CHECK_LIMITS);
     };
     await (before === undefined ? whilePrimaryLives(open, primaryId, credentials, verify) : verify());
+  }
+
+  async expectReplicaSilent(context: StepContext, nodeId: string, primaryId: string, then?: 'power-off'): Promise<void> {
+    const open = await this.clusters.open(context);
+    const { name } = memberOf(open.cluster, nodeId);
+    await expectMachineSilent(open, nodeId);
+    const primary = await claimedNode(open, primaryId);
+    const health = await replicated(open).health(primary, await this.clusters.credentials(context));
+    if (!health.reachable) throw new ConditionNotMet('primary-not-answering', health.problem, primary.name, true);
+    if (health.replicas.some((replica) => replica.name === name && replica.streaming)) {
+      throw new ConditionNotMet('machine-answers', `${name} still replicates, so it is not replaced. Check the network between here and ${name}.`, name, true);
+    }
+    if (then === 'power-off') await open.provider.powerOff?.(nodeId);
   }
 
   async repointReplicas(context: StepContext, upstreamId: string, replicaIds: readonly string[]): Promise<{ leftOutIds?: readonly string[]; notice?: string }> {

@@ -4,7 +4,7 @@ import { MIGRATION_TIMEOUTS } from '../../workflows/src/lib/timeouts.js';
 import { BACKUP_ACTIVITIES } from './activities.backup-stages.js';
 import { CAPTURE_ACTIVITIES } from './activities.capture-fakes.js';
 import { SQL_ACTIVITIES } from './activities.sql-fakes.js';
-import { Scene } from './activities.harness.js';
+import { Scene, THIRD } from './activities.harness.js';
 import { MODE_ACTIVITIES } from './activities.mode-stages.js';
 import { ROLE_ACTIVITIES } from './activities.role-stages.js';
 import { deploying, end, fenced, installed, oneAway, primaryLost, promoted, provisioned, serving, syncServing, withKeptData, type Call } from './activities.stages.js';
@@ -14,6 +14,8 @@ const ROTATION = { login: 'application', user: 'app_alt', graceMs: 60_000 } as c
 
 /** Nothing more than the servers say. */
 const ALLOWED = { primaryIsOff: false, dataLoss: false };
+
+const replicaLost = (scene: Scene): Promise<void> => oneAway(scene).then(() => void scene.world.servers.delete(THIRD.name));
 
 /** Name, how the cluster is before, the call, and the facts it records. */
 const ACTIVITIES: readonly (readonly [keyof AllActivities, (scene: Scene) => Promise<void>, Call, readonly string[]])[] = [
@@ -52,6 +54,7 @@ const ACTIVITIES: readonly (readonly [keyof AllActivities, (scene: Scene) => Pro
   ['haltPrimary', primaryLost, (a, c, id) => a.haltPrimary(c, id(1), ALLOWED), []],
   ['startInspection', withKeptData, (a, c, id) => a.startInspection(c, id(2)), []],
   ['endInspection', withKeptData, (a, c, id) => a.endInspection(c, id(2)), []],
+  ['expectReplicaSilent', replicaLost, (a, c, id) => a.expectReplicaSilent(c, id(3), id(1)), []],
   ['unhaltPrimary', primaryLost, (a, c, id) => a.unhaltPrimary(c, id(1)), []],
   ['promoteSuccessor', primaryLost, (a, c, id) => a.promoteSuccessor(c, id(2), [id(3)]), []],
   ['attachFollowers', promoted, (a, c, id) => a.attachFollowers(c, id(2), [id(3)]), []],

@@ -1,7 +1,8 @@
 import { describe, expect, it } from '@jest/globals';
 import { Context } from '@temporalio/activity';
+import { idOf, onNodes } from '../../domain/src/cluster/endpoint.test-support.js';
 import { failing, faltering, hanging, nthOf } from './fakes/behaviours.js';
-import { endData, journalOf, undone, type Behaviour } from './fakes/fake-world.js';
+import { begun, callsOf, endData, journalOf, undone, type Behaviour } from './fakes/fake-world.js';
 import { Harness, reached, runWithoutTemporal } from './harness.js';
 import { requestFor } from './scenes.js';
 
@@ -57,6 +58,27 @@ it('a failover whose successor is destroyed in its promotion is undone, with and
     expect(journalOf(world.log).pointOfNoReturnPassed).toBe(false);
   }
 }, TIMEOUT_MS);
+
+describe('on a cloud', () => {
+  const shape = { nodes: 3, provider: 'hetzner', replication: 'sync' } as const;
+
+  it.each([true, false])('a failover powers off, and its undo on, only if the check asks for that: %s', async (needsPowerOff) => {
+    const request = requestFor('fail-over-cluster', shape, {}, 2, onNodes());
+    const behaviour: Behaviour = (call) => (call.step === 'preflight' ? Promise.resolve({ needsPowerOff }) : failing(nthOf('find-successors', 1))(call));
+    for (const world of [await harness.run(request, { behaviour }), await runWithoutTemporal(request, [], behaviour)]) {
+      expect(world.calls.filter(({ text }) => text.includes('haltPrimary')).map(({ text }) => text.includes('power'))).toEqual([needsPowerOff, needsPowerOff]);
+    }
+  }, TIMEOUT_MS);
+
+  it('a lost replica is powered off before its successor catches up, and stays if the cloud refuses one', async () => {
+    const request = requestFor('add-node', shape, { replace: idOf(3) }, 2, onNodes());
+    const world = await harness.run(request);
+    expect(begun(world).join(' ')).toMatch(/^preflight .* clone-data power-off catch-up .* publish leave-endpoint release-replica give-up-node$/);
+    expect(callsOf(world, 'release-replica')).toEqual(['applySyncPolicy(n1 n2 n4)', 'releaseReplicas(n1, n3)']);
+    const refused = await harness.run(request, { behaviour: failing(nthOf('provision-machines', 1), 'cloud-no-capacity') });
+    expect(endData(refused)).toMatchObject({ problem: { code: 'cloud-no-capacity' }, undone: ['provision-machines', 'reserve-nodes'] });
+  }, TIMEOUT_MS);
+});
 
 describe.each([
   ['accept-restore', 'destroy-machines'],

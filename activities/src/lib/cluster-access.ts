@@ -8,10 +8,12 @@ import {
 } from '@holdfast/domain';
 import { traitsOf } from '@holdfast/engines/specs';
 import type { StepContext } from '@holdfast/workflows/contracts';
+import { Context } from '@temporalio/activity';
 import type { ClusterLedger } from './cluster-ledger.js';
 import type { DnsNames } from './dns-name.js';
 import { driverFor } from './engine-drivers.js';
-import { ConditionNotMet, Refused } from './failures.js';
+import { ConditionNotMet, presentable, Refused } from './failures.js';
+import { recordedServers } from './recorded-servers.js';
 import type { WatchRecord } from './watch-record.js';
 
 /** A cluster as an activity works on it: its facts, its drivers, its nodes. */
@@ -101,6 +103,7 @@ export const engineNode = async ({ cluster, provider, fencing, authority }: Omit
     name: member.name,
     port: member.port ?? traitsOf(cluster.engine).serverPort,
     engineVersion: member.version ?? cluster.version,
+    members: recordedServers(cluster.nodes, { port: traitsOf(cluster.engine).serverPort }),
     ...serverSizeOf(member),
     ...localeChoiceOf(cluster),
     ...(cluster.extensions && { extensions: cluster.extensions }),
@@ -142,9 +145,16 @@ export const nodesInReach = async (open: OpenCluster, nodeIds: readonly string[]
   return found.flat();
 };
 
-/** Reports whether the machine does not exist or is quarantined. Throws if the provider cannot list its machines. */
-export const isGone = async (provider: Provider, machineId: string): Promise<boolean> =>
-  !(await provider.list({ machineId })).some((machine) => machine.machineId === machineId && machine.state === 'present');
+/** Reports whether the machine is known not to exist, or to be quarantined. False if the provider cannot tell: a lease may still fence it. */
+export const isGone = async (provider: Provider, machineId: string): Promise<boolean> => {
+  try {
+    if (provider.presence !== undefined) return ['gone', 'off'].includes(await provider.presence(machineId));
+    return !(await provider.list({ machineId })).some((machine) => machine.machineId === machineId && machine.state === 'present');
+  } catch (error) {
+    Context.current().log.warn('The provider cannot tell whether a machine exists.', { machineId, problem: presentable(String(error)) });
+    return false;
+  }
+};
 
 /** Throws Refused with `unknown-plan` for a size that is no longer in the catalogue. */
 export const sizeOf = (planId: string): { cpuCount: number; memoryBytes: number; diskBytes: number } => {

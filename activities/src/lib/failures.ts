@@ -1,4 +1,6 @@
 import {
+  CloudRefused,
+  CloudUnavailable,
   CommandFailed,
   ControlPlaneSuperseded,
   DuplicateFact,
@@ -87,7 +89,8 @@ const verdictOf = (error: unknown): Verdict => {
   if (error instanceof EventStoreUnavailable) return { code: 'event-store-unavailable', final: false };
   if (error instanceof VersionConflict) return { code: 'cluster-in-motion', final: false };
   if (error instanceof DuplicateFact) return { code: 'duplicate-fact', final: true };
-  if (error instanceof Refused) return { code: error.code, final: true };
+  if (error instanceof Refused || error instanceof CloudRefused) return { code: error.code, final: true };
+  if (error instanceof CloudUnavailable) return { code: 'cloud-unavailable', final: false };
   if (error instanceof ConditionNotMet) return { code: error.code, final: error.final, ...(error.node === undefined ? {} : { detail: { node: error.node } }) };
   if (error instanceof RepositoryFailed) return { code: error.code, final: error.code !== 'repository-unreachable' };
   if (isDiskFull(error)) return { code: 'disk-full', final: true, detail: detailOf(error) };

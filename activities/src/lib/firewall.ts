@@ -126,7 +126,8 @@ export const findMachines = async (
   return { found: found.flat(), silent };
 };
 
-const findMachine = async (open: OpenCluster, place: Place, places: readonly Place[]): Promise<FoundPlace> => {
-  const machine = await unlessSilent(open, place.id, () => open.provider.get(place.id, open.fencing));
-  return { ...place, machine, sources: (await machine.firewall?.sourcesTowards(places.map(({ addresses }) => addresses.peers))) ?? [] };
-};
+const findMachine = (open: OpenCluster, place: Place, places: readonly Place[]): Promise<FoundPlace> =>
+  unlessSilent(open, place.id, async () => {
+    const machine = await open.provider.get(place.id, open.fencing);
+    return { ...place, machine, sources: (await machine.firewall?.sourcesTowards(places.map(({ addresses }) => addresses.peers))) ?? [] };
+  });

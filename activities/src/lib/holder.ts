@@ -13,6 +13,7 @@ import {
 } from '@holdfast/domain';
 import { traitsOf } from '@holdfast/engines/specs';
 import type { EndpointMove, StepContext } from '@holdfast/workflows/contracts';
+import { hasCloudAddress } from './cloud-address.js';
 import { endpointIdOf, endpointMachine, isGone, type ClusterAccess, type OpenCluster } from './cluster-access.js';
 import { ConditionNotMet, problemOf, toApplicationFailure } from './failures.js';
 import { forAll } from './poll.js';
@@ -25,7 +26,7 @@ const URGENT_RELEASE_MS = 500;
 /** Failures that say nothing against the holder, or after which the next try chooses another anyway. */
 const NOT_THE_HOLDERS = ['stale-fencing-token', 'control-plane-superseded', 'event-store-unavailable', 'machine-unreachable'];
 
-/** Starts the proxy on the endpoint's machine, or brings it up to date, and gives that machine the moving address. */
+/** Starts the proxy on the endpoint's machine, or brings it up to date, and gives that machine the moving address unless a cloud has to. */
 export const openProxy = async (clusters: ClusterAccess, open: OpenCluster, order: RoutingOrder, abandoned?: AbortSignal): Promise<void> => {
   const { allowlist, pool, endpoint, engine } = open.cluster;
   const usual = traitsOf(engine).endpointPorts;
@@ -38,7 +39,7 @@ export const openProxy = async (clusters: ClusterAccess, open: OpenCluster, orde
   // A later claim under the same token would outrank that of the node that was chosen instead.
   abandoned?.throwIfAborted();
   // Last, so that no client finds the address with nobody listening.
-  if (endpoint?.isMoving === true) await machine.movingAddress?.hold(endpoint.address);
+  if (endpoint?.isMoving === true && !hasCloudAddress(open)) await machine.movingAddress?.hold(endpoint.address);
 };
 
 /** Records which node has the address from now on: the present one, unless it must give it up or does not answer. Returns the cluster after that. */

@@ -149,18 +149,31 @@ const stillLeased = (open: OpenCluster, primaryId: string): ConditionNotMet => {
   return new ConditionNotMet('machine-unreachable', `${sentence} Check the network between here and ${name}.`, name, true);
 };
 
-/** Throws if the primary still serves, or if its machine is unreachable and not known to be off. */
-export const expectSilent = async (open: OpenCluster, primaryId: string, isOff: boolean, serves: (primary: EngineNode) => Promise<boolean>): Promise<void> => {
+/** Throws if the primary still serves. Returns false if its machine is unreachable and not known to be off. */
+export const isKnownSilent = async (open: OpenCluster, primaryId: string, isOff: boolean, serves: (of: EngineNode) => Promise<boolean>): Promise<boolean> => {
   const { name } = memberOf(open.cluster, primaryId);
   // The primary's lease has expired or is about to, and it cannot serve without one.
-  if (isLeased(open, primaryId) && (await isQuiet(open))) return;
+  if (isLeased(open, primaryId) && (await isQuiet(open))) return true;
   const [primary] = await nodesInReach(open, [primaryId]);
-  if (primary === undefined) {
-    if (isOff || (await isGone(open.provider, primaryId))) return;
-    const sentence = `The machine of ${name} is unreachable and may still be serving clients. Power it off, confirm that (--primary-is-off), and try again.`;
-    throw new ConditionNotMet('machine-unreachable', sentence, name, true);
-  }
+  if (primary === undefined) return isOff || isGone(open.provider, primaryId);
   if (await serves(primary)) throw primaryServes(name);
+  return true;
+};
+
+/** As `isKnownSilent`, but throws instead of returning false. */
+export const expectSilent = async (...asked: Parameters<typeof isKnownSilent>): Promise<void> => {
+  const [{ cluster }, primaryId] = asked;
+  if (!(await isKnownSilent(...asked))) throw mayStillServe(memberOf(cluster, primaryId).name);
+};
+
+export const mayStillServe = (name: string): ConditionNotMet => {
+  const sentence = `The machine of ${name} is unreachable and may still be serving clients. Power it off, confirm that (--primary-is-off), and try again.`;
+  return new ConditionNotMet('machine-unreachable', sentence, name, true);
+};
+
+/** A grantor that was away when its primary was powered off would let that primary serve again. Does nothing while the present grantor is in doubt. */
+export const endFormerGrants = async ({ cluster, provider }: OpenCluster, { id, leases }: Machine): Promise<void> => {
+  if (provider.powerOff !== undefined && cluster.endpointOnNodes !== undefined && (grantorIdOf(cluster) ?? id) !== id) await leases?.end(0);
 };
 
 export const primaryServes = (name: string): ConditionNotMet =>

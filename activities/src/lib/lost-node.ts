@@ -1,6 +1,7 @@
 import { setTimeout as delay } from 'node:timers/promises';
 import {
-  asideServedUntil, MachineUnreachable, primaryOf, type Backend, type EngineCredentials, type EngineNode, type ReplicatedEngine,
+  asideServedUntil, CloudRefused, CloudUnavailable, DELETION, MachineUnreachable, peerAddressOf, primaryOf,
+  type Backend, type EngineCredentials, type EngineNode, type ExistingCluster, type ReplicatedEngine,
 } from '@holdfast/domain';
 import { Context } from '@temporalio/activity';
 import { endpointIdOf, endpointMachine, isGone, memberOf, nodesInReach, type ClusterAccess, type OpenCluster } from './cluster-access.js';
@@ -73,19 +74,53 @@ export const isEndpointLost = async ({ cluster, provider, fencing, silentIds }: 
  * restore of the event store. Starting the recorded nodes and routing to them would take clients away from the newer data.
  */
 export const expectRoutedByFacts = async ({ drivers }: ClusterAccess, open: OpenCluster): Promise<void> => {
-  const { cluster, provider } = open;
+  const { cluster } = open;
   let writer: Backend | undefined;
   // After a power cut the endpoint's machine may still be down, and the servers must not wait for it. One that is only slow is waited for.
   await ifAnswers(open, endpointIdOf(cluster), async () => (writer = (await drivers.endpoint.inspect(await endpointMachine(open))).routing.readWrite));
-  const host = writer?.host;
-  if (host === undefined || cluster.nodes.some(({ address }) => address === host)) return;
-  const routed = (await provider.list()).find(({ clusterId, address, state }) => clusterId === cluster.id && address === host && state === 'present');
+  const routed = writer && (await otherMachineAt(open, writer));
   if (routed === undefined) return;
   const canRevert = asideServedUntil(cluster) !== undefined && cluster.aside?.nodes.some(({ id }) => id === routed.machineId) === true;
   const remedy = canRevert
     ? `To record that it is in service: ./holdfast backups revert ${cluster.name}`
     : 'To move its data into a new cluster, see docs/how-to/recover-from-a-disaster.md.';
   throw new ConditionNotMet('other-nodes-serve', `Clients write to ${routed.name}, which is not recorded as in service, for example after a control plane recovery. Nothing was changed. ${remedy}`, routed.name, true);
+};
+
+const otherMachineAt = async ({ cluster, provider }: OpenCluster, { host, name }: Backend): Promise<{ name: string; machineId?: string } | undefined> => {
+  if (cluster.nodes.some((node) => peerAddressOf(node) === host)) return undefined;
+  if (provider.presence === undefined) {
+    return (await provider.list()).find((machine) => machine.clusterId === cluster.id && peerAddressOf(machine) === host && machine.state === 'present');
+  }
+  // A repair must not need the cloud's API. A node that is newer than the facts has a higher number in its name.
+  const aside = cluster.aside?.nodes.find((node) => peerAddressOf(node) === host);
+  if (aside !== undefined) return (await isGone(provider, aside.id)) ? undefined : { name: aside.name, machineId: aside.id };
+  return Number(/\d+$/.exec(name)?.[0]) > cluster.nodesEverReserved ? { name } : undefined;
+};
+
+/** A cloud destroys even a machine that only Holdfast cannot reach. So one counts as lost only while a node answers. */
+export const expectNotCutOff = async (open: OpenCluster): Promise<void> => {
+  const { name, nodes } = open.cluster;
+  if (open.provider.powerOff === undefined || (await nodesInReach(open, nodes.map(({ id }) => id))).length > 0) return;
+  throw new ConditionNotMet('machine-unreachable', `No machine of ${name} is reachable, so none is replaced. Check the network from here.`, undefined, true);
+};
+
+/** Turns the cloud's failure to destroy a machine into `primary-lost` while a failover needs the lock. The reaper removes that machine later. */
+export const unlessFailoverWaits = async (clusters: ClusterAccess, cluster: ExistingCluster, destroying: Promise<void>): Promise<void> => {
+  try {
+    await destroying;
+  } catch (error) {
+    const isOfCloud = error instanceof CloudUnavailable || error instanceof CloudRefused;
+    if (!isOfCloud || cluster.status !== 'running' || cluster.busyWith?.kind === DELETION || !(await clusters.isPrimaryUnreachable(cluster))) throw error;
+    throw new ConditionNotMet('primary-lost', `The primary is unreachable, so the machine will be destroyed later. ${error.message}`, undefined, true);
+  }
+};
+
+/** Reports whether a deletion passes over this machine: a cloud destroys one that is lost, and bills it until then. */
+export const isLeftToCloud = async (open: OpenCluster, machineId: string): Promise<boolean> => {
+  if (open.provider.powerOff === undefined || open.cluster.busyWith?.kind !== DELETION) return false;
+  if (open.cluster.nodes.some(({ id }) => id === machineId)) return isLost(open, machineId);
+  return machineId === endpointIdOf(open.cluster) && isEndpointLost(open);
 };
 
 /**

@@ -1,5 +1,6 @@
 import type { EngineSpec } from '../catalogue/engine-traits.js';
-import { FAILOVER, type ExistingCluster } from '../cluster/cluster.state.js';
+import { isCloudProvider } from '../catalogue/providers.js';
+import { ADDITION, FAILOVER, type ExistingCluster } from '../cluster/cluster.state.js';
 import { holderOf } from '../cluster/endpoint-roles.js';
 import { maintenanceOf } from '../cluster/settings.decide.js';
 import { faultsOf, healthOfCluster } from '../health/cluster-health.js';
@@ -14,6 +15,7 @@ import { ALERT_RULE_NAMES, ruleIn, type AlertRuleName, type AlertSettings } from
 import { alertEvent, FAILURE, unmuted, type Alert, type AlertDescription, type AlertEvent, type ClusterAlerts } from './alerts.state.js';
 import { diskTroublesOf } from './disk-alerts.js';
 import { dnsFailuresOf } from './dns-name.js';
+import { addressFailuresOf } from './floating-address.js';
 import { missingBackupsOf } from './no-backups.js';
 import { slotTroublesOf } from './replication-slots.js';
 
@@ -180,6 +182,7 @@ const findAlerts = (subject: AlertSubject, alerts: ClusterAlerts): AlertFinding[
   const lagging = isServing ? laggingOf(subject) : [];
   const all = [...failures, ...lagging, ...operationsOf(subject, alerts, failed.length > 0), ...(isServing ? [...backupsOf(subject, failed), ...migrationOf(subject, failed.length > 0), ...valuesOf(subject, failed), ...certificatesOf(subject)] : [])];
   if (isServing) all.push(...missingBackupsOf(subject), ...slotTroublesOf(subject), ...dnsFailuresOf(subject), ...diskTroublesOf(subject));
+  if (isServing) all.push(...addressFailuresOf(subject));
   const rests = (id = cluster.id): boolean => maintenanceOf(cluster, id, now) !== undefined;
   // An operation that fails beside a node in maintenance may have failed because of it.
   const isQuiet = ({ nodeId, cause }: AlertFinding): boolean => rests() || rests(nodeId) || (cause === FAILURE && nodeId === undefined && failed.length > 0 && failed.every((id) => rests(id)));
@@ -247,8 +250,10 @@ const operationsOf = ({ cluster, signals, now }: AlertSubject, { open, settled }
     const { kind, actor } = signal;
     if (isOfPastMigration(cluster, kind, since)) return [];
     const isRemedy = actor === WATCHER && (kind === FAILOVER || isOpen(FAILURE));
+    // A cloud that refuses a replacement is news to those who know of the lost node.
+    const isFailure = (hasFailedNode || isRemedy) && !(kind === ADDITION && isCloudProvider(cluster.provider));
     const advice = 'The operation was undone. Fix the cause and run it again, or acknowledge this alert.';
-    return [{ ...about, operationId, cause: causeOf(kind, hasFailedNode || isRemedy), rule: 'operation-failed', title: `${kind} has failed`, evidence: `${kind} has failed. ${text}`, advice }];
+    return [{ ...about, operationId, cause: causeOf(kind, isFailure), rule: 'operation-failed', title: `${kind} has failed`, evidence: `${kind} has failed. ${text}`, advice }];
   });
 
 /** Whether the migration for which an operation failed has since ended or was configured again, so that nothing is left to repeat. */

@@ -1,3 +1,4 @@
+import { isCloudProvider } from '../catalogue/providers.js';
 import { accept, refuse, type Decision } from '../kernel/decision.js';
 import { alternativeNamesFault } from './certificates.js';
 import type { ClusterEvent } from './cluster.events.js';
@@ -15,8 +16,8 @@ export const FAILOVERS_PER_HOUR_MAX = 10;
 export const REPLACE_AFTER_MS = 30 * 60_000;
 
 /** Undefined in the modes in which no node is replaced automatically. */
-export const replaceAfterMsOf = ({ engine, mode, replaceAfterMs = REPLACE_AFTER_MS }: ExistingCluster): number | undefined =>
-  topologyOf({ engine, mode }).replacesLostNodes ? replaceAfterMs : undefined;
+export const replaceAfterMsOf = ({ engine, mode, provider, replaceAfterMs = REPLACE_AFTER_MS }: ExistingCluster): number | undefined =>
+  topologyOf({ engine, mode }).replacesLostNodes || (isCloudProvider(provider) && !isSingleNode({ mode })) ? replaceAfterMs : undefined;
 
 /** The default: twice as long as a PostgreSQL replica waits before it cancels the queries in its way. */
 export const MAX_LAG_MS = 60_000;
@@ -38,7 +39,7 @@ export const decideSettings = (cluster: Cluster, settings: SettingsChange, now?:
     return refuse('conflict', 'no-failover-here', `Cluster ${cluster.name} is ${cluster.mode}: ${isSingleNode(cluster) ? 'it has no replica that could take over' : 'its servers handle failover themselves'}.`);
   }
   if (settings.replaceAfterMs !== undefined && replaceAfterMsOf(cluster) === undefined) {
-    return refuse('conflict', 'no-replacement-here', `Cluster ${cluster.name} is ${cluster.mode}; only nodes of groups and shards are replaced automatically.`);
+    return refuse('conflict', 'no-replacement-here', `Cluster ${cluster.name} is ${cluster.mode}; only nodes of groups and shards, and cloud replicas, are replaced.`);
   }
   if (settings.maxLagMs !== undefined && maxLagMsOf(cluster) === undefined) {
     return refuse('conflict', 'no-replicas-here', `Cluster ${cluster.name} is a single node: it has no replica that could lag.`);

@@ -1,9 +1,11 @@
 import type { EngineSpec } from '../catalogue/engine-traits.js';
+import { isCloudProvider } from '../catalogue/providers.js';
 import type { ClusterNode, NodeRole } from '../cluster/cluster.shape.js';
 import { FAILOVER, REPAIR, statusWord, type ExistingCluster } from '../cluster/cluster.state.js';
 import { maintenanceOf, replaceAfterMsOf } from '../cluster/settings.decide.js';
 import { confirmsCommits } from '../cluster/sync-policy.js';
 import { nextStepOf, writerOf } from '../migration/migration.state.js';
+import { needsPowerOff, POWER_OFF_MS, waitsForEndpoint } from './cloud-health.js';
 import { ADVICE_FOR_FULL_DISK, adviceForDisk, hasFullDisk, isStoppedByDisk, waitsForDisk, whyDiskHoldsFailover } from './disk-health.js';
 import { lostEndpoint } from './endpoint-health.js';
 import { adviceForEndpoint, canMoveEndpoint, endpointLosses } from './endpoint-loss.js';
@@ -144,7 +146,7 @@ const adviceFor = (spec: EngineSpec, cluster: ExistingCluster, fault: Fault, rea
 };
 
 const howToReplace = (cluster: ExistingCluster, node: ClusterNode, readings: readonly NodeReading[]): string => {
-  if (!isReplaceable(node)) return `./holdfast nodes remove ${node.name} --lost, then ./holdfast nodes add ${cluster.name}`;
+  if (!canBeReplaced(cluster, node)) return `./holdfast nodes remove ${node.name} --lost, then ./holdfast nodes add ${cluster.name}`;
   const comes = neededReplacement(cluster, readings, IN_THE_END) !== undefined;
   return `./holdfast nodes add ${cluster.name} --replace ${node.name}${comes ? ` (this starts automatically after ${Math.ceil(Number(replaceAfterMsOf(cluster)) / 60_000)} min)` : ''}`;
 };
@@ -210,7 +212,7 @@ const isGroupDown: RepairRule = ({ nodes }, readings, isFaulty) => {
   return members.length > 0 && members.every((reading) => isFaulty(reading, GROUP_DOWN_MS));
 };
 
-const replicationNeedsRepair: RepairRule = ({ nodes, unconfirmed, hasSoleCopy }, readings, isFaulty, spec) => {
+const replicationNeedsRepair: RepairRule = ({ nodes, provider, unconfirmed, hasSoleCopy }, readings, isFaulty, spec) => {
   const readingOf = ({ id }: ClusterNode): NodeReading | undefined => readings.find(({ nodeId }) => nodeId === id);
   const primary = nodes.find(({ role }) => role === 'primary');
   const seen = primary && readingOf(primary);
@@ -225,17 +227,20 @@ const replicationNeedsRepair: RepairRule = ({ nodes, unconfirmed, hasSoleCopy },
     if (reading === undefined) return false;
     if ((unconfirmed ?? hasSoleCopy) === true && node.status === 'active' && reading.condition === 'healthy') return true;
     if (node.returning === true && reading.condition === 'healthy') return true;
+    if (isCloudProvider(provider) && node.status === 'fenced' && reading.condition === 'wrong-role') return true;
     const isIdle = node.status === 'fenced' || reading.condition === 'replication-broken' || reading.condition === 'wrong-role';
     return isIdle && isFaulty(reading, FENCED_MS);
   });
 };
 
-/** Whether add-node can replace a node of this role. */
+/** Whether add-node can replace a node of this role on every provider. */
 export const isReplaceable = ({ role }: ClusterNode): boolean => role === 'member' || role === 'shard-replica';
+export const canBeReplaced = ({ provider }: Pick<ExistingCluster, 'provider'>, node: ClusterNode): boolean =>
+  isReplaceable(node) || (node.role === 'replica' && isCloudProvider(provider));
 
 /**
- * The member or replica of a shard that shall be replaced now. Each node must be healthy or lost for long enough, and none in maintenance. The healthy ones
- * must include the primary of every shard, or be the majority of the group.
+ * The member or replica that shall be replaced now. Each node must be healthy or lost for long enough, and none in maintenance. The healthy ones
+ * must include every primary, or be the majority of the group.
  */
 export const neededReplacement = (cluster: ExistingCluster, readings: readonly NodeReading[], now: Date): { readonly replace: string } | undefined => {
   const { nodes } = cluster;
@@ -246,8 +251,9 @@ export const neededReplacement = (cluster: ExistingCluster, readings: readonly N
   const seenAs = (is: (reading: NodeReading) => boolean): ClusterNode[] => nodes.filter(({ id }) => seen.some((reading) => reading.nodeId === id && is(reading)));
   const healthy = seenAs(({ condition, isDemoted }) => condition === 'healthy' && isDemoted !== true);
   // Somebody works on a drained node. Beside one with wrong data, the lost node may have had the right data.
-  const lost = seenAs(({ condition, since }) => condition === 'unreachable' && now.getTime() - Date.parse(since) >= afterMs).filter((node) => isReplaceable(node) && node.drained !== true);
-  const hasQuorum = topologyOf(cluster).hasShards || healthy.length * 2 > nodes.length;
+  const lost = seenAs(({ condition, since }) => condition === 'unreachable' && now.getTime() - Date.parse(since) >= afterMs)
+    .filter((node) => canBeReplaced(cluster, node) && node.drained !== true && (isReplaceable(node) || !seenAs(({ isDown }) => isDown === true).includes(node)));
+  const hasQuorum = !topologyOf(cluster).allTakeWrites || healthy.length * 2 > nodes.length;
   const isAllowed = hasQuorum && healthy.length + lost.length === nodes.length && healthy.every(({ differs }) => differs === undefined);
   return isAllowed && lost[0] !== undefined ? { replace: lost[0].name } : undefined;
 };
@@ -287,11 +293,11 @@ export const neededFailover = (
   return silent !== undefined && lasted(silent) >= patienceMs(cluster, silent) && whyNoFailover(spec, cluster, readings, now) === undefined ? {} : undefined;
 };
 
-const patienceMs = ({ provider }: ExistingCluster, { isDown, isQuiet, hasCrashed }: NodeReading): number => {
+const patienceMs = ({ provider }: ExistingCluster, { isDown, isQuiet, isSilent, hasCrashed }: NodeReading): number => {
   if (hasCrashed === true) return 0;
   if (isDown === true) return provider === 'local' ? RESTART_MS : RESTART_BY_SYSTEMD_MS;
   // A primary that stopped renewing its lease cannot serve clients, so there is no reason to wait.
-  return isQuiet === true ? 0 : HANGING_MS;
+  return isQuiet === true ? 0 : needsPowerOff(provider, isSilent) ? POWER_OFF_MS : HANGING_MS;
 };
 
 /** The rule by which `neededFailover` has asked for a failover. */
@@ -343,7 +349,7 @@ export const whyNoFailover = (spec: EngineSpec, cluster: ExistingCluster, found:
   const lossBytes = Math.min(...sound.map((reading) => Number(silent.logBytes) - Number(reading.logBytes)));
   const tooMuch = whyLossNeedsConsent(spec, cluster, lossBytes);
   if (tooMuch !== undefined) return tooMuch;
-  if (lostEndpoint(cluster, readings) === undefined) return undefined;
+  if (!waitsForEndpoint(cluster, readings, silent)) return undefined;
   return cluster.endpointOnNodes === undefined ? 'No replica can take over before the endpoint has another machine.' : whyGrantorFirst(cluster, silent);
 };
 

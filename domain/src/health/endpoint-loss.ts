@@ -30,6 +30,7 @@ export const endpointLosses = (cluster: Roles, readings: readonly NodeReading[])
   return [
     ...(holder && isLost(cluster, readings, holder.id) ? [`${holder.name} holds the cluster's address, which does not work until it has moved.`] : []),
     ...(closedId === undefined ? [] : [closed]),
+    ...readings.flatMap(({ addressProblem }) => addressProblem ?? []),
     ...formers.map(({ name }) => `${name} held the cluster's address, which has moved to ${nameOf(endpoint.machineId)}.`),
   ];
 };

@@ -60,6 +60,8 @@ export interface NodeFinding {
   readonly isQuiet?: boolean;
   /** Unreachable nodes of a cluster whose endpoint is on nodes: the machine answers nothing at all. */
   readonly isSilent?: boolean;
+  /** Of the holder on a cloud: sentences, if the floating address does not answer. */
+  readonly addressProblem?: string;
   /** The disk is nearly full, or full. */
   readonly isDiskShort?: boolean;
   readonly disk?: DiskReading;
@@ -98,7 +100,7 @@ export interface FailoverCandidate {
 }
 
 /** What keeps the old primary from accepting writes. */
-export type FencingMethod = 'server-stopped' | 'lease-expired' | 'machine-gone' | 'declared-off';
+export type FencingMethod = 'server-stopped' | 'lease-expired' | 'machine-gone' | 'declared-off' | 'powered-off';
 
 /** What a step of a failover found out. Part of the step's result, so that recording it takes no write of its own, or of `FailoverRefused`. */
 export interface FailoverFindings {

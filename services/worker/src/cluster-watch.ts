@@ -7,6 +7,7 @@ import {
 } from '@holdfast/domain';
 import { presentEpoch } from '@holdfast/infra/providers';
 import type { KeptReading, NodeReadings } from '@holdfast/infra/read-models';
+import { AddressWatch } from './address-watch.js';
 import type { Admission } from './admission.js';
 import { DiskWatch } from './disk-watch.js';
 import { LagWatch, type ClusterGauge } from './lag-watch.js';
@@ -81,6 +82,7 @@ export class ClusterWatch {
   private readonly lag = new LagWatch((nodeId) => this.readings.get(nodeId));
   private readonly withholding: Withholding | undefined;
   private readonly slots: SlotWatch;
+  private readonly address: AddressWatch;
 
   constructor(
     private readonly parts: WatchParts,
@@ -89,6 +91,7 @@ export class ClusterWatch {
     private readonly clusterNow: () => ExistingCluster | undefined,
   ) {
     this.remedies = new Remedies(parts);
+    this.address = new AddressWatch(parts);
     this.machines = new MachineWatch(parts.providers);
     this.renewals = new RenewalWatch(this.machines, (nodeId) => this.readings.get(nodeId));
     this.slots = new SlotWatch((cluster, node) => serverAndLogin(parts.secrets, cluster, node), parts.logger);
@@ -170,6 +173,7 @@ export class ClusterWatch {
       const withLogs = readings.map((reading) => ({ ...reading, ...this.logOf(reading.nodeId) }));
       if (isHeld) this.withholding?.update(cluster, this.lag.outAmong(nodes));
       if (isHeld) this.slots.update(cluster, findDriver(this.parts.engines, cluster)?.slots);
+      if (isHeld) void this.address.update(cluster, readings);
       if (isHeld) await this.remedies.beginIfNeeded(this.clusterId, cluster, ignoringLag(withLogs));
     }
   }
@@ -263,8 +267,9 @@ export class ClusterWatch {
   private withWarnings(cluster: ExistingCluster, node: ClusterNode, finding: NodeFinding): NodeFinding {
     const disk = this.disks.evidenceOf(node, finding);
     if (finding.condition !== 'healthy' && finding.condition !== 'lagging') return { ...finding, evidence: `${disk} ${finding.evidence}`.trim() };
-    const warnings = [this.refusals.get(node.id), finding.evidence, disk, certificateWarning(cluster, node, this.parts.clock.now())];
-    return { ...finding, ...this.slots.of(node.id), evidence: warnings.filter(Boolean).join(' ') };
+    const addressProblem = this.address.problemOf(cluster, node.id);
+    const warnings = [this.refusals.get(node.id), addressProblem, finding.evidence, disk, certificateWarning(cluster, node, this.parts.clock.now())];
+    return { ...finding, ...this.slots.of(node.id), ...(addressProblem && { addressProblem }), evidence: warnings.filter(Boolean).join(' ') };
   }
 
   /** Returns undefined if this process stalled, which makes a timeout inconclusive. */

@@ -19,6 +19,13 @@ export interface FailoverAllowances {
   readonly primaryIsOff: boolean;
   /** Commits that only unreachable replicas have may be lost. */
   readonly dataLoss: boolean;
+  /** The provider may cut its power. */
+  readonly powerOff?: true;
+}
+
+export interface FailoverCheck extends Reported {
+  /** Neither the primary's machine nor a lease can fence it, but the provider can. */
+  readonly needsPowerOff?: true;
 }
 
 /**
@@ -76,7 +83,7 @@ export interface EngineActivities extends CredentialCalls, CaptureCalls, SqlCall
    * Throws `primary-serves` if the primary still works, `no-replica-answers`, `machine-unreachable` if the primary's machine is unreachable and
    * not declared off, and `data-at-risk` if a synchronous commit may be missing from all reachable replicas.
    */
-  preflightFailover(context: StepContext, primaryId: string, replicaIds: readonly string[], allowed: FailoverAllowances): Promise<Reported>;
+  preflightFailover(context: StepContext, primaryId: string, replicaIds: readonly string[], allowed: FailoverAllowances): Promise<FailoverCheck>;
   /** Returns the most advanced replica. Throws like preflightFailover. */
   findSuccessors(context: StepContext, primaryId: string, replicaIds: readonly string[], allowed: FailoverAllowances): Promise<{ successorId: string } & Reported>;
   /** Stops the failed primary's server, so that it cannot come back as a second primary. */
@@ -85,8 +92,10 @@ export interface EngineActivities extends CredentialCalls, CaptureCalls, SqlCall
   startInspection(context: StepContext, nodeId: string): Promise<{ notice: string }>;
   /** Removes that server and its copy. */
   endInspection(context: StepContext, nodeId: string): Promise<void>;
-  /** Undoes haltPrimary if the machine is reachable. */
-  unhaltPrimary(context: StepContext, nodeId: string): Promise<void>;
+  /** Undoes haltPrimary if the machine is reachable, or may have been powered off. */
+  unhaltPrimary(context: StepContext, nodeId: string, how?: 'power-on'): Promise<{ readonly notice: string } | undefined>;
+  /** Throws `machine-answers` unless both Holdfast and the primary have lost this replica. */
+  expectReplicaSilent(context: StepContext, nodeId: string, primaryId: string, then?: 'power-off'): Promise<void>;
   /** Makes this replica the primary. Its commits wait for one of the others. Fails with `successor-gone` if its machine was destroyed. */
   promoteSuccessor(context: StepContext, successorId: string, otherIds: readonly string[]): Promise<{ nodeId: string; notice?: string }>;
   /** Lets the replicas follow the primary. Those that do not answer are left out. */

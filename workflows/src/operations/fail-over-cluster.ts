@@ -1,5 +1,6 @@
 import {
-  allTold, confirmsCommits, holderOf, replicasOf, servingPrimaryOf, shardPrimariesOf, topologyOf, writerOf, type ClusterNode, type ClusterShape,
+  allTold, confirmsCommits, holderOf, isCloudProvider, replicasOf, servingPrimaryOf, shardPrimariesOf, topologyOf, writerOf,
+  type ClusterNode, type ClusterShape,
 } from '@holdfast/domain';
 import { traitsOf } from '@holdfast/engines/specs';
 import { NOBODY } from '../contracts/activity-context.js';
@@ -16,6 +17,7 @@ const INPUT = {
 } as const;
 
 type Input = InputOf<typeof INPUT>;
+type StepGiven = Pick<RunbookGiven, 'cluster' | 'step'>;
 
 export const failOverCluster = operation({
   name: 'fail-over-cluster',
@@ -68,7 +70,7 @@ const replacePrimary = ({ cluster, input, step, forwardStep }: RunbookGiven<Inpu
   const replicaIds = replicas.filter(({ status }) => status === 'active').map(({ id }) => id);
   const allowed = allowancesOf(input);
 
-  step('preflight', {
+  const checked = step('preflight', {
     title: `Check that ${old.name} is down, and which of ${namesOf(replicas).join(', ')} can be reached.`,
     nodes: [old, ...replicas],
     deadline: '60s',
@@ -77,7 +79,7 @@ const replacePrimary = ({ cluster, input, step, forwardStep }: RunbookGiven<Inpu
     do: ({ engine }) => engine.preflightFailover(old.id, replicaIds, allowed),
     noUndo: ONLY_READS,
   });
-  stopPrimary({ cluster, step }, old, allowed);
+  stopPrimary({ cluster, step }, old, allowed, () => checked.result.needsPowerOff === true);
   const found = step('find-successors', {
     title: 'Find the most up-to-date replica, now that writes have stopped.',
     nodes: replicas,
@@ -154,9 +156,11 @@ const replacePrimary = ({ cluster, input, step, forwardStep }: RunbookGiven<Inpu
   };
 };
 
-const stopPrimary = ({ cluster, step }: Pick<RunbookGiven, 'cluster' | 'step'>, old: ClusterNode, allowed: FailoverAllowances): void => {
+const stopPrimary = ({ cluster, step }: StepGiven, old: ClusterNode, allowed: FailoverAllowances, needsPowerOff: () => boolean): void => {
   const holder = holderOf(cluster);
-  const ends = allowed.primaryIsOff ? `Stop ${old.name}, if its machine is reachable` : `Fence ${old.name}`;
+  const isCloud = isCloudProvider(cluster.provider);
+  const isByPower = (): boolean => isCloud && needsPowerOff();
+  const ends = allowed.primaryIsOff ? `Stop ${old.name}, if its machine is reachable` : `Fence ${old.name}${isCloud ? ', if necessary by a power-off' : ''}`;
   step('stop-primary', {
     title: holder?.id === old.id ? `${ends}, and move the address to a replica.` : `${ends}.`,
     nodes: [old],
@@ -164,20 +168,22 @@ const stopPrimary = ({ cluster, step }: Pick<RunbookGiven, 'cluster' | 'step'>, 
     writes: 'none',
     isChained: true,
     do: async ({ endpoint, engine, each }) => {
+      const halt = (): Promise<Reported> => engine.haltPrimary(old.id, isByPower() ? { ...allowed, powerOff: true } : allowed);
       if (holder === undefined) {
         await endpoint.routeEndpoint({ writesTo: NOBODY });
-        return engine.haltPrimary(old.id, allowed);
+        return halt();
       }
       // Side by side, since clients wait for both. The lease, not the routing, keeps them from the old primary.
       const [halted, moved] = await each([true, false], async (isHalt): Promise<(Reported & { readonly notice?: string }) | undefined> =>
-        isHalt ? engine.haltPrimary(old.id, allowed) : endpoint.takeOverAddress({ awayFrom: [old.id], writesTo: NOBODY }));
+        isHalt ? halt() : endpoint.takeOverAddress({ awayFrom: [old.id], writesTo: NOBODY }));
       return moved === undefined ? halted : { ...halted, ...allTold(halted, moved) };
     },
     undo: {
       title: `Start ${old.name} again if its machine is reachable, and route clients to it.`,
       do: async ({ endpoint, engine }) => {
-        await engine.unhaltPrimary(old.id);
+        const told = await (isByPower() ? engine.unhaltPrimary(old.id, 'power-on') : engine.unhaltPrimary(old.id));
         await (holder === undefined ? endpoint.routeEndpoint() : endpoint.moveEndpoint({}));
+        return told;
       },
     },
   });

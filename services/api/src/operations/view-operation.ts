@@ -219,6 +219,7 @@ const FENCING: Readonly<Record<FencingMethod, string>> = {
   'server-stopped': 'The old primary was stopped, and stays stopped after a reboot.',
   'lease-expired': 'The old primary’s last lease expired and will not be renewed.',
   'machine-gone': 'The machine of the old primary no longer exists.',
+  'powered-off': 'The cloud has powered the old primary’s machine off.',
   'declared-off': 'A user confirmed that the old primary’s machine was off. Holdfast could not verify that.',
 };
 

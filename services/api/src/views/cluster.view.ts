@@ -1,12 +1,13 @@
 import {
   asideServedUntil, CLUSTER_STATUS_WORDS, hasManagedFailover, healthOfCluster, healthOfNode, maintenanceOf, MIGRATION_PHASES, nextStepOf,
   NODE_CONDITIONS, NODE_ROLES, localeChoiceOf, maxLagMsOf, replaceAfterMsOf, seedsOf, statusWord, topologyOf, withheldNodes, writerOf, type Caller,
-  type ClusterNode, type ClusterReadings, type ExistingCluster,
+  costOfCluster, type ClusterNode, type ClusterReadings, type ExistingCluster,
 } from '@holdfast/domain';
 import { specOf } from '@holdfast/engines/specs';
 import { z } from 'zod';
 import type { ExistingHistory } from '../clusters/cluster-locator.js';
 import { operationKind } from '../operations/operation-request.js';
+import { cloudMachineView, costView, viewCloudMachine } from './cost.view.js';
 import { endpointView, viewEndpoint } from './endpoint.view.js';
 import { operationState, stepProblem } from './operation.view.js';
 import { safetyView, viewSafety } from './safety.view.js';
@@ -41,6 +42,7 @@ export const nodeView = z
     host: z.string().optional().meta({ description: 'Provider ssh: the id of its host. Absent with `at`.' }),
     zone: z.string().optional().meta({ description: 'The zone that its host has now. Absent with `at`.' }),
     certificate: z.object({ issuedAt: z.iso.datetime(), expiresAt: z.iso.datetime(), onlyEncrypted: z.boolean() }).optional().meta({ description: 'Absent if connections are not encrypted.' }),
+    cloud: cloudMachineView.optional(),
     kept: keptData.optional(),
     inspectionPort: z.int().optional().meta({ description: 'Port of the read-only server on its preserved data, while there is one.' }),
     health: z
@@ -76,6 +78,8 @@ export const clusterView = z
     replication: z.enum(['async', 'sync']),
     provider: z.string(),
     region: z.string(),
+    cloudAccountId: z.string().optional(),
+    cost: costView.optional(),
     plan: z.string(),
     hostLabels: z.record(z.string(), z.string()).optional().meta({ description: 'The labels that the hosts of new nodes must have.' }),
     zones: z.int().optional().meta({ description: 'The minimum number of zones that its nodes must span.' }),
@@ -90,7 +94,7 @@ export const clusterView = z
     }),
     maxLossBytes: z.int().optional(),
     failoversPerHour: z.int().optional(),
-    replaceAfterMs: z.int().optional().meta({ description: 'Groups and shards: after how long a lost node is replaced; 0: never.' }),
+    replaceAfterMs: z.int().optional().meta({ description: 'Groups, shards and clouds: after how long a lost node is replaced; 0: never.' }),
     maxLagMs: z.int().optional().meta({ description: 'How far a replica or member may be behind before it is `lagging`. Absent for a single node.' }),
     settingsChanged: z.record(z.string(), changeNote).optional().meta({ description: 'Who last changed each setting, by setting name.' }),
     maintenance,
@@ -153,6 +157,7 @@ export const viewCluster = (history: ExistingHistory, seen?: ClusterReadings, no
     replication: cluster.replication,
     provider: cluster.provider,
     region: cluster.region,
+    ...(cluster.cloud && { cloudAccountId: cluster.cloudAccountId, cost: costOfCluster(cluster) }),
     plan: cluster.plan,
     ...(cluster.hostLabels && { hostLabels: cluster.hostLabels }),
     ...(cluster.zones !== undefined && { zones: cluster.zones }),
@@ -181,7 +186,8 @@ export const viewCluster = (history: ExistingHistory, seen?: ClusterReadings, no
 export const viewNode = (cluster: ExistingCluster, node: ClusterNode, seen?: ClusterReadings, now = new Date()): NodeView => {
   const isStopped = cluster.status === 'stopped';
   const health = seen === undefined || isStopped ? undefined : healthOfNode(node, seen);
-  return { ...node, ...(isStopped ? { status: 'stopped' } : {}), ...(health === undefined ? {} : { health }), ...restOf(cluster, node.id, now) };
+  const shown = { ...node, cloud: node.cloud && viewCloudMachine(node.cloud) };
+  return { ...shown, ...(isStopped ? { status: 'stopped' } : {}), ...(health === undefined ? {} : { health }), ...restOf(cluster, node.id, now) };
 };
 
 const restOf = (cluster: ExistingCluster, subjectId: string, now: Date): Pick<NodeView, 'maintenance'> => {
@@ -226,7 +232,7 @@ export const failoverReport = z
     }),
     readings: z.array(z.object({ node: z.string(), condition: z.enum(NODE_CONDITIONS), evidence: z.string(), since: z.iso.datetime(), logBytes })),
     candidates: z.array(z.object({ node: z.string(), chosen: z.boolean(), code: z.string(), text: z.string(), position: z.string().optional(), logBytes })),
-    fencing: z.object({ code: z.enum(['server-stopped', 'lease-expired', 'machine-gone', 'declared-off']), text: z.string(), at: z.iso.datetime(), undone: z.boolean() }).optional(),
+    fencing: z.object({ code: z.enum(['server-stopped', 'lease-expired', 'machine-gone', 'declared-off', 'powered-off']), text: z.string(), at: z.iso.datetime(), undone: z.boolean() }).optional(),
     loss: z
       .object({
         possible: z.boolean(),
