@@ -16,6 +16,7 @@ import { stackPlaces } from '../stack/stack-places.js';
 import { planMysqlDump } from './mysql-dump.js';
 
 type Purpose = 'session' | 'dump';
+type Server = Pick<Credentials, 'engine' | 'version'>;
 
 /** Throws CliFailure if the engine has no client for the purpose. */
 const useOf = (engine: string, purpose: Purpose): ClientUse => {
@@ -27,7 +28,7 @@ const useOf = (engine: string, purpose: Purpose): ClientUse => {
 /**
  * Returns the path of the installed client if it suits the server, otherwise of the client that nodes of this version use, which is fetched if it is missing.
  */
-const locate = async ({ engine, version }: Credentials, use: ClientUse, { programs }: ClientCommand, context: CliContext): Promise<string> => {
+export const locate = async ({ engine, version }: Server, use: ClientUse, { programs }: ClientCommand, context: CliContext): Promise<string> => {
   for (const program of programs) {
     const own = findProgram(program, context.env);
     if (own !== undefined && (use.fits === undefined || use.fits((await runProgram([own, '--version'], { timeoutMs: 20_000 })).text, version))) return own;
