@@ -342,6 +342,127 @@ export interface paths {
         patch?: never;
         trace?: never;
     };
+    "/v1/cloud-accounts": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        /** Lists the project’s cloud accounts, by name. */
+        get: operations["cloudaccounts.list"];
+        put?: never;
+        /** Checks the credentials with the cloud, and adds the account to the project. */
+        post: operations["cloudaccounts.add"];
+        delete?: never;
+        options?: never;
+        head?: never;
+        patch?: never;
+        trace?: never;
+    };
+    "/v1/cloud-accounts/{account}": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        /** Shows a cloud account and the clusters that use it. */
+        get: operations["cloudaccounts.show"];
+        put?: never;
+        post?: never;
+        /** Removes an account that no cluster uses, and destroys its stored credentials. Nothing is changed at the cloud. */
+        delete: operations["cloudaccounts.remove"];
+        options?: never;
+        head?: never;
+        patch?: never;
+        trace?: never;
+    };
+    "/v1/cloud-accounts/{account}/regions": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        /** Lists the account’s regions, from a cache. */
+        get: operations["cloudaccounts.regions"];
+        put?: never;
+        post?: never;
+        delete?: never;
+        options?: never;
+        head?: never;
+        patch?: never;
+        trace?: never;
+    };
+    "/v1/cloud-accounts/{account}/regions/{region}": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        /** Shows a region’s machine sizes and prices, from a cache. */
+        get: operations["cloudaccounts.offer"];
+        put?: never;
+        post?: never;
+        delete?: never;
+        options?: never;
+        head?: never;
+        patch?: never;
+        trace?: never;
+    };
+    "/v1/cloud-accounts/{account}/resources": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        /** Asks the cloud for everything with this installation’s labels, in an order in which it can be deleted. */
+        get: operations["cloudaccounts.resources"];
+        put?: never;
+        post?: never;
+        delete?: never;
+        options?: never;
+        head?: never;
+        patch?: never;
+        trace?: never;
+    };
+    "/v1/cloud-accounts/{account}/resources/{kind}/{resource}": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        get?: never;
+        put?: never;
+        post?: never;
+        /** Deletes a resource that is listed as unknown. A server’s data is lost. */
+        delete: operations["cloudaccounts.deleteResource"];
+        options?: never;
+        head?: never;
+        patch?: never;
+        trace?: never;
+    };
+    "/v1/cloud-accounts/{account}/rotate": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        get?: never;
+        put?: never;
+        /** Checks new credentials of the same account, and replaces the stored ones. It does not revoke those at the cloud. */
+        post: operations["cloudaccounts.rotate"];
+        delete?: never;
+        options?: never;
+        head?: never;
+        patch?: never;
+        trace?: never;
+    };
     "/v1/cluster-figures": {
         parameters: {
             query?: never;
@@ -1677,6 +1798,41 @@ export interface paths {
         patch?: never;
         trace?: never;
     };
+    "/v1/costs": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        /** Shows what the project’s clusters on clouds cost, the sums by currency, and the monthly limits. */
+        get: operations["costs.show"];
+        put?: never;
+        post?: never;
+        delete?: never;
+        options?: never;
+        head?: never;
+        patch?: never;
+        trace?: never;
+    };
+    "/v1/costs/limits/{currency}": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        get?: never;
+        /** Sets the project’s monthly limit in a currency. Existing clusters keep running. */
+        put: operations["costs.setLimit"];
+        post?: never;
+        /** Removes the project’s monthly limit in a currency. */
+        delete: operations["costs.removeLimit"];
+        options?: never;
+        head?: never;
+        patch?: never;
+        trace?: never;
+    };
     "/v1/default-repositories": {
         parameters: {
             query?: never;
@@ -2556,6 +2712,14 @@ export interface components {
             /** @description The reason, recorded in the events. */
             reason?: string;
         };
+        AddCloudAccountBody: {
+            credentials: components["schemas"]["CloudCredentials"];
+            name: string;
+            /** @enum {string} */
+            provider: "hetzner" | "digitalocean" | "aws";
+            /** @description The reason, recorded in the events. */
+            reason?: string;
+        };
         AddedAlertChannel: {
             /** @description Present while undeliverable messages are queued. */
             failing?: {
@@ -2594,6 +2758,8 @@ export interface components {
             restart?: true;
         };
         AddNodeBody: {
+            /** @description Clouds: the disk size, such as 200GB or 1TB. Where the disk comes with the machine type, it is a minimum. */
+            disk?: string;
             /** @description Provider ssh: a label that the hosts must have. Default: the cluster’s labels. */
             hostLabels?: {
                 [key: string]: string;
@@ -2614,10 +2780,14 @@ export interface components {
             planHash?: string;
             /** @description The reason, recorded in the events. */
             reason?: string;
-            /** @description The lost group member or shard replica to replace, by id or name. It is removed once the new node is in service. Also needs the permission `node.remove`. */
+            /** @description Clouds: a region that shares the cluster’s private network. Default: the cluster’s region. */
+            region?: string;
+            /** @description The lost group member, shard replica or cloud replica to replace, by id or name. It is removed once the new node is in service. Also needs the permission `node.remove`. */
             replace?: string;
             /** @description Sharded cluster: the number of the shard to add a replica to. */
             shard?: number;
+            /** @description Clouds: the machine type. Default: the cheapest that fits the plan, or that of the existing nodes. */
+            size?: string;
         };
         Alert: {
             acknowledgedBy?: string;
@@ -3095,6 +3265,109 @@ export interface components {
             /** @description The reason, recorded in the events. */
             reason?: string;
         };
+        CloudAccount: {
+            /** Format: date-time */
+            createdAt: string;
+            id: string;
+            name: string;
+            project: string;
+            provider: string;
+            /** Format: date-time */
+            rotatedAt?: string;
+        };
+        CloudAccountDetail: {
+            /** @description Those that use it, including deleted ones that still have machines. */
+            clusters: {
+                id: string;
+                name: string;
+            }[];
+            /** Format: date-time */
+            createdAt: string;
+            id: string;
+            name: string;
+            project: string;
+            provider: string;
+            /** Format: date-time */
+            rotatedAt?: string;
+        };
+        CloudAccountList: {
+            items: components["schemas"]["CloudAccount"][];
+        };
+        /** @description Hetzner and DigitalOcean: `token`. AWS: `accessKeyId`, `secretAccessKey`, and `sessionToken` if they are temporary. Never shown again. */
+        CloudCredentials: {
+            accessKeyId?: string;
+            secretAccessKey?: string;
+            sessionToken?: string;
+            token?: string;
+        };
+        /** @description Only on a cloud: the machine as it was ordered. */
+        CloudMachine: {
+            cost: components["schemas"]["Cost"];
+            cpuCount: number;
+            diskBytes: number;
+            memoryBytes: number;
+            region: string;
+            size: string;
+        };
+        CloudOffer: {
+            /** @description ISO 4217. */
+            currency: string;
+            diskPricePerGib?: components["schemas"]["CloudPrice"];
+            /**
+             * Format: date-time
+             * @description When the cloud gave this answer.
+             */
+            fetchedAt: string;
+            floatingAddressPrice?: components["schemas"]["CloudPrice"];
+            publicAddressPrice?: components["schemas"]["CloudPrice"];
+            region: string;
+            sizes: {
+                cpuCount: number;
+                /** @description Absent where the disk is billed separately. */
+                diskBytes?: number;
+                id: string;
+                isAvailable: boolean;
+                memoryBytes: number;
+                price?: components["schemas"]["CloudPrice"];
+            }[];
+        };
+        /** @description In millionths of the currency’s unit, without tax. An absent price is unknown. */
+        CloudPrice: {
+            perHourMicros: number;
+            perMonthMicros: number;
+        };
+        CloudRegionList: {
+            /**
+             * Format: date-time
+             * @description When the cloud gave this answer.
+             */
+            fetchedAt: string;
+            items: {
+                id: string;
+                /** @description One cluster can span the regions with the same value. */
+                network: string;
+                title: string;
+            }[];
+        };
+        CloudResource: {
+            cluster?: {
+                id: string;
+                name: string;
+            };
+            id: string;
+            /** @enum {string} */
+            kind: "address" | "server" | "firewall" | "placement-group" | "key" | "tag" | "network";
+            name: string;
+            region: string;
+            /**
+             * @description quarantined: switched off, but still billed. unknown: no cluster knows it.
+             * @enum {string}
+             */
+            standing: "in-use" | "quarantined" | "unknown";
+        };
+        CloudResourceList: {
+            items: components["schemas"]["CloudResource"][];
+        };
         Cluster: {
             /** @description DNS names and addresses that certificates include besides those of the machines. */
             alternativeNames: string[];
@@ -3116,6 +3389,8 @@ export interface components {
             };
             /** Format: date-time */
             changedAt: string;
+            cloudAccountId?: string;
+            cost?: components["schemas"]["Cost"];
             encoding?: string;
             /** @description Absent in a sharded cluster: see seeds. */
             endpoint?: components["schemas"]["Endpoint"];
@@ -3178,7 +3453,7 @@ export interface components {
             position: string;
             provider: string;
             region: string;
-            /** @description Groups and shards: after how long a lost node is replaced; 0: never. */
+            /** @description Groups, shards and clouds: after how long a lost node is replaced; 0: never. */
             replaceAfterMs?: number;
             /** @enum {string} */
             replication: "async" | "sync";
@@ -3234,6 +3509,7 @@ export interface components {
                 /** @enum {string} */
                 newestProof?: "proven" | "failed" | "damaged";
             };
+            cost?: components["schemas"]["Cost"];
             id: string;
             /** @description Of the node that is furthest behind. Absent if no node replicates, or without the permission `cluster.metrics`. */
             lag?: {
@@ -3244,7 +3520,7 @@ export interface components {
                 /** @enum {string} */
                 unit: "seconds" | "transactions";
             };
-            /** @description What its nodes cost at the catalogue’s prices, in millionths of a US dollar. */
+            /** @description Millionths of a US dollar. Zero if `cost` is unknown or in another currency. */
             perMonthMicroUsd: number;
         };
         ClusterFiguresList: {
@@ -3256,6 +3532,8 @@ export interface components {
         };
         ClusterPlanBody: {
             input?: {
+                /** @description Clouds: the disk size, such as 200GB or 1TB. Where the disk comes with the machine type, it is a minimum. */
+                disk?: string;
                 /** @description Provider ssh: a label that the hosts must have. Default: the cluster’s labels. */
                 hostLabels?: {
                     [key: string]: string;
@@ -3272,10 +3550,14 @@ export interface components {
                  * @example MEDIUM-2C-4G
                  */
                 plan?: string;
-                /** @description The lost group member or shard replica to replace, by id or name. It is removed once the new node is in service. Also needs the permission `node.remove`. */
+                /** @description Clouds: a region that shares the cluster’s private network. Default: the cluster’s region. */
+                region?: string;
+                /** @description The lost group member, shard replica or cloud replica to replace, by id or name. It is removed once the new node is in service. Also needs the permission `node.remove`. */
                 replace?: string;
                 /** @description Sharded cluster: the number of the shard to add a replica to. */
                 shard?: number;
+                /** @description Clouds: the machine type. Default: the cheapest that fits the plan, or that of the existing nodes. */
+                size?: string;
             };
             /** @enum {string} */
             operation: "add-node";
@@ -3588,12 +3870,16 @@ export interface components {
                 at?: string;
                 /** @description The backup’s id. Without an id or a time, the latest data is restored. */
                 backup?: string;
+                /** @description Clouds: the disk size, such as 200GB or 1TB. Where the disk comes with the machine type, it is a minimum. */
+                disk?: string;
                 /** @description Provider ssh: a label that the hosts must have. Default: the cluster’s labels. */
                 hostLabels?: {
                     [key: string]: string;
                 };
                 /** @description Provider ssh: the host of each new node, starting with the primary, then the endpoint’s host. Holdfast chooses the rest. */
                 hosts?: string[];
+                /** @description Clouds: the machine type. Default: the cheapest that fits the plan, or that of the existing nodes. */
+                size?: string;
             };
             /** @enum {string} */
             operation: "restore-in-place";
@@ -3772,6 +4058,8 @@ export interface components {
             operation: "verify-backup";
         } | {
             input?: {
+                /** @description Clouds: the name of the cloud account. Needed if the project has several for the provider. */
+                account?: string;
                 /**
                  * @description A floating address: a spare address in the hosts’ network that moves between nodes.
                  * @example 10.0.0.100
@@ -3784,13 +4072,15 @@ export interface components {
                 at?: string;
                 /** @description The backup’s id. Without an id or a time, the latest data is restored. */
                 backup?: string;
+                /** @description Clouds: the disk size, such as 200GB or 1TB. Where the disk comes with the machine type, it is a minimum. */
+                disk?: string;
                 /**
                  * @description A DNS name that the DNS hook points at the node that holds the endpoint.
                  * @example db.example.com
                  */
                 dnsName?: string;
                 /**
-                 * @description Where the proxy runs. Default: on the nodes if there is an address or DNS name, or no free host; otherwise on a dedicated machine.
+                 * @description Where the proxy runs. Default: on the nodes with a cloud, an address, a DNS name or no free host; otherwise on a dedicated machine.
                  * @enum {string}
                  */
                 endpoint?: "nodes" | "machine";
@@ -3816,6 +4106,10 @@ export interface components {
                 plan?: string;
                 /** @description Default: the source’s provider. */
                 provider?: string;
+                /** @description Default: the source’s region, or the first one of another provider. */
+                region?: string;
+                /** @description Clouds: the machine type. Default: the cheapest that fits the plan, or that of the existing nodes. */
+                size?: string;
                 /** @description Provider ssh: the minimum number of zones that the nodes must span, even after later changes. */
                 zones?: number;
             };
@@ -3833,18 +4127,22 @@ export interface components {
             operation: "delete-backup";
         } | {
             input?: {
+                /** @description Clouds: the name of the cloud account. Needed if the project has several for the provider. */
+                account?: string;
                 /**
                  * @description A floating address: a spare address in the hosts’ network that moves between nodes.
                  * @example 10.0.0.100
                  */
                 address?: string;
+                /** @description Clouds: the disk size, such as 200GB or 1TB. Where the disk comes with the machine type, it is a minimum. */
+                disk?: string;
                 /**
                  * @description A DNS name that the DNS hook points at the node that holds the endpoint.
                  * @example db.example.com
                  */
                 dnsName?: string;
                 /**
-                 * @description Where the proxy runs. Default: on the nodes if there is an address or DNS name, or no free host; otherwise on a dedicated machine.
+                 * @description Where the proxy runs. Default: on the nodes with a cloud, an address, a DNS name or no free host; otherwise on a dedicated machine.
                  * @enum {string}
                  */
                 endpoint?: "nodes" | "machine";
@@ -3859,6 +4157,8 @@ export interface components {
                  * @enum {boolean}
                  */
                 noBackups?: true;
+                /** @description Clouds: the machine type. Default: the cheapest that fits the plan, or that of the existing nodes. */
+                size?: string;
                 /** @description Provider ssh: the minimum number of zones that the nodes must span, even after later changes. */
                 zones?: number;
             };
@@ -4132,6 +4432,32 @@ export interface components {
             /** @description An account on the source. Validation names any privilege that it lacks. Optional for Valkey and Redis, which use the default user. */
             user?: string;
         };
+        /** @description Only on a cloud. */
+        Cost: {
+            /** @description ISO 4217. */
+            currency: string;
+            readonly items: {
+                /** @description Negative for what is given back. */
+                count: number;
+                /** @enum {string} */
+                kind: "machine" | "disk" | "public-address" | "floating-address";
+                /** @description Of all `count` together. Absent if unknown. */
+                price?: components["schemas"]["CostAmount"];
+                title: string;
+            }[];
+            /**
+             * Format: date-time
+             * @description When the cloud gave the oldest of these prices.
+             */
+            pricedAt: string;
+            /** @description Absent if any item’s price is unknown. */
+            total?: components["schemas"]["CostAmount"];
+        };
+        /** @description In millionths of the currency’s unit, without tax and traffic. */
+        CostAmount: {
+            perHourMicros: number;
+            perMonthMicros: number;
+        };
         CreateDatabaseBody: {
             /**
              * @description The name of the database.
@@ -4347,7 +4673,15 @@ export interface components {
             /** @description The reason, recorded in the events. */
             reason?: string;
         };
+        DeleteCloudResourceBody: {
+            /** @description The resource’s name, as confirmation. */
+            confirm: string;
+            /** @description The reason, recorded in the events. */
+            reason?: string;
+        };
         DeployClusterBody: {
+            /** @description Clouds: the name of the cloud account. Needed if the project has several for the provider. */
+            account?: string;
             /**
              * @description A floating address: a spare address in the hosts’ network that moves between nodes.
              * @example 10.0.0.100
@@ -4368,6 +4702,8 @@ export interface components {
              * @example db.example.com
              */
             alternativeNames?: string[];
+            /** @description Clouds: the disk size, such as 200GB or 1TB. Where the disk comes with the machine type, it is a minimum. */
+            disk?: string;
             /**
              * @description A DNS name that the DNS hook points at the node that holds the endpoint.
              * @example db.example.com
@@ -4376,7 +4712,7 @@ export interface components {
             /** @description PostgreSQL: the encoding of new databases, such as LATIN1. Default: UTF8. */
             encoding?: string;
             /**
-             * @description Where the proxy runs. Default: on the nodes if there is an address or DNS name, or no free host; otherwise on a dedicated machine.
+             * @description Where the proxy runs. Default: on the nodes with a cloud, an address, a DNS name or no free host; otherwise on a dedicated machine.
              * @enum {string}
              */
             endpoint?: "nodes" | "machine";
@@ -4439,6 +4775,8 @@ export interface components {
             replication?: "async" | "sync";
             /** @description Mode `sharded`: number of shards, 3 or more. Default: derived from the number of nodes. */
             shards?: number;
+            /** @description Clouds: the machine type. Default: the cheapest that fits the plan, or that of the existing nodes. */
+            size?: string;
             /**
              * @description The support level limits scheduled backups to 7, 14 or 30 days.
              * @enum {number}
@@ -4454,6 +4792,8 @@ export interface components {
         };
         DeploymentPlanBody: {
             input?: {
+                /** @description Clouds: the name of the cloud account. Needed if the project has several for the provider. */
+                account?: string;
                 /**
                  * @description A floating address: a spare address in the hosts’ network that moves between nodes.
                  * @example 10.0.0.100
@@ -4474,6 +4814,8 @@ export interface components {
                  * @example db.example.com
                  */
                 alternativeNames?: string[];
+                /** @description Clouds: the disk size, such as 200GB or 1TB. Where the disk comes with the machine type, it is a minimum. */
+                disk?: string;
                 /**
                  * @description A DNS name that the DNS hook points at the node that holds the endpoint.
                  * @example db.example.com
@@ -4482,7 +4824,7 @@ export interface components {
                 /** @description PostgreSQL: the encoding of new databases, such as LATIN1. Default: UTF8. */
                 encoding?: string;
                 /**
-                 * @description Where the proxy runs. Default: on the nodes if there is an address or DNS name, or no free host; otherwise on a dedicated machine.
+                 * @description Where the proxy runs. Default: on the nodes with a cloud, an address, a DNS name or no free host; otherwise on a dedicated machine.
                  * @enum {string}
                  */
                 endpoint?: "nodes" | "machine";
@@ -4541,6 +4883,8 @@ export interface components {
                 replication?: "async" | "sync";
                 /** @description Mode `sharded`: number of shards, 3 or more. Default: derived from the number of nodes. */
                 shards?: number;
+                /** @description Clouds: the machine type. Default: the cheapest that fits the plan, or that of the existing nodes. */
+                size?: string;
                 /**
                  * @description The support level limits scheduled backups to 7, 14 or 30 days.
                  * @enum {number}
@@ -4876,7 +5220,7 @@ export interface components {
                 /** Format: date-time */
                 at: string;
                 /** @enum {string} */
-                code: "server-stopped" | "lease-expired" | "machine-gone" | "declared-off";
+                code: "server-stopped" | "lease-expired" | "machine-gone" | "declared-off" | "powered-off";
                 text: string;
                 undone: boolean;
             };
@@ -4958,6 +5302,7 @@ export interface components {
                 issuedAt: string;
                 onlyEncrypted: boolean;
             };
+            cloud?: components["schemas"]["CloudMachine"];
             cluster: {
                 id: string;
                 name: string;
@@ -5373,6 +5718,7 @@ export interface components {
                 issuedAt: string;
                 onlyEncrypted: boolean;
             };
+            cloud?: components["schemas"]["CloudMachine"];
             /**
              * @description Clients are routed to other nodes until it is put back.
              * @enum {boolean}
@@ -5526,7 +5872,9 @@ export interface components {
             nextCursor?: string;
         };
         OperationPlan: {
-            /** @description Millionths of a US dollar. */
+            /** @description Clouds: the change in cost. */
+            cost?: components["schemas"]["Cost"];
+            /** @description Millionths of a US dollar. Zero if `cost` is unknown or in another currency. */
             costChange: {
                 perHourMicroUsd: number;
                 perMonthMicroUsd: number;
@@ -5541,6 +5889,8 @@ export interface components {
                 zone?: string;
             }[];
             kind: components["schemas"]["OperationKind"];
+            /** @description Clouds: the machine of each new node, and the one named `endpoint`. */
+            machines?: components["schemas"]["PlannedMachine"][];
             /**
              * @description Absent for a single node, and for one primary with replicas.
              * @enum {string}
@@ -5675,6 +6025,15 @@ export interface components {
                 memoryBytes: number;
             }[];
         };
+        PlannedMachine: {
+            accountId: string;
+            cpuCount: number;
+            diskBytes: number;
+            memoryBytes: number;
+            name: string;
+            region: string;
+            size: string;
+        };
         PlannedStep: {
             afterPointOfNoReturn: boolean;
             deadlineMs: number;
@@ -5739,6 +6098,25 @@ export interface components {
             name: string;
             /** @description The reason, recorded in the events. */
             reason?: string;
+        };
+        ProjectCosts: {
+            /** @description The clusters on clouds, by name. */
+            items: {
+                cost: components["schemas"]["Cost"];
+                id: string;
+                name: string;
+                provider: string;
+            }[];
+            /** @description One for each currency that has a cluster or a limit. */
+            totals: {
+                currency: string;
+                /** @description False if any price is unknown: the cost is then higher. */
+                isComplete: boolean;
+                /** @description The sum of the known prices. */
+                known: components["schemas"]["CostAmount"];
+                /** @description The monthly limit. */
+                limitMicros?: number;
+            }[];
         };
         ProjectList: {
             items: components["schemas"]["Project"][];
@@ -5806,6 +6184,8 @@ export interface components {
             /** @description Id or name; absent for a deployment. */
             cluster?: string;
             input?: {
+                /** @description Clouds: the name of the cloud account. Needed if the project has several for the provider. */
+                account?: string;
                 /**
                  * @description A floating address: a spare address in the hosts’ network that moves between nodes.
                  * @example 10.0.0.100
@@ -5826,6 +6206,8 @@ export interface components {
                  * @example db.example.com
                  */
                 alternativeNames?: string[];
+                /** @description Clouds: the disk size, such as 200GB or 1TB. Where the disk comes with the machine type, it is a minimum. */
+                disk?: string;
                 /**
                  * @description A DNS name that the DNS hook points at the node that holds the endpoint.
                  * @example db.example.com
@@ -5834,7 +6216,7 @@ export interface components {
                 /** @description PostgreSQL: the encoding of new databases, such as LATIN1. Default: UTF8. */
                 encoding?: string;
                 /**
-                 * @description Where the proxy runs. Default: on the nodes if there is an address or DNS name, or no free host; otherwise on a dedicated machine.
+                 * @description Where the proxy runs. Default: on the nodes with a cloud, an address, a DNS name or no free host; otherwise on a dedicated machine.
                  * @enum {string}
                  */
                 endpoint?: "nodes" | "machine";
@@ -5893,6 +6275,8 @@ export interface components {
                 replication?: "async" | "sync";
                 /** @description Mode `sharded`: number of shards, 3 or more. Default: derived from the number of nodes. */
                 shards?: number;
+                /** @description Clouds: the machine type. Default: the cheapest that fits the plan, or that of the existing nodes. */
+                size?: string;
                 /**
                  * @description The support level limits scheduled backups to 7, 14 or 30 days.
                  * @enum {number}
@@ -5916,6 +6300,8 @@ export interface components {
             /** @description Id or name; absent for a deployment. */
             cluster?: string;
             input?: {
+                /** @description Clouds: the disk size, such as 200GB or 1TB. Where the disk comes with the machine type, it is a minimum. */
+                disk?: string;
                 /** @description Provider ssh: a label that the hosts must have. Default: the cluster’s labels. */
                 hostLabels?: {
                     [key: string]: string;
@@ -5932,10 +6318,14 @@ export interface components {
                  * @example MEDIUM-2C-4G
                  */
                 plan?: string;
-                /** @description The lost group member or shard replica to replace, by id or name. It is removed once the new node is in service. Also needs the permission `node.remove`. */
+                /** @description Clouds: a region that shares the cluster’s private network. Default: the cluster’s region. */
+                region?: string;
+                /** @description The lost group member, shard replica or cloud replica to replace, by id or name. It is removed once the new node is in service. Also needs the permission `node.remove`. */
                 replace?: string;
                 /** @description Sharded cluster: the number of the shard to add a replica to. */
                 shard?: number;
+                /** @description Clouds: the machine type. Default: the cheapest that fits the plan, or that of the existing nodes. */
+                size?: string;
             };
             /** @enum {string} */
             operation: "add-node";
@@ -6386,12 +6776,16 @@ export interface components {
                 at?: string;
                 /** @description The backup’s id. Without an id or a time, the latest data is restored. */
                 backup?: string;
+                /** @description Clouds: the disk size, such as 200GB or 1TB. Where the disk comes with the machine type, it is a minimum. */
+                disk?: string;
                 /** @description Provider ssh: a label that the hosts must have. Default: the cluster’s labels. */
                 hostLabels?: {
                     [key: string]: string;
                 };
                 /** @description Provider ssh: the host of each new node, starting with the primary, then the endpoint’s host. Holdfast chooses the rest. */
                 hosts?: string[];
+                /** @description Clouds: the machine type. Default: the cheapest that fits the plan, or that of the existing nodes. */
+                size?: string;
             };
             /** @enum {string} */
             operation: "restore-in-place";
@@ -6672,6 +7066,8 @@ export interface components {
             /** @description Id or name; absent for a deployment. */
             cluster?: string;
             input?: {
+                /** @description Clouds: the name of the cloud account. Needed if the project has several for the provider. */
+                account?: string;
                 /**
                  * @description A floating address: a spare address in the hosts’ network that moves between nodes.
                  * @example 10.0.0.100
@@ -6684,13 +7080,15 @@ export interface components {
                 at?: string;
                 /** @description The backup’s id. Without an id or a time, the latest data is restored. */
                 backup?: string;
+                /** @description Clouds: the disk size, such as 200GB or 1TB. Where the disk comes with the machine type, it is a minimum. */
+                disk?: string;
                 /**
                  * @description A DNS name that the DNS hook points at the node that holds the endpoint.
                  * @example db.example.com
                  */
                 dnsName?: string;
                 /**
-                 * @description Where the proxy runs. Default: on the nodes if there is an address or DNS name, or no free host; otherwise on a dedicated machine.
+                 * @description Where the proxy runs. Default: on the nodes with a cloud, an address, a DNS name or no free host; otherwise on a dedicated machine.
                  * @enum {string}
                  */
                 endpoint?: "nodes" | "machine";
@@ -6716,6 +7114,10 @@ export interface components {
                 plan?: string;
                 /** @description Default: the source’s provider. */
                 provider?: string;
+                /** @description Default: the source’s region, or the first one of another provider. */
+                region?: string;
+                /** @description Clouds: the machine type. Default: the cheapest that fits the plan, or that of the existing nodes. */
+                size?: string;
                 /** @description Provider ssh: the minimum number of zones that the nodes must span, even after later changes. */
                 zones?: number;
             };
@@ -6745,18 +7147,22 @@ export interface components {
             /** @description Id or name; absent for a deployment. */
             cluster?: string;
             input?: {
+                /** @description Clouds: the name of the cloud account. Needed if the project has several for the provider. */
+                account?: string;
                 /**
                  * @description A floating address: a spare address in the hosts’ network that moves between nodes.
                  * @example 10.0.0.100
                  */
                 address?: string;
+                /** @description Clouds: the disk size, such as 200GB or 1TB. Where the disk comes with the machine type, it is a minimum. */
+                disk?: string;
                 /**
                  * @description A DNS name that the DNS hook points at the node that holds the endpoint.
                  * @example db.example.com
                  */
                 dnsName?: string;
                 /**
-                 * @description Where the proxy runs. Default: on the nodes if there is an address or DNS name, or no free host; otherwise on a dedicated machine.
+                 * @description Where the proxy runs. Default: on the nodes with a cloud, an address, a DNS name or no free host; otherwise on a dedicated machine.
                  * @enum {string}
                  */
                 endpoint?: "nodes" | "machine";
@@ -6771,6 +7177,8 @@ export interface components {
                  * @enum {boolean}
                  */
                 noBackups?: true;
+                /** @description Clouds: the machine type. Default: the cheapest that fits the plan, or that of the existing nodes. */
+                size?: string;
                 /** @description Provider ssh: the minimum number of zones that the nodes must span, even after later changes. */
                 zones?: number;
             };
@@ -6985,12 +7393,22 @@ export interface components {
         };
         ProviderList: {
             items: {
+                /**
+                 * @description It needs a cloud account, which lists all regions, sizes and prices.
+                 * @enum {boolean}
+                 */
+                cloud?: true;
                 /** @description Used if a deployment specifies none. `HOST`: each server is tuned for its host. */
                 defaultPlan: string;
                 deployable: boolean;
                 id: string;
                 notDeployable?: string;
-                /** @description By plan, in millionths of a US dollar; a month has 730 hours. */
+                /**
+                 * @description It has not been used with a real account.
+                 * @enum {boolean}
+                 */
+                preview?: true;
+                /** @description By plan, in millionths of a US dollar; a month has 730 hours. Empty for a cloud. */
                 prices: {
                     [key: string]: {
                         perHourMicroUsd: number;
@@ -7140,6 +7558,8 @@ export interface components {
             user: string;
         };
         RestoreBackupBody: {
+            /** @description Clouds: the name of the cloud account. Needed if the project has several for the provider. */
+            account?: string;
             /**
              * @description A floating address: a spare address in the hosts’ network that moves between nodes.
              * @example 10.0.0.100
@@ -7152,13 +7572,15 @@ export interface components {
             at?: string;
             /** @description The backup’s id. Without an id or a time, the latest data is restored. */
             backup?: string;
+            /** @description Clouds: the disk size, such as 200GB or 1TB. Where the disk comes with the machine type, it is a minimum. */
+            disk?: string;
             /**
              * @description A DNS name that the DNS hook points at the node that holds the endpoint.
              * @example db.example.com
              */
             dnsName?: string;
             /**
-             * @description Where the proxy runs. Default: on the nodes if there is an address or DNS name, or no free host; otherwise on a dedicated machine.
+             * @description Where the proxy runs. Default: on the nodes with a cloud, an address, a DNS name or no free host; otherwise on a dedicated machine.
              * @enum {string}
              */
             endpoint?: "nodes" | "machine";
@@ -7188,6 +7610,10 @@ export interface components {
             provider?: string;
             /** @description The reason, recorded in the events. */
             reason?: string;
+            /** @description Default: the source’s region, or the first one of another provider. */
+            region?: string;
+            /** @description Clouds: the machine type. Default: the cheapest that fits the plan, or that of the existing nodes. */
+            size?: string;
             /** @description Provider ssh: the minimum number of zones that the nodes must span, even after later changes. */
             zones?: number;
         };
@@ -7201,6 +7627,8 @@ export interface components {
             backup?: string;
             /** @description The name of the target, typed as confirmation. */
             confirm: string;
+            /** @description Clouds: the disk size, such as 200GB or 1TB. Where the disk comes with the machine type, it is a minimum. */
+            disk?: string;
             /** @description Provider ssh: a label that the hosts must have. Default: the cluster’s labels. */
             hostLabels?: {
                 [key: string]: string;
@@ -7211,6 +7639,8 @@ export interface components {
             planHash?: string;
             /** @description The reason, recorded in the events. */
             reason?: string;
+            /** @description Clouds: the machine type. Default: the cheapest that fits the plan, or that of the existing nodes. */
+            size?: string;
         };
         RestrictAccessBody: {
             /** @description Addresses and ranges to add to the current list. */
@@ -7322,6 +7752,11 @@ export interface components {
             confirm: string;
             /** @description The hash of the confirmed plan: 412 if the plan has changed. */
             planHash?: string;
+            /** @description The reason, recorded in the events. */
+            reason?: string;
+        };
+        RotateCloudAccountBody: {
+            credentials: components["schemas"]["CloudCredentials"];
             /** @description The reason, recorded in the events. */
             reason?: string;
         };
@@ -7546,7 +7981,7 @@ export interface components {
             /** @description Events identify the actor as `token:NAME`. A name cannot be reused, even after the token is revoked. */
             name: string;
             /** @description Defaults to, and cannot exceed, the permissions of the creating token. */
-            permissions?: ("access.write" | "alert.answer" | "alert.configure" | "alert.read" | "audit.export" | "audit.read" | "backup.configure" | "backup.create" | "backup.delete" | "backup.destroy" | "backup.download" | "backup.end-inspection" | "backup.import" | "backup.inspect" | "backup.key" | "backup.read" | "backup.restore" | "backup.verify" | "catalogue.read" | "cdc.disable" | "cdc.drop-slot" | "cdc.enable" | "cluster.certify" | "cluster.configure" | "cluster.create" | "cluster.delete" | "cluster.fail-over" | "cluster.logs" | "cluster.maintain" | "cluster.metrics" | "cluster.plan" | "cluster.read" | "cluster.repair" | "cluster.resync" | "cluster.retune" | "cluster.start" | "cluster.stop" | "cluster.undelete" | "codec.decode" | "credentials.administrator" | "credentials.read" | "credentials.retire" | "credentials.rotate" | "database.create" | "database.drop" | "database.read" | "endpoint.move" | "endpoint.replace" | "extension.add" | "host.read" | "host.write" | "machine.read" | "machine.write" | "member.read" | "member.write" | "metrics.read" | "migration.cancel" | "migration.compare" | "migration.configure" | "migration.cut-over" | "migration.finish" | "migration.logs" | "migration.roll-back" | "migration.start" | "migration.validate" | "node.add" | "node.drain" | "node.end-inspection" | "node.inspect" | "node.promote" | "node.reboot" | "node.remove" | "node.terminal" | "node.undrain" | "notifier.write" | "operation.answer" | "operation.override" | "operation.read" | "pool.disable" | "pool.enable" | "project.four-eyes" | "project.manage" | "proposal.create" | "proposal.decide" | "proposal.read" | "query.cancel" | "query.read" | "query.text" | "restore.accept" | "restore.replace" | "restore.revert" | "settings.protect" | "token.read" | "token.write" | "user.create" | "user.drop" | "user.reset-password")[];
+            permissions?: ("access.write" | "account.delete-resource" | "account.inspect" | "account.read" | "account.write" | "alert.answer" | "alert.configure" | "alert.read" | "audit.export" | "audit.read" | "backup.configure" | "backup.create" | "backup.delete" | "backup.destroy" | "backup.download" | "backup.end-inspection" | "backup.import" | "backup.inspect" | "backup.key" | "backup.read" | "backup.restore" | "backup.verify" | "catalogue.read" | "cdc.disable" | "cdc.drop-slot" | "cdc.enable" | "cluster.certify" | "cluster.configure" | "cluster.create" | "cluster.delete" | "cluster.fail-over" | "cluster.logs" | "cluster.maintain" | "cluster.metrics" | "cluster.plan" | "cluster.read" | "cluster.repair" | "cluster.resync" | "cluster.retune" | "cluster.start" | "cluster.stop" | "cluster.undelete" | "codec.decode" | "credentials.administrator" | "credentials.read" | "credentials.retire" | "credentials.rotate" | "database.create" | "database.drop" | "database.read" | "endpoint.move" | "endpoint.replace" | "extension.add" | "host.read" | "host.write" | "machine.read" | "machine.write" | "member.read" | "member.write" | "metrics.read" | "migration.cancel" | "migration.compare" | "migration.configure" | "migration.cut-over" | "migration.finish" | "migration.logs" | "migration.roll-back" | "migration.start" | "migration.validate" | "node.add" | "node.drain" | "node.end-inspection" | "node.inspect" | "node.promote" | "node.reboot" | "node.remove" | "node.terminal" | "node.undrain" | "notifier.write" | "operation.answer" | "operation.override" | "operation.read" | "pool.disable" | "pool.enable" | "project.cost-limit" | "project.four-eyes" | "project.manage" | "proposal.create" | "proposal.decide" | "proposal.read" | "query.cancel" | "query.read" | "query.text" | "restore.accept" | "restore.replace" | "restore.revert" | "settings.protect" | "token.read" | "token.write" | "user.create" | "user.drop" | "user.reset-password")[];
             /** @description The reason, recorded in the events. */
             reason?: string;
             /** @description Id or name of the service account that owns the token; needs the permission `member.write`. By default the token is yours. */
@@ -7574,18 +8009,22 @@ export interface components {
             node: string;
         };
         UndeleteClusterBody: {
+            /** @description Clouds: the name of the cloud account. Needed if the project has several for the provider. */
+            account?: string;
             /**
              * @description A floating address: a spare address in the hosts’ network that moves between nodes.
              * @example 10.0.0.100
              */
             address?: string;
+            /** @description Clouds: the disk size, such as 200GB or 1TB. Where the disk comes with the machine type, it is a minimum. */
+            disk?: string;
             /**
              * @description A DNS name that the DNS hook points at the node that holds the endpoint.
              * @example db.example.com
              */
             dnsName?: string;
             /**
-             * @description Where the proxy runs. Default: on the nodes if there is an address or DNS name, or no free host; otherwise on a dedicated machine.
+             * @description Where the proxy runs. Default: on the nodes with a cloud, an address, a DNS name or no free host; otherwise on a dedicated machine.
              * @enum {string}
              */
             endpoint?: "nodes" | "machine";
@@ -7604,6 +8043,8 @@ export interface components {
             planHash?: string;
             /** @description The reason, recorded in the events. */
             reason?: string;
+            /** @description Clouds: the machine type. Default: the cheapest that fits the plan, or that of the existing nodes. */
+            size?: string;
             /** @description Provider ssh: the minimum number of zones that the nodes must span, even after later changes. */
             zones?: number;
         };
@@ -8411,6 +8852,295 @@ export interface operations {
                 };
                 content: {
                     "application/json": components["schemas"]["ProviderList"];
+                };
+            };
+            /** @description A problem. */
+            default: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+        };
+    };
+    "cloudaccounts.list": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        requestBody?: never;
+        responses: {
+            /** @description Lists the project’s cloud accounts, by name. */
+            200: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/json": components["schemas"]["CloudAccountList"];
+                };
+            };
+            /** @description A problem. */
+            default: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+        };
+    };
+    "cloudaccounts.add": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        requestBody: {
+            content: {
+                "application/json": components["schemas"]["AddCloudAccountBody"];
+            };
+        };
+        responses: {
+            /** @description Checks the credentials with the cloud, and adds the account to the project. */
+            201: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/json": components["schemas"]["CloudAccount"];
+                };
+            };
+            /** @description A problem. */
+            default: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+        };
+    };
+    "cloudaccounts.show": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path: {
+                account: string;
+            };
+            cookie?: never;
+        };
+        requestBody?: never;
+        responses: {
+            /** @description Shows a cloud account and the clusters that use it. */
+            200: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/json": components["schemas"]["CloudAccountDetail"];
+                };
+            };
+            /** @description A problem. */
+            default: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+        };
+    };
+    "cloudaccounts.remove": {
+        parameters: {
+            query?: {
+                /** @description The reason, recorded in the events. */
+                reason?: string;
+            };
+            header?: never;
+            path: {
+                account: string;
+            };
+            cookie?: never;
+        };
+        requestBody?: never;
+        responses: {
+            /** @description Removes an account that no cluster uses, and destroys its stored credentials. Nothing is changed at the cloud. */
+            204: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content?: never;
+            };
+            /** @description A problem. */
+            default: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+        };
+    };
+    "cloudaccounts.regions": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path: {
+                account: string;
+            };
+            cookie?: never;
+        };
+        requestBody?: never;
+        responses: {
+            /** @description Lists the account’s regions, from a cache. */
+            200: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/json": components["schemas"]["CloudRegionList"];
+                };
+            };
+            /** @description A problem. */
+            default: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+        };
+    };
+    "cloudaccounts.offer": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path: {
+                account: string;
+                region: string;
+            };
+            cookie?: never;
+        };
+        requestBody?: never;
+        responses: {
+            /** @description Shows a region’s machine sizes and prices, from a cache. */
+            200: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/json": components["schemas"]["CloudOffer"];
+                };
+            };
+            /** @description A problem. */
+            default: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+        };
+    };
+    "cloudaccounts.resources": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path: {
+                account: string;
+            };
+            cookie?: never;
+        };
+        requestBody?: never;
+        responses: {
+            /** @description Asks the cloud for everything with this installation’s labels, in an order in which it can be deleted. */
+            200: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/json": components["schemas"]["CloudResourceList"];
+                };
+            };
+            /** @description A problem. */
+            default: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+        };
+    };
+    "cloudaccounts.deleteResource": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path: {
+                account: string;
+                kind: string;
+                resource: string;
+            };
+            cookie?: never;
+        };
+        requestBody: {
+            content: {
+                "application/json": components["schemas"]["DeleteCloudResourceBody"];
+            };
+        };
+        responses: {
+            /** @description Deletes a resource that is listed as unknown. A server’s data is lost. */
+            204: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content?: never;
+            };
+            /** @description A problem. */
+            default: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+        };
+    };
+    "cloudaccounts.rotate": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path: {
+                account: string;
+            };
+            cookie?: never;
+        };
+        requestBody: {
+            content: {
+                "application/json": components["schemas"]["RotateCloudAccountBody"];
+            };
+        };
+        responses: {
+            /** @description Checks new credentials of the same account, and replaces the stored ones. It does not revoke those at the cloud. */
+            200: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/json": components["schemas"]["CloudAccount"];
                 };
             };
             /** @description A problem. */
@@ -11674,6 +12404,109 @@ export interface operations {
                     [name: string]: unknown;
                 };
                 content?: never;
+            };
+            /** @description A problem. */
+            default: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+        };
+    };
+    "costs.show": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        requestBody?: never;
+        responses: {
+            /** @description Shows what the project’s clusters on clouds cost, the sums by currency, and the monthly limits. */
+            200: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/json": components["schemas"]["ProjectCosts"];
+                };
+            };
+            /** @description A problem. */
+            default: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+        };
+    };
+    "costs.setLimit": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path: {
+                currency: string;
+            };
+            cookie?: never;
+        };
+        requestBody: {
+            content: {
+                "application/json": {
+                    /** @description In millionths of the currency’s unit. */
+                    perMonthMicros: number;
+                    /** @description The reason, recorded in the events. */
+                    reason?: string;
+                };
+            };
+        };
+        responses: {
+            /** @description Sets the project’s monthly limit in a currency. Existing clusters keep running. */
+            200: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/json": components["schemas"]["ProjectCosts"];
+                };
+            };
+            /** @description A problem. */
+            default: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+        };
+    };
+    "costs.removeLimit": {
+        parameters: {
+            query?: {
+                /** @description The reason, recorded in the events. */
+                reason?: string;
+            };
+            header?: never;
+            path: {
+                currency: string;
+            };
+            cookie?: never;
+        };
+        requestBody?: never;
+        responses: {
+            /** @description Removes the project’s monthly limit in a currency. */
+            200: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/json": components["schemas"]["ProjectCosts"];
+                };
             };
             /** @description A problem. */
             default: {
