@@ -8,7 +8,7 @@ import { Context } from '@temporalio/activity';
 import { cloudWishOf } from './lib/cloud-wish.js';
 import { memberOf, sizeOf, type ClusterAccess, type OpenCluster } from './lib/cluster-access.js';
 import { hostWishOf, hostWishOfNode } from './lib/host-wish.js';
-import { isLost } from './lib/lost-node.js';
+import { expectNotCutOff, isLost, unlessFailoverWaits } from './lib/lost-node.js';
 import { endSessionsThrough } from './lib/lost-proxy.js';
 import { waitDeadline } from './lib/wait-deadline.js';
 
@@ -53,6 +53,7 @@ export class MachineActivitiesOnProviders implements Omit<MachineActivities, 'en
     // A provider with `supply` has a fixed set of hosts, so the replacement would be a different host. On a cloud it has another address, too.
     const patienceMs = open.provider.supply === undefined && open.cluster.cloud === undefined ? RESTART_MS : HOST_RESTART_MS;
     const answering = await endpointInReach(open, await waitDeadline(this.clusters.ledger, context, patienceMs));
+    if (answering === undefined) await expectNotCutOff(open);
     if (answering === undefined) await open.provider.destroy(endpointMachineId(open.cluster.id), { isLost: true });
     const notEnded = answering === undefined ? await endSessionsThrough(open, open.cluster.endpoint ?? {}) : undefined;
     await recordEndpoint(this.clusters, context, open, answering ?? (await createEndpoint(this.clusters, context, open)));
@@ -76,7 +77,7 @@ export class MachineActivitiesOnProviders implements Omit<MachineActivities, 'en
   async destroyNode(context: StepContext, nodeId: string): Promise<void> {
     const { cluster, provider } = await this.clusters.openProvider(context);
     if (outlivesUndo(cluster, nodeId)) return;
-    await provider.destroy(nodeId, takenBack(context, findNode(cluster, nodeId)?.status !== 'reserved'));
+    await unlessFailoverWaits(this.clusters, cluster, provider.destroy(nodeId, takenBack(context, findNode(cluster, nodeId)?.status !== 'reserved')));
   }
 
   async destroyEndpoint(context: StepContext): Promise<void> {

@@ -6,7 +6,7 @@ import { createApi } from '@holdfast/api';
 import { backupsStream, CloudUnavailable, type ClusterEvent, type ClusterNode } from '@holdfast/domain';
 import { NodeSamples } from '@holdfast/infra/read-models';
 import { givenOf, operationNamed, readRunbook } from '@holdfast/workflows/operations';
-import { afterAll, beforeAll, beforeEach, describe, expect, it, jest } from '@jest/globals';
+import { afterAll, beforeAll, beforeEach, describe, expect, it } from '@jest/globals';
 import { GIB, offerWith, perMonth } from '../../domain/src/cloud/offer.test-support.js';
 import { eventually } from '../support/api-client.js';
 import { runCommandLine } from '../support/command-line.js';
@@ -62,7 +62,6 @@ beforeAll(async () => {
 }, 120_000);
 afterAll(() => api.close());
 beforeEach(async () => {
-  jest.restoreAllMocks();
   [project, accountNames, offer] = [`p-${randomUUID().slice(0, 8)}`, ['main'], offerWith()];
   await api.post('/projects', { name: project });
 });
@@ -189,7 +188,7 @@ describe('a cluster on a cloud', () => {
 describe('a monthly limit', () => {
   it('is set by owners, and audited', async () => {
     expectProblem(await limit(5, 'EUR', await join(api, project, 'adam', 'admin')), 403, 'forbidden');
-    expectProblem(await limit(5, 'euro'), 422, 'unknown-currency');
+    expectProblem(await limit(5, 'euro'), 404, 'unknown-currency');
     expect((await limit(5, 'eur', await join(api, project, 'olga', 'owner'))).body.totals).toMatchObject([{ currency: 'EUR', limitMicros: 5e6 }]);
     await eventually('the audit has it', 30_000, async () => JSON.stringify(await get('/audit')).includes('The monthly limit was set to 5.00 EUR'));
   });
@@ -218,13 +217,12 @@ describe('a monthly limit', () => {
     expectProblem(await planNew(), 409, 'cost-unknown');
   });
 
-  it('lets one node of the same size stand in for a lost replica', async () => {
-    const { nodes } = await deploy();
+  it('lets a lost replica be replaced by the same size, also at a higher price', async () => {
+    const replace = (await deploy()).nodes[1]!.name;
     await limit(18);
-    jest.spyOn(api.dependencies.readModels, 'readingsOf').mockResolvedValue({ nodes: [{ nodeId: nodes[1]!.id, condition: 'unreachable' }] } as never);
-    expectProblem(await plan('add-node', { size: 'large' }), 409, 'monthly-limit-exceeded');
-    await carryOut(await post('/clusters/shop/nodes', {}));
-    expectProblem(await plan('add-node'), 409, 'monthly-limit-exceeded');
+    offer = offerWith({ publicAddressPrice: perMonth(2) });
+    expectChange(await plan('add-node', { replace }), 0);
+    expectChange(await plan('add-node', { replace, region: 'nbg1' }), 1);
   });
 });
 

@@ -1,5 +1,6 @@
 import { backupInspectionPort, portsOfEndpoint, topologyOf, type CloudMachine, type ClusterShape, type MachineRequest } from '@holdfast/domain';
 import { specOf } from '@holdfast/engines/specs';
+import { reversePortOf } from './reverse-port.js';
 
 /** The part of a request that orders this machine from the cluster's cloud. Empty on other providers. */
 export const cloudWishOf = (cluster: ClusterShape, machine: CloudMachine | undefined): Partial<MachineRequest> => {
@@ -15,6 +16,7 @@ const publicPortsOf = (cluster: ClusterShape): number[] => {
   const ports = [
     serverPort,
     adminPort ?? serverPort,
+    reversePortOf(cluster) ?? serverPort,
     ...(inspectionPort === undefined ? [] : [inspectionPort, backupInspectionPort(spec)]),
     ...(topologyOf(cluster).hasEndpoint ? portsOfEndpoint(endpointPorts) : []),
   ];

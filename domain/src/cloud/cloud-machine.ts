@@ -19,8 +19,6 @@ export interface CloudMachine extends MachineSize {
   readonly size: string;
   /** The first is for the machine itself. */
   readonly charges: readonly [Charge, ...Charge[]];
-  /** The lost replica in whose place it was added. */
-  readonly standsInFor?: string;
 }
 
 /** What a cluster was deployed with. */
@@ -35,6 +33,8 @@ export interface CloudOrder extends ClusterCloud {
   readonly accountId: string;
   /** For a restore in place: the machine of each node's successor, by the node's id. */
   readonly successors?: Readonly<Record<string, CloudMachine>>;
+  /** It replaces a lost machine of the same size, so no limit refuses it, whatever its price is now. */
+  readonly isLikeForLike?: boolean;
   readonly warnings: readonly string[];
 }
 

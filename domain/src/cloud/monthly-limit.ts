@@ -72,7 +72,7 @@ export const limitRefusal = (project: string, { limits }: ProjectCosts, existing
   const command = `./holdfast costs set-limit AMOUNT ${currency}`;
   if (limit === undefined) {
     const detail = `Project ${project} has a monthly limit in ${Object.keys(limits).join(' and ')}, but this plan is billed in ${currency}.`;
-    return refuse('conflict', 'no-limit-in-currency', `${detail} Currencies are not converted. An owner can add a limit: ${command}`).refusal;
+    return refuse('conflict', 'no-limit-in-currency', `${detail} Currencies are not converted. An owner can add a limit with ${command}.`).refusal;
   }
   const ofLimit = `its monthly limit of ${showMoney(limit, currency)}`;
   const highest = new Map<string, number>();
@@ -88,5 +88,5 @@ export const limitRefusal = (project: string, { limits }: ProjectCosts, existing
   if (total <= limit) return undefined;
   const detail = `Project ${project} would cost ${showMoney(total, currency)} per month, which exceeds ${ofLimit}.`;
   const figures = { currency, limitMicros: limit, perMonthMicros: total };
-  return refuse('conflict', 'monthly-limit-exceeded', `${detail} Order less, or ask an owner to raise it: ${command}`, figures).refusal;
+  return refuse('conflict', 'monthly-limit-exceeded', `${detail} Order less, or ask an owner to raise it with ${command}.`, figures).refusal;
 };

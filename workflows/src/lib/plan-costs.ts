@@ -31,7 +31,7 @@ export const withCosts = (plan: OperationPlan, cluster: ClusterShape, { cloudOrd
   const cost = costOf(cloud.machine.charges[0], added, removed);
   const machines = [...makes, ...(makesEndpoint ? [{ name: 'endpoint', cloud: cloud.endpointMachine }] : [])].flatMap(({ name, cloud: machine }) => {
     if (machine === undefined) return [];
-    const { charges: _, standsInFor: __, ...ordered } = machine;
+    const { charges: _, ...ordered } = machine;
     return [{ name, accountId, ...ordered }];
   });
   const unpriced = cost.items.filter(({ price, count }) => price === undefined && count > 0).map(({ title }) => title);

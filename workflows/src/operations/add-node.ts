@@ -1,5 +1,5 @@
 import {
-  capabilitiesOf, findNode, isReplaceable, NODES_MAX, planFaults, replicasOf, servingPrimaryOf, shardPrimariesOf, topologyOf, type ClusterNode,
+  capabilitiesOf, canBeReplaced, findNode, NODES_MAX, planFaults, replicasOf, servingPrimaryOf, shardPrimariesOf, topologyOf, type ClusterNode,
   type CloudChoice, type ClusterShape, type Refusal, type Topology,
 } from '@holdfast/domain';
 import { findEngine, traitsOf } from '@holdfast/engines/specs';
@@ -9,12 +9,13 @@ import { SIZE_FIELDS } from './cloud-fields.js';
 import { evenGroupWarnings, GOES_WITH_THE_MACHINE, makeNodes, newNodes, newShards, ONLY_READS, shardsOf, shareOfShard } from './common-steps.js';
 import { certifyForEndpoint, clientsListNodes, FINISH_MOVE } from './endpoint-steps.js';
 import { HOST_FIELDS } from './placement-fields.js';
+import { replaceReplica } from './replace-replica.js';
 
 const INPUT = {
   plan: { type: 'text', description: 'Machine size. Default: the cluster’s size.', example: 'MEDIUM-2C-4G' },
   shard: { type: 'number', description: 'Sharded cluster: the number of the shard to add a replica to.' },
   newShard: { type: 'flag', description: 'Sharded cluster: add a shard, with a primary and its replicas.' },
-  replace: { type: 'text', description: 'The lost group member or shard replica to replace, by id or name. It is removed once the new node is in service. Also needs the permission `node.remove`.' },
+  replace: { type: 'text', description: 'The lost group member, shard replica or cloud replica to replace, by id or name. It is removed once the new node is in service. Also needs the permission `node.remove`.' },
   ...HOST_FIELDS,
   ...SIZE_FIELDS,
   region: { type: 'text', description: 'Clouds: a region that shares the cluster’s private network. Default: the cluster’s region.' },
@@ -77,13 +78,16 @@ const refuseReplacement = (cluster: ClusterShape, idOrName: string, { shard, new
   const lost = findNode(cluster, idOrName);
   if (lost === undefined) return notFound('unknown-node', `Cluster ${cluster.name} has no node ${idOrName}.`);
   if (lost.role === 'shard-primary') return conflict('node-is-primary', `${lost.name} is the primary of shard ${lost.shard}, and may have its only copy. Fail the shard over first.`);
-  return isReplaceable(lost) ? undefined : conflict('no-replacement-here', `Cluster ${cluster.name} is ${cluster.mode}. Add a node, and remove the lost one with --lost.`);
+  return canBeReplaced(cluster, lost) ? undefined : conflict('no-replacement-here', `Cluster ${cluster.name} is ${cluster.mode}. Add a node, and remove the lost one with --lost.`);
 };
 
 /** The lost node is given up only when the new one serves, and its machine is left to the reaper. The watcher begins this by itself: see workflows/README.md. */
 const replaceNode = ({ cluster, input, step, forwardStep }: RunbookGiven, plan: string, lost: ClusterNode): RunbookSummary => {
   const rest = { cluster: { ...cluster, nodes: cluster.nodes.filter((node) => node !== lost) }, node: lost, input, step, forwardStep };
-  const summary = lost.role === 'member' ? addMember(rest, plan, lost) : replaceShardReplica(rest, plan, lost);
+  const all = { ...rest, cluster };
+  const summary = lost.role === 'replica'
+    ? replaceReplica(all, lost, (beforeCatchUp) => addReplica(all, plan, beforeCatchUp))
+    : (lost.role === 'member' ? addMember : replaceShardReplica)(rest, plan, lost);
   forwardStep('give-up-node', {
     title: `Record that ${lost.name} is gone.`,
     nodes: [lost],
@@ -120,7 +124,7 @@ const listWarnings = (cluster: ClusterShape, { name }: ClusterNode): string[] =>
  * Adds one replica. Writes are never interrupted, the primary is not restarted, and no client reaches the new node before `publish`.
  * The undo destroys the node and releases its replication slot, unless it may be the only replica with acknowledged commits.
  */
-const addReplica = (given: RunbookGiven, plan: string): RunbookSummary => {
+const addReplica = (given: RunbookGiven, plan: string, beforeCatchUp?: () => unknown): RunbookSummary => {
   const { cluster, step, forwardStep } = given;
   const primary = servingPrimaryOf(cluster);
   const before = [primary, ...replicasOf(cluster)].map(({ id }) => id);
@@ -143,6 +147,7 @@ const addReplica = (given: RunbookGiven, plan: string): RunbookSummary => {
       skippable: true,
     },
   });
+  beforeCatchUp?.();
   step('catch-up', {
     title: `Replicate from ${primary.name} to ${added.name} until it has caught up.`,
     nodes: [added],

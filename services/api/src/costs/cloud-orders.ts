@@ -61,7 +61,7 @@ const needsOfRestore = ({ restores }: SupplyScope = {}): SizeWish['needs'] =>
 /** Chooses the account, sizes and prices for requests that order machines from a cloud. Other requests never reach the catalogue. */
 export class CloudOrders {
   constructor(
-    private readonly ports: Pick<ApiDependencies, 'clouds' | 'nodes' | 'readModels'>,
+    private readonly ports: Pick<ApiDependencies, 'clouds' | 'nodes'>,
     private readonly offers: Pick<Offers, 'whyNotAllowed'>,
     private readonly locator: Pick<ClusterLocator, 'load'>,
   ) {}
@@ -105,8 +105,8 @@ export class CloudOrders {
     const tooSmall = whyTooSmallToJoin(specOf(cluster.engine), cluster, machine.memoryBytes);
     if (tooSmall !== undefined)
       throw invalid({ field: 'size', code: 'size-too-small', detail: `Size ${machine.size} is too small for ${cluster.name}: ${tooSmall}` });
-    const like = (lost ? [lost] : await this.unreplacedIn(cluster)).find(({ cloud }) => cloud?.size === machine.size && cloud.diskBytes === machine.diskBytes);
-    return { accountId: cluster.cloudAccountId, machine: { ...machine, ...(like && { standsInFor: like.id }) }, warnings };
+    const isLikeForLike = lost?.cloud?.size === machine.size && lost.cloud.diskBytes === machine.diskBytes;
+    return { accountId: cluster.cloudAccountId, machine, warnings, isLikeForLike };
   }
 
   private async forSuccessors({ cloudAccountId: accountId, cloud, nodes }: OnCloud, asked: Asked, scope?: SupplyScope): Promise<CloudOrder> {
@@ -115,14 +115,6 @@ export class CloudOrders {
       successors[id] = chosen(await this.offerIn(accountId, model.region), { ...asked, model, needs: needsOfRestore(scope) }).machine;
     }
     return { accountId, machine: cloud.machine, successors, warnings: [] };
-  }
-
-  /** The lost replicas for which no node was added yet. Other topologies name the lost node with `replace`. */
-  private async unreplacedIn({ id: clusterId, nodes }: ExistingCluster): Promise<ClusterNode[]> {
-    const seen = await this.ports.readModels.readingsOf(clusterId);
-    const isLost = (id: string): boolean =>
-      seen.lostAt === undefined && seen.nodes.some(({ nodeId, condition }) => nodeId === id && condition === 'unreachable');
-    return nodes.filter(({ id, role }) => role === 'replica' && isLost(id) && !nodes.some(({ cloud }) => cloud?.standsInFor === id));
   }
 
   /** What the least filled source uses. One that was not measured counts as full, and a machine like a source's always suffices. */
@@ -142,7 +134,7 @@ export class CloudOrders {
     const found = own.find(({ id, name }) => (account === undefined ? own.length === 1 || id === inheritedId : [id, name].includes(account.toLowerCase())));
     if (found !== undefined) return found;
     const refusal = (code: string, has: string): Problem => invalid({ field: 'account', code, detail: `Project ${project} has ${has}` });
-    if (own.length === 0) throw refusal('no-cloud-account', `no account at ${provider}. Add one: ./holdfast accounts add NAME --provider ${provider}`);
+    if (own.length === 0) throw refusal('no-cloud-account', `no account at ${provider}. Add one with ./holdfast accounts add.`);
     const names = own.map(({ name }) => name).join(', ');
     if (account === undefined) throw refusal('account-required', `several accounts at ${provider}: ${names}. Choose one with --account.`);
     throw refusal('unknown-cloud-account', `no account ${account} at ${provider}. It has: ${names}.`);

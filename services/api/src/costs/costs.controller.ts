@@ -4,7 +4,7 @@ import { ApiTags } from '@nestjs/swagger';
 import { z } from 'zod';
 import { EVENT_STORE } from '../api-dependencies.js';
 import { Answers, Context, factOf, reason, type RequestContext } from '../http/requests.js';
-import { Problem } from '../problems/problem.js';
+import { notFound } from '../problems/problem.js';
 import { amountView, costView } from '../views/cost.view.js';
 import { cloudClustersOf } from './monthly-limits.js';
 
@@ -31,7 +31,7 @@ const reasonQuery = z.strictObject({ reason });
 const currencyOf = (text: string): string => {
   const currency = text.trim().toUpperCase();
   if (Intl.supportedValuesOf('currency').includes(currency)) return currency;
-  throw new Problem(422, 'unknown-currency', `${JSON.stringify(text)} is not a currency code. Give the one in which the cloud bills, such as EUR or USD.`);
+  throw notFound('unknown-currency', `${JSON.stringify(text)} is not a currency code. Give the one in which the cloud bills, such as EUR or USD.`);
 };
 
 @ApiTags('costs')

@@ -25,7 +25,7 @@ const ATTEMPTS_MAX = 25;
 
 /** Undefined if no limit applies to the plan. */
 const wantedBy = ({ cluster, request, context, plan: { cost } }: PlannedOperation): Commitment | undefined => {
-  if (cost === undefined || !raisesCost(cost) || (request.input as CloudChoice).cloudOrder?.machine.standsInFor !== undefined) return undefined;
+  if (cost === undefined || !raisesCost(cost) || (request.input as CloudChoice).cloudOrder?.isLikeForLike === true) return undefined;
   const shape = clusterToPlan(cluster, request, context);
   const before = costOfCluster(shape);
   return before && commitmentOf(shape, before, cost);

@@ -27,7 +27,7 @@ export const plannedMachine = machine.extend({ name: z.string(), accountId: z.st
 
 export const cloudMachineView = machine.extend({ cost: costView }).meta({ id: 'CloudMachine', description: 'Only on a cloud: the machine as it was ordered.' });
 
-export const viewCloudMachine = ({ charges, standsInFor: _, ...ordered }: CloudMachine): z.infer<typeof cloudMachineView> => ({
+export const viewCloudMachine = ({ charges, ...ordered }: CloudMachine): z.infer<typeof cloudMachineView> => ({
   ...ordered,
   cost: costOf(charges[0], charges),
 });

@@ -3,6 +3,7 @@ import type { components } from '../api/schema.generated.js';
 import { HoldfastApi } from '../client/holdfast-api.js';
 import { addLeaf, type Leaf, type Running } from '../leaf.js';
 import { showBytes } from '../output/format.js';
+import { accountOption, printCloudRegions, printCloudSizes } from './cloud-offers.js';
 
 interface SearchOptions {
   readonly search?: string;
@@ -93,7 +94,7 @@ const providers = leaf('providers', 'Machine providers', async (context, _args, 
   ]);
 });
 
-const regions = leaf('regions', 'Regions of every provider', async (context, _args, options) => {
+const allRegions = leaf('regions', 'Regions of every provider', async (context, _args, options) => {
   const api = new HoldfastApi(context);
   const { items } = await api.answer(api.http.GET('/v1/catalogue/providers'));
   const rows = items.flatMap((provider) => provider.regions.map((region) => ({ provider: provider.id, region, title: provider.title })));
@@ -104,7 +105,25 @@ const regions = leaf('regions', 'Regions of every provider', async (context, _ar
   ]);
 });
 
+const regions: Leaf<SearchOptions & { account?: string }> = {
+  ...allRegions,
+  summary: 'Regions of every provider, or those that a cloud account can use',
+  examples: ['./holdfast catalogue regions', './holdfast catalogue regions --account main'],
+  options: [accountOption(), searchOption()],
+  run: (context, args, options) =>
+    options.account === undefined ? allRegions.run(context, args, options) : printCloudRegions(context, options.account, (rows) => matching(rows, options)),
+};
+
+const sizes: Leaf<SearchOptions & { account: string; region: string }> = {
+  usage: 'sizes',
+  summary: 'A cloud’s machine sizes and prices in one region',
+  examples: ['./holdfast catalogue sizes --account main --region fsn1'],
+  options: [accountOption().makeOptionMandatory(), new Option('--region <region>', 'one of the account’s regions').makeOptionMandatory(), searchOption()],
+  run: (context, _args, { account, region, ...options }) => printCloudSizes(context, { account, region }, (rows) => matching(rows, options)),
+};
+
 export const addCatalogueCommands = (program: Command, running: Running): void => {
   const noun = program.command('catalogue').summary('What can be deployed, and where').description('What can be deployed, and where.');
   for (const verb of [engines, plans, providers, regions]) addLeaf(noun, running, verb);
+  addLeaf(noun, running, sizes);
 };
