@@ -31,6 +31,9 @@ const UPGRADES = ['e2e/upgrade b7a1cc57', 'e2e/upgrade 738a419b'];
 const OPERATIONS = ['e2e/operations', 'e2e/add-node', 'e2e/restrict-access', 'e2e/resync-cluster'];
 const SHARDS = ['e2e/sharded-cluster', 'e2e/synchronous-shards', 'chaos/resharding', 'e2e/groups-and-shards valkey'];
 const GROUPS = ['e2e/multi-primary-cluster', 'e2e/groups-and-shards', 'e2e/five-members'];
+const CLOUD_LIVES = ['clouds/hetzner.cluster', 'clouds/*.cluster'];
+const CLOUD_ACCOUNTS = ['contract/cloud-accounts', 'clouds/costs', 'browser/cloud-accounts'];
+const ofCloud = (name) => [`clouds/${name}.driver`, `clouds/${name}.orders`, `clouds/${name}.*`];
 const POSTGRESQL_BACKUPS = ['contract/backups-postgresql*', 'contract/backup-inspection postgresql-*', 'contract/backups-node-faults', ...BACKUPS];
 
 export const GUARDS = {
@@ -106,10 +109,10 @@ export const GUARDS = {
   'engines/src/postgresql/extensions/': ['contract/postgresql-extensions', 'e2e/extensions', 'machines/extensions.ssh'],
   'engines/src/postgresql/spec/extensions': ['contract/postgresql-extensions'],
   'engines/src/kit/kept-probe': ['contract/busy-servers', 'contract/watcher', 'e2e/health', 'machines/control-plane.ssh'],
-  'engines/src/kit/': ['e2e/every-engine', 'contract/backup-inspection', 'contract/engine-*', 'contract/backups-*'],
+  'engines/src/kit/': ['e2e/every-engine', 'contract/backup-inspection', 'contract/engine-*', 'contract/backups-*', 'contract/private-network'],
   'engines/src/mysql/': [
     ...['contract/engine-mysql.mariadb', 'contract/parameters-mysql', 'contract/engine-mysql.mysql', 'e2e/every-engine m*', 'contract/engine-groups'],
-    ...['contract/switchover', 'contract/passwords', 'contract/watcher', 'e2e/failover-report m*', 'e2e/resync-cluster m*'],
+    ...['contract/switchover', 'contract/passwords', 'contract/watcher', 'e2e/failover-report m*', 'e2e/resync-cluster m*', 'contract/private-network m*'],
   ],
   'engines/src/mysql/backups/': ['contract/backups-mysql*', 'e2e/undelete-cluster m*', 'contract/backup-inspection m*', 'e2e/restore-in-place m*'],
   'engines/src/mysql/administration/': ['e2e/databases'],
@@ -127,6 +130,7 @@ export const GUARDS = {
       'contract/switchover',
       'contract/engine-timescaledb',
       'contract/engine-postgresql.variants',
+      'contract/private-network postgresql',
     ],
     ...['e2e/rotate-credentials postgresql', 'e2e/resync-cluster postgresql', 'e2e/locale', 'e2e/disk-full', 'machines/engine-postgresql.docker'],
   ],
@@ -143,6 +147,7 @@ export const GUARDS = {
     'contract/backups-redis',
     'contract/passwords',
     ...SHARDS,
+    'contract/private-network valkey*',
   ],
   'engines/src/redis/migration/': ['contract/migration-redis*', 'contract/redis-migrated-writes', 'e2e/migration valkey'],
   'infra/src/event-store-': ['contract/event-store*', 'contract/database-failover', 'e2e/kurrentdb'],
@@ -202,6 +207,31 @@ export const GUARDS = {
   'services/worker/src/background-': ['e2e/background-process'],
   'services/worker/src/backup-': ['contract/backup-keeper', 'contract/shared-work', ...BACKUPS],
   'infra/src/event-store-postgres/shared-work': ['contract/shared-work'],
+
+  'domain/src/cloud/': ['clouds/*.orders', ...CLOUD_ACCOUNTS, 'contract/api'],
+  'domain/src/health/cloud-': ['clouds/*.cluster losses'],
+  'workflows/src/lib/cloud-': ['workflow/*', ...CLOUD_LIVES],
+  'workflows/src/lib/plan-costs': ['contract/api', 'clouds/costs'],
+  'workflows/src/operations/cloud-': ['contract/api', ...CLOUD_LIVES],
+  'workflows/src/operations/replace-replica': ['clouds/*.cluster losses'],
+  'activities/src/cloud': CLOUD_LIVES,
+  'activities/src/lib/cloud-': ['contract/activities', ...CLOUD_LIVES],
+  'activities/src/lib/power-off': ['contract/activities', 'clouds/*.cluster losses'],
+  'infra/src/cloud-accounts/': CLOUD_ACCOUNTS,
+  'infra/src/providers/cloud/': ['clouds/*.orders', 'clouds/*.driver', 'clouds/*.provider', ...CLOUD_LIVES],
+  'infra/src/providers/hetzner/': ofCloud('hetzner'),
+  'infra/src/providers/digitalocean/': ofCloud('digitalocean'),
+  'infra/src/providers/aws/': ofCloud('aws'),
+  'services/api/src/cloud-accounts/': [...CLOUD_ACCOUNTS, 'contract/api*'],
+  'services/api/src/costs/': ['contract/api*', 'clouds/costs'],
+  'services/cli/src/accounts/': ['contract/cloud-accounts', 'contract/cli'],
+  'services/cli/src/catalogue/cloud-': ['contract/cloud-accounts'],
+  'services/cli/src/costs/': ['clouds/costs', 'contract/cli'],
+  'services/cli/src/selftest/': ['e2e/selftest', 'clouds/*.selftest'],
+  'services/cli/src/system/doctor-clouds': ['contract/cloud-accounts'],
+  'services/worker/src/address-watch': ['clouds/*.cluster losses'],
+  'docs/reference/clouds/': ['clouds/*.driver'],
+  'test/clouds/': ['clouds/*.driver', 'clouds/*'],
 
   'scripts/': ['unit/tooling'],
   'eslint.config.mjs': ['unit/tooling'],

@@ -51,6 +51,11 @@ const CHOICES = {
   },
   'contract/backups-mysql-contents': { setting: 'HOLDFAST_TEST_ENGINES', usual: ['mariadb', 'mysql'] },
   'contract/migration-mysql-contents': { setting: 'HOLDFAST_TEST_ENGINES', usual: ['mariadb', 'mysql'] },
+  'contract/private-network': {
+    setting: 'HOLDFAST_TEST_ENGINES',
+    usual: ['postgresql', 'valkey-sharded', 'mariadb'],
+    further: ['valkey', 'valkey-migration', 'redis-sharded', 'mysql', 'mariadb-group', 'mysql-group'],
+  },
   'contract/cdc-mysql': { setting: 'HOLDFAST_TEST_ENGINES', usual: ['mariadb', 'mysql'] },
   'contract/tuning': {
     setting: 'HOLDFAST_TEST_ENGINES',

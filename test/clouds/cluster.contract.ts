@@ -37,10 +37,13 @@ const inSequence = (): Step => {
 const addressesOf = (nodes: readonly (ClusterNode | undefined)[]): unknown[] => nodes.map((node) => node?.address).sort();
 
 /** The account has the cluster's machines and its address, at the holder, and no others. */
-const expectAccountHas = (scene: CloudScene, cluster: ExistingCluster): Promise<void> =>
+const expectAccountHas = (scene: CloudScene, cluster: ExistingCluster, ...quarantined: (ClusterNode | undefined)[]): Promise<void> =>
   holdsSoon(async () => {
     const machinesOf = async (kind: 'server' | 'address') => (await scene.held(kind)).map(({ machine }) => machine?.publicAddress).sort();
-    expect([await machinesOf('server'), await machinesOf('address')]).toEqual([addressesOf(cluster.nodes), addressesOf([holderOf(cluster)])]);
+    expect([await machinesOf('server'), await machinesOf('address')]).toEqual([
+      addressesOf([...cluster.nodes, ...quarantined]),
+      addressesOf([holderOf(cluster)]),
+    ]);
   }, PATIENCE_MS);
 
 const withoutLosingWrites = async (scene: CloudScene, work: () => Promise<unknown>): Promise<void> => {
@@ -139,6 +142,14 @@ const operations = (scene: CloudScene, step: Step): void => {
     await expectAccountHas(scene, await scene.whole());
   });
 
+  step('gets a node of another size', async () => {
+    const { size, largerSize } = scene.cloud.front.example;
+    await scene.operate('POST', '/nodes', { size: largerSize });
+    const cluster = await scene.whole();
+    expect(cluster.nodes.map(({ cloud }) => cloud?.size)).toEqual([size, size, largerSize]);
+    await expectAccountHas(scene, cluster);
+  });
+
   step('has the account’s credentials in no event, history, log or machine', async () => {
     const secrets = Object.entries(scene.cloud.front.credentials.first).filter(([field]) => field !== 'accessKeyId');
     expect(await search.find(secrets)).toEqual([]);
@@ -167,11 +178,10 @@ const losses = (scene: CloudScene, step: Step): void => {
       await scene.settled('other nodes have the roles', haveNoRole);
     }).finally(() => direct.stop());
   };
-  const remove = ({ name }: ClusterNode): Promise<void> => scene.operate('DELETE', `/nodes/${name}`, { confirm: name, lost: true });
 
   step('is deployed on three machines', async () => {
     await scene.succeeded(await scene.stack.api.accepted('POST', '/clusters', scene.deployment({ replication: 'sync' })));
-    await scene.send('PUT', `/clusters/${NAME}/settings`, { failoversPerHour: 20 });
+    await scene.send('PUT', `/clusters/${NAME}/settings`, { failoversPerHour: 10 });
     await expectAccountHas(scene, await scene.whole());
   });
 
@@ -184,17 +194,17 @@ const losses = (scene: CloudScene, step: Step): void => {
     await scene.whole();
   });
 
-  step('survives the loss of the holder although the address moves late, and replaces it by a larger machine', async () => {
+  step('survives the loss of the holder although the address moves late, and replaces it by a new machine', async () => {
     const cluster = await scene.whole();
     scene.cloud.faults.addressMoveMs = 30_000;
     await lose(cluster, 'kill', holderOf(cluster)!);
     scene.cloud.clearFaults();
-    const size = scene.cloud.front.example.largerSize;
-    await scene.operate('POST', '/nodes', { size });
-    await remove(holderOf(cluster)!);
+    await scene.send('PUT', `/clusters/${NAME}/settings`, { replaceAfterMs: 1_000 });
+    await scene.settled('the lost node is replaced', ({ nodes }) => nodes.every(({ id }) => id !== holderOf(cluster)?.id));
+    await scene.send('PUT', `/clusters/${NAME}/settings`, { replaceAfterMs: 0 });
     const after = await scene.whole();
-    expect(after.nodes.filter(({ address }) => !addressesOf(cluster.nodes).includes(address))).toMatchObject([{ cloud: { size } }]);
-    await expectAccountHas(scene, after);
+    expect(after.nodes).toHaveLength(3);
+    await expectAccountHas(scene, after, holderOf(cluster));
   });
 
   step('powers the primary off when it is lost together with the grantor', async () => {
@@ -210,7 +220,7 @@ const losses = (scene: CloudScene, step: Step): void => {
     expect(await queryOnce(await scene.url(), 'select pg_is_in_recovery() as standby')).toEqual([{ standby: false }]);
   });
 
-  step('leaves nothing when it is deleted, with one machine off and one unreachable', async () => {
+  step('leaves nothing when it is deleted, also of machines that are off, unreachable or in quarantine', async () => {
     await scene.operate('DELETE', '', { confirm: NAME, noBackup: true });
     expect(await scene.held()).toEqual([]);
   });
