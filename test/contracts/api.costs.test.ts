@@ -6,7 +6,7 @@ import { createApi } from '@holdfast/api';
 import { backupsStream, CloudUnavailable, type ClusterEvent, type ClusterNode } from '@holdfast/domain';
 import { NodeSamples } from '@holdfast/infra/read-models';
 import { givenOf, operationNamed, readRunbook } from '@holdfast/workflows/operations';
-import { afterAll, beforeAll, beforeEach, describe, expect, it } from '@jest/globals';
+import { afterAll, beforeAll, beforeEach, describe, expect, it, jest } from '@jest/globals';
 import { GIB, offerWith, perMonth } from '../../domain/src/cloud/offer.test-support.js';
 import { eventually } from '../support/api-client.js';
 import { runCommandLine } from '../support/command-line.js';
@@ -195,14 +195,21 @@ describe('a monthly limit', () => {
 
   it('holds for concurrent requests to two APIs, and counts what was accepted before it was set', async () => {
     await post('/clusters', SHOP);
-    await limit(3 * 18);
+    await limit(2 * 18);
+    // Both APIs find room for one more cluster before either reserves it.
+    const append = api.store.append.bind(api.store);
+    const held: jest.SpiedFunction<typeof append> = jest.spyOn(api.store, 'append').mockImplementation(async (...call) => {
+      await eventually('both have checked', 30_000, async () => held.mock.calls.length > 1);
+      return append(...call);
+    });
     const second = await createApi(api.dependencies);
     const headers = { ...bearer(api.token), ...inProject(project) };
     const requests = [1, 2, 3, 4, 5, 6].map((n) =>
       (n % 2 ? api.app : second).inject({ method: 'POST', url: '/v1/clusters', headers, payload: { ...SHOP, name: `shop-${n}` } }),
     );
     const replies = await Promise.all(requests).finally(() => second.close());
-    expect(replies.map((reply) => reply.json().code ?? reply.statusCode).sort()).toEqual([202, 202, ...Array(4).fill('monthly-limit-exceeded')]);
+    held.mockRestore();
+    expect(replies.map((reply) => reply.json().code ?? reply.statusCode).sort()).toEqual([202, ...Array(5).fill('monthly-limit-exceeded')]);
   });
 
   it('is free again as soon as a cluster is deleted, and refuses what it cannot count', async () => {
