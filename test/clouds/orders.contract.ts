@@ -167,6 +167,63 @@ export const describeOrders = (name: CloudName, open: OpenDriver, speed = 300): 
     });
   });
 
+  describe(`late work at ${name}`, () => {
+    /** A driver whose first call of a method waits for `resume`, which returns when that call has ended. */
+    const stalled = (stalls: string) => {
+      const gate: { resume?: () => Promise<unknown> } = {};
+      const driver = intercepted(scene.driver, (method, call, args) => {
+        if (method !== stalls || gate.resume) return call(...args);
+        let go: (value?: unknown) => void;
+        const ended = new Promise((resolve) => (go = resolve)).then(() => call(...args));
+        gate.resume = () => Promise.allSettled([ended, Promise.resolve(go())]);
+        return ended;
+      });
+      return { driver, gate };
+    };
+
+    it('does not cut the power after its caller was told that it failed', async () => {
+      const [server, { driver, gate }] = [await order(), stalled('power')];
+      await expect(scene.worker({ driver, powerMs: 200 }).provider.powerOff(machineId)).rejects.toThrow('has not powered');
+      await eventually('the call has begun', () => gate.resume !== undefined);
+      await gate.resume!();
+      expect(await scene.driver.getServer(server)).toMatchObject({ state: 'running' });
+    }, 40_000);
+
+    it('neither delays nor undoes a newer move of the address', async () => {
+      const [, second] = [await order(1), await order(2)];
+      const { driver, gate } = stalled('pointAddress');
+      const { addresses, ledger } = scene.worker({ driver });
+      await addresses.reserve(clusterId);
+      const { orders } = await ledger.read(clusterId);
+      const older = addresses.point(orders[0]!).catch((error: unknown) => error);
+      await eventually('the call has begun', () => gate.resume !== undefined);
+      await addresses.point(orders[1]!);
+      await gate.resume!();
+      expect([await older, (await scene.held('address'))[0]?.machine?.publicAddress]).toEqual([expect.any(CloudUnavailable), second.publicAddress]);
+    }, 40_000);
+
+    it('quarantines a server whose restored facts end before it was ready', async () => {
+      const store = intercepted(scene.store, (_, call, args) => (JSON.stringify(args).includes('CloudServerCreated') ? Promise.reject(KILLED) : call(...args)));
+      await expect(scene.worker({ store }).order(scene.request(clusterId))).rejects.toBe(KILLED);
+      await scene.cloud.time.sleep(scene.driver.lagMs);
+      await scene.worker().provider.quarantine(machineId);
+      expect([await count('server'), await scene.worker().provider.list()]).toMatchObject([1, [{ state: 'quarantined' }]]);
+    });
+
+    it('releases the address once the unknown server that held it up is gone', async () => {
+      await order(1);
+      const { provider } = scene.worker();
+      await provider.reserveAddress(clusterId);
+      const lostFacts = intercepted(scene.store, (_, call, [stream, ...rest]) => call(`lost-${String(stream)}`, ...rest));
+      const unknown = await scene.worker({ store: lostFacts }).order(scene.request(clusterId, 2));
+      await provider.destroy(machineId);
+      expect(await count('address')).toBe(1);
+      await scene.driver.remove(unknown);
+      await provider.sweep();
+      expect(await count('address')).toBe(0);
+    });
+  });
+
   describe(`a silent machine at ${name}`, () => {
     /** The answer once the cloud has said all that it was asked. */
     const presence = async () => {

@@ -4,6 +4,7 @@ import { PACKAGE_RECIPES } from '@holdfast/engines/packages';
 import { PostgresEventStore } from '@holdfast/infra/event-store-postgres';
 import { CloudInventory, CloudProvider, type CloudProviderOptions } from '@holdfast/infra/providers/cloud';
 import { PostgresSecrets } from '@holdfast/infra/secrets';
+import { FloatingAddresses } from '../../infra/src/providers/cloud/floating-addresses.js';
 import { HoldingsLedger } from '../../infra/src/providers/cloud/holdings-ledger.js';
 import { ServerOrders } from '../../infra/src/providers/cloud/server-orders.js';
 import { startEventStoreServer } from '../support/event-store-server.js';
@@ -26,17 +27,18 @@ export const startScene = async (name: CloudName, open: OpenDriver, options: Tes
   const { region, size } = cloud.front.example;
   const wish = { accountId: 'account', region, size, publicPorts: [PORT] };
 
-  const worker = (changes: { driver?: Cloud; store?: EventStore } & Pick<CloudProviderOptions, 'bootLimits'> = {}) => {
+  const worker = (changes: { driver?: Cloud; store?: EventStore } & Pick<CloudProviderOptions, 'bootLimits' | 'powerMs'> = {}) => {
     const accounts = { list: async () => [{ id: 'account', name: 'main', project: 'default', provider: name }], open: async () => changes.driver ?? driver };
     const warn = (error: unknown, message: string) => void warnings.push(`${message} ${String(error)}`);
     const debianRelease = Number(cloud.env['HOLDFAST_CLOUD_DEBIAN'] ?? 13);
     const parts = { provider: name, accounts, store, secrets, warn, debianRelease, time: cloud.time, recipes: PACKAGE_RECIPES, ...changes };
     const provider = new CloudProvider(parts);
     providers.push(provider);
-    const orders = new ServerOrders({ ...parts, ledger: new HoldingsLedger(parts.store) });
+    const ledger = new HoldingsLedger(parts.store);
+    const orders = new ServerOrders({ ...parts, ledger });
     /** The part of `create` that needs no machine. */
     const order = async (wanted: MachineRequest) => orders.fulfil(await orders.place(wanted, wanted.cloud!));
-    return { provider, order };
+    return { provider, order, ledger, addresses: new FloatingAddresses({ ...parts, ledger }) };
   };
   const request = (clusterId: string, ordinal = 1): MachineRequest => ({
     ...{ machineId: `${clusterId}-n${ordinal}`, clusterId, operationId: 'deploy', name: `shop-${ordinal}`, cloud: wish },

@@ -3,6 +3,7 @@ import type { GetProductsRequest, GetProductsResponse, PricingClientConfig } fro
 import { Agent as HttpAgent } from 'node:http';
 import { Agent as HttpsAgent } from 'node:https';
 import { CloudRefused, CloudUnavailable, type CloudCredentials } from '@holdfast/domain';
+import { abandonmentCheck } from '../cloud/abandoning.js';
 import type { CloudAccess, CloudTime } from '../cloud/cloud-access.js';
 import { RequestBudget, type RateLimit } from '../cloud/request-budget.js';
 import { BUSY, cloudErrorOf, unavailable, type SdkError } from './errors.js';
@@ -56,7 +57,7 @@ export class AwsApi {
   async call<A extends Action>(region: string, action: A, input: Input<A>, isUrgent = false): Promise<Output<A>> {
     const ec2 = await (sdk ??= import('@aws-sdk/client-ec2'));
     const Command = ec2[`${action}Command`] as unknown as new (input: unknown) => Ec2.DescribeRegionsCommand;
-    return this.send(region, action, isUrgent, (settings, abortSignal) => {
+    const answer = await this.send(region, action, isUrgent, (settings, abortSignal) => {
       // A client keeps the credentials that it first had.
       const key = JSON.stringify(settings.credentials);
       const known = this.clients.get(region);
@@ -64,6 +65,10 @@ export class AwsApi {
       this.clients.set(region, { key, client });
       return client.send(new Command(input), { abortSignal });
     });
+    // The SDK reads any page with status 200, such as a proxy's, as an empty answer. That must not count as "deleted".
+    const isForeign = action.startsWith('Describe') && answer.$metadata.requestId === undefined && !Object.values(answer).some(Array.isArray);
+    if (isForeign) throw unavailable(`${action} in ${region}`, 'the answer is not from EC2');
+    return answer;
   }
 
   /** Reads all pages. One may be empty although more follow. */
@@ -110,8 +115,10 @@ export class AwsApi {
     const call = `${action} in ${region}`;
     const budget = this.budgets.get(call) ?? new RequestBudget(this.time, [limitOf(action)]);
     this.budgets.set(call, budget);
+    const requireWanted = abandonmentCheck();
     const exchange = async (): Promise<T | 'busy' | Error> => {
       const credentials = await this.access.credentials();
+      if (!action.startsWith('Describe')) requireWanted();
       const signal = AbortSignal.timeout(TIMEOUT_MS);
       return request(this.settings(region, credentials), signal).catch((error: SdkError) => {
         if (!signal.aborted) return BUSY.test(error.name) ? 'busy' : cloudErrorOf(error, call, credentials);

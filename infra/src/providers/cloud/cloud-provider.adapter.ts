@@ -19,6 +19,7 @@ import {
 import type { PackageSettings } from '../debian/package-recipes.js';
 import { reaching, restartHost, tellHost } from '../ssh/hosts.js';
 import { END_EVERYTHING } from '../ssh/release-scripts.js';
+import { unlessAbandoned } from './abandoning.js';
 import { SharedRuns, timestamp, type CloudParts } from './cloud-parts.js';
 import { FloatingAddresses } from './floating-addresses.js';
 import { about, HoldingsLedger } from './holdings-ledger.js';
@@ -34,10 +35,13 @@ import { UnknownServers } from './unknown-servers.js';
 export interface CloudProviderOptions extends PackageSettings, Omit<CloudParts, 'ledger'> {
   readonly store: EventStore;
   readonly bootLimits?: BootLimits;
+  readonly powerMs?: number;
 }
 
 /** It becomes the value of a label. */
 const MACHINE_ID = /^[a-z0-9](?:[a-z0-9-]{0,61}[a-z0-9])?$/;
+/** Below the limit of the step that stops a primary, so that its operator gets a reason. */
+const POWER_MS = 90_000;
 const STOP_SERVICES = { script: `trap 'sync -f /var/lib' EXIT\n${END_EVERYTHING}`, args: ['90'], timeoutMs: 150_000 };
 
 /** Provides machines at any cloud that has a driver. A machine that exists is reached by the facts, without the cloud's API. */
@@ -118,10 +122,11 @@ export class CloudProvider implements Provider {
 
   async quarantine(machineId: string): Promise<void> {
     const { ledger, time } = this.parts;
-    const order = await this.orderOf(machineId);
-    if (order === undefined) return this.unknown.quarantine(machineId);
-    // It never got data.
-    if (order.status === 'ordered') return this.destroy(machineId);
+    const recorded = await this.orderOf(machineId);
+    if (recorded === undefined) return this.unknown.quarantine(machineId);
+    // Restored facts may end before the machine was ready, although it has data by now.
+    const order = await this.orders.identify(recorded);
+    if (order.server === undefined) return this.destroy(machineId);
     if (order.contact !== undefined && (await this.links.answers(order))) {
       const { transport } = this.links.to(order, order.contact);
       await reaching(machineId, () => tellHost(transport, `Stopping services on ${order.name}`, STOP_SERVICES));
@@ -191,7 +196,13 @@ export class CloudProvider implements Provider {
   }
 
   /** Returns whether the server was in another state. */
-  private async power(order: MachineOrder, state: 'on' | 'off'): Promise<boolean> {
+  private power(order: MachineOrder, state: 'on' | 'off'): Promise<boolean> {
+    const { powerMs = POWER_MS } = this.options;
+    const late = `The cloud has not powered the machine of ${order.name} ${state} within ${powerMs / 1000} s.`;
+    return unlessAbandoned(AbortSignal.timeout(powerMs), late, () => this.switchPower(order, state));
+  }
+
+  private async switchPower(order: MachineOrder, state: 'on' | 'off'): Promise<boolean> {
     if (order.server === undefined) return false;
     const cloud = await this.parts.accounts.open(order.accountId);
     const server = await cloud.getServer(order.server, { isUrgent: state === 'off' });

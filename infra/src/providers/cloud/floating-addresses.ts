@@ -1,5 +1,6 @@
 import { setTimeout as delay } from 'node:timers/promises';
 import { CloudRefused, clusterIdOfMachine, isWanted, MachineGone, type MachineOrder } from '@holdfast/domain';
+import { unlessAbandoned } from './abandoning.js';
 import { SharedRuns, timestamp, waitSince, type CloudParts } from './cloud-parts.js';
 import { about } from './holdings-ledger.js';
 import { siteName } from './labels.js';
@@ -7,11 +8,17 @@ import { siteName } from './labels.js';
 /** How long a caller waits for the cloud to confirm what the facts already say. */
 const CONFIRM_MS = 2_000;
 
+interface Move {
+  readonly orderId: string;
+  readonly done: Promise<void>;
+  readonly superseded: AbortController;
+}
+
 /** Orders each cluster's floating address, and moves it. */
 export class FloatingAddresses {
   private readonly reserving = new SharedRuns<string>();
   /** The last move of each cluster, while it runs. */
-  private readonly moves = new Map<string, { readonly orderId: string; readonly done: Promise<void> }>();
+  private readonly moves = new Map<string, Move>();
 
   constructor(private readonly parts: CloudParts) {}
 
@@ -19,23 +26,26 @@ export class FloatingAddresses {
     return this.reserving.run(clusterId, () => this.order(clusterId));
   }
 
-  /** @param requireCurrent throws if the caller has been superseded, since a cloud takes no fencing token */
-  async point(order: MachineOrder, requireCurrent: () => Promise<void>): Promise<void> {
+  /** Abandons a move to another machine, which may be lost and keep it waiting for minutes. */
+  async point(order: MachineOrder): Promise<void> {
     const clusterId = clusterIdOfMachine(order.machineId);
     const { addressAt } = await this.parts.ledger.read(clusterId);
     const before = this.moves.get(clusterId);
-    const move = (): Promise<void> => requireCurrent().then(() => this.move(clusterId, order));
-    // One at a time, or an abandoned move could overtake its successor.
-    const done = before?.orderId === order.orderId ? before.done : (before?.done.then(move, move) ?? move());
-    const forget = (): void => void (this.moves.get(clusterId)?.done === done && this.moves.delete(clusterId));
-    this.moves.set(clusterId, { orderId: order.orderId, done });
-    done.then(forget, forget);
+    const done = before?.orderId === order.orderId ? before.done : this.begin(clusterId, order);
     if (addressAt !== order.orderId || (before !== undefined && before.orderId !== order.orderId)) return done;
     const confirmed = done.catch((error: unknown) => this.parts.warn(error, `The cloud did not confirm that ${order.name} has the floating address.`));
     await Promise.race([confirmed, delay(CONFIRM_MS, undefined, { ref: false })]);
   }
 
-  private async move(clusterId: string, order: MachineOrder): Promise<void> {
+  private begin(clusterId: string, order: MachineOrder): Promise<void> {
+    this.moves.get(clusterId)?.superseded.abort();
+    const superseded = new AbortController();
+    const done = this.move(clusterId, order, superseded.signal).finally(() => superseded.signal.aborted || this.moves.delete(clusterId));
+    this.moves.set(clusterId, { orderId: order.orderId, done, superseded });
+    return done;
+  }
+
+  private async move(clusterId: string, order: MachineOrder, superseded: AbortSignal): Promise<void> {
     const { ledger, accounts } = this.parts;
     const { address } = await ledger.change(clusterId, ({ addressAt }) =>
       addressAt === undefined || addressAt === order.orderId ? undefined : { type: 'CloudAddressMoving', data: about(order) },
@@ -43,7 +53,8 @@ export class FloatingAddresses {
     // The caller's copy of the order may be from before it had a server.
     const { server } = await ledger.advance(order);
     if (address === undefined || server === undefined) throw new MachineGone(`The cluster of ${order.name} has no floating address any more.`);
-    await (await accounts.open(order.accountId)).pointAddress(address, server);
+    const cloud = await accounts.open(order.accountId);
+    await unlessAbandoned(superseded, `The floating address is moving to another node than ${order.name}.`, () => cloud.pointAddress(address, server));
     await ledger.change(clusterId, ({ addressAt }) => (addressAt === order.orderId ? undefined : { type: 'CloudAddressMoved', data: about(order) }));
   }
 

@@ -94,9 +94,10 @@ export class MachineLinks {
   private movingAddress(order: MachineOrder, transport: SshTransport, handle: Machine): MovingAddress {
     const hold = async (address: string): Promise<void> => {
       const question = { script: ACCEPT_FLOATING, args: [address], timeoutMs: ASK_MS };
-      await handle.assertFencingToken();
       await reaching(order.machineId, () => tellHost(transport, `Adding ${address} to ${order.name}`, question));
-      await this.addresses.point(order, () => handle.assertFencingToken());
+      // As late as possible, since a cloud takes no fencing token.
+      await handle.assertFencingToken();
+      await this.addresses.point(order);
     };
     return { hold, check: async () => undefined, install: async () => undefined, release: () => handle.assertFencingToken() };
   }

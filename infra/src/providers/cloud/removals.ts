@@ -62,8 +62,8 @@ export class Removals {
       const cloud = await accounts.open(accountId);
       const found = await cloud.findResources(region, (await siteName(secrets, clusterId, region)).labels);
       const servers = await Promise.all(found.filter(({ kind }) => kind === 'server').map((server) => cloud.getServer(server)));
-      // A server that no fact knows may serve clients through them. They are then reported with it.
-      if (servers.some((server) => server !== undefined)) continue;
+      // A server that no fact knows may serve clients through them. They are reported with it, and `sweep` tries again.
+      if (servers.some((server) => server !== undefined)) return;
       if (hasMachines(await ledger.read(clusterId))) return;
       if (holdings.address !== undefined) await cloud.remove(holdings.address);
       for (const resource of found.filter(({ kind }) => kind !== 'server').sort(inOrderOfDeletion)) await cloud.remove(resource);

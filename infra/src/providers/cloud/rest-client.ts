@@ -1,4 +1,5 @@
 import { CloudRefused, CloudUnavailable } from '@holdfast/domain';
+import { abandonmentCheck } from './abandoning.js';
 import type { CloudAccess } from './cloud-access.js';
 import { RequestBudget, type RateLimit, type RateReport } from './request-budget.js';
 
@@ -75,8 +76,12 @@ export class RestClient {
     const { isUrgent = false, isRepeatable = request.method !== 'POST' } = request;
     const pauses = isRepeatable ? [...PAUSES_AFTER_FAILURE_MS] : [];
     const timeoutMs = isRepeatable ? this.timeouts.repeatableMs : this.timeouts.onceMs;
+    const requireWanted = abandonmentCheck();
     for (let busyMs = 0; ;) {
-      const answer = await this.budget.spend(isUrgent, () => this.exchange(request, timeoutMs));
+      const answer = await this.budget.spend(isUrgent, async () => {
+        if (request.method !== 'GET') requireWanted();
+        return this.exchange(request, timeoutMs);
+      });
       if ('failure' in answer) {
         const pauseMs = pauses.shift();
         if (pauseMs === undefined) throw this.unavailable(request, answer.failure);

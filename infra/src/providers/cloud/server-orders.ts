@@ -63,6 +63,16 @@ export class ServerOrders {
     }
   }
 
+  /** Records the order's server if the cloud has one, and creates none. */
+  async identify(order: MachineOrder): Promise<MachineOrder> {
+    if (order.server !== undefined) return order;
+    const { accounts, secrets, ledger } = this.parts;
+    const cloud = await accounts.open(order.accountId);
+    const [found] = await cloud.findServers(order.region, await orderLabels(secrets, order));
+    if (found !== undefined) await this.keep(cloud, order, found);
+    return ledger.advance(order);
+  }
+
   /** After a restore of the event store, the cloud may have a machine of this id with a database on it. */
   private async refuseUnknown(machineId: string, { accountId, region }: CloudWish): Promise<void> {
     const { accounts, secrets, ledger } = this.parts;
