@@ -13,7 +13,7 @@ const EFFECTS: Record<string, Call['effect']> = { RunInstances: 'create-server',
 
 const SERVICES = {
   ec2: {
-    headers: { 'content-type': 'text/xml;charset=UTF-8' },
+    headers: { 'content-type': 'text/xml;charset=UTF-8', 'x-amzn-requestid': '0' },
     stranger: ['AuthFailure', 401],
     denied: ['UnauthorizedOperation', 403],
     throttled: ['RequestLimitExceeded', 503],

@@ -92,6 +92,7 @@ export class Region {
   }
 
   async disassociate(address: ElasticIp): Promise<void> {
+    this.created.delete(address.holder?.associationId ?? '');
     delete address.holder;
     await this.context.machines.route(address.address, undefined);
   }

@@ -31,7 +31,11 @@ const sent = (action: string, since = 0): number => cloud.calls.slice(since).fil
 /** A process that dies when it has first sent this action. */
 const killedAfter = (action: string): Cloud => {
   const since = cloud.calls.length;
-  return openAws({ ...cloud, credentials: async () => (sent(action, since) > 0 ? Promise.reject(new Error('killed')) : bench.credentials) });
+  return openAws({
+    endpoint: cloud.endpoint,
+    time: cloud.time,
+    credentials: async () => (sent(action, since) > 0 ? Promise.reject(new Error('killed')) : bench.credentials),
+  });
 };
 
 /** Runs `work` between the sending of the next such request and its effect. */
@@ -96,7 +100,7 @@ it.each(['CreateTags', 'DeleteSubnet', 'DetachInternetGateway', 'DeleteVpc'])(
     });
     // Its clock is a day ahead, so that its lease lasts however slow this computer is.
     const time = { ...cloud.time, now: () => cloud.time.now() + 86_400_000 };
-    await openAws({ ...cloud, time, credentials: async () => bench.credentials }).remove(network);
+    await openAws({ endpoint: cloud.endpoint, time, credentials: async () => bench.credentials }).remove(network);
     await expectWhole(await joining!);
   },
 );
@@ -132,6 +136,16 @@ it("fences and moves the address during a zone's outage, and starts a holder wit
   await driver.power(server, 'on');
   const { machine } = (await bench.held('address'))[0]!;
   expect(await driver.getServer(server)).toMatchObject({ publicAddress: machine!.publicAddress, createdAt: server.createdAt });
+});
+
+it('releases an address whose holder is terminated meanwhile', async () => {
+  const site = await bench.site();
+  const server = await bench.server(site);
+  const address = await driver.reserveAddress(site, server);
+  await driver.pointAddress(address, server);
+  before('DisassociateAddress', () => cloud.front.deleteServer(server.id));
+  await driver.remove(address);
+  expect(await bench.held('address')).toEqual([]);
 });
 
 it('refuses a full zone but not the next, and removes a server that cannot be read yet', async () => {

@@ -47,7 +47,11 @@ export const releaseAddress = async (api: AwsApi, address: CloudRef): Promise<vo
     const { AssociationId } = found;
     const step = AssociationId ? api.call(region, 'DisassociateAddress', { AssociationId }) : api.call(region, 'ReleaseAddress', { AllocationId });
     // AuthFailure is also the answer for an address that is still associated. Bad credentials fail the next read.
-    await step.catch(tolerate(NOT_FOUND, WRONG_STATE, /^(?:InvalidIPAddress\.InUse|AuthFailure)$/));
+    await step.catch(tolerate(NOT_FOUND, WRONG_STATE, /^(?:InvalidIPAddress\.InUse|AuthFailure)$/)).catch(async (error: unknown) => {
+      // What has just gone has no tags, so the policy may refuse the step.
+      const now = await read(api, address);
+      if (now !== undefined && now.AssociationId === AssociationId) throw error;
+    });
     return undefined;
   });
 };
