@@ -94,3 +94,4 @@ export * from './cloud/offer.js';
 export * from './cloud/accounts.js';
 export * from './cloud/costs.js';
 export * from './cloud/holdings.js';
+export * from './backup/cloud-repository.js';

@@ -116,6 +116,14 @@ export const describeOrders = (name: CloudName, open: OpenDriver, speed = 300): 
       }
     });
 
+    it("keep the cluster's Debian release when the setting changes", async () => {
+      await order(1);
+      const later = scene.worker({ debianRelease: 12 });
+      await later.order(scene.request(clusterId, 2));
+      const [first, second] = (await later.ledger.read(clusterId)).orders;
+      expect([second?.debianRelease, second?.request?.site]).toEqual([13, first?.request?.site]);
+    });
+
     it('leave nothing of a server that the cloud accepts and then fails to create', async () => {
       scene.cloud.faults.failedCreates = 10;
       await expect(order()).rejects.toMatchObject({ name: 'CloudRefused' });

@@ -27,7 +27,7 @@ export const startScene = async (name: CloudName, open: OpenDriver, options: Tes
   const { region, size } = cloud.front.example;
   const wish = { accountId: 'account', region, size, publicPorts: [PORT] };
 
-  const worker = (changes: { driver?: Cloud; store?: EventStore } & Pick<CloudProviderOptions, 'bootLimits' | 'powerMs'> = {}) => {
+  const worker = (changes: { driver?: Cloud; store?: EventStore } & Partial<CloudProviderOptions> = {}) => {
     const accounts = { list: async () => [{ id: 'account', name: 'main', project: 'default', provider: name }], open: async () => changes.driver ?? driver };
     const warn = (error: unknown, message: string) => void warnings.push(`${message} ${String(error)}`);
     const debianRelease = Number(cloud.env['HOLDFAST_CLOUD_DEBIAN'] ?? 13);

@@ -80,6 +80,25 @@ export const describeProvider = (name: CloudName, open: OpenDriver): void => {
       expect([stdout, await heardAt(first.address, 4567)]).toEqual([`peer ${second.addresses.peers}`, 'nothing']);
     });
 
+    it("waits for apt's locks, and keeps automatic updates from its servers", async () => {
+      const inside = (...argv: string[]) => scene.cloud.containers.inside(second.address, ...argv);
+      const hold = 'import fcntl, time; lock = open("/var/lib/dpkg/lock-frontend", "w"); fcntl.lockf(lock, fcntl.LOCK_EX); time.sleep(25)';
+      await Promise.all([inside('python3', '-c', hold), second.ensureSoftware('age', 'any')]);
+      expect(await inside('apt-config', 'dump')).toContain('Package-Blacklist:: "postgresql"');
+    });
+
+    if (name === 'aws') {
+      it('reaches its peers from its first address, although a route prefers the second', async () => {
+        const inside = (...argv: string[]) => scene.cloud.containers.inside(second.address, ...argv);
+        const { secondAddress } = (await scene.held('server')).find(({ machine }) => machine?.publicAddress === second.address)!.machine!;
+        const route = (await inside('ip', 'route', 'get', first.addresses.peers)).split(' src ')[0]!.split(' ');
+        await inside('ip', 'route', 'add', ...route, 'src', secondAddress!);
+        await eventually('the route is mended', async () =>
+          (await inside('ip', 'route', 'get', first.addresses.peers)).includes(`src ${second.addresses.peers} `),
+        );
+      });
+    }
+
     it('has the floating address when a late move returns, and keeps it while the API is down', async () => {
       floating = await provider.reserveAddress(clusterId);
       scene.cloud.faults.addressMoveMs = 3_000;

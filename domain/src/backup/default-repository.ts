@@ -18,6 +18,7 @@ import {
   type ClusterBackups,
   type Repository,
 } from './backups.state.js';
+import { requireUsableByNodes } from './cloud-repository.js';
 
 /** The facts of `defaultRepositoryStream`. Those of the installation have no `project`. */
 export type DefaultRepositoryEvent =
@@ -114,6 +115,7 @@ export const adoptDefault = (
     const key = await (state.repositories.length > 0 ? secrets.get(keyReference) : secrets.ensure(keyReference, () => backups.repositories.generateKey()));
     const login = loginReference === undefined ? '{}' : await secrets.get(loginReference);
     const given = JSON.parse(login) as RepositoryLogin;
+    requireUsableByNodes(cluster, location, given);
     const repository: Repository = { id, location, schedule: DEFAULT_SCHEDULE, defaultOf: scope, keepsDays: true, ...loginTraitsOf(given) };
     const mustExist = state.backups.some(({ repositoryId }) => repositoryId === id);
     await backups.repositories.open({ clusterId: id, location, key, login: given }).check({ mustExist });

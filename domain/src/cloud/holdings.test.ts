@@ -37,6 +37,16 @@ it('chooses the emptiest zone that has not refused', () => {
   expect(state.places.map(({ region }) => region)).toEqual(['here', 'there']);
 });
 
+it('puts a replacement where no staying copy is, unless the last machine there never became ready', () => {
+  const three = ['x', 'y', 'z'].flatMap((zone) => [ordered(zone), requested(zone, zone)]);
+  const zoneAfter = (...events: Given[]) => {
+    const state = after(...three, ...events, ordered('new'));
+    return emptiestZone(state, { ...state.orders.at(-1)!, apartFrom: ['m-x', 'm-y'] }, ['x', 'y', 'z']);
+  };
+  const failed = [ordered(), requested('z'), CREATED, ...DELETED];
+  expect([zoneAfter(), zoneAfter(...failed), zoneAfter(...failed, ['CloudMachineReady', { orderId: 'x' }])]).toEqual(['z', 'x', 'z']);
+});
+
 it('knows no holder of the address while that moves', () => {
   const held: Given[] = [['CloudAddressRequested', { at: 'noon' }], ['CloudAddressReserved', { address: { id: '9' } }], ['CloudAddressMoved']];
   expect(after(...held)).toMatchObject({ address: { id: '9' }, addressAt: 'a' });

@@ -17,6 +17,8 @@ interface Ordered extends OfOrder, CloudWish {
   readonly machineId: string;
   readonly orderedBy?: string;
   readonly diskBytes: number;
+  /** The same for all machines of a cluster, which need the same packages and collations. */
+  readonly debianRelease: number;
   readonly orderedAt: string;
 }
 
@@ -71,6 +73,8 @@ export interface Holdings {
   readonly orders: readonly MachineOrder[];
   /** Where the cluster may have a firewall, a key and the like. */
   readonly places: readonly Pick<Ordered, 'provider' | 'accountId' | 'region'>[];
+  /** Where the last machine never became ready. The zone may be down, so the next goes elsewhere. */
+  readonly failedZone?: string | undefined;
   readonly addressRequestedAt?: string;
   readonly address?: CloudAddress;
   /** The order whose machine has the address. Absent while it moves. */
@@ -82,9 +86,12 @@ export const isWanted = ({ status }: MachineOrder): boolean => status === 'order
 export const wantedOrder = ({ orders }: Holdings, machineId: string): MachineOrder | undefined =>
   orders.find((order) => order.machineId === machineId && isWanted(order));
 
-/** The zone with the fewest of the cluster's machines, among those that have not refused this order. */
-export const emptiestZone = ({ orders }: Holdings, { refusedIn }: MachineOrder, zones: readonly string[]): string | undefined => {
-  const count = (zone: string): number => orders.filter((order) => isWanted(order) && order.request?.zone === zone).length;
+/** Among the zones that have not refused this order: that with the fewest copies of its data, and then with the fewest of the cluster's machines. */
+export const emptiestZone = ({ orders, failedZone }: Holdings, { refusedIn, apartFrom = [] }: MachineOrder, zones: readonly string[]): string | undefined => {
+  const count = (zone: string): number => {
+    const there = orders.filter((order) => isWanted(order) && order.request?.zone === zone);
+    return zone === failedZone ? Infinity : there.filter(({ machineId }) => apartFrom.includes(machineId)).length + there.length / orders.length;
+  };
   return zones.filter((zone) => !refusedIn.includes(zone)).sort((one, other) => count(one) - count(other))[0];
 };
 
@@ -133,7 +140,10 @@ export const evolveHoldings = (state: Holdings, event: HoldingsEvent): Holdings 
       return { orders: state.orders, places: [] };
     default: {
       const orders = state.orders.map((order) => (order.orderId === event.data.orderId ? { ...order, ...changeOf(order, event) } : order));
-      return { ...state, orders: orders.filter(({ status, doubtedAt }) => status !== 'deleted' || doubtedAt !== undefined) };
+      const booting = state.orders.find(({ orderId, status }) => orderId === event.data.orderId && status === 'ordered');
+      const failed = event.type === 'CloudMachineGivenUp' ? booting?.request?.zone : undefined;
+      const failedZone = event.type === 'CloudMachineReady' ? undefined : (failed ?? state.failedZone);
+      return { ...state, failedZone, orders: orders.filter(({ status, doubtedAt }) => status !== 'deleted' || doubtedAt !== undefined) };
     }
   }
 };

@@ -34,6 +34,8 @@ export interface CloudWish {
   readonly size: string;
   /** The TCP ports that clients and Holdfast may ever use on any machine of the cluster. Others are reachable only in the private network. */
   readonly publicPorts: readonly number[];
+  /** The machines with copies of the same data, whose zones it should avoid most. */
+  readonly apartFrom?: readonly string[];
 }
 
 /** `off`: quarantined, and seen without power. `gone`: certainly deleted. Only these two rule out that its server takes writes. */

@@ -17,14 +17,25 @@ fi
 sync -f ${HOST_KEY}
 ssh-keygen -lf ${HOST_KEY}.pub | cut -d ' ' -f 2`;
 
-/** sshd takes the first value of a setting, hence the file's name. */
+/** Scanners must not use up the places for new connections: a failover needs one. */
+const SSHD_SETTINGS = `HostKey ${HOST_KEY}
+PasswordAuthentication no
+KbdInteractiveAuthentication no
+LoginGraceTime 20
+MaxStartups 100:30:300
+PerSourceMaxStartups 20`;
+
+/** sshd takes the first value of a setting, hence the file's name. A reload fails where sshd is socket-activated; sessions survive a restart. */
 export const USE_HOST_KEY: string = `set -eu
 ${LOCKED}
-printf 'HostKey ${HOST_KEY}\\nPasswordAuthentication no\\nKbdInteractiveAuthentication no\\n' > /etc/ssh/sshd_config.d/00-holdfast.new
+echo '${SSHD_SETTINGS}' > /etc/ssh/sshd_config.d/00-holdfast.new
 mv /etc/ssh/sshd_config.d/00-holdfast.new /etc/ssh/sshd_config.d/00-holdfast.conf
 rm -f /etc/ssh/ssh_host_*
 sync -f ${HOST_KEY}
-systemctl reload ssh`;
+systemctl restart ssh`;
+
+/** The arguments are prefixes of packages' names. Debian's images install updates by themselves, and would replace running servers on all nodes at once. */
+export const EXEMPT_FROM_UPDATES: string = String.raw`printf 'Unattended-Upgrade::Package-Blacklist:: "%s";\n' "$@" > /etc/apt/apt.conf.d/60holdfast`;
 
 /** Exit code while the private address is on no interface. */
 export const NO_PRIVATE_ADDRESS = 50;
@@ -52,6 +63,8 @@ if ! has "$private"; then
   ip address replace "$private/32" dev "$link"
 fi
 [ -z "$second" ] || has "$second" || ip address add "$second/32" dev "$(link_of "$private")"
+# cloud-init adds the second address with the subnet's prefix, which can make it the source. Peers admit only the first.
+[ -z "$second" ] || ip -4 route show src "$second" | while read -r route; do ip route replace $route src "$private"; done
 [ -z "$floating" ] || has "$floating" || ip address add "$floating/32" dev lo scope host
 
 wanted="$public $floating" loaded=

@@ -1,4 +1,4 @@
-import type { CloudAccounts, Secrets } from '@holdfast/domain';
+import type { CloudAccounts, PackageRecipe, Secrets } from '@holdfast/domain';
 import type { CloudTime } from './cloud-access.js';
 import type { HoldingsLedger } from './holdings-ledger.js';
 
@@ -9,7 +9,9 @@ export interface CloudParts {
   readonly ledger: HoldingsLedger;
   readonly secrets: Secrets;
   readonly time: CloudTime;
+  /** For new clusters. */
   readonly debianRelease: number;
+  readonly recipes: readonly PackageRecipe[];
   /** For failures that no caller waits for. */
   readonly warn: (error: unknown, message: string) => void;
 }

@@ -3,11 +3,12 @@ import { setTimeout as delay } from 'node:timers/promises';
 import { CloudRefused, MachineUnreachable, type CloudServer, type MachineContact, type MachineOrder } from '@holdfast/domain';
 import { quoteForShell } from '../debian/transport.js';
 import { askHost, reaching, tellHost } from '../ssh/hosts.js';
-import { MAKE_HOST_KEY, NO_PRIVATE_ADDRESS, SET_UP_NETWORK, USE_HOST_KEY } from './boot-scripts.js';
+import { EXEMPT_FROM_UPDATES, MAKE_HOST_KEY, NO_PRIVATE_ADDRESS, SET_UP_NETWORK, USE_HOST_KEY } from './boot-scripts.js';
 import type { CloudParts } from './cloud-parts.js';
 import { about } from './holdings-ledger.js';
 import { ensureKey, firstHostKeyReference } from './machine-keys.js';
 import type { MachineLinks } from './machine-links.js';
+import { serverPackages } from './software-versions.js';
 
 export interface BootLimits {
   readonly bootMs: number;
@@ -17,7 +18,8 @@ export interface BootLimits {
 
 const LIMITS: BootLimits = { bootMs: 10 * 60_000, wrongKeyMs: 2 * 60_000 };
 const ASK_MS = 60_000;
-const LOOK_EVERY_MS = 500;
+/** Since OpenSSH 9.8, quicker attempts that end before a login add up to a ban. */
+const LOOK_EVERY_MS = 1_500;
 
 /** Takes a server that has just got power to a machine that is ready. Can be repeated from any point. */
 export class MachineBoot {
@@ -62,6 +64,7 @@ export class MachineBoot {
 
   private async setUpNetwork(order: MachineOrder, { privateInterface, secondAddress = '' }: CloudServer, contact: MachineContact): Promise<void> {
     const { machine, transport } = this.links.to(order, contact);
+    await tellHost(transport, `Configuring updates on ${order.name}`, { script: EXEMPT_FROM_UPDATES, args: serverPackages(this.parts), timeoutMs: ASK_MS });
     await machine.ensureSoftware('nftables', 'any');
     const anchor = (await this.parts.accounts.open(order.accountId)).hasAnchorAddress ? 'yes' : '';
     const { mac = '', range = '', gateway = '' } = privateInterface ?? {};

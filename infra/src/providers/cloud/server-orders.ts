@@ -40,7 +40,8 @@ export class ServerOrders {
     while (order === undefined) {
       await this.refuseUnknown(machineId, wish);
       const own = { provider, orderId: randomBytes(6).toString('hex'), orderedAt: timestamp(time), ...(operationId && { orderedBy: operationId }) };
-      const data = { ...wish, ...own, machineId, clusterId, name, diskBytes };
+      const { debianRelease } = (await ledger.read(stream)).orders[0] ?? this.parts;
+      const data = { ...wish, ...own, debianRelease, machineId, clusterId, name, diskBytes };
       order = wantedOrder(await ledger.change(stream, (now) => (wantedOrder(now, machineId) ? undefined : { type: 'CloudMachineOrdered', data })), machineId);
     }
     requireOrderedBy(machineId, order.orderedBy, operationId);
@@ -137,7 +138,7 @@ export class ServerOrders {
 
   /** For every order, since images are withdrawn over the years. */
   private ensureSite(cloud: Cloud, order: MachineOrder): Promise<CloudSite> {
-    const { secrets, debianRelease } = this.parts;
+    const [{ secrets }, { debianRelease }] = [this.parts, order];
     const clusterId = clusterIdOfMachine(order.machineId);
     return this.sites.run(`${clusterId} ${order.region}`, async () => {
       const { publicKey } = await ensureKey(secrets, loginKeyReference(order));

@@ -4,6 +4,14 @@ import { recipeOf, type PackageSettings } from '../debian/package-recipes.js';
 
 const CODE_NAMES: Readonly<Record<number, string>> = { 12: 'bookworm', 13: 'trixie' };
 
+/** How the names of the packages of servers, their extensions and the proxy begin. A companion of one word is a general tool, such as rsync. */
+export const serverPackages = ({ recipes }: PackageSettings): string[] => {
+  const names = recipes.flatMap(({ packagings }) =>
+    packagings.flatMap(({ leading, companions }) => [leading, ...companions.filter((name) => name.includes('-'))]),
+  );
+  return [...new Set(['haproxy', ...names.map((name) => name.replace(/-.*/, ''))])];
+};
+
 /** What a new machine can install, by the recipes: before a deployment there is no machine to ask. */
 export const cloudSoftwareVersions = (software: string, { recipes, makerSources }: PackageSettings, debianRelease: number): string[] => {
   const [recipe, release] = [recipeOf(recipes, software), CODE_NAMES[debianRelease]];

@@ -6,6 +6,7 @@ import { ADD_SOURCE, argumentsOf, ASK_PLATFORM, isKeyRefusal, makerOffers, Packa
 import { askOwnersAmong, askOwnersPackages, ownersVersionIn } from './owners-packages.js';
 import { PackageOffers } from './package-offers.js';
 import { policyScript, recipeOf, type PackageSettings } from './package-recipes.js';
+import { untilUnlocked } from './package-locks.js';
 
 /** Converts a package version to the form used in requests; undefined if the package is not this packaging's leading package. */
 const requestVersion = ({ versionParts }: PackageRecipe, { leading }: Packaging, packageName: string, packageVersion: string): string | undefined => {
@@ -232,7 +233,7 @@ const withMajor = (names: readonly string[], major: string): string[] => names.m
 const APT = 'apt-get -q -y -o DPkg::Lock::Timeout=300 -o Acquire::Retries=3 -o Dpkg::Options::=--force-confold -o Dpkg::Options::=--force-confdef';
 
 /** By default apt only warns of a source that it cannot reach. */
-const UPDATE = `${APT} -o APT::Update::Error-Mode=any update`;
+const UPDATE = untilUnlocked(`${APT} -o APT::Update::Error-Mode=any update`);
 
 /**
  * Debian's packages know how to replace those of the release before theirs, and no older ones: on Debian 12, unstable's OpenSSL
@@ -261,7 +262,7 @@ if [ "\${packages#*postgresql-}" != "$packages" ] && [ ! -e /etc/postgresql-comm
   mkdir -p /etc/postgresql-common
   printf 'create_main_cluster = false\\n' > /etc/postgresql-common/createcluster.conf
 fi
-dpkg --configure -a --force-confold
+${untilUnlocked('dpkg --configure -a --force-confold')}
 apt_get() { ${APT} install --no-install-recommends "$@"; }
 ${BRIDGE}
 target=

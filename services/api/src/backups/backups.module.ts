@@ -24,6 +24,7 @@ import {
   recordBackups,
   repositoriesToRecover,
   RepositoryFailed,
+  requireUsableByNodes,
   repositoryLoginReference,
   repositoryOf,
   RETENTION,
@@ -135,6 +136,7 @@ export class BackupsController {
       throw new Problem(403, 'forbidden', 'A repository in a folder of your choice needs an installation token. Use S3, or a server over SSH.');
     }
     if (cluster.status === 'deploying') throw new Problem(409, 'cluster-not-running', `Cluster ${cluster.name} is not deployed yet.`);
+    requireUsableByNodes(cluster, { ...place, url }, given);
     const newId = newRepositoryId(cluster.id, v4());
     await this.record(context, cluster.id, why, async (state) => {
       if (areBackupsClosed(cluster, state)) return this.replaceLogin(cluster, state, { ...place, url }, given);
