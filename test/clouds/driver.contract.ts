@@ -275,7 +275,8 @@ export const describeCloudDriver = (name: CloudName, open: OpenDriver, { speed =
       expect(keys(ours).filter((key) => before.includes(key))).toEqual([]);
       await bench.removeAll();
       expect(keys(await bench.held())).toEqual(expect.arrayContaining(before));
-      await other.driver.remove(foreign!);
+      // AWS's policy permits no change to a server without labels.
+      await (name === 'aws' ? cloud.front.deleteServer(foreign!.id) : other.driver.remove(foreign!));
       await other.removeAll();
     });
 
