@@ -90,6 +90,8 @@ describe('any input', () => {
         // A stream of events would not end: its last check refuses this one.
         const headers: Record<string, string> = path === '/v1/events' ? { 'last-event-id': 'none' } : {};
         const reply = await api.request(method, `/${address}?${search}`, content, { 'x-correlation-id': 'fuzz', ...headers });
+        // Well-formed credentials are checked with their cloud, and there is none here.
+        if (route === 'POST /v1/cloud-accounts' && reply.body.code === 'cloud-unavailable') return;
         if (reply.status >= 500) throw new Error(`${method} ${address}?${search} ${JSON.stringify(content)}: ${reply.status} ${JSON.stringify(reply.body)} ${api.log.filter((line) => line.includes('"err"')).at(-1) ?? ''}`);
       }),
       { numRuns: RUNS },

@@ -2,6 +2,7 @@
 import type { CloudRef } from '@holdfast/domain';
 import { openCloudAccounts } from '@holdfast/infra/cloud-accounts';
 import { afterAll, afterEach, beforeAll, describe, expect, it, jest } from '@jest/globals';
+import { siteName } from '../../infra/src/providers/cloud/labels.js';
 import type { Front, TestCloud } from '../clouds/server/types.js';
 import { expectProblem, type ApiHarness, type Reply } from './api.harness.js';
 import { inProject, join, type Headers } from './api.people-support.js';
@@ -122,8 +123,15 @@ describe.each(['hetzner', 'digitalocean', 'aws'] as const)('an account at %s', (
     expectProblem(await deleteResource(used), 409, 'resource-in-use');
     expectProblem(await deleteResource(foreign), 404, 'unknown-resource');
     expectProblem(await deleteResource({ ...lost, name: 'yes' }), 422, 'not-confirmed');
+    const driver = await api.dependencies.clouds.accounts.open(accountId);
+    await driver.power(lost, 'on');
+    expect(expectProblem(await deleteResource(lost), 409, 'resource-in-use').detail).toContain('may serve clients');
+    await driver.power(lost, 'off');
+    await driver.reserveAddress(await siteName(scene.secrets, 'cl-0000000000000001', lost.region), lost);
+    expect(expectProblem(await deleteResource(lost), 409, 'resource-in-use').detail).toContain('Delete the address');
     expect(await scene.servers()).toHaveLength(3);
-    for (const item of items) if (item.standing === 'unknown') expect(await deleteResource(item)).toMatchObject({ status: 204 });
+    const [address] = (await api.get('/cloud-accounts/main/resources')).body.items;
+    for (const item of [address, ...items]) if (item.standing === 'unknown') expect(await deleteResource(item)).toMatchObject({ status: 204 });
     expect((await cloud.front.held()).map(({ id }) => id)).toEqual(before.map(({ id }) => id));
   });
 

@@ -50,10 +50,11 @@ export class AccountScene {
     const [name, diskBytes, at] = [`${standing}-server`, 20 * 1024 ** 3, new Date().toISOString()];
     const server = await driver.createServer({ region, zone: site.zones[0], site, name, labels: named.labels, size, diskBytes, userData: '#cloud-config\n' });
     await driver.awaitServer(server);
+    if (standing === 'unknown') await driver.power(server, 'off');
     const order = { clusterId, orderId: standing, name };
     if (standing === 'in-use' || standing === 'quarantined') {
       const wish = { accountId, region, size, publicPorts: [], provider: this.provider, machineId: `${clusterId}-n1`, diskBytes, orderedAt: at };
-      await this.record({ type: 'CloudMachineOrdered', data: { ...order, ...wish } });
+      await this.record({ type: 'CloudMachineOrdered', data: { ...order, ...wish, debianRelease: 13 } });
       await this.record({ type: 'CloudServerRequested', data: { ...order, request: { site, at } } });
       await this.record({ type: 'CloudServerCreated', data: { ...order, server } });
     }

@@ -33,6 +33,7 @@ import {
   rotateBody,
 } from './schemas.js';
 import type { AccountDetail, AccountView, AddBody, DeleteResourceBody, ResourceView, RotateBody } from './schemas.js';
+import { Rationed } from './rationed.js';
 
 const PAGE = 500;
 
@@ -41,6 +42,8 @@ const PAGE = 500;
 @Controller('v1/cloud-accounts')
 export class CloudAccountsController {
   private readonly clouds: ApiDependencies['cloudAccounts'];
+
+  private readonly listings = new Rationed<ResourceView[]>();
 
   constructor(@Inject(API_DEPENDENCIES) private readonly ports: ApiDependencies) {
     this.clouds = ports.cloudAccounts;
@@ -117,11 +120,12 @@ export class CloudAccountsController {
   @Get(':account/resources')
   @Answers(200, 'Asks the cloud for everything with this installation’s labels, in an order in which it can be deleted.', resourceList)
   async resources(@Context() context: RequestContext, @Param('account') name: string): Promise<{ items: ResourceView[] }> {
-    return { items: await this.resourcesOf(await this.find(context, name)) };
+    const account = await this.find(context, name);
+    return { items: await this.listings.of(account.id, () => this.resourcesOf(account)) };
   }
 
   @Delete(':account/resources/:kind/:resource')
-  @Answers(204, 'Deletes a resource that is listed as unknown. A server’s data is lost.')
+  @Answers(204, 'Deletes a resource that is listed as unknown. A server must be off, and its data is lost.')
   async deleteResource(
     @Context() context: RequestContext,
     @Param('account') name: string,
@@ -131,17 +135,28 @@ export class CloudAccountsController {
   ): Promise<void> {
     const account = await this.find(context, name);
     await this.refuseUnderFourEyes(context);
-    const look = async (): Promise<ResourceView | undefined> => (await this.resourcesOf(account)).find((each) => each.kind === kind && each.id === id);
-    const resource = await look();
+    const isMeant = (each: ResourceView): boolean => each.kind === kind && each.id === id;
+    const listed = await this.resourcesOf(account);
+    const resource = listed.find(isMeant);
     const see = `See ./holdfast accounts resources ${account.name}.`;
     if (resource === undefined) throw notFound('unknown-resource', `Cloud account ${account.name} holds no ${kind} ${id} of this installation. ${see}`);
     const what = `The ${kind} ${resource.name}`;
     if (resource.standing !== 'unknown')
       throw new Problem(409, 'resource-in-use', `${what} is ${resource.standing.replace('-', ' ')}, and Holdfast deletes it when it is no longer needed.`);
+    // After a recovery, an unknown server may be a primary with clients.
+    const cloud = await this.clouds.accounts.open(account.id);
+    const servers = listed.filter((each) => each.kind === 'server' && each.standing === 'unknown' && each.cluster?.id === resource.cluster?.id);
+    for (const server of kind === 'server' ? [resource] : servers) {
+      if (((await cloud.getServer(server))?.state ?? 'off') === 'off') continue;
+      const remedy = 'Power it off at the cloud first, or release it: see ./holdfast machines list.';
+      throw new Problem(409, 'resource-in-use', `The server ${server.name} is running, and may serve clients. ${remedy}`);
+    }
+    const first = listed.find((each) => goesBefore(each, resource));
+    if (first !== undefined) throw new Problem(409, 'resource-in-use', `Delete the ${first.kind} ${first.name} (${first.id}) of the same cluster first.`);
     if (body.confirm !== resource.name) throw new Problem(422, 'not-confirmed', `${what} cannot be brought back: confirm must be ${resource.name}.`);
     await this.clouds.accounts.release(account, resource, metaOf(context, body.reason));
-    if (kind === 'network' && (await look()) !== undefined)
-      throw new Problem(409, 'resource-in-use', `${what} is still listed: a network stays while it has members, or if it is its region’s default.`);
+    if ((kind === 'network' || kind === 'tag') && (await this.resourcesOf(account)).some(isMeant))
+      throw new Problem(409, 'resource-in-use', `${what} is still listed: something uses it, or it is its region’s default network.`);
   }
 
   private async find({ project }: InProject, idOrName: string): Promise<CloudAccount> {
@@ -212,6 +227,13 @@ export class CloudAccountsController {
     return names;
   }
 }
+
+/** An address without labels is found only through its server, and a server may be found only through its tags. Both would be billed unseen. */
+const goesBefore = (one: ResourceView, other: ResourceView): boolean =>
+  one.standing === 'unknown' &&
+  one.cluster?.id === other.cluster?.id &&
+  (one.kind === 'address' || one.kind === 'server') &&
+  CLOUD_RESOURCE_KINDS.indexOf(one.kind) < CLOUD_RESOURCE_KINDS.indexOf(other.kind);
 
 const viewOf = (account: CloudAccount): AccountView => accountView.parse(account);
 

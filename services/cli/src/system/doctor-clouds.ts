@@ -53,7 +53,7 @@ const checkAccount = async (api: HoldfastApi, { name }: Account): Promise<Findin
 };
 
 const judge = (account: string, { kind, id, name, region, standing }: Resource): Omit<Finding, 'what'> => {
-  const which = `${kind} ${name}${region === '' ? '' : ` in ${region}`}`;
+  const which = `${kind} ${name} (${region})`;
   if (standing === 'quarantined') {
     const advice = `It is deleted when its quarantine ends. See: ./holdfast accounts resources ${account}`;
     return { verdict: 'note', found: `${which} is in quarantine, and is still billed`, advice };
