@@ -72,7 +72,7 @@ export const describeCloudDriver = (name: CloudName, open: OpenDriver, { speed =
       await bench.server({ ...order, site: sites[1]! });
       await bench.site('second');
       expect(await bench.held('firewall')).toHaveLength(2);
-      expect((await driver.findResources(bench.region, bench.labels)).filter(({ kind }) => kind === 'network')).toHaveLength(1);
+      expect((await driver.findResources(bench.region, bench.labels)).filter(({ kind }) => kind === 'network')).toHaveLength(name === 'hetzner' ? 2 : 1);
     });
 
     it(

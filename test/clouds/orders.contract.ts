@@ -227,6 +227,9 @@ export const describeOrders = (name: CloudName, open: OpenDriver, speed = 300): 
       await provider.destroy(machineId);
       expect(await count('address')).toBe(1);
       await scene.driver.remove(unknown);
+      scene.cloud.faults.isAnotherAccount = true;
+      expect(await scene.inventory.isSameAccount('account', scene.driver)).toBe(false);
+      scene.cloud.clearFaults();
       await provider.sweep();
       expect(await count('address')).toBe(0);
     });

@@ -1,4 +1,5 @@
 // The provider on machines that boot with real cloud-init.
+import { createSocket } from 'node:dgram';
 import { once } from 'node:events';
 import { connect } from 'node:net';
 import { afterAll, afterEach, beforeAll, describe, expect, it, jest } from '@jest/globals';
@@ -98,6 +99,19 @@ export const describeProvider = (name: CloudName, open: OpenDriver): void => {
         );
       });
     }
+
+    it('answers questions about leases from outside, but not without limit', async () => {
+      await second.leases!.serve();
+      const socket = createSocket('udp4');
+      let answers = 0;
+      socket.on('message', () => (answers += 1));
+      const ask = () => new Promise((resolve) => socket.send('look x 0123456789abcdef', 4747, second.address, resolve));
+      await eventually('it answers', () => ask().then(() => answers > 0));
+      const [before, began] = [answers, performance.now()];
+      for (let sent = 0; sent < 1000; sent += 1) await ask().then(() => new Promise((resolve) => setTimeout(resolve, 1)));
+      socket.close();
+      expect(answers - before).toBeLessThan(100 + (performance.now() - began) / 20);
+    });
 
     it('has the floating address when a late move returns, and keeps it while the API is down', async () => {
       floating = await provider.reserveAddress(clusterId);

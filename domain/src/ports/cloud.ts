@@ -5,7 +5,7 @@ export type CloudLabels = Readonly<Record<string, string>>;
 
 /** The label that every resource has. Its value is 16 hexadecimal digits. */
 export const INSTALLATION_LABEL = 'holdfast-installation';
-/** The label of all resources but the shared network. */
+/** The label of all resources but a shared network. */
 export const CLUSTER_LABEL = 'holdfast-cluster';
 
 /** In the order in which they can be deleted. */
@@ -96,7 +96,10 @@ export interface Cloud {
   regions(): Promise<readonly CloudRegion[]>;
   offer(region: string): Promise<RegionOffer>;
 
-  /** Finds or creates the installation's network, and the cluster's firewall, placement group and key. Sets the firewall's ports. */
+  /**
+   * Finds or creates the network, which clusters share where firewalls filter it, and
+   * the cluster's firewall, placement group and key. Sets the firewall's ports.
+   */
   ensureSite(order: SiteOrder): Promise<CloudSite>;
   /** Returns as soon as the id is known. After CloudUnavailable the server may exist. */
   createServer(order: ServerOrder): Promise<CloudRef>;

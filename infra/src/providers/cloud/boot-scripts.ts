@@ -86,6 +86,11 @@ rule() { echo "add rule ip holdfast_network $*"; }
   chain inward nat prerouting -100
   chain outward nat postrouting 100
   rule sent ip daddr 169.254.169.254 tcp dport 80 meta skuid != 0 drop
+  # The workers' addresses are not known here. Their few questions must get through, and nobody's may crowd out the primary's renewals.
+  echo 'add set ip holdfast_network askers { type ipv4_addr; flags dynamic, timeout; timeout 10s; size 65535; }'
+  outside='udp dport ${LEASE_PORT} ip saddr != { 10.0.0.0/8, 127.0.0.0/8, 172.16.0.0/12, 192.168.0.0/16 }'
+  rule received "$outside" 'update @askers { ip saddr limit rate over 50/second burst 50 packets }' drop
+  rule received "$outside" limit rate over 1000/second burst 100 packets drop
   rule received ip daddr "$private" notrack
   if [ -n "$outer" ]; then
     rule sent ip saddr "$private" oifname != "\"$outer\"" notrack

@@ -34,12 +34,16 @@ export class CloudInventory {
 
   /** Whether this driver finds what was created with the account. True if nothing was. */
   async isSameAccount(accountId: string, cloud: Cloud): Promise<boolean> {
-    const all = [...(await this.ledger.readAll()).values()].flatMap(({ orders }) => orders);
+    const holdings = [...(await this.ledger.readAll()).values()];
+    const all = holdings.flatMap(({ orders }) => orders);
     const orders = all.filter((order) => order.accountId === accountId && order.status !== 'deleted' && order.request !== undefined);
     for (const { request, server } of orders) {
       if ((request && (await cloud.hasFirewall(request.site.firewall))) || (server && (await cloud.getServer(server)))) return true;
     }
-    return orders.length === 0;
+    if (orders.length > 0) return false;
+    // An address that is left of a deleted cluster would be billed unseen.
+    const left = holdings.filter(({ address, places }) => address !== undefined && places.some((place) => place.accountId === accountId));
+    return left.length === 0 || (await cloud.findResources(undefined, await installationLabels(this.secrets))).length > 0;
   }
 
   /** All that has this installation's labels. The facts are read afterwards, since they are written first. */

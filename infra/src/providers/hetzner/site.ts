@@ -1,5 +1,5 @@
 import { createHash } from 'node:crypto';
-import { INSTALLATION_LABEL, type CloudSite, type SiteOrder } from '@holdfast/domain';
+import { CLUSTER_LABEL, INSTALLATION_LABEL, type CloudSite, type SiteOrder } from '@holdfast/domain';
 import type { Rule } from './api-types.js';
 import type { HetznerApi } from './hetzner-api.js';
 import { readRegion } from './offers.js';
@@ -44,10 +44,10 @@ export const ensureSite = async (api: HetznerApi, order: SiteOrder): Promise<Clo
   const firewall = await ensureFirewall(api, order);
   const key = await ensureKey(api, order);
   const group = await api.ensure('placement_group', { name, labels, type: 'spread' });
-  const installation = labels[INSTALLATION_LABEL] ?? '';
+  // Not shared with other clusters, since no firewall filters it.
   const network = await api.ensure('network', {
-    name: `holdfast-${installation}-${zone}`,
-    labels: { [INSTALLATION_LABEL]: installation },
+    name,
+    labels,
     ip_range: NETWORK.range,
     subnets: [{ type: 'cloud', ip_range: NETWORK.range, network_zone: zone }],
   });
@@ -58,10 +58,10 @@ export const ensureSite = async (api: HetznerApi, order: SiteOrder): Promise<Clo
   };
 };
 
-/** Hetzner would delete a network with members, and cut them off. A firewall shows that a cluster may be about to join. */
+/** Hetzner would delete a network with members, and cut them off. A firewall shows that its cluster may be about to join. */
 export const removeNetwork = async (api: HetznerApi, id: string): Promise<void> => {
-  const installation = (await api.get('network', id))?.labels?.[INSTALLATION_LABEL];
-  if (installation === undefined || (await api.labelled('firewall', { [INSTALLATION_LABEL]: installation })).length > 0) return;
+  const { [INSTALLATION_LABEL]: installation, [CLUSTER_LABEL]: cluster = '' } = (await api.get('network', id))?.labels ?? {};
+  if (installation === undefined || (await api.labelled('firewall', { [INSTALLATION_LABEL]: installation, [CLUSTER_LABEL]: cluster })).length > 0) return;
   const network = await api.get('network', id);
   if (network === undefined || network.servers.length > 0 || network.load_balancers?.length) return;
   // Urgent, so that no queue lies between the look and the deletion.

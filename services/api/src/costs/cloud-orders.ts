@@ -105,7 +105,7 @@ export class CloudOrders {
     const tooSmall = whyTooSmallToJoin(specOf(cluster.engine), cluster, machine.memoryBytes);
     if (tooSmall !== undefined)
       throw invalid({ field: 'size', code: 'size-too-small', detail: `Size ${machine.size} is too small for ${cluster.name}: ${tooSmall}` });
-    const isLikeForLike = lost?.cloud?.size === machine.size && lost.cloud.diskBytes === machine.diskBytes;
+    const isLikeForLike = lost?.cloud?.size === machine.size && lost.cloud.diskBytes === machine.diskBytes && lost.cloud.region === machine.region;
     return { accountId: cluster.cloudAccountId, machine, warnings, isLikeForLike };
   }
 
