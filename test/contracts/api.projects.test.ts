@@ -127,7 +127,7 @@ describe.each([['red', 'default'], ['default', 'blue']])('the objects of project
         const { status, body } = await send(samples.of(route, { ...own, [parameter]: value }), attacker);
         return { status, code: body.code, detail: body.detail?.replaceAll(value, 'VALUE'), leaks: leaksIn(body, value) };
       };
-      const ofNothing = await ask('nothing');
+      const ofNothing = await ask('nonesuch');
       // If this is 400, the sample's body is not valid: give the field an example.
       expect({ parameter, ...(ofNothing as object) }).toMatchObject({ parameter, status: 404 });
       for (const value of objects[parameter] ?? [mark, `${mark}-owner`, ...ids]) expect([value, await ask(value)]).toEqual([value, ofNothing]);
