@@ -1,11 +1,11 @@
 import { specOf, traitsOf } from '@holdfast/engines/specs';
 import {
   allTold, DEFAULT_PLAN, DELETION, endpointMachineId, endpointPortsOf, findNode, holderOf, MachineGone, MachineUnreachable, outlivesUndo, portsOfNode,
-  machineIdsOf, type ExistingCluster, type Machine, type MachineAddresses, type Provider, type Told,
+  machineIdsOf, type ExistingCluster, type Machine, type MachineAddresses, type MachineRequest, type Provider, type Told,
 } from '@holdfast/domain';
 import type { CloudActivities, MachineActivities, StepContext } from '@holdfast/workflows/contracts';
 import { Context } from '@temporalio/activity';
-import { cloudWishOf } from './lib/cloud-wish.js';
+import { cloudWishOf, copiesOf } from './lib/cloud-wish.js';
 import { memberOf, sizeOf, type ClusterAccess, type OpenCluster } from './lib/cluster-access.js';
 import { hostWishOf, hostWishOfNode } from './lib/host-wish.js';
 import { expectNotCutOff, isLost, unlessFailoverWaits } from './lib/lost-node.js';
@@ -29,16 +29,17 @@ export class MachineActivitiesOnProviders implements Omit<MachineActivities, 'en
   async provisionNode(context: StepContext, nodeId: string): Promise<void> {
     const { cluster, provider } = await this.clusters.open(context);
     const member = memberOf(cluster, nodeId);
+    const accepted = await this.clusters.ledger.accepted(context);
     const { serverPort: port } = traitsOf(cluster.engine);
-    const machine = await provider.create({
+    const machine = await createMachine(provider, {
       machineId: nodeId,
       clusterId: cluster.id,
       operationId: context.operationId,
       name: member.name,
       ports: [...new Set([...portsOfNode(specOf(cluster.engine), cluster.mode), ...portsOfHolder(cluster)])],
       ...sizeOf(member.plan),
-      ...cloudWishOf(cluster, member.cloud),
-      host: await hostWishOfNode(await this.clusters.ledger.accepted(context), { cluster, provider }, member),
+      ...cloudWishOf(cluster, member.cloud, copiesOf(cluster, member, accepted?.input)),
+      host: await hostWishOfNode(accepted, { cluster, provider }, member),
     });
     await this.clusters.ledger.record(context, [{ type: 'NodeProvisioned', data: { clusterId: cluster.id, nodeId, ...whereabouts(machine, provider), port } }]);
   }
@@ -50,6 +51,10 @@ export class MachineActivitiesOnProviders implements Omit<MachineActivities, 'en
 
   async replaceEndpoint(context: StepContext): Promise<Told> {
     const open = await this.clusters.open(context);
+    if (await hasOrderedEndpoint(context, open)) {
+      await recordEndpoint(this.clusters, context, open, await createEndpoint(this.clusters, context, open));
+      return undefined;
+    }
     // A provider with `supply` has a fixed set of hosts, so the replacement would be a different host. On a cloud it has another address, too.
     const patienceMs = open.provider.supply === undefined && open.cluster.cloud === undefined ? RESTART_MS : HOST_RESTART_MS;
     const answering = await endpointInReach(open, await waitDeadline(this.clusters.ledger, context, patienceMs));
@@ -77,7 +82,8 @@ export class MachineActivitiesOnProviders implements Omit<MachineActivities, 'en
   async destroyNode(context: StepContext, nodeId: string): Promise<void> {
     const { cluster, provider } = await this.clusters.openProvider(context);
     if (outlivesUndo(cluster, nodeId)) return;
-    await unlessFailoverWaits(this.clusters, cluster, provider.destroy(nodeId, takenBack(context, findNode(cluster, nodeId)?.status !== 'reserved')));
+    const destroying = provider.destroy(nodeId, takenBack(context, findNode(cluster, nodeId)?.status !== 'reserved'));
+    await unlessFailoverWaits(this.clusters, { cluster, provider }, destroying);
   }
 
   async destroyEndpoint(context: StepContext): Promise<void> {
@@ -100,6 +106,16 @@ const destroyReplaced = async (cluster: ExistingCluster, provider: Provider): Pr
   }
 };
 
+/** A failover must not wait for a cloud's machine to boot. The provider removes what arrives after the undo has destroyed the order. */
+const createMachine = (provider: Provider, request: MachineRequest): Promise<Machine> =>
+  provider.presence === undefined ? provider.create(request) : Promise.race([provider.create(request), Context.current().cancelled]);
+
+/** Whether an earlier attempt has ordered the new machine from a cloud. It may still be booting. */
+const hasOrderedEndpoint = async ({ operationId }: StepContext, { cluster, provider }: OpenCluster): Promise<boolean> => {
+  const machineId = endpointMachineId(cluster.id);
+  return provider.presence !== undefined && (await provider.list({ machineId })).some((one) => one.machineId === machineId && one.operationId === operationId);
+};
+
 const portsOfHolder = (cluster: ExistingCluster): number[] =>
   cluster.endpointOnNodes === undefined ? [] : Object.values(endpointPortsOf(cluster, traitsOf(cluster.engine).endpointPorts));
 
@@ -109,7 +125,7 @@ const createEndpoint = async ({ ledger }: ClusterAccess, context: StepContext, {
   const named = { machineId: endpointMachineId(cluster.id), clusterId: cluster.id, operationId, name: `${cluster.name}-endpoint` };
   const host = hostWishOf(await ledger.accepted(context), { cluster, provider }, named.machineId);
   const size = { ...sizeOf(ENDPOINT_SIZE), ...cloudWishOf(cluster, cluster.cloud?.endpointMachine) };
-  return provider.create({ ...named, host, ports: [readWrite, readOnly, ...(cluster.pool ? [cluster.pool.port] : [])], ...size });
+  return createMachine(provider, { ...named, host, ports: [readWrite, readOnly, ...(cluster.pool ? [cluster.pool.port] : [])], ...size });
 };
 
 const recordEndpoint = async ({ ledger }: ClusterAccess, context: StepContext, { cluster, provider }: OpenCluster, machine: Machine): Promise<void> => {

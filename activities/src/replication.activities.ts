@@ -1,9 +1,9 @@
-import { syncPolicyOf, type NodeHealth } from '@holdfast/domain';
+import { syncPolicyOf, type NodeHealth, type Told } from '@holdfast/domain';
 import type { EngineActivities, StepContext } from '@holdfast/workflows/contracts';
 import { replicated } from './lib/engine-drivers.js';
 import { cancellationSignal, forAll, onEach, showProgress, untilContent } from './lib/poll.js';
 import { expectMachineSilent, isLost, whilePrimaryLives } from './lib/lost-node.js';
-import { ConditionNotMet } from './lib/failures.js';
+import { ConditionNotMet, problemOf } from './lib/failures.js';
 import { updateFormerRules } from './lib/firewall.js';
 import { claimedNode, engineNode, engineNodes, memberOf, nodesInReach, type ClusterAccess } from './lib/cluster-access.js';
 import { announceReturn, releaseReplicas, setPrimaryPolicy } from './lib/replicas.js';
@@ -94,7 +94,7 @@ export class ReplicationActivities implements Replication {
     await (before === undefined ? whilePrimaryLives(open, primaryId, credentials, verify) : verify());
   }
 
-  async expectReplicaSilent(context: StepContext, nodeId: string, primaryId: string, then?: 'power-off'): Promise<void> {
+  async expectReplicaSilent(context: StepContext, nodeId: string, primaryId: string, then?: 'power-off'): Promise<Told> {
     const open = await this.clusters.open(context);
     const { name } = memberOf(open.cluster, nodeId);
     await expectMachineSilent(open, nodeId);
@@ -104,7 +104,11 @@ export class ReplicationActivities implements Replication {
     if (health.replicas.some((replica) => replica.name === name && replica.streaming)) {
       throw new ConditionNotMet('machine-answers', `${name} still replicates, so it is not replaced. Check the network between here and ${name}.`, name, true);
     }
-    if (then === 'power-off') await open.provider.powerOff?.(nodeId);
+    const powerOff = async (): Promise<void> => open.provider.powerOff?.(nodeId);
+    // Such a primary has no list that could exclude the replica, whose acknowledgements would count again if it returned.
+    if (then === undefined && open.cluster.replication === 'sync' && replicated(open).setConfirming !== undefined) await powerOff();
+    const problem = then === undefined ? undefined : await problemOf(powerOff);
+    return problem === undefined ? undefined : { notice: `${name} was not seen off. Holdfast retries after its removal. ${problem}` };
   }
 
   async repointReplicas(context: StepContext, upstreamId: string, replicaIds: readonly string[]): Promise<{ leftOutIds?: readonly string[]; notice?: string }> {

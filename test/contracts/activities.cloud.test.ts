@@ -1,6 +1,7 @@
 import { randomUUID } from 'node:crypto';
 import { describe, expect, it } from '@jest/globals';
-import type { AllActivities } from '@holdfast/activities';
+import { MockActivityEnvironment } from '@temporalio/testing';
+import { createActivities, type AllActivities } from '@holdfast/activities';
 import {
   CloudRefused,
   CloudUnavailable,
@@ -252,6 +253,35 @@ describe('a lost machine on a cloud', () => {
     await expect(destroy()).rejects.toMatchObject({ type: 'cloud-unavailable' });
     lose(1);
     await expect(destroy()).rejects.toMatchObject({ type: 'primary-lost' });
+    provider.destroy = hangs;
+    await expect(destroy()).rejects.toMatchObject({ type: 'primary-lost' });
+  });
+
+  it('is replaced although its power-off fails, unless only that keeps it from acknowledging commits', async () => {
+    const { scene, step, lose, hooks } = await onCloud('add-node', onNodes(), 'sync');
+    const check = (then?: 'power-off') => step((a, c) => a.expectReplicaSilent(c, scene.id(3), scene.id(1), then));
+    hooks['off n3'] = down;
+    lose(3);
+    await expect(check()).rejects.toMatchObject({ type: 'cloud-unavailable' });
+    Object.assign(scene.driver().server, { setConfirming: undefined });
+    expect([await check(), await check('power-off')]).toEqual([undefined, { notice: expect.stringContaining('not seen off') }]);
+  });
+
+  it('has a successor whose boot does not delay a cancellation', async () => {
+    const { scene, provider } = await onCloud('add-node', onNodes());
+    const environment = new MockActivityEnvironment();
+    provider.create = () => (environment.cancel(), hangs());
+    await expect(environment.run(() => createActivities(scene.ports).provisionNode(scene.context(), scene.id(3)))).rejects.toThrow('CANCELLED');
+  });
+
+  it('of the endpoint has a successor that a retry does not destroy', async () => {
+    const { scene, provider, step } = await onCloud('replace-endpoint', [routed()]);
+    const { clusterId, operationId } = scene;
+    const machineId = `${clusterId}-endpoint`;
+    scene.world.lost.set(machineId, 'machine');
+    provider.list = async () => [{ machineId, clusterId, operationId, name: '', address: '', createdAt: '', state: 'present' }];
+    await step((a, c) => a.replaceEndpoint(c));
+    expect(scene.world.calls).toEqual([`create ${machineId}`]);
   });
 
   it('does not keep its cluster from being deleted', async () => {

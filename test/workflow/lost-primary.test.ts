@@ -67,14 +67,16 @@ describe('on a cloud', () => {
     const behaviour: Behaviour = (call) => (call.step === 'preflight' ? Promise.resolve({ needsPowerOff }) : failing(nthOf('find-successors', 1))(call));
     for (const world of [await harness.run(request, { behaviour }), await runWithoutTemporal(request, [], behaviour)]) {
       expect(world.calls.filter(({ text }) => text.includes('haltPrimary')).map(({ text }) => text.includes('power'))).toEqual([needsPowerOff, needsPowerOff]);
+      expect(JSON.stringify(world.of('StepCompleted')).includes('deleted 72 hours later')).toBe(needsPowerOff);
     }
+    expect(request.input.plan.warnings.join()).toContain('deleted 72 hours later');
   }, TIMEOUT_MS);
 
   it('a lost replica is powered off before its successor catches up, and stays if the cloud refuses one', async () => {
     const request = requestFor('add-node', shape, { replace: idOf(3) }, 2, onNodes());
     const world = await harness.run(request);
     expect(begun(world).join(' ')).toMatch(/^preflight .* clone-data power-off catch-up .* publish leave-endpoint release-replica give-up-node$/);
-    expect(callsOf(world, 'release-replica')).toEqual(['applySyncPolicy(n1 n2 n4)', 'releaseReplicas(n1, n3)']);
+    expect(callsOf(world, 'release-replica')).toEqual(['applySyncPolicy(n1 n2 n4)', 'handOverCommits(n3, n1)', 'releaseReplicas(n1, n3)']);
     const refused = await harness.run(request, { behaviour: failing(nthOf('provision-machines', 1), 'cloud-no-capacity') });
     expect(endData(refused)).toMatchObject({ problem: { code: 'cloud-no-capacity' }, undone: ['provision-machines', 'reserve-nodes'] });
   }, TIMEOUT_MS);

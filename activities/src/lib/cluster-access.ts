@@ -33,7 +33,7 @@ export interface OpenCluster {
 /** Gives activities a cluster's state, drivers and credentials. */
 export class ClusterAccess {
   /** What `open` has read for a call, so that `credentials` does not read the stream again while writes are paused. */
-  private readonly opened = new WeakMap<StepContext, ExistingCluster>();
+  readonly opened = new WeakMap<StepContext, ExistingCluster>();
 
   constructor(
     readonly ledger: ClusterLedger,

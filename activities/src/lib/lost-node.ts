@@ -1,7 +1,7 @@
 import { setTimeout as delay } from 'node:timers/promises';
 import {
-  asideServedUntil, CloudRefused, CloudUnavailable, DELETION, MachineUnreachable, peerAddressOf, primaryOf,
-  type Backend, type EngineCredentials, type EngineNode, type ExistingCluster, type ReplicatedEngine,
+  asideServedUntil, DELETION, MachineUnreachable, peerAddressOf, primaryOf,
+  type Backend, type EngineCredentials, type EngineNode, type ReplicatedEngine,
 } from '@holdfast/domain';
 import { Context } from '@temporalio/activity';
 import { endpointIdOf, endpointMachine, isGone, memberOf, nodesInReach, type ClusterAccess, type OpenCluster } from './cluster-access.js';
@@ -105,14 +105,17 @@ export const expectNotCutOff = async (open: OpenCluster): Promise<void> => {
   throw new ConditionNotMet('machine-unreachable', `No machine of ${name} is reachable, so none is replaced. Check the network from here.`, undefined, true);
 };
 
-/** Turns the cloud's failure to destroy a machine into `primary-lost` while a failover needs the lock. The reaper removes that machine later. */
-export const unlessFailoverWaits = async (clusters: ClusterAccess, cluster: ExistingCluster, destroying: Promise<void>): Promise<void> => {
-  try {
-    await destroying;
-  } catch (error) {
-    const isOfCloud = error instanceof CloudUnavailable || error instanceof CloudRefused;
-    if (!isOfCloud || cluster.status !== 'running' || cluster.busyWith?.kind === DELETION || !(await clusters.isPrimaryUnreachable(cluster))) throw error;
-    throw new ConditionNotMet('primary-lost', `The primary is unreachable, so the machine will be destroyed later. ${error.message}`, undefined, true);
+/** Throws `primary-lost` if a cloud is slow or fails to destroy a machine while a failover needs the lock. The reaper removes that machine later. */
+export const unlessFailoverWaits = async (clusters: ClusterAccess, open: Pick<OpenCluster, 'cluster' | 'provider'>, work: Promise<void>): Promise<void> => {
+  const { cluster, provider } = open;
+  if (provider.presence === undefined || cluster.status !== 'running' || cluster.busyWith?.kind === DELETION) return work;
+  const ended = work.then(() => 'done', () => 'failed');
+  for (;;) {
+    const end = await Promise.race([ended, delay(PRIMARY_INTERVAL_MS, undefined, { ref: false })]);
+    if (end !== 'done' && (await clusters.isPrimaryUnreachable(cluster))) {
+      throw new ConditionNotMet('primary-lost', 'The primary is unreachable, so the machine will be destroyed later.', undefined, true);
+    }
+    if (end !== undefined) return work;
   }
 };
 

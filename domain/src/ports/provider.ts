@@ -133,6 +133,8 @@ export interface Provider {
   powerOff?(machineId: string): Promise<void>;
   /** Undoes `powerOff`. Does nothing to a machine that runs. */
   powerOn?(machineId: string): Promise<void>;
+  /** Returns the machine's address. If it is silent, the cloud is asked (rarely) for a new one, which `get` and `list` use once it is verified. */
+  locate?(machineId: string): Promise<string>;
   /** Returns the floating address of a cluster that has machines, and orders it at the first call. It is released with the last machine. */
   reserveAddress?(clusterId: string): Promise<string>;
   /** The names of the cluster's other machines on the same physical host, as far as the provider is told. */

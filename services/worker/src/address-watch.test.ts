@@ -17,11 +17,11 @@ const astray = async (...later: ClusterEvent[]) => {
   await once(proxy.close(), 'close');
   const facts = existing(...servingCluster(), ...onNodes(), ...later);
   const cluster = { ...facts, endpoint: { ...facts.endpoint!, address: '127.0.0.1', readWritePort: port } };
-  const world = { second: 0, isDown: false, latest: facts, heldAt: [] as number[] };
+  const world = { second: 0, isDown: false, isBlocked: false, latest: facts, heldAt: [] as number[] };
   const hold = async (): Promise<void> => {
     world.heldAt.push(world.second);
     if (world.isDown) throw new CloudUnavailable('The API is down.');
-    await once(proxy.listen(port, '127.0.0.1'), 'listening');
+    if (!world.isBlocked) await once(proxy.listen(port, '127.0.0.1'), 'listening');
   };
   const parts = {
     providers: { local: { reserveAddress: async () => '', get: async () => ({ assertFencingToken: async () => undefined, movingAddress: { hold } }) } },
@@ -43,6 +43,12 @@ describe('the floating address of a cloud', () => {
     expect(await until(150)).toContain('The API is down.');
     world.isDown = false;
     expect([await until(400), world.heldAt]).toEqual([undefined, [0, 2, 6, 14, 30, 62, 122, 182]]);
+  });
+
+  it('is asked for only every ten minutes once ten calls have not helped', async () => {
+    const { world, until } = await astray();
+    world.isBlocked = true;
+    expect([await until(1600), world.heldAt.slice(8)]).toEqual([expect.stringContaining('blocked'), [242, 302, 902, 1502]]);
   });
 
   it('is brought back after a late move', async () => {

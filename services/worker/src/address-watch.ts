@@ -19,6 +19,9 @@ const CONNECT_MS = 1_000;
 /** A server may log each connection that the proxy passes on. */
 const IDLE_MS = 15_000;
 const RETRY_MS = { min: 2_000, max: 60_000 } as const;
+/** After so many calls that succeeded in vain, the cause is probably not at the cloud. */
+const FUTILE = { calls: 10, retryMs: 600_000 } as const;
+const NO_EFFECT = 'The cloud has not moved it yet, or the proxy is down or blocked.';
 
 export interface AddressWatchParts {
   readonly store: Pick<EventStore, 'readState'>;
@@ -54,19 +57,23 @@ export class AddressWatch {
     const answers = (): Promise<boolean> => accepts(endpoint.address, endpoint.readWritePort);
     const mend = async (): Promise<string | undefined> => {
       if ((await answers()) || (await answers())) return undefined;
+      if (this.nowMs() < (state.restsUntilMs ?? -Infinity)) return NO_EFFECT;
       const refusal = await presentEpoch(provider, endpoint.machineId);
       if (refusal !== undefined) throw refusal;
       // The subscription may lag.
       const latest = (await this.parts.store.readState(clusterStream(cluster.id), CLUSTER_FOLD))?.state;
       if (latest?.status !== 'running' || placeOf(latest) !== place) return undefined;
       await (await provider.get(endpoint.machineId)).movingAddress?.hold(endpoint.address);
-      return (await answers()) ? undefined : 'The cloud has not moved it yet, or the proxy is down or blocked.';
+      state.calls = (state.calls ?? 0) + 1;
+      if (state.calls >= FUTILE.calls) state.restsUntilMs = this.nowMs() + FUTILE.retryMs;
+      return (await answers()) ? undefined : NO_EFFECT;
     };
     const why = await mend().catch((error: unknown) => presentable(messageOf(error)));
     state.problem = why && `${holderOf(cluster)?.name} holds the endpoint, but ${endpoint.address} does not answer. ${why}`;
     if (state.problem !== undefined && state.failures === 0) this.parts.logger.warn({ clusterId: cluster.id }, `${state.problem} Holdfast will retry.`);
     state.dueAtMs = this.nowMs() + (why === undefined ? IDLE_MS : Math.min(RETRY_MS.min * 2 ** state.failures, RETRY_MS.max));
     state.failures = why === undefined ? 0 : state.failures + 1;
+    if (why === undefined) Object.assign(state, { calls: 0, restsUntilMs: -Infinity });
     state.isBusy = false;
   }
 }
@@ -75,6 +82,9 @@ interface Attempts {
   readonly place: string | undefined;
   dueAtMs: number;
   failures: number;
+  /** Successful calls since the address last answered. */
+  calls?: number;
+  restsUntilMs?: number;
   problem: string | undefined;
   isBusy: boolean;
 }

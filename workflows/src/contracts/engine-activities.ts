@@ -94,8 +94,11 @@ export interface EngineActivities extends CredentialCalls, CaptureCalls, SqlCall
   endInspection(context: StepContext, nodeId: string): Promise<void>;
   /** Undoes haltPrimary if the machine is reachable, or may have been powered off. */
   unhaltPrimary(context: StepContext, nodeId: string, how?: 'power-on'): Promise<{ readonly notice: string } | undefined>;
-  /** Throws `machine-answers` unless both Holdfast and the primary have lost this replica. */
-  expectReplicaSilent(context: StepContext, nodeId: string, primaryId: string, then?: 'power-off'): Promise<void>;
+  /**
+   * Throws `machine-answers` unless both Holdfast and the primary have lost this replica. Powers it off if nothing else keeps it from acknowledging commits.
+   * With `power-off` it tries that in any case, and a failure gives only a notice.
+   */
+  expectReplicaSilent(context: StepContext, nodeId: string, primaryId: string, then?: 'power-off'): Promise<{ readonly notice: string } | undefined>;
   /** Makes this replica the primary. Its commits wait for one of the others. Fails with `successor-gone` if its machine was destroyed. */
   promoteSuccessor(context: StepContext, successorId: string, otherIds: readonly string[]): Promise<{ nodeId: string; notice?: string }>;
   /** Lets the replicas follow the primary. Those that do not answer are left out. */

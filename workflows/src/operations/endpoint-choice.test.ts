@@ -8,3 +8,8 @@ it.each([
   const cluster = existing(...clusterFor('add-node', { provider: 'ssh', engine }), { type: 'EndpointChosen', data: { clusterId: CLUSTER_ID, onNodes: {} } });
   expect(endpointWarnings(cluster).join()).toContain(warning);
 });
+
+it('a dedicated endpoint on a cloud is planned with its need for the API', () => {
+  const cluster = existing(...clusterFor('add-node', { provider: 'hetzner' }));
+  expect(endpointWarnings({ ...cluster, cloud: {} as never }).join()).toContain('needs the cloud’s API');
+});

@@ -40,7 +40,8 @@ export const endpointWarnings = (cluster: ClusterShape): string[] => {
       'No floating address: only one node accepts clients, so they must try all nodes, and a lost one costs them a connect timeout. --address avoids this.',
     ];
   }
-  if (cluster.cloud !== undefined) return ['The endpoint gets a dedicated machine: losing it blocks clients for minutes and changes the address.'];
+  if (cluster.cloud !== undefined)
+    return ['The endpoint gets a dedicated machine: losing it blocks clients for minutes and changes the address. A failover then needs the cloud’s API.'];
   if (provider !== 'ssh') return [];
   return ['The endpoint gets a dedicated server: losing it blocks clients for minutes and changes the address. --address or --endpoint nodes avoids this.'];
 };

@@ -150,11 +150,16 @@ const replacePrimary = ({ cluster, input, step, forwardStep }: RunbookGiven<Inpu
     warnings: [
       `The cluster has one replica fewer. When the machine of ${old.name} is reachable again, a repair makes it a replica; ` +
         'if it is permanently lost, remove it and add a node.',
+      ...(isCloudProvider(cluster.provider) ? [replacementWarning(old)] : []),
       ...slotWarnings(cluster, false),
     ],
     undo: `Promote ${old.name} again, once it is back as a replica.`,
   };
 };
+
+const replacementWarning = ({ name }: ClusterNode): string =>
+  `If ${name} stays off or unreachable, it is replaced, by default after 30 minutes, and deleted 72 hours later with the writes that only it has. ` +
+  'To keep those, start it at the cloud before it is replaced, or switch auto-replace off.';
 
 const stopPrimary = ({ cluster, step }: StepGiven, old: ClusterNode, allowed: FailoverAllowances, needsPowerOff: () => boolean): void => {
   const holder = holderOf(cluster);
@@ -168,7 +173,9 @@ const stopPrimary = ({ cluster, step }: StepGiven, old: ClusterNode, allowed: Fa
     writes: 'none',
     isChained: true,
     do: async ({ endpoint, engine, each }) => {
-      const halt = (): Promise<Reported> => engine.haltPrimary(old.id, isByPower() ? { ...allowed, powerOff: true } : allowed);
+      const halt = (): Promise<Reported> => isByPower()
+        ? engine.haltPrimary(old.id, { ...allowed, powerOff: true }).then((halted) => ({ ...halted, notice: replacementWarning(old) }))
+        : engine.haltPrimary(old.id, allowed);
       if (holder === undefined) {
         await endpoint.routeEndpoint({ writesTo: NOBODY });
         return halt();

@@ -1,10 +1,11 @@
 import { servingPrimaryOf, type ClusterNode } from '@holdfast/domain';
 import type { RunbookGiven, RunbookSummary } from '../lib/operation.js';
-import { ONLY_READS } from './common-steps.js';
 import { leaving, moveEndpointAway } from './endpoint-steps.js';
 
+const STAYS_OFF = 'A machine that was powered off stays off, with its data.';
+
 /**
- * Replaces a lost replica on a cloud. It is powered off before the new one catches up, which therefore has every commit that it has acknowledged.
+ * Replaces a lost replica on a cloud. Only a power-off before the copy can fail the operation, since the replica's whole zone may be down.
  * @param addReplica lists the steps that add the new one
  */
 export const replaceReplica = (
@@ -15,20 +16,20 @@ export const replaceReplica = (
   const { cluster, step, forwardStep } = given;
   const primary = servingPrimaryOf(cluster);
   step('preflight', {
-    title: `Check that the machine of ${lost.name} is unreachable, and that ${primary.name} is up and has lost it too.`,
+    title: `Check that neither Holdfast nor ${primary.name} reaches ${lost.name}. Power it off if nothing else keeps it from acknowledging commits.`,
     nodes: [primary, lost],
-    deadline: '2m',
+    deadline: '5m',
     do: ({ engine }) => engine.expectReplicaSilent(lost.id, primary.id),
-    noUndo: ONLY_READS,
+    noUndo: STAYS_OFF,
   });
   moveEndpointAway(given, lost);
   const summary = addReplica(() =>
     step('power-off', {
-      title: `Check that again, and power ${lost.name} off.`,
+      title: `Check that again, and try to power ${lost.name} off.`,
       nodes: [lost],
       deadline: '10m',
       do: ({ engine }) => engine.expectReplicaSilent(lost.id, primary.id, 'power-off'),
-      noUndo: 'The machine stays off, with its data.',
+      noUndo: STAYS_OFF,
     }),
   );
   const staying = [...cluster.nodes.filter(({ id }) => id !== lost.id), ...(summary.makes ?? [])];
@@ -43,6 +44,7 @@ export const replaceReplica = (
     deadline: '2m',
     do: async ({ engine }) => {
       if (cluster.replication === 'sync') await engine.applySyncPolicy(staying.map(({ id }) => id));
+      if (cluster.replication === 'sync') await engine.handOverCommits(lost.id, primary.id);
       await engine.releaseReplicas(primary.id, [lost.id]);
     },
     // A lost primary must not block its failover.
