@@ -2,6 +2,7 @@ import { Group, NativeSelect, PasswordInput, Text, Textarea, TextInput } from '@
 import { useState, type ComponentProps, type ReactNode } from 'react';
 import { answer, api, faultOf, type Cluster, type Schemas } from '../api/client.js';
 import { useChange } from '../api/live.js';
+import { isCloud } from '../clouds/providers.js';
 import { FormButton } from '../parts/form-button.js';
 import { showDuration, showTime } from '../parts/format.js';
 import { Row, Section } from '../parts/page.js';
@@ -58,7 +59,7 @@ const AddRepository = ({ cluster }: { cluster: Cluster }): ReactNode => {
   const change = useChange((body: Schemas['BackupRepositoryBody']) => answer(api.PUT('/v1/clusters/{cluster}/backup-repository', { params: { path: { cluster: cluster.id } }, body })));
   const hint = 'Holdfast tests the repository first. It replaces the default one and any of the same type, whose backups stay until they expire.';
   const title = `Add a backup repository to ${cluster.name}`;
-  return <RepositoryForm label="Add repository" title={title} hint={hint} permission="backup.configure" change={change} hasFolder={cluster.provider === 'local'} />;
+  return <RepositoryForm label="Add repository" title={title} hint={hint} permission="backup.configure" change={change} provider={cluster.provider} />;
 };
 
 const UseDefault = ({ cluster }: { cluster: Cluster }): ReactNode => {
@@ -71,12 +72,12 @@ type FormProps = Pick<ComponentProps<typeof FormButton<Schemas['BackupRepository
 
 const LOGINS = [{ value: 'key', label: 'A permanent key' }, { value: 'role', label: 'The machines’ own role (for administrators)' }];
 
-const S3Login = (): ReactNode => {
+const S3Login = ({ canUseRole }: { canUseRole: boolean }): ReactNode => {
   const [login, setLogin] = useState('key');
   const [roleArn, setRoleArn] = useState('');
   return (
     <>
-      <NativeSelect name="login" label="Log in with" data={LOGINS} value={login} onChange={(event) => setLogin(event.target.value)} />
+      {canUseRole && <NativeSelect name="login" label="Log in with" data={LOGINS} value={login} onChange={(event) => setLogin(event.target.value)} />}
       {login === 'role' && <TextInput name="metadataEndpoint" label="Metadata service of the nodes" description="Leave it empty on Amazon EC2." />}
       {login === 'key' && (
         <>
@@ -102,10 +103,11 @@ const S3Login = (): ReactNode => {
   );
 };
 
-/** @param hasFolder a folder without a location is that of provider `local` */
-export const RepositoryForm = ({ hasFolder = false, change, ...button }: FormProps & { hasFolder?: boolean }): ReactNode => {
+/** @param provider the cluster's. `local` has a folder that needs no location; a cloud's machines have no shared folder and no role. */
+export const RepositoryForm = ({ provider, change, ...button }: FormProps & { provider?: string }): ReactNode => {
   const [kind, setKind] = useState<Kind>('s3');
   const [url, setUrl] = useState('');
+  const example = kind !== 's3' && isCloud(provider) ? 'ssh://user@host/path' : PLACES[kind];
   const submit = (form: (name: string) => string): Schemas['BackupRepositoryBody'] => {
     const given = (name: string): string | undefined => form(name) || undefined;
     const login = { accessKeyId: given('accessKeyId'), secretAccessKey: given('secretAccessKey'), sshPrivateKey: given('sshPrivateKey')?.concat('\n') };
@@ -117,12 +119,12 @@ export const RepositoryForm = ({ hasFolder = false, change, ...button }: FormPro
   return (
     <FormButton errorsAt={['url']} {...button} verb="Test and save" change={change} submit={submit}>
       <NativeSelect label="Type" data={Object.entries(KIND_TITLES).map(([value, label]) => ({ value, label }))} value={kind} onChange={(event) => setKind(event.target.value as Kind)} data-autofocus />
-      <TextInput name="url" label="Location" placeholder={PLACES[kind]} required={kind !== 'local' || !hasFolder} error={faultOf(change.error, 'url')} value={url} onChange={(event) => setUrl(event.target.value)} />
+      <TextInput name="url" label="Location" placeholder={example} required={kind !== 'local' || provider !== 'local'} error={faultOf(change.error, 'url')} value={url} onChange={(event) => setUrl(event.target.value)} />
       {kind === 's3' && (
         <>
           <TextInput name="endpoint" label="Endpoint" description="Leave it empty for Amazon S3." placeholder="https://s3.example.org" />
           <TextInput name="region" label="Region" />
-          <S3Login />
+          <S3Login canUseRole={!isCloud(provider)} />
         </>
       )}
       {url.startsWith('ssh://') && (

@@ -40,7 +40,9 @@ export const NodesTab = (): ReactNode => {
           Address: ({ address, port, name }) =>
             address === undefined ? '–' : <div style={{ width: 'max-content' }}><Copyable text={`${address}:${port}`} what={`the address of ${name}`} /></div>,
           ...(cluster.nodes.some(({ host }) => host !== undefined) && { Host: (node: ClusterNode) => <HostOf node={node} /> }),
-          Size: ({ plan }) => <span style={{ whiteSpace: 'nowrap' }}>{plan}</span>,
+          Size: ({ plan, cloud }) => (
+            <div style={{ whiteSpace: 'nowrap' }}>{cloud?.size ?? plan}{cloud && <Text size="xs" c="dimmed">{cloud.region}</Text>}</div>
+          ),
           Actions: (node) => <NodeActions cluster={cluster} node={node} />,
         }}
       />

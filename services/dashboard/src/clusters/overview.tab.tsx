@@ -3,6 +3,8 @@ import { Link as RouterLink } from '@tanstack/react-router';
 import { lazy, Suspense, type ReactNode } from 'react';
 import type { Cluster } from '../api/client.js';
 import { useBackups } from '../backups/backups.js';
+import { CostItems, showCost, showMachine } from '../clouds/cost.js';
+import { isCloud } from '../clouds/providers.js';
 import { useLag } from '../nodes/samples.js';
 import { titleOfKind } from '../operations/declarations.js';
 import { OperationButton } from '../operations/operation-controls.js';
@@ -42,7 +44,7 @@ export const OverviewTab = (): ReactNode => {
           <Section title="Details">
             <Facts>
               {{
-                Size: cluster.plan,
+                ...(isCloud(cluster.provider) ? cloudFactsOf(cluster) : { Size: cluster.plan }),
                 'Host labels': cluster.hostLabels && showLabels(cluster.hostLabels),
                 Zones: cluster.zones !== undefined && `At least ${cluster.zones}`,
                 Created: <Time at={cluster.requestedAt} exact />,
@@ -50,10 +52,21 @@ export const OverviewTab = (): ReactNode => {
               }}
             </Facts>
           </Section>
+          {cluster.cost && cluster.cost.items.length > 0 && (
+            <Section title="Cost" description={showCost(cluster.cost)}><CostItems cost={cluster.cost} /></Section>
+          )}
         </Stack>
       </SimpleGrid>
     </>
   );
+};
+
+const cloudFactsOf = ({ nodes, region }: Cluster): Record<string, ReactNode> => {
+  const machines = nodes.flatMap(({ cloud }) => cloud ?? []);
+  return {
+    Size: machines.length > 0 && [...new Set(machines.map(showMachine))].map((size) => <div key={size}>{size}</div>),
+    Region: [...new Set(machines.map((machine) => machine.region))].join(', ') || region,
+  };
 };
 
 const describeNodes = ({ nodes, replication, mode }: Cluster): string => {

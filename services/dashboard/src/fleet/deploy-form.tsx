@@ -1,14 +1,16 @@
-import { Button, Checkbox, Group, NativeSelect, NumberInput, Radio, SimpleGrid, Stack, Text, TextInput } from '@mantine/core';
+import { Badge, Button, Checkbox, Group, NativeSelect, NumberInput, Radio, SimpleGrid, Stack, Text, TextInput } from '@mantine/core';
 import { useState, type ReactNode } from 'react';
 import { answer, api, faultOf, type Cluster, type Schemas } from '../api/client.js';
 import { useLive } from '../api/live.js';
 import { describeEngine } from '../clusters/engines.js';
 import { BackupChoice } from '../backups/defaults.js';
+import { CLOUD_CHOICES, emptied, isCloud } from '../clouds/providers.js';
 import { canWaitForReplica } from '../clusters/cluster.js';
 import { SUPPORT_LEVELS } from '../clusters/settings-rows.js';
 import { Sentence, showBytes, showUsd } from '../parts/format.js';
 import { Section, useUrlState, type UrlState } from '../parts/page.js';
 import { splitList } from '../parts/grammar.js';
+import { CloudChoice, cloudChoiceOf } from './cloud-choice.js';
 import { EndpointChoice, endpointChoiceOf } from './endpoint-choice.js';
 import { MODES } from '../clusters/modes.js';
 import { isBuilt, needsPreview, SupportNotice } from './engine-support.js';
@@ -20,9 +22,10 @@ export interface Catalogue {
   readonly engine: Engine;
   readonly providers: Schemas['ProviderList']['items'];
   readonly plans: Schemas['PlanList']['items'];
+  readonly accounts: Schemas['CloudAccountList']['items'];
 }
 
-export type Deployment = Omit<Schemas['DeployClusterBody'], 'reason' | 'planHash'> & Pick<Cluster, 'version' | 'mode' | 'provider' | 'plan'>;
+export type Deployment = Omit<Schemas['DeployClusterBody'], 'reason' | 'planHash'> & Pick<Cluster, 'version' | 'mode' | 'provider'>;
 
 export const modesOf = ({ capabilities }: Engine, version: string): Cluster['mode'][] =>
   (Object.keys(MODES) as Cluster['mode'][]).filter((mode) => isBuilt(capabilities[version]?.modes[mode]));
@@ -30,9 +33,10 @@ export const modesOf = ({ capabilities }: Engine, version: string): Cluster['mod
 const hasLocale = ({ id }: Engine): boolean => describeEngine(id)?.hasLocales === true;
 
 /** The request that the choices in the address stand for. What is not chosen, or no longer possible, gets a value that works here. */
-export const deploymentOf = (choices: UrlState, { engine, providers, plans }: Catalogue): Deployment => {
+export const deploymentOf = (choices: UrlState, { engine, providers, plans, accounts }: Catalogue): Deployment => {
   const usable = providers.filter(({ deployable }) => deployable);
-  const provider = usable.find(({ id }) => id === choices['provider']) ?? usable.find(({ id }) => (engine.available[id] ?? []).length > 0) ?? usable[0];
+  const free = usable.find(({ id, cloud }) => !cloud && (engine.available[id] ?? []).length > 0);
+  const provider = usable.find(({ id }) => id === choices['provider']) ?? free ?? usable[0];
   const versions = engine.available[provider?.id ?? ''] ?? [];
   const version = [choices['version'], engine.defaultVersion].find((each) => each !== undefined && versions.includes(each)) ?? versions[0] ?? engine.defaultVersion;
   const mode = modesOf(engine, version).find((each) => each === (choices['mode'] ?? 'primary-replica')) ?? 'single';
@@ -48,6 +52,7 @@ export const deploymentOf = (choices: UrlState, { engine, providers, plans }: Ca
     ...(choices['preview'] !== undefined && needsPreview(engine, { version, mode, replication: isSync ? 'sync' : 'async' }) && { preview: true }),
     region: provider?.regions.find((region) => region === choices['region']),
     plan: plans.find(({ id }) => id === choices['plan'])?.id ?? provider?.defaultPlan ?? '',
+    ...(provider?.cloud && { plan: undefined, ...cloudChoiceOf(choices, provider, accounts) }),
     ...(choices['supportLevel'] !== undefined && { supportLevel: count('supportLevel', 1) as 1 | 2 | 3 }),
     ...(hasLocale(engine) && { locale: choices['locale']?.trim() || undefined, encoding: choices['encoding']?.trim() || undefined }),
     ...(provider?.id === 'ssh' && placementOf(choices)),
@@ -58,7 +63,8 @@ export const deploymentOf = (choices: UrlState, { engine, providers, plans }: Ca
 
 /** The fields whose errors the form shows at their inputs. The others have an input only in some cases. */
 export const fieldsWithErrors = (input: Deployment): string[] => [
-  ...['name', 'version', 'mode', 'provider', 'plan', 'supportLevel', 'allow', 'preview'],
+  ...['name', 'version', 'mode', 'provider', 'supportLevel', 'allow', 'preview'],
+  ...(isCloud(input.provider) ? CLOUD_CHOICES : ['plan']),
   ...(MODES[input.mode].isSingleNode ? [] : ['nodes']),
   ...(['shards', 'replicasPerShard', 'locale', 'encoding', 'hosts', 'hostLabels', 'zones', 'endpoint', 'address', 'dnsName'] as const).filter(
     (name) => input[name] !== undefined,
@@ -141,8 +147,7 @@ const Locale = ({ input, error }: FormProps): ReactNode => {
 };
 
 const Machines = ({ catalogue: { engine, providers, plans }, input, error }: FormProps): ReactNode => {
-  const [, change] = useUrlState();
-  const { regions = [], prices = {}, defaultPlan = '' } = providers.find(({ id }) => id === input.provider) ?? {};
+  const { cloud, untested, prices = {}, defaultPlan = '' } = providers.find(({ id }) => id === input.provider) ?? {};
   const ofHost = { value: defaultPlan, title: 'Same as its host', text: 'Each server is tuned for its host.' };
   const sizes = plans.map(({ id, cpuCount, memoryBytes, diskBytes }) => ({
     value: id,
@@ -153,18 +158,22 @@ const Machines = ({ catalogue: { engine, providers, plans }, input, error }: For
     (engine.available[id] ?? []).length > 0
       ? `${engine.title} ${engine.available[id]?.join(', ')}`
       : `${engine.title} is not available. ${engine.whyNotAvailable?.[id] ?? 'This installation does not offer this provider.'}`;
+  const usable = providers.filter(({ deployable }) => deployable).map(({ id, title, preview }) => ({ value: id, title, preview, text: versionsAt(id) }));
   return (
     <Section title="Machines">
-      <Cards name="provider" label="Provider" value={input.provider} error={error} options={providers.filter(({ deployable }) => deployable).map(({ id, title }) => ({ value: id, title, text: versionsAt(id) }))} />
+      <Cards name="provider" label="Provider" value={input.provider} error={error} options={usable} resets={CLOUD_CHOICES} />
       {input.provider === 'ssh' && <HostChoice error={error} />}
-      {regions.length > 1 && <NativeSelect label="Region" data={regions} value={input.region} error={faultOf(error, 'region')} onChange={(event) => change({ region: event.target.value })} />}
-      <Cards
-        name="plan"
-        label="Node size"
-        value={input.plan}
-        error={error}
-        options={plans.some(({ id }) => id === defaultPlan) ? sizes : [ofHost, ...sizes]}
-      />
+      {cloud && <Text size="xs" c="dimmed">{untested}</Text>}
+      {cloud && <CloudChoice input={input} error={error} />}
+      {input.plan !== undefined && (
+        <Cards
+          name="plan"
+          label="Node size"
+          value={input.plan}
+          error={error}
+          options={plans.some(({ id }) => id === defaultPlan) ? sizes : [ofHost, ...sizes]}
+        />
+      )}
       <EndpointChoice input={input} error={error} />
     </Section>
   );
@@ -189,17 +198,27 @@ const Allowed = ({ input, error }: FormProps): ReactNode => {
   );
 };
 
+interface CardsProps {
+  readonly name: string;
+  readonly label: string;
+  readonly value: string;
+  readonly error: unknown;
+  readonly options: readonly { value: string; title: string; text: string; preview?: boolean }[];
+  /** The fields that another choice empties. */
+  readonly resets?: readonly string[];
+}
+
 /** A choice among a few options, which is kept in the address under the name of its field. */
-const Cards = ({ name, label, value, error, options }: { name: string; label: string; value: string; error: unknown; options: readonly { value: string; title: string; text: string }[] }): ReactNode => {
+const Cards = ({ name, label, value, error, options, resets }: CardsProps): ReactNode => {
   const [, change] = useUrlState();
   return (
-    <Radio.Group name={name} label={label} value={value} error={faultOf(error, name)} onChange={(chosen) => change({ [name]: chosen })}>
+    <Radio.Group name={name} label={label} value={value} error={faultOf(error, name)} onChange={(chosen) => change({ ...emptied(resets), [name]: chosen })}>
       <SimpleGrid cols={{ base: 1, xs: 3 }} spacing="xs" my={4}>
         {options.map((option) => (
           <Group component="label" key={option.value} className="choice" style={{ overflowWrap: 'anywhere' }} gap="xs" wrap="nowrap" align="flex-start">
             <Radio value={option.value} size="xs" mt={2} />
             <span>
-              <Text span display="block" fw={600}>{option.title}</Text>
+              <Text span display="block" fw={600}>{option.title} {option.preview && <Badge component="span" color="yellow">Preview</Badge>}</Text>
               <Text span display="block" size="xs" c="dimmed"><Sentence>{option.text}</Sentence></Text>
             </span>
           </Group>

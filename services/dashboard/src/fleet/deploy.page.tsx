@@ -5,14 +5,17 @@ import { useState, type ReactNode } from 'react';
 import { answer, api, beyondFields } from '../api/client.js';
 import { useLive } from '../api/live.js';
 import { PlannedBackups } from '../backups/defaults.js';
+import { showMachine } from '../clouds/cost.js';
+import { useAccounts } from '../clouds/offers.js';
 import { canWaitForReplica, useEngines } from '../clusters/cluster.js';
 import { EngineIcon } from '../clusters/engine-icon.js';
 import { commandLineOf, type OperationWish } from '../operations/declarations.js';
 import { Disclosure, usePlan } from '../operations/plan-dialog.js';
-import { PlanComparison, PlanView } from '../operations/plan-view.js';
+import { PlanComparison, PlanView, type Plan } from '../operations/plan-view.js';
 import { ActionButton, Copyable } from '../parts/controls.js';
 import { showUsd } from '../parts/format.js';
 import { Empty, Facts, Loaded, Page, Problem, Section, useUrlState } from '../parts/page.js';
+import { CloudPrice } from './cloud-choice.js';
 import { DeployForm, deploymentOf, fieldsWithErrors, modesOf, type Catalogue, type Deployment, type Engine } from './deploy-form.js';
 import { SupportBadges } from './engine-support.js';
 import { useFleet } from './fleet.js';
@@ -25,6 +28,7 @@ const WISH: OperationWish = { command: 'clusters deploy', verb: 'Deploy' };
 export const DeployPage = (): ReactNode => {
   const [{ engine: engineId, step }, change] = useUrlState();
   const engines = useEngines();
+  const accounts = useAccounts().data?.items ?? [];
   const machines = useLive({
     key: ['machine-catalogue'],
     load: async () => {
@@ -41,7 +45,7 @@ export const DeployPage = (): ReactNode => {
       </Stepper>
       {engine === undefined || active === 0
         ? <Loaded query={engines} lines={6}>{({ items }) => <Engines engines={items} />}</Loaded>
-        : <Loaded query={machines} lines={6}>{(catalogue) => <Configuration catalogue={{ ...catalogue, engine }} isReview={active === 2} />}</Loaded>}
+        : <Loaded query={machines} lines={6}>{(rest) => <Configuration catalogue={{ ...rest, engine, accounts }} isReview={active === 2} />}</Loaded>}
     </Page>
   );
 };
@@ -102,6 +106,7 @@ const Configuration = ({ catalogue, isReview }: { catalogue: Catalogue; isReview
   const { planned, request, former, isCurrent } = usePlan(WISH, input, ({ id }) => void navigate({ to: `/operations/${id}` }));
   const isTaken = useFleet().data?.rows.some(({ name, status }) => name === input.name && status !== 'deleted') === true && !request.isPending && !request.isSuccess;
   const go = (step: string | undefined): void => {
+    if (request.isError) request.reset();
     change({ step }, { replace: false });
     scrollTo(0, 0);
   };
@@ -121,8 +126,11 @@ const Configuration = ({ catalogue, isReview }: { catalogue: Catalogue; isReview
       </Grid.Col>
       <Grid.Col span={{ base: 12, lg: 4 }}>
         <Stack pos="sticky" top={72} gap="xs">
-          <Summary catalogue={catalogue} input={input} />
-          <Problem error={request.error ?? beyondFields(planned.error, isReview ? [] : fieldsWithErrors(input))} />
+          <Summary catalogue={catalogue} input={input} plan={isCurrent ? planned.data?.plan : undefined} isRefused={planned.isError} />
+          <Problem
+            error={request.error ?? beyondFields(planned.error, isReview ? [] : fieldsWithErrors(input))}
+            retry={planned.isError ? () => void planned.refetch() : undefined}
+          />
           {isTaken && isReview && <Alert color="red">A cluster with this name already exists.</Alert>}
           <Group gap="xs" grow preventGrowOverflow={false}>
             <Button variant="default" onClick={() => go(isReview ? 'configure' : undefined)}>Back</Button>
@@ -147,9 +155,18 @@ const promiseOf = ({ engine, mode, replication, replicasPerShard }: Deployment):
   return `A replica takes over if the primary fails. ${replication === 'sync' && canWaitForReplica(engine) ? 'Each commit waits for a replica.' : 'The latest writes can be lost.'}`;
 };
 
-const Summary = ({ catalogue: { engine, providers }, input }: { catalogue: Catalogue; input: Deployment }): ReactNode => {
+interface SummaryProps {
+  readonly catalogue: Catalogue;
+  readonly input: Deployment;
+  /** Absent until there is one for exactly this input. */
+  readonly plan: Plan | undefined;
+  readonly isRefused: boolean;
+}
+
+const Summary = ({ catalogue: { engine, providers }, input, plan, isRefused }: SummaryProps): ReactNode => {
   const provider = providers.find(({ id }) => id === input.provider);
-  const { perHourMicroUsd = 0, perMonthMicroUsd = 0 } = provider?.prices[input.plan] ?? {};
+  const { perHourMicroUsd = 0, perMonthMicroUsd = 0 } = provider?.prices[input.plan ?? ''] ?? {};
+  const size = plan?.machines?.[0] ? showMachine(plan.machines[0]) : (input.plan ?? input.size ?? 'the default size');
   const count = input.nodes ?? (input.shards ?? 0) * (1 + (input.replicasPerShard ?? 0));
   return (
     <Section title="Summary">
@@ -157,16 +174,21 @@ const Summary = ({ catalogue: { engine, providers }, input }: { catalogue: Catal
         {{
           Engine: `${engine.title} ${input.version}`,
           Topology: MODES[input.mode].title,
-          Nodes: `${count} × ${input.plan}`,
-          Location: provider?.title,
+          Nodes: `${count} × ${size}`,
+          Location: provider?.cloud ? `${provider.title}, ${input.region}` : provider?.title,
+          Account: input.account,
           Access: input.allow?.join(', ') ?? 'Every address',
           Backups: <PlannedBackups input={input} />,
           Failover: <>{promiseOf(input)} {input.replication === 'sync' && engine.capabilities[input.version]?.syncPromise}</>,
         }}
       </Facts>
       <Paper bg="var(--page)" p="sm">
-        <Text><Text span fz={22} fw={650}>{showUsd(count * perMonthMicroUsd)}</Text> a month</Text>
-        <Text size="xs" c="dimmed">{showUsd(count * perHourMicroUsd, 4)} an hour, for 730 hours.{perHourMicroUsd === 0 && ' The machines are your own.'}</Text>
+        {provider?.cloud ? <CloudPrice cost={plan?.cost} isRefused={isRefused} /> : (
+          <>
+            <Text><Text span fz={22} fw={650}>{showUsd(count * perMonthMicroUsd)}</Text> a month</Text>
+            <Text size="xs" c="dimmed">{showUsd(count * perHourMicroUsd, 4)} an hour, for 730 hours.{perHourMicroUsd === 0 && ' The machines are your own.'}</Text>
+          </>
+        )}
       </Paper>
     </Section>
   );

@@ -1,6 +1,7 @@
 import { NativeSelect, SimpleGrid, TextInput } from '@mantine/core';
 import type { ReactNode } from 'react';
 import { faultOf, type Cluster, type Schemas } from '../api/client.js';
+import { isCloud } from '../clouds/providers.js';
 import { MODES } from '../clusters/modes.js';
 import { useUrlState, type UrlState } from '../parts/page.js';
 
@@ -20,7 +21,8 @@ export const endpointChoiceOf = (choices: UrlState, kind: Kind): Choice => {
   if (!canChoose(kind)) return {};
   const endpoint = (['nodes', 'machine'] as const).find((each) => each === choices['endpoint']);
   if (endpoint === 'machine') return { endpoint };
-  return { endpoint, address: choices['address']?.trim() || undefined, dnsName: choices['dnsName']?.trim() || undefined };
+  const address = isCloud(kind.provider) ? undefined : choices['address']?.trim() || undefined;
+  return { endpoint, address, dnsName: choices['dnsName']?.trim() || undefined };
 };
 
 export const EndpointChoice = ({ input, error }: { input: Choice & Kind; error: unknown }): ReactNode => {
@@ -35,11 +37,13 @@ export const EndpointChoice = ({ input, error }: { input: Choice & Kind; error: 
       onChange={(event) => change({ [name]: event.target.value })}
     />
   );
+  const onCloud = isCloud(input.provider);
+  const when = onCloud ? 'and a floating IP address from the cloud' : 'if you enter an address or a DNS name, or if no host is free';
   return (
     <>
       <NativeSelect
         label="Endpoint"
-        description="Where the proxy runs. Automatic uses the nodes if you enter an address or a DNS name, or if no host is free."
+        description={`Where the proxy runs. Automatic uses the nodes ${when}.`}
         data={PLACES}
         value={input.endpoint ?? ''}
         error={faultOf(error, 'endpoint')}
@@ -47,7 +51,7 @@ export const EndpointChoice = ({ input, error }: { input: Choice & Kind; error: 
       />
       {input.endpoint !== 'machine' && (
         <SimpleGrid cols={{ base: 1, xs: 2 }}>
-          {field('address', 'Floating IP address', '10.0.0.100', 'An unused address in the hosts’ network.')}
+          {!onCloud && field('address', 'Floating IP address', '10.0.0.100', 'An unused address in the hosts’ network.')}
           {field('dnsName', 'DNS name', 'shop.db.example.com', 'Kept up to date by the DNS hook.')}
         </SimpleGrid>
       )}

@@ -6,6 +6,8 @@ import { useNavigate } from '@tanstack/react-router';
 import { useWindowVirtualizer } from '@tanstack/react-virtual';
 import { memo, useMemo, useState, type KeyboardEvent, type ReactNode } from 'react';
 import { isApiAway } from '../api/client.js';
+import { monthly } from '../clouds/cost.js';
+import { isCloud } from '../clouds/providers.js';
 import { ClusterState, engineTitle, stateOf } from '../clusters/cluster.js';
 import { EngineIcon } from '../clusters/engine-icon.js';
 import { isReplica, offersOf } from '../clusters/wishes.js';
@@ -15,6 +17,7 @@ import { useOperations } from '../operations/operation.js';
 import { ActionButton, MoreMenu, useSession } from '../parts/controls.js';
 import { inWords, LOOKS, plural, showDuration, showTime, showUsd, Sparkline, Time, useNow, type Look } from '../parts/format.js';
 import { Empty, Link, Loaded, Page, Problem, useUrlState } from '../parts/page.js';
+import { FleetCosts } from './fleet-costs.js';
 import { IDS_MAX, matches, pathOf, useFigures, useFleet, type ClusterRow, type Figures, type Fleet } from './fleet.js';
 import { MODES } from '../clusters/modes.js';
 
@@ -23,6 +26,7 @@ export const FleetPage = (): ReactNode => {
   const deploy = (label: string): ReactNode => <ActionButton permission="cluster.create" leftSection={<IconPlus size={16} />} onClick={() => void navigate({ to: '/deploy' })}>{label}</ActionButton>;
   return (
     <Page title="Clusters" actions={deploy('Deploy cluster')}>
+      <FleetCosts />
       <Loaded query={useFleet()} lines={8}>
         {(fleet) =>
           fleet.rows.length > 0 ? <Clusters fleet={fleet} /> : (
@@ -148,13 +152,21 @@ const Row = memo(({ row, index, isStuck, figures, loadedAt }: { row: ClusterRow;
         {row.replication === 'sync' && ', sync'}
       </Text>
     </div>
-    <div role="cell"><Dots nodes={row.nodes} /><Text size="xs" c="dimmed" truncate>{row.nodeCount} × {row.plan}</Text></div>
+    <div role="cell">
+      <Dots nodes={row.nodes} />
+      <Text size="xs" c="dimmed" truncate>{isCloud(row.provider) ? plural(row.nodeCount, 'node') : `${row.nodeCount} × ${row.plan}`}</Text>
+    </div>
     <div role="cell">{figures && (figures.lag === undefined ? <Text c="dimmed">–</Text> : <Lag lag={figures.lag} loadedAt={loadedAt} />)}</div>
     <div role="cell">{figures && (figures.backups === undefined ? <Text c="dimmed">–</Text> : <LastBackup backups={figures.backups} />)}</div>
-    <div role="cell">{figures && <Text truncate>{showUsd(figures.perMonthMicroUsd)}</Text>}</div>
+    <div role="cell">{figures && <Text truncate>{monthlyCostOf(figures)}</Text>}</div>
     <div role="cell">{row.status !== 'deleted' && <MoreMenu label={`Actions of ${row.name}`}><RowActions row={row} /></MoreMenu>}</div>
   </div>
 ));
+
+const monthlyCostOf = ({ cost, perMonthMicroUsd }: Figures): string => {
+  if (cost === undefined) return showUsd(perMonthMicroUsd);
+  return cost.items.length === 0 ? '–' : monthly(cost.total, cost.currency);
+};
 
 /** New samples come every ten seconds. Without them, the lag that was loaded says nothing about the present. */
 const LAG_AGE_MS_MAX = 30_000;

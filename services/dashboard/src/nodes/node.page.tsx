@@ -5,6 +5,7 @@ import { Link as RouterLink } from '@tanstack/react-router';
 import { useVirtualizer } from '@tanstack/react-virtual';
 import { lazy, Suspense, useDeferredValue, useEffect, useEffectEvent, useMemo, useRef, useState, type ReactNode } from 'react';
 import { answer, api, saveFile, type Cluster, type ClusterNode, type Schemas } from '../api/client.js';
+import { showMachine } from '../clouds/cost.js';
 import { engineTitle, NodeState, useClusterQuery } from '../clusters/cluster.js';
 import { NodeActions } from '../clusters/nodes.tab.js';
 import { ActionButton, useRefusal } from '../parts/controls.js';
@@ -43,14 +44,15 @@ const NodeViews = ({ cluster, node }: { cluster: Cluster; node: ClusterNode }): 
   const logRefusal = useRefusal('cluster.logs');
   const path = useMemo(() => ({ cluster: cluster.id, node: node.id }), [cluster.id, node.id]);
   const { evidence, since } = node.health ?? {};
-  const place = [...new Set([cluster.provider, cluster.region])].join(', ');
+  const place = [...new Set([cluster.provider, node.cloud?.region ?? cluster.region])].join(', ');
+  const size = node.cloud ? showMachine(node.cloud) : node.plan;
   const open = <ActionButton permission="node.terminal" size="xs" onClick={() => setOpened(opened + 1)}>Open terminal</ActionButton>;
   return (
     <Page
       title={node.name}
       trail={[['Clusters', '/'], [cluster.name, `/clusters/${cluster.name}`], ['Nodes', `/clusters/${cluster.name}/nodes`]]}
       state={<><Badge component="span" color="gray">{inWords(node.role)}</Badge><NodeState node={node} /></>}
-      description={[engineTitle({ ...cluster, version: node.version ?? cluster.version }), node.plan, place, node.address && `${node.address}:${node.port}`].filter(Boolean).join(' · ')}
+      description={[engineTitle({ ...cluster, version: node.version ?? cluster.version }), size, place, node.address && `${node.address}:${node.port}`].filter(Boolean).join(' · ')}
       actions={<NodeActions cluster={cluster} node={node} />}
     >
       {evidence !== undefined && <Text>{evidence} {since !== undefined && <>Since <Time at={since} exact />.</>}</Text>}

@@ -13,7 +13,7 @@ import { errorAt, type ShownField } from './fields.js';
 
 const MINUTE_MS = 60_000;
 
-interface FieldProps {
+export interface FieldProps {
   readonly field: ShownField;
   readonly cluster: WishCluster | undefined;
   readonly value: unknown;
@@ -93,8 +93,10 @@ export const FieldInput = (props: FieldProps): ReactNode => {
   }
 };
 
+type Option = readonly [value: string, label: string];
+
 /** The default comes first, and leaves the field out of the request. */
-const Choice = ({ field, value, refusal, change, options }: FieldProps & { options: readonly (readonly [value: string, label: string])[] }): ReactNode => {
+export const Choice = ({ field, value, refusal, change, options }: FieldProps & { options: readonly Option[] }): ReactNode => {
   const { label, hint, fallback, declared } = field;
   const usual = options.find(([each]) => each === fallback)?.[1] ?? fallback;
   const first = declared.required === true ? 'Choose one' : usual === undefined ? 'Default' : `${usual} (default)`;

@@ -9,7 +9,7 @@ import { OWN_FORM, resolve, type FieldDesign, type Situation } from './forms/for
 import { FORMS } from './forms/index.js';
 
 /** A field as the dialog shows it. */
-export interface ShownField extends Pick<FieldDesign, 'label' | 'pick' | 'refusals'> {
+export interface ShownField extends Pick<FieldDesign, 'label' | 'pick' | 'fromCloud' | 'resets' | 'refusals'> {
   readonly name: string;
   readonly declared: Field;
   readonly isMain: boolean;

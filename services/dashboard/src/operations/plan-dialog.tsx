@@ -6,9 +6,12 @@ import { useNavigate } from '@tanstack/react-router';
 import { useEffect, useState, type ReactNode } from 'react';
 import { beyondFields, hasCode, send, type Schemas } from '../api/client.js';
 import { queryClient, useChange } from '../api/live.js';
+import { showCost } from '../clouds/cost.js';
+import { emptied } from '../clouds/providers.js';
 import { Copyable } from '../parts/controls.js';
 import { Sentence } from '../parts/format.js';
 import { Problem } from '../parts/page.js';
+import { CloudInput } from './cloud-input.js';
 import { commandLineOf, declarationOf, newIdempotencyKey, requestOperation, requestPlan, subjectOf, titleOf, type Input, type OperationWish } from './declarations.js';
 import { FieldInput } from './field-input.js';
 import { errorAt, formOf } from './fields.js';
@@ -60,14 +63,17 @@ export const PlanDialog = ({ wish, close }: { wish: OperationWish; close: () => 
   // Each of these flags accepts a risk that the operation would otherwise refuse.
   const needsName = declaration.confirm || wish.typeName === true || Object.entries(input).some(([name, value]) => /^(?:allow[A-Z]|withoutSilent$)/.test(name) && value === true);
   const isReady = isCurrent && (!needsName || typed.trim() === subjectOf(wish));
+  const cost = planned.data?.plan.cost;
   const refusal = planned.error ?? request.error;
   const inputs = (shown: typeof fields): ReactNode =>
     shown.map((field) => {
       const change = (value: unknown): void => {
         if (request.isError) request.reset();
-        setEntered({ ...entered, [field.name]: value });
+        setEntered({ ...entered, ...emptied(field.resets), [field.name]: value });
       };
-      return <FieldInput key={field.name} {...{ field, refusal, change }} cluster={wish.cluster} value={input[field.name]} />;
+      const props = { field, refusal, change, value: input[field.name] };
+      if (field.fromCloud && wish.cluster) return <CloudInput key={field.name} {...props} cluster={wish.cluster} input={input} />;
+      return <FieldInput key={field.name} {...props} cluster={wish.cluster} />;
     });
   const further = fields.filter(({ isMain }) => !isMain);
   const unplaced = (error: unknown): unknown =>
@@ -98,6 +104,7 @@ export const PlanDialog = ({ wish, close }: { wish: OperationWish; close: () => 
             <TextInput label="Reason (optional)" placeholder="Saved in the audit log" autoFocus={!needsName} data-autofocus={!needsName || undefined} maxLength={500} value={reason} onChange={(event) => setReason(event.target.value)} />
           </SimpleGrid>
           <Group justify="flex-end" gap="xs">
+            {cost && cost.items.length > 0 && <Text fw={600} mr="auto">Cost: {showCost(cost, 'exceptZero')}</Text>}
             <Button variant="default" onClick={close}>Cancel</Button>
             <Button type="submit" color={wish.destroys && 'red'} disabled={!isReady} loading={request.isPending}>{titleOf(wish)}</Button>
           </Group>

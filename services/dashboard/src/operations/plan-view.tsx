@@ -2,16 +2,14 @@ import { Alert, Badge, Box, Divider, Group, Paper, SimpleGrid, Stack, Text, Titl
 import { IconAlertTriangle } from '@tabler/icons-react';
 import { Fragment, type ReactNode } from 'react';
 import type { Schemas } from '../api/client.js';
-import { Sentence, showDuration, showUsd } from '../parts/format.js';
+import { CostItems, showCost, showItem } from '../clouds/cost.js';
+import { Sentence, showDuration } from '../parts/format.js';
 import { DataTable } from '../parts/page.js';
 import { MAKE_CLUSTERS } from './declarations.js';
 
 export type Plan = Schemas['OperationPlan'];
 
-const costOf = ({ costChange: { perHourMicroUsd, perMonthMicroUsd } }: Plan): string => {
-  const sign = perMonthMicroUsd > 0 ? '+' : '';
-  return perMonthMicroUsd === 0 ? 'No change' : `${sign}${showUsd(perMonthMicroUsd)} a month (${sign}${showUsd(perHourMicroUsd, 4)} an hour, 730 hours)`;
-};
+const costOf = ({ cost }: Plan): string => (cost === undefined || cost.items.length === 0 ? 'No change' : showCost(cost, 'exceptZero'));
 
 const pauseOf = ({ kind, expectedWritePauseMs, steps }: Plan): string => {
   if (MAKE_CLUSTERS.includes(kind)) return 'None: the cluster has no clients yet';
@@ -44,6 +42,7 @@ export const PlanView = ({ plan }: { plan: Plan }): ReactNode => (
         </Paper>
       ))}
     </SimpleGrid>
+    {plan.cost && <CostItems cost={plan.cost} />}
     <Stack component="ol" aria-label="Steps" gap={4} m={0} p={0} style={{ listStyle: 'none' }}>
       {plan.steps.map((step, index) => (
         <li key={step.name}>
@@ -60,6 +59,7 @@ export const PlanView = ({ plan }: { plan: Plan }): ReactNode => (
 
 const linesOf = (plan: Plan): Record<string, readonly string[]> => ({
   ...Object.fromEntries(Object.entries(promisesOf(plan)).map(([name, text]) => [name, [text]])),
+  'Cost items': plan.cost?.items.map(showItem) ?? [],
   Nodes: plan.nodesTouched,
   Warnings: plan.warnings,
   Steps: plan.steps.map(({ title }) => title),

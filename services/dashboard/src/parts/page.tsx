@@ -150,6 +150,8 @@ export const Loaded = <T,>({ query, lines = 4, children }: { query: UseQueryResu
   );
 };
 
+const LIMIT_CODES = ['monthly-limit-exceeded', 'no-limit-in-currency', 'cost-unknown'];
+
 /** What failed, why, and what identifies the request in the log. Shows nothing for a null error. */
 export const Problem = ({ error, retry }: { error: unknown; retry?: () => void }): ReactNode => {
   if (error === null || error === undefined) return null;
@@ -159,6 +161,7 @@ export const Problem = ({ error, retry }: { error: unknown; retry?: () => void }
       <Stack gap={6} align="flex-start">
         <Text><Sentence>{error instanceof Error ? error.message : 'The cause is unknown.'}</Sentence></Text>
         {operationId !== undefined && <Link to={`/operations/${operationId}`} underline="always">Open the operation that is running</Link>}
+        {LIMIT_CODES.includes(code ?? '') && <Link to="/" c="inherit" underline="always">See the project’s costs and limits</Link>}
         <Group gap="xs">
           {retry && <Button size="compact-sm" variant="default" onClick={retry}>Retry</Button>}
           {code !== undefined && <Text size="xs">Code: {code}</Text>}

@@ -1,5 +1,6 @@
+import { CLOUD_CHOICES } from '../../clouds/providers.js';
 import type { FieldDesign, Form } from './form.js';
-import { HOSTS, PLACEMENT, SIZE, WITHOUT_UNREACHABLE } from './shared-fields.js';
+import { ACCOUNT, CLOUD_SIZE, HOSTS, PLACEMENT, REGION, SIZE, WITHOUT_UNREACHABLE } from './shared-fields.js';
 
 const TIME: FieldDesign = {
   label: 'Point in time',
@@ -35,16 +36,24 @@ export const BACKUP_FORMS: Readonly<Record<string, Form>> = {
       plan: SIZE,
       provider: {
         label: 'Provider',
-        choices: { local: 'This host (local)', docker: 'Docker', ssh: 'Your own servers (SSH)' },
+        choices: {
+          ...{ local: 'This host (local)', docker: 'Docker', ssh: 'Your own servers (SSH)' },
+          ...{ hetzner: 'Hetzner Cloud (preview)', digitalocean: 'DigitalOcean (preview)', aws: 'Amazon Web Services (preview)' },
+        },
         fallback: ({ cluster }) => cluster.provider,
+        resets: CLOUD_CHOICES,
+        isMain: true,
       },
+      account: ACCOUNT,
+      region: REGION,
+      ...CLOUD_SIZE,
       ...PLACEMENT,
       noBackups: { label: 'Do not back up the new cluster', hint: 'Otherwise it is backed up to the default repository immediately, then daily.' },
     },
   },
   'backups in-place': {
     intro: 'Replaces this cluster’s data and keeps its addresses. The current data is preserved until you accept or revert the restore.',
-    fields: { at: TIME, backup: BACKUP, ...HOSTS },
+    fields: { at: TIME, backup: BACKUP, ...HOSTS, ...CLOUD_SIZE },
   },
   'backups revert': {
     intro: 'Switches back to the data from before the restore. The current data is preserved until you accept that.',
@@ -64,6 +73,6 @@ export const BACKUP_FORMS: Readonly<Record<string, Form>> = {
   'backups end-inspection': { intro: 'Removes the read-only copy. The backups are not changed.' },
   'clusters undelete': {
     intro: 'Restores the cluster with its name, topology, passwords and backup schedules.',
-    fields: { ...PLACEMENT, noBackups: { label: 'Do not resume backups', hint: 'Its backup schedules are not restored.' } },
+    fields: { account: ACCOUNT, ...CLOUD_SIZE, ...PLACEMENT, noBackups: { label: 'Do not resume backups', hint: 'Its backup schedules are not restored.' } },
   },
 };

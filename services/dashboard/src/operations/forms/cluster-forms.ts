@@ -1,5 +1,5 @@
 import type { FieldDesign, Form, Situation } from './form.js';
-import { ADDRESS, DNS_NAME, hasShards, peerOf, SWITCHOVER_LOSS, WITHOUT_UNREACHABLE } from './shared-fields.js';
+import { ADDRESS, DNS_NAME, hasShards, isOnCloud, peerOf, SWITCHOVER_LOSS, WITHOUT_UNREACHABLE } from './shared-fields.js';
 
 const hasSlots = ({ engine }: Situation): boolean => engine.hasSlots;
 
@@ -59,11 +59,12 @@ export const CLUSTER_FORMS: Readonly<Record<string, Form>> = {
     fields: {
       leaveOut: { label: 'Nodes to skip', hint: 'One name per line. Skip a node that you are working on.', when: ({ mode }) => !mode.isSingleNode },
       withoutSilent: WITHOUT_UNREACHABLE,
+      addressesOnly: { label: 'Only update changed addresses', when: ({ cluster }) => cluster.provider === 'aws' },
     },
   },
   'clusters replace-endpoint': { intro: 'Moves the endpoint off a failed machine. Parts that still work are kept.' },
   'clusters move-endpoint': {
-    intro: 'Moves the endpoint to another node, or gives it a floating IP address or a DNS name.',
+    intro: (now) => `Moves the endpoint to another node, or gives it ${isOnCloud(now) ? '' : 'a floating IP address or '}a DNS name.`,
     fields: {
       to: { label: 'Move to', pick: 'node', fallback: 'Automatic', isMain: true },
       address: { ...ADDRESS, hint: 'An unused address in the hosts’ network, or that of the endpoint’s own host to keep it.', isMain: true },
@@ -138,7 +139,7 @@ export const CLUSTER_FORMS: Readonly<Record<string, Form>> = {
       hostIsGone: {
         label: 'The host of its nodes is permanently lost',
         hint: 'Nothing is stopped or destroyed there. Refused while a worker still runs on that host.',
-        when: ({ cluster }) => cluster.provider !== 'ssh',
+        when: (now) => now.cluster.provider !== 'ssh' && !isOnCloud(now),
       },
     },
   },

@@ -41,6 +41,10 @@ export interface FieldDesign {
   readonly choices?: Depending<Readonly<Record<string, string | false>>>;
   /** Offers a list instead of a text field. */
   readonly pick?: 'node' | 'replica' | 'backup' | 'size' | 'time';
+  /** Offers what the cloud has. A near region shares the cluster's private network. */
+  readonly fromCloud?: 'account' | 'region' | 'near-region' | 'size' | 'disk';
+  /** The fields that are emptied when this one changes. */
+  readonly resets?: readonly string[];
   /** By default it applies everywhere. */
   readonly when?: (situation: Situation) => boolean;
   /** Shown at once, and not under "More options". */

@@ -1,5 +1,5 @@
 import type { Form } from './form.js';
-import { hasShards, HOSTS, peerOf, SIZE, SWITCHOVER_LOSS } from './shared-fields.js';
+import { CLOUD_SIZE, hasShards, HOSTS, isOnCloud, peerOf, REGION, SIZE, SWITCHOVER_LOSS } from './shared-fields.js';
 
 export const NODE_FORMS: Readonly<Record<string, Form>> = {
   'nodes add': {
@@ -13,12 +13,14 @@ export const NODE_FORMS: Readonly<Record<string, Form>> = {
         isMain: true,
       },
       plan: SIZE,
+      region: { ...REGION, fromCloud: 'near-region', hint: 'These regions share the cluster’s private network.' },
+      ...CLOUD_SIZE,
       replace: {
         label: 'Replace a lost node',
         hint: 'It is removed once the new node is serving.',
         pick: 'replica',
         fallback: 'None',
-        when: ({ mode }) => mode.replacesLostNodes,
+        when: (now) => now.mode.replacesLostNodes || (isOnCloud(now) && !now.mode.isSingleNode),
       },
       ...HOSTS,
     },

@@ -1,4 +1,5 @@
 // Fields that several operations have.
+import { isCloud } from '../../clouds/providers.js';
 import type { FieldDesign, Situation } from './form.js';
 
 const providerOf = ({ input, cluster }: Situation): unknown => input['provider'] ?? cluster.provider;
@@ -6,6 +7,7 @@ const isOnHosts = (situation: Situation): boolean => providerOf(situation) === '
 const choosesEndpoint = (situation: Situation): boolean => providerOf(situation) !== 'local' && !situation.mode.hasShards;
 const hasEndpointOnNodes = (situation: Situation): boolean => choosesEndpoint(situation) && situation.input['endpoint'] !== 'machine';
 
+export const isOnCloud = (situation: Situation): boolean => isCloud(providerOf(situation));
 export const hasShards = ({ mode }: Situation): boolean => mode.hasShards;
 
 /** What the nodes beside a primary are called in this mode. */
@@ -23,7 +25,23 @@ export const WITHOUT_UNREACHABLE: FieldDesign = {
   when: ({ mode }) => !mode.isSingleNode,
 };
 
-export const SIZE: FieldDesign = { label: 'Node size', pick: 'size', fallback: ({ cluster }) => `${cluster.plan}, like the cluster` };
+export const SIZE: FieldDesign = {
+  label: 'Node size',
+  pick: 'size',
+  fallback: ({ cluster }) => (isCloud(cluster.provider) ? 'Automatic' : `${cluster.plan}, like the cluster`),
+  when: (situation) => !isOnCloud(situation),
+};
+
+const ON_CLOUD = { when: isOnCloud, isMain: true } as const;
+const keepsProvider = (situation: Situation): boolean => providerOf(situation) === situation.cluster.provider;
+
+export const ACCOUNT: FieldDesign = { ...ON_CLOUD, label: 'Account', fromCloud: 'account' };
+export const REGION: FieldDesign = { ...ON_CLOUD, label: 'Region', fromCloud: 'region' };
+
+export const CLOUD_SIZE = {
+  size: { ...ON_CLOUD, label: 'Node size', fromCloud: 'size', fallback: (now) => (keepsProvider(now) ? 'Like the cluster' : 'The cheapest suitable size') },
+  disk: { ...ON_CLOUD, label: 'Disk size', fromCloud: 'disk', hint: 'For each new node, such as 200GB or 1TB. The plan shows the default.' },
+} satisfies Record<string, FieldDesign>;
 
 export const HOSTS = {
   hosts: { label: 'Hosts', hint: 'One per line, for the new nodes in order, the primary first.', fallback: 'chosen automatically', when: isOnHosts },
@@ -33,6 +51,7 @@ export const HOSTS = {
 export const ADDRESS: FieldDesign = {
   label: 'Floating IP address',
   hint: 'An unused address in the hosts’ network. It moves to another node if its node fails.',
+  when: (situation) => !isOnCloud(situation),
 };
 export const DNS_NAME: FieldDesign = { label: 'DNS name', hint: 'The DNS hook keeps it pointed at the node that runs the endpoint.' };
 
@@ -41,6 +60,6 @@ export const PLACEMENT = {
   ...HOSTS,
   zones: { label: 'Minimum number of zones', hint: 'The nodes are spread over at least this many zones.', when: isOnHosts },
   endpoint: { label: 'Endpoint location', choices: { nodes: 'On the nodes', machine: 'On a dedicated machine' }, fallback: 'Automatic', when: choosesEndpoint },
-  address: { ...ADDRESS, when: hasEndpointOnNodes },
+  address: { ...ADDRESS, when: (situation) => hasEndpointOnNodes(situation) && !isOnCloud(situation) },
   dnsName: { ...DNS_NAME, when: hasEndpointOnNodes },
 } satisfies Record<string, FieldDesign>;
