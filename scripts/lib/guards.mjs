@@ -223,7 +223,7 @@ export const GUARDS = {
   'infra/src/providers/digitalocean/': ofCloud('digitalocean'),
   'infra/src/providers/aws/': ofCloud('aws'),
   'services/api/src/cloud-accounts/': [...CLOUD_ACCOUNTS, 'contract/api*'],
-  'services/api/src/costs/': ['contract/api*', 'clouds/costs'],
+  'services/api/src/costs/': ['contract/api*', 'clouds/costs', 'browser/clouds'],
   'services/cli/src/accounts/': ['contract/cloud-accounts', 'contract/cli'],
   'services/cli/src/catalogue/cloud-': ['contract/cloud-accounts'],
   'services/cli/src/costs/': ['clouds/costs', 'contract/cli'],

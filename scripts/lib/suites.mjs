@@ -159,7 +159,7 @@ const suite = (name, { choice, ...changes } = {}) => {
     env: {},
     lanes: 1,
     // Each Docker changes the same packet filter when it starts.
-    uses: part === 'machines' || /^clouds\/.*(?:cluster|containers|machine|provider|selftest)/.test(name) ? ['docker'] : [],
+    uses: part === 'machines' || /^clouds\/.*(?:cluster|containers|provider|selftest)/.test(name) ? ['docker'] : [],
     ...changes,
   };
 };
