@@ -1,11 +1,22 @@
 import { allTold, CloudRefused, CloudUnavailable, type Told } from '@holdfast/domain';
 import type { CloudActivities, StepContext } from '@holdfast/workflows/contracts';
+import type { Certifier } from './lib/certifier.js';
+import { updateAddresses } from './lib/changed-addresses.js';
 import { memberOf, type ClusterAccess } from './lib/cluster-access.js';
 import { ConditionNotMet } from './lib/failures.js';
 import { forAll } from './lib/poll.js';
 
+const LOCATE_MS = 10_000;
+
 export class CloudActivitiesOnProviders implements CloudActivities {
-  constructor(private readonly clusters: ClusterAccess) {}
+  constructor(
+    private readonly clusters: ClusterAccess,
+    private readonly certifier: Certifier,
+  ) {}
+
+  updateAddresses(context: StepContext): Promise<Told> {
+    return updateAddresses(this.certifier, context, LOCATE_MS);
+  }
 
   async reserveAddress(context: StepContext): Promise<void> {
     const { cluster, provider } = await this.clusters.open(context);

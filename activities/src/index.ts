@@ -17,6 +17,7 @@ import { GroupActivitiesOnDriver } from './group.activities.js';
 import { ClusterActivitiesOnLedger, JournalActivitiesOnStore, type SignatureCheck } from './journal.activities.js';
 import type { BackupPorts } from './lib/backup-access.js';
 import { Certifier } from './lib/certifier.js';
+import { updatingAddressesOnFailure } from './lib/changed-addresses.js';
 import { ClusterAccess } from './lib/cluster-access.js';
 import { ClusterLedger } from './lib/cluster-ledger.js';
 import type { WatchRecord } from './lib/watch-record.js';
@@ -62,11 +63,11 @@ export const createActivities = (ports: ActivityPorts): AllActivities => {
   const clusters = new ClusterAccess(ledger, drivers, secrets, watches);
   const certifier = new Certifier(clusters, certificates, clock);
   const endpoint = new EndpointActivitiesOnDriver(clusters, certifier);
-  return {
+  return updatingAddressesOnFailure(certifier, {
     ...methodsOf<JournalActivities & ChainJournalActivities>(new JournalActivitiesOnStore(store, signatures, clock, drivers, watches)),
     ...methodsOf<ClusterActivities>(new ClusterActivitiesOnLedger(ledger, secrets)),
     ...methodsOf<Omit<MachineActivities, keyof AccessActivities | keyof CloudActivitiesOnProviders>>(new MachineActivitiesOnProviders(clusters)),
-    ...methodsOf<Pick<MachineActivities, keyof CloudActivitiesOnProviders>>(new CloudActivitiesOnProviders(clusters)),
+    ...methodsOf<Pick<MachineActivities, keyof CloudActivitiesOnProviders>>(new CloudActivitiesOnProviders(clusters, certifier)),
     ...methodsOf<Pick<MachineActivities, keyof AccessActivities>>(new AccessActivities(clusters)),
     ...methodsOf<BackupInspectionActivities>(new BackupInspectionActivitiesOnDriver(clusters, ports)),
     ...methodsOf<Omit<BackupActivities, keyof BackupInspectionActivities | keyof SwapActivities>>(new BackupActivitiesOnRepositories(clusters, ports)),
@@ -91,7 +92,7 @@ export const createActivities = (ports: ActivityPorts): AllActivities => {
     ...methodsOf<Pick<EngineActivities, keyof ResyncActivities>>(new ResyncActivities(clusters)),
     ...methodsOf<Pick<EngineActivities, keyof NodeResyncActivities>>(new NodeResyncActivities(clusters)),
     ...methodsOf<Pick<EngineActivities, keyof SwitchoverActivities>>(new SwitchoverActivities(clusters)),
-  };
+  });
 };
 
 /** Returns an instance's methods, bound, since Temporal registers only enumerable properties. Every method becomes an activity, so none may be private. */

@@ -40,6 +40,7 @@ export * from './ports/dns-hook.js';
 export * from './catalogue/extensions.js';
 export * from './ports/extensions.js';
 export * from './cluster/logins.js';
+export * from './cloud/changed-addresses.js';
 export * from './cluster/certificates.js';
 export * from './cluster/sync-policy.js';
 export * from './cluster/topology.js';

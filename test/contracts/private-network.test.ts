@@ -4,6 +4,7 @@ import type { EngineBackups, EngineCredentials, EngineNode, Machine } from '@hol
 import { ENGINE_DRIVERS } from '@holdfast/engines/drivers';
 import { GaleraEngine, GroupReplicationEngine } from '@holdfast/engines/mysql';
 import { RedisEngine, type RedisFlavour, RedisShardedEngine } from '@holdfast/engines/redis';
+import { LAYOUT } from '../../engines/src/redis/layout.js';
 import { startForeignRedis } from '../support/foreign-redis.js';
 import type { Login } from '../support/foreign-server.js';
 import { holdsSoon } from '../support/holds-soon.js';
@@ -16,7 +17,7 @@ import { deploy, type EngineHarness, never, PATIENCE_MS, readRows, switchOver, w
 import { request } from './machine.harness.js';
 import { type LocalHarness, localHarness } from './machine.local-harness.js';
 import { handOverSteps, newJob } from './migration.contract.js';
-import { installWithCertificate } from './node-identity.js';
+import { identityFor, installWithCertificate } from './node-identity.js';
 import { PrivateNetwork } from './private-network.scene.js';
 
 const TEST_MS = 600_000;
@@ -111,6 +112,13 @@ const sharded = (flavour: RedisFlavour, version: string): void =>
       await engine.forgetNode(added, [first, replica], credentials);
       const knownAddresses = [first, replica].map(({ machine, port }) => `${machine.addresses.peers}:${port}`).sort();
       expect(await engine.shardHealth(first, credentials)).toMatchObject({ clusterOk: true, knownAddresses });
+
+      const addresses = { ...replica.machine.addresses, clients: added.machine.address };
+      const moved = { ...replica, machine: Object.create(replica.machine, { addresses: { value: addresses } }) as Machine };
+      await engine.certify(moved, await identityFor(replica), credentials);
+      const key = String(await ask(replica, ['RANDOMKEY']));
+      await holdsSoon(() => expect(ask(first, ['GET', key])).rejects.toThrow(` ${addresses.clients}:${replica.port}`), PATIENCE_MS);
+      expect(await replica.machine.readFile(LAYOUT.config)).toContain(`cluster-announce-hostname ${addresses.clients}\n`);
     },
     TEST_MS,
   );

@@ -13,6 +13,8 @@ export interface CatalogueProvider {
   readonly isCloud?: true;
   /** It has neither zones nor placement rules, and only tells which machines share a host. */
   readonly cannotSpread?: true;
+  /** A machine that is stopped and started gets another public address. */
+  readonly changesAddresses?: true;
   /** It was never run against the real service. */
   readonly isPreview?: true;
 }
@@ -20,7 +22,7 @@ export interface CatalogueProvider {
 const CLOUD = {
   isCloud: true,
   isPreview: true,
-  untested: 'This provider is a preview: it was tested with a simulated cloud, and no real account has been used. Try yours with ./holdfast selftest.',
+  untested: 'This provider is a preview: it was tested with a simulated cloud, and no real account has been used. See ./holdfast selftest --help.',
 } as const;
 const UNTESTED_HOSTS =
   "Clusters were tested only on Debian 12 on x86-64, not on Debian 13. Ubuntu and the vendors' package sources were tested only with stand-ins, " +
@@ -32,7 +34,7 @@ export const PROVIDERS: readonly CatalogueProvider[] = [
   { id: 'ssh', title: 'Your servers over SSH', regions: ['own'], untested: UNTESTED_HOSTS, hasHosts: true },
   { id: 'hetzner', title: 'Hetzner Cloud', regions: ['fsn1', 'nbg1', 'hel1'], ...CLOUD },
   { id: 'digitalocean', title: 'DigitalOcean', cannotSpread: true, regions: ['fra1', 'ams3', 'nyc3'], ...CLOUD },
-  { id: 'aws', title: 'Amazon Web Services', regions: ['eu-central-1', 'us-east-1'], ...CLOUD },
+  { id: 'aws', title: 'Amazon Web Services', changesAddresses: true, regions: ['eu-central-1', 'us-east-1'], ...CLOUD },
 ];
 
 export const findProvider = (id: string): CatalogueProvider | undefined => PROVIDERS.find((provider) => provider.id === id);

@@ -1,3 +1,4 @@
+import type { AddressChange } from '../cloud/changed-addresses.js';
 import type { SqlChange } from './sql-objects.js';
 import type { ClusterMode, Replication } from '../catalogue/engine-traits.js';
 import type { FailoverFindings, FailoverTrigger } from '../health/node-reading.js';
@@ -134,6 +135,7 @@ export type ClusterNodeEvent =
   /** Clients are routed to the node again. */
   | { type: 'NodeUndrained'; data: NodeData }
   | { type: 'NodeRebooted'; data: NodeData }
+  | { type: 'MachineAddressChanged'; data: AddressChange }
   /** A read-only server runs on a copy of the node's kept data. */
   | { type: 'InspectionStarted'; data: NodeData & { port: number } }
   | { type: 'InspectionEnded'; data: NodeData }

@@ -1,3 +1,4 @@
+import { withChangedAddress } from '../cloud/changed-addresses.js';
 import type { RecordedFact } from '../kernel/fact.js';
 import { afterPromotion, evolveMigration, replacesFiles, type MigrationEvent } from '../migration/migration.state.js';
 import type { StateFold } from '../ports/event-store.js';
@@ -93,7 +94,8 @@ const requested = (data: Extract<ClusterLifeEvent, { type: 'ClusterRequested' }>
 
 const isBoundary = (event: ClusterEvent): event is OperationBoundaryEvent => event.type === 'OperationAccepted' || event.type in OUTCOMES;
 const isMigrationEvent = (event: ClusterEvent): event is MigrationEvent => event.type.startsWith('Migration');
-const isNodeEvent = (event: ClusterEvent): event is ClusterNodeEvent => 'nodeId' in event.data || event.type.startsWith('Endpoint') || event.type === 'SlotsSpread';
+const isNodeEvent = (event: ClusterEvent): event is ClusterNodeEvent =>
+  'nodeId' in event.data || event.type.startsWith('Endpoint') || ['SlotsSpread', 'MachineAddressChanged'].includes(event.type);
 
 const noteOf = ({ at = '', meta: { actor, reason } = { actor: '', correlationId: '' } }: Partial<Pick<RecordedFact, 'at' | 'meta'>>): ChangeNote => ({ by: actor, at, ...(reason === undefined ? {} : { reason }) });
 
@@ -245,6 +247,8 @@ const evolveNode = (cluster: ExistingCluster, event: ClusterNodeEvent): Existing
       const { clusterId: _, nodeId, workerHost, ...machine } = event.data;
       return patchNode(onWorkerHost(cluster, workerHost), nodeId, { status: 'provisioned', ...machine });
     }
+    case 'MachineAddressChanged':
+      return withChangedAddress(cluster, event.data);
     case 'NodeTuned':
       return { ...cluster, nodes: cluster.nodes.map((node) => (node.id === event.data.nodeId ? withTuning(node, event.data) : node)) };
     case 'NodeConfigured':

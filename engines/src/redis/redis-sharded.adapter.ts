@@ -1,6 +1,6 @@
 import type { Configured, EngineCredentials, EngineNode, KeptData, MoveOptions, NodeProbe, NodeSettings, RowComparison, ServerAddress, ServerIdentity, Shard, ShardedEngine, ShardNodeHealth } from '@holdfast/domain';
 import { RedisBackups } from './backups.js';
-import { certify } from './settings.js';
+import { announceAddress, certify } from './settings.js';
 import { attachReplica, failOverWithinShard, forgetLostNodes, forgetNode, formCluster, joinCluster, replaceLostPrimary } from './cluster-forming.js';
 import { probe, shardHealth } from './cluster-view.js';
 import { adoptLibraries } from './functions.js';
@@ -29,8 +29,11 @@ export class RedisShardedEngine implements ShardedEngine {
     await this.server.install(node);
   }
 
-  certify(node: EngineNode, identity: ServerIdentity, credentials?: EngineCredentials): Promise<boolean> {
-    return certify(this.server, node, identity, credentials);
+  /** Clients must be redirected to an address that the certificate names. */
+  async certify(node: EngineNode, identity: ServerIdentity, credentials?: EngineCredentials): Promise<boolean> {
+    const isCertified = await certify(this.server, node, identity, credentials);
+    if (credentials !== undefined) await announceAddress(this.server, node, credentials);
+    return isCertified;
   }
 
   async startEmpty(node: EngineNode, required: number, credentials: EngineCredentials): Promise<void> {

@@ -4,6 +4,7 @@ import type { EngineCredentials, EngineNode, ServerIdentity, ServerParameters } 
 import { CERTIFICATE_FILES, tlsTo } from '../kit/connection-checks.js';
 import { ParameterRefused, SettingNotInForce, WrongNodeState } from '../kit/node-errors.js';
 import { changeParameters, peoplesParametersOf } from '../kit/own-parameters.js';
+import { readIfThere } from '@holdfast/infra/machine-files';
 import { waitFor } from '@holdfast/infra/waiting';
 import { OWN_SOCKET, quoteWord } from './configuration.js';
 import { dialectOf } from './dialect.js';
@@ -78,6 +79,18 @@ export const certify = async (server: Server, node: EngineNode, identity: Server
   if (refusal !== undefined) throw new WrongNodeState(node.name, `it rejected its new certificate: ${refusal}`);
   await waitUntilShown({ ...node, authority: identity.authority }, identity);
   return true;
+};
+
+const ANNOUNCED = /^cluster-announce-hostname .*$/m;
+
+/** Makes a sharded cluster redirect clients to the node's present public address, if that is not its peers' too. */
+export const announceAddress = async (server: Server, node: EngineNode, { superuser }: EngineCredentials): Promise<void> => {
+  const { machine } = node;
+  const { clients, peers } = machine.addresses;
+  const config = clients === peers ? undefined : await readIfThere(machine, LAYOUT.config);
+  if (config === undefined) return;
+  await machine.writeFile(LAYOUT.config, config.replace(ANNOUNCED, `cluster-announce-hostname ${clients}`), { mode: 0o600 });
+  if (await server.isRunning(node)) await withSession(node, superuser, (session) => session.ask('CONFIG', 'SET', 'cluster-announce-hostname', clients));
 };
 
 /** Encodes commands as RESP arrays of bulk strings, which can hold any character (https://valkey.io/topics/protocol/). */

@@ -107,6 +107,7 @@ export const inEpoch = (provider: Provider, store: EventStore): Provider => {
     ...(provider.presence && { presence: provider.presence.bind(provider) }),
     ...(provider.reserveAddress && { reserveAddress: provider.reserveAddress.bind(provider) }),
     ...(provider.neighbours && { neighbours: provider.neighbours.bind(provider) }),
+    ...(provider.locate && { locate: provider.locate.bind(provider) }),
     ...(provider.sweep && { sweep: provider.sweep.bind(provider) }),
     ...(provider.powerOn && { powerOn: provider.powerOn.bind(provider) }),
     ...(provider.powerOff && { powerOff: (machineId) => ifOurs(machineId, async () => provider.powerOff?.(machineId)) }),

@@ -119,6 +119,8 @@ const OF_NODES: Sentences = {
   NodeRejoined: ({ upstreamId, way }, { node, of }) => `${node} rejoined as a replica of ${of(upstreamId)}, ${REJOINED[way]}`,
   NodeDrained: (_, { node }) => `Clients are no longer routed to ${node}`,
   NodeUndrained: (_, { node }) => `Clients are routed to ${node} again`,
+  MachineAddressChanged: ({ machineId, address }, { cluster, of }) =>
+    `${machineId.endsWith('-endpoint') ? `The endpoint of ${cluster}` : of(machineId)} has the new address ${address}`,
   NodeRebooted: (_, { node }) => `${node} was rebooted`,
   InspectionStarted: (_, { node }) => `A read-only server was started on the preserved data of ${node}`,
   InspectionEnded: (_, { node }) => `The read-only server on the preserved data of ${node} was stopped`,

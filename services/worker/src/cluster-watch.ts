@@ -266,7 +266,8 @@ export class ClusterWatch {
 
   private withWarnings(cluster: ExistingCluster, node: ClusterNode, finding: NodeFinding): NodeFinding {
     const disk = this.disks.evidenceOf(node, finding);
-    if (finding.condition !== 'healthy' && finding.condition !== 'lagging') return { ...finding, evidence: `${disk} ${finding.evidence}`.trim() };
+    const isFaulty = finding.condition !== 'healthy' && finding.condition !== 'lagging';
+    if (isFaulty) return { ...finding, evidence: this.remedies.addresses.explain(node.id, `${disk} ${finding.evidence}`) };
     const addressProblem = this.address.problemOf(cluster, node.id);
     const warnings = [this.refusals.get(node.id), addressProblem, finding.evidence, disk, certificateWarning(cluster, node, this.parts.clock.now())];
     return { ...finding, ...this.slots.of(node.id), ...(addressProblem && { addressProblem }), evidence: warnings.filter(Boolean).join(' ') };

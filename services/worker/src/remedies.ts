@@ -16,6 +16,7 @@ import { answerKey, type OperatorAnswer, type SignedAnswer } from '@holdfast/wor
 import { failOverCluster, operationNamed, planOperation, renewCertificates, repairCluster, replaceEndpoint, retireCredentials } from '@holdfast/workflows/operations';
 import { WorkflowUpdateFailedError } from '@temporalio/client';
 import type { Logger } from 'pino';
+import { AddressChanges, usableAddresses } from './address-changes.js';
 import type { DirectRuns } from './direct-runs.js';
 import { readOperation } from './dispatch-table.js';
 import { offerForRemedy } from './replacement-hosts.js';
@@ -48,6 +49,7 @@ export interface RemedyParts {
 /** Operations that the watcher starts automatically for a cluster that cannot recover by itself, in order of priority. */
 export class Remedies {
   private readonly all: readonly Remedy[];
+  readonly addresses: AddressChanges;
   private answeredAt = -Infinity;
   /** Until then, a full disk causes no failover. Only a cache of the facts. */
   private noDiskFailoverUntil = -Infinity;
@@ -55,8 +57,11 @@ export class Remedies {
   private readonly calls = new Set<Promise<void>>();
 
   constructor(private readonly parts: RemedyParts) {
+    this.addresses = new AddressChanges(parts.logger);
     this.all = [
-      // Highest priority: without the endpoint, the addresses are down and the primary gets no leases.
+      // First, since such a machine only seems lost.
+      new Remedy(repairCluster.name, (cluster) => this.addresses.neededRepair(cluster), { min: 15_000, max: HOUR_MS }),
+      // Without the endpoint, the addresses are down and the primary gets no leases.
       new Remedy(replaceEndpoint.name, neededMachine, { min: 60_000, max: HOUR_MS }, isEndpointLostLong),
       new Remedy(replaceEndpoint.name, neededMove, { min: 3_000, max: 5 * 60_000 }, (cluster, readings, now) =>
         cluster.busyWith?.kind === failOverCluster.name ? isEndpointLostLong(cluster, readings, now) : lostEndpoint(cluster, readings) !== undefined),
@@ -83,6 +88,7 @@ export class Remedies {
   /** Must be called after every check of the cluster, so that the end of any operation is noticed. */
   async beginIfNeeded(clusterId: string, followed: ExistingCluster, readings: readonly NodeReading[]): Promise<void> {
     const now = this.parts.clock.now();
+    this.addresses.update(this.parts.providers?.[followed.provider], followed, readings, now);
     const isUrgent = this.parts.direct.isTemporalAway && readings.some(({ condition }) => condition === 'unreachable');
     if (this.due(followed, readings, now) === undefined && !isUrgent) return this.keepRunning(followed);
     // Read the state again: an open transaction in the event store can delay the subscription, and a stale state would repeat a completed failover.
@@ -268,6 +274,7 @@ export class Remedies {
 class Remedy {
   private lastAt = -Infinity;
   private pauseMs: number;
+  private addresses = '';
   /** The node faults seen since the remedy was last unneeded. A recurring fault does not count as new. */
   private readonly reasons = new Set<string>();
 
@@ -291,12 +298,14 @@ class Remedy {
     if (busyWith !== undefined && (['deleting', 'stopping'].includes(statusWord(cluster)) || !this.takesOver(cluster, readings, now))) return undefined;
     if (cluster.status !== 'running' || maintenanceOf(cluster, cluster.id, now) !== undefined) return undefined;
     const input = this.needed(cluster, readings, now);
-    if (input === undefined) {
-      // Reset the backoff, so that the next fault is handled immediately.
+    const addresses = usableAddresses(cluster);
+    if (input === undefined || addresses !== this.addresses) {
+      // Reset the backoff, so that the next fault, or a machine that is back at a new address, is handled immediately.
+      this.addresses = addresses;
       this.lastAt = -Infinity;
       this.pauseMs = this.pause.min;
       this.reasons.clear();
-      return undefined;
+      if (input === undefined) return undefined;
     }
     const known = this.reasons.size;
     for (const { nodeId, condition } of readings) if (condition !== 'healthy') this.reasons.add(`${nodeId} ${condition}`);

@@ -1,5 +1,17 @@
-import { findProvider, type ClusterNode } from '@holdfast/domain';
+import { changesAddresses, findProvider, type ClusterNode } from '@holdfast/domain';
 import type { RunbookGiven } from '../lib/operation.js';
+
+/** Lists a step only on a cloud whose machines lose their public addresses when they stop. */
+export const updateAddresses = ({ cluster, step }: Pick<RunbookGiven, 'cluster' | 'step'>): void => {
+  if (!changesAddresses(cluster)) return;
+  step('update-addresses', {
+    title: 'Record public addresses that have changed, and renew the certificates of those nodes.',
+    deadline: '5m',
+    isChained: false,
+    do: ({ machines }) => machines.updateAddresses(),
+    noUndo: 'The former addresses are gone.',
+  });
+};
 
 /** Lists the steps that follow the creation of machines on a cloud. */
 export const settleOnCloud = ({ cluster, step }: Pick<RunbookGiven, 'cluster' | 'step'>, nodes: readonly ClusterNode[]): void => {

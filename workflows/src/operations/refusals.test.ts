@@ -185,6 +185,7 @@ describe('a refused operation', () => {
     ['a primary to restart that commits would wait for as a replica', 'conflict', 'no-other-node', reboot(1), servingCluster({ nodes: 2, replication: 'sync' })],
     ['an unknown node to leave out of a repair', 'not-found', 'unknown-node', { kind: 'repair-cluster', input: { leaveOut: ['pg-000000'] } }, servingCluster()],
     ['a member to leave out of a repair', 'invalid', 'group-is-whole', { kind: 'repair-cluster', input: { leaveOut: [node(2).name] } }, servingCluster(GROUP)],
+    ['addresses to update where none change', 'invalid', 'addresses-are-fixed', { kind: 'repair-cluster', input: { addressesOnly: true } }, servingCluster()],
     ['a protected cluster to delete', 'conflict', 'termination-protected', deletion(), [...servingCluster(), isProtected]],
   ])('says %s', (_, kind, code, request, history) => {
     given(...history).when(ask(request)).thenRefused(kind, code);

@@ -1,10 +1,12 @@
-import { findNode, replicasOf, servingPrimaryOf, topologyOf, type ClusterNode, type ClusterShape, type Topology } from '@holdfast/domain';
+import { changesAddresses, findNode, replicasOf, servingPrimaryOf, topologyOf, type ClusterNode, type ClusterShape, type Topology } from '@holdfast/domain';
 import { operation, type InputOf, type RunbookGiven, type RunbookSummary, type StepUndo } from '../lib/operation.js';
 import { invalid, notFound } from '../lib/plan-operation.js';
+import { updateAddresses } from './cloud-steps.js';
 
 const INPUT = {
   leaveOut: { type: 'texts', option: '--leave-out <node>', description: 'Nodes to leave untouched, by id or name, for example during manual work on them.' },
   withoutSilent: { type: 'flag', description: 'Do not wait for unreachable nodes. Data that exists only on them is lost.' },
+  addressesOnly: { type: 'flag', description: 'On AWS: only update the addresses and certificates of instances that were stopped and started.' },
 } as const;
 
 type Input = InputOf<typeof INPUT>;
@@ -20,7 +22,10 @@ export const repairCluster = operation({
   confirm: false,
   duringMigration: 'always',
   input: INPUT,
-  refuse: ({ cluster, input: { leaveOut = [] } }) => {
+  refuse: ({ cluster, input: { leaveOut = [], addressesOnly } }) => {
+    if (addressesOnly === true && !changesAddresses(cluster)) {
+      return invalid({ field: 'addressesOnly', code: 'addresses-are-fixed', detail: `Machines of provider ${cluster.provider} keep their addresses.` });
+    }
     const unknown = leaveOut.find((node) => findNode(cluster, node) === undefined);
     if (unknown !== undefined) return notFound('unknown-node', `Cluster ${cluster.name} has no node ${unknown}.`);
     return leaveOut.length === 0 || !topologyOf(cluster).startsTogether
@@ -29,6 +34,9 @@ export const repairCluster = operation({
   },
   runbook: (given) => {
     const { cluster, input, forwardStep } = given;
+    updateAddresses(given);
+    // The other steps wait for lost nodes, and would keep a failover waiting.
+    if (input.addressesOnly === true) return { nodesTouched: cluster.nodes, whenLate: 'undo', dataAtRisk: 'Nothing.', undo: 'There is nothing to undo.' };
     startServers(given, { noUndo: 'Recovered nodes keep running.' });
     // Clients of a sharded cluster find its nodes by themselves.
     if (topologyOf(cluster).hasEndpoint)

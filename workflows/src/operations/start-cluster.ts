@@ -1,6 +1,7 @@
 import { topologyOf } from '@holdfast/domain';
 import { operation } from '../lib/operation.js';
 import { conflict } from '../lib/plan-operation.js';
+import { updateAddresses } from './cloud-steps.js';
 import { startServers } from './repair-cluster.js';
 import { shardsOf } from './common-steps.js';
 
@@ -24,6 +25,7 @@ export const startCluster = operation({
     const { cluster, input, step, forwardStep } = given;
     const { nodes } = cluster;
     const { hasEndpoint, hasShards } = topologyOf(cluster);
+    updateAddresses(given);
     // An endpoint on nodes needs no machine but theirs, and moves once the cluster runs if its holder is lost.
     if (hasEndpoint && cluster.endpointOnNodes === undefined) {
       step('check-endpoint', { title: 'Check that the endpoint’s machine is reachable.', deadline: '2m', do: ({ endpoint }) => endpoint.installEndpoint(), noUndo: 'It changes nothing.' });

@@ -26,6 +26,7 @@ import { about, HoldingsLedger } from './holdings-ledger.js';
 import { requireOurs } from './labels.js';
 import { MachineBoot, type BootLimits } from './machine-boot.js';
 import { addressesOf, MachineLinks, type MachineLink } from './machine-links.js';
+import { MachineLocator } from './machine-locator.js';
 import { isCertainlyGone, PresenceLooks } from './presence.js';
 import { Removals } from './removals.js';
 import { ServerOrders } from './server-orders.js';
@@ -52,6 +53,7 @@ export class CloudProvider implements Provider {
   private readonly addresses: FloatingAddresses;
   private readonly links: MachineLinks;
   private readonly boot: MachineBoot;
+  private readonly locator: MachineLocator;
   private readonly removals: Removals;
   private readonly looks: PresenceLooks;
   private readonly unknown: UnknownServers;
@@ -66,6 +68,7 @@ export class CloudProvider implements Provider {
     this.addresses = new FloatingAddresses(this.parts);
     this.links = new MachineLinks(this.parts, options, this.addresses);
     this.boot = new MachineBoot(this.parts, this.links, options.bootLimits);
+    this.locator = new MachineLocator(this.parts, this.links);
     this.removals = new Removals(this.parts, (order) => this.links.answers(order));
     this.looks = new PresenceLooks(this.parts, (order) => this.links.answers(order));
     this.unknown = new UnknownServers(this.parts);
@@ -129,7 +132,9 @@ export class CloudProvider implements Provider {
     if (order.server === undefined) return this.destroy(machineId);
     if (order.contact !== undefined && (await this.links.answers(order))) {
       const { transport } = this.links.to(order, order.contact);
-      await reaching(machineId, () => tellHost(transport, `Stopping services on ${order.name}`, STOP_SERVICES));
+      await tellHost(transport, `Stopping services on ${order.name}`, STOP_SERVICES).catch((error: unknown) =>
+        this.parts.warn(error, `${order.name} is powered off without a clean stop.`),
+      );
     }
     await this.power(order, 'off');
     // Last, so that the reaper repeats one that was interrupted.
@@ -138,6 +143,12 @@ export class CloudProvider implements Provider {
 
   presence(machineId: string): Promise<Presence> {
     return this.looks.of(machineId);
+  }
+
+  async locate(machineId: string): Promise<string> {
+    const { order } = await this.ready(machineId);
+    if (!(await this.links.answers(order))) await this.locator.locate(order);
+    return (await this.ready(machineId)).machine.address;
   }
 
   reserveAddress(clusterId: string): Promise<string> {

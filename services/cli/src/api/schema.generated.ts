@@ -439,7 +439,7 @@ export interface paths {
         get?: never;
         put?: never;
         post?: never;
-        /** Deletes a resource that is listed as unknown. A server’s data is lost. */
+        /** Deletes a resource that is listed as unknown. A server must be off, and its data is lost. */
         delete: operations["cloudaccounts.deleteResource"];
         options?: never;
         head?: never;
@@ -3708,6 +3708,11 @@ export interface components {
             operation: "fail-over-cluster";
         } | {
             input?: {
+                /**
+                 * @description On AWS: only update the addresses and certificates of instances that were stopped and started.
+                 * @enum {boolean}
+                 */
+                addressesOnly?: true;
                 /** @description Nodes to leave untouched, by id or name, for example during manual work on them. */
                 leaveOut?: string[];
                 /**
@@ -6548,6 +6553,11 @@ export interface components {
             /** @description Id or name; absent for a deployment. */
             cluster?: string;
             input?: {
+                /**
+                 * @description On AWS: only update the addresses and certificates of instances that were stopped and started.
+                 * @enum {boolean}
+                 */
+                addressesOnly?: true;
                 /** @description Nodes to leave untouched, by id or name, for example during manual work on them. */
                 leaveOut?: string[];
                 /**
@@ -7528,6 +7538,11 @@ export interface components {
             refuseClear?: true;
         };
         RepairClusterBody: {
+            /**
+             * @description On AWS: only update the addresses and certificates of instances that were stopped and started.
+             * @enum {boolean}
+             */
+            addressesOnly?: true;
             /** @description Nodes to leave untouched, by id or name, for example during manual work on them. */
             leaveOut?: string[];
             /** @description The hash of the confirmed plan: 412 if the plan has changed. */
@@ -9101,7 +9116,7 @@ export interface operations {
             };
         };
         responses: {
-            /** @description Deletes a resource that is listed as unknown. A server’s data is lost. */
+            /** @description Deletes a resource that is listed as unknown. A server must be off, and its data is lost. */
             204: {
                 headers: {
                     [name: string]: unknown;
