@@ -292,3 +292,10 @@ describe('a lost machine on a cloud', () => {
     expect(scene.world.machines.has(scene.id(2))).toBe(false);
   });
 });
+
+it('the order of a floating address for a running cluster does not delay a cancellation', async () => {
+  const { scene, provider } = await onCloud('move-endpoint', [routed()]);
+  const environment = new MockActivityEnvironment();
+  provider.reserveAddress = () => (environment.cancel(), hangs());
+  await expect(environment.run(() => createActivities(scene.ports).reserveAddress(scene.context()))).rejects.toThrow('CANCELLED');
+});

@@ -46,3 +46,8 @@ it('takes the smallest size where there are no prices', () => {
   expect(machineFor({}, offer).size).toBe('small');
   expect(chooseMachine(offer, { size: 'x' })).toMatchObject(refusal('unknown-size', 'small (price unknown), large'));
 });
+
+it("takes a disk that is sold as 40 GB for a plan's 40 GiB", () => {
+  const decimal = offerWith({}, ({ diskBytes = 0 }) => ({ diskBytes: (diskBytes / GIB) * 1e9 }));
+  expect(chooseMachine(decimal, { plan: 'MEDIUM-2C-4G' })).toMatchObject({ machine: { size: 'medium' } });
+});

@@ -37,7 +37,9 @@ export const chooseMachine = (offer: Dated<RegionOffer>, wish: SizeWish): SizeCh
   const plan = findPlan(wish.plan ?? '');
   const { cpuCount, memoryBytes, diskBytes } = { ...(plan ?? SMALLEST), ...(disk !== undefined && { diskBytes: disk }) };
   const least = `${cpuCount} vCPU, ${inGib(memoryBytes)} of memory and ${inGib(diskBytes)} of disk`;
-  const fitting = offer.sizes.filter((size) => size.cpuCount >= cpuCount && holds(size, { memoryBytes, diskBytes })).sort(cheapestFirst);
+  // A disk that is sold as 40 GB will do for a plan's 40 GiB.
+  const wanted = { memoryBytes, diskBytes: disk ?? (diskBytes / GIB) * 1e9 };
+  const fitting = offer.sizes.filter((size) => size.cpuCount >= cpuCount && holds(size, wanted)).sort(cheapestFirst);
   const { needs = { diskBytes: 0, memoryBytes: 0 } } = wish;
   const others = suggestions(
     offer,

@@ -1,10 +1,9 @@
 import type { Filter } from '@aws-sdk/client-pricing';
-import { CloudRefused, type CloudRegion, type Price, type RegionOffer } from '@holdfast/domain';
+import { CloudRefused, HOURS_PER_MONTH, type CloudRegion, type Price, type RegionOffer } from '@holdfast/domain';
 import { HOME_REGION, type AwsApi } from './aws-api.js';
 import { NOT_PERMITTED, required, tolerate } from './errors.js';
 import { where } from './tags.js';
 
-const HOURS_PER_MONTH = 730;
 const FAMILIES = ['c', 'm', 'r'].flatMap((purpose) => ['6i', '7i', '7a', '8i'].map((generation) => purpose + generation));
 /** Joined by commas, they must fit the 1,024 characters of a Pricing filter. */
 const TYPES = [

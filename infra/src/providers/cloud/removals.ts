@@ -105,7 +105,7 @@ export class Removals {
     if (server === undefined) {
       if (!(await this.answers(order))) return;
       const cause = `The machine of ${order.name} is running, but the account's credentials do not find it (server ${recorded.id}).`;
-      throw new CloudRefused('cloud-credentials-refused', `${cause} Give it credentials for the project that has the server: holdfast accounts rotate`);
+      throw new CloudRefused('cloud-credentials-refused', `${cause} Give it credentials for the project that has the server: holdfast accounts rotate NAME`);
     }
     await requireOurs(secrets, server);
     await this.deleteUnrecordedAddress(cloud, order);

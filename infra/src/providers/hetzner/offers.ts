@@ -1,8 +1,6 @@
-import { CloudRefused, type CloudRegion, type CloudSize, type Price, type RegionOffer } from '@holdfast/domain';
+import { CloudRefused, HOURS_PER_MONTH, type CloudRegion, type CloudSize, type Price, type RegionOffer } from '@holdfast/domain';
 import type { AddressPrices, LocalPrice } from './api-types.js';
 import type { HetznerApi } from './hetzner-api.js';
-
-const HOURS_PER_MONTH = 730;
 
 export const readRegions = async (api: HetznerApi): Promise<CloudRegion[]> =>
   (await api.list('location')).map(({ name, city, country, network_zone }) => ({ id: name, title: `${city}, ${country}`, network: network_zone }));

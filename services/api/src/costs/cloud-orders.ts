@@ -88,9 +88,11 @@ export class CloudOrders {
     const offer = await this.offerIn(accountId, input.region);
     const nodes = chosen(offer, { ...input, model: source?.provider === provider ? usualMachineOf(source) : undefined, needs: needsOfRestore(scope) });
     if (!topologyOf(input).hasEndpoint) return { accountId, ...nodes };
-    if (endpointOnNodesFor(input) !== undefined) return { accountId, ...nodes, floatingAddress: floatingAddressIn(offer) };
+    // An endpoint with a machine of its own needs the address's price when it moves onto the nodes.
+    const order = { accountId, ...nodes, floatingAddress: floatingAddressIn(offer) };
+    if (endpointOnNodesFor(input) !== undefined) return order;
     const endpoint = chosen(offer, {});
-    return { accountId, ...nodes, endpointMachine: endpoint.machine, warnings: [...new Set([...nodes.warnings, ...endpoint.warnings])] };
+    return { ...order, endpointMachine: endpoint.machine, warnings: [...new Set([...nodes.warnings, ...endpoint.warnings])] };
   }
 
   private async forAddition(cluster: OnCloud, asked: Asked): Promise<CloudOrder | undefined> {
@@ -134,7 +136,7 @@ export class CloudOrders {
     const found = own.find(({ id, name }) => (account === undefined ? own.length === 1 || id === inheritedId : [id, name].includes(account.toLowerCase())));
     if (found !== undefined) return found;
     const refusal = (code: string, has: string): Problem => invalid({ field: 'account', code, detail: `Project ${project} has ${has}` });
-    if (own.length === 0) throw refusal('no-cloud-account', `no account at ${provider}. Add one with ./holdfast accounts add.`);
+    if (own.length === 0) throw refusal('no-cloud-account', `no account at ${provider}. Add one with ./holdfast accounts add NAME --provider ${provider}.`);
     const names = own.map(({ name }) => name).join(', ');
     if (account === undefined) throw refusal('account-required', `several accounts at ${provider}: ${names}. Choose one with --account.`);
     throw refusal('unknown-cloud-account', `no account ${account} at ${provider}. It has: ${names}.`);

@@ -22,6 +22,7 @@ export interface Report {
 const publishable = (message: string): string =>
   message
     .replaceAll(/\b[a-z][a-z0-9+]*:\/\/\S+/gi, '[url]')
+    .replaceAll(/\barn:aws\S+/g, '[arn]')
     .replaceAll(/\b\d{1,3}(?:\.\d{1,3}){3}\b|(?<=ip:)\d+(?:-\d+){3}/g, '[address]')
     .replaceAll(/[0-9a-f]*:[0-9a-f:]*[0-9a-f]/gi, (word) => (isIP(word) === 0 ? word : '[address]'))
     .replaceAll(/\s+/g, ' ')

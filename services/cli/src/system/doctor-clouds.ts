@@ -62,6 +62,6 @@ const judge = (account: string, { kind, id, name, region, standing }: Resource):
   return {
     verdict: isBilled ? 'bad' : 'note',
     found: `no cluster knows the ${which}${isBilled ? ', which is billed' : ''}${kind === 'server' ? ' and may hold a live database' : ''}`,
-    advice: `If it is not needed: ./holdfast accounts delete-resource ${account} ${kind} ${id}`,
+    advice: `If it is not needed${kind === 'server' ? ', power it off at the cloud, then' : ''}: ./holdfast accounts delete-resource ${account} ${kind} ${id}`,
   };
 };

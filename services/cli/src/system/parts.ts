@@ -13,13 +13,14 @@ import { destroyMachines, giveHostsBack, stopMachines } from '../stack/machines.
 import { PART_NAMES, readFrom, tailLog, type PartStatus } from '../stack/part.js';
 import { hasLostSupervisor, isService, isShutdown } from '../stack/service.js';
 import { Stack, withoutPassword } from '../stack/stack.js';
+import { refuseWhileBilled } from './cloud-holdings.js';
 import { isOwnTokenFile } from './token-file.js';
 
 export const downCommand: Leaf<{ clusters?: boolean }> = {
   usage: 'down',
   summary: 'Stop Holdfast; clusters keep running unless --clusters is given',
   examples: ['./holdfast down', './holdfast down --clusters'],
-  options: [new Option('--clusters', 'also stop the clusters’ machines; `up` starts them again, with their data')],
+  options: [new Option('--clusters', 'also stop the clusters’ machines, except over SSH and on clouds; `up` starts them again, with their data')],
   run: async (context, _args, options) => {
     const stack = new Stack(context.env, context.repository, context.say);
     if (options.clusters === true) refuseWhileRecovering(stack.places.home);
@@ -39,11 +40,12 @@ export const downCommand: Leaf<{ clusters?: boolean }> = {
 /** What the parts keep in the home. Only these are removed, so that a home that holds other things keeps them. */
 const STATE = ['event-store', 'temporal', 'keys', 'authorities', 'log', 'run', 'local', 'backups', 'repositories', 'admin-token', 'worker-host', 'installation', 'backup-schedule.json', 'audit'];
 
-export const resetCommand: Leaf<object> = {
+export const resetCommand: Leaf<{ leaveClouds?: boolean }> = {
   usage: 'reset',
   summary: 'Stop everything and remove all state, clusters and their data included; installed programs are kept',
   examples: ['./holdfast reset --yes'],
-  run: async (context) => {
+  options: [new Option('--leave-clouds', 'reset although clusters have cloud machines, which stay and are billed')],
+  run: async (context, _args, { leaveClouds = false }) => {
     const stack = new Stack(context.env, context.repository, context.say);
     const { home, configuration } = stack.places;
     refuseWhileRecovering(home);
@@ -56,7 +58,7 @@ export const resetCommand: Leaf<object> = {
     leaveCurrentContext(context);
     const isOwn = ownerOfHome(home) === undefined;
     const tokenFiles = isOwnTokenFile(configuration) ? [configuration.tokenFile] : [];
-    const hosts = await (isOwn ? giveBack : giveBackAsOwner)(context, stack);
+    const hosts = await (isOwn ? giveBack : giveBackAsOwner)(context, stack, leaveClouds);
     if (isOwn) await stack.stop();
     const machines = await destroyMachines(stack.places);
     const removed = [...STATE.map((name) => join(home, name)), configuration.machinesDirectory, ...tokenFiles]
@@ -79,7 +81,7 @@ const leaveCurrentContext = (context: CliContext): void => {
 };
 
 /** For root in another user's home. Only root can stop the service, so that comes first; the event store is then started again without it. */
-const giveBackAsOwner = async (context: CliContext, stack: Stack): Promise<number> => {
+const giveBackAsOwner = async (context: CliContext, stack: Stack, leavesClouds: boolean): Promise<number> => {
   const { home, configuration } = stack.places;
   const store = stack.part('event-store');
   const wasRunning = (await store?.status())?.state === 'running';
@@ -88,14 +90,15 @@ const giveBackAsOwner = async (context: CliContext, stack: Stack): Promise<numbe
   becomeOwnerOfHome(stack.places);
   try {
     if (wasRunning) await store?.start();
-    return await giveBack(context, stack);
+    return await giveBack(context, stack, leavesClouds);
   } finally {
     await store?.stop();
   }
 };
 
 /** Releases the SSH hosts while the facts and keys still exist, and returns how many were released. Stops the worker first, so that it claims no more. */
-const giveBack = async (context: CliContext, stack: Stack): Promise<number> => {
+const giveBack = async (context: CliContext, stack: Stack, leavesClouds: boolean): Promise<number> => {
+  if (!leavesClouds) await refuseWhileBilled(context, stack);
   const store = (await stack.status()).find(({ name }) => name === 'event-store');
   if (store?.state !== 'running' && store?.state !== 'elsewhere') {
     context.say('SSH hosts were not released, because the event store is not running. To release them: ./holdfast up, then reset again.');
