@@ -144,7 +144,10 @@ describe('a cluster on a cloud', () => {
     offer = undefined;
     for (const kind of ['fail-over-cluster', 'replace-endpoint']) expectChange(await plan(kind), 0);
     expectChange(await plan('remove-node', { node: nodes[2]!.name }), -5);
-    expectChange(await plan('move-endpoint'), -5);
+    const conversion = await plan('move-endpoint');
+    expectChange(conversion, 3 - 5);
+    expect(conversion.body.plan.steps).toContainEqual(expect.objectContaining({ name: 'reserve-address' }));
+    expect(conversion.body.plan.warnings.join()).not.toMatch(/ports change|all nodes/);
     expectChange(await plan('delete-cluster', { noBackup: true }), -20);
     expect((await plan('stop-cluster')).body.plan.warnings.join()).toContain('still billed');
     expectProblem(await plan('add-node'), 503, 'cloud-unavailable');
@@ -162,9 +165,9 @@ describe('a cluster on a cloud', () => {
     ]);
   });
 
-  it('is restored and undeleted with its account, region and size', async () => {
+  it.each(['nodes', 'machine'])('is restored and undeleted with its account, region and size, and --endpoint %s', async (endpoint) => {
     accountNames.push('second');
-    const { clusterId } = await deploy({ account: 'second', size: 'medium', region: 'nbg1' });
+    const { clusterId } = await deploy({ account: 'second', size: 'medium', region: 'nbg1', endpoint });
     const at = new Date().toISOString();
     const parts = [{ objects: [], isIncremental: false, consistentAt: at, dataBytes: 25 * GIB, details: {} }];
     const shape = { version: '18', mode: 'primary-replica', nodes: 3, supportLevel: 1 };
@@ -172,7 +175,8 @@ describe('a cluster on a cloud', () => {
     await api.store.append(backupsStream(clusterId), 'any', [
       { id: randomUUID(), type: 'BackupTaken', schemaVersion: 1, data, meta: { actor: 'test', correlationId: 'test' } },
     ]);
-    const same = { plan: { machines: Array(3).fill({ accountId: 'a-second', size: 'medium', region: 'nbg1' }) } };
+    const nodes = Array<object>(3).fill({ accountId: 'a-second', size: 'medium', region: 'nbg1' });
+    const same = { plan: { machines: endpoint === 'nodes' ? nodes : [...nodes, { name: 'endpoint' }] } };
     expect((await plan('restore-backup', { name: 'copy', provider: 'hetzner' })).body).toMatchObject(same);
     expectProblem(await plan('restore-backup', { name: 'copy', size: 'small' }), 422, 'disk-too-small');
     expect((await plan('restore-backup', { name: 'copy', provider: 'local' })).body.plan).not.toHaveProperty('cost');

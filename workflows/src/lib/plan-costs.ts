@@ -26,7 +26,8 @@ export const withCosts = (plan: OperationPlan, cluster: ClusterShape, { cloudOrd
   const { cloud, cloudAccountId: accountId } = cluster;
   if (cloud === undefined || accountId === undefined) return plan;
   const { makes = [], destroys = [], makesEndpoint, destroysEndpoint, stillBilled } = summary;
-  const added = [...chargesOfNodes(makes), ...(makesCluster(plan.kind) ? chargesOfEndpoint(cluster) : [])];
+  const inPlaceOfMachine = destroysEndpoint ? chargesOfEndpoint({ ...cluster, endpointOnNodes: { isFromCloud: true } }) : [];
+  const added = [...chargesOfNodes(makes), ...(makesCluster(plan.kind) ? chargesOfEndpoint(cluster) : inPlaceOfMachine)];
   const removed = plan.kind === DELETION ? chargesOfCluster(cluster) : [...chargesOfNodes(destroys), ...(destroysEndpoint ? chargesOfEndpoint(cluster) : [])];
   const cost = costOf(cloud.machine.charges[0], added, removed);
   const machines = [...makes, ...(makesEndpoint ? [{ name: 'endpoint', cloud: cloud.endpointMachine }] : [])].flatMap(({ name, cloud: machine }) => {

@@ -73,6 +73,7 @@ export const clientsListNodes = ({ endpointOnNodes }: ClusterShape): boolean =>
 
 /** The endpoint of a cluster that is restored from `source`: on nodes if the source's is, but never with its address or name unless they are asked for. */
 export const endpointLike = (source: ClusterShape, asked: EndpointChoice, provider = source.provider): EndpointChoice => ({
+  ...(source.cloud?.endpointMachine && provider === source.provider && (asked.address ?? asked.dnsName) === undefined && { endpoint: 'machine' }),
   ...(source.endpointOnNodes !== undefined && provider === source.provider && { endpoint: 'nodes' }),
   ...canonicalEndpointChoice(asked),
 });

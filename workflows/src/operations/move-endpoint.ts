@@ -61,6 +61,7 @@ export const moveEndpoint = operation<typeof INPUT, Input>({
 
 const wantedOf = ({ cluster, input: { address, dnsName } }: Asked): EndpointOnNodes => ({
   ...cluster.endpointOnNodes,
+  ...(cluster.cloud && { isFromCloud: true }),
   ...(address !== undefined && { address }),
   ...(dnsName !== undefined && { dnsName }),
 });
@@ -214,6 +215,15 @@ const prepare = (given: RunbookGiven<Input>): void => {
     },
   });
   if (changesAddress(given)) checkAddress(given, nodes, String(onNodes.address));
+  if (onNodes.isFromCloud === true && onNodes.address === undefined) {
+    step('reserve-address', {
+      title: 'Reserve a floating address for clients.',
+      deadline: '1h',
+      isChained: false,
+      do: ({ machines }) => machines.reserveAddress(),
+      noUndo: 'It is kept for the next attempt, and billed until the cluster is deleted.',
+    });
+  }
   step('prepare-nodes', {
     title: 'Prepare every node to hold the endpoint and to grant leases.',
     nodes,
@@ -238,7 +248,7 @@ const prepare = (given: RunbookGiven<Input>): void => {
 
 const warningsOf = (asked: Asked, target: ClusterNode): string[] => {
   const { name, endpoint, nodes } = asked.cluster;
-  const endpointOnNodes = wantedOf(asked);
+  const endpointOnNodes = { ...(asked.cluster.cloud && { address: 'a new floating address' }), ...wantedOf(asked) };
   const isNew = isConversion(asked) ? !keepsAddress(asked) : changesAddress(asked);
   const hasNewPorts = isConversion(asked) ? endpointOnNodes.address === undefined : asked.cluster.endpointOnNodes?.address === undefined;
   const closed = `The endpoint at ${endpoint?.address} is closed${hasNewPorts ? ', and the ports change' : ''}.`;
