@@ -1,5 +1,6 @@
 import { allTold, CloudRefused, CloudUnavailable, type Told } from '@holdfast/domain';
 import type { CloudActivities, StepContext } from '@holdfast/workflows/contracts';
+import { Context } from '@temporalio/activity';
 import type { Certifier } from './lib/certifier.js';
 import { updateAddresses } from './lib/changed-addresses.js';
 import { memberOf, type ClusterAccess } from './lib/cluster-access.js';
@@ -20,7 +21,9 @@ export class CloudActivitiesOnProviders implements CloudActivities {
 
   async reserveAddress(context: StepContext): Promise<void> {
     const { cluster, provider } = await this.clusters.open(context);
-    const address = await provider.reserveAddress?.(cluster.id);
+    const order = provider.reserveAddress?.(cluster.id);
+    // A failover must not wait for the cloud. The provider keeps an address that arrives late.
+    const address = await (cluster.status === 'running' ? Promise.race([order, Context.current().cancelled]) : order);
     if (address === undefined) throw new ConditionNotMet('address-not-supported', `Provider ${provider.name} has no floating addresses.`, undefined, true);
     await this.clusters.ledger.record(context, [{ type: 'EndpointChosen', data: { clusterId: cluster.id, onNodes: { ...cluster.endpointOnNodes, address } } }]);
   }

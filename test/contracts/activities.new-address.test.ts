@@ -54,6 +54,14 @@ describe('a new public address', () => {
     expect(await recorded()).toEqual(['MachineAddressChanged', 'NodeCertified']);
   });
 
+  it('is recorded for several machines at once', async () => {
+    const { scene, provider, update, cluster } = await moved();
+    await scene.write([{ type: 'MachineAddressChanged', data: { clusterId: scene.clusterId, machineId: scene.id(3), ...at('127.1.0.3') } }]);
+    Object.assign(provider, { list: async () => [2, 3].map((ordinal) => ({ machineId: scene.id(ordinal), ...at(`127.2.0.${ordinal}`) })) });
+    await update();
+    expect((await cluster()).nodes.map(({ address }) => address)).toEqual(['127.1.0.1', NEW, '127.2.0.3']);
+  });
+
   it('makes the firewalls outdated', async () => {
     const { scene, update, cluster } = await moved();
     await scene.write([{ type: 'AllowlistChanged', data: { clusterId: scene.clusterId, allowlist: ['192.0.2.0/24'] } }]);

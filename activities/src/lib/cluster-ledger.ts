@@ -115,6 +115,7 @@ const isFromStep = (fact: ClusterFact, { operationId, step }: StepContext): bool
 /** What a fact is about: a node, the endpoint, or the cluster itself. */
 const subjectOf = (event: Pick<ClusterEvent, 'type' | 'data'>): string => {
   if ('nodeId' in event.data) return event.data.nodeId;
+  if (event.type === 'MachineAddressChanged' && 'machineId' in event.data) return `address of ${event.data.machineId}`;
   // Otherwise a retry of the switch would record its cut-over again.
   if (event.type === 'MigrationLeftClosed' || event.type === 'MigrationOpened') return 'opening';
   return event.type.startsWith('Endpoint') ? 'endpoint' : 'cluster';
