@@ -6,6 +6,7 @@ const TEST_FILE = '\\.(test|test-support)\\.ts$';
 const OUTSIDE = '^(?!(domain|workflows|activities|infra|engines|services|test)/)';
 /** An adapter is a folder of infra/src, or of a family: providers/local. Used with $1 on the other side. */
 const ADAPTER = '^infra/src/((?:providers|endpoints|backups)/[^/]+|[^/]+)/';
+const CLOUD_DRIVER = '^infra/src/(providers/(?:hetzner|digitalocean|aws))/';
 /** What adapters share. */
 const SHARED_INFRA = ['waiting', 'machine-files', 'node-jobs', 'event-store-support', 'toolchain', 'configuration', 'digest', 'migrations', 'networks', 'processes', 'read-models', 'providers/debian'];
 /** Generated from the API's description; the command line and the dashboard share it. */
@@ -115,7 +116,7 @@ module.exports = {
       comment: 'The API and the command line read the same files as the workflow: an operation imports domain, what declares and reads it, and nothing that runs it.',
       severity: 'error',
       from: { path: '^workflows/src/operations/', pathNot: TEST_FILE },
-      to: { pathNot: '^(domain/|engines/src/specs\\.ts|workflows/src/(operations/|contracts/(?!operation-start|index)|lib/(operation|plan-operation|node-names|run-rules|slot-warnings|timeouts|before-version-0.2)\\.ts))' },
+      to: { pathNot: '^(domain/|engines/src/specs\\.ts|workflows/src/(operations/|contracts/(?!operation-start|index)|lib/(cloud-pace|operation|plan-operation|node-names|run-rules|slot-warnings|timeouts|before-version-0.2)\\.ts))' },
     },
     {
       name: 'infra-knows-only-domain',
@@ -128,8 +129,22 @@ module.exports = {
       name: 'adapters-apart',
       comment: 'Adapters do not know each other, so that each can be exchanged; they share only the folders of SHARED_INFRA. `storage` chooses between the event stores, `cloud-accounts` between the clouds.',
       severity: 'error',
-      from: { path: ADAPTER, pathNot: '^infra/src/(storage/|cloud-accounts/index\\.ts)' },
+      from: { path: ADAPTER, pathNot: ['^infra/src/(storage/|cloud-accounts/index\\.ts|providers/cloud/)', CLOUD_DRIVER] },
       to: { path: '^infra/src/', pathNot: [`^infra/src/$1/`, `^infra/src/(${SHARED_INFRA.join('|')})/`] },
+    },
+    {
+      name: 'cloud-drivers-apart',
+      comment: 'A cloud’s driver shares only the sending of requests.',
+      severity: 'error',
+      from: { path: CLOUD_DRIVER },
+      to: { path: '^infra/src/', pathNot: ['^infra/src/$1/', '^infra/src/providers/cloud/(abandoning|cloud-access|reading|request-budget|rest-client)\\.ts'] },
+    },
+    {
+      name: 'cloud-provider-knows-no-driver',
+      comment: 'It reaches its machines as hosts over SSH, and gets its driver through a port.',
+      severity: 'error',
+      from: { path: '^infra/src/providers/cloud/' },
+      to: { path: '^infra/src/', pathNot: `^infra/src/(providers/cloud|providers/ssh|hosts|${SHARED_INFRA.join('|')})/` },
     },
     {
       name: 'services-apart',

@@ -90,6 +90,8 @@ const OFFENCES: readonly (readonly [rule: string, what: string, file: string, co
   ['engines-apart', 'one family in another', 'engines/src/mysql/o2.ts', "export { p } from '../postgresql/index.js';"],
   ['activities-apart', 'an activity file in another', 'activities/src/o8.activities.ts', "export { spec } from './node.activities.js';"],
   ['adapters-apart', 'a provider in another provider', 'infra/src/providers/docker/o2.ts', "import { own } from '../local/own.js'; export const o = own;"],
+  ['cloud-drivers-apart', 'a provider in a driver', 'infra/src/providers/aws/o.ts', "export { own } from '../local/own.js';"],
+  ['cloud-provider-knows-no-driver', 'another provider in it', 'infra/src/providers/cloud/o.ts', "export { own } from '../local/own.js';"],
   ['adapters-apart', 'an adapter in what adapters share', 'infra/src/toolchain/o3.ts', "import { l } from '../providers/local/index.js'; export const o = l;"],
   ['services-apart', 'a service in another service', 'services/worker/src/o2.ts', "import { s } from '../../api/src/index.js'; export const o = s;"],
   ['dashboard-knows-only-the-api', 'domain in the dashboard', 'services/dashboard/src/o1.ts', "import type { Cluster } from '@holdfast/domain'; export type O = Cluster;"],

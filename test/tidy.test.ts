@@ -14,6 +14,8 @@ const functionLinesMax = (key: string): number => (key.startsWith('workflows/src
 
 /** A deployment makes its cluster, and a deletion shows as `deleting`. Nothing else may know an operation by its name. */
 const KNOWS_OPERATIONS: readonly string[] = ['domain/src/cluster/operation.decide.ts', 'domain/src/cluster/cluster.state.ts', 'domain/src/cluster/settings.decide.ts'];
+/** A client of the API, whose routes are named like operations. */
+const CALLS_ROUTES = 'services/cli/src/selftest/checks.ts';
 
 /** What was longer when the rule came, with its length then. Entries may be lowered and taken out, never added or raised. */
 const RATCHET = JSON.parse(readFileSync(join(repository, 'test/tidy/ratchet.json'), 'utf8')) as {
@@ -48,7 +50,7 @@ describe('an operation', () => {
   });
   it.each(names)('%s is nothing more: no other layer knows its name', (name) => {
     const known = typescript.filter(({ path, text }) => production.some((file) => file.path === path) && !path.startsWith('workflows/src/') && new RegExp(`['"\`/]${name}['"\`]`).test(text));
-    expect(known.map(({ path }) => path).filter((path) => !KNOWS_OPERATIONS.includes(path))).toEqual([]);
+    expect(known.map(({ path }) => path).filter((path) => !KNOWS_OPERATIONS.includes(path) && path !== CALLS_ROUTES)).toEqual([]);
   });
   it('has a section only where it exists', () => {
     expect(sections.filter((section) => !names.includes(section))).toEqual([]);

@@ -3,7 +3,7 @@ import { afterAll, afterEach, beforeAll, describe, expect, it } from '@jest/glob
 import { once } from 'node:events';
 import { connect } from 'node:net';
 import { setTimeout as delay } from 'node:timers/promises';
-import { grantorOf, holderOf, replicasOf, servingPrimaryOf, type ClusterNode, type Cost, type ExistingCluster } from '@holdfast/domain';
+import { grantorOf, holderOf, holdingsStream, replicasOf, servingPrimaryOf, type ClusterNode, type Cost, type ExistingCluster } from '@holdfast/domain';
 import { provenBackups } from '../support/backups.js';
 import { holdsSoon } from '../support/holds-soon.js';
 import { queryOnce } from '../support/pooled-clients.js';
@@ -181,6 +181,9 @@ const losses = (scene: CloudScene, step: Step): void => {
 
   step('is deployed on three machines', async () => {
     await scene.succeeded(await scene.stack.api.accepted('POST', '/clusters', scene.deployment({ replication: 'sync' })));
+    // Side by side: all three are ordered before the first answers.
+    const types = (await scene.stack.store.readStream(holdingsStream((await scene.whole()).id))).map(({ type }) => type);
+    expect(types.slice(0, types.indexOf('CloudMachineReached')).filter((type) => type === 'CloudServerRequested')).toHaveLength(3);
     await scene.send('PUT', `/clusters/${NAME}/settings`, { failoversPerHour: 10 });
     await expectAccountHas(scene, await scene.whole());
   });

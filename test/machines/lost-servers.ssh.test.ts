@@ -25,7 +25,7 @@ describe('three synchronous nodes on three servers, with a pool and an allowlist
       }),
     });
     await operation('/enable-pool');
-    await hosts.stack.api.request('PUT', `/clusters/${hosts.name}/settings`, { failoversPerHour: 20 });
+    await hosts.stack.api.request('PUT', `/clusters/${hosts.name}/settings`, { failoversPerHour: 10 });
     await expectWhole();
   }, 900_000);
   afterEach(stopWriters);

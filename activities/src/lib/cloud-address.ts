@@ -1,6 +1,6 @@
 // A cloud moves the floating address by a call that may be slow or fail. The watcher finishes what is left here: see AddressWatch in the worker.
 import { setTimeout as delay } from 'node:timers/promises';
-import { CloudRefused, CloudUnavailable, FAILOVER, holderOf } from '@holdfast/domain';
+import { CloudRefused, CloudUnavailable, ENDPOINT_REPLACEMENT, FAILOVER, holderOf } from '@holdfast/domain';
 import type { StepContext } from '@holdfast/workflows/contracts';
 import { Context } from '@temporalio/activity';
 import { endpointIdOf, endpointMachine, type ClusterAccess, type OpenCluster } from './cluster-access.js';
@@ -14,7 +14,7 @@ const LOOK_EVERY_MS = 500;
 export const hasCloudAddress = ({ cluster, provider }: OpenCluster): boolean => cluster.endpoint?.isMoving === true && provider.reserveAddress !== undefined;
 
 /** Whether the operation answers a loss, and so must end although the address has not arrived. */
-export const isRecovering = ({ cluster }: OpenCluster): boolean => [FAILOVER, 'replace-endpoint'].includes(cluster.busyWith?.kind ?? '');
+export const isRecovering = ({ cluster }: OpenCluster): boolean => [FAILOVER, ENDPOINT_REPLACEMENT].includes(cluster.busyWith?.kind ?? '');
 
 const hold = async (open: OpenCluster): Promise<void> => {
   const machine = await endpointMachine(open);
@@ -24,7 +24,7 @@ const hold = async (open: OpenCluster): Promise<void> => {
 /** Starts the move to the holder, and does not wait for it. */
 export const sendAddress = (open: OpenCluster): void => {
   const { log } = Context.current();
-  hold(open).catch((error: unknown) => log.warn('The floating address was not moved. The watcher will retry.', { problem: presentable(String(error)) }));
+  hold(open).catch((error: unknown) => void log.warn('The floating address was not moved. The watcher will retry.', { problem: presentable(String(error)) }));
 };
 
 export interface AddressDelay {

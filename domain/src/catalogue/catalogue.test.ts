@@ -79,8 +79,8 @@ describe('the catalogue', () => {
   it('names a size after what it holds', () => {
     for (const plan of PLANS) expect(plan.id).toMatch(new RegExp(`-${plan.cpuCount}C-${plan.memoryBytes / 1024 ** 3}G$`));
   });
-  it('says honestly where machines can be had', () => {
-    expect(PROVIDERS.filter((provider) => provider.notDeployable === undefined).map((provider) => provider.id)).toContain('local');
+  it('says that the clouds are a preview', () => {
+    expect(PROVIDERS.filter((provider) => provider.untested?.includes('preview')).map((provider) => provider.id)).toEqual(['hetzner', 'digitalocean', 'aws']);
   });
   it('knows parameters that nobody may set, and lets everybody go back to its values', () => {
     expect(traitsOf('postgresql').parameters.whyClosed('fsync', 'off')).toBe("fsync is managed by Holdfast and cannot be changed.");

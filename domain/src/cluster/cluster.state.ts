@@ -362,6 +362,7 @@ export type ClusterStatusWord = (typeof CLUSTER_STATUS_WORDS)[number];
 
 /** Operations that the watcher begins by itself. */
 export const FAILOVER = 'fail-over-cluster';
+export const ENDPOINT_REPLACEMENT = 'replace-endpoint';
 export const REPAIR = 'repair-cluster';
 
 /** Operations that others have to make way for, or take into account. */

@@ -35,7 +35,7 @@ export const getProducts = ({ ServiceCode, Filters = [], MaxResults = PAGE_MAX, 
       PRODUCTS.map(([fields, ...rate]): Product => [{ ...fields, regionCode, usagetype: prefix + fields['usagetype'] }, ...rate]),
     )
     .filter(([fields]) => fields['servicecode'] === ServiceCode)
-    .filter(([fields]) => Filters.every(({ Type, Field, Value }) => (Type === 'ANY_OF' ? Value!.split(',') : [Value]).includes(fields[Field!]!)));
+    .filter(([fields]) => Filters.every(({ Type, Field, Value }) => (Type === 'ANY_OF' ? Value!.split(',') : [Value]).includes(fields[Field!])));
   const end = Number(NextToken) + Math.min(MaxResults, PAGE_MAX);
   const PriceList = found.slice(Number(NextToken), end).map(([{ productFamily, ...attributes }, unit, dollars]) => {
     const priceDimensions = { 'SKU.TERM.RATE': { unit, beginRange: '0', endRange: 'Inf', pricePerUnit: { USD: dollars.toFixed(10) } } };

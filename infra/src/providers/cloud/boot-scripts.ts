@@ -30,7 +30,7 @@ export const USE_HOST_KEY: string = `set -eu
 ${LOCKED}
 echo '${SSHD_SETTINGS}' > /etc/ssh/sshd_config.d/00-holdfast.new
 mv /etc/ssh/sshd_config.d/00-holdfast.new /etc/ssh/sshd_config.d/00-holdfast.conf
-rm -f /etc/ssh/ssh_host_*
+rm -f /etc/ssh/ssh_host_ed25519_key*
 sync -f ${HOST_KEY}
 systemctl restart ssh`;
 

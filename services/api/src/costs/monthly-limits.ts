@@ -10,18 +10,28 @@ import {
   reservationsAt,
   VersionConflict,
   type CloudChoice,
+  type Cluster,
   type Commitment,
   type EventStore,
   type ExistingCluster,
   type OperationAcceptedData,
+  type OperationContext,
+  type OperationPlan,
+  type OperationRequest,
 } from '@holdfast/domain';
 import { factOf, type RequestContext } from '../http/requests.js';
-import type { OperationPlanner, PlannedOperation } from '../operations/accept-operation.js';
 import { clustersIn } from '../operations/endpoint-checks.js';
 import { refused } from '../problems/problem.js';
 
 /** Each conflict means that another process has reserved, so only a flood of requests gets this far. */
 const ATTEMPTS_MAX = 25;
+
+interface PlannedOperation {
+  readonly cluster: Cluster;
+  readonly request: OperationRequest;
+  readonly context: OperationContext;
+  readonly plan: OperationPlan;
+}
 
 /** Undefined if no limit applies to the plan. */
 const wantedBy = ({ cluster, request, context, plan: { cost } }: PlannedOperation): Commitment | undefined => {
@@ -46,7 +56,7 @@ const committedBy = async (store: EventStore, cluster: ExistingCluster): Promise
 };
 
 /** Throws a Problem if the plan would exceed its project's limit. Returns the version of the limits' stream, if a limit applies. */
-const checkMonthlyLimit = async (store: EventStore, project: string, planned: PlannedOperation): Promise<number | undefined> => {
+export const checkMonthlyLimit = async (store: EventStore, project: string, planned: PlannedOperation): Promise<number | undefined> => {
   const wanted = wantedBy(planned);
   const known = wanted && (await store.readState(costsStream(project), COSTS_FOLD));
   if (wanted === undefined || known === undefined || Object.keys(known.state.limits).length === 0) return undefined;
@@ -88,13 +98,3 @@ export class CostReservations {
     await turn;
   }
 }
-
-/** Returns a planner that also refuses what would exceed a monthly limit. */
-export const withMonthlyLimit = (Planner: typeof OperationPlanner, store: EventStore): typeof OperationPlanner =>
-  class extends Planner {
-    override async plan(...order: Parameters<OperationPlanner['plan']>): Promise<PlannedOperation> {
-      const planned = await super.plan(...order);
-      await checkMonthlyLimit(store, order[2].project, planned);
-      return planned;
-    }
-  };

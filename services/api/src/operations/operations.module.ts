@@ -16,7 +16,7 @@ import { NodeGateway } from '../nodes/node-gateway.js';
 import { ClusterLocator } from '../clusters/cluster-locator.js';
 import { ClustersModule } from '../clusters/clusters.module.js';
 import { CloudOrders } from '../costs/cloud-orders.js';
-import { withMonthlyLimit } from '../costs/monthly-limits.js';
+import { withMonthlyLimit } from '../costs/limited-planner.js';
 import { waitFor } from '../facts/wait-for-position.js';
 import { Answers, Context, flag, listOf, pageFields, pageOf, reason, validated, type RequestContext } from '../http/requests.js';
 import { notFound } from '../problems/problem.js';
