@@ -81,6 +81,7 @@ const ROWS: Readonly<Record<string, readonly string[]>> = {
   Switchover: [`${mib(domain.PROMOTION_LAG_BYTES_MAX)} behind`, `up to ${seconds(haproxy.WAIT_MS)}`],
   'Automatic repair of a replica': [minutes(domain.FENCED_MS)],
   'Replacing a dedicated endpoint machine': [`${seconds(machines.RESTART_MS)} in Docker`, `${minutes(machines.HOST_RESTART_MS)} over SSH`],
+  'Powering off a lost primary on a cloud': [seconds(domain.POWER_OFF_MS)],
   'Replacing a lost member or shard replica': [minutes(domain.REPLACE_AFTER_MS), `${REPLACEMENTS_PER_DAY_MAX} attempts`, hours(reaper.GRACE_MS)],
   Maintenance: [`at most ${days(domain.MAINTENANCE_MS_MAX)}`],
   'Termination protection': [`${SETTINGS.terminationProtection ? 'on' : 'off'} (`],
@@ -160,6 +161,7 @@ const ROWS: Readonly<Record<string, readonly string[]>> = {
 
 /** Rows that describe a rule, or whose values have no constant of their own. */
 const UNCHECKED = [
+  'Monthly cost limit',
   'Endpoint',
   'Backup inspection',
   'WAL retained for a slot',
