@@ -237,5 +237,5 @@ describe('the files that are tested', () => {
 it('./holdfast test knows its parts', () => {
   const answer = spawnSync(process.execPath, [join(repository, 'scripts/test.mjs'), 'everything'], { encoding: 'utf8' });
   expect(answer.status).toBe(2);
-  expect(answer.stderr).toContain('There is no part or suite everything. Parts: check, unit, workflow, contract, machines, model, e2e, browser, chaos.');
+  expect(answer.stderr).toContain('There is no part or suite everything. Parts: check, unit, workflow, contract, machines, clouds, model, e2e, browser, chaos.');
 });

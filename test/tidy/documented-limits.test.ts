@@ -5,6 +5,7 @@ import { join } from 'node:path';
 import { expect, it } from '@jest/globals';
 import 'reflect-metadata';
 import * as domain from '@holdfast/domain';
+import { POWER_OFF_MS } from '../../domain/src/health/cloud-health.js';
 import { JSON_DEPTH_MAX } from '../../domain/src/grammar/json-depth.js';
 import * as machines from '../../activities/src/machine.activities.js';
 import * as keptData from '../../engines/src/kit/kept-data.js';
@@ -81,7 +82,7 @@ const ROWS: Readonly<Record<string, readonly string[]>> = {
   Switchover: [`${mib(domain.PROMOTION_LAG_BYTES_MAX)} behind`, `up to ${seconds(haproxy.WAIT_MS)}`],
   'Automatic repair of a replica': [minutes(domain.FENCED_MS)],
   'Replacing a dedicated endpoint machine': [`${seconds(machines.RESTART_MS)} in Docker`, `${minutes(machines.HOST_RESTART_MS)} over SSH`],
-  'Powering off a lost primary on a cloud': [seconds(domain.POWER_OFF_MS)],
+  'Powering off a lost primary on a cloud': [seconds(POWER_OFF_MS)],
   'Replacing a lost member or shard replica': [minutes(domain.REPLACE_AFTER_MS), `${REPLACEMENTS_PER_DAY_MAX} attempts`, hours(reaper.GRACE_MS)],
   Maintenance: [`at most ${days(domain.MAINTENANCE_MS_MAX)}`],
   'Termination protection': [`${SETTINGS.terminationProtection ? 'on' : 'off'} (`],
