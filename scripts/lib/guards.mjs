@@ -31,7 +31,7 @@ const UPGRADES = ['e2e/upgrade b7a1cc57', 'e2e/upgrade 738a419b'];
 const OPERATIONS = ['e2e/operations', 'e2e/add-node', 'e2e/restrict-access', 'e2e/resync-cluster'];
 const SHARDS = ['e2e/sharded-cluster', 'e2e/synchronous-shards', 'chaos/resharding', 'e2e/groups-and-shards valkey'];
 const GROUPS = ['e2e/multi-primary-cluster', 'e2e/groups-and-shards', 'e2e/five-members'];
-const CLOUD_LIVES = ['clouds/hetzner.cluster', 'clouds/*.cluster'];
+const CLOUD_LIVES = ['clouds/hetzner.cluster', 'clouds/*.cluster', 'clouds/*.cluster-*'];
 const CLOUD_ACCOUNTS = ['contract/cloud-accounts', 'clouds/costs', 'browser/cloud-accounts'];
 const ofCloud = (name) => [`clouds/${name}.driver`, `clouds/${name}.orders`, `clouds/${name}.*`];
 const POSTGRESQL_BACKUPS = ['contract/backups-postgresql*', 'contract/backup-inspection postgresql-*', 'contract/backups-node-faults', ...BACKUPS];

@@ -1,5 +1,5 @@
 import { createConnection, type Connection, type ConnectionOptions, type RowDataPacket } from 'mysql2/promise';
-import { LOGINS, type ClusterNode } from '@holdfast/domain';
+import { LOGINS, peerAddressOf, type ClusterNode } from '@holdfast/domain';
 import type { RowConnection } from '../../../services/cli/src/demo/write-gap.js';
 import { checksIn } from '../client-url.js';
 import { addressOf, WRITE_MS, type ServerAsker, type ServerSays, type ServerTarget } from './server-asker.js';
@@ -49,7 +49,7 @@ const roleOf = async (connection: Connection): Promise<ServerSays['role']> => {
 const feedsOf = async (connection: Connection, members: readonly ClusterNode[]): Promise<string[]> => {
   const rows = await rowsOf(connection, (await isMariadb(connection)) ? 'show slave hosts' : 'show replicas');
   return rows
-    .map(({ host, port }) => members.find((node) => node.address === host && node.port === Number(port))?.name ?? `${String(host)}:${String(port)}`)
+    .map(({ host, port }) => members.find((node) => peerAddressOf(node) === host && node.port === Number(port))?.name ?? `${String(host)}:${String(port)}`)
     .sort();
 };
 

@@ -1,5 +1,5 @@
 import { createClient, createCluster } from '@redis/client';
-import type { ClusterNode } from '@holdfast/domain';
+import { peerAddressOf, type ClusterNode } from '@holdfast/domain';
 import type { RowConnection } from '../../../services/cli/src/demo/write-gap.js';
 import { withChecks } from './redis-asker.js';
 import { addressOf, type ServerTarget } from './server-asker.js';
@@ -36,7 +36,7 @@ const linesOf = (text: string, members: readonly ClusterNode[]): Line[] =>
     .map((line) => {
       const [id = '', place = '', flags = '', primaryId = '', , , , , ...slots] = line.trim().split(' ');
       const address = place.split('@')[0] ?? '';
-      const name = members.find((node) => `${node.address}:${node.port}` === address)?.name ?? address;
+      const name = members.find((node) => `${peerAddressOf(node)}:${node.port}` === address)?.name ?? address;
       return { id, name: /fail|handshake|noaddr/.test(flags) ? `${name} failing` : name, flags: flags.split(','), primaryId, slots };
     });
 
