@@ -52,7 +52,7 @@ const mariadb = (): void => {
     await provenBackups(scene.stack, NAME, 1);
     const { name } = replicasOf(await readCluster(scene.stack, NAME))[0]!;
     await promote(name);
-    expect(servingPrimaryOf(await scene.whole()).name).toBe(name);
+    expect(servingPrimaryOf(await readCluster(scene.stack, NAME)).name).toBe(name);
   });
 
   it('exchanges the endpoint’s machine for a floating address', async () => {
