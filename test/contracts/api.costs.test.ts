@@ -233,7 +233,8 @@ describe('a monthly limit', () => {
     await limit(18);
     offer = offerWith({ publicAddressPrice: perMonth(2) });
     expectChange(await plan('add-node', { replace }), 0);
-    expectChange(await plan('add-node', { replace, region: 'nbg1' }), 1);
+    expectChange(await plan('add-node', { replace, size: 'small' }), 1);
+    expect((await plan('add-node', { replace, region: 'nbg1' })).body).toMatchObject({ code: 'monthly-limit-exceeded' });
   });
 });
 

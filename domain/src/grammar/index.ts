@@ -10,3 +10,4 @@ export * from './reading.js';
 export * from './s3-location.js';
 export * from './text-file.js';
 export * from './time.js';
+export * from './money.js';

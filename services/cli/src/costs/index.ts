@@ -1,4 +1,4 @@
-import { showMoney, showPrice } from '@holdfast/domain';
+import { showMoney, showPrice } from '@holdfast/domain/grammar';
 import { readNumber } from '@holdfast/domain/grammar';
 import type { Command } from 'commander';
 import type { components } from '../api/schema.generated.js';

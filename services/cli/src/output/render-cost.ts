@@ -1,4 +1,5 @@
-import { showMoney, showPrice, type Cost, type OperationPlan } from '@holdfast/domain';
+import type { Cost, OperationPlan } from '@holdfast/domain';
+import { showMoney, showPrice } from '@holdfast/domain/grammar';
 import type { NodeView } from '../client/holdfast-api.js';
 import { showBytes, type Column } from './format.js';
 
