@@ -24,7 +24,7 @@ const promote = async (name: string): Promise<void> => {
 
 const sharded = (): void => {
   it('leads a cluster client outside the cloud to every shard', async () => {
-    await deploy({ engine: 'redis', mode: 'sharded', shards: 3, replicasPerShard: 0 });
+    await deploy({ engine: 'redis', version: '7', mode: 'sharded', shards: 3, replicasPerShard: 0 });
     await expectBilled(scene, 3);
     const rows = await connectToShards(await scene.url(), 'spread');
     try {
