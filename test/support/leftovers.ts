@@ -16,8 +16,11 @@ export const processesNaming = (...texts: readonly string[]): string[] =>
     .flatMap((pid) => {
       const line = `${pid} ${unlessEnded(() => readFileSync(`/proc/${pid}/cmdline`, 'utf8')).replaceAll('\0', ' ')}`;
       const named = `${line} ${unlessEnded(() => readlinkSync(`/proc/${pid}/cwd`))}`;
-      return texts.every((text) => named.includes(text)) ? [line] : [];
+      return texts.every((text) => names(named, text)) ? [line] : [];
     });
+
+/** The id of node 10 begins with that of node 1. */
+const names = (text: string, id: string): boolean => (/-n\d+$/.test(id) ? new RegExp(`${id}(?!\\d)`).test(text) : text.includes(id));
 
 const unlessEnded = (read: () => string): string => {
   try {
@@ -31,7 +34,7 @@ const filesNaming = (folder: string, text: string): string[] => {
   if (!existsSync(folder)) return [];
   return readdirSync(folder, { withFileTypes: true }).flatMap((entry) => {
     const path = join(folder, entry.name);
-    if (entry.name.includes(text)) return [path];
+    if (names(entry.name, text)) return [path];
     return entry.isDirectory() ? filesNaming(path, text) : [];
   });
 };
