@@ -35,8 +35,6 @@ it('grows its disks without a restart, survives a sold-out size, changes its typ
   await scene.operate('POST', '/resize', { disk: '9TB' });
   expect(scene.cloud.calls.filter(({ name }) => name === 'ModifyVolume')).toHaveLength(2);
   expect(await queryOnce(url, 'select pg_postmaster_start_time()')).toEqual(started);
-  await run(scene.stack, `clusters auto-grow ${NAME} 10TB`);
-  expect(await run(scene.stack, `clusters show ${NAME}`)).toContain('up to 10240 GiB');
 
   await underWrites(scene, async () => {
     scene.cloud.faults.withoutCapacity = [largerSize];
@@ -52,4 +50,15 @@ it('grows its disks without a restart, survives a sold-out size, changes its typ
     await expectSizes(size, 8);
   });
   await scene.whole();
+});
+
+it('grows its disks by itself when one fills up, as far as the limit', async () => {
+  await run(scene.stack, `clusters auto-grow ${NAME} 10TB`);
+  expect(await run(scene.stack, `clusters show ${NAME}`)).toContain('up to 10240 GiB');
+  // No container has a disk of that size, so df stands in for one that is 90 % full.
+  const df = `#!/bin/sh\n[ "$2" = --output=size,avail ] || exec /usr/bin/df "$@"\necho ${8 * 2 ** 40} ${800 * 2 ** 30}`;
+  const [node] = (await readCluster(scene.stack, NAME)).nodes;
+  await scene.cloud.containers.inside(String(node?.address), 'sh', '-c', 'echo "$1" > "$0"; chmod 755 "$0"', '/usr/local/bin/df', df);
+  await scene.settled('the disks have grown', ({ nodes }) => nodes.every(({ cloud }) => Number(cloud?.diskBytes) > 8 * 2 ** 40));
+  await expectSizes(scene.cloud.front.example.size, 10);
 });
