@@ -171,7 +171,7 @@ describe('a cluster', () => {
     expect((await api.get('/clusters/configured')).body.parameters).toEqual({ work_mem: '8MB' });
     const { steps, input } = (await api.get(`/operations/${step.operationId}`)).body;
     expect(input).toEqual({ set: { work_mem: '8MB' }, unset: ['jit'] });
-    expect(steps.map((each: { name: string; notice?: string }) => [each.name, each.notice])).toEqual([['preflight', undefined], ['configure', notice], ['publish', undefined], ['restart-replicas', undefined]]);
+    expect(steps.map((each: { name: string; notice?: string }) => [each.name, each.notice])).toEqual([['preflight', undefined], ['configure', notice], ['publish', undefined]]);
     expectProblem(await api.post('/clusters/configured/configure', { set: { max_connections: '1' } }), 422, 'parameter-refused');
     expectProblem(await api.post('/clusters/configured/configure', { set: { work_mem: 8 } }), 400, 'malformed-request');
   });

@@ -62,6 +62,20 @@ describe('PostgreSQL', () => {
   );
 
   it(
+    'puts a value in force on every node with one switchover',
+    async () => {
+      const [replica] = replicasOf(await readCluster(stack, NAME));
+      await configure('--set max_locks_per_transaction=512 --switchover');
+      expect(await setting('max_locks_per_transaction')).toEqual(['512', '512']);
+      // With nothing pending, it does not switch back.
+      await configure('--switchover');
+      expect((await readCluster(stack, NAME)).nodes.find(({ role }) => role === 'primary')?.id).toBe(replica?.id);
+      await serversSayWhatFactsSay(stack, NAME);
+    },
+    LIMIT_MS,
+  );
+
+  it(
     'restarts the primary on request, and has raised and lowered values in force after an undeletion',
     async () => {
       const expectInForce = async (): Promise<void> => {

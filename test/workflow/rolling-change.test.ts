@@ -39,9 +39,10 @@ it(
 it(
   'configure-cluster does not restart the primary after a replica has not come back',
   async () => {
-    const behaviour = failing(({ text }) => text.startsWith('restartReplica'), 'node-not-back');
+    const behaviour = failing(({ text }) => text.startsWith('bringBackNode'), 'node-not-back');
     const world = await harness.run(requestFor('configure-cluster', {}, { restart: true }), { behaviour });
-    expect([world.end?.type, begun(world).at(-1)]).toEqual(['OperationFailed', 'restart-replicas']);
+    expect([world.end?.type, begun(world).at(-1)]).toEqual(['OperationFailed', 'finish-rolling']);
+    expect(world.calls.map(({ text }) => text).filter((text) => text.startsWith('takeOutNode'))).toEqual(['takeOutNode(n2)']);
   },
   TIMEOUT_MS,
 );

@@ -1,12 +1,16 @@
 import {
   LOGINS, loweredLimits, parameterNameOf, readParameter, replicasOf, servingPrimaryOf, topologyOf, whyParametersConflict, type ClusterShape, type Configured,
-  dataAtRiskOfParameters, whyParametersDoNotFit, type Fault, type ServerParameters,
+  dataAtRiskOfParameters, whyParametersDoNotFit, writerOf, type Fault, type Refusal, type ServerParameters,
 } from '@holdfast/domain';
 import { specOf, traitsOf } from '@holdfast/engines/specs';
-import { operation, type InputOf, type RunbookGiven, type RunbookSummary, type StepResult } from '../lib/operation.js';
-import { invalid } from '../lib/plan-operation.js';
-import { restartReplicas, restartsOf, type Restarts } from './restart-steps.js';
-import { checkNodes, oneAtATime, restartPrimary } from './rolling-steps.js';
+import { operation, type InputOf, type RunbookGiven, type RunbookSummary, type StepResult, type StepTools } from '../lib/operation.js';
+import { conflict, invalid } from '../lib/plan-operation.js';
+import { restartInPlace, restartWithSwitchover, type Restarting } from './configure-cluster.restarts.js';
+import { successorOf } from './drain-node.js';
+import { PROMOTION_INPUT } from './promote-node.js';
+import { restartsOf, type Restarts } from './restart-steps.js';
+import { refuseRolling } from './rolling-change.js';
+import { checkNodes } from './rolling-steps.js';
 import { RESTART_MS } from './rolling-summary.js';
 import { unfinishedRotation } from './rotate-credentials.js';
 
@@ -14,6 +18,8 @@ const INPUT = {
   set: { type: 'pairs', option: '--set <name=value>', description: 'Server parameters to set, using the engine’s own names.' },
   unset: { type: 'texts', option: '--unset <name>', description: 'Parameters to reset to Holdfast’s defaults.' },
   restart: { type: 'flag', description: 'PostgreSQL: also restart the primary if a parameter is pending a restart. Its clients are disconnected.' },
+  switchover: { type: 'flag', description: 'PostgreSQL: switch over to a restarted replica if a parameter is pending a restart on the primary.' },
+  ...PROMOTION_INPUT,
   resetPassword: { type: 'choice', of: ['application', 'administrator'], description: 'The login whose password to reset. Holdfast then shows the new one. `administrator` also needs the permission `credentials.administrator`.' },
 } as const;
 
@@ -30,6 +36,7 @@ export const configureCluster = operation({
   examples: [
     'shop --set work_mem=16MB --set max_connections=300 --wait',
     'shop --unset work_mem --plan-only',
+    'shop --set shared_buffers=2GB --switchover',
     'shop --restart',
     'shop --reset-password application',
     'shop',
@@ -39,14 +46,15 @@ export const configureCluster = operation({
   refuse: ({ cluster, input }) => {
     const [fault] = faultsOf(cluster, input);
     if (fault !== undefined) return invalid(fault);
-    return input.resetPassword === undefined ? undefined : unfinishedRotation(cluster, input.resetPassword);
+    const refused = input.switchover === true ? refuseSwitchover(cluster, input) : undefined;
+    return refused ?? (input.resetPassword === undefined ? undefined : unfinishedRotation(cluster, input.resetPassword));
   },
   runbook: (given) => configure(given),
 });
 
 /** A cluster's state must not grow without end. */
 const PARAMETERS_MAX = 200;
-const NO_RESTART = 'No parameter of this engine needs a restart: leave out --restart.';
+const NO_RESTART = 'No parameter of this engine needs a restart: leave out';
 const NAME_RULE = 'names consist of letters, digits, dots, hyphens and underscores.';
 const NAME = /^[a-z][a-z0-9_.-]{0,99}$/;
 
@@ -73,10 +81,12 @@ const faultsOf = (cluster: ClusterShape, input: Input): Fault[] => {
     const read = readParameter(specOf(cluster.engine), cluster, name, value);
     return 'refusal' in read ? read.refusal : undefined;
   });
+  const flags = (['restart', 'switchover'] as const).filter((flag) => input[flag] === true);
   const count = Object.keys({ ...cluster.parameters, ...change }).length;
   const fault = (code: string, detail: string | undefined, field = 'set'): Fault[] => (detail === undefined ? [] : [{ field, code, detail }]);
   return [
-    ...fault('no-restart', input.restart === true && !hasRestarts(cluster) ? NO_RESTART : undefined, 'restart'),
+    ...flags.flatMap((flag) => fault('no-restart', hasRestarts(cluster) ? undefined : `${NO_RESTART} --${flag}.`, flag)),
+    ...fault('restart-and-switchover', flags.length > 1 ? 'Give either --restart or --switchover.' : undefined, 'switchover'),
     ...wrong.flatMap((name) => fault('invalid-parameter', `No parameter has the name ${JSON.stringify(name)}: ${NAME_RULE}`)),
     ...[...refused, whyParametersConflict(specOf(cluster.engine), cluster, change)].flatMap((why) => fault('parameter-refused', why)),
     ...fault('parameter-refused', whyParametersDoNotFit(specOf(cluster.engine), cluster, change)),
@@ -84,6 +94,16 @@ const faultsOf = (cluster: ClusterShape, input: Input): Fault[] => {
     ...unset.filter((name) => set.includes(name)).flatMap((name) => fault('set-and-unset', `${name} cannot be both set and unset.`, 'unset')),
     ...fault('too-many-parameters', count > PARAMETERS_MAX ? `At most ${PARAMETERS_MAX} parameters can be set.` : undefined),
   ];
+};
+
+const refuseSwitchover = (cluster: ClusterShape, input: Input): Refusal | undefined => {
+  const instead = 'Use --restart instead of --switchover.';
+  const lowered = loweredLimits(specOf(cluster.engine), cluster, changeOf(cluster, input)).join(' or ');
+  if (lowered !== '') return conflict('limit-lowered', `A switchover cannot lower ${lowered}, since no replica may be below its primary. ${instead}`);
+  if (writerOf(cluster) !== undefined) return conflict('migration-running', `A switchover would break the migration into ${cluster.name}. ${instead}`);
+  if (successorOf(cluster, servingPrimaryOf(cluster)) === undefined) return conflict('no-other-node', `No replica can take over. ${instead}`);
+  // As without the flag, the plan only warns if commits wait for a replica.
+  return refuseRolling({ cluster, input: { allowDowntime: true } }, { stops: 'server' });
 };
 
 /**
@@ -102,7 +122,8 @@ const configure = (given: RunbookGiven<Input>): RunbookSummary => {
   const primaryFirst = [...nodes].sort((one, other) => Number(other.role === 'primary') - Number(one.role === 'primary'));
   const mayRestartPrimary = hasRestarts(cluster) && (input.restart === true || loweredLimits(specOf(cluster.engine), cluster, change).length > 0);
 
-  checkNodes(given, 'preflight');
+  // A switchover has a preflight of its own.
+  checkNodes(given, input.switchover === true ? 'check-nodes' : 'preflight');
   const configured = step('configure', {
     title: names.length === 0 ? 'Reapply the recorded settings on every server.' : `Change ${names.join(', ')} on every server.`,
     nodes,
@@ -117,21 +138,18 @@ const configure = (given: RunbookGiven<Input>): RunbookSummary => {
       ? { noUndo: 'It only reapplies the recorded settings.' }
       : {
           undo: {
-            title: 'Restore the previous values.',
-            do: ({ engine, each }) => each(nodes, ({ id }) => engine.restoreParameters(id, former)),
+            title: `Restore the previous values${input.switchover === true ? ', unless the new ones are recorded' : ''}.`,
+            do: async ({ engine, each }) => (published.hasEnded ? KEPT : each(nodes, ({ id }) => engine.restoreParameters(id, former))),
             // The next run corrects any value that was not restored.
             skippable: true,
           },
         }),
   });
 
-  // Point of no return: from here on, nodes that join get the new values.
-  forwardStep('publish', {
-    title: 'Record the parameters, for nodes that join later.',
-    deadline: '1m',
-    do: ({ record }) => record({ type: 'ParametersChanged', parameters: change }),
-  });
-  const replicaWarnings = hasRestarts(cluster) ? raiseReplicas(given, names, configured) : [];
+  const published = publish(given, change, former);
+  const restarting = restartingOf(given, names, mayRestartPrimary, configured);
+  const switched = input.switchover === true ? restartWithSwitchover(given, restarting) : undefined;
+  if (switched === undefined && hasRestarts(cluster)) restartInPlace(given, restarting);
   if (resetPassword !== undefined) {
     forwardStep('reset-password', {
       title: `Give ${LOGINS[resetPassword].user} a new password.`,
@@ -144,16 +162,17 @@ const configure = (given: RunbookGiven<Input>): RunbookSummary => {
       },
     });
   }
-  if (mayRestartPrimary) restartPrimaryFirst(given, configured);
   return {
     nodesTouched: nodes,
     whenLate: 'undo',
     ...(mayRestartPrimary && { writePauseMs: RESTART_MS.server }),
+    ...(switched && { writePauseMs: switched.writePauseMs }),
     dataAtRisk:
       dataAtRiskOfParameters(specOf(cluster.engine), cluster, change) ??
+      switched?.dataAtRisk ??
       (mayRestartPrimary ? 'Nothing: servers are shut down cleanly.' : 'Nothing: the primary is not restarted.'),
     warnings: [
-      ...replicaWarnings,
+      ...(switched?.warnings ?? replicaWarnings(cluster, restarting)),
       ...(mayRestartPrimary ? [primaryWarning(given, change)] : []),
       ...(resetPassword === undefined ? [] : [`Clients that log in as ${LOGINS[resetPassword].user} are refused until they have the new password, which \`clusters connect\` shows.`]),
     ],
@@ -164,56 +183,44 @@ const configure = (given: RunbookGiven<Input>): RunbookSummary => {
 /** `restarts` is absent in the journal of an operation that an earlier release began. */
 type Found = StepResult<{ readonly restartNeeded: readonly string[]; readonly restarts?: Restarts }>;
 
-/** Lists the step that restarts replicas, and returns its warnings. A restart that an earlier change left pending waits for a request without changes. */
-const raiseReplicas = ({ cluster, input, forwardStep }: RunbookGiven<Input>, names: readonly string[], configured: Found): string[] => {
-  const replicas = replicasOf(cluster);
-  if (replicas.length === 0) return [];
-  const [primary, replicaIds] = [servingPrimaryOf(cluster), replicas.map(({ id }) => id)];
-  const isForAll = names.length === 0 || input.restart === true || loweredLimits(specOf(cluster.engine), cluster, changeOf(cluster, input)).length > 0;
-  forwardStep('restart-replicas', {
-    title: 'Restart the replicas one at a time, if a new value needs it.',
-    nodes: replicas,
-    deadline: '30m',
-    do: async (tools) => {
-      const { engine } = tools;
-      const { restartNeeded, restarts } = configured.result;
-      if (tools.patched('restarts-by-node')) {
-        const waiting = replicas.filter(({ id }) => (restarts?.[id]?.restartNeeded ?? restartNeeded).some((name) => isForAll || names.includes(name)));
-        await oneAtATime(tools, waiting, (replica) => restartReplicas(tools, primary, [replica]));
-      } else {
-        for (const id of restartNeeded.length === 0 ? [] : replicaIds) {
-          await engine.stopNode(id);
-          await engine.startNode(id);
-          await engine.verifyReplication(primary.id, [id]);
-        }
-      }
-      await engine.verifyReplication(primary.id, replicaIds);
-    },
-    skippable: 'by-watcher',
-    givesUp: 'operation',
+const KEPT = { notice: 'The new values stay, since servers may have restarted with them.' };
+
+/** From here on the new values stay, and nodes that join get them. It is the point of no return, unless a switchover follows. */
+const publish = ({ input, step, forwardStep }: RunbookGiven<Input>, change: ServerParameters, former: ServerParameters): StepResult<void> => {
+  const recording = ({ record }: StepTools, parameters = change): Promise<void> => record({ type: 'ParametersChanged', parameters });
+  const listed = { title: 'Record the parameters, for nodes that join later.', deadline: '1m', do: (tools: StepTools) => recording(tools) } as const;
+  if (input.switchover !== true) return forwardStep('publish', listed);
+  const published: StepResult<void> = step('publish', {
+    ...listed,
+    undo: { title: 'If interrupted, record the previous values.', do: async (tools) => (published.hasEnded ? undefined : recording(tools, former)) },
   });
-  if (!isForAll && !names.some((name) => traitsOf(cluster.engine).parameters.mayNeedRestart(name))) return [];
-  const commits = cluster.replication === 'sync' && replicas.length === 1 ? ', and commits pause briefly' : '';
-  return [`If a parameter needs it, replicas are restarted: their clients must reconnect${commits}.`];
+  return published;
 };
 
-const needsRestart = (input: Input, found: Restarts[string] | undefined): boolean =>
-  found !== undefined && (found.stillHigher !== undefined || (input.restart === true && found.restartNeeded.length > 0));
+/** A restart that an earlier change left pending waits for a request that has no changes, or that involves the primary. */
+const restartingOf = ({ cluster, input }: RunbookGiven<Input>, names: readonly string[], mayRestartPrimary: boolean, configured: Found): Restarting => {
+  const isForAll = names.length === 0 || mayRestartPrimary || input.switchover === true;
+  const mayRestart = hasRestarts(cluster) && (isForAll || names.some((name) => traitsOf(cluster.engine).parameters.mayNeedRestart(name)));
+  return {
+    nodes: cluster.nodes.filter(({ role }) => (role === 'primary' ? mayRestartPrimary : mayRestart)),
+    concerns: ({ id, role }) => {
+      const found = configured.result.restarts?.[id];
+      return role === 'primary' ? needsRestart(input, found) : (found ?? configured.result).restartNeeded.some((name) => isForAll || names.includes(name));
+    },
+    isAnyPending: () => configured.result.restartNeeded.length > 0,
+  };
+};
 
-/** A failover may come between any two of these steps: every node starts with the limits that its log needs, and what is left shows as a pending restart. */
-const restartPrimaryFirst = ({ cluster, input, forwardStep }: RunbookGiven<Input>, configured: Found): void => {
-  const [primary, replicas] = [servingPrimaryOf(cluster), replicasOf(cluster)];
-  const isNeeded = (): boolean => needsRestart(input, configured.result.restarts?.[primary.id]);
-  restartPrimary({ cluster, forwardStep }, isNeeded);
-  if (replicas.length === 0) return;
-  forwardStep('lower-replicas', {
-    title: 'Restart the replicas one at a time, if they were waiting for the primary to lower a limit.',
-    nodes: replicas,
-    deadline: '30m',
-    do: (tools) => oneAtATime(tools, isNeeded() ? replicas : [], (replica) => restartReplicas(tools, primary, [replica], 'after-primary')),
-    skippable: 'by-watcher',
-    givesUp: 'operation',
-  });
+/** Of the primary. */
+const needsRestart = (input: Input, { restartNeeded, stillHigher }: Restarts[string] = { restartNeeded: [] }): boolean =>
+  input.switchover === true
+    ? restartNeeded.some((name) => stillHigher?.includes(name) !== true)
+    : stillHigher !== undefined || (input.restart === true && restartNeeded.length > 0);
+
+const replicaWarnings = ({ replication }: ClusterShape, { nodes }: Restarting): string[] => {
+  const count = nodes.filter(({ role }) => role === 'replica').length;
+  const commits = replication === 'sync' && count === 1 ? ', and commits pause briefly' : '';
+  return count === 0 ? [] : [`If a parameter needs it, replicas are restarted: their clients must reconnect${commits}.`];
 };
 
 const primaryWarning = ({ cluster, input }: RunbookGiven<Input>, change: ServerParameters): string => {
@@ -225,9 +232,10 @@ const primaryWarning = ({ cluster, input }: RunbookGiven<Input>, change: ServerP
 /** Reports the restart that stays pending, and passwords that users have changed. @param found the primary's first */
 const noticeOf = ({ cluster, input }: RunbookGiven<Input>, found: readonly Configured[], mayRestartPrimary: boolean): string | undefined => {
   const [primary] = found;
-  const pending = primary === undefined || (mayRestartPrimary && needsRestart(input, primary)) ? [] : primary.restartNeeded;
-  const switchover = replicasOf(cluster).length > 0 && primary?.stillHigher === undefined ? 'Promote a replica, or run' : 'Run';
-  const advice = `${switchover} ./holdfast clusters configure ${cluster.name} --restart`;
+  const left = input.switchover === true ? primary?.stillHigher : primary?.restartNeeded;
+  const pending = left === undefined || (mayRestartPrimary && needsRestart(input, primary)) ? [] : left;
+  const flag = replicasOf(cluster).length > 0 && primary?.stillHigher === undefined ? '--switchover (or --restart)' : '--restart';
+  const advice = `Run ./holdfast clusters configure ${cluster.name} ${flag}`;
   const changed = [...new Set(found.flatMap(({ changedPasswords }) => changedPasswords))].filter((login) => login !== input.resetPassword);
   const sentences = [
     ...(pending.length === 0 ? [] : [`Not yet in effect on the primary: ${pending.join(', ')}. ${advice}.`]),

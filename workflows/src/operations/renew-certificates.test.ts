@@ -12,7 +12,7 @@ const certifying = async (engine: string, version: string): Promise<string[]> =>
   };
   const context = { clusterId: CLUSTER_ID, generation: 1, offer: { engineVersions: [version] } };
   const cluster = clusterToPlan(existing(...servingCluster({ nodes: 3, engine, version })), { kind: renewCertificates.name, input: {} }, context);
-  renewCertificates.runbook({ cluster, input: {}, step: list, forwardStep: list } as never);
+  renewCertificates.runbook({ cluster, input: {}, plan: { steps: [{ name: 'certify-servers' }] }, step: list, forwardStep: list } as never);
   const calls: string[] = [];
   const call = (name: string) => async (...ids: unknown[]): Promise<null> => {
     const node = cluster.nodes.findIndex(({ id }) => id === ids.flat().findLast((each) => typeof each === 'string')) + 1;
@@ -28,7 +28,7 @@ const certifying = async (engine: string, version: string): Promise<string[]> =>
   return calls;
 };
 
-describe('the first certificates of a cluster', () => {
+describe('the first certificates of a cluster, with the plan of an earlier release,', () => {
   it('restart one replica after the other where servers take them only when they start', async () => {
     expect(await certifying('mariadb', '10.11')).toEqual(['certify 1', '1 is done', 'certify 2', '2 is done', 'verify 2', '2 is done', 'certify 3', '3 is done', 'verify 3', '3 is done']);
   });

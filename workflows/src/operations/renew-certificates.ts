@@ -3,6 +3,7 @@ import { findEngine, traitsOf } from '@holdfast/engines/specs';
 import { operation, type InputOf } from '../lib/operation.js';
 import { conflict } from '../lib/plan-operation.js';
 import { certifiedFacts, type Certified } from './endpoint-steps.js';
+import { rollNodesForward, type NodeWork } from './rolling-change.js';
 import { oneAtATime } from './rolling-steps.js';
 
 const INPUT = {
@@ -36,20 +37,25 @@ export const renewCertificates = operation<typeof INPUT, InputOf<typeof INPUT>>(
     if (mixesEncryption) return undefined;
     return conflict('no-encryption', `Servers of ${engine.title} cannot accept both TLS and plaintext connections, and the clients of ${cluster.name} use plaintext. Deploy a new cluster, and move the data there.`);
   },
-  runbook: ({ cluster, input, step, forwardStep }) => {
+  runbook: (given) => {
+    const { cluster, input, plan, step, forwardStep } = given;
     const { nodes } = cluster;
     const primary = primaryOf(cluster);
     const replicas = replicasOf(cluster);
     const runs = cluster.status !== 'stopped';
     const restarts = runs && traitsOf(cluster.engine).firstCertificateRestarts === true && nodes.some(({ certificate }) => certificate === undefined);
+    const restarted = replicas.filter(({ certificate }) => restarts && certificate === undefined);
+    const reloaded = nodes.filter((node) => !restarted.includes(node));
+    // Earlier releases restarted the replicas within the first step.
+    const isFormerPlan = restarts && plan?.steps.every(({ name }) => name !== 'finish-rolling') === true;
     const certified = step('certify-servers', {
-      title: restarts ? 'Give each server a certificate, one at a time. A replica that had none is restarted, and must be replicating before the next one restarts.' : 'Give each server a new certificate. Existing connections stay open.',
-      nodes,
-      deadline: restarts ? `${nodes.length * RESTART_MINUTES}m` : '1m',
+      title: `Give each server a new certificate${restarts ? ' if that needs no restart' : ''}. Existing connections stay open.`,
+      nodes: reloaded,
+      deadline: '1m',
       do: async (tools) => {
         const { engine, each } = tools;
         const certify = async ({ id }: ClusterNode): Promise<Certified> => ({ nodeId: id, certificate: await engine.certifyNode(id, false) });
-        if (!restarts) return each(nodes, certify);
+        if (!isFormerPlan) return each(reloaded, certify);
         return oneAtATime(tools, nodes, async (node) => {
           const done = await certify(node);
           if (primary !== undefined && node !== primary) await engine.verifyReplication(primary.id, [node.id]);
@@ -63,6 +69,7 @@ export const renewCertificates = operation<typeof INPUT, InputOf<typeof INPUT>>(
       deadline: '1m',
       do: ({ record }) => record(...certifiedFacts(certified.result)),
     });
+    const rolled = restarts ? rollNodesForward(given, { verb: 'certify', stops: 'server', nodes: restarted, whileStopped: certifyStopped }) : undefined;
     if (runs && cluster.pool !== undefined) {
       forwardStep('certify-pool', {
         title: 'Give the pooled address a new certificate. Existing connections stay open.',
@@ -97,9 +104,11 @@ export const renewCertificates = operation<typeof INPUT, InputOf<typeof INPUT>>(
       nodesTouched: nodes,
       // A node that is lost during the renewal must not block a failover.
       whenLate: 'undo',
+      writePauseMs: rolled?.writePauseMs ?? 0,
       dataAtRisk: restarts ? 'Nothing: replicas are restarted cleanly, and the primary is not.' : 'Nothing: no server is restarted.',
       warnings: [
-        ...(restarts ? ['Connections to a replica end when it is restarted. A primary that has no certificate gets one as a replica: promote another node afterwards, then run this again.'] : []),
+        ...(rolled?.warnings ?? []),
+        ...(restarts ? ['A primary that has no certificate gets one as a replica: promote another node afterwards, then run this again.'] : []),
         ...(cluster.pool !== undefined && cluster.pool.certificate === undefined ? ['The pooled address then accepts only TLS connections.'] : []),
         ...(input.refuseClear === true ? ['Clients without TLS are refused when they reconnect.'] : []),
       ],
@@ -108,5 +117,6 @@ export const renewCertificates = operation<typeof INPUT, InputOf<typeof INPUT>>(
   },
 });
 
-/** A clean restart flushes the server's memory to disk and reads much of it back. */
-const RESTART_MINUTES = 5;
+/** Records the certificate at once, since a server starts with TLS only if it has one on record. */
+const certifyStopped: NodeWork<void> = async ({ engine, record }, { id }) =>
+  record(...certifiedFacts([{ nodeId: id, certificate: await engine.certifyNode(id, false) }]));

@@ -1,4 +1,5 @@
 import { allTold, topologyOf, type ClusterNode, type ClusterShape, type Refusal, type StepProblem, type Told } from '@holdfast/domain';
+import { NOBODY } from '../contracts/activity-context.js';
 import type { Duration, ForwardStep, InputOf, RunbookGiven, RunbookSummary, Step, StepResult, StepTools } from '../lib/operation.js';
 import { conflict } from '../lib/plan-operation.js';
 import { ONLY_READS } from './common-steps.js';
@@ -26,6 +27,8 @@ export interface RollingChange extends RollingScope {
   readonly deadline?: Duration;
   /** Runs on all nodes at once, before any is stopped. */
   readonly prepare?: { readonly title: string; readonly do: NodeWork };
+  /** Asked first, from the results of earlier steps. If false, the node is passed over without a health check. */
+  readonly concerns?: (node: ClusterNode) => boolean;
   /** Asked at the node's turn, while it serves. If false, it is neither stopped nor switched over. */
   readonly isNeeded?: NodeWork<boolean>;
   /** The machine must be up when this returns. */
@@ -97,6 +100,38 @@ export const rollNodes = (given: Given, change: RollingChange): Rolled => {
   return summaryOf(cluster, change, turns, undefined);
 };
 
+/**
+ * As `rollNodes`, for an operation that is past its point of no return. A switchover must be undoable, so a primary restarts in place.
+ * @param round `again` gives the steps of an operation's second round other names
+ */
+export const rollNodesForward = (outer: Given, asked: Omit<RollingChange, 'primary' | 'prepare'>, round?: 'again'): Rolled => {
+  const change: RollingChange = { ...asked, primary: 'in-place' };
+  const forwardStep: Given['forwardStep'] = (name, listed) => outer.forwardStep(round === undefined ? name : name.replace('-', `-${round}-`), listed);
+  const { cluster } = outer;
+  const turns = turnsOf(outer, change);
+  const problems: Stopped[] = [];
+  const stopped: Stopped = () => problems.map((problem) => problem()).find((problem) => problem !== undefined);
+  for (const turn of turns) {
+    const [name, check] = [`check-node-${turn.number}`, checkOf(cluster, change, turn)];
+    const checked = forwardStep<(Outcome & Partial<Checked>) | undefined>(name, {
+      ...check,
+      ...YIELDING,
+      do: async (tools) => (stopped() === undefined ? { ...(await check.do(tools)), isDone: true } : {}),
+    });
+    problems.push(() => firstProblem(new Map([[name, checked]]), turn.node));
+    problems.push(restartForward({ cluster, forwardStep }, change, turn, () => checked.hasEnded && checked.result?.isSpared === false));
+  }
+  forwardStep('finish-rolling', {
+    title: 'End as failed unless every node that needed a restart is back.',
+    deadline: '1m',
+    do: async () => stopped() && { failsWith: stopped() },
+  });
+  return summaryOf(cluster, change, turns, undefined);
+};
+
+/** Returns why the change cannot go on, if so. */
+type Stopped = () => StepProblem | undefined;
+type Checked = { readonly isSpared: boolean; readonly notice?: string };
 type List = (name: string, step: Step<unknown>) => StepResult<unknown>;
 type Switched = Turn & { readonly successor: ClusterNode };
 
@@ -115,13 +150,19 @@ const onlyIf = <S extends ForwardStep<unknown> & Partial<Pick<Step<unknown>, 'un
 };
 
 /** Returns whether the node is to be restarted, for later steps. */
-const checkTurn = ({ cluster, step }: Given, change: RollingChange, { node, number, successor }: Turn): (() => boolean) => {
-  const purpose = change.isNeeded === undefined ? ` before ${node.name} is stopped` : `, and whether ${node.name} needs a restart`;
-  const checked = step(`check-node-${number}`, {
+const checkTurn = ({ cluster, step }: Given, change: RollingChange, turn: Turn): (() => boolean) => {
+  const checked = step(`check-node-${turn.number}`, { ...checkOf(cluster, change, turn), noUndo: 'The server keeps running.' });
+  return () => !checked.result.isSpared;
+};
+
+const checkOf = (cluster: ClusterShape, change: RollingChange, { node, successor }: Turn): ForwardStep<Checked> => {
+  const purpose = (change.isNeeded ?? change.concerns) === undefined ? ` before ${node.name} is stopped` : `, and whether ${node.name} needs a restart`;
+  return {
     title: `Check that every node is healthy${purpose}.`,
     nodes: cluster.nodes,
     deadline: '1h',
     do: async (tools) => {
+      if (change.concerns?.(node) === false) return { isSpared: true };
       await tools.engine.expectHealthy();
       if ((await change.isNeeded?.(tools, node)) === false) return { isSpared: true, notice: `${node.name} needs no restart.` };
       // That may have taken long.
@@ -130,9 +171,7 @@ const checkTurn = ({ cluster, step }: Given, change: RollingChange, { node, numb
       if (node.role === 'primary' && successor === undefined) await tools.engine.prepareRestart(node.id);
       return { isSpared: false };
     },
-    noUndo: 'The server keeps running.',
-  });
-  return () => !checked.result.isSpared;
+  };
 };
 
 /** Stopping, changing and starting are steps of their own, since a step is repeated from its beginning and the machine may be off by then. */
@@ -184,12 +223,13 @@ const restart = (list: List, cluster: ClusterShape, change: RollingChange, turn:
 const routeAway = async (
   { engine, endpoint }: StepTools,
   cluster: ClusterShape,
-  { stops }: RollingChange,
+  { stops, primary }: RollingChange,
   { node, refuge, successor }: Turn,
 ): Promise<Told> => {
   if (!topologyOf(cluster).hasEndpoint) return undefined;
   const moved = refuge && (await engine.vacateNode(node.id, refuge.id));
   if (node.role === 'primary' && successor === undefined && cluster.pool !== undefined) return allTold(moved, await endpoint.holdPooledWrites());
+  if (node.role === 'primary' && primary === 'in-place' && stops === 'server') return endpoint.routeEndpoint({ writesTo: NOBODY });
   return allTold(moved, await endpoint.routeEndpoint(stops === 'machine' ? leaving(cluster, node) : { without: [node.id] }));
 };
 
@@ -220,19 +260,10 @@ const handShardOver = (list: List, { primary }: RollingChange, { node, number, s
   });
 };
 
-/** The switchover is the point of no return. The first later step that fails or is skipped makes the others do nothing, and the last one reports it. */
+/** The switchover is the point of no return. The last step reports a later one that failed or was skipped. */
 const changePrimary = (given: Given, change: RollingChange, turn: Switched, isNeeded: () => boolean): RunbookSummary => {
   const { cluster, input, step, forwardStep } = given;
-  const { node, number, successor } = turn;
-  const outcomes = new Map<string, StepResult<Outcome>>();
-  const stopped = (): StepProblem | undefined => (isNeeded() ? firstProblem(outcomes, node) : undefined);
-  const listYielding = (name: string, listed: ForwardStep<unknown>): StepResult<unknown> => {
-    const work = async (tools: StepTools): Promise<Outcome> =>
-      isNeeded() && stopped() === undefined ? { ...noticesOf(await listed.do(tools)), isDone: true } : {};
-    const outcome = forwardStep(name, { ...listed, ...YIELDING, do: work });
-    outcomes.set(name, outcome);
-    return outcome;
-  };
+  const { node, successor } = turn;
   const { endpoint: _, ...withoutEndpoint } = cluster;
   const switched = switchOver(
     {
@@ -246,7 +277,7 @@ const changePrimary = (given: Given, change: RollingChange, turn: Switched, isNe
     'without-rejoin',
   );
   const rejoins = change.primary !== 'change-before-rejoin';
-  listYielding(rejoins ? 'rejoin-old-primary' : 'verify', {
+  const settling: ForwardStep<void> = {
     title: rejoins ? `Make ${node.name} a replica of ${successor.name}, and check that every node is healthy.` : 'Check that the other nodes are healthy.',
     nodes: cluster.nodes,
     deadline: '30m',
@@ -255,7 +286,38 @@ const changePrimary = (given: Given, change: RollingChange, turn: Switched, isNe
       await engine.bringBackNode(node.id);
       return engine.expectHealthy();
     },
+  };
+  const stopped = restartForward(given, change, turn, isNeeded, [rejoins ? 'rejoin-old-primary' : 'verify', settling]);
+  forwardStep('finish-rolling', {
+    title: `End as failed unless ${node.name} was changed and is back.`,
+    deadline: '1m',
+    do: async () => {
+      const problem = stopped();
+      return problem && { failsWith: { ...problem, message: `${problem.message} The switchover to ${successor.name} is not undone.` } };
+    },
   });
+  return switched;
+};
+
+/** `restart` past the point of no return. The first step that fails or is skipped makes the others do nothing, and the node is recovered. */
+const restartForward = (
+  { cluster, forwardStep }: Pick<Given, 'cluster' | 'forwardStep'>,
+  change: RollingChange,
+  turn: Turn,
+  isNeeded: () => boolean,
+  first?: readonly [name: string, step: ForwardStep<unknown>],
+): Stopped => {
+  const { node, number } = turn;
+  const outcomes = new Map<string, StepResult<Outcome>>();
+  const stopped = (): StepProblem | undefined => (isNeeded() ? firstProblem(outcomes, node) : undefined);
+  const listYielding = (name: string, listed: ForwardStep<unknown>): StepResult<unknown> => {
+    const work = async (tools: StepTools): Promise<Outcome> =>
+      isNeeded() && stopped() === undefined ? { ...noticesOf(await listed.do(tools)), isDone: true } : {};
+    const outcome = forwardStep(name, { ...listed, ...YIELDING, do: work });
+    outcomes.set(name, outcome);
+    return outcome;
+  };
+  if (first !== undefined) listYielding(...first);
   restart(listYielding, cluster, change, turn);
   const mend = (name: string, title: string, work: (tools: StepTools) => Promise<Told>): void => {
     forwardStep(`${name}-node-${number}`, {
@@ -270,15 +332,10 @@ const changePrimary = (given: Given, change: RollingChange, turn: Switched, isNe
   if (change.undo !== undefined)
     mend('revert', `If ${node.name} is not back: ${change.undo.title}`, async (tools) => (wasStopped() ? revert(tools, change, node) : undefined));
   mend('recover', `Start ${node.name} if it is not back yet, or else leave it to a repair.`, (tools) => recover(tools, cluster, turn));
-  forwardStep('finish-rolling', {
-    title: `End as failed unless ${node.name} was changed and is back.`,
-    deadline: '1m',
-    do: async () => {
-      const problem = stopped();
-      return problem && { failsWith: { ...problem, message: `${problem.message} The switchover to ${successor.name} is not undone.` } };
-    },
-  });
-  return switched;
+  // The watcher may skip the start of a slow primary, and then find no reason for a failover.
+  if (node.role === 'primary' && change.primary === 'in-place')
+    mend('reopen', `Route clients to ${node.name} if they are still held.`, ({ endpoint }) => endpoint.routeEndpoint());
+  return stopped;
 };
 
 /** Undefined if the step was skipped. */

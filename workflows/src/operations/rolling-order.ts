@@ -12,9 +12,9 @@ export interface RollingScope {
   readonly nodes?: readonly ClusterNode[];
   /**
    * `switch-over`, the default: the primary becomes a replica, and is changed as one. `change-before-rejoin`: for a server that could not follow its
-   * changed successor.
+   * changed successor. `in-place`: it stays the primary, and clients wait.
    */
-  readonly primary?: 'switch-over' | 'change-before-rejoin';
+  readonly primary?: 'switch-over' | 'change-before-rejoin' | 'in-place';
 }
 
 /** One node's place in a rolling change. */
@@ -45,7 +45,7 @@ export const turnsOf = ({ cluster, plan }: Pick<Given, 'cluster' | 'plan'>, scop
   return order.map((node, at) => {
     const number = numberOf(cluster, node);
     const held = holder && cluster.endpoint ? { ...cluster, endpoint: { ...cluster.endpoint, machineId: holder.id } } : cluster;
-    const successor = isPrimary(node) ? successorIn({ cluster: held, plan }, node, number) : undefined;
+    const successor = isPrimary(node) && scope.primary !== 'in-place' ? successorIn({ cluster: held, plan }, node, number) : undefined;
     const refuge = holder && refugeOf(cluster, node, order.slice(at), successor);
     const movesEndpoint = refuge !== undefined && holder?.id === node.id;
     if (movesEndpoint) holder = refuge;

@@ -1,4 +1,4 @@
-// Parts of a rolling change, for operations whose engine dictates another order than that of `rollNodes`.
+// Parts of a rolling change, for operations that undo it on all nodes, and for plans of earlier releases.
 import { replicasOf, servingPrimaryOf, topologyOf, type ClusterNode, type Topology } from '@holdfast/domain';
 import { NOBODY } from '../contracts/activity-context.js';
 import type { RunbookGiven, StepTools } from '../lib/operation.js';

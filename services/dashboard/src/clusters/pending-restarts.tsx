@@ -16,7 +16,7 @@ export const PendingRestarts = ({ cluster }: { cluster: Cluster }): ReactNode =>
             Not applied on {name} yet: <Code>{health?.pendingRestart?.join(', ')}</Code>
           </Text>
         ))}
-        <OperationButton size="xs" wish={{ ...wish, input: { restart: true }, omit: ['set', 'unset', 'resetPassword'] }} />
+        <OperationButton size="xs" wish={{ ...wish, input: { restart: true }, omit: ['set', 'unset', 'resetPassword', 'switchover', 'allowDataLoss'] }} />
       </Stack>
     </Alert>
   );

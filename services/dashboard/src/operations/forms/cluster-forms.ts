@@ -81,6 +81,12 @@ export const CLUSTER_FORMS: Readonly<Record<string, Form>> = {
         hint: 'Some parameters take effect only after a restart, which disconnects clients.',
         when: ({ engine }) => engine.hasRestartParameters,
       },
+      switchover: {
+        label: 'Switch over if needed',
+        hint: 'A restarted replica takes over instead, which is a shorter pause.',
+        when: ({ engine }) => engine.hasRestartParameters,
+      },
+      allowDataLoss: SWITCHOVER_LOSS,
       resetPassword: { label: 'Reset a password', choices: { application: 'Application', administrator: 'Administrator' }, fallback: 'None' },
     },
   },
