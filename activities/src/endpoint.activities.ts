@@ -13,6 +13,7 @@ import { addressesAmong, findMachines } from './lib/firewall.js';
 import { assignHolder, onEveryMachine, openOnHolder, openProxy, prepareForRoles, releaseFormer } from './lib/holder.js';
 import { isLeftToCloud, whileEndpointLives } from './lib/lost-node.js';
 import { endSessionsOfLostHolders } from './lib/lost-proxy.js';
+import { expectNoLostSwitch } from './lib/lost-switch.js';
 import { forAll } from './lib/poll.js';
 import { PAUSE_NOTICES, restorePool, withPool } from './lib/pool.js';
 import { backendOf, orderFor, recordedOrder, recordPending, recordRouting, routingOf, type RoutingOrder } from './lib/routing.js';
@@ -77,7 +78,9 @@ export class EndpointActivitiesOnDriver implements Omit<EndpointActivities, keyo
   }
 
   async takeOverAddress(context: StepContext, { writesTo, ...move }: EndpointMove & Pick<RoutingChange, 'writesTo'>): Promise<Told> {
-    const open = await assignHolder(this.clusters, context, await this.clusters.open(context), move);
+    const before = await this.clusters.open(context);
+    await expectNoLostSwitch(this.clusters, context, before);
+    const open = await assignHolder(this.clusters, context, before, move);
     const order = orderFor(open, writesTo === undefined ? {} : { writesTo });
     const reroute = (): Promise<void> => unlessSilent(open, endpointIdOf(open.cluster), () => route(this.clusters, open, order));
     // Quicker than opening, which also mends whatever made this fail.
@@ -119,6 +122,7 @@ export class EndpointActivitiesOnDriver implements Omit<EndpointActivities, keyo
 
   async waiveLeases(context: StepContext): Promise<Told> {
     const open = await this.clusters.open(context);
+    await expectNoLostSwitch(this.clusters, context, open);
     if (holderOf(open.cluster) === undefined) return recordRouting(this.clusters, context, open, recordedOrder(open), 'waived');
     return (await mayWaive(open)) ? recordRouting(this.clusters, context, open, recordedOrder(open), 'waived', true) : undefined;
   }

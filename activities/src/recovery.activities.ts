@@ -11,6 +11,7 @@ import { updateFormerRules } from './lib/firewall.js';
 import { attachAnswering, withEarlyFollowers } from './lib/followers.js';
 import { endFormerGrants, grantAgain, isKnownSilent, isLeased, mayStillServe, outlastLease, primaryServes } from './lib/leases.js';
 import { expectRoutedByFacts, isLost, whileEndpointLives, whilePrimaryLives } from './lib/lost-node.js';
+import { expectNoLostSwitch } from './lib/lost-switch.js';
 import { cancellationSignal, onEach, showProgress } from './lib/poll.js';
 import { isLostToAll, isOnlyFence, powerOffPrimary, powerOnPrimary } from './lib/power-off.js';
 import { announceReturn, setPrimaryPolicy } from './lib/replicas.js';
@@ -42,6 +43,7 @@ export class RecoveryActivities implements Recovery {
 
   async preflightFailover(context: StepContext, primaryId: string, replicaIds: readonly string[], allowed: FailoverAllowances): Promise<FailoverCheck> {
     const open = await this.clusters.open(context);
+    await expectNoLostSwitch(this.clusters, context, open);
     const credentials = await this.clusters.credentials(context);
     const readings = await this.watches.kept(open.cluster.id);
     return recordingRefusal(this.clusters, context, { readings }, async () => {
@@ -156,6 +158,7 @@ export class RecoveryActivities implements Recovery {
     const open = await this.clusters.open(context);
     const credentials = await this.clusters.credentials(context);
     if (context.aside !== true) await expectRoutedByFacts(this.clusters, open);
+    await expectNoLostSwitch(this.clusters, context, open);
     if (withoutSilent && open.cluster.status === 'stopped' && (await isLost(open, nodeId))) return startReplicas(open, nodeId, replicaIds, credentials);
     const node = await claimedNode(open, nodeId);
     const other = (await answeringOf(open, replicaIds, credentials)).find(({ health }) => health.role === 'primary')?.node.name;

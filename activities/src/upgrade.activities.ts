@@ -17,6 +17,7 @@ import { isGone, type ClusterAccess } from './lib/cluster-access.js';
 import { ConditionNotMet, problemOf, Refused } from './lib/failures.js';
 import { waiveLease } from './lib/leases.js';
 import { isLost, unlessLost } from './lib/lost-node.js';
+import { expectNoLostSwitch } from './lib/lost-switch.js';
 import { expectPassed, listed } from './lib/upgrade-findings.js';
 import { openUpgrade, upgradeJobOf, upgradeNodesOf, type OpenUpgrade } from './lib/upgrade-job.js';
 
@@ -34,6 +35,7 @@ export class UpgradeActivitiesOnDriver implements UpgradeActivities {
 
   async checkUpgrade(context: StepContext, version: string, accepted: readonly string[]): Promise<void> {
     const { upgrader, call, serving } = await openUpgrade(this.clusters, context);
+    await expectNoLostSwitch(this.clusters, context, serving);
     expectPassed(serving, (await upgrader.check(call, await upgradeNodesOf(serving), version)).checks, accepted);
   }
 
@@ -112,7 +114,8 @@ export class UpgradeActivitiesOnDriver implements UpgradeActivities {
   }
 
   async waiveStandbyLease(context: StepContext): Promise<Told> {
-    const { standby } = await openUpgrade(this.clusters, context);
+    const { serving, standby } = await openUpgrade(this.clusters, context);
+    await expectNoLostSwitch(this.clusters, context, serving);
     const { id, name } = servingPrimaryOf(standby.cluster);
     return allTold((await waiveLease(standby, id)) && `The machine of ${name} is unreachable, so it may not be following.`);
   }

@@ -2,6 +2,7 @@ import { createHash } from 'node:crypto';
 import {
   aboutAside, ABSENT_CLUSTER, CLUSTER_FOLD, clusterStream, decideRecord, evolveCluster, exchangeNodes, operationStream, VersionConflict, type Cluster, type ClusterEvent,
   CLUSTER_STREAM_PREFIX, usesAddress, type EventStore, type ExistingCluster, type NewFact, type OperationAcceptedData, type RecordedFact,
+  CONTROL_PLANE_STREAM, type ControlPlaneRecovered,
 } from '@holdfast/domain';
 import type { StepContext } from '@holdfast/workflows/contracts';
 import { Refused } from './failures.js';
@@ -78,6 +79,14 @@ export class ClusterLedger {
       if (usesAddress(other, address)) return true;
     }
     return false;
+  }
+
+  /** Reports whether a recovery of the control plane found the cluster changed, and no routing has been recorded since. */
+  async isUnroutedSinceRecovery({ clusterId }: StepContext): Promise<boolean> {
+    const recoveries = (await this.store.readStream(CONTROL_PLANE_STREAM)) as readonly RecordedFact<ControlPlaneRecovered>[];
+    const after = recoveries.findLast(({ data }) => data.differences.some((each) => each.clusterId === clusterId))?.position;
+    if (after === undefined) return false;
+    return (await this.store.readAll({ after, limit: 1, types: ['EndpointRouted'], streamPrefix: clusterStream(clusterId) })).facts.length === 0;
   }
 
   /** The time by the clock that dates the facts. */
