@@ -1,4 +1,4 @@
-import { replicasOf, SUCCESSOR_GONE, type InPlaceJob, type InPlaceUpgrader, type Told } from '@holdfast/domain';
+import { allTold, replicasOf, SUCCESSOR_GONE, type InPlaceJob, type InPlaceUpgrader, type Told } from '@holdfast/domain';
 import { PRIMARY_LOST, type InPlaceActivities, type StepContext, type VersionStep } from '@holdfast/workflows/contracts';
 import { claimedNode, isGone, memberOf, type ClusterAccess, type OpenCluster } from './lib/cluster-access.js';
 import { partOf, replicated } from './lib/engine-drivers.js';
@@ -7,6 +7,7 @@ import { isLost } from './lib/lost-node.js';
 import { failIfLost } from './lib/not-back.js';
 import { cancellationSignal } from './lib/poll.js';
 import { setPrimaryPolicy } from './lib/replicas.js';
+import { describeFailed, expectPassed } from './lib/upgrade-findings.js';
 
 type Call = [context: StepContext, nodeId: string, versions: VersionStep];
 
@@ -18,13 +19,17 @@ export class InPlaceActivitiesOnDriver implements InPlaceActivities {
     await driver.prepare(job);
   }
 
-  async checkInPlace(...call: Call): Promise<Told> {
-    const { open, driver, job } = await begin(this.clusters, call);
+  async checkInPlace(context: StepContext, nodeId: string, versions: VersionStep, accepted?: readonly string[]): Promise<Told> {
+    const { open, driver, job } = await begin(this.clusters, [context, nodeId, versions]);
     const { id: clusterId, measuredUpgrade: known } = open.cluster;
-    const timed = await driver.check(job);
-    if (timed === undefined || (known?.version === job.to && known.work === undefined)) return undefined;
-    await this.clusters.ledger.record(call[0], [{ type: 'UpgradePauseMeasured', data: { clusterId, version: job.to, ...timed } }]);
-    return { notice: `The check passed: ${timed.work} took ${(timed.durationMs / 1000).toFixed(1)} s.` };
+    const found = await driver.check(job);
+    if (found === undefined) return undefined;
+    const { risks = [], ...timed } = found;
+    if (accepted !== undefined) expectPassed(open, risks, accepted, 'in place');
+    const toAccept = describeFailed(open, risks, accepted ?? []);
+    if (known?.version === job.to && known.work === undefined) return allTold(toAccept);
+    await this.clusters.ledger.record(context, [{ type: 'UpgradePauseMeasured', data: { clusterId, version: job.to, ...timed } }]);
+    return allTold(`The check passed: ${timed.work} took ${(timed.durationMs / 1000).toFixed(1)} s.`, toAccept);
   }
 
   async convertInPlace(...call: Call): Promise<void> {

@@ -83,3 +83,16 @@ it('a hand-over is aborted when the standby primary vanishes, and has ended befo
   const failure = await scene.failureOf((all, context) => all.handOverUpgrade(context, { reverse: true, replicaIds: [] }));
   expect([failure.message, failure.nonRetryable, hasEnded]).toEqual([expect.stringContaining('became unreachable'), true, true]);
 }, 30_000);
+
+it('an amber check stops an upgrade in place unless it is accepted, and is only shown by a check', async () => {
+  const scene = new Scene(store, keys);
+  await scene.serving('async', { version: '17' });
+  const risks = [{ id: 'reserved-words', level: 'amber', found: 'Names: 1.', objects: ['app.manual'] }];
+  Object.assign(scene.driver(), { inPlace: { prepare: nothing, check: async () => ({ work: 'a dump', durationMs: 5, risks }) } });
+  const check = (accepted?: string[]): Promise<unknown> =>
+    scene.run((all, context) => all.checkInPlace(context, scene.id(1), { from: '17', to: '18' }, accepted));
+  const advice = expect.stringMatching(/app\.manual.*--accept reserved-words/);
+  await expect(check([])).rejects.toMatchObject({ type: 'upgrade-checks-failed', nonRetryable: true, message: advice });
+  expect(await check()).toEqual({ notice: advice });
+  expect(await check(['reserved-words'])).toEqual({ notice: 'The check passed: a dump took 0.0 s.' });
+});

@@ -46,6 +46,8 @@ const withReplica = async (): Promise<void> => {
     await ask(primary, `CREATE PROCEDURE ${credentials.application.database}.ranked(qualify INT) DO 1`);
     await expect(upgrader.check(jobOf(primary))).rejects.toThrow('ranked: QUALIFY');
     await ask(primary, `DROP PROCEDURE ${credentials.application.database}.ranked`);
+    await ask(primary, 'CREATE DATABASE qualify');
+    expect(await upgrader.check(jobOf(primary))).toMatchObject({ risks: [{ id: 'reserved-words', objects: ['qualify'] }] });
   }
   await twice('check', primary);
   await writeRows(harness, primary, [4]);

@@ -5,16 +5,22 @@ import { presentable, Refused } from './failures.js';
 const LISTED_MAX = 10;
 const TEXT_MAX = 3_000;
 
-export const expectPassed = ({ cluster }: OpenCluster, checks: readonly Precheck[], accepted: readonly string[]): void => {
+export const expectPassed = (open: OpenCluster, checks: readonly Precheck[], accepted: readonly string[], how: 'live' | 'in place' = 'live'): void => {
+  const found = describeFailed(open, checks, accepted);
+  if (found !== undefined) throw new Refused({ code: 'upgrade-checks-failed', detail: `${open.cluster.name} cannot be upgraded ${how}. ${found}` });
+};
+
+/** Undefined if every check is green or accepted. */
+export const describeFailed = ({ cluster }: OpenCluster, checks: readonly Precheck[], accepted: readonly string[]): string | undefined => {
   const failed = checks.filter(({ id, level }) => level === 'red' || (level === 'amber' && !accepted.includes(id)));
-  if (failed.length === 0) return;
+  if (failed.length === 0) return undefined;
   const named = (fix: string): string => fix.replaceAll(/(?<=holdfast [a-z -]+ )CLUSTER\b/g, cluster.name);
   const describe = ({ id, level, found, objects = [], fix = '' }: Precheck): string =>
     `${id} (${level}): ${found}${objects.length > 0 ? ` (${objects.slice(0, LISTED_MAX).join(', ')})` : ''} ${named(fix)}`;
   const advice = failed.some(({ level }) => level === 'red')
     ? 'Red checks cannot be accepted.'
     : `To continue anyway:${failed.map(({ id }) => ` --accept ${id}`).join('')}`;
-  throw new Refused({ code: 'upgrade-checks-failed', detail: `${cluster.name} cannot be upgraded live. ${listed(failed.map(describe))} ${advice}` });
+  return `${listed(failed.map(describe))} ${advice}`;
 };
 
 /** Facts stay small, and can hold neither control characters nor half of a surrogate pair. */

@@ -1,3 +1,4 @@
+import type { Precheck } from '../migration/migration.state.js';
 import type { EngineCredentials, EngineNode } from './engine.js';
 
 export interface InPlaceJob {
@@ -17,6 +18,11 @@ export interface TimedWork {
   readonly work: string;
 }
 
+export interface InPlaceFindings extends TimedWork {
+  /** Amber checks, which the user has to accept. */
+  readonly risks?: readonly Precheck[];
+}
+
 /**
  * Brings a node's data to a newer major version on its own machine. The order is `prepare`, `check`, a clean stop, `convert`, `commit`, a start in the
  * new version, `finish`. A replica needs no `check` and no `convert`, and is started by `rejoinAsReplica`.
@@ -26,7 +32,7 @@ export interface InPlaceUpgrader {
   /** Fetches the new programs. The server keeps running, and could still be restarted in the old version. */
   prepare(job: InPlaceJob): Promise<void>;
   /** Refuses data that the new version cannot take. The server keeps running. */
-  check(job: InPlaceJob): Promise<TimedWork | undefined>;
+  check(job: InPlaceJob): Promise<InPlaceFindings | undefined>;
   /** The part of the conversion that can be undone. It outlives a worker, and refuses data that was not shut down cleanly. */
   convert?(job: InPlaceJob): Promise<void>;
   /** Undoes `check` and any part of `convert`. Not after `commit`. */

@@ -9,8 +9,11 @@ export interface VersionStep {
 /** A major upgrade on the same machines. See `InPlaceUpgrader`. */
 export interface InPlaceActivities {
   prepareInPlace(context: StepContext, nodeId: string, versions: VersionStep): Promise<void>;
-  /** Throws `upgrade-refused`. Fact UpgradePauseMeasured, if the driver has timed something and no rehearsal has. */
-  checkInPlace(context: StepContext, nodeId: string, versions: VersionStep): Promise<Told>;
+  /**
+   * Throws `upgrade-refused`. Fact UpgradePauseMeasured, if the driver has timed something and no rehearsal has.
+   * @param accepted any other amber check throws `upgrade-checks-failed`; if absent, amber checks are a notice
+   */
+  checkInPlace(context: StepContext, nodeId: string, versions: VersionStep, accepted?: readonly string[]): Promise<Told>;
   /** Throws `primary-lost` if the machine is lost and there are replicas. */
   convertInPlace(context: StepContext, nodeId: string, versions: VersionStep): Promise<void>;
   /** Passes over a lost machine, with a notice. */

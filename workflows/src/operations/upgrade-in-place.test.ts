@@ -33,6 +33,10 @@ it.each<[string, number, object, ClusterEvent[]]>([
   expect(plan(input, facts)).toMatchObject({ expectedWritePauseMs, warnings });
 });
 
+it('warns that MySQL may refuse the data after the point of no return', () => {
+  expect(plan({ version: '8.4' }, [], { engine: 'mysql', version: '8.0' }).warnings).toContainEqual(expect.stringContaining('point of no return'));
+});
+
 it('takes a measurement only from the operation that holds the lock', () => {
   expect(decideRecord(existing(...servingCluster()), 'other', measured({})).accepted).toBe(false);
 });

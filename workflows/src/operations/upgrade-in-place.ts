@@ -14,6 +14,7 @@ export const IN_PLACE_FIELDS = {
 
 export interface InPlaceInput extends InputOf<typeof IN_PLACE_FIELDS>, RollingInput {
   readonly version: string;
+  readonly accept?: readonly string[];
   /** How long the newest test restore took. */
   readonly restoreMs?: number;
 }
@@ -81,7 +82,7 @@ const check = (given: RunbookGiven<InPlaceInput>, versions: VersionStep): void =
     // The watcher cancels no step that lists only the primary.
     nodes: cluster.nodes,
     deadline: '2h',
-    do: ({ engine }) => engine.checkInPlace(checked.id, versions),
+    do: ({ engine }) => (input.checkOnly ? engine.checkInPlace(checked.id, versions) : engine.checkInPlace(checked.id, versions, input.accept ?? [])),
     undo: { title, do: ({ engine }) => engine.abandonInPlace(checked.id, versions), skippable: true },
   });
   if (input.checkOnly)

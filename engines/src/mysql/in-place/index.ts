@@ -1,4 +1,4 @@
-import type { InPlaceJob, InPlaceUpgrader, LogArchiving, TimedWork } from '@holdfast/domain';
+import type { InPlaceFindings, InPlaceJob, InPlaceUpgrader, LogArchiving, Precheck } from '@holdfast/domain';
 import { execJob, removeJob, requireSuccess } from '@holdfast/infra/node-jobs';
 import { STALL_MS } from '@holdfast/infra/waiting';
 import { fetchPrograms, newNode, timed, UpgradeRefused } from '../../kit/in-place.js';
@@ -28,13 +28,16 @@ export const mysqlInPlace = (dialect: Dialect, log: LogArchiving | undefined): I
   };
 };
 
-const check = ({ dialect }: Server, { node, to, credentials }: InPlaceJob): Promise<TimedWork> =>
-  timed('the check of all definitions', async () => {
+const check = async ({ dialect }: Server, { node, to, credentials }: InPlaceJob): Promise<InPlaceFindings> => {
+  let checks: Precheck[] = [];
+  const work = await timed('the check of all definitions', async () => {
     const limits = { timeoutMs: STALL_MS, connectTimeoutMs: 10_000 };
-    const checks = await withSession(dialect, node, credentials.superuser, (session) => versionChecks(session, to), limits);
+    checks = await withSession(dialect, node, credentials.superuser, (session) => versionChecks(session, to), limits);
     const problems = checks.filter(({ level }) => level === 'red').map(({ found, objects = [], fix }) => `${found} (${objects.join(', ')}) ${fix}`);
     if (problems.length > 0) throw new UpgradeRefused(node.name, `it cannot be upgraded to ${to} yet. ${problems.join(' ')}`);
   });
+  return { ...work, risks: checks.filter(({ level }) => level === 'amber') };
+};
 
 /** A newer version does not recover from the crash of an older one. */
 const requireCleanStop = async ({ node }: InPlaceJob): Promise<void> => {
