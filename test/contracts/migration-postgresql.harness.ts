@@ -13,9 +13,9 @@ export const [SOURCE_VERSION = '', FLAVOUR = '', TARGET_VERSION = ''] = (process
 
 export type PostgresqlMigrationHarness = MigrationHarness & { readonly foreign: ForeignPostgresql; readonly provider: Provider };
 
-export const migrationHarness = async (sourceVersion: string): Promise<PostgresqlMigrationHarness> => {
+export const migrationHarness = async (sourceVersion: string, targetVersion = TARGET_VERSION): Promise<PostgresqlMigrationHarness> => {
   const [{ provider, destroy }, foreign] = await Promise.all([localHarness(), startForeignPostgresql({ version: sourceVersion })]);
-  const nodes = postgresqlHarness(TARGET_VERSION, (name, port) => provider.create(request([port], name)), destroy, true, FLAVOUR as PostgresqlFlavour);
+  const nodes = postgresqlHarness(targetVersion, (name, port) => provider.create(request([port], name)), destroy, true, FLAVOUR as PostgresqlFlavour);
   return {
     nodes: { ...nodes, credentials: { ...POSTGRESQL_CREDENTIALS, ...credentialsOf() } },
     migrator: (nodes.engine as PostgresqlEngine).migrator,

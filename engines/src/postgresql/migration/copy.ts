@@ -17,6 +17,7 @@ import {
   writePrivateFile,
 } from './links.js';
 import { applyErrors, CATCH_UP_MS, dropSlots, enable, isSubscribed, LOCK_NOT_AVAILABLE, type Pair, publish, refuseIfDefinitionsDiffer, subscribe, unsubscribe, waitUntilApplied, withPair } from './replication.js';
+import { finishRestart, reviveScheduler } from './scheduler.js';
 import { addSettings, differingServerSettings } from './source-settings.js';
 import { cleanUpTarget, copyRoles, createDatabase, erase, ownersRoleOf, prepareDatabase, refuseUnlessEmpty, setLoadSettings, setSubscriberSettings } from './target.js';
 import { failureOfTransfer, type Plan, planTransfer, TRANSIENT } from './transfer.js';
@@ -42,6 +43,7 @@ export const copy = async (server: Server, job: MigrationJob, onTables: OnTables
   const isFast = job.method === 'fast';
   let copied: readonly TableProgress[] = [];
   if (isFast) await serveBaseCopy(server, job, (now) => onTables((copied = now)), () => prepareBaseCopy(job));
+  else await finishRestart(server, job);
   await withServer(job, 'target', (target) => refuseUnlessEmpty(job, target));
   if (job.method === 'offline' && (await copiedOffline(job)) === undefined) {
     await cleanUpTarget(job);
@@ -67,6 +69,7 @@ export const copy = async (server: Server, job: MigrationJob, onTables: OnTables
   }
   if (!isFast) await withServer(job, 'target', (target) => setLoadSettings(job, target, false));
   await prepareForUsers(server, job.target, job.credentials);
+  if (!isFast) await reviveScheduler(server, job);
   for (const each of copies) await withPair(job, each.database, 'source', (pair) => finish(each, pair));
   if (job.method === 'offline') await job.target.machine.removePath(FILES.copiedOffline);
 };

@@ -9,6 +9,7 @@ import { belongsToExtension, HAS_ADMINISTRATOR_SCHEMA, IS_USER_SCHEMA, tablesOf 
 import { catchUp, type Copy, type DatabaseSetup, isCopied, note, noteCopied, transferDatabase } from '../migration/copy.js';
 import { ensureOwnRole, FILES, type Link, migrationLogin, nameOf, reverseRoleOf, writePrivateFile } from '../migration/links.js';
 import { enable, type Pair, withPair } from '../migration/replication.js';
+import { finishRestart, reviveScheduler } from '../migration/scheduler.js';
 import { APPLY_SETTINGS, localeFor, refuseUnlessEmpty, setLoadSettings, setSubscriberSettings } from '../migration/target.js';
 import { POOL_LOOKUP_FUNCTION } from '../passwords.js';
 import type { Server } from '../server.js';
@@ -23,9 +24,7 @@ import { createState, endClients, fence, findState, USER_DATABASES } from './sta
 import { awaitReplicas, subscribe } from './switch.js';
 
 export const copy = async (server: Server, given: Upgrade, onTables: OnTables): Promise<void> => {
-  const hasScheduler = given.target.extensions?.includes('pg_cron') === true;
-  // An earlier call may have been killed in `reviveScheduler`.
-  if (hasScheduler) await server.start(given.target, given.credentials);
+  await finishRestart(server, given);
   const job = await withServers(given, 'source', (servers) => begin(given, servers));
   const progress = new Map<string, TableProgress>();
   const report = (): void => onTables([...progress.values()]);
@@ -47,23 +46,13 @@ export const copy = async (server: Server, given: Upgrade, onTables: OnTables): 
     }
     noteCopied(each);
   }
-  if (hasScheduler) await reviveScheduler(server, job);
+  await reviveScheduler(server, job);
   for (const database of ['postgres', 'template1']) await inDatabase(job, 'target', database, admitPool);
   for (const each of copies) await withPair(job, each.database, 'source', (pair) => refuseIfDifferent(pair).then(() => catchUp(each, pair)));
   await inDatabase(job, 'target', 'postgres', async (target) => {
     await setLoadSettings(job, target, false);
     await awaitReplicas(job, target, report);
   });
-};
-
-const STOP_TIMEOUT_MS = 10 * 60_000;
-
-/** Dropping its database has ended pg_cron's launcher, which some versions start again only with the server. */
-const reviveScheduler = async (server: Server, job: Upgrade): Promise<void> => {
-  const running = await inDatabase(job, 'target', 'postgres', (link) => link.texts(`select pid from pg_stat_activity where backend_type = 'pg_cron launcher'`));
-  if (running.length > 0) return;
-  await server.stopInAnyCase(job.target, STOP_TIMEOUT_MS);
-  await server.start(job.target, job.credentials);
 };
 
 const begin = async (given: Upgrade, servers: Servers): Promise<Upgrade> => {
