@@ -73,6 +73,8 @@ export interface EngineTraits {
   readonly migration: MigrationTraits;
   /** Absent if its clusters cannot be upgraded to another major version. */
   readonly upgrade?: UpgradeTrait;
+  /** A newer minor version may write data that an older one cannot replicate. */
+  readonly minorsChangeFormat?: true;
   /** A machine can have the programs of several major versions. */
   readonly runsVersionsSideBySide?: true;
   /** Absent if the engine has no change data capture. */

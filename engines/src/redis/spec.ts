@@ -67,15 +67,19 @@ export const REDIS_FAMILY: readonly CatalogueEngine[] = [
     title: 'Redis',
     description: 'Keeps keys and data structures in memory, for caches, sessions and queues.',
     versions: ['8', '7'],
+    // Of 7.2 and 7.4: https://endoflife.date/redis
+    endOfLife: { '7': '2029-12-01' },
     tested: REDIS_TESTED,
     capabilities: REDIS_CAPABILITIES,
-    traits: { ...REDIS_TRAITS, upgrade: REDIS_UPGRADE },
+    traits: { ...REDIS_TRAITS, upgrade: REDIS_UPGRADE, minorsChangeFormat: true },
   },
   {
     id: 'valkey',
     title: 'Valkey',
     description: 'The Linux Foundation’s fork of Redis, which works with Redis clients.',
     versions: ['9', '8'],
+    // Of 8.1: https://endoflife.date/valkey
+    endOfLife: { '8': '2030-03-31' },
     tested: VALKEY_TESTED,
     capabilities: REDIS_CAPABILITIES,
     traits: { ...REDIS_TRAITS, shortName: 'vk', client: clientOf('valkey'), upgrade: REDIS_UPGRADE },

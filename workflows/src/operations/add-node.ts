@@ -9,6 +9,7 @@ import { conflict, invalid, namesOf, notFound } from '../lib/plan-operation.js';
 import { SIZE_FIELDS } from './cloud-fields.js';
 import { evenGroupWarnings, GOES_WITH_THE_MACHINE, makeNodes, newNodes, newShards, ONLY_READS, shardsOf, shareOfShard } from './common-steps.js';
 import { certifyForEndpoint, clientsListNodes, FINISH_MOVE } from './endpoint-steps.js';
+import { refuseWhileMixed, versionToReplace } from './add-node.mixed-versions.js';
 import { HOST_FIELDS } from './placement-fields.js';
 import { replaceReplica, type ReplacementSteps } from './replace-replica.js';
 
@@ -48,6 +49,8 @@ export const addNode = operation({
     if (engine !== undefined && capabilitiesOf(engine, cluster.version).onlineAdd !== 'works') {
       return conflict('add-node-not-built', `Nodes cannot be added to a cluster of ${engine.title} ${cluster.version}.`);
     }
+    const mixed = input.replace !== undefined && topologyOf(cluster).hasShards ? undefined : refuseWhileMixed(cluster);
+    if (mixed !== undefined) return mixed;
     if (input.replace !== undefined) return refuseReplacement(cluster, input.replace, input);
     const added = input.newShard === true ? 1 + (cluster.replicasPerShard ?? 0) : 1;
     if (nodes.length + added > NODES_MAX) return conflict('too-many-nodes', `Cluster ${name} has ${nodes.length} nodes; the maximum is ${NODES_MAX}.`);
@@ -89,7 +92,8 @@ const refuseReplacement = (cluster: ClusterShape, idOrName: string, { shard, new
 
 /** The lost node is given up only when the new one serves, and its machine is left to the reaper. The watcher begins this by itself: see workflows/README.md. */
 const replaceNode = ({ cluster, input, plan: accepted, step, forwardStep }: RunbookGiven, plan: string, lost: ClusterNode): RunbookSummary => {
-  const rest = { cluster: { ...cluster, nodes: cluster.nodes.filter((node) => node !== lost) }, node: lost, input, step, forwardStep };
+  const version = versionToReplace(cluster, lost);
+  const rest = { cluster: { ...cluster, version, nodes: cluster.nodes.filter((node) => node !== lost) }, node: lost, input, step, forwardStep };
   const all = { ...rest, cluster };
   const summary = lost.role === 'replica'
     ? replaceReplica({ ...all, plan: accepted }, lost, (more) => addReplica(all, plan, more))

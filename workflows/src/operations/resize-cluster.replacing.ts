@@ -17,6 +17,7 @@ import { conflict } from '../lib/plan-operation.js';
 import { addNode } from './add-node.js';
 import { GOES_WITH_THE_MACHINE, ONLY_READS } from './common-steps.js';
 import { clientsListNodes, FINISH_MOVE, isHolder, leaving, withMove } from './endpoint-steps.js';
+import { refuseWhileMixed } from './add-node.mixed-versions.js';
 import { switchOver, takeShardOver } from './promote-node.js';
 import { removeNode } from './remove-node.js';
 import { refuseRolling, type RollingInput } from './rolling-change.js';
@@ -36,7 +37,7 @@ export const refuseReplacing = (cluster: ClusterShape, resizes: readonly NodeRes
   if (copies.some(({ shard }) => copies.filter((other) => other.shard === shard).length > NODES_MAX)) {
     return conflict('too-many-nodes', `Old and new nodes would exceed the maximum of ${NODES_MAX}. Replace some first, with nodes add and nodes remove.`);
   }
-  return refuseRolling({ cluster, input: {} }, { stops: 'server', nodes: [] });
+  return refuseWhileMixed(cluster) ?? refuseRolling({ cluster, input: {} }, { stops: 'server', nodes: [] });
 };
 
 /** Everything up to the first switchover or removal can be undone. Each part is planned for the cluster as the parts before it leave it. */

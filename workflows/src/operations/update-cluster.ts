@@ -1,4 +1,5 @@
 import { allTold, dedicatedEndpointOf, topologyOf, type ClusterShape } from '@holdfast/domain';
+import { traitsOf } from '@holdfast/engines/specs';
 import { operation, type RunbookGiven } from '../lib/operation.js';
 import { rebootMachine, refuseRolling, ROLLING_INPUT, rollNodes, type RollingChange, type RollingInput } from './rolling-change.js';
 
@@ -38,7 +39,7 @@ export const updateCluster = operation({
     finishInstallations(given);
     const endpoint = dedicatedEndpointOf(cluster);
     if (endpoint !== undefined) updateEndpoint(given, endpoint.id);
-    const rolled = rollNodes({ cluster: afterFinishing(cluster), input, plan, step, forwardStep }, UPDATE);
+    const rolled = rollNodes({ cluster: afterFinishing(cluster), input, plan, step, forwardStep }, changeFor(given));
     const restartsEndpoint = endpoint !== undefined && input.allowDowntime === true;
     return {
       ...rolled,
@@ -52,6 +53,12 @@ export const updateCluster = operation({
     };
   },
 });
+
+/** A former primary that might not be able to follow its updated successor is updated first, unless an earlier release has planned otherwise. */
+const changeFor = ({ cluster, plan }: Given): RollingChange => {
+  const isRejoinPlanned = plan?.steps.some(({ name }) => name === 'rejoin-old-primary') === true;
+  return traitsOf(cluster.engine).minorsChangeFormat && !isRejoinPlanned ? { ...UPDATE, primary: 'change-before-rejoin' } : UPDATE;
+};
 
 /** A node that a failed installation has left fenced is no reason to refuse. Unless the first step brings it back, no server is stopped. */
 const afterFinishing = (cluster: ClusterShape): ClusterShape => ({
