@@ -217,6 +217,8 @@ export interface OperationAcceptedData {
   requestHash: string;
   /** Only of a failover that the watcher began. */
   trigger?: FailoverTrigger;
+  /** Only of an operation that must begin in a maintenance window. */
+  windowEndsAt?: string;
 }
 
 /**

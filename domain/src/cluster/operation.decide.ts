@@ -63,7 +63,7 @@ export const acceptanceFacts = (
   events.map(({ type, data }, index) => ({ id: uuidFrom(ACCEPTANCE_NAMESPACE, `${operationId}#accepted#${index}`), type, schemaVersion: 1, data, meta: { ...by, correlationId: operationId } }));
 
 /** What identifies an accepted request. */
-export interface AcceptanceIds extends Pick<OperationAcceptedData, 'trigger'> {
+export interface AcceptanceIds extends Pick<OperationAcceptedData, 'trigger' | 'windowEndsAt'> {
   readonly operationId: string;
   readonly requestHash: string;
   readonly planHash: string;

@@ -6,7 +6,7 @@ import { checkTemporal, type TemporalClient } from '@holdfast/infra/temporal';
 import { PRIMARY_LOST, type FailureDetail, type OperationWorkflowInput, type StepContext } from '@holdfast/workflows/contracts';
 import {
   activityTools, endOf, fencingTokenOf, formerStep, givenOf, interruptedReason, isUndoing, operationNamed, readRunbook, TokenRaises, undoneWith,
-  givenUp, reportedFailure, type ListedStep, type StepTools,
+  givenUp, lateStart, reportedFailure, type ListedStep, type StepTools,
 } from '@holdfast/workflows/operations';
 import { ApplicationFailure, CancelledFailure, msToNumber, type Duration } from '@temporalio/common';
 import type { Logger } from 'pino';
@@ -165,7 +165,8 @@ class Run {
       const journal = await this.parts.readJournal();
       const done = journal.steps.filter(({ status }) => status === 'completed' || status === 'skipped');
       for (const { name, result } of done) results.set(name, result);
-      if (isUndoing(this.inputAt(journal))) return this.undoAll(steps, journal);
+      const late = lateStart(this.input, journal, Date.now());
+      if (late !== undefined || isUndoing(this.inputAt(journal))) return this.undoAll(steps, journal, late);
       const next = steps.find(({ planned }) => !results.has(planned.name));
       const failure = reportedFailure(results);
       if (next === undefined || failure !== undefined) return this.end(failure?.step ?? steps.at(-1)?.planned.name ?? '', failure, []);
@@ -218,7 +219,7 @@ class Run {
     }
   }
 
-  private async undoAll(steps: readonly ListedStep[], journal: OperationJournal): Promise<void> {
+  private async undoAll(steps: readonly ListedStep[], journal: OperationJournal, reason: Parameters<typeof endOf>[1]): Promise<void> {
     const last = journal.steps.at(-1)?.name ?? steps[0]?.planned.name ?? '';
     const hasUndo = steps.some(({ planned, undo }) => undo?.always ?? (undo !== undefined && journal.steps.some(({ name }) => name === planned.name)));
     if (hasUndo) await this.append(last, ['undo-started', 'UndoStarted']);
@@ -228,7 +229,7 @@ class Run {
       if (undo === undefined || (status === undefined && undo.always !== true)) continue;
       if (status === 'undone' || (await this.undoStep(planned.name, undo))) undone.push(planned.name);
     }
-    await this.end(last, interruptedReason(this.inputAt(journal), last), undone);
+    await this.end(last, reason ?? interruptedReason(this.inputAt(journal), last), undone);
   }
 
   /** Returns false when the undo was skipped, which the watcher orders before a failover. */

@@ -105,13 +105,14 @@ export const readOperation = async (store: EventStore, clusterId: string, operat
   const [accepted, end] = (await store.readOperationBounds(operationId)) as [RecordedFact<AcceptedEvent>?, RecordedFact?];
   const known = await store.readState(clusterStream(clusterId), CLUSTER_FOLD);
   if (accepted === undefined || known === undefined || known.state.status === 'absent') return undefined;
-  const { kind, input, plan, cluster } = accepted.data;
+  const { kind, input, plan, cluster, windowEndsAt } = accepted.data;
   const { actor, reason } = accepted.meta;
   return {
     input: {
       ...{ operationId, clusterId, clusterName: known.state.name, kind, actor, ...(reason === undefined ? {} : { reason }), input, plan },
       // Operations of earlier versions have neither.
       ...(cluster === undefined ? {} : { cluster, acceptedVersion: accepted.version }),
+      ...(windowEndsAt !== undefined && { windowEndsAt }),
     },
     acceptedAt: accepted.at,
     ended: end && ({ type: end.type, data: end.data } as OperationEnd),

@@ -18,6 +18,8 @@ export interface OperationWorkflowInput {
   readonly cluster?: ClusterShape;
   /** Version of the fact that accepted the operation, in the cluster's stream: the beginning of its fencing tokens. */
   readonly acceptedVersion?: number;
+  /** The end of the maintenance window in which it must begin. */
+  readonly windowEndsAt?: string;
   /** Activity results must name this run. Part of the signed input, so it cannot be removed. Absent in older operations. */
   readonly answersNameRun?: true;
   /** Present when an earlier run of this operation was lost or terminated: what its journal says. */

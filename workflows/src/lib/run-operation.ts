@@ -11,7 +11,7 @@ import { now, type JournalEntry } from './journal.js';
 import { OperationRun, type AttemptEnd } from './operation-run.js';
 import type { Operation, StepUndo } from './operation.js';
 import { givenOf, readRunbook } from './plan-operation.js';
-import { endOf, interruptedReason, isUndoing, reportedFailure, undoneWith, type StopReason } from './run-rules.js';
+import { endOf, interruptedReason, isUndoing, lateStart, reportedFailure, undoneWith, type StopReason } from './run-rules.js';
 
 /**
  * Runs the steps of an operation's plan to one of four outcomes: succeeded, failed, cancelled, undone. The outcome is recorded in the
@@ -74,7 +74,8 @@ const goForward = async (
   const { input, answers } = run;
   const registered: RegisteredUndo[] = [];
   const { steps } = readRunbook(operation, givenOf(operation, clusterOf(input), input.input, input.plan), results);
-  const undoes = isUndoing(input) || input.continuation?.undo !== undefined;
+  const late = lateStart(input, run.before, now());
+  const undoes = late !== undefined || isUndoing(input) || input.continuation?.undo !== undefined;
   for (const planned of input.plan.steps) {
     if (reportedFailure(results) !== undefined) break;
     const name = NEW_NAMES[planned.name] ?? planned.name;
@@ -85,7 +86,7 @@ const goForward = async (
     // Registered before anything of the step begins: what was left half done is undone too.
     if (listed.undo !== undefined && (mayBegin || listed.undo.always === true) && before?.status !== 'undone') registered.push({ step: planned.name, undo: listed.undo });
     run.currentStep = planned.name;
-    if (!mayBegin) return { reason: undoes ? interruptedReason(input, planned.name) : { outcome: 'cancelled', step: planned.name }, registered };
+    if (!mayBegin) return { reason: undoes ? (late ?? interruptedReason(input, planned.name)) : { outcome: 'cancelled', step: planned.name }, registered };
     // An undo may read the results of earlier steps, too.
     if (before?.status === 'completed' || before?.status === 'skipped') {
       results.set(name, before.result);

@@ -48,6 +48,18 @@ export const undoneWith = (end: { readonly result: unknown } | { readonly proble
 
 export type { StopReason };
 
+/** For an operation that was accepted in the last moment of its window. */
+const START_GRACE_MS = 60_000;
+
+/** Returns the failure of a scheduled operation that has begun no step in its maintenance window. */
+export const lateStart = ({ windowEndsAt, plan }: OperationWorkflowInput, journal: OperationJournal | undefined, nowMs: number): StopReason | undefined => {
+  if (windowEndsAt === undefined || (journal?.steps.length ?? 0) > 0 || nowMs < Date.parse(windowEndsAt) + START_GRACE_MS) return undefined;
+  const message =
+    `The maintenance window closed at ${windowEndsAt}, before the operation could begin. Nothing was changed. ` +
+    'Check that Temporal and a worker are running, and run or schedule it again.';
+  return { outcome: 'failed', step: plan.steps[0]?.name ?? '', problem: { code: 'window-closed', message } };
+};
+
 /** The result of a step that has given up. */
 export const givenUp = (problem: StepProblem, what: true | 'operation'): object =>
   what === true ? { gaveUp: problem, notice: problem.message } : { failsWith: problem };

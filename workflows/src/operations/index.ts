@@ -65,7 +65,9 @@ import { makePlan, type PlanResult } from '../lib/plan-operation.js';
 
 export { SEARCH_ATTRIBUTES, workflowIdOf } from '../contracts/operation-workflow.js';
 export { givenOf, isAboutNode, nameToConfirm, readRunbook, type ListedStep, type PlanResult } from '../lib/plan-operation.js';
-export { endOf, fencingTokenOf, givenUp, interruptedReason, isUndoing, RAISES_MAX, reportedFailure, TokenRaises, undoneWith } from '../lib/run-rules.js';
+export {
+  endOf, fencingTokenOf, givenUp, interruptedReason, isUndoing, lateStart, RAISES_MAX, reportedFailure, TokenRaises, undoneWith,
+} from '../lib/run-rules.js';
 export { activityTools } from '../lib/timeouts.js';
 export { backUpCluster } from './back-up-cluster.js';
 export { backupWarningsOf } from './default-backups.js';

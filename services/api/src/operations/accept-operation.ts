@@ -59,7 +59,12 @@ export interface OperationOrder {
   /** Present for an approved proposal. Called when all checks have passed and before anything is changed, possibly again after a conflict; it may refuse. */
   readonly recordApproval?: (operationId: string) => Promise<void>;
   /** Present when a scheduled operation starts. `check` may refuse its new plan. */
-  readonly scheduled?: { readonly operationId: string; readonly isApproved: boolean; readonly check: (planned: PlannedOperation) => Promise<void> };
+  readonly scheduled?: {
+    readonly operationId: string;
+    readonly isApproved: boolean;
+    readonly windowEndsAt?: string;
+    readonly check: (planned: PlannedOperation) => Promise<void>;
+  };
 }
 
 /** Reports whether a project with four eyes needs a second person for this request: it asks for a typed name or removes a node, and is neither a failover nor a way back. */
@@ -218,7 +223,8 @@ export class OperationAcceptance {
     requireNeeds(order, planned);
     await order.scheduled?.check(planned);
     if ((order.planHash ?? planHash) === planHash && (await this.scheduledWork.giveWay(order.context, planned))) return this.attempt(order, unique);
-    const decision = decideOperation(cluster, request, context, plan, { ...identity, planHash });
+    const window = order.scheduled?.windowEndsAt === undefined ? {} : { windowEndsAt: order.scheduled.windowEndsAt };
+    const decision = decideOperation(cluster, request, context, plan, { ...identity, planHash, ...window });
     const mayTakeOver = !decision.accepted && decision.refusal.code === 'cluster-busy' && operationNamed(request.kind).takesOver === true;
     if (!decision.accepted && !mayTakeOver) throw refused(decision.refusal);
     requireAgreedPlan(order, planned);
@@ -240,6 +246,7 @@ export class OperationAcceptance {
     this.starter.offer({
       ...{ operationId, clusterId, clusterName, kind: request.kind, input: request.input, plan, actor: order.context.actor },
       ...reason,
+      ...window,
       ...(accepted.data.cluster === undefined ? {} : { cluster: accepted.data.cluster }),
       acceptedVersion: (expected === 'no-stream' ? -1 : Number(expected)) + decision.events.length,
     });

@@ -59,6 +59,7 @@ export class ScheduledStarts {
       if (permission !== undefined) requirePermission(token, permission);
     }
     const { by, at, reason } = entry.scheduled;
+    const { endMs } = dueOf(cluster, entry);
     await this.acceptance.accept({
       kind: entry.kind,
       context: { ...own, token, actor: token.actor, address: request?.address ?? own.address, idempotencyKey: entry.id },
@@ -71,6 +72,7 @@ export class ScheduledStarts {
       reason: `Scheduled by ${by} at ${at}${reason === undefined ? '.' : `: ${reason}`}`,
       scheduled: {
         operationId: entry.id,
+        ...(endMs < Infinity && { windowEndsAt: new Date(endMs).toISOString() }),
         // Under four eyes, a clone's period can only be given when it is made, or extended.
         isApproved: request?.isApproved ?? entry.origin === 'expiry',
         check: (planned) => this.check(operation, cluster, planned, request),
@@ -103,7 +105,7 @@ export class ScheduledStarts {
 
   private async check(operation: Operation, cluster: ExistingCluster, { plan, request }: PlannedOperation, agreed: StoredRequest | undefined): Promise<void> {
     const { nodes, lostAt } = await this.ports.readModels.readingsOf(cluster.id);
-    // It would begin whenever a worker is back, which may be long after the window.
+    // Once accepted, it could not wait for the next window.
     if (lostAt !== undefined && cluster.status === 'running') throw new Problem(409, NOT_NOW, `No worker is watching ${cluster.name}.`);
     const whyNotNow = operation.whyNotNow?.({ cluster, input: request.input }, nodes);
     if (whyNotNow !== undefined) throw new Problem(409, NOT_NOW, whyNotNow);
