@@ -15,10 +15,10 @@ export const carryOut = async (api: ApiHarness, operationId: string): Promise<st
   return clusterId;
 };
 
-export const recordBackup = async (api: ApiHarness, clusterId: string): Promise<void> => {
+export const recordBackup = async (api: ApiHarness, clusterId: string, version = '18'): Promise<void> => {
   const at = new Date().toISOString();
   const parts = [{ objects: [], isIncremental: false, consistentAt: at, dataBytes: 1024, details: {} }];
-  const shape = { version: '18', mode: 'primary-replica', nodes: 3, supportLevel: 1 };
+  const shape = { version, mode: 'primary-replica', nodes: 3, supportLevel: 1 };
   const data = { clusterId, backup: { id: 'b-1', repositoryId: 'r', origin: 'manual', startedAt: at, durationMs: 1, shape, parts } };
   const meta = { actor: 'system:test', correlationId: 'test' };
   const repository = { id: 'r', location: { kind: 's3', url: 's3://backups/shop' } };

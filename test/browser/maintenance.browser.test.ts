@@ -1,53 +1,210 @@
-// The maintenance tab, on the real API. The worker's events are recorded by the test.
+// The maintenance tab, on the real API and the test cloud. The worker's events are recorded by the test.
 import { afterAll, afterEach, beforeAll, expect, it, jest } from '@jest/globals';
 import { NOTHING_PENDING } from '@holdfast/domain';
+import { WEEKDAYS } from '@holdfast/domain/grammar';
 import { UpdateReports } from '@holdfast/infra/read-models';
-import { ApiHarness } from '../contracts/api.harness.js';
-import { button, checkScreen, DashboardBrowser, LAUNCH_MS, listen } from './browser.js';
+import type { Locator, Page } from 'playwright-core';
+import type { ApiHarness } from '../contracts/api.harness.js';
+import { AccountScene } from '../contracts/cloud-accounts.scene.js';
+import { holdsSoon } from '../support/holds-soon.js';
+import { button, checkScreen, confirm, DashboardBrowser, LAUNCH_MS, listen } from './browser.js';
+import { carryOut, recordBackup } from './clouds.scene.js';
+import { lastAccepted, recordRehearsal, recordSwitch } from './maintenance.scene.js';
 
 jest.setTimeout(240_000);
 
+let scene: AccountScene;
 let api: ApiHarness;
 let browser: DashboardBrowser;
+let origin: string;
+let page: Page;
+let dialog: Locator;
 
 beforeAll(async () => {
   browser = await DashboardBrowser.launch();
-  api = await ApiHarness.open();
-  api.project();
+  scene = await AccountScene.open('aws', { local: async () => ['18', '15'] });
+  api = scene.api;
+  // A rehearsal's report is a secret, and the harness stores none.
+  jest.spyOn(api.dependencies.secrets, 'get').mockImplementation((reference) => scene.secrets.get(reference));
+  origin = await listen(api);
 }, LAUNCH_MS);
 afterEach(() => browser.closePages());
-afterAll(() => Promise.all([browser.close(), api.close()]), 60_000);
+afterAll(() => Promise.all([browser.close(), scene.close()]), 60_000);
 
-it('shows what is pending, schedules an update and cancels it, and plans an upgrade', async () => {
-  const clusterId: string = (await api.post('/clusters', { name: 'shop', engine: 'postgresql', version: '15', nodes: 3 })).body.operation.cluster.id;
-  const { nodes } = await api.facts.deployed(clusterId);
+const deploy = async (name: string): Promise<{ clusterId: string; nodes: { id: string; name: string }[] }> => {
+  const clusterId: string = (await api.post('/clusters', { name, engine: 'postgresql', version: '15', nodes: 3 })).body.operation.cluster.id;
+  return { clusterId, ...(await api.facts.deployed(clusterId)) };
+};
+const open = async (name: string): Promise<void> => {
+  page = await browser.open(origin, `/clusters/${name}/maintenance`, api.token);
+  dialog = page.getByRole('dialog');
+};
+const press = (name: string): Promise<void> => button(page, name).click();
+const save = async (): Promise<void> => {
+  await button(dialog, 'Save').click();
+  await dialog.waitFor({ state: 'hidden' });
+};
+
+/** Waits for a text of the plan, and confirms. The operation must start only then, with the steps that were shown. */
+const agree = async (text: string | RegExp, expected: { kind: string; input?: object }, name?: string): Promise<void> => {
+  const count = api.started.length;
+  await dialog.getByText(text).first().waitFor();
+  const shown = await dialog.getByRole('list', { name: 'Steps' }).getByRole('listitem').allTextContents();
+  expect(api.started).toHaveLength(count);
+  if (name !== undefined) expect(await dialog.locator('button[type=submit]').isDisabled()).toBe(true);
+  await confirm(page, name);
+  await holdsSoon(async () => expect(api.started).toHaveLength(count + 1));
+  const accepted = await lastAccepted(api);
+  expect(accepted).toMatchObject(expected);
+  expect(shown).toEqual(accepted.plan.steps.map(({ title }: { title: string }) => expect.stringContaining(title)));
+};
+
+/** Returns the inputs of the plans that the page asks for from now on. */
+const watchPlans = (): unknown[] => {
+  const inputs: unknown[] = [];
+  page.on('request', (request) => request.url().endsWith('/plans') && request.method() === 'POST' && inputs.push(request.postDataJSON().input));
+  return inputs;
+};
+
+it('shows what is pending, updates, and reboots all nodes', async () => {
+  const { clusterId, nodes } = await deploy('shop');
   const pending = { ...NOTHING_PENDING, needsReboot: true };
   await new UpdateReports(api.store.pool).save({ clusterId, machineId: nodes[0]!.id, runningVersion: '15.4', pending });
-  const page = await browser.open(await listen(api), '/clusters/shop/maintenance', api.token);
-  const dialog = page.getByRole('dialog');
-  const submit = (name: string): Promise<void> =>
-    button(dialog, name)
-      .click()
-      .then(() => dialog.waitFor({ state: 'hidden' }));
+  await open('shop');
   await page.getByRole('row', { name: /15\.4.*a reboot/ }).waitFor();
+  await press('Update');
+  await agree('Updates cannot be undone.', { kind: 'update-cluster' });
+  await api.facts.succeeded(clusterId);
+  await press('Reboot all nodes');
+  await agree(`Reboot ${nodes[0]!.name}.`, { kind: 'reboot-cluster' });
+});
 
-  await button(page, 'Set window').click();
+it('sets a window, puts operations into it, and cancels one', async () => {
+  await deploy('later');
+  await open('later');
+  const count = api.started.length;
+  await press('Set window');
+  await dialog.getByLabel('Day').selectOption(WEEKDAYS[(new Date().getUTCDay() + 3) % 7]!);
   await dialog.getByLabel('Time zone').fill('Europe/Berlin');
-  await submit('Save');
-  await page.getByText('Sunday 03:00 Europe/Berlin').waitFor();
-
-  await button(page, 'Update').click();
-  await dialog.getByLabel('Start in the next maintenance window').check();
-  await submit('Schedule');
-  await button(page, 'Cancel Update cluster').click();
+  await dialog.getByLabel('Automatic updates').selectOption('on');
+  await save();
+  await page.getByText('day 03:00 Europe/Berlin').waitFor();
+  expect((await api.get('/clusters/later')).body.window).toMatchObject({ autoUpdate: 'on' });
+  for (const verb of ['Update', 'Resize']) {
+    await press(verb);
+    if (verb === 'Resize') await dialog.getByLabel('Node size').selectOption('SMALL-1C-2G');
+    await dialog.getByLabel('Start in the next maintenance window').check();
+    await button(dialog, 'Schedule').waitFor();
+    await confirm(page);
+  }
+  await press('Cancel Update cluster');
   await page.getByRole('row', { name: /Update cluster.*Cancelled/ }).waitFor();
-  expect(api.started.map(({ kind }) => kind)).not.toContain('update-cluster');
+  await page.getByRole('row', { name: /Resize cluster.*Waiting/ }).waitFor();
+  expect(api.started).toHaveLength(count);
   expect(await checkScreen(page, 'maintenance')).toEqual([]);
+});
 
-  await button(page, 'Upgrade').click();
+it('plans a resize only once a size is chosen', async () => {
+  await deploy('small');
+  await open('small');
+  const asked = watchPlans();
+  await press('Resize');
+  expect(await checkScreen(page, 'resize')).toEqual([]);
+  expect(asked).toEqual([]);
+  expect(await dialog.getByLabel('Node size').locator('option:checked').textContent()).toBe('Choose one');
+  await dialog.getByLabel('Node size').selectOption('SMALL-1C-2G');
+  await agree('SMALL-1C-1G → SMALL-1C-2G.', { kind: 'resize-cluster', input: { plan: 'SMALL-1C-2G' } });
+});
+
+it('on a cloud, limits the growth of disks and grows them', async () => {
+  await scene.add('main');
+  const { body } = await api.post('/clusters', {
+    name: 'rented',
+    engine: 'postgresql',
+    provider: 'aws',
+    nodes: 2,
+    disk: '50GB',
+    preview: true,
+    noBackups: true,
+  });
+  expect(body).toHaveProperty('operation');
+  await carryOut(api, body.operation.id);
+  await open('rented');
+  await page.getByText('Disks do not grow automatically.').waitFor();
+  await press('Set disk limit');
+  await dialog.getByLabel('Largest disk').fill('10');
+  await button(dialog, 'Save').click();
+  await dialog.getByText('Set a higher limit').waitFor();
+  await dialog.getByLabel('Largest disk').fill('1TB');
+  await save();
+  await page.getByText('disk grows automatically, up to 1').waitFor();
+  expect((await api.get('/clusters/rented')).body.diskLimitBytes).toBe(1024 ** 4);
+  const asked = watchPlans();
+  await press('Resize');
+  await dialog.getByLabel('Disk size').fill('200GB');
+  await dialog.getByText(/^Cost: \+/).waitFor();
+  await agree('Grow the disks of rented-1, rented-2', { kind: 'resize-cluster', input: { disk: '200GB' } });
+  expect(asked).not.toContainEqual({});
+});
+
+it('makes a cluster synchronous, and asynchronous again', async () => {
+  const { clusterId } = await deploy('safe');
+  await open('safe');
+  await press('Make synchronous');
+  await agree('Make writes need a replica', { kind: 'set-replication', input: { to: 'sync' } });
+  await api.facts.succeeded(clusterId, { type: 'ReplicationChanged', data: { clusterId, replication: 'sync' } });
+  await press('Make asynchronous');
+  await agree('a failover can lose the latest acknowledged writes', { kind: 'set-replication', input: { to: 'async' } });
+});
+
+it('clones a cluster for a period, and then keeps the clone', async () => {
+  const { clusterId } = await deploy('original');
+  await open('original');
+  await press('Clone');
+  await dialog.getByLabel('Name of the new cluster').fill('copy');
+  await dialog.getByLabel('Delete it after').fill('2d');
+  await agree('It is deleted 48 h after it is ready.', { kind: 'clone-cluster', input: { name: 'copy', source: { clusterId, isPresent: true } } });
+  await page.waitForURL(/\/operations\//);
+  await carryOut(api, (await lastAccepted(api)).operationId);
+  await page.goto('/clusters/copy/maintenance');
+  await page.getByText('This clone of original is deleted at').waitFor();
+  await press('Change period');
+  await save();
+  await page.getByText('This clone of original is kept.').waitFor();
+});
+
+it('rehearses an upgrade, and shows the report when it arrives', async () => {
+  await recordBackup(api, (await deploy('tried')).clusterId, '15');
+  await open('tried');
+  await press('Rehearse');
   await dialog.getByLabel('New major version').fill('18');
-  await dialog.getByLabel('Type shop to confirm').fill('shop');
-  await submit('Upgrade shop');
-  await api.facts.append(clusterId, { type: 'UpgradeStarted', data: { clusterId, id: 'one', from: '15', to: '18' } });
-  await page.getByRole('heading', { name: 'Upgrade from 15 to 18' }).waitFor();
+  await agree('None: it runs on a copy', { kind: 'rehearse-upgrade', input: { source: { rehearsal: { version: '18', method: 'live' } } } });
+  await page.waitForURL(/\/operations\//);
+  await page.goBack();
+  await button(page, 'Rehearse').waitFor();
+  await recordRehearsal(scene);
+  for (const name of [/Copy.*42/, /Invalid.*does not exist/, /Another plan.*Index Scan.*Seq Scan/]) await page.getByRole('row', { name }).waitFor();
+  await page.getByText('Plans unchanged: 1 of 3 statements.').waitFor();
+  expect(await checkScreen(page, 'rehearsal')).toEqual([]);
+});
+
+it('refuses a downgrade, upgrades, rolls back and finishes', async () => {
+  const { clusterId, nodes } = await deploy('major');
+  await open('major');
+  await press('Upgrade');
+  await dialog.getByLabel('New major version').fill('14');
+  await dialog.getByText((await api.post('/clusters/major/upgrade', { version: '14', confirm: 'major' })).body.detail.slice(0, 30)).waitFor();
+  await dialog.getByLabel('New major version').fill('18');
+  await agree('route both addresses to version 18', { kind: 'upgrade-cluster', input: { version: '18' } }, 'major');
+  await recordSwitch(api, '18');
+  await page.getByText(`${nodes.map(({ name }) => name).join(', ')}. They follow the serving nodes`).waitFor();
+  expect(await checkScreen(page, 'upgrade')).toEqual([]);
+  await press('Roll back');
+  await agree('route both addresses to version 15', { kind: 'roll-back-upgrade' }, 'major');
+  await recordSwitch(api, '15');
+  await button(page, 'Roll back').waitFor({ state: 'hidden' });
+  await press('Finish');
+  await agree('the cluster stays on version 15', { kind: 'finish-upgrade' }, 'major');
+  await api.facts.succeeded(clusterId, { type: 'UpgradeEnded', data: { clusterId } });
+  await page.getByText('It runs version 15.').waitFor();
 });

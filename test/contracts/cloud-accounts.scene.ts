@@ -23,9 +23,9 @@ export class AccountScene {
     this.secrets = new PostgresSecrets(api.store.pool, SECRETS_KEY);
   }
 
-  static async open(provider: CloudName): Promise<AccountScene> {
+  static async open(provider: CloudName, others: Record<string, () => Promise<string[]>> = {}): Promise<AccountScene> {
     const cloud = await startTestCloud(provider, { machines: 'records', speed: 100 });
-    const api = await ApiHarness.open({ versionSources: { [provider]: async () => ['18'] } }, cloud);
+    const api = await ApiHarness.open({ versionSources: { ...others, [provider]: async () => ['18'] } }, cloud);
     api.project();
     return new AccountScene(provider, cloud, api);
   }

@@ -42,6 +42,14 @@ const designed = (name: string, declared: Field, design: FieldDesign, situation:
   example: resolve(design.example, situation) ?? (design.fallback === undefined ? declared.example?.toString() : undefined),
 });
 
+/** Whether enough was entered to ask for a plan. */
+export const isPlannable = ({ command }: OperationWish, input: Input): boolean => {
+  const form = FORMS[command];
+  const isGiven = (name: string): boolean => input[name] !== undefined;
+  if (form !== OWN_FORM && form?.needsOneOf?.some(isGiven) === false) return false;
+  return Object.entries(declarationOf(command).input).every(([name, { required }]) => required !== true || isGiven(name));
+};
+
 /** What has no design, or belongs to an engine that this build does not know, gets the texts of its declaration. */
 export const formOf = (wish: OperationWish, entered: Input): ShownForm => {
   const { summary, input: declared } = declarationOf(wish.command);
@@ -54,12 +62,14 @@ export const formOf = (wish: OperationWish, entered: Input): ShownForm => {
     if (design === undefined || situation === undefined) return [undesigned(name, field)];
     return design.when?.(situation) === false ? [] : [designed(name, field, design, situation)];
   });
+  const needed = applying.filter(({ name }) => form?.needsOneOf?.includes(name));
   const isAsked = (name: string): boolean => wish.ask?.includes(name) === true;
   const isDecided = (name: string): boolean => name in (wish.input ?? {});
   return {
     intro: form === undefined || situation === undefined ? summary : resolve(form.intro, situation),
     fields: applying
       .filter(({ name }) => isAsked(name) || !(isDecided(name) || wish.omit?.includes(name) === true))
+      .map((field) => (needed.length === 1 && field === needed[0] ? { ...field, declared: { ...field.declared, required: true } } : field))
       .map((field) => ({ ...field, isMain: field.isMain || field.declared.required === true || isAsked(field.name) })),
     input: Object.fromEntries(Object.entries(entered).filter(([name]) => isDecided(name) || applying.some((field) => field.name === name))),
   };

@@ -14,7 +14,7 @@ import { Problem } from '../parts/page.js';
 import { CloudInput } from './cloud-input.js';
 import { commandLineOf, declarationOf, newIdempotencyKey, requestOperation, requestPlan, subjectOf, titleOf, type Input, type OperationWish } from './declarations.js';
 import { FieldInput } from './field-input.js';
-import { errorAt, formOf } from './fields.js';
+import { errorAt, formOf, isPlannable } from './fields.js';
 import { InWindow } from './in-window.js';
 import { PlanComparison, PlanView, Warning, type Plan } from './plan-view.js';
 
@@ -27,7 +27,7 @@ const TYPING_MS = 250;
 export const usePlan = (wish: OperationWish, input: Input, accepted: (operation: Schemas['AcceptedOperation']['operation'], inWindow: boolean) => void) => {
   const [idempotencyKey] = useState(newIdempotencyKey);
   const [settled] = useDebouncedValue(JSON.stringify(input), TYPING_MS);
-  const isComplete = Object.entries(declarationOf(wish.command).input).every(([name, { required }]) => required !== true || (JSON.parse(settled) as Input)[name] !== undefined);
+  const isComplete = isPlannable(wish, JSON.parse(settled) as Input);
   const queryKey = ['plan', idempotencyKey, settled];
   const planned = useQuery({ queryKey, queryFn: () => requestPlan(wish, JSON.parse(settled) as Input), enabled: isComplete, gcTime: 0 });
   const [former, setFormer] = useState<{ plan: Plan; input: string }>();

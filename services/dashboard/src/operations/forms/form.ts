@@ -58,6 +58,8 @@ export interface Form {
   readonly intro: Depending<string>;
   /** In the order in which they are shown. `false`: the dialog never asks for it. */
   readonly fields?: Readonly<Record<string, FieldDesign | false>>;
+  /** There is no plan until one of these fields has a value. If only one applies, it is required. */
+  readonly needsOneOf?: readonly string[];
 }
 
 /** Stands for the form of an operation that has a screen or dialog of its own. */

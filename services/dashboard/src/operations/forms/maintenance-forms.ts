@@ -1,5 +1,5 @@
 import type { FieldDesign, Form, Situation } from './form.js';
-import { CLOUD_SIZE, HOSTS, SIZE, SWITCHOVER_LOSS } from './shared-fields.js';
+import { CLOUD_SIZE, HOSTS, isOnCloud, SIZE, SWITCHOVER_LOSS } from './shared-fields.js';
 
 const ROLLING = {
   allowDowntime: { label: 'Accept downtime', hint: 'Needed where no other node can take over, as with a single node.' },
@@ -26,9 +26,10 @@ export const MAINTENANCE_FORMS: Readonly<Record<string, Form>> = {
     },
   },
   'clusters resize': {
-    intro: 'Gives every node another size or disk. The cluster keeps its address.',
+    intro: (now) => `Choose another size${isOnCloud(now) ? ' or disk' : ''} for every node, to see the plan. The cluster keeps its address.`,
+    needsOneOf: ['plan', 'size', 'disk'],
     fields: {
-      plan: { ...SIZE, isMain: true },
+      plan: { ...SIZE, hint: ({ cluster }) => `The present size is ${cluster.plan}.` },
       size: CLOUD_SIZE.size,
       disk: { ...CLOUD_SIZE.disk, hint: 'For each node, such as 200GB or 1TB.' },
       newNodes: { label: 'Replace the nodes', hint: 'Otherwise they are changed in place where possible. A smaller disk needs new nodes.' },
