@@ -51,6 +51,26 @@ it.each(ENGINES)(
   LIMIT_MS,
 );
 
+if (ENGINES.includes('postgresql')) {
+  it(
+    'a clone at a time has the writes before it, and none after it',
+    async () => {
+      const source = 'cloned-postgresql';
+      const command = `clusters clone ${source} --name clone-earlier --no-backups --wait --at`;
+      await on(source, (rows) => rows.write(2));
+      const at = new Date(Date.now() + 1);
+      await holdsSoon(async () => expect(Date.now()).toBeGreaterThan(at.getTime()));
+      await on(source, (rows) => rows.write(3));
+      const end = new Date().toISOString();
+      await expect(run(stack, `${command} 2099-01-01T00:00:00Z`)).rejects.toThrow(/Nearest\s+restorable\s+time/);
+      await holdsSoon(async () => expect((await backupsOf(stack, source)).restorable.some(({ to }) => to > end)).toBe(true), SOON_MS);
+      await run(stack, `${command} ${at.toISOString()}`);
+      expect((await on('clone-earlier', (rows) => rows.idsFrom(1))).map(Number).sort()).toEqual([1, 2]);
+    },
+    LIMIT_MS,
+  );
+}
+
 it(
   'a clone is deleted after its period, and its source stays',
   async () => {

@@ -163,12 +163,12 @@ if (CHOSEN.includes('copy-kills')) {
 }
 
 if (CHOSEN.includes('switch-kills')) {
-  it('a switch and a finish succeed although the worker is killed in each step', async () => {
+  it('a roll-back, a switch and a finish succeed although the worker is killed in each step', async () => {
     await deploy();
     await scene.losesNothing(async () => {
       await scene.run('upgrade');
       await killInSteps('roll-back');
-      await scene.run('upgrade');
+      await killInSteps('upgrade');
       await killInSteps('finish');
     });
     await expectOrdinary();

@@ -8,14 +8,17 @@ import { SOON_MS, UPGRADE_LIMIT_MS, UPGRADE_VERSIONS, UpgradeScene } from '../su
 import { clusterIsAsFactsSay } from '../support/mode-truth.js';
 import { queryOnce, underPooledClients } from '../support/pooled-clients.js';
 import { askerOf } from '../support/servers/index.js';
+import { onServer as onMysql } from '../support/servers/mysql-asker.js';
+import { onRedisServer } from '../support/servers/redis-asker.js';
 import { TestStack } from '../support/test-stack.js';
-import { leftovers, readCluster } from '../support/truth.js';
+import { leftovers, readCluster, targetOf } from '../support/truth.js';
 import { stopWriters } from '../support/write-through-endpoint.js';
 
 /** One engine. */
 const ENGINE = process.env['HOLDFAST_TEST_ENGINES'] ?? 'postgresql';
 const [OLD = '', NEW = ''] = UPGRADE_VERSIONS[ENGINE] ?? [];
 const IS_POSTGRESQL = ENGINE === 'postgresql';
+const IS_REDIS = ['valkey', 'redis'].includes(ENGINE);
 const NAME = `major-${ENGINE}`;
 jest.setTimeout(UPGRADE_LIMIT_MS);
 
@@ -36,11 +39,19 @@ const rowsOf = async (name: string): Promise<number[]> => {
   return (await rows.idsFrom(1).finally(() => rows.close())).map(Number).sort();
 };
 
+/** Asks the primary of a MySQL or Redis family for the parameter that was set before the upgrade. */
+const expectParameter = async (): Promise<void> => {
+  const cluster = await scene.cluster();
+  const target = await targetOf(stack, cluster, servingPrimaryOf(cluster));
+  if (IS_REDIS) expect(await onRedisServer(target, (ask) => ask('CONFIG', 'GET', 'maxmemory-policy'))).toContain('volatile-ttl');
+  else expect((await onMysql(target, (connection) => connection.query("show global variables like 'max_connections'")))[0]).toMatchObject([{ Value: '234' }]);
+};
+
 /** Switches under a writer and pooled clients. The former primary refuses writes afterwards. */
 const expectSwitch = async (verb: 'upgrade' | 'roll-back', version: string): Promise<void> => {
   const [url, former] = [await urlOf(), servingPrimaryOf(await scene.cluster())];
   await scene.losesNothing(async () => {
-    if (!IS_POSTGRESQL) return scene.run(verb);
+    if (!IS_POSTGRESQL) return scene.run(verb).then(expectParameter);
     expect(await underPooledClients(await urlOf('pooled'), () => scene.run(verb))).toMatchObject({ errors: [], missingCount: 0 });
     const asked = "select current_setting('server_version_num')::int / 10000 as major, current_setting('max_connections') as connections";
     expect(await queryOnce(url, asked)).toEqual([{ major: Number(version), connections: version === NEW ? '234' : expect.any(String) }]);
@@ -57,7 +68,7 @@ beforeAll(async () => {
     // The new nodes must restart for the first parameter, which the old ones have not. The new version lacks the second.
     for (const line of [`enable-pool ${NAME}`, `configure ${NAME} --set max_connections=234 --unset old_snapshot_threshold`])
       await run(stack, `clusters ${line} --wait`);
-  }
+  } else await run(stack, `clusters configure ${NAME} --set ${IS_REDIS ? 'maxmemory-policy=volatile-ttl' : 'max_connections=234'} --wait`);
   first = await scene.cluster();
   await write(await urlOf(), 1);
   await run(stack, `backups configure ${NAME} local`);

@@ -5,12 +5,13 @@ import { clusterStream, operationStream, servingPrimaryOf } from '@holdfast/doma
 import { eventually } from '../support/api-client.js';
 import { run } from '../support/backups.js';
 import { clientUrl } from '../support/client-url.js';
+import { killWorkerInSteps } from '../support/kill-in-steps.js';
 import { clusterIsAsFactsSay, writeTo } from '../support/mode-truth.js';
 import { underPooledClients } from '../support/pooled-clients.js';
 import { onServer } from '../support/servers/mysql-asker.js';
 import { onRedisServer } from '../support/servers/redis-asker.js';
 import { TestStack } from '../support/test-stack.js';
-import { onNode, readCluster, stepStarted, targetOf } from '../support/truth.js';
+import { leftovers, onNode, readCluster, stepStarted, targetOf } from '../support/truth.js';
 
 const [SMALL, LARGER, MIB, PATIENCE_MS] = ['SMALL-1C-1G', 'SMALL-1C-2G', 1024 ** 2, 400_000];
 let stack: TestStack;
@@ -135,6 +136,15 @@ const kills = async (): Promise<void> => {
   await clusterIsAsFactsSay(stack, name);
 };
 
-const PARTS: Record<string, () => Promise<void>> = { postgresql, valkey, shards, group, kills };
+const replacingKills = async (): Promise<void> => {
+  const name = 'replaced-killed';
+  await stack.deploy(name, { engine: 'valkey', version: '9', mode: 'single', nodes: 1 });
+  const old = servingPrimaryOf(await readCluster(stack, name));
+  await underWrites(name, async () => killWorkerInSteps(stack, await begin(name, { plan: LARGER, newNodes: true })));
+  expect([await limits(name), await promotions(name), await leftovers(stack, old.id)]).toEqual([[1536], 1, { processes: [], directories: [] }]);
+  await clusterIsAsFactsSay(stack, name);
+};
+
+const PARTS: Record<string, () => Promise<void>> = { postgresql, valkey, shards, group, kills, 'replacing-kills': replacingKills };
 
 it.each(process.env['HOLDFAST_TEST_RESIZE']?.split(' ') ?? Object.keys(PARTS))('resizes a cluster: %s', (part) => PARTS[part]!());

@@ -4,9 +4,10 @@ import { run } from '../support/backups.js';
 import { clientUrl } from '../support/client-url.js';
 import { holdsSoon } from '../support/holds-soon.js';
 import { SOON_MS, UPGRADE_LIMIT_MS, UpgradeScene } from '../support/major-upgrade-scene.js';
-import { underPooledClients } from '../support/pooled-clients.js';
+import { queryOnce, underPooledClients } from '../support/pooled-clients.js';
 import { startSshContainers, type SshContainers } from '../support/ssh-containers.js';
 import { TestStack } from '../support/test-stack.js';
+import { onNode } from '../support/truth.js';
 import { stopWriters } from '../support/write-through-endpoint.js';
 import { startMakerMirror, type MakerMirror } from './maker-mirror.js';
 
@@ -77,4 +78,16 @@ describe('a live upgrade over SSH, with an allowlist and the endpoint on nodes',
     const cluster = await scene.cluster();
     expect([cluster.version, holderOf(cluster)?.version, cluster.aside]).toEqual(['15', '15', undefined]);
   });
+});
+
+it('an offline upgrade over SSH keeps the hosts, the addresses and every write', async () => {
+  const before = await scene.cluster();
+  const url = clientUrl((await stack.api.get(`/clusters/${NAME}/credentials`)).body, 'pooled');
+  await scene.losesNothing(() => scene.run('upgrade', { offline: true, withoutBackup: true }));
+  const cluster = await scene.cluster();
+  expect(cluster.nodes).toMatchObject(before.nodes.map(({ address, role }) => ({ address, role, status: 'active' })));
+  expect([cluster.version, cluster.endpoint?.leasedNodeId]).toEqual(['18', servingPrimaryOf(cluster).id]);
+  expect(await queryOnce(url, 'show server_version')).toEqual([{ server_version: expect.stringMatching(/^18\./) }]);
+  const { rows } = await onNode(stack, cluster, servingPrimaryOf(cluster), (client) => client.query('select state from pg_stat_replication'));
+  expect(rows).toEqual([{ state: 'streaming' }]);
 });

@@ -2,6 +2,7 @@
 import { afterAll, beforeAll, expect, it, jest } from '@jest/globals';
 import { servingPrimaryOf } from '@holdfast/domain';
 import { eventually } from '../support/api-client.js';
+import { killWorkerInSteps } from '../support/kill-in-steps.js';
 import { startSshCluster, type SshCluster } from '../support/ssh-cluster.js';
 import { readCluster, serversSayWhatFactsSay, stopWriters, writeThroughEndpoint } from '../support/truth.js';
 import { packageWith, UpdateSource } from './update-source.js';
@@ -100,13 +101,13 @@ it('repairs that in a second run, whose installation outlives a killed worker, a
   await serversSayWhatFactsSay(scene.stack, 'shop');
 });
 
-it('reboots the endpoint if downtime is allowed, and restarts a server whose program somebody has replaced', async () => {
+it('reboots the endpoint if downtime is allowed, although the worker is killed, and restarts a server whose program somebody has replaced', async () => {
   const [writer, replica] = await byRole();
   await on(replica, `cp -p ${SERVER} ${SERVER}.new && mv ${SERVER}.new ${SERVER}`);
   await on(endpoint, 'touch /run/reboot-required');
   const look = (): Promise<string[]> => Promise.all([bootOf(endpoint), runsOf(replica), bootOf(replica), runsOf(writer)]);
   const before = await look();
-  await scene.stack.succeeded(await update({ allowDowntime: true }));
+  await killWorkerInSteps(scene.stack, await update({ allowDowntime: true }), /^(?:restart|reopen)-endpoint$/);
   expect((await look()).map((now, at) => now !== before[at])).toEqual([true, true, false, false]);
   expect(await shown()).toContain('shop-1, shop-2, endpoint: none pending');
   expect((await readCluster(scene.stack, 'shop')).endpoint?.leasedNodeId).toBeDefined();
