@@ -45,6 +45,12 @@ it('replace-endpoint works if the facts are right', async () => {
   expect(await run(await recovered(), 'replace-endpoint', {})).toBe('succeeded');
 });
 
+it('a hung proxy does not keep the primary from running without leases', async () => {
+  const scene = await recovered();
+  scene.ports.drivers.endpoint.inspect = () => Promise.reject(new Error('No complete response within 5000 ms.'));
+  await expect(scene.run((all, context) => all.waiveLeases(context))).resolves.toBeUndefined();
+});
+
 it.each<[string, Call]>([
   ['a new endpoint', (all, context) => all.waiveLeases(context)],
   ['a move of the address', (all, context) => all.takeOverAddress(context, {})],

@@ -73,11 +73,19 @@ export const isEndpointLost = async ({ cluster, provider, fencing, silentIds }: 
  * Throws `other-nodes-serve` if the endpoint routes writes to a machine that the facts list as set aside, or not at all. That happens only after a
  * restore of the event store. Starting the recorded nodes and routing to them would take clients away from the newer data.
  */
-export const expectRoutedByFacts = async ({ drivers }: ClusterAccess, open: OpenCluster): Promise<void> => {
+export const expectRoutedByFacts = async (clusters: ClusterAccess, open: OpenCluster): Promise<void> =>
+  expectInService(open, await routedWriter(clusters, open));
+
+export const routedWriter = async ({ drivers }: ClusterAccess, open: OpenCluster): Promise<Backend | undefined> => {
   const { cluster } = open;
   let writer: Backend | undefined;
   // After a power cut the endpoint's machine may still be down, and the servers must not wait for it. One that is only slow is waited for.
   await ifAnswers(open, endpointIdOf(cluster), async () => (writer = (await drivers.endpoint.inspect(await endpointMachine(open))).routing.readWrite));
+  return writer;
+};
+
+export const expectInService = async (open: OpenCluster, writer: Backend | undefined): Promise<void> => {
+  const { cluster } = open;
   const routed = writer && (await otherMachineAt(open, writer));
   if (routed === undefined) return;
   const canRevert = asideServedUntil(cluster) !== undefined && cluster.aside?.nodes.some(({ id }) => id === routed.machineId) === true;

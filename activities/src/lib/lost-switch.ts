@@ -1,9 +1,9 @@
 import { setTimeout as delay } from 'node:timers/promises';
-import { servingPrimaryOf, type UpgradeSide } from '@holdfast/domain';
+import { servingPrimaryOf, type Backend, type UpgradeSide } from '@holdfast/domain';
 import type { StepContext } from '@holdfast/workflows/contracts';
 import type { ClusterAccess, OpenCluster } from './cluster-access.js';
 import { ConditionNotMet, problemOf } from './failures.js';
-import { expectRoutedByFacts } from './lost-node.js';
+import { expectInService, routedWriter } from './lost-node.js';
 import { openUpgrade, upgradeNodesOf } from './upgrade-job.js';
 
 /** The callers mend lost machines, so they cannot wait for one. */
@@ -19,7 +19,14 @@ export const expectNoLostSwitch = async (clusters: ClusterAccess, context: StepC
   if (context.aside === true || !(await clusters.ledger.isUnroutedSinceRecovery(context))) return;
   const { upgrade, aside } = open.cluster;
   const hasTwoSides = upgrade !== undefined && upgrade.isUnsettled !== true && aside !== undefined;
-  await Promise.all([untilLate(expectRoutedByFacts(clusters, open)), hasTwoSides ? expectNotHandedOver(clusters, context) : undefined]);
+  await Promise.all([untilLate(expectNotRoutedAway(clusters, open)), hasTwoSides ? expectNotHandedOver(clusters, context) : undefined]);
+};
+
+/** A proxy that hangs or fails tells nothing, like one whose machine is lost. */
+const expectNotRoutedAway = async (clusters: ClusterAccess, open: OpenCluster): Promise<void> => {
+  let writer: Backend | undefined;
+  await problemOf(async () => (writer = await routedWriter(clusters, open)));
+  await expectInService(open, writer);
 };
 
 /** If both sides are fenced, a switch was interrupted before the other side took a write. */
