@@ -109,7 +109,10 @@ export const GUARDS = {
     'contract/engine-redis.sharded',
   ],
   'infra/src/endpoints/pgbouncer/': ['contract/pool', 'e2e/enable-pool', 'machines/endpoint-on-nodes.ssh'],
-  'engines/src/postgresql/in-place/': ['contract/pg-upgrade', 'contract/major-upgrade-in-place p*'],
+  'engines/src/postgresql/in-place/': [
+    ...['contract/pg-upgrade', 'contract/major-upgrade-in-place p*'],
+    ...['contract/pg-upgrade-column-versions', 'contract/major-upgrade-timescaledb'],
+  ],
   'engines/src/mysql/in-place/': ['contract/major-upgrade-in-place m*'],
   'engines/src/redis/in-place/': ['contract/major-upgrade-in-place v*', 'contract/major-upgrade-in-place r*'],
   'engines/src/kit/in-place': ['contract/major-upgrade-in-place'],

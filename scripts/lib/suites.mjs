@@ -36,7 +36,8 @@ const CHOICES = {
   'contract/backup-inspection': { setting: 'HOLDFAST_TEST_INSPECTION', usual: ['postgresql-18-btrfs', 'mariadb-10.11-ext4'], further: ['postgresql-16-ext4', 'timescaledb-17-xfs', 'mysql-9.7-btrfs'] },
   'contract/engine-postgresql': { setting: 'HOLDFAST_TEST_POSTGRESQL', usual: ['18', '15'], further: ['17', '16', '14'] },
   'contract/engine-postgresql.variants': { setting: 'HOLDFAST_TEST_VARIANT', usual: ['timescaledb-17'] },
-  'contract/engine-timescaledb': { setting: 'HOLDFAST_TEST_POSTGRESQL', usual: ['all'] },
+  'contract/engine-timescaledb': { setting: 'HOLDFAST_TEST_POSTGRESQL', usual: ['all'], further: ['all-18'] },
+  'contract/major-upgrade-timescaledb': { setting: 'HOLDFAST_TEST_VARIANT', usual: ['packaged'] },
   'contract/engine-redis': { setting: 'HOLDFAST_TEST_REDIS', usual: ['valkey-9', 'redis-7'], further: ['valkey-8', 'redis-8'] },
   'contract/engine-redis.sharded': { setting: 'HOLDFAST_TEST_REDIS', usual: ['valkey-9'], further: ['redis-7', 'valkey-8', 'redis-8'] },
   'contract/node-samples': { setting: 'HOLDFAST_TEST_ENGINES', usual: ['postgresql'], further: ['valkey', 'mariadb', 'mysql'] },
@@ -130,7 +131,8 @@ const BY_HAND = {
     'e2e/automatic-failover': 'keydb' },
   HOLDFAST_HYDRA: { 'contract/engine-postgresql.variants': 'hydra-16', 'contract/backups-postgresql': 'hydra-16', 'e2e/every-engine': 'hydra',
     'e2e/automatic-failover': 'hydra' },
-  HOLDFAST_TIMESCALEDB: { 'contract/engine-postgresql.variants': 'timescaledb-17-tsl' },
+  HOLDFAST_TIMESCALEDB: { 'contract/engine-postgresql.variants': 'timescaledb-17-tsl', 'contract/major-upgrade-timescaledb': 'built',
+    'e2e/major-upgrade-in-place': 'timescaledb' },
 };
 
 /** What else `./holdfast test` runs. Keep it short: the goal is ten minutes on two cores, with the installation. */

@@ -30,7 +30,8 @@ const CHANGES = [
   ['other live upgrades', '**preview**', 'none'],
   ['upgrade in place on `local`', 'works', '`contract/major-upgrade-in-place`, `contract/pg-upgrade`, `e2e/major-upgrade-in-place`'],
   ['upgrade in place elsewhere, of groups, or of sharded Redis', '**preview**', 'only the drivers of groups'],
-  ['upgrade of TimescaleDB', 'no second version', '`contract/pg-upgrade timescaledb-17-17` converts without a change of version'],
+  ['offline upgrade of TimescaleDB', '**preview**', '`contract/major-upgrade-timescaledb built`, by hand, from source. In CI only its refusal, and 17 to 17'],
+  ['live upgrade of TimescaleDB', '–', 'logical replication does not carry the new chunks of hypertables'],
   ['rehearsal on `local`: PostgreSQL, sharded Valkey', 'works', '`e2e/rehearsal`'],
   ['other rehearsals', '**preview**', '`contract/statement-planner`'],
 ];

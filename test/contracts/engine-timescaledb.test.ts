@@ -6,7 +6,8 @@ import { replicatedEngineContract } from './engine.contract.js';
 import { request } from './machine.harness.js';
 import { localHarness } from './machine.local-harness.js';
 
-const VERSION = '17';
+/** HOLDFAST_TEST_POSTGRESQL: `all` or `all-18` adds the contract of replicated engines. */
+const [SCOPE, VERSION = '17'] = (process.env['HOLDFAST_TEST_POSTGRESQL'] ?? '').split('-');
 const TEST_TIMEOUT_MS = 300_000;
 
 const onLocalMachines = async (): Promise<EngineHarness> => {
@@ -69,4 +70,4 @@ describe('TimescaleDB', () => {
 });
 
 // All that it promises as a PostgreSQL is shown with the other majors; with this server when it is asked for.
-if (process.env['HOLDFAST_TEST_POSTGRESQL'] === 'all') replicatedEngineContract(`TimescaleDB on PostgreSQL ${VERSION}`, onLocalMachines);
+if (SCOPE === 'all') replicatedEngineContract(`TimescaleDB on PostgreSQL ${VERSION}`, onLocalMachines);

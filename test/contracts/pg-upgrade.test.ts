@@ -1,4 +1,4 @@
-// HOLDFAST_TEST_IN_PLACE: the engine and both versions. TimescaleDB is tested from 17 to 17, which pg_upgrade treats like any upgrade.
+// HOLDFAST_TEST_IN_PLACE: the engine and both versions. TimescaleDB goes from 17 to 17 here, and to 18 in major-upgrade-timescaledb.
 import { jest } from '@jest/globals';
 import { WorkerStopping, type EngineNode, type InPlaceJob } from '@holdfast/domain';
 import { PostgresqlEngine, type PostgresqlFlavour } from '@holdfast/engines/postgresql';

@@ -1,4 +1,4 @@
-// HOLDFAST_TEST_IN_PLACE: `offline`, `kills` or `shards`; several may be given, with commas.
+// HOLDFAST_TEST_IN_PLACE: `offline`, `kills`, `shards` or `timescaledb`; several may be given, with commas.
 import { afterAll, beforeAll, expect, it, jest } from '@jest/globals';
 import { servingPrimaryOf, type OperationPlan } from '@holdfast/domain';
 import { LocalProvider } from '@holdfast/infra/providers/local';
@@ -73,6 +73,21 @@ if (CHOSEN.includes('offline')) {
     });
     const { version, nodes } = await readCluster(stack, step);
     expect([version, ...nodes.map((node) => node.version ?? version)]).toEqual(['15', '15', '15']);
+  });
+}
+
+// HOLDFAST_TIMESCALEDB must name a build as for contract/major-upgrade-timescaledb.
+if (CHOSEN.includes('timescaledb')) {
+  it('refuses a live upgrade of TimescaleDB, and keeps its hypertables in an offline one', async () => {
+    await stack.deploy('series', { engine: 'timescaledb', version: '17', nodes: 2 });
+    const cluster = await readCluster(stack, 'series');
+    const sql = async (text: string): Promise<unknown> => (await onNode(stack, cluster, servingPrimaryOf(cluster), (client) => client.query(text))).rows;
+    await sql(`create table reading (at int not null); select create_hypertable('reading', by_range('at', 10)); insert into reading values (1), (11)`);
+    await expect(run(stack, 'clusters upgrade series --version 18 --plan-only')).rejects.toThrow('hypertables');
+    await underWriter('series', async () => stack.succeeded(await upgrade('series')));
+    await expectUpgraded('series');
+    await sql('insert into reading values (21)');
+    expect(await sql('select count(distinct tableoid)::int as chunks from reading')).toEqual([{ chunks: 3 }]);
   });
 }
 

@@ -11,6 +11,8 @@ export type UpgradeSide = 'old' | 'new';
 export interface UpgradePath {
   /** The first is the default, unless it is `offline`, which must be asked for. */
   readonly methods: readonly UpgradeMethod[];
+  /** Why `offline` is the only method, as a sentence. */
+  readonly whyOffline?: string;
   /** Why the old nodes cannot follow the new ones after a `live` upgrade, as a sentence. Absent if they can. */
   readonly noWayBack?: string;
   /** Sentences for the plan of a `live` upgrade. */

@@ -5,6 +5,7 @@
 import { CommandFailed, SoftwareNotAvailable, type EngineBackups, type EngineCredentials, type EngineNode, type RestoreJob } from '@holdfast/domain';
 import { readIfThere } from '@holdfast/infra/machine-files';
 import { BackupRefused } from '../kit/backup-workspace.js';
+import { UpgradeRefused } from '../kit/in-place.js';
 import { WrongNodeState } from '../kit/node-errors.js';
 import { LAYOUT, majorOf } from './layout.js';
 import { type Server, TOOL_TIMEOUT_MS } from './server.js';
@@ -26,6 +27,17 @@ const LIST_LIBRARIES = 'for file in "${1%/*}"/../lib/timescaledb-* "${1%/*}"/../
 const ADVICE =
   "Only the Apache edition of TimescaleDB is available there, and it cannot read compressed data. Install the vendor's package " +
   'timescaledb-2-postgresql (docs/reference/engines/postgresql.md).';
+
+type Use = Record<'database' | 'version', string>;
+
+const usesOn = async (node: EngineNode, { superuser }: EngineCredentials): Promise<Use[]> => {
+  const uses: Use[] = [];
+  await inEachDatabase(node, superuser, async (session) => {
+    await session.query('set timescaledb.disable_load = on');
+    uses.push(...(await session.query<Use>(`select current_database() as database, extversion as version from pg_extension where extname = 'timescaledb'`)));
+  });
+  return uses;
+};
 
 export class Editions {
   constructor(private readonly server: Server) {}
@@ -63,20 +75,31 @@ export class Editions {
   }
 
   /** Each database loads the library of its own version. A replica without it would stream and seem healthy, but fail every statement there. */
-  async requireLibraries(node: EngineNode, upstream: EngineNode, { superuser }: EngineCredentials): Promise<void> {
-    const libraries = await this.libraries(node);
-    await inEachDatabase(upstream, superuser, async (session) => {
-      await session.query('set timescaledb.disable_load = on');
-      const [used] = await session.query<{ database: string; version: string }>(
-        `select current_database() as database, extversion as version from pg_extension where extname = 'timescaledb'`,
-      );
-      if (used === undefined || libraries.includes(`timescaledb-${used.version}.so`)) return;
-      throw new WrongNodeState(
-        node.name,
-        `it cannot be a replica of ${upstream.name}: the database ${used.database} has TimescaleDB ${used.version}, whose library this machine lacks. ` +
-          'Install that version of the package there, or update the cluster (docs/reference/engines/postgresql.md#updates).',
-      );
-    });
+  async requireLibraries(node: EngineNode, upstream: EngineNode, credentials: EngineCredentials): Promise<void> {
+    const versions = await this.versions(node);
+    const used = (await usesOn(upstream, credentials)).find(({ version }) => !versions.includes(version));
+    if (used === undefined) return;
+    throw new WrongNodeState(
+      node.name,
+      `it cannot be a replica of ${upstream.name}: the database ${used.database} has TimescaleDB ${used.version}, whose library this machine lacks. ` +
+        'Install that version of the package there, or update the cluster (docs/reference/engines/postgresql.md#updates).',
+    );
+  }
+
+  /**
+   * pg_upgrade keeps the extension's version. It also loads the libraries of all databases into one session, where two versions conflict.
+   * @param node in the new version, while the old one serves
+   */
+  async requireUpgradable(node: EngineNode, credentials: EngineCredentials): Promise<void> {
+    const [offered, uses] = [await this.versions(node), await usesOn(node, credentials)];
+    if (uses.every(({ version }) => offered.includes(version) && version === uses[0]?.version)) return;
+    const examples = new Map(uses.map(({ database, version }) => [version, `${database} has ${version}`]));
+    throw new UpgradeRefused(
+      node.name,
+      `all databases need the same version of TimescaleDB, and one that PostgreSQL ${node.engineVersion} has there (${offered.join(', ')}), ` +
+        `but ${[...examples.values()].join(', ')}. Install one version for both major versions on every node, and run ALTER EXTENSION timescaledb UPDATE ` +
+        'in each database (docs/reference/engines/postgresql.md#major-upgrades).',
+    );
   }
 
   /** Makes backups carry their edition, and refuses to open one on a machine that cannot get it. */
@@ -119,6 +142,10 @@ export class Editions {
     const libraries = await this.libraries(node);
     if (libraries.length === 0) return undefined;
     return libraries.some((name) => name.startsWith('timescaledb-tsl-')) ? 'timescale' : 'apache';
+  }
+
+  private async versions(node: EngineNode): Promise<string[]> {
+    return (await this.libraries(node)).flatMap((name) => /^timescaledb-(\d.*)\.so$/.exec(name)?.[1] ?? []);
   }
 
   private async libraries(node: EngineNode): Promise<string[]> {

@@ -7,7 +7,7 @@ import { HYDRA, HYDRA_CAPTURE, NO_MIGRATION } from './spec/hydra.js';
 import { PARAMETERS } from './spec/parameters.js';
 import { POSTGRESQL_TESTED, TIMESCALEDB_TESTED } from './spec/tested.js';
 import { TUNING } from './spec/tuning.js';
-import { UPGRADE } from './spec/upgrade.js';
+import { TIMESCALEDB_UPGRADE, UPGRADE } from './spec/upgrade.js';
 
 const END_OF_LIFE = { 18: '2030-11-14', 17: '2029-11-08', 16: '2028-11-09', 15: '2027-11-11', 14: '2026-11-12' };
 
@@ -74,11 +74,12 @@ export const POSTGRESQL_FAMILY: readonly CatalogueEngine[] = [
     aliases: ['timescale'],
     description:
       "PostgreSQL for time-series data. Its version is that of PostgreSQL; the extension's features depend on its licence (docs/reference/engines/postgresql.md).",
-    versions: ['17'],
+    versions: ['18', '17'],
+    defaultVersion: '17',
     tested: TIMESCALEDB_TESTED,
     endOfLife: END_OF_LIFE,
     capabilities: POSTGRESQL_CAPABILITIES,
-    traits: { ...POSTGRESQL_TRAITS, shortName: 'ts', switchoverPauseMs: 1_500 },
+    traits: { ...POSTGRESQL_TRAITS, shortName: 'ts', switchoverPauseMs: 1_500, upgrade: TIMESCALEDB_UPGRADE },
   },
   {
     ...HYDRA,

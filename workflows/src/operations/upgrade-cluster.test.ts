@@ -30,10 +30,29 @@ it.each<[string, Partial<ExistingCluster>, object]>([
   expect(outcomeOf({ ...BEFORE, ...changes }, 'upgrade-cluster', { version: '18', ...input })).toBe(code);
 });
 
+it.each<[string, Partial<ExistingCluster>, object]>([
+  ['This upgrade cannot be rolled back.', {}, { version: '18', oneWay: true }],
+  ['There is no roll-back other than a backup', {}, { version: '18', offline: true }],
+  ['no longer possible once a schema change', { engine: 'mysql', version: '8.0' }, { version: '8.4' }],
+  ['no longer possible once a client sends a write', { engine: 'valkey', version: '8' }, { version: '9' }],
+])('the plan names the limits of a roll-back: %s', (warning, changes, input) => {
+  const request = { kind: 'upgrade-cluster', input: { confirm: 'orders', ...input } };
+  const result = planOperation({ ...BEFORE, ...changes }, request, { clusterId: CLUSTER_ID, generation: 1, offer: { engineVersions: [] } });
+  expect(result).toMatchObject({ plan: { warnings: expect.arrayContaining([expect.stringContaining(warning)]) } });
+});
+
 it('whoever only wants to check a live upgrade is sent to the rehearsal', () => {
   const request = { kind: 'upgrade-cluster', input: { confirm: 'orders', version: '18', checkOnly: true } };
   const result = planOperation(BEFORE, request, { clusterId: CLUSTER_ID, generation: 1, offer: { engineVersions: [] } });
   expect(result).toMatchObject({ refusal: { detail: expect.stringContaining('--rehearse') } });
+});
+
+it('TimescaleDB is upgraded offline, and the refusal of a live upgrade says why', () => {
+  const cluster = { ...BEFORE, engine: 'timescaledb', version: '17' };
+  const request = { kind: 'upgrade-cluster', input: { confirm: 'orders', version: '18' } };
+  const result = planOperation(cluster, request, { clusterId: CLUSTER_ID, generation: 1, offer: { engineVersions: [] } });
+  expect(result).toMatchObject({ refusal: { detail: expect.stringMatching(/hypertables\. Add --offline\.$/) } });
+  expect(outcomeOf(cluster, 'upgrade-cluster', { version: '18', offline: true, withoutBackup: true })).toContain('convert-data');
 });
 
 it('an unfinished upgrade refuses what would change only one set of nodes', () => {

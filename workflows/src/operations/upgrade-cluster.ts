@@ -78,8 +78,8 @@ export const choose = (cluster: ClusterShape, { version, offline }: Input): Choi
   const isBuilt = { live: topologyOf(cluster).hasOnePrimary, offline: !topologyOf(cluster).hasShards, rolling: true };
   const method = path.methods.find((each) => (each === 'offline') === (offline === true) && isBuilt[each]);
   if (method !== undefined) return { ...path, method };
-  const detail =
-    offline === true ? `Cluster ${name} has no offline upgrade. Leave out --offline.` : `Cluster ${name} can be upgraded only while it is down. Add --offline.`;
+  const onlyOffline = [`Cluster ${name} can be upgraded only while it is down.`, path.whyOffline, 'Add --offline.'].filter(Boolean).join(' ');
+  const detail = offline === true ? `Cluster ${name} has no offline upgrade. Leave out --offline.` : onlyOffline;
   return { refusal: conflict('upgrade-method-not-built', detail) };
 };
 

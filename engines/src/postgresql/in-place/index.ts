@@ -3,6 +3,7 @@ import { newNode, oldNode, timed } from '../../kit/in-place.js';
 import { removeShipper } from '../archiving.js';
 import type { Editions } from '../editions.js';
 import type { Server } from '../server.js';
+import { leaveColumnVersions } from './column-versions.js';
 import { finish } from './finish.js';
 import { refuseObstacles } from './obstacles.js';
 import { checkWhileServing, convert, exchangeDirectories } from './pg-upgrade.js';
@@ -15,11 +16,13 @@ export const postgresqlInPlace = (server: Server, editions: Editions | undefined
     await removeUpgradeFiles(server, job.node);
     await installVersion(server, newNode(job));
     await editions?.match(newNode(job), oldNode(job));
+    if (editions !== undefined && (await server.isRunning(job.node))) await editions.requireUpgradable(newNode(job), job.credentials);
   },
   check: async (job) => {
     await removeUpgradeFiles(server, job.node);
     await refuseObstacles(server, job);
     await setUp(server, job);
+    await leaveColumnVersions(server, job);
     return timed('pg_upgrade’s check and a dump of the schema', () => checkWhileServing(job));
   },
   convert: (job) => convert(server, job),

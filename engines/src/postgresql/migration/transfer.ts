@@ -51,8 +51,8 @@ const WIDELY = `perl -e 'fcntl STDOUT, 1031, 1 << 20; exec @ARGV or exit 127' st
  * Recent minor versions keep `pg_attver` among a column's options. An older pg_dump prints it, and its server refuses it. The edit keeps every length in
  * the archive, and touches no quote.
  */
-const WITHOUT_COLUMN_VERSIONS = String.raw`LC_ALL=C perl -i -pe 'next unless /^ALTER .* ALTER COLUMN .* SET \(/;
-  s/SET \(pg_attver=\d+\)/sprintf "%-*s", length $&, "RESET (pg_attver)"/e or s/, pg_attver=\d+|pg_attver=\d+, /" " x length $&/e' definitions`;
+export const WITHOUT_COLUMN_VERSIONS = String.raw`LC_ALL=C perl -i -pe 'next unless /^ALTER .* ALTER COLUMN .* SET \(/;
+  s/SET \(pg_attver=\d+\)/sprintf "%-*s", length $&, "RESET (pg_attver)"/e or s/, pg_attver=\d+|pg_attver=\d+, /" " x length $&/e'`;
 
 /**
  * The scripts get the connections and programs from the environment, and all else as arguments. The dump is never SQL for psql, whose commands the
@@ -60,7 +60,7 @@ const WITHOUT_COLUMN_VERSIONS = String.raw`LC_ALL=C perl -i -pe 'next unless /^A
  */
 const SCRIPTS = {
   definitions: `"$BIN/pg_dump" -w -Fc -Z0 --section=pre-data --section=post-data --snapshot="$SNAPSHOT" -f definitions -d "$SOURCE" "\${@:3}"
-    ${WITHOUT_COLUMN_VERSIONS}
+    ${WITHOUT_COLUMN_VERSIONS} definitions
     "$BIN/pg_restore" -l definitions | { grep -aEv "$1" || :; } > all.list
     grep -aE "$2" all.list > last.list || :
     grep -aEv "$2" all.list > first.list || :`,

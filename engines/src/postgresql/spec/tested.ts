@@ -17,6 +17,7 @@ export const POSTGRESQL_TESTED: readonly Evidence[] = [
 ];
 
 export const TIMESCALEDB_TESTED: readonly Evidence[] = [
+  { version: '18', suite: 'contract/engine-timescaledb all-18', shows: SHOWN_BY_CONTRACT.replicas },
   { version: '17', suite: 'contract/engine-timescaledb all', shows: SHOWN_BY_CONTRACT.replicas },
   { version: '17', suite: 'contract/backups-postgresql timescaledb-17', shows: ['pointInTimeRecovery'] },
   { version: '17', suite: 'machines/cluster.docker timescaledb', provider: 'docker', shows: ['primary-replica'] },

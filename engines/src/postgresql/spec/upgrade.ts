@@ -13,3 +13,11 @@ export const UPGRADE: UpgradeTrait = ({ from, to }) => ({
   caveats: Number(from) < 16 && Number(to) >= 16 ? [...CAVEATS, CREATE_ROLE] : CAVEATS,
   inPlaceCaveats: [AS_SUPERUSER],
 });
+
+const SAME_EXTENSION = 'The TimescaleDB extension keeps its version. The check refuses the upgrade if the new packages lack that version.';
+
+export const TIMESCALEDB_UPGRADE: UpgradeTrait = () => ({
+  methods: ['offline'],
+  whyOffline: 'A live upgrade uses logical replication, which does not carry the new chunks of hypertables.',
+  inPlaceCaveats: [SAME_EXTENSION, AS_SUPERUSER],
+});
