@@ -14,7 +14,7 @@ import { cloneFrom, followUpstream, waitUntilCaughtUp } from '../replica.js';
 import type { Server } from '../server.js';
 import { readState } from '../state.js';
 import { convertingCommand } from './convert.js';
-import { accountOf, follow, onPrimaries, onServer, waitUntilLevel } from './link.js';
+import { accountOf, follow, logWriteSets, onPrimaries, onServer, waitUntilLevel } from './link.js';
 import { removeSnapshot, SNAPSHOT, takeSnapshot } from './snapshot.js';
 
 const CONVERSION = 'upgrade-conversion';
@@ -46,6 +46,7 @@ export const copy = async (server: Server, job: UpgradeJob, onTables: OnTables):
   const [{ dialect }, { credentials, signal }, { primary, replicas }] = [server, job, job.new];
   const old = job.old.primary;
   if ((await onServer(dialect, job, old, readState)).readOnly) throw new MigrationRefused(`${old.name} no longer takes writes, so it is not copied.`);
+  await onServer(dialect, job, old, logWriteSets);
   const reportFor = reporting([primary, ...replicas], await dataBytes(old.machine), onTables);
   let stage = (await readStage(job, primary)) ?? (await receive(server, job, reportFor(0)));
   await removeSnapshot(old);

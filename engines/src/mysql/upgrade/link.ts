@@ -36,6 +36,15 @@ export const follow = async (session: Session, job: UpgradeJob, side: UpgradeSid
   await session.query('START REPLICA');
 };
 
+/**
+ * Lets the standby apply one client's transactions in parallel. One by one, it is no faster than that client, and never catches up.
+ * Only MySQL 8.0 has the choice; later versions always do this.
+ */
+export const logWriteSets = async (session: Session): Promise<void> => {
+  const name = 'binlog_transaction_dependency_tracking';
+  if ((await session.query(`SHOW GLOBAL VARIABLES LIKE '${name}'`)).length > 0) await session.query(`SET GLOBAL ${name} = 'WRITESET'`);
+};
+
 export const stopFollowing = async (session: Session): Promise<void> => {
   if ((await readState(session)).upstream === undefined) return;
   await session.query('STOP REPLICA');
