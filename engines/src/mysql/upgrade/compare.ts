@@ -1,4 +1,5 @@
 import type { EngineNode, MigrationComparison, MigrationJob, OnTables, Side, TableDifference, UpgradeJob, UpgradeSide } from '@holdfast/domain';
+import { whileChanging } from '@holdfast/infra/waiting';
 import { escape } from 'mysql2';
 import { peerOf } from '../../kit/members.js';
 import { opposite } from '../../kit/upgrade-sides.js';
@@ -9,6 +10,7 @@ import { compareDefinitions, isUserDatabase } from '../migration/catalog.js';
 import { compare as compareTables } from '../migration/compare.js';
 import { type Asking, cell, Servers } from '../migration/servers.js';
 import type { Server } from '../server.js';
+import { readState } from '../state.js';
 import { onPrimaries, onServer, waitUntilLevel } from './link.js';
 
 const CATCH_UP_MS = 60_000;
@@ -41,9 +43,10 @@ const primariesOf = async (server: Server, job: UpgradeJob, writer: UpgradeSide)
 };
 
 const catchUp = ({ dialect }: Server, job: UpgradeJob, writer: UpgradeSide): Promise<void> =>
-  onPrimaries(dialect, job, writer, (writing, standby) =>
-    waitUntilLevel(writing, standby, { timeoutMs: CATCH_UP_MS, intervalMs: POLL_MS, signal: job.signal }),
-  );
+  onPrimaries(dialect, job, writer, (writing, standby) => {
+    const whileApplying = whileChanging(async () => (await readState(standby)).position, CATCH_UP_MS);
+    return waitUntilLevel(writing, standby, { ...whileApplying, intervalMs: POLL_MS, signal: job.signal });
+  });
 
 /** Compares the names of databases, and the passwords and the grants on databases and tables of users' accounts. */
 const compareAccounts = async (servers: Servers): Promise<TableDifference[]> => {

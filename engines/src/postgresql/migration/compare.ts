@@ -7,7 +7,7 @@ import { quoteIdentifier, quoteLiteral } from '../sql.js';
 import { differingDefinitions, firstFew, quotedName, type Table, tablesOf } from './catalog.js';
 import { changedOnSourceAlone } from './later-changes.js';
 import { type Link, LONG_STATEMENT_MS, onSide, withLink } from './links.js';
-import { type Pair, waitUntilApplied, withPair } from './replication.js';
+import { type Pair, waitWhileApplying, withPair } from './replication.js';
 
 const CHUNK_ROWS_MAX = 50_000;
 const CHUNK_BYTES = 16 * 1024 ** 2;
@@ -60,7 +60,7 @@ export const compare = async (job: MigrationJob, writer: Side, onTables: OnTable
         differences.push(...objects.map((name) => ({ table: `${database}.${name}`, problem, keys: [] })));
         skipped.push(...roles.map((name) => `${name} (changed on the source since ${database} was copied; repeat that in the cluster)`));
       }
-      if (isLive) await waitUntilApplied(pair, APPLY_MS);
+      if (isLive) await waitWhileApplying(pair, APPLY_MS);
       const [own, others] = await onBoth(pair, (link) => link.row(LARGE_OBJECTS, { count: z.number(), hash: z.string() }));
       if (own.hash !== others.hash) differences.push({ table: `${database}.pg_catalog.pg_largeobject`, problem: `Large objects were created or removed, which is not replicated: the ${writer} has ${own.count}, the other side ${others.count}.`, keys: [] });
       if (isLive && own.count > 0) skipped.push(`The contents of the large objects of ${database} (their changes are not replicated)`);
@@ -99,7 +99,7 @@ const compareWhole = async (comparison: Comparison): Promise<Verdict> => {
   let before = await summarize(writer, table);
   comparison.onRows(before.rows);
   for (let round = 0; round < ROUNDS; round += 1) {
-    if (isLive) await waitUntilApplied(comparison, APPLY_MS);
+    if (isLive) await waitWhileApplying(comparison, APPLY_MS);
     const copy = await summarize(reader, table);
     if (copy.rows === before.rows && copy.hash === before.hash) return {};
     const after = await summarize(writer, table);
@@ -163,7 +163,7 @@ const judge = async (comparison: Comparison, suspects: readonly string[], found:
   const first = await read(writer);
   let [original, copy] = [first, first];
   for (let round = 0; round < ROUNDS && open.length > 0; round += 1) {
-    if (isLive) await waitUntilApplied(comparison, APPLY_MS);
+    if (isLive) await waitWhileApplying(comparison, APPLY_MS);
     const before = original;
     copy = await read(reader);
     original = await read(writer);

@@ -2,7 +2,7 @@
 // A subscription that has a slot is the one that counts. `prepare` creates the opposite one without a slot, and `turn` gives it one.
 import { z } from 'zod';
 import { type EngineMessage, MigrationRefused, type ReplicationReading, type Side } from '@holdfast/domain';
-import { allEnded, waitFor } from '@holdfast/infra/waiting';
+import { allEnded, waitFor, whileChanging } from '@holdfast/infra/waiting';
 import { SERVICE } from '../layout.js';
 import { quoteIdentifier, quoteLiteral, SQLSTATE } from '../sql.js';
 import { scramVerifier } from '../users.js';
@@ -139,6 +139,12 @@ export const waitUntilApplied = async ({ job, database, writer, reader }: Pair, 
   };
   const onTimeout = (): Error => new MigrationRefused(`The ${reader.side} did not apply all changes to ${database} within ${timeoutMs / 1000} s. Check the migration's status and log.`);
   return waitFor(look, { timeoutMs, signal: job.signal, onTimeout, ...(hasProgressed ? { hasProgressed } : {}) });
+};
+
+/** As `waitUntilApplied`, but gives up only if the reader stalls: a burst of writes must not end a comparison that has run for hours. */
+export const waitWhileApplying = (pair: Pair, stallMs: number): Promise<string> => {
+  const confirmed = `select confirmed_flush_lsn from pg_replication_slots where slot_name = '${slotOf(pair.job, pair.database)}'`;
+  return waitUntilApplied(pair, stallMs, whileChanging(async () => (await pair.writer.texts(confirmed)).join()).hasProgressed);
 };
 
 /** Tables that were created, or created again, after replication began. */
