@@ -1,6 +1,6 @@
 import { describe, expect, it } from '@jest/globals';
 import type { EngineCredentials } from '@holdfast/domain';
-import { renderUsers, replicaNameOf, replicaUser } from './users.js';
+import { furtherUsers, renderUsers, replicaNameOf, replicaUser } from './users.js';
 
 const CREDENTIALS: EngineCredentials = {
   superuser: { user: 'holdfast', password: 'one' },
@@ -13,6 +13,9 @@ describe('the users of a Valkey or Redis server', () => {
     const text = renderUsers(CREDENTIALS);
     expect(text).toMatch(/^user default reset off ~\* [^#\n]*\nuser holdfast_check reset on nopass \+role\nuser holdfast reset on #[0-9a-f]{64} ~\* &\* \+@all\nuser app reset on #[0-9a-f]{64} .* -@admin -@dangerous /);
     expect(text).not.toMatch(/one|two|three/);
+  });
+  it('are backed up by Valkey 9.1 in words that 9.0 knows', () => {
+    expect(furtherUsers('user reports on ~* alldbs +get (~a alldbs +set)', CREDENTIALS)).toBe('user reports on ~* +get (~a +set)\n');
   });
   it('keep the replicas that were let in, and those of people with their passwords', () => {
     const kept = ['user holdfast_replication:vk-2 on #aa +psync\n', 'user app on #bb ~* +@all\n', 'user reports on #cc ~* +@read\n'];

@@ -71,10 +71,13 @@ export const renderUsers = (credentials: EngineCredentials, former = '', sharded
   return [line('default', defaultUserRule(hasDefaultUser(before), others, credentials, dialect)), ...others].map((text) => `${text}\n`).join('');
 };
 
+/** Valkey 9.1 prints `alldbs`, its default, which earlier versions refuse. */
+const portable = (line: string): string => line.replaceAll(' alldbs ', ' ');
+
 /** The lines of a file of users without the accounts whose passwords Holdfast manages. */
 export const furtherUsers = (file: string, credentials: EngineCredentials): string => {
   const isManaged = (user: string): boolean => isReserved(user, credentials) || [credentials.application.user, credentials.administrator?.username].includes(user);
-  return file.split('\n').filter((line) => line.startsWith('user ') && !isManaged(nameIn(line))).map((line) => `${line}\n`).join('');
+  return file.split('\n').filter((line) => line.startsWith('user ') && !isManaged(nameIn(line))).map((line) => `${portable(line)}\n`).join('');
 };
 
 /** Creates the replica's user and saves the ACL file. */
@@ -172,7 +175,8 @@ export const admitPeople = (node: EngineNode, credentials: EngineCredentials, ar
 
 /** Makes the node's unreserved users, and its default user, match its upstream's. Users are not replicated. */
 export const adoptUsers = async (node: EngineNode, upstream: EngineNode, credentials: EngineCredentials): Promise<void> => {
-  const peoplesIn = async (session: Session): Promise<string[]> => ((await session.ask('ACL', 'LIST')) as string[]).filter((line) => !isReserved(nameIn(line), credentials));
+  const peoplesIn = async (session: Session): Promise<string[]> =>
+    ((await session.ask('ACL', 'LIST')) as string[]).filter((line) => !isReserved(nameIn(line), credentials)).map(portable);
   const wanted = await withSession(upstream, credentials.superuser, peoplesIn);
   const isDefaultAllowed = await withSession(upstream, credentials.superuser, allowsDefaultUser);
   await withSession(node, credentials.superuser, async (session) => {

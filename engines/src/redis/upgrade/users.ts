@@ -15,8 +15,7 @@ export const carryUsers = async (job: UpgradeJob, from: UpgradeSide): Promise<vo
   const managed = all.filter((line) => [credentials.application.user, credentials.administrator?.username].includes(nameIn(line)));
   await onNodes(job, job[opposite(from)], (node) =>
     withSession(node, credentials.superuser, async (session) => {
-      // Valkey 9.1 prints `alldbs`, its default, which Valkey 8 does not know.
-      for (const line of further) await session.ask('ACL', 'SETUSER', nameIn(line), 'reset', ...wordsIn(line.replaceAll(' alldbs ', ' ')).slice(2));
+      for (const line of further) await session.ask('ACL', 'SETUSER', nameIn(line), 'reset', ...wordsIn(line).slice(2));
       for (const line of managed) await session.ask('ACL', 'SETUSER', nameIn(line), 'resetpass', ...wordsIn(line).filter((word) => word.startsWith('#')));
       for (const name of furtherIn(await listOn(session)).map(nameIn)) if (!further.map(nameIn).includes(name)) await session.ask('ACL', 'DELUSER', name);
       await alignDefaultUser(node, session, credentials, hasDefaultUser(all));
