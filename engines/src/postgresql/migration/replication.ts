@@ -144,7 +144,8 @@ export const waitUntilApplied = async ({ job, database, writer, reader }: Pair, 
 /** As `waitUntilApplied`, but gives up only if the reader stalls: a burst of writes must not end a comparison that has run for hours. */
 export const waitWhileApplying = (pair: Pair, stallMs: number): Promise<string> => {
   const confirmed = `select confirmed_flush_lsn from pg_replication_slots where slot_name = '${slotOf(pair.job, pair.database)}'`;
-  return waitUntilApplied(pair, stallMs, whileChanging(async () => (await pair.writer.texts(confirmed)).join()).hasProgressed);
+  const { hasProgressed } = whileChanging(async () => (await pair.writer.texts(confirmed)).join());
+  return waitUntilApplied(pair, stallMs, async () => hasProgressed());
 };
 
 /** Tables that were created, or created again, after replication began. */
