@@ -5,6 +5,7 @@ export const PUBLISHED_RUNS: Readonly<Record<string, number>> = {
   promote: 3,
   endpoint: 5,
   migration: 3,
+  upgrade: 10,
   'backup-peers': 1,
   'archive-peers': 1,
   'backup-memory': 1,

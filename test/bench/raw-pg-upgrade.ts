@@ -54,9 +54,9 @@ const upgradeIn = async (cwd: string, builds: Builds): Promise<RawUpgrade> => {
     await fill(url);
     await run('old', 'psql', '-c', 'checkpoint');
     const writer = startTimedWriter(url, 1);
-    const [gapMs = NaN] = await writer.gapsDuring(upgrade).finally(() => writer.stop());
+    const [gap] = await writer.gapsDuring(upgrade).finally(() => writer.stop());
     const replicaMs = await timed(() => run('new', 'pg_basebackup', '-D', 'replica', '-R', '-c', 'fast').then(() => start('replica', 5433)));
-    return { gapMs, replicaMs };
+    return { gapMs: Number(gap?.ms), replicaMs };
   };
   return using(
     async () => running,

@@ -23,9 +23,15 @@ export const fill = async (url: string): Promise<number> => {
 export const salesIn = async (url: string): Promise<number[]> =>
   (await queryOnce(url, 'select number from sales order by 1')).map(({ number }) => Number(number));
 
+export interface Gap {
+  readonly ms: number;
+  /** In milliseconds since 1970. */
+  readonly endedAt: number;
+}
+
 export interface TimedWriter extends Shopper {
   /** Runs the work, and returns all gaps between acknowledged writes meanwhile, longest first. */
-  gapsDuring(work: () => Promise<unknown>): Promise<number[]>;
+  gapsDuring(work: () => Promise<unknown>): Promise<Gap[]>;
 }
 
 /** Writes every 10 ms, and reconnects after an error. */
@@ -50,7 +56,8 @@ export const startTimedWriter = (url: string, first: number): TimedWriter => {
       times.splice(0, times.length - 1);
       await work();
       await acknowledges(shopper, 5);
-      return times.map((time, at) => time - (times[at - 1] ?? time)).sort((one, other) => other - one);
+      const origin = Date.now() - performance.now();
+      return times.map((time, at) => ({ ms: time - (times[at - 1] ?? time), endedAt: origin + time })).sort((one, other) => other.ms - one.ms);
     },
   };
 };

@@ -63,11 +63,12 @@ const changesOf =
   async (path, body) => {
     const gaps = await writer.gapsDuring(() => operate(stack, NAME, 'POST', `/clusters/${NAME}/${path}`, body, OPERATION_MS_MAX));
     const [{ id }] = (await stack.api.get(`/operations?cluster=${NAME}`)).body['items'];
-    const steps = (await stack.store.readStream(operationStream(id)))
-      .flatMap(({ type, data }) => (type === 'StepCompleted' ? [data as { step: string; durationMs: number }] : []))
-      .map(({ step, durationMs }) => `${step} ${durationMs}`);
-    say(`${path}: gaps ${gaps.slice(0, 3).map(Math.round).join(', ')} ms (${steps.join(', ')})`);
-    return gaps;
+    const steps = (await stack.store.readStream(operationStream(id))).flatMap(({ type, data, at }) =>
+      type === 'StepCompleted' ? [{ ...(data as { step: string; durationMs: number }), endedAt: Date.parse(at) }] : [],
+    );
+    const longest = gaps.slice(0, 3).map(({ ms, endedAt }) => `${ms.toFixed(0)} ms in ${steps.find((each) => each.endedAt >= endedAt)?.step ?? 'no step'}`);
+    say(`${path}: gaps of ${longest.join(', ')} (${steps.map(({ step, durationMs }) => `${step} ${durationMs}`).join(', ')})`);
+    return gaps.map(({ ms }) => ms);
   };
 
 const measure = async (stack: TestStack, raw: RawUpgrade, { runs = 10, say }: BenchContext): Promise<Figure[]> => {
