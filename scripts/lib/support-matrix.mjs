@@ -22,14 +22,15 @@ const REPOSITORIES = [
 
 const CHANGES = [
   ['resize on `local`: PostgreSQL, Valkey, shards', 'works', '`e2e/resize-cluster`'],
-  ['resize elsewhere; growing disks', '**preview**', '`clouds/*.driver`. No mounted file system has grown in a test'],
+  ['resize elsewhere; growing disks', '**preview**', '`clouds/aws.cluster-resize`, with a stand-in for `df`. No mounted file system has grown in a test'],
   ['update of PostgreSQL over SSH and on `local`', 'works', '`machines/updates.ssh`, `contract/local-updates`'],
+  ['update of Valkey on `local`', 'works', '`e2e/update-kills`'],
   ['update of other engines, in Docker and on clouds', '**preview**', 'none'],
   ['live upgrade on `local`', 'works', '`contract/major-upgrade-postgresql`, `contract/live-upgrade-*`, `e2e/major-upgrade`'],
-  ['live upgrade of PostgreSQL over SSH', 'works', '`machines/major-upgrade.ssh`, with a stand-in for the maker’s package source'],
+  ['live and offline upgrade of PostgreSQL over SSH', 'works', '`machines/major-upgrade.ssh`, with a stand-in for the maker’s package source'],
   ['other live upgrades', '**preview**', 'none'],
   ['upgrade in place on `local`', 'works', '`contract/major-upgrade-in-place`, `contract/pg-upgrade`, `e2e/major-upgrade-in-place`'],
-  ['upgrade in place elsewhere, of groups, or of sharded Redis', '**preview**', 'only the drivers of groups'],
+  ['other upgrades in place, and those of groups or sharded Redis', '**preview**', 'only the drivers of groups'],
   ['offline upgrade of TimescaleDB', '**preview**', '`contract/major-upgrade-timescaledb built`, by hand, from source. In CI only its refusal, and 17 to 17'],
   ['live upgrade of TimescaleDB', '–', 'logical replication does not carry the new chunks of hypertables'],
   ['rehearsal on `local`: PostgreSQL, sharded Valkey', 'works', '`e2e/rehearsal`'],

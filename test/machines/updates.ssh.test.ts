@@ -91,7 +91,7 @@ it('repairs that in a second run, whose installation outlives a killed worker, a
   await scene.stack.startPart('worker');
   await eventually('the next attempt has reached the machine', PATIENCE_MS, async () => (await token()) !== former || undefined);
   await on(second, 'rm /srv/wait');
-  await scene.stack.succeeded(id);
+  await scene.stack.succeeded(id, 2 * PATIENCE_MS);
   await writer.nextAcknowledged(PATIENCE_MS);
   expect((await writer.stop()).missingIds).toEqual([]);
   expect([await on(second, 'cat /srv/runs /etc/example.conf'), await primary()]).toEqual(['run\nown', second]);

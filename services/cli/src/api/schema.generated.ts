@@ -4069,6 +4069,11 @@ export interface components {
         } | {
             input?: {
                 /**
+                 * @description Continue even if replication slots or the rows of unreplicated tables (PostgreSQL: unlogged tables) would be lost.
+                 * @enum {boolean}
+                 */
+                allowDataLoss?: true;
+                /**
                  * @description The login whose password to reset. Holdfast then shows the new one. `administrator` also needs the permission `credentials.administrator`.
                  * @enum {string}
                  */
@@ -4082,6 +4087,11 @@ export interface components {
                 set?: {
                     [key: string]: string;
                 };
+                /**
+                 * @description PostgreSQL: switch over to a restarted replica if a parameter is pending a restart on the primary.
+                 * @enum {boolean}
+                 */
+                switchover?: true;
                 /** @description Parameters to reset to Holdfast’s defaults. */
                 unset?: string[];
             };
@@ -4934,6 +4944,11 @@ export interface components {
             reason?: string;
         };
         ConfigureClusterBody: {
+            /**
+             * @description Continue even if replication slots or the rows of unreplicated tables (PostgreSQL: unlogged tables) would be lost.
+             * @enum {boolean}
+             */
+            allowDataLoss?: true;
             /** @description Start it in the cluster’s next maintenance window. */
             inWindow?: boolean;
             /** @description The hash of the confirmed plan: 412 if the plan has changed. */
@@ -4954,6 +4969,11 @@ export interface components {
             set?: {
                 [key: string]: string;
             };
+            /**
+             * @description PostgreSQL: switch over to a restarted replica if a parameter is pending a restart on the primary.
+             * @enum {boolean}
+             */
+            switchover?: true;
             /** @description Parameters to reset to Holdfast’s defaults. */
             unset?: string[];
         };
@@ -7297,6 +7317,11 @@ export interface components {
             cluster?: string;
             input?: {
                 /**
+                 * @description Continue even if replication slots or the rows of unreplicated tables (PostgreSQL: unlogged tables) would be lost.
+                 * @enum {boolean}
+                 */
+                allowDataLoss?: true;
+                /**
                  * @description The login whose password to reset. Holdfast then shows the new one. `administrator` also needs the permission `credentials.administrator`.
                  * @enum {string}
                  */
@@ -7310,6 +7335,11 @@ export interface components {
                 set?: {
                     [key: string]: string;
                 };
+                /**
+                 * @description PostgreSQL: switch over to a restarted replica if a parameter is pending a restart on the primary.
+                 * @enum {boolean}
+                 */
+                switchover?: true;
                 /** @description Parameters to reset to Holdfast’s defaults. */
                 unset?: string[];
             };
