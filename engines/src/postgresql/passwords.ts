@@ -126,6 +126,11 @@ export const admitPool = async (primary: EngineNode, password: string, { superus
   });
 };
 
+/** For a database after a major upgrade: pg_dump and pg_upgrade leave out pg_catalog. */
+export const restorePoolLookup = async (session: Session): Promise<void> => {
+  if ((await session.query(`select 1 from pg_roles where rolname = '${ROLE}'`)).length > 0) await session.query(POOL_LOOKUP_FUNCTION);
+};
+
 /** The function stays: it returns nothing to other roles. */
 export const dismissPool = (primary: EngineNode, { superuser }: EngineCredentials): Promise<void> =>
   withSession(primary, superuser, async (session) => {

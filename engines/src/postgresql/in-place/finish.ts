@@ -5,6 +5,7 @@ import { execJob, removeJob } from '@holdfast/infra/node-jobs';
 import { STALL_MS } from '@holdfast/infra/waiting';
 import { newNode } from '../../kit/in-place.js';
 import { majorOf } from '../layout.js';
+import { restorePoolLookup } from '../passwords.js';
 import { isInRecovery, type Server } from '../server.js';
 import { prepareForUsers } from '../settings.js';
 import { inEachDatabase, isConnectionProblem, quoteIdentifier, type Session, withSession } from '../sql.js';
@@ -24,6 +25,7 @@ export const finish = async (server: Server, job: InPlaceJob): Promise<string[]>
   if (await withSession(node, superuser, isInRecovery)) return [];
   await removeUpgradeFiles(server, node);
   await prepareForUsers(server, node, job.credentials);
+  await inEachDatabase(node, superuser, restorePoolLookup);
   if (administrator !== undefined && majorOf(job.to) >= SAFE_CREATEROLE_SINCE) {
     await withSession(node, superuser, (session) => session.query(`alter role ${quoteIdentifier(administrator.username)} createrole`));
   }

@@ -1,6 +1,6 @@
 // The first copy. Whatever can run users' functions is restored by a role that is no superuser.
 import { z } from 'zod';
-import { MigrationRefused, type OnTables, POOL_LOOKUP, type TableProgress } from '@holdfast/domain';
+import { MigrationRefused, type OnTables, type TableProgress } from '@holdfast/domain';
 import { readIfThere } from '@holdfast/infra/machine-files';
 import { removeCopyJob } from '../../kit/migration-copy.js';
 import { renderPassfile } from '../configuration.js';
@@ -11,7 +11,7 @@ import { ensureOwnRole, FILES, type Link, migrationLogin, nameOf, reverseRoleOf,
 import { enable, type Pair, withPair } from '../migration/replication.js';
 import { finishRestart, reviveScheduler } from '../migration/scheduler.js';
 import { APPLY_SETTINGS, localeFor, refuseUnlessEmpty, setLoadSettings, setSubscriberSettings } from '../migration/target.js';
-import { POOL_LOOKUP_FUNCTION } from '../passwords.js';
+import { restorePoolLookup } from '../passwords.js';
 import type { Server } from '../server.js';
 import { quoteIdentifier, quoteLiteral, withSession } from '../sql.js';
 import { ADMINISTRATOR_EXTENSIONS, ensureAdministratorFunctions, scramVerifier, userOf } from '../users.js';
@@ -172,10 +172,7 @@ const prepareDatabase = async (job: Upgrade, database: string, source: Link, tar
   return { preparedSchemas: schemas.map(({ oid }) => oid), upgrade: { leftOutTables: await source.texts(EXTENSION_DATA), beforePrivileges } };
 };
 
-/** Dumps leave out pg_catalog, where the pool's function is. */
-const admitPool = async (target: Link): Promise<void> => {
-  if ((await target.texts(`select oid from pg_roles where rolname = '${POOL_LOOKUP.user}'`)).length > 0) await target.run(POOL_LOOKUP_FUNCTION);
-};
+const admitPool = (target: Link): Promise<void> => restorePoolLookup(sessionOf(target));
 
 const follow = async (job: Upgrade, pair: Pair): Promise<void> => {
   await admitPool(pair.reader);
