@@ -44,6 +44,8 @@ export * from './cloud/changed-addresses.js';
 export * from './cluster/certificates.js';
 export * from './cluster/sync-policy.js';
 export * from './cluster/topology.js';
+export * from './catalogue/peers-trait.js';
+export * from './ports/peers.js';
 export * from './cluster/operation.decide.js';
 export * from './cluster/deployment.rules.js';
 export * from './cluster/record.decide.js';

@@ -7,6 +7,7 @@ import type { ClusterMode, EngineCapabilities } from './capabilities.js';
 import type { ClientSpec } from './client-spec.js';
 import type { Evidence, Unmaintained } from './evidence.js';
 import type { ParameterSpec } from './parameters/parameter-spec.js';
+import type { PeersTrait } from './peers-trait.js';
 import type { TuningSpec } from './tuning-spec.js';
 
 export * from './capabilities.js';
@@ -66,6 +67,8 @@ export interface EngineTraits {
   readonly memberChecks?: Readonly<Partial<Record<ClusterMode, MemberCheck>>>;
   /** Ports that clients connect to. Each endpoint has its own address, so all clusters of an engine use the same ports. */
   readonly endpointPorts: { readonly readWrite: number; readonly readOnly: number };
+  /** Only for engines of the topology `peers`. */
+  readonly peers?: PeersTrait;
   readonly client: ClientSpec;
   readonly parameters: ParameterSpec;
   /** Absent if no setting follows from the size of a node. */
@@ -121,8 +124,8 @@ export interface EngineTraits {
 export interface MigrationTraits {
   /** Why nothing can be migrated into the engine, in sentences. Absent if its driver has a migrator. */
   readonly refusal?: string;
-  /** What a source must speak. */
-  readonly protocol: (typeof PROTOCOLS)[number];
+  /** What a source must speak. Absent if Holdfast reads no source of the engine. */
+  readonly protocol?: (typeof PROTOCOLS)[number];
   /** Whether a source has tables and accounts, and not only keys. */
   readonly hasTables: boolean;
   /** Whether the method `fast` can copy a source's files. */

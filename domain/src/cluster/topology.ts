@@ -73,7 +73,24 @@ const TOPOLOGIES: { readonly [Name in Topology]: TopologyTraits & { readonly nam
     archivesLog: true,
     lagUnit: 'seconds',
   },
+  peers: {
+    name: 'peers',
+    roles: { primary: 'member', replica: 'member' },
+    hasEndpoint: false,
+    hasOnePrimary: false,
+    hasShards: false,
+    allTakeWrites: true,
+    failoverBy: 'nobody',
+    startsTogether: false,
+    replacesLostNodes: true,
+    agreesOnCommits: false,
+    archivesLog: false,
+    lagUnit: 'seconds',
+  },
 };
+
+/** Peers in every mode. Events name only the engine and the mode, and are folded without the catalogue, so the list is here. */
+const ENGINES_OF_PEERS: ReadonlySet<string> = new Set(['cassandra', 'clickhouse', 'clickhouse-s3', 'influxdb', 'kafka', 'opensearch']);
 
 const TOPOLOGY_OF_MODE: Readonly<Record<ClusterMode, Topology>> = {
   single: 'primary-replica',
@@ -88,7 +105,7 @@ export interface EngineAndMode {
   readonly mode: ClusterMode;
 }
 
-export const topologyOf = ({ mode }: EngineAndMode): TopologyTraits => TOPOLOGIES[TOPOLOGY_OF_MODE[mode]];
+export const topologyOf = ({ engine, mode }: EngineAndMode): TopologyTraits => TOPOLOGIES[ENGINES_OF_PEERS.has(engine) ? 'peers' : TOPOLOGY_OF_MODE[mode]];
 
 /** Reports whether the cluster is one node without replicas. A cluster leaves this mode with its second node. */
 export const isSingleNode = ({ mode }: Pick<EngineAndMode, 'mode'>): boolean => mode === 'single';

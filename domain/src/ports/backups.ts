@@ -3,6 +3,7 @@ import type { ExtensionVersions } from '../catalogue/extensions.js';
 import type { ListPage, LogRun, LogScope } from './archive-listing.js';
 import type { CopyProgress, EngineCredentials, EngineNode } from './engine.js';
 import type { Command, Machine } from './machine.js';
+import type { Peers } from './peers.js';
 
 /** Where a cluster's backups are stored. Holds no secret. */
 export interface RepositoryLocation {
@@ -196,6 +197,8 @@ export interface BackupJob extends TransferOptions {
   readonly node: EngineNode;
   readonly credentials: EngineCredentials;
   readonly repository: AttachedRepository;
+  /** Only in the topology `peers`, where one call backs up, verifies or restores the whole cluster, and may use every member. */
+  readonly cluster?: { readonly peers: Peers; repositoryOn(member: EngineNode): Promise<AttachedRepository> };
 }
 
 export interface RestoreJob extends BackupJob {
@@ -217,6 +220,7 @@ export interface EngineBackups {
   /**
    * Fills an installed node that has never run. The mode's usual first steps (`startAsPrimary`, bootstrapping the group, starting and forming
    * the shards) then serve this data. The accounts in `credentials` get these passwords, and no other; nothing of the source's replication or archiving remains.
+   * Peers differ: their new cluster already runs, with its accounts and without data.
    */
   restore(job: RestoreJob): Promise<void>;
   /**

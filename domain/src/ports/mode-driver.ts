@@ -9,6 +9,7 @@ import type { InPlaceUpgrader } from './in-place-upgrader.js';
 import type { Migrator } from './migrator.js';
 import type { TerminalStartup } from '../node/access.js';
 import type { EngineMonitor } from '../node/samples.js';
+import type { PeersDriver } from './peers.js';
 import type { LagGauge } from './replica-lag.js';
 import type { SlotKeeper } from './slot-keeper.js';
 import type { SqlAdministration } from './sql-administration.js';
@@ -21,6 +22,7 @@ export interface ServerPorts {
   readonly 'primary-replica': ReplicatedEngine;
   readonly group: MultiPrimaryEngine;
   readonly slots: ShardedEngine;
+  readonly peers: PeersDriver;
 }
 
 /** What an engine may offer in any topology. An activity that needs an absent part is refused. */

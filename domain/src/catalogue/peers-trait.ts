@@ -1,0 +1,28 @@
+import type { ClusterMode } from './capabilities.js';
+
+/** A change of the members of a cluster of peers. */
+export type PeerChange = 'add' | 'remove' | 'drain' | 'replace';
+
+/** What plans need to know of one mode of an engine whose servers are peers. */
+export interface PeersMode {
+  readonly nodesMin: number;
+  /** A majority of voters must be up, so an even number of them survives no more losses than one fewer. */
+  readonly hasVoters: boolean;
+  /** Data can have copies on several members. If not, a member's data is unavailable while it is down. */
+  readonly keepsCopies: boolean;
+  /** What the engine cannot do in this mode, each with sentences that say why and what to do instead. */
+  readonly refusals?: Readonly<Partial<Record<PeerChange, string>>>;
+  /** Sentences for the plans of these changes. */
+  readonly warnings?: Readonly<Partial<Record<PeerChange | 'deploy', string>>>;
+}
+
+export interface PeersTrait {
+  /** A request for several nodes that names no mode gets the first after `single`. */
+  readonly modes: Readonly<Partial<Record<ClusterMode, PeersMode>>>;
+  /** The least memory of a node's plan or host. */
+  readonly memoryBytesMin: number;
+  /** A sentence that says which writes survive the loss of a node. */
+  readonly safeWrites: string;
+  /** Sentences that say exactly what a restore gives, and what it does not. */
+  readonly restoreGives: string;
+}

@@ -1,0 +1,21 @@
+import type { EngineTraits, MigrationTraits } from '@holdfast/domain';
+
+/** The traits that concern primaries and their logs, for engines that have none. */
+export const WITHOUT_PRIMARY = {
+  syncCommitSurvivesFailover: false,
+  countsLogBytes: false,
+  backupsTakeLocks: false,
+  hasLocales: false,
+  mixesEncryption: false,
+  hasDefaultUser: false,
+  fencing: 'stop',
+  switchoverPauseMs: 0,
+} as const satisfies Partial<EngineTraits>;
+
+export const noMigration = (refusal: string): MigrationTraits => ({
+  refusal,
+  hasTables: false,
+  copiesFiles: false,
+  isFenceReplicated: false,
+  wayBackTrustsSource: false,
+});
