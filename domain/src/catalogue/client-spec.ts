@@ -48,6 +48,15 @@ export interface SeveralHostsDriver {
   text(target: SeveralHosts): string;
 }
 
+/** What a snippet connects to. It reads the CA certificate from the file `ca.pem`. */
+export interface SnippetTarget {
+  readonly seeds: readonly { readonly host: string; readonly port: number }[];
+  readonly user: string;
+  readonly password: string;
+  readonly database: string;
+  readonly isEncrypted: boolean;
+}
+
 /** How clients connect to an engine. */
 export interface ClientSpec {
   /** Scheme of connection URLs, as the engine's client programs and libraries read them. */
@@ -58,7 +67,10 @@ export interface ClientSpec {
   readonly findsPrimary?: string;
   /** Absent if the usual clients take only one address. */
   readonly severalHosts?: readonly SeveralHostsDriver[];
-  readonly session: ClientUse;
+  /** Code or settings for the usual client, where a URL is not enough. */
+  readonly snippet?: { readonly title: string; text(target: SnippetTarget): string };
+  /** Absent if the engine has no interactive client. */
+  readonly session?: ClientUse;
   /** Absent if no client dumps data. */
   readonly dump?: ClientUse;
 }

@@ -12,11 +12,15 @@ import type { TuningSpec } from './tuning-spec.js';
 
 export * from './capabilities.js';
 
+export const ENGINE_CATEGORIES = ['relational', 'key-value', 'analytics', 'time-series', 'wide-column', 'search', 'streaming'] as const;
+export type EngineCategory = (typeof ENGINE_CATEGORIES)[number];
+
 /** One engine as people see it, and as plans and activities need it. */
 export interface CatalogueEngine {
   readonly id: string;
   readonly title: string;
   readonly description: string;
+  readonly category?: EngineCategory;
   /** Other names that people type for it. */
   readonly aliases?: readonly string[];
   /** Versions that a request names, newest first. */
