@@ -1,0 +1,103 @@
+import * as http from 'node:http';
+import * as https from 'node:https';
+import type { PasswordLogin, ServerAddress } from '@holdfast/domain';
+import { AnswerTooLarge, requireOwnListener, tlsTo, unprovenOr } from './connection-checks.js';
+import { EngineNodeError, fieldOf, NodeNotAnswering } from './node-errors.js';
+
+const TIMEOUT_MS = 60_000;
+const ANSWER_BYTES_MAX = 64 * 1024 ** 2;
+
+export interface HttpCall {
+  readonly method?: 'GET' | 'POST' | 'PUT' | 'PATCH' | 'DELETE';
+  /** With its query. Servers log it, so it must hold no secret. */
+  readonly path: string;
+  /** Anything but text is sent as JSON. */
+  readonly body?: string | object | undefined;
+  readonly headers?: Readonly<Record<string, string>>;
+  /** For the whole call. Default: a minute. */
+  readonly timeoutMs?: number | undefined;
+  readonly signal?: AbortSignal | undefined;
+}
+
+export interface HttpAnswer {
+  readonly status: number;
+  readonly headers: http.IncomingHttpHeaders;
+  readonly text: string;
+}
+
+/** Calls one server, over a connection that stays open until `close`. The server's certificate is verified before the login is sent. */
+export class HttpSession {
+  private readonly agent: http.Agent;
+
+  /** @param identity a client key and certificate, PEM */
+  constructor(
+    private readonly server: ServerAddress,
+    private readonly login?: PasswordLogin,
+    identity?: { readonly key: string; readonly cert: string },
+  ) {
+    const tls = identity === undefined ? tlsTo(server) : { ...identity, ca: server.authority };
+    this.agent = server.authority === undefined ? new http.Agent({ keepAlive: true }) : new https.Agent({ keepAlive: true, ...tls });
+  }
+
+  /** Returns an answer of any status. Throws NodeNotAnswering or ServerNotProven if there is none. */
+  async call(call: HttpCall): Promise<HttpAnswer> {
+    const { server } = this;
+    const timeoutMs = call.timeoutMs ?? TIMEOUT_MS;
+    if (server.authority === undefined) await requireOwnListener(server);
+    const timeout = AbortSignal.timeout(timeoutMs);
+    try {
+      return await this.read(await this.send(call, call.signal === undefined ? timeout : AbortSignal.any([timeout, call.signal])));
+    } catch (error) {
+      call.signal?.throwIfAborted();
+      const known = unprovenOr(server, error, fieldOf(error, 'code'));
+      if (known instanceof EngineNodeError || known instanceof AnswerTooLarge) throw known;
+      const [why, code] = timeout.aborted ? [`no response within ${timeoutMs} ms`, 'ETIMEDOUT'] : [fieldOf(error, 'message'), fieldOf(error, 'code')];
+      throw new NodeNotAnswering(server.name, `${server.machine.address}:${server.port}`, why, code);
+    }
+  }
+
+  close(): void {
+    this.agent.destroy();
+  }
+
+  private send({ method = 'GET', path, body, headers }: HttpCall, signal: AbortSignal): Promise<http.IncomingMessage> {
+    const { server, login, agent } = this;
+    const text = typeof body === 'object' ? JSON.stringify(body) : body;
+    const options = {
+      agent,
+      signal,
+      method,
+      path,
+      host: server.machine.address,
+      port: server.port,
+      auth: login && `${login.user}:${login.password}`,
+      headers: {
+        ...(typeof body === 'object' && { 'content-type': 'application/json' }),
+        ...(text !== undefined && { 'content-length': Buffer.byteLength(text) }),
+        ...headers,
+      },
+    };
+    return new Promise((resolve, reject) => (server.authority === undefined ? http : https).request(options, resolve).on('error', reject).end(text));
+  }
+
+  private async read(response: http.IncomingMessage): Promise<HttpAnswer> {
+    const pieces: Buffer[] = [];
+    let bytes = 0;
+    for await (const piece of response as AsyncIterable<Buffer>) {
+      bytes += piece.length;
+      if (bytes > ANSWER_BYTES_MAX) throw new AnswerTooLarge(`${this.server.name}: its server sent more than ${ANSWER_BYTES_MAX} bytes in one response.`);
+      pieces.push(piece);
+    }
+    return { status: response.statusCode ?? 0, headers: response.headers, text: Buffer.concat(pieces).toString() };
+  }
+}
+
+/** One call on a connection of its own. */
+export const callHttp = async (server: ServerAddress, login: PasswordLogin | undefined, call: HttpCall): Promise<HttpAnswer> => {
+  const session = new HttpSession(server, login);
+  try {
+    return await session.call(call);
+  } finally {
+    session.close();
+  }
+};
