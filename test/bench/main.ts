@@ -27,6 +27,7 @@ import { describeMachine, machineFacts, type MachineFacts } from './machine-fact
 import { PUBLISHED_RUNS } from './published.js';
 import { migration } from './migration.js';
 import { installedPackage } from './package.js';
+import { peers } from './peers.js';
 import { promote } from './promote.js';
 import { failover } from './failover.js';
 import { cloudMachines } from './cloud-machines.js';
@@ -45,6 +46,7 @@ const BENCHMARKS: readonly Benchmark[] = [
   ...[failover, failoverOverSsh, detection, watch, pauses, resharding, docker, leases, installedPackage, backupPeers, archivePeers, archiveCheck, fleet],
   cloudMachines,
   upgrade,
+  peers,
 ];
 
 interface Outcome {

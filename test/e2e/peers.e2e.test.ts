@@ -1,0 +1,166 @@
+// The life of a cluster of peers. HOLDFAST_TEST_ENGINES names the engine. With `-killed` after it, the worker is killed in each step that changes members.
+import { setTimeout as delay } from 'node:timers/promises';
+import { afterAll, beforeAll, describe, expect } from '@jest/globals';
+import type { ClusterNode, PeerChange } from '@holdfast/domain';
+import { connectedTo, deploymentOf, targetOf } from '../peers/deployed-peers.js';
+import { inOrder, STEP_MS } from '../peers/in-order.js';
+import type { PeersClient } from '../peers/peers-client.js';
+import { copiesOf, modeOf, nodesOf, subjectOf } from '../peers/subjects.js';
+import { Writes } from '../peers/writes.js';
+import { provenBackups, run } from '../support/backups.js';
+import { holdsSoon } from '../support/holds-soon.js';
+import { killWorkerInSteps } from '../support/kill-in-steps.js';
+import { loseMachine } from '../support/lose-machine.js';
+import { SecretSearch } from '../support/secret-search.js';
+import { TestStack } from '../support/test-stack.js';
+import { leftovers, readCluster } from '../support/truth.js';
+
+const CHOSEN = process.env['HOLDFAST_TEST_ENGINES'] ?? 'influxdb';
+const KILLS = CHOSEN.endsWith('-killed');
+const subject = await subjectOf(CHOSEN.replace(/-killed$/, ''));
+const { keepsCopies, refusals } = modeOf(subject);
+const NAME = `peers-${CHOSEN}`;
+const PATH = `/clusters/${NAME}`;
+const NOTICED_MS = 120_000;
+const can = (change: PeerChange): boolean => subject.mode !== 'single' && refusals?.[change] === undefined;
+
+describe(`a cluster of ${CHOSEN}`, () => {
+  let stack: TestStack;
+  let search: SecretSearch;
+  const writes = new Writes('kept');
+  const shown = async (path = '') => (await stack.api.get(`${PATH}${path}`)).body;
+  const { check, change } = inOrder(async () => JSON.stringify((await shown()).health));
+  const connected = <T>(work: (client: PeersClient) => Promise<T>): Promise<T> => connectedTo(stack, subject, NAME, work);
+  const oldest = async () => (await readCluster(stack, NAME)).nodes[0] as ClusterNode;
+
+  const viewUntil = async (id: string, isSo: (view: Awaited<ReturnType<typeof shown>>) => boolean) => {
+    for (; ; await delay(500)) {
+      const { body } = await stack.api.get(`/operations/${id}`);
+      if (body.state === 'stuck') throw new Error(`${id} is stuck: ${JSON.stringify(body.stuck)}`);
+      if (isSo(body) || body.endedAt !== undefined) return body;
+    }
+  };
+  const ended = (id: string) => viewUntil(id, () => false);
+  const operate = async (method: string, path: string, body: object = {}): Promise<void> => {
+    const id = await stack.api.accepted(method, path, body);
+    if (KILLS) await killWorkerInSteps(stack, id);
+    const { state, problem } = await ended(id);
+    expect({ state, problem }).toEqual({ state: 'succeeded' });
+  };
+  const expectWhole = async (nodes = nodesOf(subject)): Promise<void> => {
+    await holdsSoon(async () => expect((await shown()).health).toMatchObject({ state: 'healthy' }), NOTICED_MS);
+    expect((await targetOf(stack, subject, NAME)).seeds).toHaveLength(nodes);
+    expect(await connected((client) => writes.missing(client))).toEqual([]);
+  };
+  const unnoticed = async (work: () => Promise<void>): Promise<void> => {
+    const { errors, count } = await connected((client) => writes.during(client, work));
+    expect([[...new Set(errors)], count > 0]).toEqual([[], true]);
+  };
+
+  beforeAll(async () => {
+    stack = await TestStack.start();
+    search = await SecretSearch.start(stack);
+    // The contract looks at process lists.
+    search.stop();
+  }, STEP_MS);
+  afterAll(() => stack.stop(), STEP_MS);
+
+  change('is deployed, and takes writes', async () => {
+    await operate('POST', '/clusters', { ...deploymentOf(subject, NAME), preview: true });
+    await connected((client) => client.create(writes.name, copiesOf(subject)).then(() => writes.add(client, 20)));
+    await expectWhole();
+  });
+
+  check('shows a snippet, metrics and logs, and refuses what needs a primary', async () => {
+    const { name, address = '' } = await oldest();
+    expect(JSON.stringify((await shown('/credentials')).snippet)).toContain(address);
+    await holdsSoon(async () => expect((await shown('/metrics')).nodes[0].latest).toHaveProperty('diskTotalBytes'), NOTICED_MS);
+    expect((await shown(`/nodes/${name}/logs`)).items.length).toBeGreaterThan(0);
+    for (const path of [`/nodes/${name}/promote`, '/enable-pool'])
+      expect([409, 422]).toContain((await stack.api.post(`${PATH}${path}`, { ...(path.endsWith('promote') && { confirm: name }) })).status);
+  });
+
+  if (keepsCopies && !KILLS) {
+    change('keeps a node whose removal would cost a copy or the quorum', async () => {
+      const { name } = await oldest();
+      const { status, body } = await stack.api.request('DELETE', `${PATH}/nodes/${name}`, { confirm: name });
+      expect(JSON.stringify(status === 202 ? (await ended(body.operation.id)).problem : body)).toMatch(/cop(y|ies)|replica|quorum|majority/);
+      await expectWhole();
+    });
+  }
+
+  if (can('add')) {
+    change('gets a node while a client writes', async () => {
+      await unnoticed(() => operate('POST', `${PATH}/nodes`));
+      await expectWhole(nodesOf(subject) + 1);
+    });
+
+    change('drains and removes its founding node while a client writes', async () => {
+      const { id, name } = await oldest();
+      await unnoticed(async () => {
+        if (can('drain')) await operate('POST', `${PATH}/nodes/${name}/drain`);
+        await operate('DELETE', `${PATH}/nodes/${name}`, { confirm: name });
+      });
+      await expectWhole();
+      expect(await leftovers(stack, id)).toEqual({ processes: [], directories: [] });
+    });
+  }
+
+  if (!KILLS) {
+    change('takes a parameter, a new password and new certificates', async () => {
+      const before = await targetOf(stack, subject, NAME);
+      await run(stack, `clusters configure ${NAME} --set ${subject.parameter.name}=${subject.parameter.value} --wait`);
+      await run(stack, `credentials rotate ${NAME} --grace 0 --wait`);
+      if (subject.encrypts) await operate('POST', `${PATH}/renew-certificates`);
+      await expect(subject.connect(before).then((client) => client.read(writes.name).finally(() => client.close()))).rejects.toThrow();
+      await expectWhole();
+    });
+  }
+
+  change('restarts its nodes in turn', async () => {
+    await (keepsCopies ? unnoticed(() => operate('POST', `${PATH}/reboot`)) : operate('POST', `${PATH}/reboot`, { allowDowntime: true }));
+    await expectWhole();
+  });
+
+  if (keepsCopies && !KILLS) {
+    change('is whole after a rolling restart that is cancelled while a server is down', async () => {
+      const { nodes } = await readCluster(stack, NAME);
+      const counts = () => Promise.all(nodes.map(async ({ id }) => (await leftovers(stack, id)).processes.length));
+      const id = await stack.api.accepted('POST', `${PATH}/reboot`, {});
+      await holdsSoon(async () => expect(await counts()).toContain(0), NOTICED_MS);
+      await stack.api.post(`/operations/${id}/cancel`);
+      expect((await ended(id)).state).toBe('cancelled');
+      await expectWhole();
+    });
+  }
+
+  if (can('replace')) {
+    change('reports a lost node, and replaces it', async () => {
+      const lost = await oldest();
+      await loseMachine(stack, lost, 'local');
+      await holdsSoon(async () => expect((await shown()).health).toMatchObject({ state: 'degraded' }), NOTICED_MS);
+      await holdsSoon(async () => expect(JSON.stringify((await stack.api.get('/alerts')).body)).toContain(lost.name), NOTICED_MS);
+      await operate('POST', `${PATH}/nodes`, { replace: lost.name });
+      await expectWhole();
+    });
+  }
+
+  if (KILLS) return;
+
+  change('is backed up with proof, deleted and undeleted', async () => {
+    const [{ id }, { password }] = [await readCluster(stack, NAME), await targetOf(stack, subject, NAME)];
+    await run(stack, `backups configure ${NAME} local`);
+    await provenBackups(stack, NAME, 1);
+    await connected((client) => writes.add(client, 5));
+    await operate('DELETE', PATH, { confirm: NAME });
+    expect(await leftovers(stack, id)).toEqual({ processes: [], directories: [] });
+    await operate('POST', `${PATH}/undelete`);
+    expect((await targetOf(stack, subject, NAME)).password).toBe(password);
+    expect(await connected((client) => writes.missing(client))).toEqual(subject.restoresRecords ? [] : writes.acknowledged);
+  });
+
+  check('has left no secret in an event, a history or a file that others can read', async () => {
+    const secrets = (await search.everySecret()).filter(([name]) => !name.includes('identity'));
+    expect((await search.find(secrets)).filter((place) => !place.includes('in private file') || place.includes('/services/'))).toEqual([]);
+  });
+});
