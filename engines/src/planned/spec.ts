@@ -5,14 +5,6 @@ const NO_DRIVER = 'Its driver is not built yet.';
 /** Engines without a driver: what they could do, and why they cannot be deployed. */
 export const PLANNED_ENGINES: readonly CatalogueEngine[] = [
   {
-    id: 'clickhouse',
-    title: 'ClickHouse',
-    description: 'Stores tables by column, for SQL reports over large tables.',
-    versions: ['25'],
-    capabilities: { ...NOTHING_BUILT, modes: { ...NOTHING_BUILT.modes, sharded: 'not-built' }, sharding: 'not-built', pointInTimeRecovery: 'not-in-engine' },
-    notDeployable: NO_DRIVER,
-  },
-  {
     id: 'scylladb',
     title: 'ScyllaDB',
     description: 'A wide-column store that works with Cassandra clients.',
@@ -23,20 +15,6 @@ export const PLANNED_ENGINES: readonly CatalogueEngine[] = [
       replication: { async: 'not-built', sync: 'not-built' },
       syncPromise: 'Each request sets how many nodes must acknowledge it.',
       pointInTimeRecovery: 'not-in-engine',
-    },
-    notDeployable: NO_DRIVER,
-  },
-  {
-    id: 'influxdb',
-    title: 'InfluxDB',
-    description: 'Stores metrics and other timestamped measurements.',
-    versions: ['2'],
-    capabilities: {
-      ...NOTHING_BUILT,
-      modes: { single: 'not-built', 'primary-replica': 'not-in-engine', 'multi-primary': 'not-in-engine', sharded: 'not-in-engine' },
-      replication: { async: 'not-in-engine', sync: 'not-in-engine' },
-      pointInTimeRecovery: 'not-in-engine',
-      onlineAdd: 'not-in-engine',
     },
     notDeployable: NO_DRIVER,
   },

@@ -1,0 +1,79 @@
+import type { PeerAddress, PeersDriver } from '@holdfast/domain';
+import { CERTIFICATE_FILES } from '../kit/connection-checks.js';
+import { WrongNodeState } from '../kit/node-errors.js';
+import { changeConfiguration, writeConfiguration } from './configuration.js';
+import { probeHealth } from './health.js';
+import { LAYOUT, TOOL_TIMEOUT_MS } from './layout.js';
+import { firstMetadata } from './metadata.js';
+import { awaitServing, ensureRunning, isRunning, programsOf, stopServer } from './server.js';
+import { REFUSALS } from './spec.js';
+import { changedPasswords, ensureAccounts } from './users.js';
+
+/** Exists while the server is stopped for a new certificate, so that the next attempt starts it again. */
+const RENEWING = 'renewing-certificate';
+const RESTART_MS = 60 * 60_000;
+
+const refused =
+  (why: string) =>
+  ({ name }: PeerAddress): Promise<never> =>
+    Promise.reject(new WrongNodeState(name, why));
+
+/** A cluster of exactly one peer. */
+export const INFLUXDB_SERVER: PeersDriver = {
+  async install(node) {
+    await programsOf(node);
+  },
+
+  /** Restarts a running server, which has no other way to load a certificate. */
+  async certify(node, { key, certificate, authority }, credentials) {
+    const { machine } = node;
+    await Promise.all([
+      machine.writeFile(CERTIFICATE_FILES.authority, authority),
+      machine.writeFile(CERTIFICATE_FILES.identity, `${key}\n${certificate}`, { mode: 0o600 }),
+    ]);
+    if (credentials === undefined || !((await isRunning(node)) || (await machine.fileExists(RENEWING)))) return true;
+    await machine.writeFile(RENEWING, '');
+    await stopServer(node);
+    await ensureRunning(node);
+    await machine.removePath(RENEWING);
+    await awaitServing({ ...node, authority }, credentials.superuser, { signal: AbortSignal.timeout(RESTART_MS), onProgress: () => undefined });
+    return true;
+  },
+
+  async start(node, { credentials, parameters }, why) {
+    const { machine } = node;
+    if (why === 'bootstrap' && !(await machine.fileExists(LAYOUT.runningConfig))) {
+      await machine.run({ argv: ['mkdir', '-p', '-m', '700', LAYOUT.data], timeoutMs: TOOL_TIMEOUT_MS });
+      await machine.writeFile(LAYOUT.metadata, await firstMetadata(credentials.superuser), { mode: 0o600 });
+    }
+    await writeConfiguration(node, parameters);
+    await ensureRunning(node);
+  },
+
+  async createAccounts({ members, credentials }, wait) {
+    for (const node of members) {
+      await awaitServing(node, credentials.superuser, wait);
+      await ensureAccounts(node, credentials);
+    }
+  },
+
+  async awaitSettled({ members, credentials }, wait) {
+    for (const node of members) await awaitServing(node, credentials.superuser, wait);
+  },
+
+  async configure(node, { parameters, resetPasswords }, credentials) {
+    const restartNeeded = await changeConfiguration(node, parameters);
+    await ensureAccounts(node, credentials, resetPasswords);
+    return { restartNeeded, changedPasswords: await changedPasswords(node, credentials) };
+  },
+
+  stop: (node, _credentials, timeoutMs) => stopServer(node, timeoutMs),
+  probe: probeHealth,
+
+  whyUnsafeToStop: () => Promise.resolve(undefined),
+  whyUnsafeToAdd: () => Promise.resolve(REFUSALS.add),
+  whyUnsafeToRemove: () => Promise.resolve(REFUSALS.remove),
+  admit: refused(REFUSALS.add),
+  decommission: refused(REFUSALS.remove),
+  forget: refused(REFUSALS.replace),
+};

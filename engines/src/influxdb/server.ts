@@ -1,0 +1,54 @@
+import { CommandFailed, type EngineNode, type PasswordLogin, type PeerWait } from '@holdfast/domain';
+import { LOG_TAIL_LINES, StopTimedOut } from '../kit/node-errors.js';
+import { awaitPeers } from '../kit/peer-wait.js';
+import { LAYOUT, SERVICE, SOFTWARE } from './layout.js';
+import { query } from './session.js';
+
+/** The server gives up a clean stop after 30 seconds. */
+const STOP_MS = 60_000;
+
+/**
+ * Without metadata the server would start with no users. And it finds the end of a log segment before it cuts off a torn entry, so that later
+ * writes would follow a hole, and be lost at the next start. An empty segment makes it begin a new one instead.
+ */
+const STARTER = `# Written by Holdfast.
+set -e
+umask 077
+if [ ! -s ${LAYOUT.metadata} ]; then
+  echo 'holdfast: ${LAYOUT.metadata}, which lists the users and databases, is missing or empty. Restore a backup.'
+  exit 1
+fi
+[ ! -d ${LAYOUT.data}/wal ] || find ${LAYOUT.data}/wal -mindepth 3 -maxdepth 3 -type d | while IFS= read -r shard; do
+  for last in "$shard"/_*.wal; do :; done
+  [ -s "$last" ] || continue
+  last=\${last##*/_}
+  : >> "$shard/$(printf '_%05d.wal' "$(expr "\${last%.wal}" + 1)")"
+done
+ln -f ${LAYOUT.config} ${LAYOUT.runningConfig}
+exec "$1" run -config "$PWD/${LAYOUT.runningConfig}"
+`;
+
+export const programsOf = async ({ machine, engineVersion }: EngineNode): Promise<string> =>
+  (await machine.ensureSoftware(SOFTWARE, engineVersion)).binDirectory;
+
+export const isRunning = async ({ machine }: EngineNode): Promise<boolean> => (await machine.serviceStatus(SERVICE)).state === 'running';
+
+export const ensureRunning = async (node: EngineNode): Promise<void> => {
+  const { machine } = node;
+  if (await isRunning(node)) return;
+  const [programs] = await Promise.all([programsOf(node), machine.writeFile(LAYOUT.starter, STARTER)]);
+  await machine.ensureService({ name: SERVICE, argv: ['sh', `${machine.dataDirectory}/${LAYOUT.starter}`, `${programs}/influxd`], stopSignal: 'SIGTERM' });
+};
+
+/** The server listens only when it has opened all shards. */
+export const awaitServing = (node: EngineNode, superuser: PasswordLogin, wait: PeerWait): Promise<void> =>
+  awaitPeers(wait, () => query(node, superuser, 'SHOW DATABASES').then(() => undefined), { service: SERVICE, nodes: [node] });
+
+export const stopServer = async ({ machine, name }: EngineNode, timeoutMs = STOP_MS): Promise<void> => {
+  try {
+    await machine.stopService(SERVICE, { timeoutMs, killAfterTimeout: false });
+  } catch (error) {
+    if (!(error instanceof CommandFailed)) throw error;
+    throw new StopTimedOut(name, `it did not stop in ${timeoutMs} ms.`, await machine.serviceLog(SERVICE, LOG_TAIL_LINES));
+  }
+};

@@ -1,0 +1,63 @@
+import { NOTHING_BUILT, type CatalogueEngine, type EngineCapabilities, type EngineTraits } from '@holdfast/domain';
+import { noMigration, WITHOUT_PRIMARY } from '../kit/spec/peers.js';
+import { CLIENT } from './spec/client.js';
+import { PARAMETERS, TUNING } from './spec/parameters.js';
+import { TESTED } from './spec/tested.js';
+
+const ONE_NODE = 'The free edition of InfluxDB runs on one node.';
+
+export const REFUSALS = {
+  add: `${ONE_NODE} Resize that node instead.`,
+  remove: `${ONE_NODE} Delete the cluster instead.`,
+  drain: `${ONE_NODE} To move its data, clone the cluster.`,
+  replace: `${ONE_NODE} No other has its data, so restore a backup instead.`,
+} as const;
+
+const RESTARTS = 'InfluxDB reads its certificate only when it starts, so each renewal, every 60 days, restarts the server.';
+
+const TRAITS: EngineTraits = {
+  ...WITHOUT_PRIMARY,
+  shortName: 'ix',
+  serverPort: 8086,
+  endpointPorts: { readWrite: 8086, readOnly: 8086 },
+  peers: {
+    modes: { single: { nodesMin: 1, hasVoters: false, keepsCopies: false, refusals: REFUSALS, warnings: { deploy: RESTARTS } } },
+    memoryBytesMin: 512 * 1024 ** 2,
+    safeWrites: 'A write is on disk when it is acknowledged, but only backups survive the loss of the node.',
+    restoreGives:
+      'A restore gives all databases with the points written before the backup began, retention policies, continuous queries and users, ' +
+      'but no subscriptions. Points that have outlived their retention policy are deleted at its next check.',
+  },
+  client: CLIENT,
+  parameters: PARAMETERS,
+  tuning: TUNING,
+  migration: noMigration('Holdfast cannot migrate into InfluxDB. Export the source as line protocol, and load it with influx -import.'),
+  hasDualPasswords: false,
+  limitsOwnMemory: false,
+  namedDatabases: true,
+};
+
+const ONLY_SINGLE: EngineCapabilities['modes'] = { ...NOTHING_BUILT.modes, single: 'works', 'primary-replica': 'not-in-engine' };
+
+export const INFLUXDB_FAMILY: readonly CatalogueEngine[] = [
+  {
+    id: 'influxdb',
+    title: 'InfluxDB',
+    description: 'Stores metrics and other timestamped measurements.',
+    category: 'time-series',
+    versions: ['1'],
+    tested: TESTED,
+    howToInstall: 'Hosts need a source with the packages influxdb and influxdb-client. For provider local without apt, put influxd and influx on the PATH.',
+    capabilities: {
+      ...NOTHING_BUILT,
+      modes: ONLY_SINGLE,
+      encryption: ONLY_SINGLE,
+      replication: { async: 'not-in-engine', sync: 'not-in-engine' },
+      pointInTimeRecovery: 'not-in-engine',
+      onlineAdd: 'not-in-engine',
+      extensions: 'not-in-engine',
+      allowlist: 'works',
+    },
+    traits: TRAITS,
+  },
+];
